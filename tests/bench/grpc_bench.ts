@@ -30,14 +30,14 @@ async function main(): Promise<void> {
   const ours = await measure(certificates, startOurs(certificates), 1);
   report("proglog", ours);
   const program = nodeGrpcJs();
-  if (program.isHere) {
+  if (program.isMet) {
     const theirs = await measure(certificates, startGrpcJs(certificates), 10);
     report("grpc-js on Node", theirs);
     RUNS.forEach(({ inFlight }, at) => {
       const ratio = (ours[at] ?? 0) / (theirs[at] ?? 1);
       say(`ratio at ${inFlight} in flight: ${ratio.toFixed(1)}`);
     });
-  } else say(`${program.name} is missing (${program.package})`);
+  } else say(`${program.name} is missing (${program.remedy})`);
   certificates.remove();
 }
 

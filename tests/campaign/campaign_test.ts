@@ -3,7 +3,6 @@
  * majority is connected, and all nodes are one again soon after each fault.
  */
 import assert from "node:assert/strict";
-import { BrokenPromise } from "../support/promise.ts";
 import { networkObstacle, tellSkipped } from "../e2e/support/network.ts";
 import { runCampaign } from "./campaign.ts";
 import { buildFaultyMachine } from "./faulty_machine.ts";
@@ -50,8 +49,6 @@ Deno.test({
       library,
       faults: FAULTS,
       tell: () => {},
-    }).catch((error) => {
-      throw new BrokenPromise(String(error), { cause: error });
     });
     assert.ok(struck.length >= 5, `${struck.length} faults only`);
     assert.ok(counts.acknowledged > 1_000, "hardly anything was acknowledged");

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { JsonRecords, recordToJson } from "../../cli/record_json.ts";
+import { fc } from "../support/property.ts";
 
 const utf8 = new TextEncoder();
 const parse = (text: string, records = new JsonRecords()) =>

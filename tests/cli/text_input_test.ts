@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { gzipSync } from "node:zlib";
-import fc from "fast-check";
 import { openInput } from "../../cli/text_input.ts";
+import { fc } from "../support/property.ts";
 
 const utf8 = new TextEncoder();
 

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import * as fc from "fast-check";
 import { formatEndpoint } from "../../core/address.ts";
 import { parseAgent } from "../../cli/options.ts";
 import {
@@ -8,6 +7,7 @@ import {
   parseSizeBytes,
   parseWholeNumber,
 } from "../../cli/units.ts";
+import { fc } from "../support/property.ts";
 
 function valueOf<T>(
   parsed: { ok: true; value: T } | { ok: false; message: string },

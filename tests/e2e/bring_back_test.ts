@@ -8,7 +8,6 @@ import { rm } from "node:fs/promises";
 import { isProglogError } from "../../core/errors.ts";
 import { createClient, type ProglogClient } from "../../net/client/mod.ts";
 import { certificateFiles } from "../support/agent_in_process.ts";
-import { promised } from "../support/promise.ts";
 import { type WholeRecord, wholeRecordsOf } from "../support/whole_records.ts";
 import { Cluster } from "./support/cluster.ts";
 import { until, Workspace } from "./support/process.ts";
@@ -174,12 +173,10 @@ async function recoverFromOne(cluster: Cluster, writer: Writer): Promise<void> {
   await cluster.untilVoters(cluster.names);
   await using client = clientOf(workspace, [rpcPort]);
   const records = await allRecords(client);
-  promised(() => {
-    for (const [log, before] of had) {
-      assert.deepEqual(records.get(log)?.slice(0, before.length), before);
-    }
-    assertKept(writer.acknowledged, records);
-  });
+  for (const [log, before] of had) {
+    assert.deepEqual(records.get(log)?.slice(0, before.length), before);
+  }
+  assertKept(writer.acknowledged, records);
   await client.produce([{ value: utf8.encode("after the loss") }]);
 }
 
@@ -197,15 +194,13 @@ async function restoreElsewhere(
   await run(workspace, "restore", path, "--timeout", "60s", ...fresh.address);
   await using client = clientOf(workspace, [fresh.rpcPort]);
   const restored = await allRecords(client);
-  promised(() => {
-    for (const [log, found] of restored) {
-      assert.deepEqual(found, records.get(log)?.slice(0, found.length), log);
-    }
-    for (const { log, offset } of promisedBefore) {
-      assert.ok(offset < (restored.get(log)?.length ?? 0), `${log} ${offset}`);
-    }
-    assertKept(promisedBefore, restored);
-  });
+  for (const [log, found] of restored) {
+    assert.deepEqual(found, records.get(log)?.slice(0, found.length), log);
+  }
+  for (const { log, offset } of promisedBefore) {
+    assert.ok(offset < (restored.get(log)?.length ?? 0), `${log} ${offset}`);
+  }
+  assertKept(promisedBefore, restored);
   const [cursor] = await Array.fromAsync(client.cursors.list());
   assert.equal(cursor?.cursor, "billing");
   await client.produce([{ value: utf8.encode("after the restore") }]);

@@ -4,7 +4,6 @@
  */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
-import { promised } from "../support/promise.ts";
 import { checkHistory, Load } from "./support/load.ts";
 import { onceInThree, until, Workspace } from "./support/process.ts";
 import { readNode } from "./support/read_node.ts";
@@ -32,7 +31,7 @@ Deno.test("agents: all come back under new addresses, and one seed is enough", a
     const expected = values.map((value, offset) => ({ value, offset }));
     for (const name of cluster.names) {
       const history = await readNode(cluster, name);
-      promised(() => checkHistory(history, [expected]));
+      checkHistory(history, [expected]);
     }
     const expectedAddresses = cluster.names
       .map((name) => `127.0.0.1:${cluster.agent(name).rpcPort}`).sort();

@@ -11,7 +11,8 @@ import {
   isProglogError,
   type ProglogClient,
 } from "../../net/client/mod.ts";
-import { chromium, testWith } from "../interop/programs.ts";
+import { chromium } from "../interop/programs.ts";
+import { testWith } from "../support/requirements.ts";
 import type { Cluster } from "./support/cluster.ts";
 import {
   judge,

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { promised } from "../support/promise.ts";
 import {
   type AgentProcess,
   program,
@@ -25,13 +24,11 @@ Deno.test("agent killed with -9 in the middle of a file: every acknowledged line
     const restarted = await workspace.agent({ rpcPort: agent.rpcPort });
     const read = await workspace.run(["consume", ...restarted.address]);
     assert.equal(read.code, 0, read.stderr);
-    promised(() => {
-      assert.ok(read.stdout.startsWith(first), "the first file is damaged");
-      const second = read.stdout.slice(first.length);
-      const count = second.split("\n").length - 1;
-      assert.ok(count >= acknowledged, `${count} < ${acknowledged} lines`);
-      assert.ok(second === lines("second", count), "the second differs");
-    });
+    assert.ok(read.stdout.startsWith(first), "the first file is damaged");
+    const second = read.stdout.slice(first.length);
+    const count = second.split("\n").length - 1;
+    assert.ok(count >= acknowledged, `${count} < ${acknowledged} lines`);
+    assert.ok(second === lines("second", count), "the second differs");
   });
 });
 
@@ -52,10 +49,8 @@ Deno.test("agent killed with -9 and restarted under a running produce: nothing i
     const produced = await producing;
     assert.equal(produced.code, 0, produced.stderr);
     const read = await workspace.run(["consume", ...restarted.address]);
-    promised(() => {
-      assert.equal(read.stdout.length, input.length);
-      assert.ok(read.stdout === input, "what came back is not what went in");
-    });
+    assert.equal(read.stdout.length, input.length);
+    assert.ok(read.stdout === input, "what came back is not what went in");
   });
 });
 

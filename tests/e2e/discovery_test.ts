@@ -5,13 +5,8 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import {
-  allOf,
-  dnsmasq,
-  haproxy,
-  nginx,
-  testWith,
-} from "../interop/programs.ts";
+import { dnsmasq, haproxy, nginx } from "../interop/programs.ts";
+import { allOf, testWith } from "../support/requirements.ts";
 import { Cluster } from "./support/cluster.ts";
 import { NameServer } from "./support/name_server.ts";
 import { Network, networkObstacle } from "./support/network.ts";

@@ -4,19 +4,12 @@
  * does all that the page on deploying says.
  */
 import assert from "node:assert/strict";
-import {
-  allOf,
-  dnsmasq,
-  etcd,
-  helmProgram,
-  kubernetes,
-  testWith,
-} from "../interop/programs.ts";
+import { dnsmasq, etcd, helmProgram, kubernetes } from "../interop/programs.ts";
+import { allOf, testWith } from "../support/requirements.ts";
 import { CLIENT, DNS, Kubernetes } from "./support/kubernetes/cluster.ts";
 import { askLog } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
 import { Network, networkObstacle } from "./support/network.ts";
-import { promised } from "../support/promise.ts";
 import { readNode } from "./support/read_node.ts";
 import { until, Workspace } from "./support/process.ts";
 
@@ -79,7 +72,7 @@ async function operate(kubernetes: Kubernetes): Promise<void> {
   await kubernetes.install({ ...values, replicas: 5 });
   await untilVoters(kubernetes);
   const kept = await readNode(kubernetes, "proglog-0");
-  promised(() => assert.deepEqual(kept, history));
+  assert.deepEqual(kept, history);
 }
 
 function evictAll(kubernetes: Kubernetes): Promise<boolean[]> {

@@ -4,12 +4,8 @@
  * a cluster in its life.
  */
 import assert from "node:assert/strict";
-import {
-  allOf,
-  overlayMounts,
-  systemdAnalyze,
-  testWith,
-} from "../interop/programs.ts";
+import { overlayMounts, systemdAnalyze } from "../interop/programs.ts";
+import { allOf, testWith } from "../support/requirements.ts";
 import { Machines } from "./support/machines.ts";
 import { shellBlocksOf } from "./support/page_commands.ts";
 import { until } from "./support/process.ts";

@@ -12,7 +12,6 @@
  */
 import assert from "node:assert/strict";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
-import { promised } from "../support/promise.ts";
 import { Archive, contentsOf, type Expected, produce } from "./archive.ts";
 
 const ARCHIVES = [...Deno.readDirSync(import.meta.dirname ?? ".")]
@@ -73,10 +72,10 @@ async function check(
 ): Promise<void> {
   await using client = await archive.client(agents);
   const found = await contentsOf(client);
-  promised(() => assert.deepEqual(found, { logs, cursors }));
+  assert.deepEqual(found, { logs, cursors });
   for (const { offset, ...request } of repeated) {
     const answered = await produce(client, request);
-    promised(() => assert.equal(answered, offset));
+    assert.equal(answered, offset);
   }
   await Promise.all(agents.map((agent) => agent.end("SIGTERM")));
 }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Workspace } from "../e2e/support/process.ts";
 import { chromium as playwright } from "playwright-core";
+import { testWith } from "../support/requirements.ts";
 import {
   CHROMIUM,
   chromium,
@@ -11,7 +12,6 @@ import {
   here,
   nginx,
   PYTHON,
-  testWith,
 } from "./programs.ts";
 
 const ROOT = join(here, "../..");

@@ -6,8 +6,9 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Workspace } from "../e2e/support/process.ts";
+import { allOf, testWith } from "../support/requirements.ts";
 import { inChromium } from "./in_chromium.ts";
-import { allOf, chromium, durableStreams, testWith } from "./programs.ts";
+import { chromium, durableStreams } from "./programs.ts";
 
 const PROGRAM = `
 import { DurableStream, IdempotentProducer, stream } from "@durable-streams/client";

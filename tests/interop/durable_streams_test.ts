@@ -7,7 +7,8 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";
-import { durableStreams, testWith } from "./programs.ts";
+import { testWith } from "../support/requirements.ts";
+import { durableStreams } from "./programs.ts";
 
 const RUNNER = `
 import { readFileSync } from "node:fs";

@@ -1,15 +1,10 @@
 /** grpc-js on Node as client of our server, over mutual TLS. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { testWith } from "../support/requirements.ts";
 import { makeTestCertificates } from "../support/test_certificates.ts";
 import { startInteropServer } from "./interop_server.ts";
-import {
-  grpcJsEnvironment,
-  here,
-  nodeGrpcJs,
-  runChecks,
-  testWith,
-} from "./programs.ts";
+import { grpcJsEnvironment, here, nodeGrpcJs, runChecks } from "./programs.ts";
 
 for (const responseCompression of ["identity", "gzip"] as const) {
   testWith(

@@ -7,8 +7,9 @@ import { Metadata } from "../../net/grpc/metadata.ts";
 import { STATUS, StatusError } from "../../net/grpc/status.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { startChild } from "../support/child.ts";
+import { testWith } from "../support/requirements.ts";
 import { makeTestCertificates } from "../support/test_certificates.ts";
-import { grpcJsEnvironment, here, nodeGrpcJs, testWith } from "./programs.ts";
+import { grpcJsEnvironment, here, nodeGrpcJs } from "./programs.ts";
 
 const at = (name: string) => `/test.v1.Echo/${name}`;
 const text = (value: string) => new TextEncoder().encode(value);

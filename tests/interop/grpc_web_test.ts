@@ -5,8 +5,9 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Workspace } from "../e2e/support/process.ts";
+import { allOf, testWith } from "../support/requirements.ts";
 import { inChromium } from "./in_chromium.ts";
-import { allOf, chromium, grpcWeb, testWith } from "./programs.ts";
+import { chromium, grpcWeb } from "./programs.ts";
 
 /** Messages are bytes: `record { value: "hi" }`, and `at_end: AT_END_STOP`. */
 const PROGRAM = `

@@ -18,8 +18,8 @@ import {
   type Values,
 } from "../support/kubernetes/chart.ts";
 import { ControlPlane } from "../support/kubernetes/control_plane.ts";
+import { allOf, testWith } from "../support/requirements.ts";
 import {
-  allOf,
   curl,
   etcd,
   helmProgram,
@@ -28,7 +28,6 @@ import {
   namespaces,
   PYTHON,
   pythonSeccomp,
-  testWith,
 } from "./programs.ts";
 
 const DAY_MS = 86_400_000;

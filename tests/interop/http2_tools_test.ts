@@ -3,9 +3,10 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { frameMessage } from "../../net/grpc/framing.ts";
 import { startChild } from "../support/child.ts";
+import { testWith } from "../support/requirements.ts";
 import { makeTestCertificates } from "../support/test_certificates.ts";
 import { startInteropServer } from "./interop_server.ts";
-import { curl, h2load, here, testWith } from "./programs.ts";
+import { curl, h2load, here } from "./programs.ts";
 
 async function run(command: string, args: string[]): Promise<string> {
   const { stdout, stderr, code } = await new Deno.Command(command, { args })

@@ -6,7 +6,8 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { packClient } from "../../scripts/pack.ts";
 import { Workspace } from "../e2e/support/process.ts";
-import { here, nodeOfNpm, testWith } from "./programs.ts";
+import { testWith } from "../support/requirements.ts";
+import { here, nodeOfNpm } from "./programs.ts";
 
 const README = join(here, "../../net/client/README.md");
 const node = nodeOfNpm();

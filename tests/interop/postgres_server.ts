@@ -23,8 +23,8 @@ function programs(): string | undefined {
 export function postgresql() {
   return {
     name: "PostgreSQL",
-    isHere: programs() !== undefined,
-    package: "apt-get install postgresql",
+    isMet: programs() !== undefined,
+    remedy: "apt-get install postgresql",
   };
 }
 

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { program, until, Workspace } from "../e2e/support/process.ts";
 import { blocksOf } from "../support/code_blocks.ts";
-import { testWith } from "./programs.ts";
+import { testWith } from "../support/requirements.ts";
 import { postgresql, PostgresServer } from "./postgres_server.ts";
 
 async function fileInPage(name: string): Promise<string> {

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { isThere } from "../../net/os/files.ts";
+import { succeeds } from "../support/requirements.ts";
 import { THREAD_ID } from "../support/thread_id.ts";
 
 const GRPC_JS = ["@grpc/grpc-js@1.14.7", "@grpc/proto-loader@0.8.0"];
@@ -12,75 +13,35 @@ const GRPC_JS = ["@grpc/grpc-js@1.14.7", "@grpc/proto-loader@0.8.0"];
 /** A namespace that is made to see whether it can be. */
 const PROBE = `probe-${THREAD_ID}`;
 
-/** Runs a test only where the program works, and says loudly where it does not. */
-export function testWith(
-  program: Program,
-  name: string,
-  run: (context: Deno.TestContext) => Promise<void>,
-): void {
-  if (!program.isHere) {
-    const line =
-      `SKIPPED "${name}": ${program.name} is missing (${program.package})\n`;
-    Deno.stderr.writeSync(new TextEncoder().encode(line));
-  }
-  Deno.test({ name, ignore: !program.isHere, fn: run });
-}
-
-interface Program {
-  readonly name: string;
-  readonly isHere: boolean;
-  readonly package: string;
-}
-
-/** For a test that needs all of them; names those that are missing. */
-export function allOf(...programs: readonly Program[]): Program {
-  const missing = programs.filter(({ isHere }) => !isHere);
-  return {
-    name: missing.map(({ name }) => name).join(", "),
-    isHere: missing.length === 0,
-    package: missing.map((one) => one.package).join("; "),
-  };
-}
-
-function works(command: string, args: string[]): boolean {
-  try {
-    return new Deno.Command(command, { args, stdout: "null", stderr: "null" })
-      .outputSync().success;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return false;
-    throw error;
-  }
-}
-
 export function promtool() {
   return {
     name: "promtool",
-    isHere: works("promtool", ["--version"]),
-    package: "apt-get install prometheus",
+    isMet: succeeds("promtool", ["--version"]),
+    remedy: "apt-get install prometheus",
   };
 }
 
 export function prometheus() {
   return {
     name: "prometheus",
-    isHere: works("prometheus", ["--version"]),
-    package: "apt-get install prometheus",
+    isMet: succeeds("prometheus", ["--version"]),
+    remedy: "apt-get install prometheus",
   };
 }
 
 export function dnsmasq() {
   return {
     name: "dnsmasq",
-    isHere: works("dnsmasq", ["--version"]),
-    package: "apt-get install dnsmasq-base",
+    isMet: succeeds("dnsmasq", ["--version"]),
+    remedy: "apt-get install dnsmasq-base",
   };
 }
 
 export function helmProgram() {
   return {
     name: "helm",
-    isHere: works("helm", ["version"]),
-    package: "kubernetes-helm of conda-forge",
+    isMet: succeeds("helm", ["version"]),
+    remedy: "kubernetes-helm of conda-forge",
   };
 }
 
@@ -88,32 +49,32 @@ export function kubernetes() {
   const commands = ["kube-apiserver", "kube-controller-manager"];
   return {
     name: commands.join(" with "),
-    isHere: commands.every((command) => works(command, ["--version"])),
-    package: "kubernetes-server of conda-forge",
+    isMet: commands.every((command) => succeeds(command, ["--version"])),
+    remedy: "kubernetes-server of conda-forge",
   };
 }
 
 export function etcd() {
   return {
     name: "etcd",
-    isHere: works("etcd", ["--version"]),
-    package: "apt-get install etcd-server",
+    isMet: succeeds("etcd", ["--version"]),
+    remedy: "apt-get install etcd-server",
   };
 }
 
 export function systemdAnalyze() {
   return {
     name: "systemd-analyze",
-    isHere: works("systemd-analyze", ["--version"]),
-    package: "apt-get install systemd",
+    isMet: succeeds("systemd-analyze", ["--version"]),
+    remedy: "apt-get install systemd",
   };
 }
 
 export function groff() {
   return {
     name: "groff",
-    isHere: works("groff", ["--version"]),
-    package: "apt-get install groff-base",
+    isMet: succeeds("groff", ["--version"]),
+    remedy: "apt-get install groff-base",
   };
 }
 
@@ -122,24 +83,24 @@ export function ownProc() {
   const mount = ["mount", "-t", "proc", "-o", "subset=pid", "proc", "/proc"];
   return {
     name: "the right to mount /proc",
-    isHere: works("unshare", ["--mount", ...mount]),
-    package: "run it as root",
+    isMet: succeeds("unshare", ["--mount", ...mount]),
+    remedy: "run it as root",
   };
 }
 
 export function pythonSeccomp() {
   return {
     name: "python3 with seccomp",
-    isHere: works(PYTHON, ["-c", "import seccomp"]),
-    package: "apt-get install python3-seccomp",
+    isMet: succeeds(PYTHON, ["-c", "import seccomp"]),
+    remedy: "apt-get install python3-seccomp",
   };
 }
 
 export function haproxy() {
   return {
     name: "haproxy",
-    isHere: works("haproxy", ["-v"]),
-    package: "apt-get install haproxy",
+    isMet: succeeds("haproxy", ["-v"]),
+    remedy: "apt-get install haproxy",
   };
 }
 
@@ -147,24 +108,24 @@ export function nginx() {
   const module = "/usr/lib/nginx/modules/ngx_stream_module.so";
   return {
     name: "nginx with its module stream",
-    isHere: works("nginx", ["-v"]) && isThere(module),
-    package: "apt-get install nginx libnginx-mod-stream",
+    isMet: succeeds("nginx", ["-v"]) && isThere(module),
+    remedy: "apt-get install nginx libnginx-mod-stream",
   };
 }
 
 export function h2load() {
   return {
     name: "h2load",
-    isHere: works("h2load", ["--version"]),
-    package: "apt-get install nghttp2-client",
+    isMet: succeeds("h2load", ["--version"]),
+    remedy: "apt-get install nghttp2-client",
   };
 }
 
 export function curl() {
   return {
     name: "curl",
-    isHere: works("curl", ["--version"]),
-    package: "apt-get install curl",
+    isMet: succeeds("curl", ["--version"]),
+    remedy: "apt-get install curl",
   };
 }
 
@@ -173,21 +134,21 @@ export const CHROMIUM = "/usr/bin/chromium";
 export function chromium() {
   return {
     name: "Chromium",
-    isHere: works(CHROMIUM, ["--version"]),
-    package: "apt-get install chromium",
+    isMet: succeeds(CHROMIUM, ["--version"]),
+    remedy: "apt-get install chromium",
   };
 }
 
 export function golang() {
-  const hasPackages = works("test", [
+  const hasPackages = succeeds("test", [
     "-d",
     "/usr/share/gocode/src/google.golang.org/grpc",
   ]);
   return {
     name: "go with grpc",
-    isHere: works("go", ["version"]) && works("protoc", ["--version"]) &&
+    isMet: succeeds("go", ["version"]) && succeeds("protoc", ["--version"]) &&
       hasPackages,
-    package:
+    remedy:
       "apt-get install golang-go protobuf-compiler protoc-gen-go-1-3 golang-google-grpc-dev",
   };
 }
@@ -197,26 +158,26 @@ export const PYTHON = "/usr/bin/python3";
 export function python() {
   return {
     name: "python3",
-    isHere: works(PYTHON, ["--version"]),
-    package: "apt-get install python3",
+    isMet: succeeds(PYTHON, ["--version"]),
+    remedy: "apt-get install python3",
   };
 }
 
 export function pythonGrpc() {
   return {
     name: "python3 with grpcio",
-    isHere: works(PYTHON, ["-c", "import grpc"]),
-    package: "apt-get install python3-grpcio",
+    isMet: succeeds(PYTHON, ["-c", "import grpc"]),
+    remedy: "apt-get install python3-grpcio",
   };
 }
 
 export function namespaces() {
-  const isHere = works("ip", ["netns", "add", PROBE]) &&
-    works("ip", ["netns", "del", PROBE]);
+  const isMet = succeeds("ip", ["netns", "add", PROBE]) &&
+    succeeds("ip", ["netns", "del", PROBE]);
   return {
     name: "network namespaces",
-    isHere,
-    package: "run it as root, apt-get install iproute2",
+    isMet,
+    remedy: "run it as root, apt-get install iproute2",
   };
 }
 
@@ -226,11 +187,11 @@ export function overlayMounts() {
     "mount -t tmpfs tmpfs /run && cd /run && mkdir up work root && " +
     "mount -t overlay -o lowerdir=/,upperdir=up,workdir=work lab root";
   const inside = ["--mount", "--net", "--pid", "--fork", "--mount-proc"];
-  const isHere = works("unshare", [...inside, "sh", "-c", mount]);
+  const isMet = succeeds("unshare", [...inside, "sh", "-c", mount]);
   return {
     name: "the right to mount an overlay",
-    isHere: isHere && works("ip", ["-V"]),
-    package: "run it as root, apt-get install iproute2",
+    isMet: isMet && succeeds("ip", ["-V"]),
+    remedy: "run it as root, apt-get install iproute2",
   };
 }
 
@@ -238,8 +199,8 @@ export function overlayMounts() {
 export function nodeGrpcJs() {
   return {
     name: "node with @grpc/grpc-js",
-    isHere: works("node", ["--version"]) && installed("grpc_js", GRPC_JS),
-    package: "apt-get install nodejs npm, and the npm registry",
+    isMet: succeeds("node", ["--version"]) && installed("grpc_js", GRPC_JS),
+    remedy: "apt-get install nodejs npm, and the npm registry",
   };
 }
 
@@ -252,8 +213,8 @@ export function nodeOfNpm() {
   return {
     name: "Node 20",
     path: join(directoryOf("node20"), "node_modules/.bin/node"),
-    isHere: installed("node20", ["node@20.15"]),
-    package: "npm, and its registry with the package node@20.15",
+    isMet: installed("node20", ["node@20.15"]),
+    remedy: "npm, and its registry with the package node@20.15",
   };
 }
 
@@ -268,8 +229,8 @@ export function durableStreams() {
     name: "the suite of Durable Streams",
     directory,
     path: join(directory, "node_modules/.bin/vitest"),
-    isHere: installed("durable_streams", packages),
-    package: `nodejs, npm, and its registry with ${STREAMS_SUITE}`,
+    isMet: installed("durable_streams", packages),
+    remedy: `nodejs, npm, and its registry with ${STREAMS_SUITE}`,
   };
 }
 
@@ -280,8 +241,8 @@ export function grpcWeb() {
   return {
     name: "grpc-web",
     directory: directoryOf("grpc_web"),
-    isHere: installed("grpc_web", [GRPC_WEB]),
-    package: `npm, and its registry with ${GRPC_WEB}`,
+    isMet: installed("grpc_web", [GRPC_WEB]),
+    remedy: `npm, and its registry with ${GRPC_WEB}`,
   };
 }
 
@@ -298,7 +259,7 @@ function directoryOf(name: string): string {
 function installed(name: string, packages: readonly string[]): boolean {
   const directory = directoryOf(name);
   if (isThere(directory)) return true;
-  if (!works("npm", ["--version"])) return false;
+  if (!succeeds("npm", ["--version"])) return false;
   const own = `${directory}-${crypto.randomUUID()}`;
   Deno.mkdirSync(own, { recursive: true });
   const { success } = new Deno.Command("npm", {

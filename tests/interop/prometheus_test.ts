@@ -14,7 +14,8 @@ import {
 } from "../support/agent_in_process.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { until, Workspace } from "../e2e/support/process.ts";
-import { prometheus, promtool, testWith } from "./programs.ts";
+import { testWith } from "../support/requirements.ts";
+import { prometheus, promtool } from "./programs.ts";
 import { freePort } from "../support/free_port.ts";
 
 const HTTP = { host: "127.0.0.1", port: 0, ifTaken: "fail" } as const;

@@ -1,9 +1,10 @@
 /** Python's grpcio, gRPC's C core, as client of our server over mutual TLS. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { testWith } from "../support/requirements.ts";
 import { makeTestCertificates } from "../support/test_certificates.ts";
 import { startInteropServer } from "./interop_server.ts";
-import { here, PYTHON, pythonGrpc, runChecks, testWith } from "./programs.ts";
+import { here, PYTHON, pythonGrpc, runChecks } from "./programs.ts";
 
 for (const responseCompression of ["identity", "gzip"] as const) {
   testWith(

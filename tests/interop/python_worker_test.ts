@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { agentOptions, withAgent } from "../support/agent_in_process.ts";
-import { here, PYTHON, python, testWith } from "./programs.ts";
+import { testWith } from "../support/requirements.ts";
+import { here, PYTHON, python } from "./programs.ts";
 
 const WORKER = join(here, "../../examples/worker.py");
 

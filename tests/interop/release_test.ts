@@ -4,7 +4,8 @@ import { join } from "node:path";
 import { manPages } from "../../scripts/man_pages.ts";
 import { release, type Target } from "../../scripts/release.ts";
 import { runProgram } from "../../scripts/tarball.ts";
-import { groff, testWith } from "./programs.ts";
+import { testWith } from "../support/requirements.ts";
+import { groff } from "./programs.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const RUNTIMES = new Map<Target, Uint8Array>([

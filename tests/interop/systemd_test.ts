@@ -5,14 +5,13 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { program, until, Workspace } from "../e2e/support/process.ts";
+import { allOf, testWith } from "../support/requirements.ts";
 import {
-  allOf,
   here,
   ownProc,
   PYTHON,
   pythonSeccomp,
   systemdAnalyze,
-  testWith,
 } from "./programs.ts";
 import { freePort } from "../support/free_port.ts";
 

@@ -10,17 +10,16 @@ import { packClient } from "../../scripts/pack.ts";
 import { packProgram } from "../../scripts/pack_program.ts";
 import { runProgram } from "../../scripts/tarball.ts";
 import { blocksOf } from "../support/code_blocks.ts";
+import { allOf, testWith } from "../support/requirements.ts";
 import { Terminal } from "../support/terminal.ts";
 import { THREAD_ID } from "../support/thread_id.ts";
 import {
-  allOf,
   CHROMIUM,
   chromium,
   curl,
   namespaces,
   nodeOfNpm,
   PYTHON,
-  testWith,
 } from "./programs.ts";
 
 const node = nodeOfNpm();

@@ -8,7 +8,6 @@ import type { Cluster } from "../../e2e/support/cluster.ts";
 import { checkHistory } from "../../e2e/support/load.ts";
 import { until } from "../../e2e/support/process.ts";
 import { readNode } from "../../e2e/support/read_node.ts";
-import { promised } from "../../support/promise.ts";
 
 const PAUSE_MS = 50;
 const PATIENCE_MS = 60_000;
@@ -50,12 +49,12 @@ export class MixedLoad {
     );
     for (const name of cluster.names) {
       const history = await readNode(cluster, name);
-      promised(() => checkHistory(history, acknowledged));
+      checkHistory(history, acknowledged);
     }
     const count = acknowledged.flat().length;
     for (const reader of this.#readers) {
       const seen = await reader.finish(count);
-      promised(() => checkHistory(seen, acknowledged));
+      checkHistory(seen, acknowledged);
     }
   }
 }

@@ -1,6 +1,5 @@
 /** The section `cursors`, against a second one that only keeps a history. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   COMMIT_RESULTS,
   type CommitResult,
@@ -15,6 +14,7 @@ import { deletedLog, LOGS } from "../../../core/cluster/logs.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { CURSORS_OF_CREATOR_MAX } from "../../../core/limits.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
+import { fc } from "../../support/property.ts";
 
 const LOGS_THERE = { nextOffset: () => 0 };
 

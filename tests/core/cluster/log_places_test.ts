@@ -3,13 +3,12 @@
  * a plain list of its entries: each record is where a reader looks for it.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS, Logs } from "../../../core/cluster/logs.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { commandEntry, recordsEntry } from "../../support/committed_entry.ts";
+import { fc } from "../../support/property.ts";
 
-const SEED = 20261217;
 const ID = DEFAULT_LOG_ID;
 
 interface PlacedEntry {
@@ -145,7 +144,7 @@ Deno.test("placeOf() leads to the last entry with a record, among entries in the
         world.check();
       }
     }),
-    { seed: SEED, numRuns: 400 },
+    { numRuns: 400 },
   );
 });
 

@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { ByteReader, ByteWriter } from "../../../core/byte_codec.ts";
 import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../../core/cluster/cursors.ts";
@@ -16,6 +15,7 @@ import type { CommandResult } from "../../../core/cluster/replicated_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { commandEntry } from "../../support/committed_entry.ts";
+import { fc } from "../../support/property.ts";
 
 const JOBS = { logId: DEFAULT_LOG_ID, name: "jobs" };
 

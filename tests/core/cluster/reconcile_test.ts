@@ -4,7 +4,6 @@
  * Time is 1,000 s; ages are given backwards from there.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import type { NodeView } from "../../../core/cluster/node_view.ts";
 import { reconcile } from "../../../core/cluster/reconcile.ts";
 import {
@@ -23,6 +22,7 @@ import {
   makeConfiguration,
   type Member,
 } from "../../../core/raft/configuration.ts";
+import { fc } from "../../support/property.ts";
 
 const NOW_MS = 1_000_000;
 const HOUR_MS = 3_600_000;

@@ -4,7 +4,6 @@
  */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { allocateWindow, byteWindow } from "../../../core/bytes.ts";
 import {
   type LogId,
@@ -28,9 +27,8 @@ import {
   decodeSegmentHeader,
   encodeSegmentHeader,
 } from "../../../core/log/segment_header.ts";
+import { fc } from "../../support/property.ts";
 import { recordsOf } from "./support/log_fixture.ts";
-
-const SEED = 20_240;
 
 const anyEntry = fc.record({
   index: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }).map(logIndex),
@@ -80,7 +78,6 @@ Deno.test("encodeEntry() and decodeEntries() are each other's inverse", () => {
       }));
       assert.deepEqual(decoded.entries, expected);
     }),
-    { seed: SEED },
   );
 });
 
@@ -101,7 +98,6 @@ Deno.test("checkPlacedEntry() refuses every change of one byte", () => {
         assert.ok(!checkPlacedEntry(window, range, place).ok);
       },
     ),
-    { seed: SEED },
   );
 });
 
@@ -110,7 +106,6 @@ Deno.test("checkEntry() never throws on arbitrary bytes", () => {
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       assert.ok(!checkEntry(byteWindow(bytes), 0, bytes.length).ok);
     }),
-    { seed: SEED },
   );
 });
 

@@ -1,10 +1,10 @@
 /** Entries that are read bit by bit: what is read, what is held, what is checked. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
+import { fc } from "../../support/property.ts";
 import {
   appendCount,
   entryFor,
@@ -12,7 +12,6 @@ import {
   nextOffsetOf,
 } from "./support/log_fixture.ts";
 
-const SEED = 4_711;
 const HEADROOM = 41;
 
 function sized(lengths: readonly number[]) {
@@ -77,7 +76,7 @@ Deno.test("read() gives any part of a large entry, in any order", async () => {
         }
       },
     ),
-    { seed: SEED, numRuns: 15 },
+    { numRuns: 15 },
   );
 });
 

@@ -3,13 +3,13 @@
  * without a gap, however they lie between those of others.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { type LogId, logIndex, offset, term } from "../../../core/ids.ts";
 import { decodeEntries, type EntryHeader } from "../../../core/log/entry.ts";
 import type { Log } from "../../../core/log/log.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import type { RecordSpan } from "../../../core/log/size_search.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
+import { fc } from "../../support/property.ts";
 import {
   entryFor,
   newLog,
@@ -17,7 +17,6 @@ import {
   readValues,
 } from "./support/log_fixture.ts";
 
-const SEED = 20_250;
 const text = new TextDecoder();
 
 const id = (number: number) => number as LogId;
@@ -158,7 +157,7 @@ Deno.test("partsBack() knows the bytes of each log, and where its newest begin",
         await reopened.close();
       },
     ),
-    { seed: SEED, numRuns: 60 },
+    { numRuns: 60 },
   );
 });
 
@@ -182,7 +181,7 @@ Deno.test("read() gives each of many logs its own records, in order", async () =
         await reopened.close();
       },
     ),
-    { seed: SEED, numRuns: 150 },
+    { numRuns: 150 },
   );
 });
 

@@ -3,12 +3,11 @@
  */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../../core/ids.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
+import { fc } from "../../support/property.ts";
 import { entryFor, newLog } from "./support/log_fixture.ts";
 
-const SEED = 20_242;
 const text = new TextDecoder();
 
 const anyEntry = fc.record({
@@ -73,6 +72,6 @@ Deno.test("read() returns what was appended, whatever is asked for", async () =>
         }
       },
     ),
-    { seed: SEED, numRuns: 300 },
+    { numRuns: 300 },
   );
 });

@@ -4,7 +4,6 @@
  */
 
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { concatBytes } from "../../../core/bytes.ts";
 import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
 import {
@@ -14,8 +13,8 @@ import {
   RecordCursor,
   skipRecords,
 } from "../../../core/log/record_walk.ts";
+import { fc } from "../../support/property.ts";
 
-const SEED = 20_241;
 const PLAIN = { noNullPrototype: true } as const;
 const bytes = fc.uint8Array({ maxLength: 200 });
 const anyRecord = fc.record({
@@ -45,7 +44,6 @@ Deno.test("encodeRecords() and decodeRecords() are each other's inverse", () => 
       assert.equal(check.longestBytes, longestBytes);
       assert.deepEqual(decodeRecords(encoded), records);
     }),
-    { seed: SEED },
   );
 });
 
@@ -60,7 +58,6 @@ Deno.test("skipRecords() finds where each record begins", () => {
       const end = skipRecords(encoded, 0, records.length);
       assert.equal(end, encoded.length);
     }),
-    { seed: SEED },
   );
 });
 
@@ -81,7 +78,7 @@ Deno.test("checkRecords() never throws and counts what it accepts", () => {
         assert.equal(skipRecords(encoded, 0, check.count), encoded.length);
       }
     }),
-    { seed: SEED, numRuns: 2_000 },
+    { numRuns: 2_000 },
   );
 });
 

@@ -1,9 +1,9 @@
 /** A tailed file reads as the file below it, whatever was written and cut. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import type { DiskFile } from "../../../core/env.ts";
 import { TailedFile } from "../../../core/log/segment.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
+import { fc } from "../../support/property.ts";
 
 const KIB = 1024;
 

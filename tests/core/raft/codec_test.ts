@@ -3,7 +3,6 @@
  * another valid message or `corrupt`, never anything else.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { concatBytes } from "../../../core/bytes.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { logIndex, term } from "../../../core/ids.ts";
@@ -23,6 +22,7 @@ import type {
   ReceivedEntry,
   Vote,
 } from "../../../core/raft/messages.ts";
+import { fc } from "../../support/property.ts";
 
 const ENTRY_SIZE_BYTES = 3;
 const numbers = fc.maxSafeNat();

@@ -3,10 +3,10 @@
  * before and after the runtime has written what it was told.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { type LogIndex, logIndex, term } from "../../../core/ids.ts";
 import { EntryLog } from "../../../core/raft/entry_log.ts";
 import type { HardState } from "../../../core/raft/ready.ts";
+import { fc } from "../../support/property.ts";
 import { MemoryLog } from "./support/memory_log.ts";
 
 const READY = { number: 1, sinceMs: 0, hardState: undefined };

@@ -3,12 +3,12 @@
  * subsets of voters.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   countVotes,
   majority,
   reachedByMajority,
 } from "../../../core/raft/quorum.ts";
+import { fc } from "../../support/property.ts";
 
 const voterSets = fc.uniqueArray(
   fc.constantFrom(..."abcdefg"),

@@ -5,11 +5,11 @@
  * must hold (tests/sim/raft/checker.ts). Failures print fast-check's seed and path.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { logIndex } from "../../../core/ids.ts";
 import type { Message } from "../../../core/raft/messages.ts";
 import { Checker } from "../../sim/raft/checker.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { fc } from "../../support/property.ts";
 import { MemoryNode } from "./support/memory_node.ts";
 
 const STEPS_MAX = 1_500;

@@ -1,10 +1,10 @@
 /** The queue sends the right messages, the right number of times. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   BroadcastQueue,
   transmissionsMax,
 } from "../../../core/swim/broadcast_queue.ts";
+import { fc } from "../../support/property.ts";
 
 const BUDGET = { overheadBytes: 2, limitBytes: 100, countMax: 10 };
 

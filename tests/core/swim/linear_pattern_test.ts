@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { compileLinear } from "../../../core/swim/serf/linear_pattern.ts";
+import { fc } from "../../support/property.ts";
 
 Deno.test("compileLinear() fits what the language's own engine fits", () => {
   const atom = fc.constantFrom(

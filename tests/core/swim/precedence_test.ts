@@ -1,6 +1,5 @@
 /** The order of claims is a lattice, and tables that obey it agree. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   type Claim,
   compareClaims,
@@ -8,6 +7,7 @@ import {
   refutingIncarnation,
 } from "../../../core/swim/precedence.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { fc } from "../../support/property.ts";
 import { ScriptedNode } from "./scripted_node.ts";
 
 const claim: fc.Arbitrary<Claim> = fc.record({

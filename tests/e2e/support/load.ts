@@ -5,7 +5,6 @@
  */
 import assert from "node:assert/strict";
 import type { Cluster } from "./cluster.ts";
-import { promised } from "../../support/promise.ts";
 import { until, type Workspace } from "./process.ts";
 import { readNode } from "./read_node.ts";
 
@@ -95,14 +94,14 @@ export class Load {
     );
     const [first = "", ...others] = names;
     const history = await readNode(this.#cluster, first);
-    promised(() => checkHistory(history, acknowledged));
+    checkHistory(history, acknowledged);
     for (const name of others) {
       const same = await readNode(this.#cluster, name);
-      promised(() => assertSame(same, history, name));
+      assertSame(same, history, name);
     }
     for (const consumer of this.#consumers) {
       const seen = await consumer.finish(history.length);
-      promised(() => assertSame(seen, history, "a consumer"));
+      assertSame(seen, history, "a consumer");
     }
     return history;
   }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import * as fc from "fast-check";
 import { readDer, readNames } from "../../../net/auth/certificate_identity.ts";
+import { fc } from "../../support/property.ts";
 
 function summary(hex: string): string | undefined {
   return readDer(Uint8Array.fromHex(hex))

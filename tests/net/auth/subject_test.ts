@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import * as fc from "fast-check";
 import { identityOf, PEER_URI } from "../../../net/auth/subject.ts";
 import {
   type CertificateRequest,
   makeCertificate,
 } from "../../../net/auth/x509/make.ts";
+import { fc } from "../../support/property.ts";
 
 function rawOf(request: Partial<CertificateRequest>): Uint8Array {
   const made = makeCertificate({

@@ -1,7 +1,7 @@
 /** What a record can do to the page that shows it. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { makeFilter, rowsOf } from "../../../net/console/ui/rows.ts";
+import { fc } from "../../support/property.ts";
 
 function prettyOf(text: string): string {
   const record = { value: btoa(text), key: "", timestampMs: "0", headers: [] };

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { DeadlineQueue } from "../../../net/grpc/call_times.ts";
+import { fc } from "../../support/property.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
 Deno.test("add() fires each deadline once, never early, at most a tick late", () => {

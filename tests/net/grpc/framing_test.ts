@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import fc from "fast-check";
 import {
   type Encoding,
   frameMessage,
@@ -8,6 +7,7 @@ import {
   writePrefix,
 } from "../../../net/grpc/framing.ts";
 import { STATUS, StatusError } from "../../../net/grpc/status.ts";
+import { fc } from "../../support/property.ts";
 
 function decodeAll(decoder: MessageDecoder, chunk: Uint8Array): Uint8Array[] {
   const messages: Uint8Array[] = [];

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { ProglogError } from "../../../core/errors.ts";
 import { Metadata } from "../../../net/grpc/metadata.ts";
+import { fc } from "../../support/property.ts";
 
 Deno.test("get() finds names without regard to case", () => {
   const metadata = Metadata.of({ "Trace-Id": "abc" });

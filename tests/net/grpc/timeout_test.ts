@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { formatTimeout, parseTimeout } from "../../../net/grpc/request_head.ts";
+import { fc } from "../../support/property.ts";
 
 for (
   const [text, expected] of [

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { IdTable } from "../../../net/http2/mod.ts";
+import { fc } from "../../support/property.ts";
 
 Deno.test("IdTable is a Map, for any ids in any order", () => {
   // Few distinct ids, some with the same home, so that runs form and break.

@@ -1,6 +1,5 @@
 /** Properties of whole connections: chunking does not matter, nothing is lost or invented. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   createClientConnection,
   createServerConnection,
@@ -8,6 +7,7 @@ import {
   type Http2Connection,
   type Http2Event,
 } from "../../../net/http2/mod.ts";
+import { fc } from "../../support/property.ts";
 import { makeCorpus } from "./support/fuzz.ts";
 import {
   makePair,

@@ -1,6 +1,5 @@
 /** Requests that no client of ours makes: each is refused, none is our fault. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   StatusError,
   type StatusName,
@@ -17,6 +16,7 @@ import {
 } from "../../../net/rpc/log_messages.ts";
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
 import { makeLogService } from "../../support/log_service.ts";
+import { fc } from "../../support/property.ts";
 import { threadCpuMs } from "../../support/thread_cpu.ts";
 
 const UNARY = [

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { checkParts, valuesIn } from "../../../net/rpc/json_parts.ts";
+import { fc } from "../../support/property.ts";
 
 for (
   const [json, count] of [

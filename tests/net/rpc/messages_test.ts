@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
 import {
   AtEnd,
   Consistency,
@@ -23,6 +22,7 @@ import {
   encodeProduceResponse,
   prependConsumeHead,
 } from "../../../net/rpc/log_messages.ts";
+import { fc } from "../../support/property.ts";
 
 const numbers = fc.maxSafeNat();
 const values = fc.uint8Array({ maxLength: 300 });

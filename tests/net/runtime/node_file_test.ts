@@ -1,6 +1,5 @@
 /** The file that says who a node is: whole, broken, and not there. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   drawClusterId,
   isOlderCluster,
@@ -8,6 +7,7 @@ import {
 import { NodeFile } from "../../../net/runtime/node_file.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { fc } from "../../support/property.ts";
 
 const DIRECTORY = "/data";
 const PATH = `${DIRECTORY}/node`;

@@ -1,6 +1,5 @@
 /** What the vectors do not show: dialects, limits, and bytes in any pieces. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   encodeIndirectPing,
   encodeUserStream,
@@ -18,6 +17,7 @@ import {
   type PushPullNode,
 } from "../../../../core/swim/wire/push_pull_codec.ts";
 import { StreamReader } from "../../../../core/swim/wire/stream_reader.ts";
+import { fc } from "../../../support/property.ts";
 
 const PLAIN = {
   label: new Uint8Array(0),

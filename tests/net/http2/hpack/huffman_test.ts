@@ -1,11 +1,11 @@
 /** The Huffman code: known codes of RFC 7541 appendix B, padding rules, round trips. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   huffmanLength,
   readHuffman,
   writeHuffman,
 } from "../../../../net/http2/hpack/primitives.ts";
+import { fc } from "../../../support/property.ts";
 import { fromHex, toHex } from "./hex.ts";
 
 function encode(text: string): Uint8Array {

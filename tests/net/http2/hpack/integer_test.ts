@@ -1,11 +1,11 @@
 /** HPACK integers: RFC 7541 appendix C.1, bounds, and round trips. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   INTEGER_MAX,
   readInteger,
   writeInteger,
 } from "../../../../net/http2/hpack/primitives.ts";
+import { fc } from "../../../support/property.ts";
 import { fromHex, toHex } from "./hex.ts";
 
 function read(hex: string, prefixBits: number): number {

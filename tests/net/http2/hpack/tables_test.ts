@@ -1,11 +1,11 @@
 /** Encoder and decoder together: tables stay in step, remembered blocks stay right. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import {
   HpackDecoder,
   HpackEncoder,
 } from "../../../../net/http2/hpack/codec.ts";
 import type { HeaderField, HeaderList } from "../../../../net/http2/mod.ts";
+import { fc } from "../../../support/property.ts";
 import { REQUEST_HEAD } from "../support/pair.ts";
 import { fromHex, toHex } from "./hex.ts";
 

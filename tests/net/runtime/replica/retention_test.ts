@@ -1,6 +1,5 @@
 /** What each log of a group keeps, on a clock of the test. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { encodeCursorCommand } from "../../../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../../../core/cluster/cursors.ts";
 import {
@@ -15,6 +14,7 @@ import type {
   Forgotten,
   ReplicaOptions,
 } from "../../../../net/runtime/replica/types.ts";
+import { fc } from "../../../support/property.ts";
 import {
   createLog,
   ReplicaWorld,
@@ -299,7 +299,7 @@ Deno.test("whatever the sizes and ages, what is within both limits stays and all
       fc.constantFrom<"own" | "agents">("own", "agents"),
       checkKept,
     ),
-    { seed: 7, numRuns: 60 },
+    { numRuns: 60 },
   );
 });
 

@@ -1,6 +1,5 @@
 /** Frames, the queue before them and the hello, as bytes. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { concatBytes } from "../../../../core/bytes.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import {
@@ -22,6 +21,7 @@ import {
   MESSAGE_MAX_BYTES,
 } from "../../../../net/transport/peer/link_limits.ts";
 import { FrameQueue } from "../../../../net/transport/peer/frame_queue.ts";
+import { fc } from "../../../support/property.ts";
 
 /** What a peer reads out of chunks: messages, and pings between them. */
 function read(chunks: readonly Uint8Array[]): (Uint8Array | "ping")[] {

@@ -1,6 +1,5 @@
 /** Term, vote and identity on a disk that tears and rots. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
 import { makeDirectoryDurably } from "../../../../../core/directories.ts";
 import { isProglogError } from "../../../../../core/errors.ts";
 import { logIndex, type Term, term } from "../../../../../core/ids.ts";
@@ -10,6 +9,7 @@ import {
 } from "../../../../../net/runtime/replica/stored/state_file.ts";
 import { MemoryDisk } from "../../../../support/memory_disk.ts";
 import { SeededRandom } from "../../../../sim/world/random.ts";
+import { fc } from "../../../../support/property.ts";
 import { ReplicaWorld } from "../support/replica_world.ts";
 
 const DIRECTORY = "/data";

@@ -2,10 +2,10 @@
  * Writes `net/rpc/gen` from `net/rpc/proto`: message code by protoc-gen-es and
  * the descriptor set that server reflection answers from. With `--check` it
  * writes nothing and exits 1 if the files in the tree differ. Refuses protos that
- * would break the clients of the released version (released.ts).
+ * would break the clients of a released version (released.ts).
  */
 import { join, relative } from "node:path";
-import { NO_HISTORY, releasedSources } from "./released.ts";
+import { missingHistory, releasedSources, RELEASES } from "./released.ts";
 
 const ROOT = new URL("..", import.meta.url).pathname;
 const PROTOS = "net/rpc/proto";
@@ -36,12 +36,15 @@ async function main(): Promise<void> {
 }
 
 async function compareWithReleased(): Promise<void> {
-  const released = await releasedSources();
-  if (released === undefined) {
-    say(`SKIPPED: the comparison with the released protos: ${NO_HISTORY}`);
-    return;
+  for (const release of RELEASES) {
+    const sources = await releasedSources(release);
+    if (sources === undefined) {
+      const reason = missingHistory(release);
+      say(`SKIPPED: the comparison with the released protos: ${reason}`);
+      continue;
+    }
+    await buf(["breaking", ".", "--against", join(sources, PROTOS)]);
   }
-  await buf(["breaking", ".", "--against", join(released, PROTOS)]);
 }
 
 async function generate(into: string): Promise<void> {

@@ -1,23 +1,18 @@
 /**
- * A first start of three agents of which some run the released version: these
- * publish no first voters, and give no vote without a log.
+ * The first start of three agents, some of which run a released version. Agents
+ * of 0.1.0 publish no initial voters and do not vote until they have a log.
  */
 import assert from "node:assert/strict";
 import { VERSION } from "../../net/version.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { program, Workspace } from "../e2e/support/process.ts";
-import { findReleased } from "./support/released_program.ts";
-
-const released = await findReleased("bootstrap_test.ts");
+import { testWithEachRelease } from "./support/released_program.ts";
 
 for (const count of [1, 2]) {
-  Deno.test({
-    name:
-      `--bootstrap-expect 3 with ${count} of three agents of the released version forms one cluster`,
-    ignore: released === undefined,
-    fn: () =>
+  testWithEachRelease(
+    `--bootstrap-expect 3 with ${count} of three agents of a release forms one cluster`,
+    (released) =>
       Workspace.use(async (workspace) => {
-        assert.ok(released);
         const older = ["node-1", "node-2"].slice(0, count);
         const cluster = await Cluster.prepare(workspace, {
           program: (name) =>
@@ -33,11 +28,13 @@ for (const count of [1, 2]) {
         );
         await cluster.untilVoters(cluster.names);
         assert.equal(await cluster.run("produce", "one"), "0\n");
-        const versions = `0.1.0 on ${older.join(", ")}, ${VERSION} on `;
+        const versions = `${released.version} on ${
+          older.join(", ")
+        }, ${VERSION} on `;
         for (const verb of ["status", "doctor"]) {
           const { stdout } = await workspace.run([verb, ...cluster.addresses]);
           assert.ok(stdout.includes(versions), stdout);
         }
       }),
-  });
+  );
 }

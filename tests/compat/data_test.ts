@@ -12,19 +12,16 @@ import {
   Workspace,
 } from "../e2e/support/process.ts";
 import { readKept } from "../e2e/support/read_node.ts";
-import { findReleased } from "./support/released_program.ts";
+import { testWithEachRelease } from "./support/released_program.ts";
 import { runVerbs } from "./support/run_verbs.ts";
 import { TODAY } from "./support/surface.ts";
 
-const released = await findReleased("data_test.ts");
-
-Deno.test({
-  name: "a log of the embedded engine is read and continued by both versions",
-  ignore: released === undefined,
-  fn: async () => {
+testWithEachRelease(
+  "a log of the embedded engine is read and continued by both versions",
+  async (released) => {
     const directory = await Deno.makeTempDir({ prefix: "proglog_compat_" });
     try {
-      const path = join(released?.sources ?? "", "examples/embedded_log.ts");
+      const path = join(released.sources, "examples/embedded_log.ts");
       const then: typeof today = await import(path);
       await then.appendAndRead(directory, ["a"]);
       await today.appendAndRead(directory, ["b"]);
@@ -34,18 +31,16 @@ Deno.test({
       await Deno.remove(directory, { recursive: true });
     }
   },
-});
+);
 
 const SEGMENT_BYTES = 64 * 1024;
 const LINES = Array.from({ length: 110 }, (_, n) => `${n}`.padEnd(1_000, "."));
 const KEPT_FROM = 100;
 
-Deno.test({
-  name: "a new member has all from a leader of the other version",
-  ignore: released === undefined,
-  fn: () =>
+testWithEachRelease(
+  "a new member has all from a leader of the other version",
+  (released) =>
     Workspace.use(async (workspace) => {
-      assert.ok(released);
       const isToday = (name: string) => name === "node-2";
       const cluster = await Cluster.prepare(workspace, {
         program: (name) => isToday(name) ? program() : released.program,
@@ -66,14 +61,12 @@ Deno.test({
       await cluster.untilVoters(cluster.names);
       await assertSent(cluster, "node-3");
     }),
-});
+);
 
-Deno.test({
-  name: "a backup of either version is restored by the other",
-  ignore: released === undefined,
-  fn: () =>
+testWithEachRelease(
+  "a backup of either version is restored by the other",
+  (released) =>
     Workspace.use(async (workspace) => {
-      assert.ok(released);
       const versions = [
         {
           name: "released",
@@ -106,7 +99,7 @@ Deno.test({
         assert.deepEqual([cursor.cursor, cursor.next_offset], ["billing", 1]);
       }
     }),
-});
+);
 
 /** It has the end of the log, and the beginning never came to it. */
 async function assertSent(cluster: Cluster, name: string): Promise<void> {

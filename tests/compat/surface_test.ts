@@ -1,25 +1,30 @@
 /**
- * What others rely on is still there: all that surface_*.txt has of the released
- * version, which nobody has to run for that. What has come since is free.
+ * Checks that everything listed in surface_*.txt still exists. Additions are
+ * allowed. This test does not run the releases, so it needs no git history.
  */
 import assert from "node:assert/strict";
+import { RELEASES } from "../../scripts/released.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import {
   breaksOf,
   type Fact,
   readSurface,
-  SURFACE_FILE,
+  surfaceFile,
   surfaceOf,
   surfaceText,
   TODAY,
 } from "./support/surface.ts";
 
-Deno.test("verbs, flags, JSON, settings, metrics and exports of the released version are as they were", () =>
+Deno.test("verbs, flags, JSON, settings, metrics and exports of every release are unchanged", () =>
   Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
-    const released = readSurface(await Deno.readTextFile(SURFACE_FILE));
-    assert.deepEqual(breaksOf(released, await surfaceOf(cluster, TODAY)), []);
+    const today = await surfaceOf(cluster, TODAY);
+    for (const { version } of RELEASES) {
+      const released = await Deno.readTextFile(surfaceFile(version));
+      const breaks = breaksOf(readSurface(released), today);
+      assert.deepEqual({ version, breaks }, { version, breaks: [] });
+    }
   }));
 
 Deno.test("breaksOf() names what is gone and what has changed, and nothing new", () => {

@@ -4,10 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { findReleased } from "./support/released_program.ts";
+import { testWithEachRelease } from "./support/released_program.ts";
 import { TODAY } from "./support/surface.ts";
-
-const released = await findReleased("types_test.ts");
 
 /**
  * `Open` is a type without what is private, of which TypeScript takes that of two
@@ -28,13 +26,12 @@ type Open<T> = T extends Leaf ? T
   : Members<T>;
 `;
 
-Deno.test({
-  name: "what was written with the released types compiles with today's",
-  ignore: released === undefined,
-  fn: async () => {
+testWithEachRelease(
+  "what was written with the released types compiles with today's",
+  async (released) => {
     const directory = await Deno.makeTempDir({ prefix: "proglog_types_" });
     try {
-      const { sources } = released ?? assert.fail();
+      const { sources } = released;
       await copyUnchecked(sources, join(directory, "then"));
       await copyUnchecked(TODAY, join(directory, "now"));
       const examples = join(directory, "now", "examples");
@@ -46,7 +43,7 @@ Deno.test({
       await Deno.remove(directory, { recursive: true });
     }
   },
-});
+);
 
 /** What the packages are made of. Its own errors are found elsewhere, and cost time. */
 async function copyUnchecked(sources: string, target: string): Promise<void> {

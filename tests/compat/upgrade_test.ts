@@ -15,7 +15,10 @@ import {
 } from "../e2e/support/process.ts";
 import { everydayCalls } from "./support/everyday_calls.ts";
 import { MixedLoad } from "./support/mixed_load.ts";
-import { findReleased, type Released } from "./support/released_program.ts";
+import {
+  type Released,
+  testWithEachRelease,
+} from "./support/released_program.ts";
 import {
   agentFacts,
   breaksOf,
@@ -23,7 +26,7 @@ import {
   isOfAgents,
   programFacts,
   readSurface,
-  SURFACE_FILE,
+  surfaceFile,
   TODAY,
 } from "./support/surface.ts";
 
@@ -32,24 +35,24 @@ const PAUSE_MAX_MS = 1_500;
 
 const NO_BYTES = new Uint8Array(0);
 
-const released = await findReleased("upgrade_test.ts");
-
-Deno.test({
-  name: "a cluster is upgraded node by node, rolled back, and upgraded again",
-  ignore: released === undefined,
-  fn: (test) =>
+testWithEachRelease(
+  "a cluster is upgraded node by node, rolled back, and upgraded again",
+  (released, test) =>
     Workspace.use(async (workspace) => {
-      assert.ok(released);
       const both = await MixedCluster.start(workspace, released);
       await using ours = both.client(today);
       await using theirs = both.client(await released.client());
       const load = new MixedLoad([ours, theirs]);
-      const file = readSurface(await Deno.readTextFile(SURFACE_FILE));
+      const file = readSurface(
+        await Deno.readTextFile(surfaceFile(released.version)),
+      );
       const { cluster } = both;
       const roll = async (to: Version) => {
         for (const [n, name] of cluster.names.entries()) {
           await both.change(name, to, load, ours);
-          if (to === "today" && n === 0) await both.refusesQueues(name);
+          if (
+            to === "today" && n === 0 && released.version === "0.1.0"
+          ) await both.refusesQueues(name);
           await everydayCalls(n === 1 ? theirs : ours);
         }
       };
@@ -83,7 +86,7 @@ Deno.test({
         assert.ok(isGood, `after "${name}" the next ones would say nothing`);
       }
     }),
-});
+);
 
 /** The file says of the released version what that one says of itself. */
 function assertSame(

@@ -1,33 +1,29 @@
 /** What `deno task gen`, and so the gate, refuses in the protos. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { NO_HISTORY, releasedSources } from "../../scripts/released.ts";
-import { tellSkipped } from "../e2e/support/network.ts";
+import { testWithEachRelease } from "../compat/support/released_program.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const PROTOS = "net/rpc/proto";
-const released = await releasedSources();
-if (released === undefined) tellSkipped(`protos_test.ts: ${NO_HISTORY}`);
 
-Deno.test({
-  name: "buf refuses what clients of the released protos would miss",
-  ignore: released === undefined,
-  fn: async () => {
+testWithEachRelease(
+  "buf rejects a proto change that would break a release",
+  async ({ sources }) => {
     const directory = Deno.makeTempDirSync({ prefix: "proglog_protos_" });
     try {
       const copy = ["-r", `${join(ROOT, PROTOS)}/.`, directory];
       await new Deno.Command("cp", { args: copy }).output();
-      assert.equal(await breaks(directory), "");
+      assert.equal(await breaks({ directory, sources }), "");
       change(directory, "log/v1/log.proto", "uint64 producer_epoch = 14;");
       change(directory, "proglog/v1/logs.proto", "rpc Alter(", "rpc Change(");
-      const words = await breaks(directory);
+      const words = await breaks({ directory, sources });
       assert.match(words, /field "14".*"producer_epoch"/);
       assert.match(words, /RPC "Alter".* was deleted/);
     } finally {
       Deno.removeSync(directory, { recursive: true });
     }
   },
-});
+);
 
 function change(directory: string, file: string, from: string, to = ""): void {
   const path = join(directory, file);
@@ -36,10 +32,12 @@ function change(directory: string, file: string, from: string, to = ""): void {
   Deno.writeTextFileSync(path, text.replace(from, to));
 }
 
-/** What it says; nothing where clients of the released protos go on. */
-async function breaks(directory: string): Promise<string> {
+/** Returns the breaking changes that buf reports against a release's protos. */
+async function breaks(
+  { directory, sources }: { directory: string; sources: string },
+): Promise<string> {
   const buf = ["run", "-A", "npm:@bufbuild/buf@1.74.0"];
-  const against = join(released ?? "", PROTOS);
+  const against = join(sources, PROTOS);
   const { stdout } = await new Deno.Command(Deno.execPath(), {
     args: [...buf, "breaking", ".", "--against", against],
     cwd: directory,

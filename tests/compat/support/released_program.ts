@@ -1,30 +1,80 @@
-/** The released version as a program, and as the library that it was. */
+/**
+ * Released versions of proglog as programs and libraries.
+ *
+ * ```ts
+ * testWithRelease("0.2.0", "an agent opens the data of 0.2.0", (release) =>
+ *   Workspace.use(async (workspace) => {
+ *     const agent = await workspace.agent({ program: release.program });
+ *     await workspace.run(["produce", "x", ...agent.address], release);
+ *   }));
+ * ```
+ *
+ * `Cluster.start(workspace, { program: (name) => ... })` mixes versions.
+ */
+import assert from "node:assert/strict";
 import { join } from "node:path";
-import { NO_HISTORY, releasedSources } from "../../../scripts/released.ts";
+import {
+  missingHistory,
+  type Release,
+  releasedSources,
+  RELEASES,
+} from "../../../scripts/released.ts";
 import { tellSkipped } from "../../e2e/support/network.ts";
 import { programIn } from "../../e2e/support/process.ts";
 
 type ClientModule = typeof import("../../../net/client/mod.ts");
 
+/** A released version that is ready to run. */
 export interface Released {
+  readonly version: Release["version"];
   /** The directory of its sources. */
   readonly sources: string;
+  /** The command that runs its CLI, and so its agent. */
   readonly program: readonly string[];
+  /** Imports its client library. */
   readonly client: () => Promise<ClientModule>;
 }
 
-/** Undefined where the git history lacks it; says so by the name of the test. */
-export async function findReleased(
-  test: string,
-): Promise<Released | undefined> {
-  const sources = await releasedSources();
-  if (sources === undefined) {
-    tellSkipped(`tests/compat/${test}: ${NO_HISTORY}`);
-    return undefined;
-  }
-  return {
+type ReleaseTest = (release: Released, test: Deno.TestContext) => Promise<void>;
+
+const available = new Map<Release, Released>();
+for (const release of RELEASES) {
+  const sources = await releasedSources(release);
+  if (sources === undefined) continue;
+  available.set(release, {
+    version: release.version,
     sources,
     program: programIn(sources),
     client: () => import(join(sources, "net/client/mod.ts")),
-  };
+  });
+}
+
+/** Returns a release. Throws if the git history lacks it. */
+export function getRelease(version: string): Released {
+  const release = findRelease(version);
+  return available.get(release) ?? assert.fail(missingHistory(release));
+}
+
+/** Declares a test that needs one release. It skips in a shallow clone. */
+export function testWithRelease(
+  version: Release["version"],
+  name: string,
+  run: ReleaseTest,
+): void {
+  const release = findRelease(version);
+  const ignore = !available.has(release);
+  if (ignore) tellSkipped(`${name}: ${missingHistory(release)}`);
+  Deno.test({ name, ignore, fn: (test) => run(getRelease(version), test) });
+}
+
+/** Declares a test for each release, with the version appended to its name. */
+export function testWithEachRelease(name: string, run: ReleaseTest): void {
+  for (const { version } of RELEASES) {
+    testWithRelease(version, `${name} (${version})`, run);
+  }
+}
+
+function findRelease(version: string): Release {
+  return RELEASES.find((release) => release.version === version) ??
+    assert.fail(`Version ${version} is not in scripts/released.ts`);
 }

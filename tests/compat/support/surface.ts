@@ -4,7 +4,6 @@
  * = how | of which": "flag --follow = a switch; off | proglog consume".
  */
 import { join } from "node:path";
-import { RELEASED } from "../../../scripts/released.ts";
 import type { Cluster } from "../../e2e/support/cluster.ts";
 import {
   type Answers,
@@ -21,12 +20,10 @@ export type Fact = readonly [of: string, what: string, how: string];
 /** The sources under test. */
 export const TODAY = join(import.meta.dirname ?? ".", "..", "..", "..");
 
-/** That of the released version. */
-export const SURFACE_FILE = join(
-  import.meta.dirname ?? ".",
-  "..",
-  `surface_${RELEASED.version}.txt`,
-);
+/** Returns the path of the file that lists the surface of a release. */
+export function surfaceFile(version: string): string {
+  return join(import.meta.dirname ?? ".", "..", `surface_${version}.txt`);
+}
 
 /** Of several things that have the same, one line. */
 export function surfaceText(facts: readonly Fact[]): string {

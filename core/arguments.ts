@@ -4,8 +4,11 @@
  * is `invalid_argument`, and names the argument and what came. Pure.
  */
 import { ProglogError } from "./errors.ts";
-import { shownName, withoutUnseen } from "./names.ts";
-import { nearest } from "./nearest.ts";
+import { shownName } from "./names.ts";
+import {
+  checkUnknownOptions,
+  type UnknownOptionPolicy,
+} from "./unknown_options.ts";
 
 /**
  * A whole number from 0 to 2^53 - 1: as a number, a bigint, or text of digits, as
@@ -26,7 +29,11 @@ export type Checks<T> = {
   readonly [Name in keyof T]-?: Check<T[Name] | undefined>;
 };
 
-type Checked<C> = {
+/** The checks of a function's options, by option name. */
+export type OptionChecks = Readonly<Record<string, Check<unknown>>>;
+
+/** The values that the checks `C` return. */
+export type CheckedOptions<C> = {
   readonly [Name in keyof C]: C[Name] extends Check<infer T> ? T : never;
 };
 
@@ -133,8 +140,10 @@ export function abortSignal(value: unknown, name: string): AbortSignal {
   throw wrongKind(value, name, "an AbortSignal");
 }
 
+/** Accepts undefined and null, and returns undefined for both. */
 export function optional<T>(check: Check<T>): Check<T | undefined> {
-  return (value, name) => value === undefined ? undefined : check(value, name);
+  return (value, name) =>
+    value === undefined || value === null ? undefined : check(value, name);
 }
 
 export function listOf<T>(check: Check<T>): Check<T[]> {
@@ -154,43 +163,30 @@ export function mapOf<T>(check: Check<T>): Check<Record<string, T>> {
   };
 }
 
-/** What may be in an object of options besides them. */
-export interface OptionsRule {
-  /** Of the argument; default "options". */
+/** Describes an argument that holds options. */
+export interface OptionsRule<Option extends string = string>
+  extends UnknownOptionPolicy<Option> {
+  /** The argument's name in errors; default "options". */
   readonly name?: string;
-  /** Names without a meaning here: a result of one call is handed to another. */
-  readonly alsoThere?: readonly string[];
-  /**
-   * Names that are no options. "refused", by default: one may be misspelt, and the
-   * call would do something else. "passed_over", as types allow it: refused are
-   * only those that look like an option that is not given.
-   */
-  readonly others?: "refused" | "passed_over";
 }
 
-/** The options in `value`, each checked. */
-export function optionsOf<C extends Readonly<Record<string, Check<unknown>>>>(
+/**
+ * Returns the checked options in `value`, which may be undefined or null if no
+ * option is required. Calls `warn` for each unknown option that it ignores.
+ */
+export function optionsOf<C extends OptionChecks>(
   value: unknown,
   checks: C,
-  { name = "options", alsoThere = [], others = "refused" }: OptionsRule = {},
-): Checked<C> {
+  rule: OptionsRule & { readonly warn: (message: string) => void },
+): CheckedOptions<C> {
+  const { name = "options", warn } = rule;
   const known = Object.keys(checks);
-  const given = plainObject(value, name, `an object with ${known.join(", ")}`);
-  const missing = known.filter((one) => given[one] === undefined);
-  for (const [one, setting] of Object.entries(given)) {
-    if (setting === undefined || known.includes(one)) continue;
-    const isRefused = others === "refused" || isMisspelt(one, missing);
-    if (isRefused && !alsoThere.includes(one)) throw unknownOption(one, known);
-  }
+  const expected = `an object with ${known.join(", ")}`;
+  const given = plainObject(value ?? {}, name, expected);
+  for (const warning of checkUnknownOptions(given, known, rule)) warn(warning);
   return Object.fromEntries(
     known.map((one) => [one, checks[one]?.(given[one], one)]),
-  ) as Checked<C>;
-}
-
-function isMisspelt(name: string, known: readonly string[]): boolean {
-  const letters = (word: string) => [...word.toLowerCase()].sort().join("");
-  return nearest(name, known) !== undefined ||
-    known.some((one) => letters(one) === letters(name));
+  ) as CheckedOptions<C>;
 }
 
 function plainObject(
@@ -202,18 +198,6 @@ function plainObject(
     return value as Record<string, unknown>;
   }
   throw wrongKind(value, name, expected);
-}
-
-/** Of an option or a field. */
-export function unknownOption(
-  name: string,
-  known: readonly string[],
-): ProglogError {
-  return new ProglogError(
-    "invalid_argument",
-    `Cannot take ${withoutUnseen(name)}: it is none of ${known.join(", ")}`,
-    { details: { argument: name } },
-  );
 }
 
 /** The bytes of text, a buffer or a view; undefined for anything else. */

@@ -9,7 +9,6 @@ import {
   kindOf,
   refusal,
   text,
-  unknownOption,
   type WholeNumber,
   wholeNumber,
   wrongBytes,
@@ -41,12 +40,11 @@ export interface RecordFields {
 /** A record: its value alone, or with key, headers and time. */
 export type RecordInput = Bytes | RecordFields;
 
-const FIELDS = ["value", "key", "headers", "timestampMs", "type"];
-/** What a record has besides that was read: it can be appended elsewhere as it is. */
-const OF_READ_RECORDS = ["offset", "appendTimeMs", "ack"];
-const KNOWN = new Set([...FIELDS, ...OF_READ_RECORDS]);
-
-/** `place` is for messages: "records[3].", or empty. Throws `invalid_argument`. */
+/**
+ * Converts one record. Other fields of the object are ignored, and a null field
+ * counts as absent. `place` prefixes field names in errors, as in "records[3].".
+ * Throws `invalid_argument`.
+ */
 export function recordOf(input: unknown, place = ""): NewRecord {
   const alone = bytesOf(input);
   if (alone !== undefined) return { value: alone };
@@ -54,10 +52,10 @@ export function recordOf(input: unknown, place = ""): NewRecord {
     throw wrongBytes(input, `${place}value`);
   }
   const fields: Partial<Record<keyof RecordFields, unknown>> = input;
-  for (const name in fields) {
-    if (!KNOWN.has(name)) throw unknownOption(`${place}${name}`, FIELDS);
-  }
-  const { key, headers, timestampMs, type } = fields;
+  const key = fields.key ?? undefined;
+  const headers = fields.headers ?? undefined;
+  const timestampMs = fields.timestampMs ?? undefined;
+  const type = fields.type ?? undefined;
   return {
     value: asBytes(fields.value, place, "value"),
     ...(key === undefined ? {} : { key: asBytes(key, place, "key") }),

@@ -10,10 +10,10 @@ import {
   listOf,
   milliseconds,
   optional,
-  optionsOf,
   refusal,
   text,
 } from "../../core/arguments.ts";
+import { readOptions } from "../os/options.ts";
 import {
   type CertificateFiles,
   type CertificateTexts,
@@ -71,7 +71,7 @@ const CONNECT = {
   onUnreachable: optional(callback<(error: ProglogError) => void>()),
   traceparent: optional(callback<() => string | undefined>()),
   onDial: optional(callback<() => void>()),
-  trace: (value) => value as Trace | undefined,
+  trace: optional((value) => value as Trace),
 } satisfies Checks<ConnectOptions>;
 
 function addresses(value: unknown, name: string): string[] {
@@ -98,11 +98,12 @@ function certificates(
   value: unknown,
   name: string,
 ): CertificateFiles | CertificateTexts {
-  const isOfTexts = typeof value === "object" && value !== null &&
-    ["cert", "key", "ca"].some((one) => one in value);
-  return isOfTexts
-    ? optionsOf(value, TEXTS, { name })
-    : optionsOf(value, FILES, { name });
+  const { cert, certFile, key, ca } = Object(value);
+  const isText = Boolean(cert || (!certFile && (key || ca)));
+  const rule = { call: "createClient()", name };
+  return isText
+    ? readOptions(value, TEXTS, rule)
+    : readOptions(value, FILES, rule);
 }
 
 function pem(value: unknown, name: string): string {
@@ -124,7 +125,10 @@ const PUMP_LIMITS: PumpLimits = {
 
 /** Nothing is dialled before the first call. Throws for unreadable certificates. */
 export function createClient(connect: ConnectOptions): ProglogClient {
-  const options = optionsOf(connect, CONNECT);
+  const options = readOptions(connect, CONNECT, {
+    call: "createClient()",
+    critical: ["tls", "clusterId"],
+  });
   const { tls, timeoutMs = TIMEOUT_DEFAULT_MS } = options;
   const clock = createClock();
   return new ProglogClient({

@@ -11,11 +11,11 @@ import {
   flag,
   oneOf,
   optional,
-  optionsOf,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/arguments.ts";
+import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {
   APPEND_TIMES,
@@ -77,7 +77,7 @@ const RANGE = {
 
 /** Throws `invalid_argument`. */
 export function rangeOf(range: ConsumeRange) {
-  return optionsOf(range, RANGE, { name: "range", others: "passed_over" });
+  return readOptions(range, RANGE, { call: "consume()", name: "range" });
 }
 
 export interface ConsumeOptions extends RetryEnvironment {

@@ -3,11 +3,11 @@ import {
   type Checks,
   oneOf,
   optional,
-  optionsOf,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/arguments.ts";
+import { readOptions } from "../os/options.ts";
 import { Consumers, type Cursor } from "../rpc/gen/proglog/v1/consumers_pb.ts";
 import { type Start, STARTS } from "../rpc/log_messages.ts";
 import type { Ask } from "./ask.ts";
@@ -100,7 +100,6 @@ export const OF_CURSORS: readonly (keyof CursorInfo | keyof AffectedCursor)[] =
     "skipped",
     "repeated",
   ];
-const LENIENT = { alsoThere: OF_CURSORS };
 
 /** The cursors of a cluster; `ProglogClient.cursors`. */
 export class Cursors {
@@ -115,7 +114,11 @@ export class Cursors {
   async put(
     options: CursorName & CursorPlace & { readonly holdBytesMax?: WholeNumber },
   ): Promise<CursorInfo> {
-    const checked = optionsOf(options, NEW_CURSOR, LENIENT);
+    const checked = readOptions(options, NEW_CURSOR, {
+      call: "cursors.put()",
+      extras: OF_CURSORS,
+      critical: ["holdBytesMax"],
+    });
     const { log = "", cursor, holdBytesMax, ...place } = checked;
     return infoOf(
       await this.#ask(Consumers.method.putCursor, {
@@ -130,14 +133,20 @@ export class Cursors {
 
   /** Throws `not_found`. */
   async get(name: CursorName): Promise<CursorInfo> {
-    const { log = "", cursor } = optionsOf(name, NAME, LENIENT);
+    const { log = "", cursor } = readOptions(name, NAME, {
+      call: "cursors.get()",
+      extras: "all",
+    });
     const { method } = Consumers;
     return infoOf(await this.#ask(method.getCursor, { log, name: cursor }));
   }
 
   /** Of one log, or of all that the caller may read; by log and name. */
   async *list(options: { log?: string } = {}): AsyncGenerator<CursorInfo> {
-    const { log } = optionsOf(options, LISTING);
+    const { log } = readOptions(options, LISTING, {
+      call: "cursors.list()",
+      extras: ["cursor", ...OF_CURSORS],
+    });
     for (let page = "";;) {
       const request = { ...(log !== undefined && { log }), page };
       const answer = await this.#ask(Consumers.method.listCursors, request);
@@ -157,7 +166,12 @@ export class Cursors {
       readonly epoch?: WholeNumber;
     },
   ): Promise<void> {
-    const checked = optionsOf(options, COMMIT, LENIENT);
+    const checked = readOptions(options, COMMIT, {
+      call: "cursors.commit()",
+      extras: OF_CURSORS,
+      critical: ["log", "epoch"],
+      isDestructive: true,
+    });
     const { log = "", cursor, nextOffset, epoch = 0 } = checked;
     await this.#ask(Consumers.method.commit, {
       log,
@@ -173,7 +187,12 @@ export class Cursors {
     options: CursorName & CursorPlace,
     mode: Mode = "do",
   ): Promise<Plan> {
-    const checked = optionsOf(options, { ...NAME, ...PLACE }, LENIENT);
+    const checked = readOptions(options, { ...NAME, ...PLACE }, {
+      call: "cursors.reset()",
+      extras: OF_CURSORS,
+      critical: ["log", "start", "offset"],
+      isDestructive: !isDryRun(mode),
+    });
     const { log = "", cursor, ...place } = checked;
     const { plan } = await this.#ask(Consumers.method.reset, {
       log,
@@ -186,8 +205,13 @@ export class Cursors {
 
   /** Nobody knows then where its reader was. */
   async delete(name: CursorName, mode: Mode = "do"): Promise<Plan> {
-    const { log = "", cursor } = optionsOf(name, NAME, LENIENT);
     const dryRun = isDryRun(mode);
+    const { log = "", cursor } = readOptions(name, NAME, {
+      call: "cursors.delete()",
+      extras: "all",
+      critical: ["log"],
+      isDestructive: !dryRun,
+    });
     const { method } = Consumers;
     const request = { log, name: cursor, dryRun };
     return planOf((await this.#ask(method.deleteCursor, request)).plan);

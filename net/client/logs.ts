@@ -5,9 +5,10 @@ import {
   limit,
   mapOf,
   optional,
-  optionsOf,
+  type OptionsRule,
   text,
 } from "../../core/arguments.ts";
+import { readOptions } from "../os/options.ts";
 import {
   type LogInfo as WireLog,
   Logs as Service,
@@ -97,14 +98,16 @@ export class Logs {
   async create(name: string, changes: LogChanges = {}): Promise<LogInfo> {
     const request = {
       name: text(name, "name"),
-      settings: wireSettings(changesOf(changes)),
+      settings: wireSettings(changesOf(changes, { call: "logs.create()" })),
     };
     return infoOf(await this.#ask(Service.method.create, request));
   }
 
   /** Those that the caller may use and that begin with `prefix`, by name. */
   async *list(options: { prefix?: string } = {}): AsyncGenerator<LogInfo> {
-    const { prefix = "" } = optionsOf(options, LISTING);
+    const { prefix = "" } = readOptions(options, LISTING, {
+      call: "logs.list()",
+    });
     for (let page = "";;) {
       const request = { prefix, page };
       const answer = await this.#ask(Service.method.list, request);
@@ -126,7 +129,10 @@ export class Logs {
     changes: LogChanges,
     mode: Mode = "do",
   ): Promise<AlteredLog> {
-    const checked = changesOf(changes);
+    const checked = changesOf(changes, {
+      call: "logs.alter()",
+      isDestructive: !isDryRun(mode),
+    });
     const request = {
       name: text(name, "name"),
       settings: wireSettings(checked),
@@ -155,9 +161,13 @@ export class Logs {
   }
 }
 
-function changesOf(changes: LogChanges) {
-  const of = { name: "changes", alsoThere: OF_LOGS };
-  return optionsOf(changes, CHANGES, of);
+function changesOf(changes: LogChanges, rule: OptionsRule) {
+  return readOptions(changes, CHANGES, {
+    ...rule,
+    name: "changes",
+    extras: OF_LOGS,
+    critical: ["retentionBytes", "retentionMs"],
+  });
 }
 
 function wireSettings(changes: ReturnType<typeof changesOf>) {

@@ -5,12 +5,12 @@ import {
   kindOf,
   oneOf,
   optional,
-  optionsOf,
   refusal,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/arguments.ts";
+import { readOptions } from "../os/options.ts";
 import {
   type AffectedCursor as WireCursor,
   type Plan as WirePlan,
@@ -115,7 +115,11 @@ const TRIMMING = {
 
 /** Throws `invalid_argument`. */
 export function trimRequestOf(trimming: Trimming) {
-  const checked = optionsOf(trimming, TRIMMING, { name: "trimming" });
+  const checked = readOptions(trimming, TRIMMING, {
+    call: "trim()",
+    name: "trimming",
+    isDestructive: !isDryRun(trimming?.mode),
+  });
   const { log, before, mode } = checked;
   return {
     log,

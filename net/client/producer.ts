@@ -12,11 +12,11 @@ import { deferred } from "../../core/deferred.ts";
 import {
   type Checks,
   kindOf,
-  optionsOf,
   refusal,
   type WholeNumber,
   wholeNumber,
 } from "../../core/arguments.ts";
+import { readOptions } from "../os/options.ts";
 import type { Accepted } from "../../core/cluster/proposal.ts";
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import { outcomeOf, ProglogError, withOutcome } from "../../core/errors.ts";
@@ -60,7 +60,11 @@ export interface CheckedIdentity {
 
 /** @internal Throws `invalid_argument`. */
 export function identityOf(value: unknown, name: string): CheckedIdentity {
-  return optionsOf(value, IDENTITY, { name });
+  return readOptions(value, IDENTITY, {
+    call: "producer()",
+    name,
+    extras: "all",
+  });
 }
 
 function producerId(value: unknown, name: string): bigint {

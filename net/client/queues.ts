@@ -2,11 +2,11 @@
 import {
   type Checks,
   optional,
-  optionsOf,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/arguments.ts";
+import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {
   JobResult_Outcome as Outcome,
@@ -83,7 +83,7 @@ export class Queues {
   async *list(
     options: { log?: string } = {},
   ): AsyncGenerator<QueueInfo, void, undefined> {
-    const { log } = optionsOf(options, LISTING);
+    const { log } = readOptions(options, LISTING, { call: "queues.list()" });
     const { method } = QueueService;
     const request = log === undefined ? {} : { log };
     const { queues } = await this.#ask(method.listQueues, request);
@@ -105,7 +105,13 @@ export class Queues {
     job: JobName,
     result: { readonly outcome: Outcome; readonly reason?: string },
   ): Promise<void> {
-    const { log = "", queue, offset } = optionsOf(job, JOB);
+    const isDiscard = result.outcome === Outcome.DEAD;
+    const { log = "", queue, offset } = readOptions(job, JOB, {
+      call: isDiscard ? "queues.discard()" : "queues.retry()",
+      extras: "all",
+      critical: ["log"],
+      isDestructive: true,
+    });
     const { lost } = await this.#ask(QueueService.method.settleJobs, {
       ...{ log, queue },
       results: [{ ...result, offset: BigInt(offset) }],

@@ -31,7 +31,8 @@ export function encodeBatch(input: BatchInput): EncodedRecords {
 }
 
 function isEncoded(input: BatchInput): input is EncodedRecords {
-  return typeof input === "object" && input !== null && "records" in input;
+  return typeof input === "object" && input !== null && "records" in input &&
+    !("value" in input);
 }
 
 function checkedBatch({ records, count }: EncodedRecords): EncodedRecords {

@@ -10,9 +10,9 @@ import {
   callback,
   milliseconds,
   optional,
-  optionsOf,
   text,
 } from "../../core/arguments.ts";
+import { readOptions } from "../os/options.ts";
 
 export interface ResumableStoreOptions {
   /** Of the agent: "https://log1:8400". */
@@ -87,10 +87,12 @@ class StreamsStore implements ResumableStore {
   readonly #fetch: typeof fetch;
 
   constructor(options: ResumableStoreOptions) {
-    const { url, token, prefix = "answers", ttlMs = DAY_MS, fetch } = optionsOf(
-      options,
-      OPTIONS,
-    );
+    const { url, token, prefix = "answers", ttlMs = DAY_MS, fetch } =
+      readOptions(
+        options,
+        OPTIONS,
+        { call: "createResumableStore()", critical: ["ttlMs"] },
+      );
     this.#base = new URL(`/v1/stream/${prefix}`, url).href;
     this.#headers = token === undefined
       ? {}
@@ -99,7 +101,8 @@ class StreamsStore implements ResumableStore {
     this.#fetch = fetch ?? globalThis.fetch;
   }
 
-  async acquire(id: string, { ttlMs = this.#ttlMs } = {}) {
+  async acquire(id: string, options?: { readonly ttlMs?: number }) {
+    const ttlMs = options?.ttlMs ?? this.#ttlMs;
     const { status } = await this.#ask("PUT", this.#urlOf(id), {
       headers: { ...BYTES, ...ttlHeader(ttlMs) },
       expected: [200, 201, 409],

@@ -12,11 +12,11 @@ import {
   type Checks,
   oneOf,
   optional,
-  optionsOf,
   text,
   type WholeNumber,
   wholeNumber,
 } from "../../core/arguments.ts";
+import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { RecordCursor } from "../../core/log/record_walk.ts";
 import type { BidiCall, GrpcClient } from "../grpc/grpc_client.ts";
@@ -103,8 +103,10 @@ export type CheckedOptions =
 
 /** @internal Throws `invalid_argument`. */
 export function subscribingOf(options: SubscribeOptions): CheckedOptions {
-  const rule = { alsoThere: OF_CURSORS, others: "passed_over" } as const;
-  return optionsOf(options, SUBSCRIBING, rule);
+  return readOptions(options, SUBSCRIBING, {
+    call: "subscribe()",
+    extras: OF_CURSORS,
+  });
 }
 
 /** A record that is to be done. */

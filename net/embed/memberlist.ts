@@ -17,9 +17,9 @@ import {
   mapOf,
   oneOf,
   optional,
-  optionsOf,
   text,
 } from "../../core/arguments.ts";
+import { readOptions } from "../os/options.ts";
 import { TIMINGS_LAN, TIMINGS_LOCAL } from "../../core/swim/swim_timings.ts";
 import { SERF_TIMINGS } from "../../core/swim/serf/context.ts";
 import type { GossipEvent } from "../../core/swim/serf/events.ts";
@@ -77,7 +77,10 @@ function tag(value: unknown, name: string): string {
 export async function createMemberlist(
   memberlist: MemberlistOptions,
 ): Promise<GossipNode> {
-  const options = optionsOf(memberlist, OPTIONS);
+  const options = readOptions(memberlist, OPTIONS, {
+    call: "createMemberlist()",
+    critical: ["secretKey"],
+  });
   const { name, bindAddr, advertiseAddr, tags = {}, secretKey } = options;
   const onEvent = options.onEvent ?? (() => undefined);
   const scheduler = createScheduler();

@@ -60,31 +60,58 @@ Deno.test("milliseconds() refuses what a timer would make one millisecond of", (
   );
 });
 
-Deno.test("optionsOf() names what is misspelt, wrong, or no object", () => {
-  const checks = { log: optional(text), start: optional(oneOf(["a", "b"])) };
-  assert.deepEqual(optionsOf({ log: "x", more: undefined }, checks), {
-    log: "x",
-    start: undefined,
-  });
-  optionsOf({ size: 1 }, checks, { alsoThere: ["size"] });
-  // As types allow it; but not what may be a misspelt one.
-  const wide = { others: "passed_over" } as const;
-  optionsOf({ log: "a", logs: 1, size: 1 }, checks, wide);
-  for (const name of ["lgo", "Log", "logs", "strat"]) {
-    const message = `Cannot take ${name}: it is none of log, start`;
-    assert.throws(() => optionsOf({ [name]: "a" }, checks, wide), { message });
-  }
+const CHECKS = { log: optional(text), start: optional(oneOf(["a", "b"])) };
+
+Deno.test("optionsOf() rejects a wrong value and an argument that is not an object", () => {
+  const rule = { call: "read()", warn: assert.fail };
   refused(
-    (value) => optionsOf(value, checks),
+    (value) => optionsOf(value, CHECKS, rule),
     [
-      [{ lgo: "x" }, "Cannot take lgo: it is none of log, start"],
       [{ log: 5 }, "Cannot take log: a number is not text"],
       [{ start: "c" }, 'Cannot take start: "c" is not "a" or "b"'],
       ["mail", /take options: text is not an object with log, start/],
-      [null, /take options: null is not/],
       [["log"], /take options: an array is not/],
     ],
   );
+});
+
+Deno.test("optionsOf() treats null and undefined as absent", () => {
+  const rule = { call: "read()", warn: assert.fail };
+  for (const value of [null, undefined, { log: null, more: undefined }]) {
+    assert.deepEqual(optionsOf(value, CHECKS, rule), {
+      log: undefined,
+      start: undefined,
+    });
+  }
+});
+
+Deno.test("optionsOf() warns about unknown options, and about typos in data objects", () => {
+  const warningsFor = (value: object, rule = {}) => {
+    const warnings: string[] = [];
+    const warn = (message: string) => warnings.push(message);
+    optionsOf(value, CHECKS, { call: "read()", warn, ...rule });
+    return warnings;
+  };
+  assert.deepEqual(warningsFor({ size: 1, id: 2 }, { extras: ["id"] }), [
+    'read() ignores the unknown option "size"',
+  ]);
+  assert.deepEqual(warningsFor({ size: 1, strat: "a" }, { extras: "all" }), [
+    'read() ignores the unknown option "strat"; did you mean "start"?',
+  ]);
+});
+
+Deno.test("optionsOf() rejects a typo of a critical option unless that option is set", () => {
+  const rule = { call: "read()", critical: ["log"], warn: () => undefined };
+  for (const name of ["lgo", "olg", "Log", "logs", "lg", "lof", "_log"]) {
+    assert.throws(() => optionsOf({ [name]: "a" }, CHECKS, rule), {
+      code: "invalid_argument",
+      message: `Unknown option "${name}" for read(); did you mean "log"?`,
+    });
+    assert.equal(optionsOf({ [name]: "a", log: "b" }, CHECKS, rule).log, "b");
+  }
+  for (const name of ["logger", "gol", "tag", ""]) {
+    assert.equal(optionsOf({ [name]: "a" }, CHECKS, rule).log, undefined);
+  }
 });
 
 Deno.test("bytesOf() has the bytes of every buffer and view, and no others", () => {
@@ -127,6 +154,8 @@ Deno.test("newRecordsOf() takes text and bytes everywhere, and names what is nei
     timestampMs: "5",
     offset: 3,
     appendTimeMs: 4,
+    type: null as never,
+    customer: "anna",
   };
   const [record] = newRecordsOf(read);
   assert.deepEqual(record, {
@@ -146,7 +175,6 @@ Deno.test("newRecordsOf() takes text and bytes everywhere, and names what is nei
       [Promise.resolve("x"), /value: a Promise is not/],
       [{ value: new Blob([]) }, /value: a Blob is not/],
       [{ value: "x", key: 7 }, /key: a number is not/],
-      [{ value: "x", kye: "7" }, /kye: it is none of value, key,/],
       [{ value: "x", headers: { a: "b" } }, /headers: an object is not an arr/],
       [
         ["x", { value: "x", headers: [{ name: "a", value: 1 }] }],

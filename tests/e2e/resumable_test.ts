@@ -9,6 +9,7 @@ import {
   type ResumableStore,
 } from "../../net/client/resumable.ts";
 import { Workspace } from "./support/process.ts";
+import { captureWarnings } from "../support/warnings.ts";
 
 const EXAMPLE = join(
   import.meta.dirname ?? ".",
@@ -94,9 +95,18 @@ Deno.test("createResumableStore() keeps answers that readers join, leave and con
       await assert.rejects(textOf(store, id), /There is no answer deleted/);
       assert.equal(await store.acquire(id), "producer");
     });
-    await t.step("a misspelt option is refused", () => {
-      const options = { url, tokn: "x" };
-      assert.throws(() => createResumableStore(options), /Cannot take tokn/);
+    await t.step("an unknown option causes a warning", async () => {
+      const options = { url, tokn: "x", prefix: null as never };
+      const warnings = await captureWarnings(() =>
+        createResumableStore(options)
+      );
+      assert.deepEqual(warnings, [
+        'createResumableStore() ignores the unknown option "tokn"; did you mean "token"?',
+      ]);
+    });
+    await t.step("a null ttlMs selects the default", async () => {
+      await store.acquire("null-ttl", { ttlMs: null as never });
+      assert.equal(await store.status("null-ttl"), "streaming");
     });
   }));
 

@@ -21,11 +21,6 @@ const ROWS: readonly Row[] = [
     "Cannot take settings: text is not an object with log, expectNextOffset",
   ],
   [
-    "a misspelt log",
-    (client, wrong) => client.produce("x", wrong({ topic: "mail" })),
-    "Cannot take topic: it is none of log, expectNextOffset",
-  ],
-  [
     "an expected offset below 0",
     (client) => client.produce("x", { expectNextOffset: -1 }),
     /^Cannot take expectNextOffset: -1/,

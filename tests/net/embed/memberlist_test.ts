@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { createMemberlist } from "../../../net/embed/memberlist.ts";
 import { until } from "../../support/serf_agent.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 
 const KEY = btoa("0123456789abcdef");
 
@@ -60,10 +61,23 @@ Deno.test("a memberlist sends text as text, and refuses what is neither text nor
   } finally {
     await list.stop();
   }
-  const options = { name: "a", bindaddr: "127.0.0.1:0" } as never;
-  await assert.rejects(createMemberlist(options), {
-    message: /^Cannot take bindaddr: it is none of name, bindAddr/,
+});
+
+Deno.test("createMemberlist() ignores an unknown option but not a misspelt secretKey", async () => {
+  const options = {
+    name: "a",
+    bindAddr: "127.0.0.1:0",
+    seeds: [],
+    tags: null as never,
+  };
+  const warnings = await captureWarnings(async () => {
+    await (await createMemberlist(options)).stop();
   });
+  assert.deepEqual(warnings, [
+    'createMemberlist() ignores the unknown option "seeds"',
+  ]);
+  const misspelt = { ...options, secretkey: btoa("k".repeat(16)) };
+  await assert.rejects(createMemberlist(misspelt), /did you mean "secretKey"/);
 });
 
 Deno.test("createMemberlist() nodes change their keys together", async () => {

@@ -1,0 +1,107 @@
+/**
+ * Decides what to do with a property that a public function does not know.
+ * TypeScript allows extra properties, so most are ignored with a warning. A
+ * property is rejected only if ignoring it could destroy data or remove a
+ * protection that the caller asked for. Pure.
+ */
+import { ProglogError } from "./errors.ts";
+import { shownName } from "./names.ts";
+import { nearest } from "./nearest.ts";
+
+/** How one function treats the unknown properties of one argument. */
+export interface UnknownOptionPolicy<Option extends string = string> {
+  /** The function's name in messages, such as "logs.create()". */
+  readonly call: string;
+  /**
+   * Properties that cause no warning: the fields of a result that callers pass
+   * back, or "all" if the argument is a data object and not a set of options.
+   */
+  readonly extras?: readonly string[] | "all";
+  /** Options whose default is unsafe. A misspelling of one is an error. */
+  readonly critical?: readonly Option[];
+  /** The call destroys something, so a request for a dry run is an error. */
+  readonly isDestructive?: boolean;
+}
+
+/**
+ * Checks the properties of `given` that are not in `known` and returns the
+ * warnings for them. Throws `invalid_argument` for one that is unsafe to ignore.
+ */
+export function checkUnknownOptions(
+  given: Readonly<Record<string, unknown>>,
+  known: readonly string[],
+  policy: UnknownOptionPolicy,
+): string[] {
+  const { call, extras = [], critical = [], isDestructive } = policy;
+  const isAbsent = (option: string) => (given[option] ?? null) === null;
+  const warnings: string[] = [];
+  for (const name of Object.keys(given)) {
+    if (known.includes(name) || isAbsent(name)) continue;
+    if (extras !== "all" && extras.includes(name)) continue;
+    if (isDestructive && requestsDryRun(name, given[name])) {
+      throw unknownOptionError(
+        name,
+        call,
+        "it does not make the call a dry run",
+      );
+    }
+    const meant = known.find((option) =>
+      isAbsent(option) && isTypo(name, option)
+    );
+    if (meant !== undefined && critical.includes(meant)) {
+      throw unknownOptionError(name, call, `did you mean "${meant}"?`);
+    }
+    if (extras === "all" && meant === undefined) continue;
+    const similar = meant ?? nearest(name, known.filter(isAbsent));
+    const hint = similar === undefined ? "" : `; did you mean "${similar}"?`;
+    warnings.push(
+      `${call} ignores the unknown option ${shownName(name)}${hint}`,
+    );
+  }
+  return warnings;
+}
+
+function unknownOptionError(
+  name: string,
+  call: string,
+  hint: string,
+): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Unknown option ${shownName(name)} for ${call}; ${hint}`,
+    { details: { argument: name } },
+  );
+}
+
+/** Common names of a dry-run flag, in normalized form. */
+const DRY_RUN_FLAG =
+  /dryrun|^(is)?(dry|preview|simulate|pretend|whatif|noop|(plan|check|test|validate)(only)?)$/;
+
+/** Recognizes `dryRun: true` and its synonyms, and a misplaced `"dry_run"` mode. */
+function requestsDryRun(name: string, value: unknown): boolean {
+  if (typeof value === "string" && normalize(value) === "dryrun") return true;
+  const isOn = ["true", "1", "yes", "on"].includes(
+    typeof value === "object" ? "" : String(value).toLowerCase(),
+  );
+  return isOn && (DRY_RUN_FLAG.test(normalize(name)) || isTypo(name, "dryRun"));
+}
+
+/**
+ * Reports whether two names differ only in case, in separators, and by at most
+ * one inserted, deleted, replaced or transposed letter.
+ */
+function isTypo(name: string, option: string): boolean {
+  const [a, b] = [normalize(name), normalize(option)];
+  if (a === b) return true;
+  let at = 0;
+  while (a[at] === b[at]) at += 1;
+  const hasSameRest = (skipA: number, skipB: number) =>
+    a.slice(at + skipA) === b.slice(at + skipB);
+  const isTransposed = a[at] === b[at + 1] && a[at + 1] === b[at];
+  return hasSameRest(1, 0) || hasSameRest(0, 1) || hasSameRest(1, 1) ||
+    (isTransposed && hasSameRest(2, 2));
+}
+
+function normalize(name: string): string {
+  return name.toLowerCase().replaceAll(/[-_ ]/g, "");
+}

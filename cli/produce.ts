@@ -57,7 +57,7 @@ export function produceCommand(): Command {
     )
     .option(
       "--json-input",
-      "records are objects as `consume --json` prints them, one a line",
+      "read records as JSON objects, as `consume --json` or jq prints them",
       false,
     )
     .option(
@@ -135,7 +135,7 @@ function reportOf({ json }: Record<string, unknown>) {
 function jsonOf(options: Record<string, unknown>): JsonRecords | undefined {
   const { jsonInput, jsonBase64 } = options;
   return jsonInput || jsonBase64
-    ? new JsonRecords({ isBase64: jsonBase64 === true })
+    ? new JsonRecords({ isBase64: jsonBase64 === true, warn: printRemark })
     : undefined;
 }
 

@@ -84,6 +84,7 @@ export class ProduceJob {
       this.#lineNumber += 1;
       if (this.#isFull()) await this.#sendAndWait();
     }
+    this.#options.json?.end();
   }
 
   /** Tells in its failure with which line to go on. */
@@ -122,6 +123,7 @@ export class ProduceJob {
       );
     }
     await this.#addLines(last);
+    this.#options.json?.end();
   }
 
   #checkRest({ pendingBytes, nulCount }: LineSplitter): void {
@@ -208,7 +210,9 @@ export class ProduceJob {
   #send(): void {
     if (this.#builder.count === 0) return;
     this.#waiting += 1;
-    const lastLine = this.#lineNumber;
+    // The lines of an incomplete JSON object are not part of this batch.
+    const openLine = this.#options.json?.openLine;
+    const lastLine = openLine === undefined ? this.#lineNumber : openLine - 1;
     const bytes = this.#builder.size;
     const longestBytes = this.#longestBytes;
     this.#longestBytes = 0;

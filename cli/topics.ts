@@ -69,7 +69,7 @@ A write without an answer may be in the log. The command says so, and
 order mark, and refuses compressed files and UTF-16. With --delimiter it keeps
 all other bytes; --file makes one record of a whole file.
 
-\`proglog produce --json-input\` reads the output of --json:
+\`proglog produce --json-input\` reads the output of --json, also after jq:
 
   $ proglog consume --json | proglog produce --json-input --addr other:8400
   $ proglog consume --format '%k=%v\\n'`,

@@ -98,6 +98,19 @@ Deno.test("produce keeps the lines before one that is no JSON, and says so", () 
     assert.match(err, /lines 1 to 2 are in the log\. Go on with line 3/);
   }));
 
+Deno.test("produce resumes at the first line of an indented object that fails", () =>
+  withAddress(async (flags) => {
+    const { code, out, err } = await proglog(
+      ["produce", "--json-input", ...flags],
+      { input: '{\n  "value": "paid"\n}\n{\n  "value": 5\n}\n' },
+    );
+    assert.deepEqual([code, out], [1, "0\n"]);
+    assert.match(
+      err,
+      /lines 1 to 3 are in the log\. Go on with line 4, .* prints it\n/,
+    );
+  }));
+
 Deno.test("a verb that waits for an agent says after a second for which", async () => {
   const { code, err } = await proglog(
     ["produce", "x", "--insecure", "--addr", "127.0.0.1:1", "--timeout", "2s"],

@@ -6,18 +6,21 @@ import type { Command } from "commander";
 import { ProglogError } from "../core/errors.ts";
 import { withoutUnseen } from "../core/names.ts";
 import type { Mode, Plan, ProglogClient, VoterSet } from "../net/client/mod.ts";
+import { programArguments } from "../net/os/process.ts";
+import { ancestry } from "../net/os/process_table.ts";
 import { askAtTerminal, isTerminal } from "../net/os/terminal.ts";
 import { withClient } from "./connection.ts";
 import { clientOptionsOf } from "./options.ts";
 import { plainJson, printJson, printNames } from "./output.ts";
 import { table } from "./table.ts";
+import { isTypedCommand } from "./typed_command.ts";
 import { moreFailures, recordsText, sizeText } from "./units.ts";
 
 /** For verbs that take something away. */
 export function addPlanOptions(command: Command): Command {
   return addDryRun(command).option(
     "--yes",
-    "do not ask for confirmation; scripts are never asked",
+    "do not ask for confirmation; scripts are not asked",
     false,
   );
 }
@@ -43,7 +46,8 @@ export interface Questioner {
 
 const TERMINAL: Questioner = {
   get isThere() {
-    return isTerminal("stdin") && isTerminal("stderr");
+    return isTerminal("stdin") && isTerminal("stderr") &&
+      isTypedCommand(ancestry(), programArguments());
   },
   ask: askAtTerminal,
 };
@@ -58,8 +62,8 @@ export async function askFirst(
   questioner: Questioner = TERMINAL,
 ): Promise<void> {
   const options = clientOptionsOf(command);
-  const isAsked = questioner.isThere && modeOf(command) === "do" &&
-    !options.json && !command.opts()["yes"];
+  const isAsked = modeOf(command) === "do" &&
+    !options.json && !command.opts()["yes"] && questioner.isThere;
   if (!isAsked) return;
   const plan = await withClient(options, planOf);
   // The servers refuse with a reason, and what is only read again is not lost.

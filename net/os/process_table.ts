@@ -1,0 +1,74 @@
+/** Looks up running processes: in /proc on Linux, and with ps(1) elsewhere. */
+
+/** The job-control attributes of a process. */
+export interface ProcessInfo {
+  readonly pid: number;
+  readonly parentPid: number;
+  readonly groupId: number;
+  /** Identifies the controlling terminal; undefined if the process has none. */
+  readonly terminal: string | undefined;
+  /** The process group in the foreground of that terminal. */
+  readonly foregroundGroupId: number;
+  /** The program and its arguments, separated by spaces. */
+  readonly commandLine: string;
+}
+
+/** Yields this process and then its ancestors, as far as they can be read. */
+export function* ancestry(): Generator<ProcessInfo, void, undefined> {
+  const lookUp = Deno.build.os === "linux" ? lookUpInProc : lookUpWithPs;
+  for (let pid = Deno.pid; pid > 0;) {
+    const process = lookUp(pid);
+    if (process === undefined) return;
+    yield process;
+    pid = process.parentPid;
+  }
+}
+
+/** Returns undefined if the process has exited or /proc hides it. */
+export function lookUpInProc(pid: number): ProcessInfo | undefined {
+  try {
+    const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
+    const argv = Deno.readTextFileSync(`/proc/${pid}/cmdline`);
+    // The fields follow the program name, which may contain ") "; see proc(5).
+    const [, parent, group, , terminal, foreground] = stat.slice(
+      stat.lastIndexOf(")") + 2,
+    ).split(" ");
+    return {
+      pid,
+      parentPid: Number(parent),
+      groupId: Number(group),
+      terminal: terminal === "0" ? undefined : terminal,
+      foregroundGroupId: Number(foreground),
+      commandLine: argv.replaceAll("\0", " ").trim(),
+    };
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns undefined if the process has exited or ps cannot run. */
+export function lookUpWithPs(pid: number): ProcessInfo | undefined {
+  const columns = ["ppid", "pgid", "tpgid", "tty", "args"];
+  const args = [
+    "-ww",
+    ...columns.flatMap((name) => ["-o", `${name}=`]),
+    "-p",
+    `${pid}`,
+  ];
+  try {
+    const { success, stdout } = new Deno.Command("ps", { args }).outputSync();
+    if (!success) return undefined;
+    const [parent, group, foreground, terminal = "?", ...argv] =
+      new TextDecoder().decode(stdout).trim().split(/\s+/);
+    return {
+      pid,
+      parentPid: Number(parent),
+      groupId: Number(group),
+      terminal: terminal.startsWith("?") ? undefined : terminal,
+      foregroundGroupId: Number(foreground),
+      commandLine: argv.join(" "),
+    };
+  } catch {
+    return undefined;
+  }
+}

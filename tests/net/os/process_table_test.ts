@@ -1,0 +1,55 @@
+import assert from "node:assert/strict";
+import {
+  ancestry,
+  lookUpInProc,
+  lookUpWithPs,
+} from "../../../net/os/process_table.ts";
+import {
+  allOf,
+  LINUX,
+  succeeds,
+  testWith,
+} from "../../support/requirements.ts";
+
+const PS = {
+  name: "ps",
+  isMet: succeeds("ps", ["-p", `${Deno.pid}`]),
+  remedy: "apt-get install procps",
+};
+
+Deno.test("ancestry() starts with this process", () => {
+  const [self] = ancestry();
+  assert.deepEqual([self?.pid, self?.parentPid], [Deno.pid, Deno.ppid]);
+});
+
+testWith(
+  allOf(LINUX, PS),
+  "/proc and ps describe a process alike",
+  async () => {
+    const child = new Deno.Command("cat", {
+      args: ["-u", "-"],
+      stdin: "piped",
+      stdout: "null",
+      detached: true,
+    }).spawn();
+    const { pid } = child;
+    const found = [lookUpInProc(pid), lookUpWithPs(pid)];
+    await child.stdin.close();
+    await child.status;
+    for (const process of found) {
+      const { commandLine = "", ...rest } = process ?? {};
+      assert.match(commandLine, /cat -u -$/);
+      assert.deepEqual(rest, {
+        pid,
+        parentPid: Deno.pid,
+        groupId: pid,
+        terminal: undefined,
+        foregroundGroupId: -1,
+      });
+    }
+    assert.deepEqual([lookUpInProc(pid), lookUpWithPs(pid)], [
+      undefined,
+      undefined,
+    ]);
+  },
+);

@@ -2,7 +2,13 @@
  * `proglog logs`: the logs that there are, made, looked at, changed and deleted.
  */
 import type { Command } from "commander";
-import type { LogChanges, LogInfo, LogRetention } from "../net/client/mod.ts";
+import type {
+  AlteredLog,
+  LogChanges,
+  LogInfo,
+  LogRetention,
+  Logs,
+} from "../net/client/mod.ts";
 import { outputWidth } from "../net/os/terminal.ts";
 import { withClient } from "./connection.ts";
 import { cursorJson, cursorTable } from "./cursors.ts";
@@ -75,6 +81,7 @@ function setCommand(): Command {
     summary: "change the retention and the labels of a log",
     examples: [
       "proglog logs set orders/eu --retention-bytes 10GB --dry-run",
+      "proglog logs set orders/eu --dry-run",
       "proglog logs set orders/eu --retention-bytes default --label site=",
     ],
   }, async ({ name, changes, own }) => {
@@ -85,7 +92,10 @@ function setCommand(): Command {
     const options = clientOptionsOf(own);
     const { log, plan } = await withClient(
       options,
-      ({ logs }) => logs.alter(name, changes, modeOf(own)),
+      ({ logs }) =>
+        isEmpty(changes) && modeOf(own) === "dry_run"
+          ? previewRetention(logs, name)
+          : logs.alter(name, changes, modeOf(own)),
     );
     const { json } = options;
     if (!json && plan.done) {
@@ -94,6 +104,28 @@ function setCommand(): Command {
     printPlan(plan, { json, more: { log: logJson(log) } });
   });
   return addPlanOptions(command);
+}
+
+function isEmpty(
+  { retentionBytes, retentionMs, labels = {} }: LogChanges,
+): boolean {
+  return retentionBytes === undefined && retentionMs === undefined &&
+    Object.keys(labels).length === 0;
+}
+
+/**
+ * Plans what the limits in force would delete now. The request repeats the log's
+ * limits, so that agents of earlier versions answer it too, before an upgrade.
+ */
+async function previewRetention(logs: Logs, name: string): Promise<AlteredLog> {
+  const { retentionBytes, retentionMs } = await logs.describe(name);
+  const { log, plan } = await logs.alter(
+    name,
+    { retentionBytes, retentionMs },
+    "dry_run",
+  );
+  const change = `apply the retention limits of log ${log.name}`;
+  return { log, plan: { ...plan, change } };
 }
 
 function settingsVerb(

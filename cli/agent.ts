@@ -14,11 +14,17 @@ import {
 } from "../net/telemetry/logger.ts";
 import { WORDS } from "../net/telemetry/log_words.ts";
 import { addAgentOptions, agentOptionsOf } from "./agent_options.ts";
+import { zeroRetentionWarnings } from "./limit_options.ts";
 import { findData } from "./data_directory.ts";
 import { recordAgent } from "./local_agent.ts";
 import { rootOf, verb } from "./options.ts";
 import { isProglogError } from "../core/errors.ts";
-import { applySettings, optionNamesOf, settingsOf } from "./settings.ts";
+import {
+  applySettings,
+  literalPathWarnings,
+  optionNamesOf,
+  settingsOf,
+} from "./settings.ts";
 
 export function agentCommand(): Command {
   const command = verb("agent", {
@@ -42,9 +48,13 @@ async function runAgent(command: Command): Promise<void> {
   const { directory: dataDirectory, remarks } = isToldWhere
     ? { directory: asked.dataDirectory, remarks: [] }
     : findData(environment);
-  for (const remark of [...command.opts()["remarks"] ?? [], ...remarks]) {
-    logger.warn(remark);
-  }
+  const warnings = [
+    ...command.opts()["remarks"] ?? [],
+    ...remarks,
+    ...zeroRetentionWarnings(command.opts()),
+    ...literalPathWarnings(command, environment),
+  ];
+  for (const warning of warnings) logger.warn(warning);
   const options = { ...asked, dataDirectory };
   let reload = () => logger.warn("nothing is read again before the start");
   const stopSignal = untilSignal(() => reload());

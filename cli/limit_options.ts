@@ -60,7 +60,7 @@ function parseLimitRule(text: string): Parsed<LimitRule> {
 /** Of an agent, for logs without a limit of their own, or of one log. */
 export function retentionOptions(of: "agent" | "log"): Option[] {
   const [whose, words] = of === "agent"
-    ? [" of each log that has no limit of its own", "none: no limit"]
+    ? [" of each log that has no limit of its own", "none or 0: no limit"]
     : ["", "none: no limit; default: the agents' limit"];
   const option = (
     flags: string,
@@ -71,9 +71,7 @@ export function retentionOptions(of: "agent" | "log"): Option[] {
       flags,
       `${description}${whose}; ${words}`,
       (text) =>
-        of === "log" && text === "default"
-          ? { ok: true, value: text }
-          : parseLimit(text, parse),
+        of === "agent" ? parseLimit(text, parse) : parseLogLimit(text, parse),
     );
   return [
     option(
@@ -89,14 +87,44 @@ export function retentionOptions(of: "agent" | "log"): Option[] {
   ];
 }
 
-/** Infinity for none. To some 0 is no limit, and to others it keeps nothing. */
+/** Parses a retention limit. "none" becomes Infinity. */
 function parseLimit(
   text: string,
   parse: (text: string) => Parsed<number>,
 ): Parsed<number> {
-  if (text === "none") return { ok: true, value: Infinity };
-  const parsed = parse(text);
+  return text === "none" ? { ok: true, value: Infinity } : parse(text);
+}
+
+/** Parses the limit of one log. 0 is rejected: it could mean nothing or everything. */
+function parseLogLimit(
+  text: string,
+  parse: (text: string) => Parsed<number>,
+): Parsed<number | "default"> {
+  if (text === "default") return { ok: true, value: text };
+  const parsed = parseLimit(text, parse);
   if (!parsed.ok || parsed.value > 0) return parsed;
   const message = `"${text}" would keep nothing: write none for no limit`;
   return { ok: false, message };
+}
+
+/** Returns an agent's retention limit. Version 0.1.0 accepted 0, so it means no limit. */
+export function agentRetentionLimit(
+  value: number | undefined,
+): number | undefined {
+  return value === 0 ? Infinity : value;
+}
+
+/** Returns a warning for each retention option of an agent that is 0. */
+export function zeroRetentionWarnings(
+  values: Record<string, unknown>,
+): string[] {
+  const flags = {
+    "--retention-bytes": values["retentionBytes"],
+    "--retention-age": values["retentionAge"],
+  };
+  return Object.entries(flags).filter(([, value]) => value === 0).map((
+    [flag],
+  ) =>
+    `${flag} is 0, which means no limit; write none to silence this warning`
+  );
 }

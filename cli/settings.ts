@@ -4,7 +4,7 @@
  * the default. All forms of an option go through the same parser.
  */
 import { type Command, CommanderError, type Option } from "commander";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { configDirectory } from "../net/auth/security_files.ts";
 import { isThere } from "../net/os/files.ts";
 import {
@@ -134,7 +134,9 @@ function inEnvironment(
     : shellTextIn(text, { env, remarks: "possible" });
   // What is parsed may have blanks and "#"; quotes around all of it are never meant.
   const isWrong = option.parseArg === undefined || /^\s*["']/.test(text);
-  const problem = found && advice(text, found, `${name}=`);
+  const problem = found && !isExistingPath(option, text, found)
+    ? advice(text, found, `${name}=`)
+    : undefined;
   if (problem !== undefined && isWrong) {
     command.error(`the ${origin} ${problem}`);
   }
@@ -147,11 +149,45 @@ function advice(
   before = "",
 ): string {
   if (meant === undefined) return problem;
-  // Earlier versions took the value as it stands, and put a whole cluster there.
-  const move = isThere(value) && !isThere(meant)
-    ? `, and move the file or directory ${value} there if it is yours`
+  const both = isThere(value) && isThere(meant)
+    ? "; both paths exist, so check which one has your data"
     : "";
-  return `${problem}: write ${before}${meant}${move}`;
+  return `${problem}: write ${before}${meant}${both}`;
+}
+
+/**
+ * Reports whether an unexpanded path is usable as it stands. Version 0.1.0 created
+ * directories such as `./~/data`, and an upgraded agent must still find its data
+ * there. If the intended path exists too, either one may be out of date.
+ */
+function isExistingPath(
+  option: Option,
+  value: string,
+  { meant }: ShellText,
+): boolean {
+  return isPathOption(option) && isThere(value) &&
+    (meant === undefined || !isThere(meant));
+}
+
+function isPathOption({ flags }: Option): boolean {
+  return /<(path|dir)>/.test(flags);
+}
+
+/** Returns a warning for each unexpanded path that was accepted because it exists. */
+export function literalPathWarnings(
+  command: Command,
+  env: Environment,
+): string[] {
+  return settingsOf(command).filter(isPathOption).flatMap((option) => {
+    const value = command.opts()[option.attributeName()];
+    if (typeof value !== "string") return [];
+    const found = shellTextIn(value, { env, remarks: "impossible" });
+    return found === undefined ? [] : [
+      `--${option.name()} ${found.problem}; using the existing directory or file ${
+        resolve(value)
+      }`,
+    ];
+  });
 }
 
 function isFreeText({ flags }: Option): boolean {
@@ -180,12 +216,14 @@ function problemOfPlace(
   value: unknown,
   env: Environment,
 ): string | undefined {
-  const isPlace = /<(path|dir)>/.test(option.flags) ||
-    option.name() === "node-name";
+  const isPlace = isPathOption(option) || option.name() === "node-name";
   if (!isPlace || typeof value !== "string") return undefined;
   if (value === "") return "is empty";
   const found = shellTextIn(value, { env, remarks: "impossible" });
-  return found && advice(value, found);
+  if (found === undefined || isExistingPath(option, value, found)) {
+    return undefined;
+  }
+  return advice(value, found);
 }
 
 function inFile(

@@ -50,7 +50,7 @@ function optionsWith(given: Given): AgentOptions {
   return options;
 }
 
-Deno.test("retention: none is no limit wherever it is written, and 0 is refused", () => {
+Deno.test("an agent's retention of none or 0 is no limit, from every source", () => {
   const given = (value: string): Given[] => [
     { args: ["--retention-bytes", value, "--retention-age", value] },
     {
@@ -58,15 +58,9 @@ Deno.test("retention: none is no limit wherever it is written, and 0 is refused"
     },
     { file: `retention-bytes: ${value}\nretention-age: ${value}` },
   ];
-  for (const from of given("none")) {
+  for (const from of [...given("none"), ...given("0")]) {
     const { retentionBytes, retentionAgeMs } = optionsWith(from);
     assert.deepEqual([retentionBytes, retentionAgeMs], [Infinity, Infinity]);
-  }
-  for (const from of given("0")) {
-    assert.match(
-      String(agentWith(from)),
-      /"0" would keep nothing: write none for no limit/,
-    );
   }
 });
 
@@ -277,6 +271,7 @@ Deno.test("applySettings() and agentOptionsOf() refuse with the reason", () => {
 Deno.test("applySettings() refuses a value that no shell has read, with the right form", () => {
   const there = Deno.makeTempDirSync();
   Deno.mkdirSync(`${there}/data `);
+  Deno.mkdirSync(`${there}/data`);
   const rows: [Given, string | RegExp][] = [
     [
       { env: { PROGLOG_DATA_DIR: '"/data"' } },
@@ -311,7 +306,7 @@ Deno.test("applySettings() refuses a value that no shell has read, with the righ
     [{ file: "data-dir: ~/x" }, /the key data-dir in FILE begins with "~"/],
     [
       { args: ["--data-dir", `${there}/data `] },
-      /move the file or directory .*\/data {2}there if it is yours$/,
+      /write .*\/data; both paths exist, so check which one has your data$/,
     ],
   ];
   try {
@@ -334,6 +329,22 @@ Deno.test("applySettings() refuses a value that no shell has read, with the righ
     optionsWith({ args: ["--data-dir", "x/../data"] }).dataDirectory,
     `${Deno.cwd()}/data`,
   );
+});
+
+Deno.test("applySettings() accepts an unexpanded path that version 0.1.0 has created", () => {
+  const parent = Deno.makeTempDirSync();
+  const path = `${parent}/\${HOME}/data`;
+  Deno.mkdirSync(path, { recursive: true });
+  try {
+    const sources = [{ args: ["--data-dir", path] }, {
+      env: { PROGLOG_DATA_DIR: path },
+    }, { file: `data-dir: ${path}` }];
+    for (const given of sources) {
+      assert.equal(optionsWith(given).dataDirectory, path);
+    }
+  } finally {
+    Deno.removeSync(parent, { recursive: true });
+  }
 });
 
 Deno.test("applySettings() passes over the variables that Kubernetes sets for a Service", () => {

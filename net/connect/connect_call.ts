@@ -1,6 +1,6 @@
 /** A call as the handlers of gRPC see it, over any HTTP request. */
 import { Metadata } from "../grpc/metadata.ts";
-import type { InterceptedCall, Peer } from "../grpc/types.ts";
+import type { AnswerGrant, InterceptedCall, Peer } from "../grpc/types.ts";
 import { headerOf } from "../http/answer.ts";
 import type { HttpAnswer, HttpHead } from "../http/types.ts";
 import type { Codec } from "./formats.ts";
@@ -16,7 +16,7 @@ export class ConnectCall implements InterceptedCall {
   readonly deadlineMs: number | undefined;
   readonly signal: AbortSignal;
   readonly trailers = new Metadata();
-  readonly answerRoom?: (bytes: number) => Promise<() => void>;
+  readonly answerRoom?: (bytes: number) => Promise<AnswerGrant>;
   readonly recordsMax?: number;
   readonly batchBytesMax?: number;
   readonly streamPlaces = STREAM_PLACES;

@@ -47,6 +47,8 @@ const SERVER_HTTP2_LIMITS: Http2Limits = {
   ...defaultHttp2Limits,
   streamQueueHighBytes: 256 * 1024,
   streamQueueLowBytes: 64 * 1024,
+  // Stalled requests occupy the connection window, so most of it stays unassigned.
+  windowGrowthMaxBytes: 14 * 1024 * 1024,
 };
 
 /** What requests that are not done hold, over all connections. */

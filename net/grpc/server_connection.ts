@@ -26,8 +26,8 @@ import {
   ownMemory,
   type Received,
 } from "./compression.ts";
+import { AnswerRoom } from "./answer_room.ts";
 import {
-  AnswerRoom,
   type Arrival,
   cameInLate,
   type ConnectionHost,
@@ -54,7 +54,7 @@ import {
   type RequestHead,
 } from "./request_head.ts";
 import { codeOfReset, STATUS, StatusError, statusFields } from "./status.ts";
-import type { InterceptedCall, Peer } from "./types.ts";
+import type { AnswerGrant, InterceptedCall, Peer } from "./types.ts";
 
 /** Of requests that are not done, on one connection. */
 const INBOUND_MAX_BYTES = 64 * 1024 * 1024;
@@ -443,7 +443,7 @@ class ServerStream implements InterceptedCall, ConnectionStream {
     return this.#host.buffers;
   }
 
-  answerRoom(bytes: number): Promise<() => void> {
+  answerRoom(bytes: number): Promise<AnswerGrant> {
     return this.#host.answers.reserve(this, bytes);
   }
 

@@ -21,6 +21,14 @@ export interface Peer {
   readonly isForwarded?: true;
 }
 
+/** Memory that is reserved for one response. */
+export interface AnswerGrant {
+  /** The size to aim for, which may be less than was requested. */
+  readonly bytes: number;
+  /** Ends the reservation, once the response is built. */
+  readonly release: () => void;
+}
+
 export interface ServerCall {
   /** The few calls that are traced have one. */
   trace?: Trace;
@@ -35,11 +43,10 @@ export interface ServerCall {
   /** Aborted when the caller cancels, the deadline passes or the connection ends. */
   readonly signal: AbortSignal;
   /**
-   * Waits until an answer of this size has room; the result gives the room back.
-   * To be asked before the answer is made, where it is large. Not there in tests
-   * of handlers alone.
+   * Reserves memory for a response of up to `bytes`. A handler calls it before it
+   * builds a large response. Absent in unit tests of handlers.
    */
-  readonly answerRoom?: (bytes: number) => Promise<() => void>;
+  readonly answerRoom?: (bytes: number) => Promise<AnswerGrant>;
   /** For large answers; the connection gives back what has left. */
   readonly buffers?: BufferPool | undefined;
   /** Of one message of the answer; undefined for any number. */

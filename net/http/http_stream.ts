@@ -11,6 +11,7 @@ import {
   type OpenHttp,
 } from "../grpc/connection_host.ts";
 import { STATUS, StatusError } from "../grpc/status.ts";
+import type { AnswerGrant } from "../grpc/types.ts";
 import { isFieldValue } from "../../core/field_text.ts";
 import type { HeaderList } from "../http2/mod.ts";
 import { answerText, answerWhole, headerOf, splitTarget } from "./answer.ts";
@@ -298,7 +299,7 @@ class HttpStream implements ConnectionStream, HttpAnswer {
     return this.#over instanceof StatusError ? this.#over : undefined;
   }
 
-  answerRoom(bytes: number): Promise<() => void> {
+  answerRoom(bytes: number): Promise<AnswerGrant> {
     return this.#host.answers.reserve(this, bytes);
   }
 

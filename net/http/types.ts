@@ -2,7 +2,7 @@
  * One HTTP request and its answer, whatever version brought it: what the faces of
  * the port that are not gRPC stand on. The request is whole when its handler runs.
  */
-import type { Peer } from "../grpc/types.ts";
+import type { AnswerGrant, Peer } from "../grpc/types.ts";
 import type { HeaderList } from "../http2/types.ts";
 import type { Coding } from "./content_coding.ts";
 
@@ -28,7 +28,7 @@ export interface HttpAnswer {
   readonly isStarted: boolean;
   readonly signal: AbortSignal;
   /** As `ServerCall.answerRoom` of net/grpc; not there where nobody shares. */
-  readonly answerRoom?: (bytes: number) => Promise<() => void>;
+  readonly answerRoom?: (bytes: number) => Promise<AnswerGrant>;
   /** Decompresses a part of the request, within the memory that requests have. */
   decode(bytes: Uint8Array, coding: Coding, bytesMax: number): Promise<Plain>;
   /** The head, once, before anything else. Throws for a value that is no field's. */

@@ -6,8 +6,12 @@
 import { ENHANCE_YOUR_CALM, type Fault, fault } from "./types.ts";
 
 export interface Http2Limits {
-  /** Receive window of a stream (SETTINGS_INITIAL_WINDOW_SIZE); more is FLOW_CONTROL_ERROR. */
+  /** Initial receive window of a stream (SETTINGS_INITIAL_WINDOW_SIZE); more is FLOW_CONTROL_ERROR. */
   readonly streamWindowBytes: number;
+  /** How often the window of a stream may double while its data is consumed. */
+  readonly streamWindowDoublingsMax: number;
+  /** Total growth of the windows of all open streams. Bounds the memory of stalled streams. */
+  readonly windowGrowthMaxBytes: number;
   /** Receive window of the connection; at least 65,535, which no setting can lower. */
   readonly connectionWindowBytes: number;
   /** Largest frame payload taken (SETTINGS_MAX_FRAME_SIZE, 2^14 to 2^24-1); more is FRAME_SIZE_ERROR. */
@@ -81,7 +85,9 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 
 export const defaultHttp2Limits: Http2Limits = {
-  streamWindowBytes: 8 * MIB,
+  streamWindowBytes: 1 * MIB,
+  streamWindowDoublingsMax: 3,
+  windowGrowthMaxBytes: 28 * MIB,
   connectionWindowBytes: 32 * MIB,
   frameMaxBytes: 1 * MIB,
   sentFrameMaxBytes: 1 * MIB,

@@ -86,7 +86,10 @@ export type Http2Event =
  * A server's half of a connection, whatever version of HTTP it speaks
  * (net/http1 is the other one).
  */
-export interface ServerMachine extends Omit<Http2Connection, "request"> {
+export interface ServerMachine
+  extends Omit<Http2Connection, "request" | "sendableNow"> {
+  /** As in `Http2Connection`; absent if the protocol has no flow control. */
+  sendableNow?(streamId: number): number;
   /** False: the protocol has no pings, and silence says nothing. */
   readonly answersPings?: boolean;
 }
@@ -134,6 +137,8 @@ export interface Http2Connection {
   ): boolean;
   /** False when the stream should queue nothing more; "writable" follows. */
   hasRoom(streamId: number): boolean;
+  /** The bytes that a stream can send at once; 0 while other output is ready to go. */
+  sendableNow(streamId: number): number;
   /** Gives flow-control credit back once the receiver has used the bytes. */
   releaseCredit(streamId: number, bytes: number): void;
   reset(streamId: number, errorCode: ErrorCode): void;

@@ -86,10 +86,10 @@ async function sendRange(
     if (log === undefined) return;
     from = offset(Math.max(from, log.lowestOffset));
     if (from >= end) return;
-    const request = { offset: from, offsetEnd: end, bytesMax: RECORDS_BYTES };
+    const request = { offset: from, offsetEnd: end, headroomBytes: 0 };
     const batch = await inRoomFor(
       { log, bytesMax: RECORDS_BYTES, call },
-      () => log.read({ ...request, headroomBytes: 0, appendTimes: "all" }),
+      (bytesMax) => log.read({ ...request, bytesMax, appendTimes: "all" }),
     );
     // Retention may have deleted it during the repair.
     if (batch === undefined && from >= log.lowestOffset) throw notYetThere();

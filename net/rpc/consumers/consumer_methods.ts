@@ -199,7 +199,7 @@ class Subscription {
     const bytesMax = open.batchBytesMax || BATCH_BYTES_DEFAULT;
     const appendTimes = open.allAppendTimes ? "all" : "first";
     while (!this.#isOver) {
-      const piece = await inRoomFor({ log, bytesMax, call }, () => {
+      const piece = await inRoomFor({ log, bytesMax, call }, (bytesMax) => {
         this.#access.check();
         const range = { from, end: END_OF_TIME };
         return readBatch(log, { ...range, bytesMax, call, appendTimes });

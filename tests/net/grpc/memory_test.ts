@@ -252,9 +252,9 @@ Deno.test("answers that are not read are not made", async () => {
     new Map([["/t/Unary", {
       kind: "unary",
       handle: async (_, call) => {
-        const release = await call.answerRoom?.(MIB);
+        const grant = await call.answerRoom?.(MIB);
         made++;
-        release?.();
+        grant?.release();
         return new Uint8Array(MIB);
       },
     }]]),

@@ -53,7 +53,11 @@ Deno.test("request() and sendHeaders() carry a unary call with trailers", () => 
 });
 
 Deno.test("sendData() stops at the window and goes on with the credit", () => {
-  const limits = { streamWindowBytes: 100_000, streamQueueHighBytes: 1_000 };
+  const limits = {
+    streamWindowBytes: 100_000,
+    streamWindowDoublingsMax: 0,
+    streamQueueHighBytes: 1_000,
+  };
   const pair = makeOpenPair({ client: limits, server: limits });
   pair.client.request(REQUEST_HEAD, { endStream: false });
   const body = pattern(250_000);
@@ -181,18 +185,18 @@ Deno.test("releaseCredit() counts for streams that ended while their data was he
   const limits = { connectionWindowBytes: 65_535, streamWindowBytes: 65_535 };
   const pair = makeOpenPair({ client: limits, server: limits });
   const call = () => {
-    const id = pair.client.request(REQUEST_HEAD, { endStream: true })!;
-    settle(pair);
-    pair.server.sendHeaders(id, RESPONSE_HEAD, { endStream: false });
-    pair.server.sendData(id, pattern(40_000), { endStream: true });
-    return { id, got: bodyOf(settle(pair).client).length };
+    const id = pair.client.request(REQUEST_HEAD, { endStream: false })!;
+    pair.client.sendData(id, pattern(40_000), { endStream: true });
+    const got = bodyOf(settle(pair).server).length;
+    pair.server.sendHeaders(id, RESPONSE_HEAD, { endStream: true });
+    return { id, got };
   };
   assert.deepEqual(call(), { id: 1, got: 40_000 });
   assert.deepEqual(call(), { id: 3, got: 25_535 });
-  pair.client.releaseCredit(1, 10_000);
-  pair.client.releaseCredit(1, 30_000);
-  pair.client.releaseCredit(1, 30_000); // was given back already
-  assert.equal(bodyOf(settle(pair).client).length, 14_465);
+  pair.server.releaseCredit(1, 10_000);
+  pair.server.releaseCredit(1, 30_000);
+  pair.server.releaseCredit(1, 30_000); // was given back already
+  assert.equal(bodyOf(settle(pair).server).length, 14_465);
   assert.equal(pair.client.openStreamCount, 0);
   assert.deepEqual(call(), { id: 5, got: 25_535 });
 });

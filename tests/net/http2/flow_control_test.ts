@@ -1,6 +1,7 @@
 /** Windows and credit, frame by frame (RFC 9113 sections 5.2 and 6.9). */
 import assert from "node:assert/strict";
 import {
+  CANCEL,
   type HeaderList,
   type Http2Connection,
 } from "../../../net/http2/mod.ts";
@@ -14,7 +15,13 @@ import {
   PADDED,
   WINDOW_UPDATE,
 } from "../../../net/http2/frame.ts";
-import { REQUEST_HEAD, RESPONSE_HEAD } from "./support/pair.ts";
+import {
+  bodyOf,
+  makeOpenPair,
+  REQUEST_HEAD,
+  RESPONSE_HEAD,
+  settle,
+} from "./support/pair.ts";
 import {
   BOTH_ENDS,
   FINE,
@@ -166,7 +173,10 @@ Deno.test("releaseCredit() sends no WINDOW_UPDATE for a stream that the peer has
 });
 
 Deno.test("releaseCredit() sends one WINDOW_UPDATE for half a window", () => {
-  const server = makeServer({ streamWindowBytes: 1_000 });
+  const server = makeServer({
+    streamWindowBytes: 1_000,
+    streamWindowDoublingsMax: 0,
+  });
   server.receive(concat(OPEN, dataFrame(1, new Uint8Array(1_000))), 0);
   for (let part = 0; part < 49; part++) server.releaseCredit(1, 10);
   assert.deepEqual(takeFrames(server), []);
@@ -178,9 +188,52 @@ Deno.test("releaseCredit() sends one WINDOW_UPDATE for half a window", () => {
 });
 
 Deno.test("releaseCredit() gives back no more than there was", () => {
-  const server = makeServer({ streamWindowBytes: 1_000 });
+  const server = makeServer({
+    streamWindowBytes: 1_000,
+    streamWindowDoublingsMax: 0,
+  });
   server.receive(concat(OPEN, dataFrame(1, new Uint8Array(600))), 0);
   server.releaseCredit(1, 5_000);
   const sent = takeFrames(server);
   assert.deepEqual(sent.map((one) => one.payload), [u32(600)]);
+});
+
+Deno.test("releaseCredit() doubles stream windows within the limits of stream and connection", () => {
+  const pair = makeOpenPair({
+    server: {
+      streamWindowBytes: 1_000,
+      streamWindowDoublingsMax: 2,
+      windowGrowthMaxBytes: 4_000,
+    },
+  });
+  /** Consumes a stream for a while, and returns the size that its window reached. */
+  const windowReached = () => {
+    const id = pair.client.request(REQUEST_HEAD, { endStream: false });
+    pair.client.sendData(id, new Uint8Array(100_000), { endStream: false });
+    for (let round = 0; round < 5; round++) {
+      pair.server.releaseCredit(id, bodyOf(settle(pair).server).length);
+    }
+    return bodyOf(settle(pair).server).length;
+  };
+  assert.deepEqual([windowReached(), windowReached(), windowReached()], [
+    4_000,
+    2_000,
+    1_000,
+  ]);
+  pair.client.reset(1, CANCEL);
+  assert.equal(windowReached(), 4_000, "a closed stream returns its growth");
+});
+
+Deno.test("a server returns connection credit while most of its window is held", () => {
+  const limits = { connectionWindowBytes: 100_000, streamWindowBytes: 90_000 };
+  const pair = makeOpenPair({ server: limits });
+  const send = (bytes) => {
+    const id = pair.client.request(REQUEST_HEAD, { endStream: false });
+    pair.client.sendData(id, new Uint8Array(bytes), { endStream: false });
+    return { id, received: bodyOf(settle(pair).server).length };
+  };
+  // This credit is too little for an update, until the next stream holds the rest.
+  pair.server.releaseCredit(send(10_000).id, 10_000);
+  assert.equal(send(90_000).received, 90_000);
+  assert.equal(send(20_000).received, 10_000);
 });

@@ -95,7 +95,12 @@ for (const role of ["client", "server"] as const) {
   });
 }
 
-const WINDOWS = { streamWindowBytes: 3_000, connectionWindowBytes: 65_535 };
+const WINDOWS = {
+  streamWindowBytes: 3_000,
+  connectionWindowBytes: 65_535,
+  streamWindowDoublingsMax: 2,
+  windowGrowthMaxBytes: 15_000,
+};
 const PAIR_LIMITS = {
   ...WINDOWS,
   concurrentStreamsMax: 8,
@@ -183,7 +188,7 @@ class Upload {
       this.received.set(id, from + event.bytes.length);
       this.held.set(id, (this.held.get(id) ?? 0) + event.creditBytes);
       assert.ok(
-        this.held.get(id)! <= WINDOWS.streamWindowBytes,
+        this.held.get(id)! <= 4 * WINDOWS.streamWindowBytes,
         "Stream window",
       );
     }

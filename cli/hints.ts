@@ -78,6 +78,8 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "Start a new cluster with empty data directories, and name one of its agents with --addr",
   rotation:
     "Run this command again when the agents have loaded the files: it continues where it stopped",
+  silent:
+    "Check that the agent runs and that no firewall blocks its port, or raise --timeout",
   state_missing:
     "Put the file back, or move the directory away and start with an empty one and --join",
   unknown_log:

@@ -121,6 +121,7 @@ async function follow(values: string[], command: Command): Promise<void> {
         delimiter: options["delimiter"],
         batchCountMax: options["batch"],
         report: reportOf(options),
+        timeoutMs: options["timeout"],
         signal: stop.signal,
       }));
   } finally {

@@ -2,6 +2,7 @@
  * `proglog produce --follow FILE`: each line that a program writes to a log file, once
  * and in order, also over rotations of the file and ends of this process.
  */
+import { once } from "node:events";
 import { resolve } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
 import { isProglogError, outcomeOf, ProglogError } from "../core/errors.ts";
@@ -26,6 +27,8 @@ export interface FollowOptions extends LineForm {
   readonly batchCountMax: number;
   /** What ends a line; undefined for text. */
   readonly delimiter: Uint8Array | undefined;
+  /** How long the agents may be unreachable at the start. */
+  readonly timeoutMs: number;
   /** Ends it, without an error. */
   readonly signal: AbortSignal;
   readonly report: (accepted: Accepted) => void;
@@ -41,9 +44,8 @@ export async function followFile(
   const { log, signal } = options;
   const path = resolve(options.file);
   if (!isThere(path)) printRemark(`${path} does not exist yet: waiting for it`);
-  // The first answer says which cluster it is.
-  await client.servers();
-  const clusterId = client.clusterId ?? "";
+  const clusterId = await findCluster(client, options);
+  if (clusterId === undefined) return;
   const memory = new FollowPlace({ file: path, log, clusterId });
   const { place } = memory;
   const onGap = (problem: string) =>
@@ -65,6 +67,30 @@ export async function followFile(
     file.close();
     memory.close();
   }
+}
+
+/**
+ * Returns the ID of the cluster, which selects the position file, or undefined after
+ * the signal. Retries unreachable agents until the timeout, as `produce` does, and
+ * waits for agents that have not formed a cluster yet.
+ */
+async function findCluster(
+  client: ProglogClient,
+  { signal, timeoutMs }: FollowOptions,
+): Promise<string | undefined> {
+  const stopped = once(signal, "abort");
+  let deadlineMs = performance.now() + timeoutMs;
+  while (!signal.aborted) {
+    try {
+      await Promise.race([client.servers(), stopped]);
+      if (client.clusterId !== undefined) return client.clusterId;
+      deadlineMs = performance.now() + timeoutMs;
+    } catch (error) {
+      if (!isPassing(error) || performance.now() >= deadlineMs) throw error;
+    }
+    await pause(signal);
+  }
+  return undefined;
 }
 
 /** Sends what is pending until it is in the log, or the user has enough. */

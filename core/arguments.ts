@@ -96,17 +96,16 @@ export function limit(value: unknown, name: string): number {
   });
 }
 
-/** What a timer can wait for, which is 24 days. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
-
-/** How long to wait. */
-export function milliseconds(value: unknown, name: string): number {
-  if (typeof value === "number" && value >= 0 && value <= TIMER_MS_MAX) {
-    return value;
-  }
+/** Checks a duration in milliseconds. */
+export function milliseconds(
+  value: unknown,
+  name: string,
+  maxMs = Number.MAX_SAFE_INTEGER,
+): number {
+  if (typeof value === "number" && value >= 0 && value <= maxMs) return value;
   throw refusal(name, {
     came: typeof value === "number" ? `${value}` : kindOf(value),
-    expected: `a number of milliseconds from 0 to ${TIMER_MS_MAX}`,
+    expected: `a number of milliseconds from 0 to ${maxMs}`,
   });
 }
 

@@ -29,8 +29,8 @@ import {
   type PumpLimits,
 } from "../transport/socket_pump.ts";
 import type { TlsMaterial } from "../transport/types.ts";
-import type { Dial } from "../grpc/dialled_pool.ts";
 import { ProglogClient } from "./client.ts";
+import type { ClientDial } from "./routing.ts";
 
 /** As files have them: text, or its bytes. */
 export type CertificatePems = {
@@ -114,8 +114,8 @@ function pem(value: unknown, name: string): string {
 
 const TIMEOUT_DEFAULT_MS = 10_000;
 const MESSAGE_BYTES_DEFAULT = 64 * 1024 * 1024;
-/** A server that is silent for longer is passed over for another one. */
-const CONNECT_TIMEOUT_MAX_MS = 3_000;
+/** The time limit of the first connection attempt. */
+const CONNECT_TIMEOUT_MS = 3_000;
 /** A consumer that waits for news finds out sooner that its server hangs. */
 const PUMP_LIMITS: PumpLimits = {
   ...CLIENT_PUMP_LIMITS,
@@ -170,8 +170,8 @@ function createDial(options: {
   onUnreachable: ConnectOptions["onUnreachable"];
   onDial: ConnectOptions["onDial"];
   trace: Trace | undefined;
-}): Dial {
-  return async (address) => {
+}): ClientDial {
+  return async (address, timeoutFactor = 1) => {
     options.onDial?.();
     try {
       return await dialGrpc({
@@ -179,7 +179,10 @@ function createDial(options: {
         tls: options.tls,
         clock: createClock(),
         scheduler: createScheduler(),
-        connectTimeoutMs: Math.min(options.timeoutMs, CONNECT_TIMEOUT_MAX_MS),
+        connectTimeoutMs: Math.min(
+          options.timeoutMs,
+          CONNECT_TIMEOUT_MS * timeoutFactor,
+        ),
         messageSizeMaxBytes: options.messageBytesMax,
         pumpLimits: PUMP_LIMITS,
         trace: options.trace,

@@ -8,7 +8,6 @@ import { deferred } from "../../core/deferred.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import {
-  type Dial,
   type DialledConnection,
   DialledPool,
   isUsable,
@@ -26,12 +25,21 @@ export interface Route {
   readonly address: string;
 }
 
+/**
+ * Connects to "host:port", or rejects with a ProglogError. `timeoutFactor` multiplies
+ * the time limit of the attempt.
+ */
+export type ClientDial = (
+  address: string,
+  timeoutFactor?: number,
+) => Promise<DialledConnection>;
+
 type PartitionedListener = (address: string, why: PartitionedState) => void;
 
 export interface PoolOptions {
   /** "host:port" of one or more agents. */
   readonly addresses: readonly string[];
-  readonly dial: Dial;
+  readonly dial: ClientDial;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** Undefined: that of the first server that answers. */
@@ -298,6 +306,7 @@ export async function* answersOf(
 }
 
 const ASK_TIMEOUT_MS = 2_000;
+const TIMEOUT_FACTOR_MAX = 16;
 /** A server that takes longer is silent: the next one is asked. */
 const PATIENCE_MS = 500;
 const GET_SERVERS = "/log.v1.Log/GetServers";
@@ -341,13 +350,18 @@ class ServerSurvey {
           if (namesLeader(answer)) return answer;
           leaderless ??= answer;
         } catch (error) {
-          failure = worse(failure, asProglogError(error));
+          failure = worse(failure, surveyFailure(address, error));
           this.#connections.avoid(address);
         }
         return undefined;
       },
     );
     const answer = leading ?? leaderless;
+    const connections = this.#connections;
+    // Short time limits pass over a dead server quickly. If all time out, they may be slow.
+    connections.timeoutFactor = answer === undefined && isSilence(failure)
+      ? Math.min(2 * connections.timeoutFactor, TIMEOUT_FACTOR_MAX)
+      : 1;
     if (answer === undefined) throw failure ?? closed();
     return answer;
   }
@@ -380,7 +394,9 @@ class ServerSurvey {
     const connection = await this.#connections.to(address);
     const askedMs = this.#clock.monotonicMs();
     const ask = async ({ client }: DialledConnection): Promise<Answer> => {
-      const options = { timeoutMs: ASK_TIMEOUT_MS };
+      const options = {
+        timeoutMs: ASK_TIMEOUT_MS * this.#connections.timeoutFactor,
+      };
       const answer = await client.unary(GET_SERVERS, NO_BYTES, options);
       const { servers, clusterId } = decodeAnswer(
         GetServersResponseSchema,
@@ -396,6 +412,23 @@ class ServerSurvey {
       return await this.#connections.askBeside(address, connection, ask);
     }
   }
+}
+
+/** A survey has its own short deadline, which must not end the caller's call. */
+function surveyFailure(address: string, error: unknown): ProglogError {
+  const cause = asProglogError(error);
+  if (cause.code !== "deadline_exceeded") return cause;
+  return new ProglogError(
+    "unavailable",
+    `The agent ${address} did not respond in time`,
+    { details: { kind: "silent" }, outcome: "not_done", cause },
+  );
+}
+
+/** Reports whether an error means that a server did not respond in time. */
+export function isSilence(error: unknown): error is ProglogError {
+  return isProglogError(error, "unavailable") &&
+    error.details["kind"] === "silent";
 }
 
 function namesLeader({ servers }: Answer): boolean {
@@ -416,16 +449,18 @@ const CALLS_PER_CONNECTION_MAX = 1_000;
  * are better left alone for a while.
  */
 export class Connections {
-  readonly #dial: Dial;
+  readonly #dial: ClientDial;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
   readonly pin: ClusterPin;
   readonly #pool: DialledPool;
   readonly #avoidedUntilMs = new Map<string, number>();
+  /** Multiplies the time limits for connecting and for surveys. */
+  timeoutFactor = 1;
   #isClosed = false;
 
   constructor(options: {
-    readonly dial: Dial;
+    readonly dial: ClientDial;
     readonly clock: Clock;
     readonly scheduler: Scheduler;
     /** The cluster, where it is known from the beginning. */
@@ -488,7 +523,7 @@ export class Connections {
     silent: DialledConnection,
     use: (connection: DialledConnection) => Promise<T>,
   ): Promise<T> {
-    const fresh = await this.#dial(address);
+    const fresh = await this.#dial(address, this.timeoutFactor);
     this.#announce(fresh.client);
     let isKept = false;
     try {
@@ -532,7 +567,7 @@ export class Connections {
   async #connect(address: string): Promise<DialledConnection> {
     if (this.#isClosed) throw closed();
     try {
-      const connection = await this.#dial(address);
+      const connection = await this.#dial(address, this.timeoutFactor);
       this.#announce(connection.client);
       return connection;
     } catch (error) {
@@ -569,9 +604,13 @@ async function firstOf<T>(
   return found;
 }
 
-/** Of two failures, the lasting one. */
+/**
+ * Chooses the failure to report. A rejected certificate is permanent and comes first.
+ * Silence comes before a closed port, because a silent server may still respond.
+ */
 function worse(known: unknown, next: unknown): unknown {
-  return isProglogError(known, "unauthenticated") ? known : next;
+  if (isProglogError(known, "unauthenticated")) return known;
+  return isSilence(known) && isProglogError(next, "unavailable") ? known : next;
 }
 
 function closed(): ProglogError {

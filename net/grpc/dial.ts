@@ -172,6 +172,6 @@ function silent(options: DialOptions): ProglogError {
     `Cannot connect to ${
       formatEndpoint(options)
     }: the server does not answer in HTTP/2`,
-    { details: { silent: 1 } },
+    { details: { silent: 1, kind: "silent" } },
   );
 }

@@ -229,6 +229,7 @@ function timedOut(options: ConnectOptions, timeoutMs: number): ProglogError {
     options,
     "unavailable",
     `no answer within ${timeoutMs} ms`,
+    { kind: "silent" },
   );
 }
 

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { createClient } from "../../net/client/mod.ts";
+import { freePort } from "../support/free_port.ts";
 import { until, Workspace } from "./support/process.ts";
 
 const KILLS = 4;
@@ -62,4 +63,27 @@ Deno.test("produce --follow keeps its place over rotations and kills: nothing is
     const { stdout } = await workspace.run(["consume", ...address]);
     const all = Array.from({ length: written }, (_, n) => `line ${n}\n`);
     assert.equal(stdout, all.join(""));
+  }));
+
+Deno.test("produce --follow --timeout 30d waits for an agent that starts later", () =>
+  Workspace.use(async (workspace) => {
+    const path = workspace.path("access.log");
+    Deno.writeTextFileSync(path, "first\n");
+    const rpcPort = await freePort();
+    const address = ["--addr", `127.0.0.1:${rpcPort}`, "--timeout", "30d"];
+    await using shipper = workspace.spawn([
+      "produce",
+      "--follow",
+      path,
+      ...address,
+    ], {
+      env: { XDG_STATE_HOME: workspace.path("state") },
+    });
+    const stderr = shipper.stderr.pipeThrough(new TextDecoderStream())
+      .getReader();
+    assert.match((await stderr.read()).value, /Trying again/);
+    await workspace.agent({ rpcPort });
+    const read = ["consume", "--follow", "--count", "1", ...address];
+    assert.equal((await workspace.run(read)).stdout, "first\n");
+    await Promise.all([stderr.cancel(), shipper.stdout.cancel()]);
   }));

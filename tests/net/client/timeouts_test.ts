@@ -168,3 +168,75 @@ Deno.test("consume() that had no time for the agent's reason says that nobody le
   const local = await outcomeOf(dial, CALLS["consume local"]!, 1_000);
   assert.equal(local.failure, undefined);
 });
+
+/** Dials like `createClient`, to an agent that is frozen until `resumesAtMs`. */
+function frozenUntil(resumesAtMs: number): Dial {
+  return async (cluster, address) => {
+    if (cluster.time.monotonicMs() >= resumesAtMs) {
+      return await cluster.node(address).dial(CLIENT);
+    }
+    await sleep(cluster, CONNECT_TIMEOUT_MS);
+    throw new ProglogError("unavailable", "no response", {
+      details: { kind: "silent" },
+    });
+  };
+}
+
+const SLOW_AGENTS: Readonly<Record<string, Dial>> = {
+  "is frozen for 40 s": frozenUntil(40_000),
+  "is frozen for 40 s while the other one is down": (cluster, address) =>
+    address === "a"
+      ? frozenUntil(40_000)(cluster, address)
+      : sleep(cluster, 5_000).then(() =>
+        TROUBLES["no agent"]!(cluster, address)
+      ),
+  "takes 5 s for every response": (cluster, address) => {
+    cluster.node(address).delayMs = 5_000;
+    return cluster.node(address).dial(CLIENT);
+  },
+};
+
+for (const [trouble, dial] of Object.entries(SLOW_AGENTS)) {
+  Deno.test(`calls with a timeout of 60 s wait for an agent that ${trouble}`, async () => {
+    for (
+      const name of [
+        "produce",
+        "producer",
+        "consume local",
+        "servers",
+        "status",
+      ]
+    ) {
+      const { failure } = await outcomeOf(dial, CALLS[name]!, 60_000);
+      assert.equal(failure?.message, undefined, name);
+    }
+  });
+}
+
+Deno.test("a unary call gives up on a silent agent at the timeout, and at once on a closed port", async () => {
+  const servers = CALLS["servers"]!;
+  const silent = await outcomeOf(frozenUntil(Infinity), servers, 60_000);
+  assert.equal(silent.failure?.details["kind"], "silent");
+  assert.ok(Math.abs(silent.took - 60_000) <= SLACK_MS, `${silent.took} ms`);
+  const refused = await outcomeOf(TROUBLES["no agent"]!, servers, 60_000);
+  assert.equal(refused.took, 0);
+});
+
+Deno.test("the time limit for connecting grows while every agent is silent", async () => {
+  const cluster = new MemoryCluster(["a"]);
+  const factors = [];
+  await using client = new ProglogClient({
+    addresses: ["a"],
+    dial: (address, factor) => {
+      factors.push(factor);
+      // The handshake takes more than twice the initial time limit.
+      return frozenUntil(factor > 2 ? 0 : Infinity)(cluster, address);
+    },
+    clock: cluster.time,
+    scheduler: cluster.time,
+    random: new SeededRandom(1),
+    timeoutMs: 60_000,
+  });
+  await client.servers();
+  assert.deepEqual(factors, [1, 2, 4]);
+});

@@ -3,42 +3,54 @@
  * `proglog-client.tgz`: JavaScript and types of the client and of the cores, for
  * Node, Deno and other runtimes with `node:` modules. `deno pack` does the work of
  * the second; this adds what it does not know. Wants `tar`.
- *
- * With `--git` it only fills `dist/npm`: npm runs that when it installs the program
- * from the URL of a repository (`prepare` in package.json).
  */
 import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
-import { packProgram, writeProgram } from "./pack_program.ts";
+import { packProgram } from "./pack_program.ts";
 import { runProgram, tarball } from "./tarball.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..");
 const NODE_MIN = "20.15";
 
-/** Writes the package to `target`. */
+/** Writes the client package to the tarball `target`. */
 export async function packClient(target: string): Promise<void> {
   const work = await Deno.makeTempDir({ prefix: "proglog_pack_" });
   try {
-    const first = join(work, "first.tgz");
-    const options = ["--quiet", "--allow-dirty", "--no-source-maps"];
-    const pack = ["pack", ...options, "--output", first];
-    await runProgram(Deno.execPath(), pack, ROOT);
-    await runProgram("tar", ["-xzf", first, "-C", work]);
-    const inside = join(work, "package");
-    if (!existsSync(join(inside, "net/client/mod.d.ts"))) {
-      throw new Error(
-        "The package has no types: `deno pack --allow-dirty` names the cause",
-      );
-    }
-    await complete(join(inside, "package.json"));
-    await Deno.rename(
-      join(inside, "net/client/README.md"),
-      join(inside, "README.md"),
-    );
+    await writeClient(join(work, "package"));
     await Deno.writeFile(target, await tarball(work, ["package"]));
   } finally {
     await Deno.remove(work, { recursive: true });
   }
+}
+
+/** Writes the files of the client package into `directory`. */
+export async function writeClient(directory: string): Promise<void> {
+  await Deno.mkdir(directory, { recursive: true });
+  const archive = join(directory, "deno_pack.tgz");
+  const options = ["--quiet", "--allow-dirty", "--no-source-maps"];
+  await runProgram(
+    Deno.execPath(),
+    ["pack", ...options, "--output", archive],
+    ROOT,
+  );
+  await runProgram("tar", [
+    "-xzf",
+    archive,
+    "-C",
+    directory,
+    "--strip-components=1",
+  ]);
+  await Deno.remove(archive);
+  if (!existsSync(join(directory, "net/client/mod.d.ts"))) {
+    throw new Error(
+      "The package has no types: `deno pack --allow-dirty` names the cause",
+    );
+  }
+  await complete(join(directory, "package.json"));
+  await Deno.rename(
+    join(directory, "net/client/README.md"),
+    join(directory, "README.md"),
+  );
 }
 
 async function complete(path: string): Promise<void> {
@@ -58,7 +70,6 @@ async function complete(path: string): Promise<void> {
 async function main(): Promise<void> {
   const dist = join(ROOT, "dist");
   await Deno.mkdir(dist, { recursive: true });
-  if (Deno.args.includes("--git")) return writeProgram(join(dist, "npm"));
   const program = join(dist, "proglog.tgz");
   await packProgram(program);
   tell(program, "the program: npm install -g, or npx in a project that has it");

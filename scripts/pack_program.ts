@@ -43,6 +43,14 @@ export async function writeProgram(directory: string): Promise<void> {
   await write("LICENSE", await Deno.readTextFile(LICENSE));
 }
 
+/** Returns where the launcher of an installed package finds this machine's runtime. */
+export function runtimePathIn(directory: string): string {
+  const { os, arch } = Deno.build;
+  const cpu = arch === "aarch64" ? "arm64" : "x64";
+  const platform = os === "linux" ? `linux-${cpu}-glibc` : `${os}-${cpu}`;
+  return join(directory, "node_modules", "@deno", platform, "deno");
+}
+
 function manifest() {
   const runtimes = Object.values(PLATFORMS)
     .map((platform) => [`@deno/${platform}`, Deno.version.deno]);

@@ -2,6 +2,21 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { packClient } from "../../scripts/pack.ts";
 
+Deno.test("package.json exports the client with the dependency version of deno.json", () => {
+  const read = (name: string) =>
+    JSON.parse(
+      Deno.readTextFileSync(new URL(`../../${name}`, import.meta.url)),
+    );
+  const [deno, npm] = [read("deno.json"), read("package.json")];
+  for (const [name, source] of Object.entries<string>(deno.exports)) {
+    const built = `./${join("dist/npm/client", source).replace(/ts$/, "js")}`;
+    assert.equal(npm.exports[name], built);
+  }
+  for (const [name, version] of Object.entries(npm.dependencies)) {
+    assert.equal(deno.imports[name], `npm:${name}@${version}`);
+  }
+});
+
 Deno.test("packClient() makes a package with types", async () => {
   const folder = await Deno.makeTempDir({ prefix: "proglog-pack-" });
   try {

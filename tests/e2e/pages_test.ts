@@ -35,11 +35,12 @@ const PAGES: readonly Page[] = [
   {
     page: "README.md",
     blocks: [0, 2],
-    files: { "README.md": "a\nb\nc\nd\ne\n", "job.sh": BILL },
+    files: { "README.md": "a\nb\nc\nd\ne\n" },
     said: [
       /serving/,
       /./,
-      /Hello/,
+      /./,
+      /Hello, world/,
       ...FIRST_STEPS,
       /^0\.\.4\n/,
       /^d\ne\n/,
@@ -47,7 +48,7 @@ const PAGES: readonly Page[] = [
       /orders\/eu/,
       /^a\nb\n/,
       /Open http/,
-      /6 records/,
+      /7 records/,
     ],
   },
   {

@@ -17,6 +17,8 @@ import {
 } from "../net/backup/take_backup.ts";
 import { createClock, createScheduler } from "../net/os/clock.ts";
 import { createDisk } from "../net/os/disk.ts";
+import { copyPermissions } from "../net/os/files.ts";
+import { resolveTarget } from "../net/os/replacement.ts";
 import {
   isTerminal,
   outputWidth,
@@ -114,7 +116,14 @@ async function take(path: string, _: unknown, own: Command): Promise<void> {
       };
       if (path === STANDARD) return writeBackup(backup, STANDARD_OUTPUT);
       const existing = force ? "replaced" : "refused";
-      return takeBackup({ ...backup, disk: createDisk(), path, existing });
+      const target = resolveTarget(path);
+      return takeBackup({
+        ...backup,
+        disk: createDisk(),
+        path: target.path,
+        existing,
+        onWritten: (temporary) => copyPermissions(target, temporary),
+      });
     });
     progress?.stop();
     report(path, summary, options.json);

@@ -39,6 +39,8 @@ export interface BackupFile {
   readonly path: string;
   /** What becomes of a file that has this name. Default: "refused". */
   readonly existing?: "refused" | "replaced";
+  /** Called with the complete temporary file, before it is synced and renamed. */
+  readonly onWritten?: (temporaryPath: string) => void;
 }
 
 export interface BackupSummary {
@@ -69,6 +71,7 @@ export async function takeBackup(
   try {
     file.truncate(0);
     const summary = await writeBackup(options, file);
+    options.onWritten?.(partial);
     await file.sync();
     isWhole = true;
     return summary;

@@ -8,6 +8,13 @@ import { dirname } from "node:path";
 import process from "node:process";
 import { ProglogError } from "../../core/errors.ts";
 import { readUtf8, tidyLines } from "../../core/text_format.ts";
+import {
+  cannotWrite,
+  inheritPermissions,
+  resolveTarget,
+  type Target,
+  writing,
+} from "./replacement.ts";
 import { systemCodeOf } from "./system_error.ts";
 
 export interface TextFileWords {
@@ -98,42 +105,76 @@ export function makeDirectory(directory: string): void {
 export interface TextFile {
   readonly path: string;
   readonly text: string;
+  /** Applies to a new file. An existing file keeps its mode. */
   readonly mode: number;
 }
 
 /**
- * Replaces files, or makes them. A reader sees the old file or the whole new one,
- * also after a loss of power, and when this returns it is the new one: the next
- * step may remove what the files replace. What lies in the data directory has
- * core/directories.ts: `replaceFileDurably` for this.
+ * Replaces or creates files durably. A reader sees the old file or the complete new
+ * one, also after a power loss. Writes through symbolic links, and keeps the mode and
+ * the owner of an existing file. The data directory uses `replaceFileDurably` instead.
  */
 export function writeAtomically(...files: readonly TextFile[]): void {
+  const byTarget = new Map<string, TextFile & { readonly target: Target }>();
+  for (const file of files) {
+    const target = resolveTarget(file.path);
+    const other = byTarget.get(target.path);
+    if (other !== undefined && other.text !== file.text) {
+      throw cannotWrite(file.path, `it is the same file as ${other.path}`);
+    }
+    byTarget.set(target.path, { ...file, target });
+  }
   try {
-    for (const file of files) writeBeside(file);
+    for (const file of byTarget.values()) {
+      writing(file.path, () => writeTemporary(file, file.target));
+    }
+    for (const path of byTarget.keys()) {
+      writing(path, () => fs.renameSync(temporaryPath(path), path));
+    }
   } catch (error) {
-    for (const { path } of files) fs.rmSync(besideOf(path), { force: true });
+    for (const path of [...byTarget.keys()].map(temporaryPath)) {
+      if (fs.existsSync(path)) fs.rmSync(path);
+    }
     throw error;
   }
-  for (const { path } of files) fs.renameSync(besideOf(path), path);
-  const directories = new Set(files.map(({ path }) => dirname(path)));
+  const directories = new Set(
+    [...byTarget.keys()].map((path) => dirname(path)),
+  );
   for (const directory of directories) syncNamesIn(directory);
 }
 
-function besideOf(path: string): string {
+function temporaryPath(path: string): string {
   return `${path}.${process.pid}.new`;
 }
 
-function writeBeside({ path, text, mode }: TextFile): void {
-  const temporary = besideOf(path);
+function writeTemporary({ text, mode }: TextFile, target: Target): void {
+  const temporary = temporaryPath(target.path);
   fs.rmSync(temporary, { force: true });
   const file = fs.openSync(temporary, "wx", 0o600);
   try {
     fs.writeFileSync(file, text);
-    fs.fchmodSync(file, mode);
+    if (target.existing === undefined) fs.fchmodSync(file, mode);
+    else inheritPermissions(file, target.existing);
     fs.fsyncSync(file);
   } finally {
     fs.closeSync(file);
   }
+}
+
+/** Gives the file at `path` the mode and the owner of the target that it will replace. */
+export function copyPermissions({ existing }: Target, path: string): void {
+  if (existing === undefined) return;
+  writing(path, () => {
+    const file = fs.openSync(
+      path,
+      fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW,
+    );
+    try {
+      inheritPermissions(file, existing);
+    } finally {
+      fs.closeSync(file);
+    }
+  });
 }
 
 /** Removes a file for good; it may be gone already. */

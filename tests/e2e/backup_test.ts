@@ -24,6 +24,26 @@ Deno.test("backup replaces a file and goes through pipes, and restore brings sin
     const path = workspace.path("monday.backup");
     await good("backup", path);
 
+    await t.step(
+      "--force writes through a symbolic link and keeps the mode",
+      async () => {
+        const [link, target] = [
+          workspace.path("latest"),
+          workspace.path("target"),
+        ];
+        Deno.writeTextFileSync(target, "old");
+        Deno.chmodSync(target, 0o640);
+        Deno.symlinkSync("target", link);
+        await good("backup", link, "--force");
+        assert.equal(Deno.readLinkSync(link), "target");
+        assert.equal(Deno.statSync(target).mode & 0o777, 0o640);
+        assert.equal(
+          (await workspace.run(["backup", "verify", target])).code,
+          0,
+        );
+      },
+    );
+
     await t.step("--force replaces a file", async () => {
       const refused = await run("backup", path);
       assert.equal(refused.code, 1);

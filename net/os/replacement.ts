@@ -1,0 +1,109 @@
+/**
+ * Replacing a file by renaming a new one over it. A plain rename would replace a
+ * symbolic link instead of its target, and would lose the mode and the owner.
+ */
+import * as fs from "node:fs";
+import { basename, dirname, isAbsolute, join } from "node:path";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { systemCodeOf } from "./system_error.ts";
+
+/** The file that a write to some path replaces or creates. */
+export interface Target {
+  /** Absolute, without symbolic links. */
+  readonly path: string;
+  /** Undefined if the file does not exist. */
+  readonly existing: fs.Stats | undefined;
+}
+
+/** Linux follows no more links than this. */
+const LINKS_MAX = 40;
+const GROUP_BITS = 0o070;
+
+/** Follows symbolic links, also to a file that does not exist yet. */
+export function resolveTarget(path: string): Target {
+  return writing(path, () => {
+    // The kernel follows the links first, so its rules for shared directories apply.
+    const existing = unlessMissing(() => fs.statSync(path));
+    if (existing?.isFile() === false) {
+      throw cannotWrite(path, "it is not a regular file");
+    }
+    let current = path;
+    for (let count = 0; count <= LINKS_MAX; count++) {
+      const directory = fs.realpathSync.native(dirname(current));
+      current = join(directory, basename(current));
+      if (!unlessMissing(() => fs.lstatSync(current))?.isSymbolicLink()) {
+        return { path: current, existing };
+      }
+      // Not `join`: it would resolve ".." before the links in front of it.
+      const next = fs.readlinkSync(current);
+      current = isAbsolute(next) ? next : `${directory}/${next}`;
+    }
+    throw cannotWrite(path, "too many levels of symbolic links");
+  });
+}
+
+function unlessMissing(stat: () => fs.Stats): fs.Stats | undefined {
+  try {
+    return stat();
+  } catch (error) {
+    if (systemCodeOf(error) === "ENOENT") return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Gives an open file the mode and the owner of the file that it will replace. Only
+ * root can keep another user's ownership. If the group cannot be kept either, its
+ * permissions are dropped, so that they do not pass to a different group.
+ */
+export function inheritPermissions(descriptor: number, old: fs.Stats): void {
+  const own = fs.fstatSync(descriptor);
+  const hasGroup = (own.uid === old.uid && own.gid === old.gid) ||
+    tryChown(descriptor, old) ||
+    tryChown(descriptor, { uid: own.uid, gid: old.gid });
+  fs.fchmodSync(descriptor, old.mode & 0o777 & ~(hasGroup ? 0 : GROUP_BITS));
+}
+
+function tryChown(
+  descriptor: number,
+  { uid, gid }: Pick<fs.Stats, "uid" | "gid">,
+): boolean {
+  try {
+    fs.fchownSync(descriptor, uid, gid);
+    return true;
+  } catch (error) {
+    // EINVAL: the ID is not mapped in this user namespace.
+    if (/^(EPERM|EINVAL|ENOTSUP)$/.test(systemCodeOf(error))) return false;
+    throw error;
+  }
+}
+
+/** Runs a step of writing `path`, and turns a system error into a ProglogError. */
+export function writing<T>(path: string, step: () => T): T {
+  try {
+    return step();
+  } catch (cause) {
+    const systemCode = systemCodeOf(cause);
+    if (isProglogError(cause) || systemCode === "") throw cause;
+    const isFull = systemCode === "ENOSPC" || systemCode === "EDQUOT";
+    throw new ProglogError(
+      isFull ? "disk_full" : "disk_failed",
+      `Cannot write ${path}: ${(cause as Error).message}`,
+      {
+        details: { path, systemCode, ...(isFull && { kind: "output" }) },
+        cause,
+      },
+    );
+  }
+}
+
+/** Returns the error for a path that cannot be replaced. */
+export function cannotWrite(path: string, reason: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot write ${path}: ${reason}`,
+    {
+      details: { path },
+    },
+  );
+}

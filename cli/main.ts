@@ -9,6 +9,7 @@ import {
   exitProcess,
   programArguments,
 } from "../net/os/process.ts";
+import { tryWriteStderr, writeStream } from "../net/os/terminal.ts";
 import { Command, CommanderError } from "commander";
 import { VERSION } from "../net/version.ts";
 import {
@@ -63,6 +64,8 @@ To begin, run \`proglog dev\`: three agents on this machine, and what to try.
 /** Makes a command and all below it report usage errors our way, by throwing. */
 function harden(command: Command): void {
   command.exitOverride().helpCommand(false).configureOutput({
+    writeOut: (text) => void writeStream("stdout", text),
+    writeErr: tryWriteStderr,
     outputError: (text, write) => write(usageText(command, text)),
   }).configureHelp(HELP_PAGES);
   for (const child of command.commands) harden(child);

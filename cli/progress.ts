@@ -2,7 +2,7 @@
  * A line on stderr that tells how far something long is, on a terminal only:
  * results stay clean in pipes. The one door to cli-progress.
  */
-import { isTerminal } from "../net/os/terminal.ts";
+import { isTerminal, tryWriteStderr } from "../net/os/terminal.ts";
 import { sizeText } from "./units.ts";
 import process from "node:process";
 // @ts-types="@types/cli-progress"
@@ -12,6 +12,15 @@ const UPDATES_PER_SECOND = 5;
 /** With the words beside it a line has less than 80 characters. */
 const BAR_CHARACTERS = 20;
 const number = new Intl.NumberFormat("en");
+
+/** What cli-progress needs of a terminal. `process.stderr` fails if it is non-blocking. */
+const STDERR = {
+  isTTY: true,
+  get columns(): number {
+    return process.stderr.columns;
+  },
+  write: tryWriteStderr,
+} as unknown as NodeJS.WritableStream;
 
 export class Progress {
   readonly #bar: cliProgress.SingleBar | undefined;
@@ -40,7 +49,7 @@ export class Progress {
         : `{bar} {percentage} % of {all}, {rate}, {eta_formatted} left`,
       barsize: BAR_CHARACTERS,
       fps: UPDATES_PER_SECOND,
-      stream: process.stderr,
+      stream: STDERR,
       clearOnComplete: true,
       hideCursor: true,
     });

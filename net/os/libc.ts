@@ -1,14 +1,26 @@
-/** What only the C library of Linux can say or do. */
+/** Loads the C library, for system calls that the runtime does not offer. */
 
-/** Undefined with another C library than glibc, and on other systems and runtimes. */
+const LIBRARIES: Readonly<Record<string, string>> = {
+  linux: "libc.so.6",
+  darwin: "/usr/lib/libSystem.B.dylib",
+};
+
+/** Loads Linux-specific symbols. Returns undefined on other systems. */
 export function openLibc<const S extends Deno.ForeignLibraryInterface>(
   symbols: S,
 ): Deno.DynamicLibrary<S> | undefined {
-  if (typeof Deno === "undefined" || Deno.build.os !== "linux") {
-    return undefined;
-  }
+  const isLinux = typeof Deno !== "undefined" && Deno.build.os === "linux";
+  return isLinux ? openSystemLibrary(symbols) : undefined;
+}
+
+/** Loads symbols on Linux or macOS. Returns undefined if they are not available. */
+export function openSystemLibrary<const S extends Deno.ForeignLibraryInterface>(
+  symbols: S,
+): Deno.DynamicLibrary<S> | undefined {
+  const library = LIBRARIES[Deno.build.os];
+  if (library === undefined) return undefined;
   try {
-    return Deno.dlopen("libc.so.6", symbols);
+    return Deno.dlopen(library, symbols);
   } catch (error) {
     if (error instanceof Error) return undefined;
     throw error;

@@ -3,6 +3,7 @@
  * takes ten times as long to start.
  */
 import { run } from "../../../cli/main.ts";
+import { nonBlocking } from "../../../net/os/nonblocking.ts";
 
 export interface Surroundings {
   /** What stdin has. */
@@ -30,6 +31,7 @@ export async function proglog(
     [Deno.stdout, "writeSync", writeTo(out)],
     [Deno.stderr, "isTerminal", () => false],
     [Deno.stderr, "writeSync", writeTo(err)],
+    [nonBlocking, "write", (_: number, bytes: Uint8Array) => bytes],
     [Deno.env, "get", (name: string) => all[name]],
     [Deno.env, "toObject", () => all],
   ] as const;

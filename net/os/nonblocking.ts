@@ -1,0 +1,51 @@
+/**
+ * Writes to a descriptor in non-blocking mode, with write(2) and poll(2).
+ *
+ * O_NONBLOCK is shared by all processes that have the same pipe or terminal, so a
+ * parent or a sibling may set it at any time. The runtime's own write then fails with
+ * EAGAIN without reporting how much it wrote, and a retry would duplicate bytes.
+ */
+import { openSystemLibrary } from "./libc.ts";
+
+const IS_MACOS = Deno.build.os === "darwin";
+const F_GETFL = 3;
+const O_NONBLOCK = IS_MACOS ? 0x4 : 0x800;
+const EINTR = 4;
+const EAGAIN = IS_MACOS ? 35 : 11;
+const POLLOUT = 4;
+const NO_TIMEOUT = -1;
+
+const libc = openSystemLibrary({
+  fcntl: { parameters: ["i32", "i32"], result: "i32" },
+  write: { parameters: ["i32", "buffer", "usize"], result: "isize" },
+  poll: { parameters: ["buffer", "usize", "i32"], result: "i32" },
+  errnoAddress: {
+    name: IS_MACOS ? "__error" : "__errno_location",
+    parameters: [],
+    result: "pointer",
+  },
+})?.symbols;
+
+/** An object, so that tests that capture the output can replace its method. */
+export const nonBlocking = {
+  /**
+   * Writes to a non-blocking descriptor, waiting whenever it is full, and returns the
+   * bytes that are left. That is all of them if the descriptor is blocking. After an
+   * error it is the unwritten rest, so that the caller's write reports the error.
+   */
+  write(descriptor: number, bytes: Uint8Array): Uint8Array {
+    if (libc === undefined) return bytes;
+    if ((libc.fcntl(descriptor, F_GETFL) & O_NONBLOCK) === 0) return bytes;
+    const errno = new Deno.UnsafePointerView(libc.errnoAddress()!);
+    let rest = bytes as Uint8Array<ArrayBuffer>;
+    while (rest.length > 0) {
+      const count = libc.write(descriptor, rest, BigInt(rest.length));
+      const error = count < 0 ? errno.getInt32() : 0;
+      if (error === 0) rest = rest.subarray(Number(count));
+      else if (error !== EAGAIN && error !== EINTR) break;
+      // struct pollfd: int fd, short events, short revents; little-endian.
+      else libc.poll(Int32Array.of(descriptor, POLLOUT), 1n, NO_TIMEOUT);
+    }
+    return rest;
+  },
+};

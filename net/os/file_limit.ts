@@ -1,20 +1,34 @@
-/** How many files this process may have open at once. */
+/** The limit on open files of this process. */
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { systemCodeOf } from "./system_error.ts";
 
-/** Where the system does not say: what macOS and most services give. */
+/** Assumed if neither /proc nor a shell reports the limit. */
 const FILES_MAX_UNKNOWN = 1_024;
 
+/** Returns the limit, or Infinity. Without /proc, each call starts a shell. */
 export function openFilesMax(): number {
+  const limit = limitFromProc() ?? limitFromShell();
+  if (limit === "unlimited") return Infinity;
+  return limit === undefined ? FILES_MAX_UNKNOWN : Number(limit);
+}
+
+/** Reads the hard limit, to which the runtime raises the soft one. */
+function limitFromProc(): string | undefined {
   try {
-    return parseLimits(Deno.readTextFileSync("/proc/self/limits"));
+    const text = readFileSync("/proc/self/limits", "utf8");
+    return /^Max open files +\S+ +(\d+|unlimited)/m.exec(text)?.[1];
   } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return FILES_MAX_UNKNOWN;
-    throw error;
+    if (systemCodeOf(error) === "") throw error;
+    return undefined;
   }
 }
 
-/** The hard limit: the runtime raises the soft one to it. */
-function parseLimits(text: string): number {
-  const hard = /^Max open files +\S+ +(\d+|unlimited)/m.exec(text)?.[1];
-  if (hard === "unlimited") return Infinity;
-  return hard === undefined ? FILES_MAX_UNKNOWN : Number(hard);
+/** Reads the soft limit, which a child inherits. The hard one is unlimited on macOS. */
+function limitFromShell(): string | undefined {
+  const { stdout } = spawnSync("/bin/sh", ["-c", "ulimit -n"], {
+    encoding: "utf8",
+    stdio: ["ignore", "pipe", "ignore"],
+  });
+  return /^(\d+|unlimited)$/m.exec(stdout ?? "")?.[1];
 }

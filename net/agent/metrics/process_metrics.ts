@@ -18,6 +18,7 @@ export function processMetrics(
   },
 ): readonly Metric[] {
   const collections = countCollections();
+  const filesMax = openFilesMax();
   const startedS = Date.now() / 1_000 - process.uptime();
   const gauge = (name: string, help: string, value: () => number): Metric => ({
     name,
@@ -57,7 +58,7 @@ export function processMetrics(
     gauge(
       "process_max_fds",
       "Limit of open files and connections.",
-      openFilesMax,
+      () => filesMax,
     ),
     gauge(
       "process_start_time_seconds",

@@ -10,14 +10,17 @@ export function isText(contentType: string): boolean {
   return isJson(contentType) || mediaType(contentType).startsWith("text/");
 }
 
-export function dataEvent(
+/** Returns the data of an event for the messages of a JSON or a binary stream. */
+export function encodeMessages(
   messages: readonly Uint8Array[],
   contentType: string,
-): Uint8Array {
+): string {
+  if (messages.length === 0) return "";
   const body = bodyOf(messages, contentType);
-  const text = isText(contentType)
-    ? new TextDecoder().decode(body)
-    : toBase64(body);
+  return isJson(contentType) ? new TextDecoder().decode(body) : toBase64(body);
+}
+
+export function dataEvent(text: string): Uint8Array {
   // Every line end of the protocol, so that no data can pass for an event.
   const lines = text.split(/\r\n|\r|\n/).map((line) =>
     `data:${shielded(line)}\n`

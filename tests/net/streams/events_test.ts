@@ -60,7 +60,7 @@ Deno.test("events end where they are refused meanwhile, and no second head is se
 
 Deno.test("dataEvent() keeps the spaces at the start of each line", () => {
   const text = " world\n  indented\n";
-  const event = dataEvent([new TextEncoder().encode(text)], "text/plain");
+  const event = dataEvent(text);
   // As browsers read it: one space behind the colon is no part of the value.
   const lines = new TextDecoder().decode(event).split("\n")
     .filter((line) => line.startsWith("data:"))

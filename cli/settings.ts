@@ -8,6 +8,7 @@ import { join, resolve } from "node:path";
 import { configDirectory } from "../net/auth/security_files.ts";
 import { isThere } from "../net/os/files.ts";
 import {
+  AmbiguousScalar,
   type ConfigFile,
   type ConfigValue,
   type ConfigValues,
@@ -26,10 +27,12 @@ export interface SettingsSources {
   readonly knownKeys: ReadonlySet<string>;
 }
 
+type Text = string | AmbiguousScalar;
+
 /** What a source says of an option. */
 export interface Setting {
   /** Several where the option may be repeated. */
-  readonly texts: readonly string[];
+  readonly texts: readonly Text[];
   /** "environment variable PROGLOG_ADDR" */
   readonly origin: string;
   readonly source: "env" | "config";
@@ -257,24 +260,40 @@ function apply(command: Command, { option, setting, env }: Given): void {
   }
 }
 
-function textsOf(value: ConfigValue): string[] {
-  return (Array.isArray(value) ? value : [value]).map(String);
+function textsOf(value: ConfigValue): Text[] {
+  return [value].flat().map((one) =>
+    one instanceof AmbiguousScalar ? one : `${one}`
+  );
 }
 
 type Read =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly problem: string };
 
-/** A list is the option given many times. */
+/** Parses the value of an option. A list counts as the option given repeatedly. */
 function valueIn(
   option: Option,
-  texts: readonly string[],
+  texts: readonly Text[],
   env: Environment,
 ): Read {
-  const [text = "", ...more] = texts;
-  if (more.length > 0 && !isRepeatable(option)) {
+  if (texts.length > 1 && !isRepeatable(option)) {
     return { ok: false, problem: "is a list, and takes one value" };
   }
+  let read: Read = { ok: true, value: undefined };
+  // The parser of a repeatable option returns all values so far.
+  for (const text of texts) {
+    read = parseText(option, `${text}`, env);
+    if (!read.ok && text instanceof AmbiguousScalar) {
+      // An option that rejects 1e3 as text may accept the number 1000.
+      const resolved = parseText(option, text.resolved, env);
+      if (resolved.ok) read = resolved;
+    }
+    if (!read.ok) break;
+  }
+  return read;
+}
+
+function parseText(option: Option, text: string, env: Environment): Read {
   if (option.isBoolean() || option.negate) {
     const value = BOOLEANS.get(text.toLowerCase());
     return value === undefined
@@ -289,11 +308,7 @@ function valueIn(
       : { ok: false, problem };
   }
   try {
-    // Each call answers all values so far.
-    return {
-      ok: true,
-      value: texts.map((one) => parseArg(one, undefined)).at(-1),
-    };
+    return { ok: true, value: parseArg(text, undefined) };
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error;
     return { ok: false, problem: `cannot be used: ${error.message}` };

@@ -66,10 +66,10 @@ Deno.test("readConfigFile() reads a file as editors save it, and names of digits
       );
     }
     Deno.writeTextFileSync(path, "node-name: 01\ncluster-id: 1.10\na: 0x10\n");
-    assert.deepEqual([...readConfigFile(path).values.values()], [
+    assert.deepEqual([...readConfigFile(path).values.values()].map(String), [
       "01",
       "1.10",
-      16,
+      "0x10",
     ]);
     Deno.writeFileSync(
       path,
@@ -79,4 +79,20 @@ Deno.test("readConfigFile() reads a file as editors save it, and names of digits
   } finally {
     Deno.removeSync(path);
   }
+});
+
+Deno.test("parseConfig() takes context names and list items as written", () => {
+  const { values, contexts } = parseConfig(
+    "context: 1e3\nlog: [0x1F, 2]\ncontexts:\n  1e3: {}\n  007: {}\n",
+    "f",
+  );
+  assert.deepEqual([...values.values()].map(String), ["1e3", "0x1F,2"]);
+  assert.deepEqual([...contexts.keys()], ["1e3", "007"]);
+});
+
+Deno.test("parseConfig() explains a value that YAML takes for an alias", () => {
+  assert.throws(() => parseConfig("host: *.example.net\n", "f"), {
+    name: "ProglogError",
+    message: /is not YAML: .*alias/,
+  });
 });

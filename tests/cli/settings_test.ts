@@ -487,3 +487,43 @@ Deno.test("settings for one verb do not become options of the same name that mea
   assert.equal((await optionsOf("backup", "take"))["force"], false);
   assert.equal((await optionsOf("restore"))["log"], undefined);
 });
+
+Deno.test("a text setting in YAML is taken as written", () => {
+  const names = [
+    "1e3",
+    "0x1F",
+    "0o17",
+    "007",
+    "no",
+    "1.10",
+    "+1",
+    "True",
+    ".inf",
+    "12345678901234567890",
+  ];
+  for (const name of names) {
+    assert.equal(optionsWith({ file: `node-name: ${name}\n` }).nodeName, name);
+  }
+  const old = "%YAML 1.1\n---\nnode-name: no\nauto-create: on\n";
+  const { nodeName, autoCreate } = optionsWith({ file: old });
+  assert.deepEqual([nodeName, autoCreate], ["no", true]);
+});
+
+Deno.test("a numeric setting in YAML accepts every form of a YAML number", () => {
+  const file =
+    "rpc-port: 0x1F90\nsegment-bytes-max: 1e9\nbootstrap-expect: +3\nauto-create: True\n";
+  const options = optionsWith({ file });
+  assert.deepEqual(
+    [
+      options.rpcAddress.port,
+      options.segmentBytesMax,
+      options.bootstrapExpect,
+      options.autoCreate,
+    ],
+    [8080, 1e9, 3, true],
+  );
+  assert.match(
+    agentWith({ file: "rpc-port: 1e9\n" }),
+    /"1e9" is not a whole number/,
+  );
+});

@@ -215,8 +215,12 @@ const parseTime = (text: string) => parseMoment(text, Date.now());
 /** By how much the clock that a time comes from may be ahead of ours. */
 const CLOCK_AHEAD_MAX_MS = 60_000;
 
-export function parseSince(text: string, nowMs = Date.now()): Parsed<number> {
-  const time = parseMoment(text, nowMs);
+export function parseSince(
+  text: string,
+  nowMs = Date.now(),
+  formatError?: string,
+): Parsed<number> {
+  const time = parseMoment(text, nowMs, formatError);
   const isToCome = time.ok && time.value > nowMs + CLOCK_AHEAD_MAX_MS;
   return isToCome ? stillToCome(time.value) : time;
 }
@@ -230,16 +234,11 @@ export function parseFrom(text: string): Parsed<From> {
     const start = text.startsWith("-") ? "tail" : "offset";
     return { ok: true, value: { start, offset: Math.abs(Number(text)) } };
   }
-  const moment = text.replace(/^@/, "");
-  if (parseTime(moment).ok && /^@|^\d{4}-/.test(text)) {
-    const time = parseSince(moment);
-    return time.ok
-      ? { ok: true, value: { start: "time", offset: time.value } }
-      : time;
-  }
-  return {
-    ok: false,
-    message:
-      `"${text}" is no offset: write a number, earliest, latest, -10 or a time like @1h or @2026-01-31T08:00`,
-  };
+  const message =
+    `"${text}" is no offset: write a number, earliest, latest, -10 or a time like @1h or @2026-01-31T08:00`;
+  if (!/^@|^\d{4}-/.test(text)) return { ok: false, message };
+  const time = parseSince(text.replace(/^@/, ""), Date.now(), message);
+  return time.ok
+    ? { ok: true, value: { start: "time", offset: time.value } }
+    : time;
 }

@@ -122,14 +122,12 @@ export function parseBefore(
   if (/^\d+$/.test(text)) {
     return parseWholeNumber(text, { min: 0, max: 2 ** 53 - 1 });
   }
-  const time = parseMoment(text.replace(/^@/, ""), nowMs);
-  if (!time.ok) {
-    return {
-      ok: false,
-      message:
-        `"${text}" is neither an offset nor a time: write 1000000, 7d (ago), 08:30, 2026-01-31 or 2026-01-31T08:30:00Z`,
-    };
-  }
+  const time = parseMoment(
+    text.replace(/^@/, ""),
+    nowMs,
+    `"${text}" is neither an offset nor a time: write 1000000, 7d (ago), 08:30, 2026-01-31 or 2026-01-31T08:30:00Z`,
+  );
+  if (!time.ok) return time;
   return time.value <= nowMs
     ? { ok: true, value: new Date(time.value) }
     : stillToCome(time.value);

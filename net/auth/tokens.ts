@@ -5,6 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
+import { dateProblem } from "../../core/calendar.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { comparableName, isPlainName, shownName } from "../../core/names.ts";
@@ -55,10 +56,16 @@ function wholeLines(path: string, text: string): TokenLines["entries"] {
 function parseTokens(path: string, text: string): TokenLines {
   const entries = new Map<number, TokenEntry>();
   const wrong: number[] = [];
+  const reasons = new Set<string>();
   for (const line of csvLinesIn(text)) {
     const entry = entryOf(line);
-    if (entry === undefined) wrong.push(line.number);
-    else entries.set(line.number, entry);
+    const reason = dateProblem(line.fields?.[2] ?? "");
+    if (entry !== undefined && reason === undefined) {
+      entries.set(line.number, entry);
+    } else {
+      wrong.push(line.number);
+      reasons.add(reason ?? 'the form is "hash, subject, time"');
+    }
   }
   if (wrong.length === 0) return { entries, problem: undefined };
   const lines = `${wrong.length === 1 ? "line" : "lines"} ${wrong.join(", ")}`;
@@ -66,7 +73,7 @@ function parseTokens(path: string, text: string): TokenLines {
     entries,
     problem: new ProglogError(
       "invalid_argument",
-      `Cannot read ${lines} of ${path}: the form is "hash, subject, time"`,
+      `Cannot read ${lines} of ${path}: ${[...reasons].join("; ")}`,
       { details: { path, kind: "tokens" } },
     ),
   };

@@ -1,6 +1,7 @@
 /** The protocol's headers and tokens (Durable Streams 1.0), read and written. */
 import { answerWhole, headerOf } from "../http/answer.ts";
 import type { HttpAnswer, HttpHead } from "../http/types.ts";
+import { dateProblem } from "../../core/calendar.ts";
 import { trimBlanks } from "../../core/field_text.ts";
 import type { HeaderField, HeaderList } from "../http2/types.ts";
 import type { ProducerMark, StreamInfo, StreamSettings } from "./store.ts";
@@ -65,6 +66,10 @@ export function settingsIn(head: HttpHead): StreamSettings {
   if (expiresAt !== undefined && !isTime(expiresAt)) {
     throw new Refusal(400, "Stream-Expires-At is no time as of RFC 3339");
   }
+  const problem = dateProblem(expiresAt ?? "");
+  if (problem !== undefined) {
+    throw new Refusal(400, `Stream-Expires-At: ${problem}`);
+  }
   return {
     contentType: typeIn(head) ?? "application/octet-stream",
     ttlSeconds: ttl === undefined ? undefined : Number(ttl),
@@ -74,6 +79,7 @@ export function settingsIn(head: HttpHead): StreamSettings {
 
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)?$/i;
 
+/** Accepts days such as February 30, which streams of earlier versions may have. */
 export function isTime(text: string): boolean {
   return TIME.test(text) && !Number.isNaN(Date.parse(text));
 }

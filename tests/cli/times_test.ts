@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { parseFrom, parseSince } from "../../cli/consume.ts";
 import { localTime, parseMoment } from "../../cli/times.ts";
+import { parseBefore } from "../../cli/trim.ts";
 
 const NOW = new Date(2026, 0, 31, 12, 30).getTime();
 
@@ -52,4 +53,46 @@ Deno.test("consume refuses a time that is still to come, which nothing was appen
   assert.ok(parseSince(localTime(midnight + 1_000), midnight).ok);
   const at = parseFrom(`@${localTime(Date.now() + 3_600_000)}`);
   assert.ok(!at.ok && at.message.includes("still to come"));
+});
+
+Deno.test("dates that do not exist are errors in every option that takes a time", () => {
+  const parsers = [parseMoment, parseSince, parseBefore, parseFrom];
+  const dates = [
+    "2025-02-30",
+    "2025-02-29 08:00",
+    "2025-04-31T08:00:00Z",
+    "2100-02-29",
+  ];
+  for (const parse of parsers) {
+    for (const text of dates) {
+      assert.match(
+        parse(text, NOW).message ?? "accepted",
+        /no such date/,
+        `${parse.name} ${text}`,
+      );
+    }
+  }
+  assert.equal(moment("2024-02-29"), new Date(2024, 1, 29).getTime());
+  assert.equal(moment("2025-12-31T24:00:00Z"), Date.UTC(2026, 0, 1));
+});
+
+Deno.test("a local time that daylight saving time skips is an error", async () => {
+  const times = new URL("../../cli/times.ts", import.meta.url);
+  const texts = [
+    "2025-09-07 00:30",
+    "2025-09-07 01:30",
+    "2025-09-07T00:30:00Z",
+    "2025-09-07",
+  ];
+  const code = `import { parseMoment } from "${times}";
+    console.log(${
+    JSON.stringify(texts)
+  }.map((text) => parseMoment(text, 0).ok).join());`;
+  // Clocks in Chile went from 00:00 to 01:00 on that day.
+  const env = { TZ: "America/Santiago" };
+  const { stdout } = await new Deno.Command(Deno.execPath(), {
+    args: ["eval", code],
+    env,
+  }).output();
+  assert.equal(new TextDecoder().decode(stdout), "false,true,true,true\n");
 });

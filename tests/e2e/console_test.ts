@@ -185,6 +185,15 @@ async function moveCursor({ page }: Running): Promise<void> {
   await change(page, { of, act: "Delete", says });
   await none.waitFor();
   await putCursor(page);
+  await act(page, of, "Reset…");
+  const dialog = page.getByRole("dialog");
+  await dialog.getByRole("combobox").selectOption("START_TIME");
+  // A browser reports a date such as February 30 as an empty value.
+  await dialog.getByLabel("Time", { exact: true }).fill("");
+  await dialog.getByText("Enter a valid date and time.").waitFor();
+  assert.ok(await dialog.locator("button.danger").isDisabled());
+  await dialog.getByRole("button", { name: "Cancel" }).click();
+  await dialog.waitFor({ state: "hidden" });
   await change(page, { of, act: "Reset", says });
   await page.getByRole("cell", { name: "nothing" }).waitFor();
 }

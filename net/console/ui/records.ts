@@ -29,10 +29,12 @@ export function Records({ log }: { readonly log: string }) {
   const [shape, setShape] = useState<Shape>("auto");
   const [query, setQuery] = useState<Query>(() => queryOf(form).query);
   const problem = useMemo(() => queryOf(form).problem, [form.code]);
+  // The input is empty while its date is incomplete or does not exist.
+  const isTimeInvalid = form.from === "time" && form.time === "";
   const asked = useRef(form);
   useEffect(() => {
     const next = queryOf(form);
-    if (form === asked.current || next.problem !== "") return;
+    if (form === asked.current || next.problem !== "" || isTimeInvalid) return;
     const timer = setTimeout(() => {
       asked.current = form;
       setQuery(next.query);
@@ -77,6 +79,8 @@ export function Records({ log }: { readonly log: string }) {
     ${problem !== "" &&
       html`<p class="bad" role="alert">JavaScript cannot read the
       filter: ${problem}. It knows json, text, key and record.</p>`}
+    ${isTimeInvalid &&
+      html`<p class="bad" role="alert">Enter a valid date and time.</p>`}
     <${Found} log=${log} query=${query} shape=${shape} />
   `;
 }

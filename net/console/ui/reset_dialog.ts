@@ -20,13 +20,16 @@ export function ResetDialog({ cursor, onClose }: Props) {
   const place = start === "START_OFFSET"
     ? { offset: offset || "0" }
     : start === "START_TIME"
-    ? { offset: new Date(time).getTime() || 0 }
+    ? { offset: new Date(time).getTime() }
     : {};
+  // The input is empty while its date is incomplete or does not exist.
+  const isTimeInvalid = Number.isNaN(place.offset);
   return html`
     <${ChangeDialog} title="Reset the cursor ${name}" act="Reset"
       about="Its reader goes on from another place."
       method="proglog.v1.Consumers/Reset"
-      request=${{ log, name, start, ...place }} onClose=${onClose}>
+      request=${isTimeInvalid ? undefined : { log, name, start, ...place }}
+      onClose=${onClose}>
       <p class="bar">
         <label>To <select value=${start}
           onChange=${(event: Event) => setStart(valueOf(event))}>
@@ -46,6 +49,8 @@ export function ResetDialog({ cursor, onClose }: Props) {
             onInput=${(event: Event) => setTime(valueOf(event))} />
         `}
       </p>
+      ${isTimeInvalid &&
+        html`<p class="bad" role="alert">Enter a valid date and time.</p>`}
       </${ChangeDialog}>
   `;
 }

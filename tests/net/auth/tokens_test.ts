@@ -133,3 +133,12 @@ Deno.test("TokenBook refuses all tokens when their file cannot be read for five 
     const expected = ["unreadable", "unreadable", "taken"] as const;
     assert.deepEqual(changes, [...expected, ...expected]);
   }));
+
+Deno.test("readTokens() rejects an expiry date that does not exist", () =>
+  withFile((path) => {
+    Deno.writeTextFileSync(
+      path,
+      `${"a".repeat(64)}, alice, 2030-02-30T00:00:00Z\n`,
+    );
+    assert.throws(() => readTokens(path), /line 1 .*no such date: 2030-02-30/);
+  }));

@@ -54,6 +54,16 @@ Deno.test("streams by HTTP", async (t) => {
         assert.equal(await textOf("numbers"), expected);
       });
 
+      await t.step(
+        "an expiry date that does not exist is rejected",
+        async () => {
+          const headers = { "stream-expires-at": "2099-02-30T00:00:00Z" };
+          const { status, response } = await ask("PUT", "late", { headers });
+          assert.match(await response.text(), /no such date: 2099-02-30/);
+          assert.equal(status, 400);
+        },
+      );
+
       await t.step("HEAD does not say that there are 0 bytes", async () => {
         const { status, head } = await ask("HEAD", "a");
         assert.deepEqual([status, head.get("content-length")], [200, null]);

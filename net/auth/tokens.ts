@@ -56,16 +56,13 @@ function wholeLines(path: string, text: string): TokenLines["entries"] {
 function parseTokens(path: string, text: string): TokenLines {
   const entries = new Map<number, TokenEntry>();
   const wrong: number[] = [];
-  const reasons = new Set<string>();
+  let firstReason: string | undefined;
   for (const line of csvLinesIn(text)) {
-    const entry = entryOf(line);
-    const reason = dateProblem(line.fields?.[2] ?? "");
-    if (entry !== undefined && reason === undefined) {
-      entries.set(line.number, entry);
-    } else {
+    const entry = parseEntry(line);
+    if (typeof entry === "string") {
       wrong.push(line.number);
-      reasons.add(reason ?? 'the form is "hash, subject, time"');
-    }
+      firstReason ??= entry;
+    } else entries.set(line.number, entry);
   }
   if (wrong.length === 0) return { entries, problem: undefined };
   const lines = `${wrong.length === 1 ? "line" : "lines"} ${wrong.join(", ")}`;
@@ -73,20 +70,28 @@ function parseTokens(path: string, text: string): TokenLines {
     entries,
     problem: new ProglogError(
       "invalid_argument",
-      `Cannot read ${lines} of ${path}: ${[...reasons].join("; ")}`,
+      `Cannot read ${lines} of ${path}: ${firstReason}`,
       { details: { path, kind: "tokens" } },
     ),
   };
 }
 
-function entryOf({ fields = [] }: CsvLine): TokenEntry | undefined {
-  const [hash = "", subject = "", until = "", ...more] = fields;
+/** Returns the entry of a line, or the reason why the line is invalid. */
+function parseEntry({ fields = [] }: CsvLine): TokenEntry | string {
+  const [hash = "", subject = "", until = ""] = fields;
+  const form = 'the form is "hash, subject, time"';
+  if (fields.length !== 3) return form;
+  // The field is not quoted in the message: it may be a token that was pasted here.
+  if (!HASH.test(hash)) return `${form}, and a hash has 64 hexadecimal digits`;
+  if (!isPlainName(subject)) {
+    return `${shownName(subject)} is not a valid subject`;
+  }
   const untilMs = TIME.test(until) ? Date.parse(until) : NaN;
-  const isEntry = HASH.test(hash) && isPlainName(subject) &&
-    !Number.isNaN(untilMs) && more.length === 0;
-  return isEntry
-    ? { hash: hash.toLowerCase(), subject: comparableName(subject), untilMs }
-    : undefined;
+  if (Number.isNaN(untilMs)) {
+    return `${form}, with a time such as 2030-01-31T08:30:00Z`;
+  }
+  return dateProblem(until) ??
+    { hash: hash.toLowerCase(), subject: comparableName(subject), untilMs };
 }
 
 /** Adds a token to the file, which is made where it is missing; returns it. */

@@ -142,3 +142,20 @@ Deno.test("readTokens() rejects an expiry date that does not exist", () =>
     );
     assert.throws(() => readTokens(path), /line 1 .*no such date: 2030-02-30/);
   }));
+
+Deno.test("readTokens() names the field that is invalid", () =>
+  withFile((path) => {
+    const [hash, time] = ["a".repeat(64), "2030-01-15T00:00:00Z"];
+    const rows = [
+      [`1.2E+63, alice, ${time}`, /a hash has 64 hexadecimal digits$/],
+      [`${hash}, , ${time}`, /"" is not a valid subject$/],
+      [
+        `${hash}, alice, 1/15/2030 0:00`,
+        /a time such as 2030-01-31T08:30:00Z$/,
+      ],
+    ];
+    for (const [line, message] of rows) {
+      Deno.writeTextFileSync(path, line);
+      assert.throws(() => readTokens(path), { message });
+    }
+  }));

@@ -70,25 +70,28 @@ function manifest() {
 /** Looks for the runtime as Node looks for packages: upwards from its own place. */
 function launcher(): string {
   const cases = Object.entries(PLATFORMS)
-    .map(([system, platform]) => `  "${system}") platform=${platform} ;;\n`);
+    .map(([system, platform]) =>
+      `  "${system}") _proglog_platform=${platform} ;;\n`
+    );
   return `#!/bin/sh
 # proglog ${VERSION}: becomes Deno with the program beside this file.
-me=$0
-while [ -L "$me" ]; do
-  link=$(readlink "$me")
-  case $link in /*) me=$link ;; *) me=\${me%/*}/$link ;; esac
+# The prefix keeps variables that the caller has exported from being overwritten.
+_proglog_me=$0
+while [ -L "$_proglog_me" ]; do
+  _proglog_link=$(readlink "$_proglog_me")
+  case $_proglog_link in /*) _proglog_me=$_proglog_link ;; *) _proglog_me=\${_proglog_me%/*}/$_proglog_link ;; esac
 done
-package=$(cd -P "\${me%/*}/.." && pwd -P) || exit 1
+_proglog_package=$(cd -P "\${_proglog_me%/*}/.." && pwd -P) || exit 1
 case $(uname -sm) in
-${cases.join("")}  *) platform="no package for $(uname -sm)" ;;
+${cases.join("")}  *) _proglog_platform="no package for $(uname -sm)" ;;
 esac
-above=$package
-while [ -n "$above" ]; do
-  deno=$above/node_modules/@deno/$platform/deno
-  [ -x "$deno" ] && exec "$deno" ${RUN_ARGUMENTS} "$package/proglog.mjs" "$@"
-  above=\${above%/*}
+_proglog_above=$_proglog_package
+while [ -n "$_proglog_above" ]; do
+  _proglog_deno=$_proglog_above/node_modules/@deno/$_proglog_platform/deno
+  [ -x "$_proglog_deno" ] && exec "$_proglog_deno" ${RUN_ARGUMENTS} "$_proglog_package/proglog.mjs" "$@"
+  _proglog_above=\${_proglog_above%/*}
 done
-echo "proglog: its runtime is missing (@deno/$platform). Install proglog again, without --omit=optional" >&2
+echo "proglog: its runtime is missing (@deno/$_proglog_platform). Install proglog again, without --omit=optional" >&2
 exit 1
 `;
 }

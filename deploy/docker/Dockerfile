@@ -6,14 +6,16 @@ RUN npx --yes deno@2.9.6 task compile --output /proglog
 
 FROM debian:12-slim
 COPY --from=build /proglog /usr/local/bin/proglog
-RUN install -d -m 0700 -o 65532 -g 65532 /var/lib/proglog /var/cache/proglog \
-    && install -d /etc/proglog
+# Group 0 may write too: OpenShift and `docker run --user` choose another user ID.
+RUN install -d -m 0770 -o 65532 -g 0 /var/lib/proglog \
+    && install -d /etc/proglog /var/cache/proglog
 ENV CONFIG_DIR=/etc/proglog \
     PROGLOG_DATA_DIR=/var/lib/proglog/data \
     PROGLOG_CACHE_DIR=/var/cache/proglog
+# A self-extracting executable unpacks here, as root, so that it works for any user
+# and on a read-only root file system.
+RUN proglog --version && chmod -R go=rX /var/cache/proglog
 USER 65532:65532
-# An executable that unpacks itself does so here: the root may be read-only later.
-RUN proglog --version
 VOLUME /var/lib/proglog
 EXPOSE 8400 8401/tcp 8401/udp 8402
 HEALTHCHECK --start-period=5m CMD ["proglog", "health", "--live"]

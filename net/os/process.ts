@@ -120,6 +120,7 @@ export async function runShell(
   command: string,
   { input, env, onErrorLine, signal }: ShellOptions,
 ): Promise<number> {
+  restoreCallerVariables();
   const child = new Deno.Command("sh", {
     args: ["-c", command],
     env: { ...env },
@@ -138,6 +139,26 @@ export async function runShell(
     return code;
   } finally {
     signal?.removeEventListener("abort", end);
+  }
+}
+
+/**
+ * The variables that the self-extracting executable sets for the runtime, and where it
+ * saves the caller's values: as "=VALUE", or as "" if the variable was not set.
+ */
+export const SAVED_VARIABLES = {
+  DENO_DIR: "_PROGLOG_CALLER_DENO_DIR",
+  DENO_NO_UPDATE_CHECK: "_PROGLOG_CALLER_DENO_NO_UPDATE_CHECK",
+} as const;
+
+/** Undoes the launcher's changes to the environment. The runtime has read them by now. */
+function restoreCallerVariables(): void {
+  for (const [name, savedName] of Object.entries(SAVED_VARIABLES)) {
+    const saved = Deno.env.get(savedName);
+    if (saved === undefined) continue;
+    if (saved === "") Deno.env.delete(name);
+    else Deno.env.set(name, saved.slice(1));
+    Deno.env.delete(savedName);
   }
 }
 

@@ -29,6 +29,7 @@ async function withExecutable(
     const env = {
       PATH: Deno.env.get("PATH") ?? "/usr/bin:/bin",
       HOME: join(root, "home"),
+      TMPDIR: root,
       CONFIG_DIR: join(root, "config"),
       NO_COLOR: "1",
     };

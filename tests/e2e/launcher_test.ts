@@ -1,0 +1,121 @@
+/**
+ * The script of the self-extracting executable: where it unpacks, and what reaches
+ * the commands that proglog runs. The runtime is a shell script, to keep this fast.
+ */
+import assert from "node:assert/strict";
+import { selfExtracting } from "../../scripts/self_extracting.ts";
+import {
+  allOf,
+  LINUX,
+  ROOT_USER,
+  testWith,
+  tmpfsMounts,
+} from "../support/requirements.ts";
+
+const PROCESS = new URL("../../net/os/process.ts", import.meta.url);
+const DOCKERFILE = new URL("../../deploy/docker/Dockerfile", import.meta.url);
+const AS_OTHER_USER = "setpriv --reuid 4242 --regid 4242 --clear-groups";
+/** Prints its own path. It is too large for a file system of one page. */
+const RUNTIME = `#!/bin/sh\necho "$0"\nexit\n${"#".repeat(200_000)}`;
+
+/** Runs a script in a new directory that has the executable, `home` and `tmp`. */
+function run(script, { runtime = RUNTIME, program = "//", prefix = [] } = {}) {
+  const root = Deno.realPathSync(Deno.makeTempDirSync());
+  try {
+    Deno.chmodSync(root, 0o755);
+    for (const name of ["home", "tmp"]) Deno.mkdirSync(`${root}/${name}`);
+    const encode = (text) => new TextEncoder().encode(text);
+    const bytes = selfExtracting({
+      runtime: encode(runtime),
+      program: encode(program),
+      version: "test",
+    });
+    Deno.writeFileSync(`${root}/proglog`, bytes, { mode: 0o755 });
+    const [command, ...args] = [...prefix, "sh", "-ec", `exec 2>&1; ${script}`];
+    const { stdout } = new Deno.Command(command, {
+      args,
+      cwd: root,
+      clearEnv: true,
+      env: {
+        PATH: `${root}:/usr/bin:/bin`,
+        HOME: `${root}/home`,
+        TMPDIR: `${root}/tmp`,
+      },
+    }).outputSync();
+    return new TextDecoder().decode(stdout).replaceAll(root, "").replaceAll(
+      /test-\w+/g,
+      "KEY",
+    );
+  } finally {
+    Deno.removeSync(root, { recursive: true });
+  }
+}
+
+const IN_HOME = "/home/.cache/proglog/KEY/deno\n";
+const IN_TMP = `/tmp/proglog-${Deno.uid()}/KEY/deno\n`;
+
+testWith(LINUX, "a command gets the environment of proglog's caller", () => {
+  const runtime =
+    `#!/bin/sh\n[ "$1" = --version ] && exit\nfor main; do :; done\n` +
+    `exec ${Deno.execPath()} run -A --no-config "$main"`;
+  const program = `import { runShell } from "${PROCESS}";
+    await runShell("env", { input: new Uint8Array(0), env: {} });`;
+  const names = "key dir mode file cache real me part owner rest top";
+  const variables = names.split(" ").map((name) => `${name}=mine`).join(" ");
+  for (const deno of ["", "DENO_DIR=/mine DENO_NO_UPDATE_CHECK="]) {
+    const script =
+      `export ${variables} ${deno}; env | sort; echo; proglog | sort`;
+    const [caller, command] = run(script, { runtime, program }).split("\n\n");
+    assert.equal(command.trimEnd(), caller);
+  }
+});
+
+testWith(LINUX, "the cache may be below a setgid directory", () => {
+  assert.equal(run("chmod 2755 home; proglog"), IN_HOME);
+});
+
+testWith(LINUX, "a truncated runtime is unpacked again", () => {
+  const script = "truncate -s 5 $(proglog); proglog";
+  assert.equal(run(script), IN_HOME);
+});
+
+testWith(
+  LINUX,
+  "the error names a directory that other users can change",
+  () => {
+    assert.match(
+      run("chmod 777 tmp; HOME= proglog"),
+      /others could change what is in it, through \/tmp\)\. Set PROGLOG_CACHE_DIR/,
+    );
+  },
+);
+
+for (const options of ["noexec", "size=4k", "ro"]) {
+  testWith(
+    tmpfsMounts(),
+    `a home that is mounted with ${options} falls back to TMPDIR`,
+    () => {
+      const script = `mount -t tmpfs -o ${options},mode=755 tmpfs home
+      proglog; proglog; find home -type f`;
+      assert.equal(
+        run(script, { prefix: ["unshare", "--mount"] }),
+        IN_TMP + IN_TMP,
+      );
+    },
+  );
+}
+
+testWith(
+  allOf(LINUX, ROOT_USER),
+  "any user can run the cache that the Dockerfile prepares",
+  () => {
+    const [before] = Deno.readTextFileSync(DOCKERFILE).split(/^USER /m);
+    const [, step] = /^RUN (proglog --version.*)$/m.exec(before) ??
+      assert.fail("no step unpacks as root");
+    const script = `export PROGLOG_CACHE_DIR=$PWD/cache; umask 022; mkdir cache
+    (${step.replaceAll("/var/cache/proglog", "cache")}) >/dev/null
+    ${AS_OTHER_USER} proglog
+    chmod o+w cache/*/proglog.js; ${AS_OTHER_USER} proglog`;
+    assert.match(run(script), /^\/cache\/KEY\/deno\nproglog: cannot unpack/);
+  },
+);

@@ -110,7 +110,12 @@ async function takeJobs(
     readonly HandedJob[]
   >();
   taken.catch(() => undefined);
-  const link: WorkerLink = { give: resolve, end: reject };
+  // Leaves at once: jobs given to this link later in the same turn would be lost.
+  const respond = (jobs: readonly HandedJob[]) => {
+    resolve(jobs);
+    queue.left(worker, link, "unknown");
+  };
+  const link: WorkerLink = { give: respond, end: reject };
   await queue.join(worker, {
     capacity: (queue.runningOf(worker) ?? 0) + count,
     leaseMs: leaseIn(request.leaseMs),
@@ -118,8 +123,8 @@ async function takeJobs(
     link,
   });
   const waitMs = Math.max(WAIT_MIN_MS, Math.min(request.waitMs, WAIT_MAX_MS));
-  const cancel = node.consumers.scheduler.after(waitMs, () => resolve([]));
-  const gone = () => resolve([]);
+  const cancel = node.consumers.scheduler.after(waitMs, () => respond([]));
+  const gone = () => respond([]);
   call.signal.addEventListener("abort", gone, { once: true });
   try {
     return { jobs: (await taken).map(jobMessage) };

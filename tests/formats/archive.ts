@@ -37,6 +37,12 @@ export interface Expected extends Contents {
   readonly nodes: readonly string[];
   readonly backup?: string;
   readonly repeated: readonly Repeated[];
+  /** The checkpoints are deleted first, so the nodes replay their logs from the base. */
+  readonly withoutCheckpoint?: boolean;
+  /** The data includes what queues.ts and streams.ts write. */
+  readonly hasQueuesAndStreams?: boolean;
+  /** The cluster that the position files in `follow/` belong to; see followed_files.ts. */
+  readonly followedClusterId?: string;
 }
 
 /** A request of a producer that was sent before. */
@@ -57,14 +63,17 @@ export class Archive {
 
   constructor(workspace: Workspace, version: string) {
     this.#workspace = workspace;
-    this.directory = workspace.path(version);
-    Deno.mkdirSync(this.directory);
+    this.directory = Deno.makeTempDirSync({
+      dir: workspace.directory,
+      prefix: `${version}-`,
+    });
   }
 
   static fileOf(version: string): string {
     return `${import.meta.dirname}/${version}.tar.gz`;
   }
 
+  /** Extracts a fresh copy of an archive. */
   static open(workspace: Workspace, version: string): Archive {
     const archive = new Archive(workspace, version);
     const args = ["-xzf", Archive.fileOf(version), "-C", archive.directory];

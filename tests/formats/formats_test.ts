@@ -1,44 +1,61 @@
 /**
- * Data of earlier versions, opened by agents of today: each record with its offset,
- * times, key and headers, each log with its settings, each cursor, and the answer to
- * a repeated request are as they were. A format that was changed without a way over
- * shows here. Each archive in this folder is named by the version or the commit whose
- * agents made the data; make.ts makes one for the next release:
+ * Opens the data of earlier versions with today's agents. Records, logs, cursors,
+ * producer state, queues, streams and position files must be as they were. Each
+ * archive is named after the version or commit that wrote it, and make.ts writes
+ * one for the next release.
  *
- *   57cd8a5  one: a node alone, with 305 logs, several segments gone and records
- *            carried forward; n1, n2, n3: a cluster, n2 was killed; and a backup
- *   6fc65b7  the first format, which `proglog log upgrade` brings over: one node,
- *            and a cluster whose log begins at offset 880
+ *   0d6d43b  version 0.2.0: a single node with 14 logs and a base, its backup, and
+ *            a cluster whose leader was killed while a worker held jobs
+ *   57cd8a5  version 0.1.0: a single node with 305 logs, deleted segments and
+ *            relocated records, its backup, and a cluster of which n2 was killed
+ *   6fc65b7  the first format, which `proglog log upgrade` converts: a single node,
+ *            and a cluster whose log starts at offset 880
  */
 import assert from "node:assert/strict";
+import { rmSync } from "node:fs";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
 import { Archive, contentsOf, type Expected, produce } from "./archive.ts";
+import { checkFollowedFiles } from "./followed_files.ts";
+import { HttpApi } from "./http_api.ts";
+import { checkQueues } from "./queues.ts";
+import { checkStreams } from "./streams.ts";
 
 const ARCHIVES = [...Deno.readDirSync(import.meta.dirname ?? ".")]
   .flatMap(({ name }) => /^(.+)\.tar\.gz$/.exec(name)?.[1] ?? [])
   .sort();
 
 for (const version of ARCHIVES) {
-  Deno.test(`agents have all that agents of ${version} left: alone, in a cluster, in a backup`, async () => {
-    await Workspace.use(async (workspace) => {
-      const archive = Archive.open(workspace, version);
-      for (const expected of Object.values(archive.expected)) {
-        const agents = expected.backup === undefined
-          ? await open(workspace, archive, expected.nodes)
-          : await restore(workspace, archive, expected.backup);
-        await check(archive, agents, expected);
+  Deno.test(`agents open all data that ${version} wrote`, (test) =>
+    Workspace.use(async (workspace) => {
+      const cases = Archive.open(workspace, version).expected;
+      for (const [name, expected] of Object.entries(cases)) {
+        await test.step(name, async () => {
+          const archive = Archive.open(workspace, version);
+          const agents = expected.backup === undefined
+            ? await open(workspace, archive, expected)
+            : await restore(workspace, archive, expected.backup);
+          try {
+            await check({ workspace, archive, agents }, expected);
+          } finally {
+            await Promise.all(agents.map((agent) => agent.end("SIGTERM")));
+          }
+        });
       }
-    });
-  });
+    }));
 }
 
-/** Data of the first format is refused by its name, and brought over. */
+/** Starts agents on the data. The first format must be rejected, then converted. */
 async function open(
   workspace: Workspace,
   archive: Archive,
-  nodes: readonly string[],
+  { nodes, withoutCheckpoint }: Expected,
 ): Promise<AgentProcess[]> {
   const paths = nodes.map((node) => archive.path(node));
+  if (withoutCheckpoint) {
+    for (const path of paths) {
+      rmSync(`${path}/groups/0/checkpoint`, { force: true });
+    }
+  }
   const [first = ""] = paths;
   const agent = await workspace.run(["log", "verify", first]);
   if (agent.code === 0) return await archive.start(nodes);
@@ -66,16 +83,26 @@ async function restore(
 }
 
 async function check(
-  archive: Archive,
-  agents: readonly AgentProcess[],
-  { logs, cursors, repeated }: Expected,
+  { workspace, archive, agents }: {
+    workspace: Workspace;
+    archive: Archive;
+    agents: readonly AgentProcess[];
+  },
+  { logs, cursors, repeated, hasQueuesAndStreams, followedClusterId }: Expected,
 ): Promise<void> {
+  const [agent = assert.fail()] = agents;
   await using client = await archive.client(agents);
-  const found = await contentsOf(client);
-  assert.deepEqual(found, { logs, cursors });
+  assert.deepEqual(await contentsOf(client), { logs, cursors });
   for (const { offset, ...request } of repeated) {
-    const answered = await produce(client, request);
-    assert.equal(answered, offset);
+    assert.equal(await produce(client, request), offset);
   }
-  await Promise.all(agents.map((agent) => agent.end("SIGTERM")));
+  if (followedClusterId !== undefined) {
+    const clusterId = followedClusterId;
+    await checkFollowedFiles({ workspace, archive, agent, client, clusterId });
+  }
+  if (hasQueuesAndStreams) {
+    using api = new HttpApi(workspace, agent);
+    await checkStreams(api);
+    await checkQueues(api, client);
+  }
 }

@@ -1,20 +1,24 @@
 /**
- * Makes an archive for formats_test.ts with the agents of this checkout, before a
- * release: `deno run -A tests/formats/make.ts 0.2.0`. What must come out is what its
- * agents say, so run the tests of that version first.
+ * Writes an archive for formats_test.ts with the agents of this checkout. Run it
+ * before a release, after that version has passed its tests, because the expected
+ * records are those that its agents return: `deno run -A tests/formats/make.ts 0.3.0`.
+ * It writes no position files; those of 0.2.0 cover their only format.
  */
 import assert from "node:assert/strict";
 import type { ProglogClient } from "../../net/client/mod.ts";
 import { tarball } from "../../scripts/tarball.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import { Archive, contentsOf, produce, type Repeated } from "./archive.ts";
+import { HttpApi } from "./http_api.ts";
+import { writeQueues } from "./queues.ts";
+import { writeStreams } from "./streams.ts";
 
 const GROUPS = { one: ["one"], three: ["n1", "n2", "n3"] };
 const BACKUP = "cluster.backup";
 const utf8 = new TextEncoder();
 
 const [version] = Deno.args;
-assert.ok(version !== undefined, "Name the version, such as 0.2.0");
+assert.ok(version !== undefined, "Name the version, such as 0.3.0");
 
 await Workspace.use(async (workspace) => {
   const archive = new Archive(workspace, version);
@@ -29,8 +33,20 @@ await Workspace.use(async (workspace) => {
     const agents = await archive.start(nodes, ["--bootstrap-expect", count]);
     await using client = await archive.client(agents);
     const repeated = await fill(client);
-    const contents = { ...await contentsOf(client), repeated };
+    using api = new HttpApi(workspace, agents[0]!);
+    await writeStreams(api);
+    await writeQueues(api, client);
+    const contents = {
+      ...await contentsOf(client),
+      repeated,
+      hasQueuesAndStreams: true,
+    };
     expected[group] = { nodes, ...contents };
+    expected[`${group}_without_checkpoint`] = {
+      nodes,
+      withoutCheckpoint: true,
+      ...contents,
+    };
     if (group === "one") {
       const args = ["backup", archive.path(BACKUP), ...agents[0]!.address];
       const { code, stderr } = await workspace.run(args);

@@ -1,0 +1,81 @@
+/**
+ * The position files of `produce --follow` in an archive. `follow/NAME.log` has the
+ * lines "NAME 1" to "NAME 12", which go to the log `ship/NAME`:
+ *
+ *   rotated     stopped cleanly after line 5; the file was rotated after line 8
+ *   unanswered  killed with a batch in flight that reached the log
+ *   unsent      killed with a batch in flight that did not reach the log
+ */
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import type { ProglogClient } from "../../net/client/mod.ts";
+import {
+  type AgentProcess,
+  until,
+  type Workspace,
+} from "../e2e/support/process.ts";
+import type { Archive } from "./archive.ts";
+
+const NAMES = ["rotated", "unanswered", "unsent"];
+const LINE_COUNT = 12;
+
+interface Setup {
+  readonly workspace: Workspace;
+  readonly archive: Archive;
+  readonly agent: AgentProcess;
+  readonly client: ProglogClient;
+  readonly clusterId: string;
+}
+
+/** Resumes each file from its position file. Every line must be in the log once. */
+export async function checkFollowedFiles(setup: Setup): Promise<void> {
+  for (const name of NAMES) {
+    const lines = Array.from(
+      { length: LINE_COUNT },
+      (_, n) => `${name} ${n + 1}`,
+    );
+    assert.deepEqual(await resume(name, setup), lines);
+  }
+}
+
+async function resume(
+  name: string,
+  { workspace, archive, agent, client, clusterId }: Setup,
+) {
+  const file = archive.path(`follow/${name}.log`);
+  const log = `ship/${name}`;
+  // This is how 0.2.0 names a position file. Do not adapt it to a later version.
+  const hash = createHash("sha256").update(
+    JSON.stringify([file, log, clusterId]),
+  ).digest("hex");
+  const directory = archive.path("state/proglog-follow");
+  await Deno.mkdir(directory, { recursive: true, mode: 0o700 });
+  await Deno.copyFile(
+    archive.path(`follow/${name}.position`),
+    `${directory}/${name}.log-${hash.slice(0, 16)}.json`,
+  );
+
+  const read = () =>
+    Array.fromAsync(
+      client.records({ log }),
+      ({ value }) => new TextDecoder().decode(value),
+    );
+  const follower = workspace.spawn(
+    ["produce", "--log", log, "--follow", file, ...agent.address],
+    { env: { XDG_STATE_HOME: archive.path("state") } },
+  );
+  let hasExited = false;
+  const output = follower.output().finally(() => hasExited = true);
+  try {
+    await until(
+      `${log} has the last line`,
+      async () => hasExited || (await read()).includes(`${name} ${LINE_COUNT}`),
+    );
+  } finally {
+    if (!hasExited) follower.kill("SIGTERM");
+    await output;
+  }
+  const { code, stderr } = await output;
+  assert.equal(code, 0, new TextDecoder().decode(stderr));
+  return await read();
+}

@@ -1,0 +1,48 @@
+/** A client of an agent's HTTP API, authenticated as root. */
+import assert from "node:assert/strict";
+import type { AgentProcess, Workspace } from "../e2e/support/process.ts";
+
+export class HttpApi implements Disposable {
+  readonly #base: string;
+  readonly #client: Deno.HttpClient;
+
+  constructor(workspace: Workspace, agent: AgentProcess) {
+    const read = (file: string) =>
+      Deno.readTextFileSync(workspace.path(`config/${file}`));
+    this.#base = `https://127.0.0.1:${agent.rpcPort}`;
+    this.#client = Deno.createHttpClient({
+      caCerts: [read("ca.pem")],
+      cert: read("root-client.pem"),
+      key: read("root-client-key.pem"),
+    });
+  }
+
+  /** Sends a request and reads the whole response. */
+  async request(path: string, init: RequestInit = {}) {
+    const response = await fetch(`${this.#base}/${path}`, {
+      ...init,
+      client: this.#client,
+    });
+    const { status, headers } = response;
+    return {
+      status,
+      headers: Object.fromEntries(headers),
+      text: await response.text(),
+    };
+  }
+
+  /** Calls a unary method, such as "proglog.v1.Queues/TakeJobs", with JSON. */
+  async call(method: string, request: object) {
+    const { status, text } = await this.request(method, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify(request),
+    });
+    assert.equal(status, 200, `${method}: ${text}`);
+    return JSON.parse(text);
+  }
+
+  [Symbol.dispose](): void {
+    this.#client.close();
+  }
+}

@@ -187,7 +187,7 @@ class Campaign {
       for (const [offset, value] of byOffset) {
         truth.saw({ offset, value }, name);
       }
-      truth.checkComplete(byOffset, lowestOffset);
+      truth.checkComplete(byOffset, { start: lowestOffset, node: name });
     }
     for (const name of names) {
       const code = await this.#stage.end(name, "SIGTERM");

@@ -135,7 +135,7 @@ export class Clients {
           next = this.#saw(batch, next, name);
         }
       } catch (error) {
-        if (!isProglogError(error)) throw error;
+        if (!isTransient(error)) throw error;
       }
       if (!this.#isStopped) client = await this.#reconnect(client);
     }
@@ -157,7 +157,7 @@ export class Clients {
           }
         }
       } catch (error) {
-        if (!isProglogError(error)) throw error;
+        if (!isTransient(error)) throw error;
         client = await this.#reconnect(client);
       }
       await pause(READ_PAUSE_MS);
@@ -219,6 +219,12 @@ export class Clients {
     await pause(this.#pauseMs);
     return this.#connect();
   }
+}
+
+/** A campaign trims and damages nothing, so no record may be reported as gone. */
+function isTransient(error: unknown): boolean {
+  return isProglogError(error) && error.code !== "offset_out_of_range" &&
+    error.code !== "corrupt" && error.code !== "not_found";
 }
 
 export function valuesOf({ records }: ConsumeBatch): string[] {

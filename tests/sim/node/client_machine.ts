@@ -4,7 +4,7 @@
  * client tells it. What a client may not do: fail while a majority was in reach.
  */
 import type { SeededRandom } from "../world/random.ts";
-import { isProglogError } from "../../../core/errors.ts";
+import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
 import { CLIENT_PUMP_LIMITS } from "../../../net/transport/socket_pump.ts";
 import { fail } from "../world/fail.ts";
@@ -78,6 +78,26 @@ export class ClientMachine {
     const fromMs = Math.min(sinceMs, this.nowMs - TIMEOUT_MS);
     if (!this.#watch.hadMajoritySince(fromMs)) return;
     fail(`Client: ${this.name} cannot ${verb} with a majority: ${message}`);
+  }
+
+  /** Checks an offset that a server named as the start of the log. */
+  sawStart(start: number): void {
+    const { deletions, knownEnd: end } = this.world.truth;
+    deletions.checkStart(start, { end, node: `the server of ${this.name}` });
+  }
+
+  /**
+   * Returns whether an error says that records were trimmed, after checking that
+   * clients have asked for that.
+   */
+  isTrimmed(error: unknown): error is ProglogError {
+    if (!isProglogError(error, "offset_out_of_range")) return false;
+    const start = Number(error.details["lowest_offset"]);
+    if (!(Number(error.details["offset"]) < start)) {
+      fail(`Client: ${this.name} was refused a live offset: ${error.message}`);
+    }
+    this.sawStart(start);
+    return true;
   }
 
   hadMajoritySince(sinceMs: number): boolean {

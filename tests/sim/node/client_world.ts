@@ -163,7 +163,7 @@ class TailingProgram {
         await this.#tail();
       } catch (error) {
         // What comes next was trimmed before it was read.
-        if (isProglogError(error, "offset_out_of_range")) {
+        if (machine.isTrimmed(error)) {
           machine.world.saw("tail_trimmed");
         } else machine.failed("tail", sinceMs, error);
       }

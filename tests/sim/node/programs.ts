@@ -123,7 +123,7 @@ export class FollowingProgram {
         await this.#follow();
         if (!this.#end.signal.aborted) fail("Consumer: it ended by itself");
       } catch (error) {
-        if (isProglogError(error, "offset_out_of_range")) this.#trimmed(error);
+        if (machine.isTrimmed(error)) this.#trimmed(error);
         else machine.failed("consume", sinceMs, error);
       }
       await machine.pause(AGAIN_MS);
@@ -151,7 +151,8 @@ export class FollowingProgram {
   }
 
   #checkNext({ baseOffset }: ConsumeBatch): void {
-    if (this.#next === undefined || baseOffset === this.#next) return;
+    if (this.#next === undefined) return this.#machine.sawStart(baseOffset);
+    if (baseOffset === this.#next) return;
     fail(
       `Consumer: ${this.#machine.name} got ${baseOffset} after ${this.#next}`,
     );
@@ -193,7 +194,7 @@ export async function readOnce(machine: ClientMachine): Promise<void> {
       end = batch.baseOffset + batch.count;
     }
   } catch (error) {
-    if (isProglogError(error, "offset_out_of_range")) return;
+    if (machine.isTrimmed(error)) return;
     return machine.failed(`read_${consistency}`, sinceMs, error);
   }
   world.saw(`client_read_${consistency}`);

@@ -26,16 +26,11 @@ export class CursorTruth {
     { name, floor }: { readonly name: string; readonly floor: number },
   ): void {
     const { epoch, nextOffset } = lease;
-    // The cursor was made where the log begins.
-    if (this.#holders.size === 0) this.doneEnd = nextOffset;
     const holder = this.#holders.get(epoch) ?? name;
     if (holder !== name) fail(`Cursor: ${holder} and ${name} have ${epoch}`);
     this.#holders.set(epoch, name);
     if (nextOffset < floor) {
       fail(`Cursor: back at ${nextOffset}, where ${floor} was done`);
-    }
-    if (nextOffset > this.doneEnd) {
-      fail(`Cursor: at ${nextOffset}, where nobody had done ${this.doneEnd}`);
     }
   }
 
@@ -68,7 +63,7 @@ export class ReadingProgram {
       } catch (error) {
         if (this.#end.signal.aborted) return;
         if (isProglogError(error, "fenced")) machine.world.saw("reader_fenced");
-        else if (isProglogError(error, "offset_out_of_range")) {
+        else if (machine.isTrimmed(error)) {
           machine.world.saw("reader_trimmed");
         } else machine.failed("subscribe", sinceMs, error);
       }
@@ -86,11 +81,12 @@ export class ReadingProgram {
       leaseMs: LEASE_MS,
       signal: this.#end.signal,
       onWaiting: () => world.saw("reader_waited"),
-      onLease: ({ nextOffset, lostRecords }) => {
+      onLease: ({ nextOffset }) => {
         world.saw("reader_lease");
-        // What retention took is done for all.
-        if (lostRecords > 0) {
-          truth.doneEnd = Math.max(truth.doneEnd, nextOffset);
+        // A cursor may skip only records that were trimmed.
+        if (nextOffset > truth.doneEnd) {
+          this.#machine.sawStart(nextOffset);
+          truth.doneEnd = nextOffset;
         }
         const { epoch } = records;
         truth.began({ epoch, nextOffset }, { name, floor });

@@ -250,7 +250,7 @@ export class QueueSim {
     if (id === undefined) return [];
     const log = this.#log.log(id);
     const letters: number[] = [];
-    for (let next: number = log.lowestOffset; next < log.nextOffset;) {
+    for (let next = 0; next < log.nextOffset;) {
       const batch = log.read({
         ...{ offset: offsetOf(next), offsetEnd: log.nextOffset },
         ...{ bytesMax: 1_000_000, headroomBytes: 0 },

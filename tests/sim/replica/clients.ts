@@ -109,6 +109,8 @@ export class Clients {
     if (!this.#cluster.isReachable(node)) return;
     // After a loss others may have more than voters have left, and give it up.
     if (truth.hasLost && !isSureVoter(node)) return;
+    const { lowestOffset = 0, nextOffset: end = 0 } = node.replica ?? {};
+    truth.deletions.checkStart(lowestOffset, { end, node: node.id });
     for (const record of node.unread()) truth.saw(record, node.id);
   }
 
@@ -190,6 +192,7 @@ export class Clients {
       return;
     }
     const { life } = node;
+    this.#cluster.truth.deletions.sent(request.values, request.ballastBytes);
     let isOver = false;
     const end = (outcome: Parameters<typeof onOutcome>[0]): void => {
       if (isOver) return;

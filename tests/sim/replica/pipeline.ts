@@ -53,6 +53,7 @@ export class Pipeline {
     if (node?.replica === undefined) return again();
     const { replica, life } = node;
     const sent = [...this.#open];
+    cluster.truth.deletions.sent(sent.map(([sequence]) => valueOf(sequence)));
     const answers = sent.map(([sequence, floor]) =>
       replica.propose({ ...requestOf(sequence), count: 1 }).then(
         (accepted) => {

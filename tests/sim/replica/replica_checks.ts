@@ -27,7 +27,7 @@ export function checkRecords(
   },
 ): void {
   const { replica } = node;
-  if (replica === undefined) return;
+  if (replica === undefined) return fail(`Convergence: ${node.id} is not up`);
   const { lowestOffset, nextOffset } = replica;
   const values = new Map<number, string>();
   for (const record of readValues(replica, lowestOffset)) {
@@ -37,7 +37,7 @@ export function checkRecords(
   if (values.size !== nextOffset - lowestOffset) {
     fail(`Gapless: ${node.id} has ${values.size} of ${nextOffset}`);
   }
-  truth.checkComplete(values, lowestOffset);
+  truth.checkComplete(values, { start: lowestOffset, node: node.id });
 }
 
 /**
@@ -60,11 +60,11 @@ export async function checkReplicas(
     });
     return { id, copy, log };
   }));
-  const starts = opened.map(({ log }) => log.firstIndex);
+  const sharedFrom = Math.max(...opened.map(({ log }) => log.firstIndex));
   for (const { id, copy, log } of opened) {
-    // What was dead to the others before it was mended here stays as it is.
-    if (isDamagedBefore(Math.max(...starts), log)) continue;
-    for (const [index, entry] of rawEntries(log)) {
+    // Damage in entries that the others have dropped is never repaired.
+    const from = isDamagedBefore(sharedFrom, log) ? sharedFrom : log.firstIndex;
+    for (const [index, entry] of rawEntries(log, from)) {
       const bytes = entry.toString();
       const known = entries.get(index) ?? bytes;
       entries.set(index, known);

@@ -10,7 +10,8 @@ import { Network } from "../world/network.ts";
 import { versionOf } from "../world/newer.ts";
 import type { SimOptions } from "../world/options.ts";
 import type { Trace } from "../world/trace.ts";
-import type { Wear } from "../world/wear.ts";
+import type { ModelLimits } from "../world/deletion_model.ts";
+import { CLOCK_TURN_MAX_MS, type Wear } from "../world/wear.ts";
 import type { SeededRandom } from "../world/random.ts";
 import { World } from "../world/world.ts";
 import { Commands } from "./commands.ts";
@@ -19,6 +20,8 @@ import { type NodeWatcher, ReplicaNode } from "./replica_node.ts";
 export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
   readonly network: Network;
   readonly commands = new Commands((error) => this.broke(error));
+  /** The retention limits that all agents are configured with. */
+  readonly limits: ModelLimits;
   /** The nemesis strikes at moments that matter. */
   onEvent: ((node: ReplicaNode, event: RaftEvent) => void) | undefined;
   onVote: ((node: ReplicaNode) => void) | undefined;
@@ -45,6 +48,13 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
     super(options.seed ^ 0x7e511ca, setup.trace);
     this.#options = options;
     this.#wear = setup.wear;
+    this.limits = {
+      bytesMax: setup.wear.retention.bytesMax ?? Infinity,
+      ageMaxMs: setup.wear.retention.ageMaxMs ?? Infinity,
+      nowMs: () => this.events.nowMs,
+      clockErrorMs: () => this.#clockErrorMs,
+    };
+    this.truth.deletions.limit(this.limits);
     this.network = new Network({
       events: this.events,
       random: this.random.fork(),
@@ -58,6 +68,14 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
     const members = founders.map(memberOf);
     for (const id of founders) this.#add(id, members);
     for (const id of spares) this.#add(id, []);
+  }
+
+  /** Upper bound of the difference between two wall clocks so far, with rounding. */
+  get #clockErrorMs(): number {
+    const isTurned = this.#wear.clockTurnEveryMs < Infinity;
+    const driftMs = this.#options.clockSkew * this.events.nowMs;
+    return 2 * (driftMs + (isTurned ? CLOCK_TURN_MAX_MS : 0) + 1) +
+      1.1 * this.suspendedMs;
   }
 
   event(node: ReplicaNode, event: RaftEvent): void {

@@ -148,14 +148,21 @@ export class ReplicaNemesis {
     });
   }
 
+  /** Fills one disk, or all. Space may come back in two steps. */
   #fill(): void {
-    const { id, disk } = this.#pick();
-    this.#cluster.did("full_disk", id);
-    disk.leaveRoom(this.#random.below(600));
-    const fullMs = this.#random.between({ from: 50, to: 900 });
-    this.#cluster.events.after(fullMs, () => {
-      disk.capacityBytes = Infinity;
-    });
+    const cluster = this.#cluster;
+    const random = this.#random;
+    const isAll = random.chance(0.2);
+    if (isAll) cluster.saw("all_disks_full");
+    const nodes = isAll ? [...cluster.nodes.values()] : [this.#pick()];
+    const fullMs = random.between({ from: 50, to: random.pick([900, 2_000]) });
+    const moreBytes = random.pick([0, 1_000, 4_000]);
+    for (const { id, disk } of nodes) {
+      cluster.did("full_disk", id);
+      disk.leaveRoom(random.below(600));
+      cluster.events.after(fullMs / 2, () => disk.capacityBytes += moreBytes);
+      cluster.events.after(fullMs, () => disk.capacityBytes = Infinity);
+    }
   }
 
   #change(): void {

@@ -23,6 +23,7 @@ import type {
   ReplicaOptions,
 } from "../../../net/runtime/replica/types.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
+import { fail } from "../world/fail.ts";
 import { SIM_RAFT_CONFIG } from "../world/options.ts";
 import {
   clockOf,
@@ -104,6 +105,11 @@ export class ReplicaNode {
   replica: Replica | undefined;
   /** Counts starts. */
   life = 0;
+  /**
+   * Counts the events after which the node may lack records that it has served:
+   * a start, and a log that now begins where another node's does.
+   */
+  copyNumber = 0;
   /** Where a reader goes on that has seen all before. */
   #readTo = 0;
 
@@ -135,6 +141,7 @@ export class ReplicaNode {
 
   boot(machine: Machine): Process {
     this.life += 1;
+    this.copyNumber += 1;
     const { life } = this;
     this.disk.beforeSync = syncTime(machine, {
       maxMs: () => this.syncMaxMs,
@@ -153,6 +160,7 @@ export class ReplicaNode {
       return this.replica?.receiveBeside(decodeEntryMessage(bytes));
     }
     const message = decodeMessage(bytes, parseEntries);
+    if (message?.kind === "snapshot") this.copyNumber += 1;
     if (message !== undefined) this.replica?.receive(message);
   }
 
@@ -186,6 +194,7 @@ export class ReplicaNode {
     try {
       yield* readValues(replica, this.#readTo);
     } catch (error) {
+      if (isProglogError(error, "unavailable")) return;
       if (!isDamage(error)) throw error;
       return this.watcher.damageRead(this, error);
     }
@@ -287,8 +296,9 @@ export function* readValues(
       offsetEnd: offset(Number.MAX_SAFE_INTEGER),
       headroomBytes: 0,
     });
-    // Being reset, or trimmed under the reader.
-    if (batch === undefined) return;
+    if (batch === undefined) {
+      return fail(`Gapless: offset ${next} is in the log and reads as its end`);
+    }
     const records = decodeRecords(batch.buffer.subarray(batch.recordsStart));
     for (const [n, { value }] of records.entries()) {
       yield { offset: batch.baseOffset + n, value: text.decode(value) };

@@ -17,15 +17,18 @@ import { Pipeline } from "./pipeline.ts";
 import { planOlderCopies } from "./older_copy.ts";
 import { planPower } from "./power.ts";
 import { ReplicaNemesis } from "./replica_nemesis.ts";
-import { drawRun, type Forgetting, type Wear } from "../world/wear.ts";
+import {
+  CLOCK_TURN_MAX_MS,
+  drawRun,
+  type Forgetting,
+  type Wear,
+} from "../world/wear.ts";
 import { DIRECTORY, type ReplicaNode } from "./replica_node.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { OperationKind } from "../../support/memory_disk.ts";
 
 const LOOKS_MAX = 20;
 const LOOK_MS = 37;
-const FORGOT_ALONE =
-  "forgot_records_that_other_nodes_may_still_have,_as_no_command_can_be_executed";
 
 export interface ReplicaSimResult {
   readonly options: SimOptions;
@@ -90,7 +93,11 @@ async function run(
   const endMs = options.safetyMs + options.livenessMs;
   await runUntil(cluster, endMs);
   const members = await untilTogether(cluster, endMs);
-  for (const member of members) logs.check(member);
+  for (const member of members) {
+    checkRecords(cluster.truth, member);
+    logs.check(member);
+  }
+  checkStarts(members);
   const nodes = [...cluster.nodes.values()];
   await cluster.untilStopped(nodes.map(({ replica }) => replica?.stop()));
   const carriedCount = await checkReplicas(members, DIRECTORY);
@@ -103,7 +110,10 @@ async function runUntil(cluster: ReplicaCluster, endMs: number) {
   }
 }
 
-/** Leaders write by themselves at times: one entry may be on its way. */
+/**
+ * Waits for a moment at which no entry is in flight: leaders propose entries of
+ * their own at any time. Only convergence is retried, never a check of the data.
+ */
 async function untilTogether(
   cluster: ReplicaCluster,
   endMs: number,
@@ -139,35 +149,21 @@ function checkTogether(cluster: ReplicaCluster): ReplicaNode[] {
       fail(`Convergence: ${id} has committed ${has}, not ${lastIndex}`);
     }
     if (role !== "voter") fail(`Convergence: ${id} is still a learner`);
-    checkStarts(cluster, leader, node);
-    checkRecords(cluster.truth, node);
     return node;
   });
 }
 
-/** Logs begin where they do at the leader, whatever a node went through. */
-function checkStarts(
-  cluster: ReplicaCluster,
-  leader: ReplicaNode,
-  node: ReplicaNode,
-): void {
-  // Who could execute no command may begin later; so may who gave back the room of
-  // records whose end was lost with the power.
-  if (cluster.sights.has(FORGOT_ALONE) || cluster.sights.has("blackout")) {
-    return;
-  }
-  for (const logId of leader.replica?.sections.logs.ids() ?? []) {
-    const [expected, start] = [leader, node].map(({ replica }) =>
-      replica?.log(logId).lowestOffset
-    );
-    if (start === expected) continue;
-    fail(
-      `Starts: log ${logId} begins at ${start} on ${node.id}, not ${expected}`,
-    );
+/** Checks that each log starts at the same offset on all members. */
+function checkStarts([first, ...others]: readonly ReplicaNode[]): void {
+  for (const logId of first?.replica?.sections.logs.ids() ?? []) {
+    const expected = first?.replica?.log(logId).lowestOffset;
+    for (const { id, replica } of others) {
+      const start = replica?.log(logId).lowestOffset;
+      if (start === expected) continue;
+      fail(`Starts: log ${logId} starts at ${start} on ${id}, not ${expected}`);
+    }
   }
 }
-
-const TURN_MAX_MS = 1_500;
 
 /**
  * Operations of disks that fail, the ends of processes that follow from it, and
@@ -212,8 +208,8 @@ function planWear(cluster: ReplicaCluster, wear: Wear): void {
   cluster.every(wear.clockTurnEveryMs, () => {
     const host = cluster.hosts.get(pick().id);
     if (host === undefined) return;
-    host.wallOffMs = random.between({ from: 0, to: 2 * TURN_MAX_MS }) -
-      TURN_MAX_MS;
+    host.wallOffMs = random.between({ from: 0, to: 2 * CLOCK_TURN_MAX_MS }) -
+      CLOCK_TURN_MAX_MS;
     cluster.did("clock_turned", `${host.name} ${host.wallOffMs}`);
   });
 }

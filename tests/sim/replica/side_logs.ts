@@ -1,13 +1,16 @@
 /**
- * Logs beside "default" in the same group: made by commands, written by producers
- * that never repeat, trimmed now and then. Each has a truth of its own, and each
- * value names its log: a record in another log, out of order, twice or lost is
- * found by whoever reads.
+ * The logs that share the group with "default". Each has its own retention and
+ * its own model, and each value names its log, so readers detect a record that
+ * is in the wrong log, out of order, duplicated or lost.
  */
-import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
+import {
+  encodeLogCommand,
+  type LogChange,
+  type LogCommand,
+} from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
-import { type LogId, offset } from "../../../core/ids.ts";
+import { offset } from "../../../core/ids.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { isDamage } from "../../../net/runtime/replica/errors.ts";
 import type { Replica } from "../../../net/runtime/replica/replica.ts";
@@ -19,76 +22,121 @@ import { checkRecords } from "./replica_checks.ts";
 import type { ReplicaCluster } from "./replica_cluster.ts";
 import { readValues, type ReplicaNode } from "./replica_node.ts";
 
+/**
+ * What the operator does with a log.
+ *
+ * - kept: has no limit and is never trimmed.
+ * - trimmed: has the limits of the agents and is trimmed now and then.
+ * - unlimited: starts with a limit by age, which the operator later removes.
+ * - deleted: has no limit until the operator deletes it.
+ */
+type Policy = "kept" | "trimmed" | "unlimited" | "deleted";
+
+const POLICIES: readonly Policy[] = [
+  "kept",
+  "trimmed",
+  "unlimited",
+  "deleted",
+  "trimmed",
+];
+const NO_LIMITS: LogChange = {
+  retentionBytes: Infinity,
+  retentionMs: Infinity,
+};
+const FIRST_AGE_MAX_MS = 1_200;
+/** Mean time until the operator removes the limit of a log, or deletes one. */
+const OPERATOR_EVERY_MS = 700;
+
+interface SideLog {
+  readonly name: string;
+  readonly policy: Policy;
+  readonly truth: Truth;
+  /** Progress of the request that removes its limit or deletes it. */
+  change: "none" | "sent" | "acknowledged";
+  /** The nodes that have served all its records, each with its `copyNumber` then. */
+  readonly completeOn: Map<string, number>;
+}
+
 const utf8 = new TextEncoder();
 
 export class SideLogs {
   readonly #cluster: ReplicaCluster;
   readonly #random: SeededRandom;
   readonly #everyMs: number;
-  readonly #names: readonly string[];
-  readonly #truths = new Map<string, Truth>();
+  readonly #logs: readonly SideLog[];
   #sentCount = 0;
 
   constructor(cluster: ReplicaCluster, options: SimOptions) {
     this.#cluster = cluster;
-    // Of its own: what others draw stays as it is.
     this.#random = new SeededRandom(options.seed ^ 0x10c5);
     this.#everyMs = options.proposeEveryMs;
-    // Live records in the first keep segments of the group: not in every run.
-    const count = this.#random.pick([0, 0, 2, 5]);
-    this.#names = Array.from({ length: count }, (_, n) => `side/${n}`);
-    for (const name of this.#names) this.#truths.set(name, new Truth());
+    // Live records keep old segments, so some runs have no side log.
+    const count = this.#random.pick([0, 2, 3, 5]);
+    this.#logs = POLICIES.slice(0, count).map((policy, n) =>
+      this.#define(`side/${n}`, policy)
+    );
+  }
+
+  #define(name: string, policy: Policy): SideLog {
+    const truth = new Truth();
+    const { limits } = this.#cluster;
+    if (policy === "trimmed") truth.deletions.limit(limits);
+    if (policy === "unlimited") {
+      const own = { bytesMax: Infinity, ageMaxMs: FIRST_AGE_MAX_MS };
+      truth.deletions.limit({ ...limits, ...own });
+    }
+    return { name, policy, truth, change: "none", completeOn: new Map() };
   }
 
   start(): void {
-    if (this.#names.length === 0) return;
-    const every = (factor: number, run: (replica: Replica) => Promise<void>) =>
-      this.#cluster.every(this.#everyMs * factor, () => this.#ask(run));
-    every(5, (replica) => this.#create(replica));
-    every(1, (replica) => this.#produce(replica));
-    every(20, (replica) => this.#trim(replica));
+    if (this.#logs.length === 0) return;
+    const every = (
+      meanMs: number,
+      run: (replica: Replica, log: SideLog) => Promise<void>,
+    ) => this.#cluster.every(meanMs, () => this.#request(run));
+    every(this.#everyMs, (replica, log) => this.#produce(replica, log));
+    every(this.#everyMs * 8, (replica, log) => this.#trim(replica, log));
+    every(
+      OPERATOR_EVERY_MS / this.#logs.length,
+      (replica, log) => this.#change(replica, log),
+    );
     this.#cluster.every(this.#everyMs * 4, () => {
-      const node = this.#cluster.pickServer(this.#random);
-      if (node !== undefined) this.#observe(node);
+      const node = this.#random.pick([...this.#cluster.nodes.values()]);
+      if (!this.#cluster.isReachable(node)) return;
+      for (const log of this.#logs) this.#observe(node, log);
     });
   }
 
-  /** At the end: all logs of a member are whole. */
+  /** Checks all logs of a member that has caught up. */
   check(node: ReplicaNode): void {
-    for (const [name, truth] of this.#truths) {
-      const log = logOf(node.replica, name);
+    for (const { name, truth, policy, change } of this.#logs) {
+      const log = node.replica?.logNamed(name);
+      const deletion = policy === "deleted" ? change : "none";
+      if (log !== undefined && deletion === "acknowledged") {
+        fail(`Logs: ${node.id} has the deleted log ${name}`);
+      }
       if (log !== undefined) checkRecords(truth, { id: node.id, replica: log });
-      else if (truth.knownEnd > 0) fail(`Logs: ${node.id} has no log ${name}`);
+      else if (truth.knownEnd > 0 && deletion === "none") {
+        fail(`Logs: ${node.id} has no log ${name}`);
+      }
     }
   }
 
-  /** What a server answers after its end is not heard. */
-  #ask(run: (replica: Replica) => Promise<void>): void {
+  /** Runs a request for a random log on a random server. */
+  #request(run: (replica: Replica, log: SideLog) => Promise<void>): void {
     const node = this.#cluster.pickServer(this.#random);
     if (node?.replica === undefined) return;
     const { life } = node;
-    run(node.replica).catch((error) => {
+    run(node.replica, this.#random.pick(this.#logs)).catch((error) => {
+      // Nobody receives the errors of a process that has ended.
       if (life === node.life && !isProglogError(error)) throw error;
     }).catch((error) => this.#cluster.broke(error));
   }
 
-  async #create(replica: Replica): Promise<void> {
-    const name = this.#random.pick(this.#names);
-    if (logOf(replica, name) !== undefined) return;
-    const kind = "create" as const;
-    // One keeps its records whatever the replicas are configured to forget.
-    const change = name === this.#names[0] ? { retentionBytes: Infinity } : {};
-    const command = { kind, name, createdBy: "", change };
-    const bytes = encodeLogCommand(command);
-    const { ok } = await replica.execute({ section: LOGS, bytes });
-    this.#cluster.saw(ok ? "log_created" : "log_known");
-  }
-
-  async #produce(replica: Replica): Promise<void> {
-    const name = this.#random.pick(this.#names);
-    const log = logOf(replica, name);
-    const truth = this.#truths.get(name);
-    if (log === undefined || truth === undefined) return;
+  async #produce(replica: Replica, side: SideLog): Promise<void> {
+    const { name, truth } = side;
+    const log = replica.logNamed(name);
+    if (log === undefined) return await this.#create(replica, side);
     const count = this.#random.between({ from: 1, to: 3 });
     const values = Array.from(
       { length: count },
@@ -98,6 +146,7 @@ export class SideLogs {
       values.map((value) => ({ value: utf8.encode(value) })),
     );
     const floor = truth.acknowledgedEnd;
+    truth.deletions.sent(values);
     try {
       const accepted = await log.propose({ records, count });
       this.#cluster.saw("log_produced");
@@ -109,35 +158,74 @@ export class SideLogs {
     }
   }
 
-  async #trim(replica: Replica): Promise<void> {
-    const log = logOf(replica, this.#random.pick(this.#names));
-    if (log === undefined || !replica.isLeader) return;
-    const { lowestOffset, nextOffset } = log;
-    const to = this.#random.between({ from: lowestOffset, to: nextOffset });
-    await log.trim(offset(to));
+  async #create(replica: Replica, log: SideLog): Promise<void> {
+    const { name, policy } = log;
+    if (log.change !== "none") return;
+    const change = policy === "trimmed"
+      ? {}
+      : policy === "unlimited"
+      ? { ...NO_LIMITS, retentionMs: FIRST_AGE_MAX_MS }
+      : NO_LIMITS;
+    const command = { kind: "create", name, createdBy: "", change } as const;
+    const isCreated = await execute(replica, command);
+    this.#cluster.saw(isCreated ? "log_created" : "log_known");
+  }
+
+  async #trim(replica: Replica, side: SideLog): Promise<void> {
+    const { name, policy, truth } = side;
+    const log = replica.logNamed(name);
+    if (policy !== "trimmed" || log === undefined) return;
+    const before = this.#random.between({ from: 0, to: truth.knownEnd });
+    truth.deletions.trimSent(before);
+    const wasLeader = replica.isLeader;
+    await log.trim(offset(before));
+    if (wasLeader) truth.deletions.trimAcknowledged(before);
     this.#cluster.saw("log_trimmed");
   }
 
-  #observe(node: ReplicaNode): void {
-    for (const [name, truth] of this.#truths) {
-      const log = logOf(node.replica, name);
-      if (log === undefined) continue;
-      try {
-        for (const record of readValues(log, log.lowestOffset)) {
-          if (!record.value.startsWith(`${name}:`)) {
-            fail(`Logs: ${node.id} has ${record.value} in ${name}`);
-          }
-          truth.saw(record, node.id);
+  /** Removes the limit of a log or deletes it, as its policy says. */
+  async #change(replica: Replica, log: SideLog): Promise<void> {
+    const { name, policy, truth } = log;
+    const id = replica.sections.logs.idOf(name);
+    const isChanged = policy === "unlimited" || policy === "deleted";
+    if (!isChanged || id === undefined || log.change === "acknowledged") return;
+    // Once a record is known, no create request can take effect any more.
+    if (truth.knownEnd === 0) return;
+    log.change = "sent";
+    const command: LogCommand = policy === "deleted"
+      ? { kind: "delete", id }
+      : { kind: "alter", id, change: NO_LIMITS };
+    if (!await execute(replica, command)) return;
+    log.change = "acknowledged";
+    truth.deletions.limitsRemoved(this.#sentCount);
+    this.#cluster.saw(`log_${policy}`);
+  }
+
+  #observe(node: ReplicaNode, { name, truth, completeOn }: SideLog): void {
+    const log = node.replica?.logNamed(name);
+    if (log === undefined) return;
+    const { lowestOffset, nextOffset: end } = log;
+    truth.deletions.checkStart(lowestOffset, { end, node: node.id });
+    try {
+      for (const record of readValues(log, lowestOffset)) {
+        if (!record.value.startsWith(`${name}:`)) {
+          fail(`Logs: ${node.id} has ${record.value} in ${name}`);
         }
-      } catch (error) {
-        if (!isDamage(error)) throw error;
-        this.#cluster.damageRead(node, error);
+        truth.saw(record, node.id);
       }
+      completeOn.set(node.id, node.copyNumber);
+    } catch (error) {
+      if (isDamage(error)) return this.#cluster.damageRead(node, error);
+      if (!isProglogError(error, "unavailable")) throw error;
+      this.#cluster.saw("read_unavailable");
+      if (completeOn.get(node.id) !== node.copyNumber) return;
+      fail(`Deletion: ${node.id} dropped records of ${name}: ${error.message}`);
     }
   }
 }
 
-function logOf(replica: Replica | undefined, name: string) {
-  const id: LogId | undefined = replica?.sections.logs.idOf(name);
-  return id === undefined ? undefined : replica?.log(id);
+async function execute(replica: Replica, command: LogCommand) {
+  const bytes = encodeLogCommand(command);
+  const { ok } = await replica.execute({ section: LOGS, bytes });
+  return ok;
 }

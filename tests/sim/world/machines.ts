@@ -15,6 +15,8 @@ export abstract class Machines {
   readonly sights = new Map<string, number>();
   /** While anything may break and clients are at work. */
   isStormy = true;
+  /** Total time for which machines were suspended, with their clocks. */
+  suspendedMs = 0;
   /** By the name of the machine, as `hosts`. */
   abstract readonly nodes: ReadonlyMap<string, unknown>;
   protected abstract readonly network: Pick<Network, "split" | "heal">;
@@ -67,7 +69,9 @@ export abstract class Machines {
   suspend(host: Host | undefined, forMs: () => number): void {
     if (host === undefined || !host.isUp || host.isPaused) return;
     this.did("suspend", host.name);
-    host.suspend(forMs());
+    const sleepMs = forMs();
+    this.suspendedMs += sleepMs;
+    host.suspend(sleepMs);
   }
 
   /** Cuts the nodes in two sides, in one direction or both. */

@@ -3,6 +3,7 @@
  * value, each value one offset, and what was acknowledged stays. The first
  * breach ends the run.
  */
+import { DeletionModel } from "./deletion_model.ts";
 import { fail } from "./fail.ts";
 
 interface OpenRecord {
@@ -11,6 +12,10 @@ interface OpenRecord {
 }
 
 export class Truth {
+  readonly deletions = new DeletionModel((offset) =>
+    this.#values.get(offset) ?? this.#acknowledgedValues.get(offset)
+  );
+  readonly #acknowledgedValues = new Map<number, string>();
   readonly #values = new Map<number, string>();
   readonly #offsets = new Map<string, number>();
   readonly #acknowledged = new Map<string, number>();
@@ -45,10 +50,12 @@ export class Truth {
    */
   lostFrom(offset: number): void {
     this.hasLost = true;
+    this.deletions.trimsLost();
     for (const [value, at] of this.#acknowledged) {
       if (at < offset) continue;
       this.#open.set(at, { value, isAcknowledged: true });
       this.#acknowledged.delete(value);
+      this.#acknowledgedValues.delete(at);
     }
     for (const [at, value] of this.#values) {
       if (at < offset) continue;
@@ -124,6 +131,7 @@ export class Truth {
     const { offset, value } = record;
     const known = this.#acknowledged.get(value) ?? offset;
     this.#acknowledged.set(value, known);
+    this.#acknowledgedValues.set(known, value);
     this.#acknowledgedEnd = Math.max(this.#acknowledgedEnd, offset + 1);
     const seen = this.#offsets.get(value) ?? offset;
     if (known === offset && seen === offset) return;
@@ -155,8 +163,16 @@ export class Truth {
     fail(`One vote a term: ${key} voted for ${known} and ${vote.for}`);
   }
 
-  /** At the end: a replica that begins at `from` has all, without gaps. */
-  checkComplete(values: ReadonlyMap<number, string>, from: number): void {
+  /**
+   * Checks a node that has caught up: it has deleted what clients asked for and
+   * nothing else, and `values` holds every other record that clients know of.
+   */
+  checkComplete(
+    values: ReadonlyMap<number, string>,
+    { start: from, node }: { readonly start: number; readonly node: string },
+  ): void {
+    this.deletions.checkStart(from, { end: from + values.size, node });
+    this.deletions.checkTrimmed(from, node);
     for (const [value, offset] of this.#acknowledged) {
       if (offset >= from && values.get(offset) !== value) {
         fail(`Durability: ${value} at ${offset} is ${values.get(offset)}`);

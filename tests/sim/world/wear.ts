@@ -34,6 +34,9 @@ export interface Wear {
   readonly refuseEveryMs: number;
 }
 
+/** How far a wall clock is turned, in either direction. */
+export const CLOCK_TURN_MAX_MS = 1_500;
+
 export const NO_WEAR: Wear = {
   fsync: { kind: "always" },
   forgetting: "nothing",

@@ -97,27 +97,26 @@ export abstract class World<N extends WorldNode> extends Machines {
       : new Error(String(error));
   }
 
-  /** Retention knows nothing of slow followers. */
+  /** Trims the default log at the leader, without regard for slow followers. */
   trim(node: N, random: SeededRandom): void {
     const { replica } = node;
-    if (replica === undefined || !this.isReachable(node)) return;
-    const { lowestOffset, nextOffset } = replica;
-    const before = random.chance(0.5)
-      ? nextOffset
-      : random.between({ from: lowestOffset, to: nextOffset });
     const leader = [...this.nodes.values()].find((it) =>
       this.isReachable(it) && it.replica?.isLeader
     );
-    const moved = leader?.replica?.trim(offset(before)) ?? Promise.resolve(0);
-    // It may have crashed meanwhile, and its disk be another's.
-    const trim = () =>
-      node.replica === replica ? replica.trim(offset(before)) : 0;
-    moved.then(trim).then(
-      (bytes) => {
-        if (bytes > 0) this.did("trim", `${node.id} ${before}`);
-      },
-      () => this.saw("trim_refused"),
-    );
+    if (leader?.replica === undefined) return;
+    const { knownEnd, deletions } = this.truth;
+    const before = random.chance(0.5)
+      ? knownEnd
+      : random.between({ from: 0, to: knownEnd });
+    deletions.trimSent(before);
+    const leaderReplica = leader.replica;
+    leaderReplica.trim(offset(before)).then(async (leaderBytes) => {
+      if (leader.replica === leaderReplica) deletions.trimAcknowledged(before);
+      // The node may have crashed meanwhile, and its disk be another's.
+      const isUp = node.replica === replica && this.isReachable(node);
+      const bytes = isUp ? await replica?.trim(offset(before)) ?? 0 : 0;
+      if (leaderBytes + bytes > 0) this.did("trim", `${node.id} ${before}`);
+    }).catch(() => this.saw("trim_refused"));
   }
 
   transfer(replica: Replica | undefined, to: string): void {

@@ -270,7 +270,7 @@ export interface PlacedRecords {
  */
 export class LogPlaces {
   readonly #table: LogTable;
-  readonly #pieces = new Map<LogId, readonly Piece[]>();
+  readonly #pieces = new Map<LogId, Piece[]>();
 
   constructor(table: LogTable) {
     this.#table = table;
@@ -278,14 +278,9 @@ export class LogPlaces {
 
   of(row: number, offset: number): RecordPlace {
     const pieces = this.#piecesOf(row);
-    let [low, high] = [0, pieces.length - 1];
-    while (low < high) {
-      const middle = Math.ceil((low + high) / 2);
-      if ((pieces[middle]?.offset ?? 0) <= offset) low = middle;
-      else high = middle - 1;
-    }
-    const endOffset = this.#endOf(row, pieces, low);
-    return { ...pieces[low] ?? { ...NOWHERE, offset }, endOffset };
+    const at = positionOf(pieces, offset);
+    const endOffset = this.#endOf(row, pieces, at);
+    return { ...pieces[at] ?? { ...NOWHERE, offset }, endOffset };
   }
 
   /** Before the table knows of new records in the entry. */
@@ -303,21 +298,30 @@ export class LogPlaces {
     }
     const pieces = this.#piecesOf(row);
     const last = table.lastIndex[row]!;
-    const newest = pieces.findIndex(({ lastIndex }) => lastIndex === last);
-    const isNext = newest >= 0 && this.#endOf(row, pieces, newest) === offset;
     table.lastIndex[row] = index;
     const first = Math.max(offset, table.startOffset[row]!);
-    // All of them went while they were on the way.
+    // All of them were trimmed while they were in flight.
     if (first >= end) return this.#set(row, pieces);
-    const others = this.#without(row, pieces, { from: first, end });
-    const grown = others.map((piece) =>
-      isNext && piece.lastIndex === last
-        ? { ...piece, lastIndex: index }
-        : piece
-    );
+    // The pieces from `from` to before `to` lose records to this entry.
+    const from = first === pieces[0]?.offset
+      ? 0
+      : positionOf(pieces, first - 1) + 1;
+    const to = positionOf(pieces, end - 1) + 1;
+    const previous = pieces[from - 1];
+    const isNext = previous?.lastIndex === last &&
+      this.#endOf(row, pieces, from - 1) === offset;
+    const overlapped = pieces[to - 1];
+    const rest =
+      overlapped !== undefined && this.#endOf(row, pieces, to - 1) > end
+        ? [{ ...overlapped, offset: end }]
+        : [];
     const own = { offset: first, firstIndex: index, lastIndex: index };
-    const all = isNext ? grown : [...others, own];
-    this.#set(row, all.toSorted((a, b) => a.offset - b.offset));
+    if (isNext) pieces[from - 1] = { ...previous, lastIndex: index };
+    pieces.splice(from, to - from, ...(isNext ? rest : [own, ...rest]));
+    // An append replaces no piece, so the log's first entry stays the same.
+    const isAppend = offset >= next && pieces.length > 1;
+    if (isAppend) this.#pieces.set(table.id(row), pieces);
+    else this.#set(row, pieces);
   }
 
   /** The log begins at its start now, in no entry before `firstIndex`. */
@@ -351,7 +355,7 @@ export class LogPlaces {
     this.#pieces.clear();
   }
 
-  #piecesOf(row: number): readonly Piece[] {
+  #piecesOf(row: number): Piece[] {
     const table = this.#table;
     const pieces = this.#pieces.get(table.id(row));
     if (pieces !== undefined) return pieces;
@@ -367,25 +371,12 @@ export class LogPlaces {
     return pieces[at + 1]?.offset ?? this.#table.nextOffset[row]!;
   }
 
-  #without(
-    row: number,
-    pieces: readonly Piece[],
-    { from, end }: { readonly from: number; readonly end: number },
-  ): Piece[] {
-    return pieces.flatMap((piece, at) => {
-      const before = piece.offset < from ? [piece] : [];
-      const isLonger = this.#endOf(row, pieces, at) > end;
-      const offset = Math.max(piece.offset, end);
-      return isLonger ? [...before, { ...piece, offset }] : before;
-    });
-  }
-
   /** Those of a log that is in order again are in the table alone. */
-  #set(row: number, pieces: readonly Piece[]): void {
+  #set(row: number, pieces: Piece[]): void {
     const table = this.#table;
     const id = table.id(row);
-    const [first, ...others] = pieces;
-    const isInOrder = others.length === 0 &&
+    const [first] = pieces;
+    const isInOrder = pieces.length <= 1 &&
       (first === undefined || first.lastIndex === table.lastIndex[row]!);
     if (isInOrder) this.#pieces.delete(id);
     else this.#pieces.set(id, pieces);
@@ -432,6 +423,17 @@ export class LogPlaces {
 }
 
 const NOWHERE = { firstIndex: 0, lastIndex: 0 };
+
+/** Returns the position of the last piece that starts at or before an offset; else 0. */
+function positionOf(pieces: readonly Piece[], offset: number): number {
+  let [low, high] = [0, pieces.length - 1];
+  while (low < high) {
+    const middle = Math.ceil((low + high) / 2);
+    if ((pieces[middle]?.offset ?? 0) <= offset) low = middle;
+    else high = middle - 1;
+  }
+  return low;
+}
 
 function isEmpty(table: LogTable, row: number): boolean {
   return table.startOffset[row]! === table.nextOffset[row]!;

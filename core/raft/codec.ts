@@ -8,7 +8,9 @@
  *   +------------+---------+------------+-----------+---------+----------+------+
  *
  *   text      length u8, UTF-8        vote u8   0 refused, 1 granted, 2 doubtful
- *   start     index u64 | term u64   news      u8 = 1, or absent (Answer.commitNews)
+ *   start     index u64 | term u64   news      u8, 1 for "later" (Answer.commitNews)
+ *   storage   space u8 (0 ok, 1 low, 2 full) | missing records u8 | baseIndex u64
+ *   Trailing news and storage may be absent.
  *   Terms, indexes, rounds and positions are at most 2^48.
  *
  *    1 pre_vote_request    lastIndex u64 | lastTerm u64
@@ -19,8 +21,9 @@
  *    6 append_accepted     matchIndex u64 | news
  *    7 append_rejected     prevIndex u64 | hintIndex u64 | hintTerm u64
  *    8 heartbeat           commitIndex u64 | matchIndex u64 | matchTerm u64 |
- *                         lastIndex u64 | round u64
- *    9 heartbeat_response  round u64 | lastIndex u64 | acknowledged u8 (0 kept, 1 lost) | news
+ *                         lastIndex u64 | round u64 | storage
+ *    9 heartbeat_response  round u64 | lastIndex u64 | acknowledged u8 (0 kept, 1 lost) |
+ *                         news | storage
  *   10 snapshot            start | configuration | position u64 | stateSize u64 |
  *                         stateCrc u32 | chunk
  *   11 snapshot_response   startIndex u64 | position u64
@@ -45,6 +48,7 @@ import type {
   Outgoing,
   ReceivedEntry,
   Snapshot,
+  StorageReport,
   Vote,
 } from "./messages.ts";
 
@@ -161,12 +165,15 @@ function writeBody(writer: ByteWriter, message: Outgoing): void {
       writer.u64(message.matchIndex);
       writer.u64(message.matchTerm);
       writer.u64(message.lastIndex);
-      return writer.u64(message.round);
+      writer.u64(message.round);
+      return writeStorage(writer, message);
     case "heartbeat_response":
       writer.u64(message.round);
       writer.u64(message.lastIndex);
       writer.u8(message.acknowledged === "lost" ? 1 : 0);
-      return writeNews(writer, message);
+      if (message.storage === undefined) return writeNews(writer, message);
+      writer.u8(message.commitNews === "later" ? 1 : 0);
+      return writeStorage(writer, message);
     case "snapshot":
       writer.u64(message.start.index);
       writer.u64(message.start.term);
@@ -193,6 +200,25 @@ function writeNews(
   { commitNews }: AppendAccepted | HeartbeatResponse,
 ): void {
   if (commitNews === "later") writer.u8(1);
+}
+
+/** By their byte. Permanent. */
+const SPACES = [
+  "ok",
+  "low",
+  "full",
+] as const satisfies readonly StorageReport["space"][];
+const STORAGE_BYTES = 10;
+
+/** Versions before 0.3.0 ignore these bytes. */
+function writeStorage(
+  writer: ByteWriter,
+  { storage }: Heartbeat | HeartbeatResponse,
+): void {
+  if (storage === undefined) return;
+  writer.u8(SPACES.indexOf(storage.space));
+  writer.u8(storage.hasMissingRecords ? 1 : 0);
+  writer.u64(storage.baseIndex);
 }
 
 /**
@@ -232,7 +258,7 @@ function readBody(reader: ByteReader, parts: Parts): Message {
       return readAppend(reader, parts);
     case "append_accepted": {
       const matchIndex = readIndex(reader);
-      return { kind, ...envelope, matchIndex, ...readNews(reader) };
+      return { kind, ...envelope, matchIndex, ...readNews(reader.rest()) };
     }
     case "append_rejected": {
       const prevIndex = readIndex(reader);
@@ -252,7 +278,9 @@ function readBody(reader: ByteReader, parts: Parts): Message {
       const lastIndex = readIndex(reader);
       const acknowledged = readChoice(reader, ["kept", "lost"]);
       const fields = { round, lastIndex, acknowledged };
-      return { kind, ...envelope, ...fields, ...readNews(reader) };
+      const rest = reader.rest();
+      const optional = { ...readNews(rest), ...readStorage(rest.subarray(1)) };
+      return { kind, ...envelope, ...fields, ...optional };
     }
     case "snapshot":
       return readSnapshot(reader, envelope);
@@ -283,7 +311,8 @@ function readHeartbeat(reader: ByteReader, envelope: Envelope): Heartbeat {
   }
   const round = readCount(reader);
   const facts = { commitIndex, matchIndex, matchTerm, lastIndex, round };
-  return { kind: "heartbeat", ...envelope, ...facts };
+  const storage = readStorage(reader.rest());
+  return { kind: "heartbeat", ...envelope, ...facts, ...storage };
 }
 
 /** Entries must follow prevIndex without gaps, with terms that fit. */
@@ -332,9 +361,19 @@ function readSnapshot(reader: ByteReader, envelope: Envelope): Snapshot {
   return { kind: "snapshot", ...envelope, ...body };
 }
 
-/** The last field: there only where nobody waits for a commit. */
-function readNews(reader: ByteReader): Pick<AppendAccepted, "commitNews"> {
-  return reader.rest()[0] === 1 ? { commitNews: "later" } : {};
+/** Reads the optional news from the bytes after a message's fixed fields. */
+function readNews(bytes: Uint8Array): Pick<AppendAccepted, "commitNews"> {
+  return bytes[0] === 1 ? { commitNews: "later" } : {};
+}
+
+/** Reads the optional storage report at the start of `bytes`. */
+function readStorage(bytes: Uint8Array): Pick<Heartbeat, "storage"> {
+  if (bytes.length < STORAGE_BYTES) return {};
+  const reader = new ByteReader(bytes, "a storage report");
+  const space = readChoice(reader, SPACES);
+  const hasMissingRecords = reader.u8() !== 0;
+  const baseIndex = readIndex(reader);
+  return { storage: { space, hasMissingRecords, baseIndex } };
 }
 
 function readLogEnd(

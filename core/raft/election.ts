@@ -59,7 +59,17 @@ export function mayCampaign(state: RaftState): boolean {
   const isStalled = waitingSinceMs !== undefined &&
     state.nowMs - waitingSinceMs > state.config.diskStallMaxMs;
   return isNeeded(state) && !isStalled && !state.isWriteBlocked &&
-    !state.isRetired && !abstains(state);
+    !state.isRetired && !abstains(state) && !defersToOthers(state);
+}
+
+/** Election timeouts without a leader after which a last resort campaigns. */
+const LAST_RESORT_TIMEOUTS = 4;
+
+function defersToOthers(state: RaftState): boolean {
+  if (!state.isLastResort || isOnlyVoter(state)) return false;
+  const { startedMs, leaderContactMs, ledUntilMs, nowMs, config } = state;
+  const leaderlessMs = nowMs - Math.max(startedMs, leaderContactMs, ledUntilMs);
+  return leaderlessMs < LAST_RESORT_TIMEOUTS * config.electionTimeoutMs;
 }
 
 function abstains(state: RaftState): boolean {

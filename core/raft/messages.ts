@@ -95,8 +95,22 @@ export interface AppendRejected extends Envelope {
   readonly hintTerm: Term;
 }
 
+/**
+ * The state of a node's storage. The runtime attaches it to heartbeats and their
+ * responses and reads it there; Raft ignores it.
+ */
+export interface StorageReport {
+  /** "low": client records are rejected. "full": a write has failed. */
+  readonly space: "ok" | "low" | "full";
+  /** The last entry before the start of the sender's log. */
+  readonly baseIndex: LogIndex;
+  /** Whether entries up to `baseIndex` hold records that are still live. */
+  readonly hasMissingRecords: boolean;
+}
+
 export interface Heartbeat extends Envelope {
   readonly kind: "heartbeat";
+  readonly storage?: StorageReport;
   /** Never above `matchIndex`. */
   readonly commitIndex: LogIndex;
   /** What the receiver is known to have acknowledged; 0 where that is trimmed. */
@@ -110,6 +124,7 @@ export interface Heartbeat extends Envelope {
 
 export interface HeartbeatResponse extends Answer {
   readonly kind: "heartbeat_response";
+  readonly storage?: StorageReport;
   /** The heartbeat's round; 0 when it answers none. */
   readonly round: number;
   /** Where the sender's log ends. */

@@ -115,6 +115,10 @@ export interface RaftState {
   /** It is about to stop: this node must not begin to lead. */
   isRetired: boolean;
   abstention: Abstention;
+  /** Whether this node campaigns only after the others have had time to. */
+  isLastResort: boolean;
+  /** When this node last ceased to be the leader. */
+  ledUntilMs: number;
   leaderId: NodeId | undefined;
   /** When a leader was last heard of; votes are refused for a while after it. */
   leaderContactMs: number;
@@ -239,6 +243,7 @@ export function becomeFollower(
 ): void {
   const { role } = state;
   if (role.kind === "leader") {
+    state.ledUntilMs = state.nowMs;
     if (to.term > state.term) {
       emit(state, { kind: "stepped_down", reason: "higher_term" });
     }

@@ -4,6 +4,7 @@
  * goes all that lies in it.
  */
 import type { Disk } from "./env.ts";
+import { isProglogError } from "./errors.ts";
 
 /**
  * Makes a directory and its parents, one at a time from above, each synced into
@@ -41,6 +42,10 @@ export async function replaceFileDurably(
     file.truncate(0);
     file.writeAt(bytes, 0);
     await file.sync();
+  } catch (error) {
+    // The partial file would take the last free space.
+    if (isProglogError(error, "disk_full")) disk.remove(`${path}.new`);
+    throw error;
   } finally {
     file.close();
   }

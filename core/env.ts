@@ -67,6 +67,15 @@ export interface Disk {
   freeBytes(path: string): number;
 }
 
+/** A disk on which space can be reserved. */
+export interface AllocatingDisk extends Disk {
+  /**
+   * Creates or extends a file to `size` bytes of unspecified content, and gives
+   * all of it disk blocks. After `disk_full` the file may be extended in part.
+   */
+  allocate(path: string, size: number): void;
+}
+
 export interface DirectoryEntry {
   readonly name: string;
   readonly kind: "file" | "directory" | "other";

@@ -7,7 +7,12 @@
  */
 
 import { ProglogError } from "../../core/errors.ts";
-import type { DirectoryEntry, Disk, DiskFile, Random } from "../../core/env.ts";
+import type {
+  AllocatingDisk,
+  DirectoryEntry,
+  DiskFile,
+  Random,
+} from "../../core/env.ts";
 import { parentOf } from "../../core/directories.ts";
 import { MemoryInode } from "./memory_inode.ts";
 
@@ -23,7 +28,7 @@ type NameChange = readonly {
 
 const ROOTS = ["/", "."];
 
-export class MemoryDisk implements Disk {
+export class MemoryDisk implements AllocatingDisk {
   /** Bytes that all files together may hold. */
   capacityBytes = Infinity;
   /**
@@ -64,6 +69,18 @@ export class MemoryDisk implements Disk {
     const inode = found ?? new MemoryInode();
     if (found === undefined) this.#setName(path, inode);
     return this.#handle(path, inode);
+  }
+
+  allocate(path: string, size: number): void {
+    const file = this.open(path, "create_or_existing");
+    try {
+      const position = file.size();
+      if (size > position) {
+        file.writeAt(new Uint8Array(size - position), position);
+      }
+    } finally {
+      file.close();
+    }
   }
 
   list(directory: string): DirectoryEntry[] {

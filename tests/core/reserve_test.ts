@@ -1,0 +1,62 @@
+import assert from "node:assert/strict";
+import { Reserve } from "../../core/reserve.ts";
+import { MemoryDisk } from "../support/memory_disk.ts";
+
+function setUp(capacityBytes: number) {
+  const disk = new MemoryDisk();
+  disk.capacityBytes = capacityBytes;
+  const reserve = new Reserve({ disk, path: "/reserve", bytesMax: 1_000 });
+  const resize = (bytes: number) => reserve.resize(bytes, disk.freeBytes("/"));
+  return { disk, reserve, resize };
+}
+
+Deno.test("Reserve.resize() follows the wanted size, up to the maximum", () => {
+  const { disk, resize } = setUp(10_000);
+  for (const [wanted, size] of [[400, 400], [5_000, 1_000], [300, 300]]) {
+    resize(wanted);
+    assert.equal(disk.contentOf("/reserve").length, size);
+  }
+});
+
+Deno.test("Reserve.resize() leaves half of a nearly full disk free", () => {
+  const { disk, reserve, resize } = setUp(600);
+  while (resize(1_000));
+  assert.deepEqual([reserve.sizeBytes, disk.freeBytes("/")], [300, 300]);
+});
+
+Deno.test("Reserve.release() keeps what it is asked to keep", () => {
+  const { disk, reserve, resize } = setUp(10_000);
+  resize(1_000);
+  disk.leaveRoom(0);
+  assert.equal(reserve.release(900, { keptBytes: 400 }), true);
+  assert.equal(reserve.release(1, { keptBytes: 400 }), false);
+  assert.deepEqual([reserve.borrowedBytes, disk.freeBytes("/")], [600, 600]);
+});
+
+Deno.test("Reserve.resize() takes borrowed space back even if that fills the disk", () => {
+  const { disk, reserve, resize } = setUp(10_000);
+  resize(1_000);
+  reserve.release(600);
+  disk.leaveRoom(250);
+  resize(1_000);
+  assert.deepEqual([reserve.borrowedBytes, disk.freeBytes("/")], [350, 0]);
+});
+
+Deno.test("Reserve.release() removes the file where a full disk cannot truncate it", () => {
+  const { disk, reserve, resize } = setUp(10_000);
+  resize(1_000);
+  disk.copiesOnWrite = true;
+  disk.leaveRoom(0);
+  assert.equal(reserve.release(100), true);
+  assert.equal(disk.freeBytes("/"), 1_000);
+  reserve.repay();
+  assert.deepEqual([reserve.sizeBytes, reserve.borrowedBytes], [1_000, 0]);
+});
+
+Deno.test("Reserve.resize() recreates a file that was removed", () => {
+  const { disk, resize } = setUp(10_000);
+  resize(1_000);
+  disk.remove("/reserve");
+  resize(1_000);
+  assert.equal(disk.contentOf("/reserve").length, 1_000);
+});

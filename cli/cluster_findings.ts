@@ -97,20 +97,35 @@ function ofNode(node: NodeLook, nowMs: number): Finding[] {
   return found;
 }
 
+function describeFailedCheck(
+  name: string,
+  problem: string,
+): [problem: string, remedy: string] {
+  switch (name) {
+    case "disk_writable":
+      return [
+        `appends are refused: ${problem}`,
+        "They resume by themselves when the cause is gone",
+      ];
+    case "records_complete":
+      return [
+        `lacks live records: ${problem}`,
+        "It fetches them from the leader. If every node lacks them, accept the loss with `proglog trim`",
+      ];
+    default:
+      return [
+        `fails the check ${name}: ${problem}`,
+        "The check passes by itself when its cause is gone",
+      ];
+  }
+}
+
 function* ofStatus(
   status: GetStatusResponse,
   nowMs: number,
 ): Iterable<[problem: string, remedy: string]> {
   for (const { name, problem } of status.failedChecks) {
-    yield name === "disk_writable"
-      ? [
-        `appends are refused: ${problem}`,
-        "They resume by themselves when the cause is gone",
-      ]
-      : [
-        `fails the check ${name}: ${problem}`,
-        "The check passes by itself when its cause is gone",
-      ];
+    yield describeFailedCheck(name, problem);
   }
   const daysLeft = Math.floor(
     (Number(status.certificateEndsMs) - nowMs) / DAY_MS,

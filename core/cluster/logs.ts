@@ -63,7 +63,10 @@ export class Logs implements ReplicatedState {
   readonly #places = new LogPlaces(this.#table);
   #nextId = 0;
   #nameChangeCount = 0;
-  #isLogHidden = false;
+  /** The first entry with records of a log that is not in the table. */
+  #firstUnknownIndex = Infinity;
+  /** Whether there are records of a log whose creation was not read. */
+  #isCreationLost = false;
 
   constructor() {
     this.#begin();
@@ -79,13 +82,22 @@ export class Logs implements ReplicatedState {
     return this.#nameChangeCount;
   }
 
-  /** There are records of a log whose creation this node could not read. */
-  get isLogHidden(): boolean {
-    return this.#isLogHidden;
+  /**
+   * While commands are skipped: the first entry that may be needed by a log that
+   * is not in the table. It is 0 if a damaged entry has created such a log.
+   */
+  get unknownLiveFrom(): number {
+    return this.#isCreationLost ? 0 : this.#firstUnknownIndex;
   }
 
   idOf(name: string): LogId | undefined {
     return this.#table.idOf(name);
+  }
+
+  /** Offset of the first live record; undefined for a log that is not there. */
+  startOffset(id: LogId): number | undefined {
+    const row = this.#table.rowOf(id);
+    return row === undefined ? undefined : this.#table.startOffset[row]!;
   }
 
   /** Offset of the next record; undefined for a log that is not there. */
@@ -140,12 +152,12 @@ export class Logs implements ReplicatedState {
     this.#table.sizeBytes[row] = 0;
   }
 
-  /** No entry before it holds live records, of any log but `except`; or Infinity. */
-  liveFrom(except?: ReadonlyMap<LogId, unknown>): number {
+  /** No entry before it holds live records, of any log; Infinity if there are none. */
+  liveFrom(): number {
     const table = this.#table;
     let first = Infinity;
     for (const row of table.rows()) {
-      if (this.#isEmpty(row) || except?.has(table.id(row))) continue;
+      if (this.#isEmpty(row)) continue;
       first = Math.min(first, table.firstIndex[row]!);
     }
     return first;
@@ -193,6 +205,17 @@ export class Logs implements ReplicatedState {
   placeOf(id: LogId, offset: number): RecordPlace | undefined {
     const row = this.#table.rowOf(id);
     return row === undefined ? undefined : this.#places.of(row, offset);
+  }
+
+  /** Yields the places of all live records of a log, in the order of their offsets. */
+  *placesOf(id: LogId): Generator<RecordPlace> {
+    const { startOffset = 0, nextOffset = 0 } = this.get(id) ?? {};
+    for (let offset = startOffset; offset < nextOffset;) {
+      const place = this.placeOf(id, offset);
+      if (place === undefined) return;
+      yield { ...place, offset };
+      offset = place.endOffset;
+    }
   }
 
   /** Whether an entry is the last one with some record that its log has. */
@@ -267,7 +290,8 @@ export class Logs implements ReplicatedState {
     const row = table.rowOf(logId);
     if (row === undefined) {
       // Where damage took the command that made it, no other log may get its id.
-      this.#isLogHidden ||= logId >= this.#nextId;
+      this.#isCreationLost ||= logId >= this.#nextId;
+      this.#firstUnknownIndex = Math.min(this.#firstUnknownIndex, entry.index);
       this.#nextId = Math.max(this.#nextId, logId + 1);
       const message = `Log ${logId} was deleted before this was appended`;
       return refused("not_found", message);
@@ -304,10 +328,19 @@ export class Logs implements ReplicatedState {
       return DONE;
     }
     const row = this.#table.rowOf(command.id);
-    if (row === undefined) {
-      return refused("not_found", `There is no log ${command.id} any more`);
-    }
-    return this.#change(row, command);
+    return row === undefined ? deleted(command.id) : this.#change(row, command);
+  }
+
+  /**
+   * Handles a command that follows a damaged entry. Only a trim is executed: it
+   * names its log by id and deletes the same records whatever was missed.
+   */
+  executeDespiteDamage(command: Command): CommandResult | undefined {
+    const decoded = logCommandIn(command);
+    if (decoded?.kind === "create") this.#nextId += 1;
+    if (decoded?.kind !== "trim") return undefined;
+    const row = this.#table.rowOf(decoded.id);
+    return row === undefined ? deleted(decoded.id) : this.#change(row, decoded);
   }
 
   #change(
@@ -395,7 +428,8 @@ export class Logs implements ReplicatedState {
 
   reset(bytes: Uint8Array): void {
     this.#nameChangeCount += 1;
-    this.#isLogHidden = false;
+    this.#firstUnknownIndex = Infinity;
+    this.#isCreationLost = false;
     this.#table.clear();
     this.#places.clear();
     if (bytes.length === 0) return this.#begin();
@@ -414,18 +448,35 @@ export class Logs implements ReplicatedState {
 
 const DONE: CommandResult = { ok: true, answer: new Uint8Array(0) };
 
-/** Which log a command deletes; `default` refuses. */
-export function deletedLog(command: Command | undefined): LogId | undefined {
+/** Decodes a command of this section; undefined for any other or a malformed one. */
+export function logCommandIn(
+  command: Command | undefined,
+): LogCommand | undefined {
   if (command?.section !== LOGS) return undefined;
   try {
-    const decoded = decodeLogCommand(command.bytes);
-    const isDeleted = decoded.kind === "delete" &&
-      decoded.id !== DEFAULT_LOG_ID;
-    return isDeleted ? decoded.id : undefined;
+    return decodeLogCommand(command.bytes);
   } catch (error) {
     if (!isProglogError(error)) throw error;
-    return undefined; // The logs refuse it.
+    return undefined;
   }
+}
+
+/** Returns the log that a command deletes. The default log cannot be deleted. */
+export function deletedLog(command: Command | undefined): LogId | undefined {
+  const decoded = logCommandIn(command);
+  const isDeleted = decoded?.kind === "delete" && decoded.id !== DEFAULT_LOG_ID;
+  return isDeleted ? decoded.id : undefined;
+}
+
+/** Whether a command serves to free disk space, so that it may use the reserve. */
+export function freesSpace(command: Command): boolean {
+  const decoded = logCommandIn(command);
+  if (decoded?.kind === "alter") {
+    const { retentionBytes, retentionMs } = decoded.change;
+    return retentionBytes !== undefined || retentionMs !== undefined;
+  }
+  return decoded !== undefined && decoded.kind !== "create" &&
+    decoded.kind !== "rename";
 }
 
 type Refusal = Extract<CommandResult, { ok: false }>;
@@ -433,6 +484,10 @@ type Refusal = Extract<CommandResult, { ok: false }>;
 /** Why a command on logs was refused, in words. */
 function refused(reason: Refusal["reason"], message: string): Refusal {
   return { ok: false, reason, message };
+}
+
+function deleted(id: LogId): Refusal {
+  return refused("not_found", `There is no log ${id} any more`);
 }
 
 function taken(name: string): Refusal {

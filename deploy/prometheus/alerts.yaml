@@ -124,6 +124,15 @@ groups:
           summary: "{{ $labels.instance }} has damage on its disk that is not mended"
           description: "Other nodes mend it where they have the entries. `proglog status NODE` shows what is damaged."
 
+      - alert: ProglogRecordsMissing
+        expr: proglog_disk_records_missing > 0
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} lacks live records"
+          description: "It fetches them if the leader has them. `proglog health` names the log and the offsets."
+
       - alert: ProglogHighNumberOfFailedCalls
         expr: |
           sum by (job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{grpc_service="log.v1.Log", grpc_code=~"Unknown|Unavailable|Internal|DataLoss"}[5m]))

@@ -232,6 +232,8 @@ tests:
         values: "100x90"
       - series: 'proglog_certificate_expiry_timestamp_seconds{job="proglog", instance="a", use="server"}'
         values: "867600x90"
+      - series: 'proglog_disk_records_missing{job="proglog", instance="a", group="0"}'
+        values: "1x90"
       - series: 'proglog_disk_damaged_ranges{job="proglog", instance="a", group="0"}'
         values: "1x90"
       - series: 'grpc_server_handled_total{job="proglog", instance="a", grpc_service="log.v1.Log", grpc_method="Produce", grpc_code="OK"}'
@@ -308,6 +310,18 @@ tests:
             exp_annotations:
               summary: "a has damage on its disk that is not mended"
               description: "Other nodes mend it where they have the entries. `proglog status NODE` shows what is damaged."
+      - alertname: ProglogRecordsMissing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {
+              job: proglog,
+              instance: a,
+              group: "0",
+              severity: critical,
+            }
+            exp_annotations:
+              summary: "a lacks live records"
+              description: "It fetches them if the leader has them. `proglog health` names the log and the offsets."
       - alertname: ProglogHighNumberOfFailedCalls
         eval_time: 20m
         exp_alerts:

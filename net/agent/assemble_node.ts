@@ -39,6 +39,7 @@ export interface NodeWorld<Rpc extends RpcDoor>
   readonly gossipNetwork: Pick<GossipEnvironment, "resolver" | "listen">;
   readonly openRpc: (parts: NodeParts) => Rpc;
   readonly keptRoom?: GroupPartOptions["keptRoom"];
+  readonly reserve: GroupPartOptions["reserve"];
 }
 
 export interface Node<Rpc extends RpcDoor> extends NodeParts {
@@ -57,6 +58,7 @@ export function assembleNode<Rpc extends RpcDoor>(
     options,
     host,
     identity,
+    reserve: world.reserve,
     ...(world.keptRoom && { keptRoom: world.keptRoom }),
     network: raftNetwork({
       ...host,

@@ -15,7 +15,6 @@ import type { Histogram } from "../../core/histogram.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
 import { toWholeSecond } from "../../core/whole_second.ts";
-import type { Reserve } from "../os/reserve.ts";
 import { storageIfKnown } from "../os/storage.ts";
 import type { Replica } from "../runtime/replica/replica.ts";
 import { WORDS } from "../telemetry/log_words.ts";
@@ -47,7 +46,6 @@ export type WatchedReplica =
 
 export interface DiskWatchOptions {
   readonly host: Pick<Host, "clock" | "scheduler" | "logger" | "fail">;
-  readonly reserve: Pick<Reserve, "keep">;
   readonly directory: string;
   /** Where it says why records are refused. */
   readonly room: { refusal: ProglogError | undefined };
@@ -105,8 +103,7 @@ export class DiskWatch implements Part {
   }
 
   #look(): void {
-    const { host, reserve, replica } = this.#options;
-    reserve.keep();
+    const { host, replica } = this.#options;
     this.#cancel = host.scheduler.after(
       toWholeSecond(host.clock.wallMs(), INTERVAL_MS),
       () => this.#look(),

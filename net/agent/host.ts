@@ -7,7 +7,7 @@ import type { Clock, Disk, Random, Scheduler } from "../../core/env.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
 import { createDisk } from "../os/disk.ts";
 import { createRandom } from "../os/random.ts";
-import type { Reserve } from "../os/reserve.ts";
+import type { Reserve } from "../../core/reserve.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import { EventCounts } from "./metrics/event_counts.ts";
 

@@ -12,6 +12,7 @@ import { isProglogError } from "../../core/errors.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
 import { toWholeSecond } from "../../core/whole_second.ts";
+import type { RecordGap } from "../runtime/replica/missing_records.ts";
 import type { Replica } from "../runtime/replica/replica.ts";
 import { WORDS } from "../telemetry/log_words.ts";
 import type { Host } from "./host.ts";
@@ -41,7 +42,7 @@ export type CheckedReplica =
   & Pick<Replica, "fenced" | "readBarrier">
   & {
     readonly leadership: Pick<Replica["leadership"], "leaderId">;
-    readonly facts: Pick<Replica["facts"], "appendBlocked">;
+    readonly facts: Pick<Replica["facts"], "appendBlocked" | "gap">;
   };
 
 export interface ReadinessOptions {
@@ -95,11 +96,13 @@ export class Readiness implements Part {
     if (replica === undefined) {
       return [decisive("started", "the log is not open")];
     }
+    const { appendBlocked, gap } = replica.facts;
     return [
       decisive("started", this.#phase === "starting" ? "not yet" : undefined),
       decisive("not_draining", this.#drainReason()),
       decisive("not_fenced", replica.fenced?.message),
-      reported("disk_writable", replica.facts.appendBlocked || undefined),
+      reported("disk_writable", appendBlocked || undefined),
+      reported("records_complete", gap && describeGap(gap)),
       reported(
         "leader_known",
         replica.leadership.leaderId === undefined
@@ -229,6 +232,12 @@ export function isReady(checks: readonly Check[]): boolean {
   return checks.every(({ problem, isDecisive }) =>
     problem === undefined || !isDecisive
   );
+}
+
+function describeGap({ log, fromOffset, endOffset }: RecordGap): string {
+  return `offsets ${fromOffset} to ${
+    endOffset - 1
+  } of log "${log}" are not on this node`;
 }
 
 function decisive(name: string, problem: string | undefined): Check {

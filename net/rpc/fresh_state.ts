@@ -22,14 +22,11 @@ import type { Node } from "./node.ts";
  * `not_leader` where another one leads.
  */
 export async function untilLeaderIsFresh(
-  node: Pick<Node, "log" | "group" | "forwarder">,
+  node: Pick<Node, "log" | "group">,
   { signal }: Pick<ServerCall, "signal">,
 ): Promise<void> {
-  // With a full disk, or where it must not act, it says what it has; a change is
-  // refused with the reason.
-  const isStuck = !node.group.isLeader &&
-    node.forwarder.leaders.leader()?.kind === "here";
-  if (isStuck) return;
+  // Operators may inspect a fenced leader. It rejects changes, and gate.ts rejects reads.
+  if (node.group.isFencedLeader) return;
   await node.log(DEFAULT_LOG)?.readBarrier("leader", signal)
     .catch(notBegun);
 }
@@ -68,6 +65,13 @@ export async function findLogAfterBarrier(
     const { forwarder } = node;
     await untilFresh(any, "linearizable", { forwarder, signal })
       .catch(notBegun);
+  }
+  if (node.group.isHeld && node.log(name) === undefined) {
+    throw new ProglogError(
+      "unavailable",
+      `Cannot tell whether the log "${name}" exists: damaged entries on this node may hide it`,
+      { outcome: "not_done" },
+    );
   }
   return findLog(node, name, peer);
 }

@@ -22,11 +22,15 @@ const CALLER_DEADLINE = "proglog-caller-deadline";
 
 /** Streams of HTTP are under it. */
 export const STREAMS_PATH = "/v1/stream/";
-/** Calls that read or write records. Operators may ask a fenced node for its state. */
-const RECORDS = new Set(
-  ["Produce", "ProduceStream", "Consume", "ConsumeStream"]
+/**
+ * Calls that read or write records, or tell a reader where to continue. Operators
+ * may ask a fenced node for the rest of its state.
+ */
+const RECORDS = new Set([
+  ...["Produce", "ProduceStream", "Consume", "ConsumeStream"]
     .map((method) => `/log.v1.Log/${method}`),
-);
+  "/proglog.v1.Consumers/GetCursor",
+]);
 
 /** What a gate asks of the node behind it. */
 export interface GateOptions {

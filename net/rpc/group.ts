@@ -38,9 +38,15 @@ export interface ServedLog {
    * rejection, `not_leader` among them, they were not and will not be.
    */
   propose(proposal: Proposal): Promise<Accepted>;
-  /** Undefined at the end of the log. Throws `offset_out_of_range`, `corrupt`. */
+  /**
+   * Returns records from an offset on; undefined outside of the log. Throws
+   * `unavailable` if this node lacks the record, and `corrupt`.
+   */
   read(request: RecordsRequest): RecordBatch | undefined;
-  /** Offset of the first record appended at or after a time, or `nextOffset`. */
+  /**
+   * Returns the offset of the first record appended at or after a time, or
+   * `nextOffset`. Throws `unavailable` if this node lacks records to tell.
+   */
   offsetAtTime(timeMs: number): Offset;
   /**
    * Where the newest entries begin that have at least this many bytes on disk, or the
@@ -51,8 +57,10 @@ export interface ServedLog {
   whenReadable(offset: Offset, signal: AbortSignal): Promise<void>;
   /** Resolves when all damage was tried to be repaired from other nodes. */
   repaired(): Promise<void>;
-  /** Drops whole segments below `before`; returns how many bytes went. */
+  /** At the leader: deletes the records before an offset. Resolves to the bytes freed here. */
   trim(before: Offset): Promise<number>;
+  /** Frees the space of a trim that the leader has committed. Resolves to the bytes. */
+  reclaim(): Promise<number>;
   /**
    * Resolves when everything that was acknowledged before the call can be read
    * here, or rejects with `unavailable`; "leader" rejects with `not_leader` where
@@ -64,7 +72,7 @@ export interface ServedLog {
   ): Promise<void>;
 }
 
-/** One record; undefined where the log does not have it. Throws `corrupt`. */
+/** Reads one record; undefined outside of the log. Throws like `ServedLog.read`. */
 export function readOne(
   log: Pick<ServedLog, "read">,
   at: number,
@@ -77,6 +85,10 @@ export function readOne(
 export interface Group {
   /** False for a leader that must not act. */
   readonly isLeader: boolean;
+  /** Whether this node leads but must not act, because its identity is in use elsewhere. */
+  readonly isFencedLeader: boolean;
+  /** Whether damage makes this node skip commands, so that its state may be old. */
+  readonly isHeld: boolean;
   readonly logs: Logs;
   readonly cursors: Cursors;
   readonly queues: Queues;

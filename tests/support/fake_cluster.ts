@@ -48,6 +48,8 @@ export function fakeGroup(): Group {
   const { logs, cursors, queues, restored } = sections;
   return {
     isLeader: true,
+    isFencedLeader: false,
+    isHeld: false,
     logs,
     cursors,
     queues,

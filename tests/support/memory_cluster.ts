@@ -287,6 +287,7 @@ export class MemoryNode {
           ? Promise.resolve()
           : this.#cluster.waiters.wait(signal),
       trim: () => Promise.resolve(0),
+      reclaim: () => Promise.resolve(0),
     };
   }
 

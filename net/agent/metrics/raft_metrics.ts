@@ -109,6 +109,12 @@ const OF_GROUPS: readonly MetricOf<Replica>[] = [
     read: ({ facts }) => facts.damage.length,
   },
   {
+    name: "proglog_disk_records_missing",
+    help: "1 if this node lacks live records, else 0.",
+    type: "gauge",
+    read: ({ facts }) => facts.gap === undefined ? 0 : 1,
+  },
+  {
     name: "proglog_server_appends_blocked",
     help: "1 if this node refuses appends, else 0.",
     type: "gauge",

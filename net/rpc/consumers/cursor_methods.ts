@@ -18,7 +18,6 @@ import type { Methods, ServerCall } from "../../grpc/types.ts";
 import { Consumers } from "../gen/proglog/v1/consumers_pb.ts";
 import { executed } from "../group.ts";
 import { authorizeOwner } from "../guard.ts";
-import { servedLog } from "../logs/log_plans.ts";
 import { unaryAtLeader } from "../method.ts";
 import type { Node } from "../node.ts";
 import { planMessage } from "../plan_message.ts";
@@ -102,7 +101,7 @@ export function cursorMethods(node: Node): Methods {
         const cursor = cursors.find(open, request.name);
         cursors.authorizeOwner(open, cursor, call);
         const offset = placeIn(open, request);
-        const plan = planMove(servedLog(node, open.state), cursor, offset);
+        const plan = planMove(open.state, cursor, offset);
         if (!request.dryRun) {
           const ref = refIn(open, request.name);
           await cursors.change({ kind: "reset", ...ref, offset });
@@ -117,7 +116,7 @@ export function cursorMethods(node: Node): Methods {
         const state = cursors.find(open, request.name);
         cursors.authorizeOwner(open, state, call);
         const cursor = cursors.describe(open, request.name);
-        const plan = planForgetting(servedLog(node, open.state), state);
+        const plan = planForgetting(open.state, state);
         const ref = refIn(open, request.name);
         if (!request.dryRun) await cursors.change({ kind: "delete", ...ref });
         return { cursor, plan: planMessage(plan, request) };

@@ -34,7 +34,7 @@ import {
 import { unaryAtLeader } from "../method.ts";
 import { planMessage } from "../plan_message.ts";
 import { logNameIn } from "../guard.ts";
-import { planAlteration, servedLog, viewOf } from "./log_plans.ts";
+import { planAlteration, viewOf } from "./log_plans.ts";
 
 const PAGE_MAX = 1_000;
 /** Of all logs of a page, so that it fits a message. */
@@ -221,7 +221,7 @@ class LogWork {
   }
 
   #infoOf(log: LogState) {
-    return infoOf(servedLog(this.#node, log));
+    return infoOf(log);
   }
 
   async list(request: Listing, call: ServerCall) {

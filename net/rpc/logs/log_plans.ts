@@ -1,9 +1,5 @@
 /** What changes to logs would do, at the leader, which knows their ends and readers. */
-import {
-  keptFrom,
-  limitsOf,
-  recordBytes,
-} from "../../../core/cluster/retention.ts";
+import { keptFrom, limitsOf } from "../../../core/cluster/retention.ts";
 import type { LogChange } from "../../../core/cluster/log_commands.ts";
 import { changed } from "../../../core/cluster/log_settings.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
@@ -20,18 +16,10 @@ import {
 } from "../../../core/cluster/plan_records.ts";
 import type { Node } from "../node.ts";
 
-/** Where segments have gone, it begins later than what is replicated says. */
-export function servedLog(node: Node, log: LogState): LogState {
-  const { lowestOffset = log.startOffset } = node.log(log.name) ?? {};
-  const records = log.nextOffset - lowestOffset;
-  const sizeBytes = Math.round(records * recordBytes(log));
-  return { ...log, startOffset: lowestOffset, sizeBytes };
-}
-
 export function viewOf(node: Node, log: LogState): LogView {
   const cursors = [...node.group.cursors.values()]
     .filter(({ logId }) => logId === log.id);
-  return { log: servedLog(node, log), cursors };
+  return { log, cursors };
 }
 
 /** Such as seconds where milliseconds are meant. */

@@ -28,7 +28,13 @@ import {
   QUEUE_OPEN_JOBS_MAX,
 } from "../../../core/limits.ts";
 import { decodeRecord, RecordCursor } from "../../../core/log/record_walk.ts";
-import { executed, type Group, readOne, type ServedLog } from "../group.ts";
+import {
+  executed,
+  type Group,
+  readOne,
+  type RecordBatch,
+  type ServedLog,
+} from "../group.ts";
 import { DeadLetters } from "./dead_letters.ts";
 
 /** How long a worker whose connection broke may take to come back with its jobs. */
@@ -43,6 +49,8 @@ const SCANS_MAX = 16;
 const MESSAGE_BYTES = 1024 * 1024;
 /** Timers of the wall clock look again: it may jump. */
 const SLEEP_MAX_MS = 60_000;
+/** Delay before a record that was damaged or missing is read again. */
+const REREAD_MS = 1_000;
 
 export interface HandedJob {
   readonly offset: number;
@@ -113,6 +121,8 @@ export class LeaderQueue {
   #written = Promise.withResolvers<void>();
   #isWriting = false;
   #isWaitingForRecords = false;
+  /** Whether the last scan met a record that cannot be read now. */
+  #isScanPaused = false;
   #cancelTimer: () => void = () => undefined;
   readonly #over = new AbortController();
 
@@ -466,6 +476,7 @@ export class LeaderQueue {
     const given = new Map<string, HandedJob[]>();
     let bytes = 0;
     let scansLeft = SCANS_MAX;
+    this.#isScanPaused = false;
     while (bytes < MESSAGE_BYTES) {
       const next = this.#dispatch.next(this.#parts.clock.wallMs());
       if (next === undefined) {
@@ -520,12 +531,7 @@ export class LeaderQueue {
     const run = state.finished.runAt(this.#scanFrom);
     if (run !== undefined) this.#scanFrom = run.end;
     if (this.#scanFrom >= log.nextOffset) return false;
-    const batch = log.read({
-      offset: offsetOf(this.#scanFrom),
-      bytesMax: SCAN_BYTES,
-      offsetEnd: log.nextOffset,
-      headroomBytes: 0,
-    });
+    const batch = this.#readToScan();
     if (batch === undefined) return false;
     const { buffer, recordsStart } = batch;
     const range = { from: recordsStart, end: buffer.length };
@@ -543,6 +549,23 @@ export class LeaderQueue {
     return true;
   }
 
+  /** Returns the next records to scan, or pauses the scan if they cannot be read now. */
+  #readToScan(): RecordBatch | undefined {
+    const { log } = this.#parts;
+    try {
+      return log.read({
+        offset: offsetOf(this.#scanFrom),
+        bytesMax: SCAN_BYTES,
+        offsetEnd: log.nextOffset,
+        headroomBytes: 0,
+      });
+    } catch (error) {
+      if (!isUnreadable(error)) throw error;
+      this.#isScanPaused = true;
+      return undefined;
+    }
+  }
+
   /** Jobs that retention has removed are finished. */
   #skipLost(state: QueueState): void {
     const lowest: number = this.#parts.log.lowestOffset;
@@ -554,7 +577,7 @@ export class LeaderQueue {
     this.#write();
   }
 
-  /** Undefined where the record cannot be had: retention took it, or it is damaged. */
+  /** Undefined where the record cannot be had: it was deleted, or is damaged or missing here. */
   #read({ offset, attempts }: Assignment): HandedJob | undefined {
     const { log, clock } = this.#parts;
     try {
@@ -569,7 +592,7 @@ export class LeaderQueue {
         };
       }
     } catch (error) {
-      if (!isProglogError(error, "corrupt")) throw error;
+      if (!isUnreadable(error)) throw error;
     }
     this.#dispatch.settling(offset);
     if (offset < log.lowestOffset) {
@@ -577,7 +600,7 @@ export class LeaderQueue {
       this.#write();
     } else {
       // It is repaired from other nodes meanwhile.
-      const dueMs = clock.wallMs() + 1_000;
+      const dueMs = clock.wallMs() + REREAD_MS;
       this.#dispatch.retry(offset, { attempts, dueMs });
     }
     return undefined;
@@ -588,9 +611,12 @@ export class LeaderQueue {
     this.#cancelTimer();
     if (this.#workers.size === 0) return;
     const leftMs = this.#dispatch.nextDueMs - clock.wallMs();
-    const delayMs = isMore ? 0 : Math.max(0, Math.min(leftMs, SLEEP_MAX_MS));
+    const sleepMaxMs = this.#isScanPaused ? REREAD_MS : SLEEP_MAX_MS;
+    const delayMs = isMore ? 0 : Math.max(0, Math.min(leftMs, sleepMaxMs));
     this.#cancelTimer = scheduler.after(delayMs, () => this.#pump());
-    if (this.#isWaitingForRecords || !this.#needsScan) return;
+    if (this.#isWaitingForRecords || this.#isScanPaused || !this.#needsScan) {
+      return;
+    }
     this.#isWaitingForRecords = true;
     log.whenReadable(offsetOf(this.#scanFrom), this.#over.signal).then(
       () => {
@@ -707,4 +733,10 @@ function cameAgain(name: string): ProglogError {
 function wasSilent({ name, leaseMs }: Worker): ProglogError {
   const message = `Worker ${name} sent nothing for ${leaseMs} ms`;
   return new ProglogError("unavailable", message);
+}
+
+/** Whether a read failed on a record that other nodes may yet supply. */
+function isUnreadable(error: unknown): boolean {
+  return isProglogError(error, "corrupt") ||
+    isProglogError(error, "unavailable");
 }

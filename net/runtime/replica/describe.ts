@@ -18,14 +18,16 @@ import type { PeerStatus } from "../../../core/raft/status.ts";
 import type { ReadyWorker } from "./loop/ready_worker.ts";
 import type { ReadBarriers } from "./loop/read_barriers.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
+import type { MissingRecords } from "./missing_records.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { ReplicaReader } from "./reader.ts";
 import type { Repair } from "./repair/repair.ts";
 import type { Recovered } from "./stored/recover.ts";
 
 export function describe(
-  { loop, worker }: {
+  { loop, worker, missing }: {
     readonly loop: ReplicaLoop;
+    readonly missing: MissingRecords;
     readonly worker: ReadyWorker;
   },
   { log, openEntries }: Recovered,
@@ -38,7 +40,9 @@ export function describe(
     followers: peers.map((peer) => ({
       ...peer,
       ...lagOf({ log, openEntries }, { matchIndex: peer.matchIndex, nowMs }),
-      blockedBy: blockOf(log, peer),
+      blockedBy: missing.exist && peer.state === "snapshot"
+        ? "a snapshot, because the leader lacks live records"
+        : blockOf(log, peer),
     })),
     lastSyncMs: worker.sync.lastSyncMs,
   };
@@ -51,7 +55,8 @@ function blockOf(log: Log, { matchIndex }: PeerStatus): string | undefined {
 
 /** What operators see of the log itself. */
 export function factsOf(
-  { reader, worker, repair, proposals, barriers }: {
+  { reader, worker, repair, proposals, barriers, missing }: {
+    readonly missing: MissingRecords;
     readonly reader: ReplicaReader;
     readonly worker: ReadyWorker;
     readonly repair: Repair;
@@ -71,6 +76,8 @@ export function factsOf(
     appendBlocked: refusal?.message ?? "",
     damage: log.damage.ranges,
     atRisk: repair.unread.atRisk,
+    /** The first live records that this node lacks. */
+    gap: missing.gap,
     /** Since the start, for metrics. */
     measures: {
       syncSeconds: worker.sync.seconds,

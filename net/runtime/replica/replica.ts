@@ -19,7 +19,7 @@ import type {
   ConfigurationChange,
   NodeId,
 } from "../../../core/raft/configuration.ts";
-import type { Message } from "../../../core/raft/messages.ts";
+import type { Message, StorageReport } from "../../../core/raft/messages.ts";
 import type { EntryMessage } from "./repair/entry_messages.ts";
 import { failed, notLeader, stopping } from "./errors.ts";
 import { bootstrap } from "./bootstrap.ts";
@@ -54,7 +54,11 @@ import type {
 } from "./types.ts";
 import type { Scheduler } from "../../../core/env.ts";
 import { SnapshotInstaller } from "./loop/snapshot_installer.ts";
-import { WriteBlock } from "./loop/write_block.ts";
+import { DiskSpace } from "./disk_space.ts";
+import { LeaderPreference } from "./leader_preference.ts";
+import { MissingRecords } from "./missing_records.ts";
+import { SegmentReclaimer } from "./segment_reclaimer.ts";
+import { StorageReports } from "./storage_reports.ts";
 import type { OpenEntries } from "./stored/open_entries.ts";
 
 export class Replica {
@@ -67,7 +71,11 @@ export class Replica {
   readonly #fence = new Fence();
   readonly leadership: Readonly<Leadership>;
   readonly #requests: OpenRequests;
-  readonly #block: WriteBlock;
+  readonly #space: DiskSpace;
+  readonly #missing: MissingRecords;
+  readonly #reports: StorageReports;
+  readonly #preference: LeaderPreference;
+  readonly #reclaimer: SegmentReclaimer;
   readonly #installer: SnapshotInstaller;
   readonly #worker: ReadyWorker;
   readonly #loop: ReplicaLoop;
@@ -77,6 +85,10 @@ export class Replica {
   readonly #checkpoints: Checkpoints;
   readonly #transferBeforeStop: TransferBeforeStop;
   readonly #settling: Settling;
+  /** Whether the last call of `#storageChanged` found no space for client records. */
+  #wasFull = false;
+  /** Whether it found that, or missing records. */
+  #wasImpaired = false;
   /** What broke while it stopped. */
   #lastCause: Error | undefined;
   #stopping: Promise<void> | undefined;
@@ -111,17 +123,20 @@ export class Replica {
       term: recovered.hardState.term,
     };
     this.leadership = leadership;
-    const block = this.#block = new WriteBlock({
-      ...options,
-      onRoom: () => {
-        this.#loop.call((raft) => this.#worker.unblock(raft))
-          .catch(() => undefined);
-      },
-    });
     const loop = new ReplicaLoop({ options, leadership, onFailure });
     this.#loop = loop;
-    const shared = { options, recovered, leadership, block, loop, onFailure };
-    const parts = { ...recovered, ...shared };
+    const onChange = () => this.#storageChanged();
+    const shared = { ...recovered, options, loop, onChange, onFailure };
+    const space = this.#space = new DiskSpace(shared);
+    const installer = new SnapshotInstaller({ ...options, ...shared, space });
+    this.#installer = installer;
+    const missing = new MissingRecords({ ...shared, installer });
+    this.#missing = missing;
+    const reports = new StorageReports({ ...shared, space, missing });
+    this.#reports = reports;
+    this.#preference = new LeaderPreference({ options, reports });
+    const storage = { space, installer, missing, reports };
+    const parts = { ...shared, ...storage, recovered, leadership };
     const fence = this.#fence;
     this.nodeId = recovered.nodeId;
     this.recovery = recovered.report;
@@ -129,42 +144,37 @@ export class Replica {
     this.#recovered = recovered;
     const requests = new OpenRequests({ ...parts, fence });
     this.#requests = requests;
-    const installer = new SnapshotInstaller({ ...options, ...recovered });
-    this.#installer = installer;
-    const reader = this.#reader = new ReplicaReader({
-      ...options,
-      ...recovered,
-      installer,
-      loop,
-    });
-    const repair = this.#repair = new Repair({ ...parts, installer });
-    const work = { ...parts, repair };
-    const retention = new Retention({ ...work, requests, reader });
-    this.#retention = retention;
-    const worker = new ReadyWorker({
+    const reader = this.#reader = new ReplicaReader({ ...options, ...parts });
+    const repair = this.#repair = new Repair(parts);
+    const checkpoints = new Checkpoints({ ...parts, repair });
+    this.#checkpoints = checkpoints;
+    const work = {
       ...parts,
-      requests,
-      installer,
-      reader,
-      retention,
-    });
+      repair,
+      checkpoints,
+      proposals: requests.proposals,
+    };
+    const reclaimer = this.#reclaimer = new SegmentReclaimer(work);
+    const retention = new Retention({ ...work, reader, reclaimer });
+    this.#retention = retention;
+    const worker = new ReadyWorker({ ...parts, requests, reader, retention });
     this.#worker = worker;
     this.#transferBeforeStop = new TransferBeforeStop({ ...options, loop });
     const isOver = () => this.#fence.failure !== undefined;
     this.#settling = new Settling({ ...work, isOver });
     const raft = createRaft(options, recovered, repair.abstention);
-    const checkpoints = new Checkpoints(work);
-    this.#checkpoints = checkpoints;
     const { openEntries } = recovered;
     loop.begin({
       raft,
       worker,
       requests,
       reader,
-      retention,
+      reclaimer,
       checkpoints,
       openEntries,
     });
+    space.check();
+    missing.check();
     retention.start();
     checkpoints.look();
     repair.start();
@@ -198,10 +208,11 @@ export class Replica {
         reader: this.#reader,
         worker: this.#worker,
         repair: this.#repair,
+        missing: this.#missing,
         ...this.#requests,
       },
       this.#recovered,
-      this.#fence.failure ?? this.#fence.refusal ?? this.#block.reason ??
+      this.#fence.failure ?? this.#fence.refusal ?? this.#reports.fullError ??
         this.#options.keptRoom?.refusal,
     );
   }
@@ -211,7 +222,11 @@ export class Replica {
   }
 
   status(): ReplicaStatus {
-    const parts = { loop: this.#loop, worker: this.#worker };
+    const parts = {
+      loop: this.#loop,
+      worker: this.#worker,
+      missing: this.#missing,
+    };
     return describe(parts, this.#recovered, this.#options.clock);
   }
 
@@ -244,7 +259,7 @@ export class Replica {
     return this.#recovered.sections;
   }
 
-  /** Undefined at the end of what is committed, and before the start. */
+  /** As `ReplicaReader.read`, for the default log. */
   read(request: RecordsRequest) {
     return this.#reader.read(DEFAULT_LOG_ID, request);
   }
@@ -286,7 +301,30 @@ export class Replica {
   receive(message: Message): void {
     if (this.#fence.reason !== undefined) return;
     this.#loop.receive(message);
+    if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
+      this.#reports.receive(message);
+      this.#storageChanged();
+    }
   }
+
+  /** Reacts to a change of this node's storage, or to a report of another's. */
+  #storageChanged(): void {
+    const { fullError } = this.#reports;
+    const isFull = fullError !== undefined;
+    const isImpaired = isFull || this.#missing.exist;
+    const hasBecomeFull = isFull && !this.#wasFull;
+    this.#wasFull = isFull;
+    this.#reclaimer.pollIfUrgent();
+    if (!isImpaired && !this.#wasImpaired) return;
+    this.#wasImpaired = isImpaired;
+    this.#loop.call((raft, nowMs) => {
+      // Records that are already queued would use the reserve up.
+      if (hasBecomeFull) this.#requests.proposals.refuseAll(fullError);
+      if (this.#space.canWriteEntries) raft.writeRecovered(nowMs);
+      this.#preference.apply(raft, nowMs);
+    }).catch(() => undefined);
+  }
+
   receiveBeside(message: EntryMessage): void {
     if (this.#fence.failure === undefined) this.#repair.receive(message);
   }
@@ -320,6 +358,11 @@ export class Replica {
     return this.#call(proposeChange({ openEntries, change }));
   }
 
+  /** At the leader: the followers that lack live records or space, unlike this node. */
+  worseFollowers(): ReadonlyMap<NodeId, StorageReport> {
+    return this.#preference.worseFollowers();
+  }
+
   /** Resolves when it has begun; `status` or the events tell how it ended. */
   transferLeadership(to: NodeId): Promise<TransferOutcome> {
     return this.#call((raft, nowMs) => raft.transferLeadership(to, nowMs));
@@ -330,7 +373,8 @@ export class Replica {
     avoid: ReadonlySet<NodeId> = new Set(),
   ): Promise<TransferBeforeStopOutcome> {
     await this.#call((raft, nowMs) => raft.retire(nowMs));
-    return await this.#transferBeforeStop.run(avoid);
+    const worse = this.worseFollowers().keys();
+    return await this.#transferBeforeStop.run(new Set([...avoid, ...worse]));
   }
 
   /** It did not stop after `transferBeforeStop`. */
@@ -359,14 +403,25 @@ export class Replica {
   }
 
   /**
-   * Where it leads, the log begins at `before` from now on, for all. Resolves to
-   * the bytes that whole segments gave back on this node.
+   * Commits that the log starts at `before`, and resolves to the bytes that this
+   * freed on this node. Rejects like `execute`, and with `offset_out_of_range`
+   * beyond the end of the log.
    */
   trim(before: Offset, logId: LogId = DEFAULT_LOG_ID): Promise<number> {
     if (this.#fence.failure !== undefined) {
       return Promise.reject(this.#fence.failure);
     }
     return this.#retention.trim(logId, before);
+  }
+
+  /** Frees the space of a trim that another node has committed, and resolves to the bytes. */
+  async reclaim(): Promise<number> {
+    if (this.#fence.failure !== undefined) throw this.#fence.failure;
+    // A full follower may be unable to catch up, and frees what it knows to be dead.
+    if (this.#space.fullError === undefined) {
+      await this.#requests.barriers.wait().catch(ignoreUnavailable);
+    }
+    return await this.#reclaimer.reclaimAfterTrim();
   }
 
   /**
@@ -385,12 +440,14 @@ export class Replica {
     this.#installer.stop();
     await this.#repair.stop();
     if (!hasFailed) await this.#requests.drain(this.#loop.watchers);
-    await this.#retention.stop();
+    this.#retention.stop();
+    await this.#reclaimer.stop();
     this.#loop.stop();
     this.#refuseAll(this.#fence.failure, "the agent stops");
     await this.#loop.idle();
     await this.#worker.sync.stop();
-    this.#block.end();
+    this.#space.stop();
+    this.#missing.stop();
     await closeFiles(this.#recovered, this.#checkpoints, { hasFailed });
     if (this.#lastCause !== undefined) throw this.#lastCause;
   }
@@ -443,6 +500,11 @@ function guarded(
         }
       }),
   };
+}
+
+/** Ignores that the replica is stopping or has no leader. */
+function ignoreUnavailable(error: unknown): void {
+  if (!isProglogError(error, "unavailable")) throw error;
 }
 
 function asError(cause: unknown): Error {

@@ -13,6 +13,7 @@ export interface LogOwner {
   readonly repaired: () => Promise<void>;
   propose(proposal: Proposal, logId: LogId): Promise<Accepted>;
   trim(before: Offset, logId: LogId): Promise<number>;
+  reclaim(): Promise<number>;
   readBarrier(freshness: FreshRead, signal?: AbortSignal): Promise<void>;
 }
 
@@ -62,6 +63,11 @@ export class ReplicaLog {
   /** As `Replica.trim`. */
   trim(before: Offset): Promise<number> {
     return this.#replica.trim(before, this.#id);
+  }
+
+  /** As `Replica.reclaim`. */
+  reclaim(): Promise<number> {
+    return this.#replica.reclaim();
   }
 
   repaired(): Promise<void> {

@@ -5,7 +5,7 @@
 import type { Log } from "../../../core/log/log.ts";
 import { votersOf } from "../../../core/raft/configuration.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
-import type { WriteBlock } from "./loop/write_block.ts";
+import type { DiskSpace } from "./disk_space.ts";
 import type { Repair } from "./repair/repair.ts";
 import type { OpenEntries } from "./stored/open_entries.ts";
 
@@ -13,7 +13,7 @@ export interface SettlingParts {
   readonly log: Log;
   readonly openEntries: OpenEntries;
   readonly loop: ReplicaLoop;
-  readonly block: WriteBlock;
+  readonly space: DiskSpace;
   readonly repair: Repair;
   /** The replica has failed, or stops. */
   readonly isOver: () => boolean;
@@ -34,8 +34,8 @@ export class Settling {
    * its log that it is committed: not so after a power loss.
    */
   get isBlockedAlone(): boolean {
-    const { log, openEntries, block } = this.#parts;
-    return block.reason !== undefined &&
+    const { log, openEntries, space } = this.#parts;
+    return space.fullError !== undefined &&
       openEntries.applied.index >= log.lastIndex && this.#isOnlyVoter;
   }
 
@@ -51,12 +51,12 @@ export class Settling {
   /** The only voter may get others beside it before it leads. */
   readonly look = (): void => {
     if (this.#waiting.length === 0) return;
-    const { loop, block, repair, isOver } = this.#parts;
+    const { loop, space, repair, isOver } = this.#parts;
     const { commitIndex, lastIndex } = loop.raft.status;
     if (loop.leadership.role === "leader") this.#settledAt ??= lastIndex;
     else this.#settledAt = undefined;
     const isCommitted = commitIndex >= (this.#settledAt ?? Infinity);
-    const isStuck = isOver() || block.reason !== undefined ||
+    const isStuck = isOver() || space.fullError !== undefined ||
       repair.abstention === "always";
     if (!isCommitted && !isStuck && this.#isOnlyVoter) return;
     for (const resolve of this.#waiting.splice(0)) resolve();

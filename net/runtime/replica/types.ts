@@ -14,6 +14,7 @@ import type { ChangeRefusal } from "../../../core/raft/membership.ts";
 import type { Outgoing } from "../../../core/raft/messages.ts";
 import type { RaftEvent, RoleName } from "../../../core/raft/ready.ts";
 import type { TransferResult } from "../../../core/raft/transfer.ts";
+import type { Reserve } from "../../../core/reserve.ts";
 import type { FsyncPolicy } from "../fsync.ts";
 import type { NodeMemory } from "./node_memory.ts";
 import type { ScrubOptions } from "./repair/scrubber.ts";
@@ -88,6 +89,8 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
   };
   /** Why no records are taken, while there is some room for the rest; default never. */
   readonly keptRoom?: { readonly refusal: ProglogError | undefined };
+  /** Space for the writes that free a full disk. Without it they fail like any other. */
+  readonly reserve?: Reserve;
   readonly fsync: FsyncPolicy;
   readonly network: ReplicaNetwork;
   readonly watcher: ReplicaWatcher;

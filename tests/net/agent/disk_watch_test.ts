@@ -41,7 +41,6 @@ Deno.test("DiskWatch does not hold writes up again and again for a voter that ta
       logger: createLogger({ level: "error", format: "text", write() {} }),
       fail: (cause) => assert.fail(String(cause)),
     },
-    reserve: { keep: () => undefined },
     directory: ".",
     room: { refusal: undefined },
     keptBytes: Infinity,

@@ -25,7 +25,7 @@ function newNode() {
     replica: {
       leadership: { leaderId: "a" as string | undefined },
       fenced: undefined as ProglogError | undefined,
-      facts: { appendBlocked: "" },
+      facts: { appendBlocked: "", gap: undefined },
       readBarrier: () =>
         node.answers
           ? Promise.resolve()

@@ -65,7 +65,11 @@ class Served {
       forwarder: new Forwarder({
         ...parts,
         leaders: {
-          leader: () => up.isLeader ? { kind: "here" } : undefined,
+          // As in an agent, a full node that knows no leader takes requests itself.
+          leader: () =>
+            up.isLeader || up.facts.appendBlocked !== ""
+              ? { kind: "here" }
+              : undefined,
         },
         dial: () => Promise.reject(new ProglogError("unavailable", "alone")),
         random: new SeededRandom(1),
@@ -170,6 +174,25 @@ Deno.test("a leader that must not act tells operators what it has, and changes n
   assert.equal((await world.time.settled(list, 10)).logs.length, 1);
   const made = ask(send, Logs.method.create, { name: LOG });
   await assert.rejects(world.time.settled(made, 20_000), /here and there/);
+  await world.stopAll();
+});
+
+Deno.test("a full follower does not answer from its old state when it knows no leader", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const leader = await world.leader();
+  const { send } = new Served(world, leader);
+  await world.time.settled(ask(send, Consumers.method.putCursor, CURSOR));
+  await world.converge();
+  const [full] = world.followersOf(leader);
+  full!.disk.leaveRoom(0);
+  await world.produce(leader, ["x"]);
+  const commit = { ...CURSOR, nextOffset: 1n, durable: true };
+  await world.time.settled(ask(send, Consumers.method.commit, commit));
+  world.cut(full!.id);
+  await world.time.run(2_000);
+  const stale = new Served(world, full!);
+  const cursor = ask(stale.send, Consumers.method.getCursor, CURSOR);
+  await assert.rejects(world.time.settled(cursor, 20_000), /leads|leader/);
   await world.stopAll();
 });
 

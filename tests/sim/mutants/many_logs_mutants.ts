@@ -45,8 +45,8 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
     name: "carry_forward_skips_one",
     edits: [{
       file: "net/runtime/replica/carry_forward.ts",
-      find: "entries.filter((entry) => logs.isLive(entry));",
-      replace: "entries.filter((entry) => logs.isLive(entry)).slice(1);",
+      find: "sections.logs.isLive(entry));",
+      replace: "sections.logs.isLive(entry)).slice(1);",
     }],
     hunters: [CARRY_FORWARD, REPLICA],
   },

@@ -83,9 +83,11 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "retention_drops_what_is_not_durable",
     edits: [{
-      file: "net/runtime/replica/retention.ts",
-      find: "Math.min(openEntries.applied.index, log.durableIndex)",
-      replace: "openEntries.applied.index",
+      file: "net/runtime/replica/segment_reclaimer.ts",
+      find:
+        `      if (log.durableIndex < openEntries.applied.index) await log.sync();
+      if (log.durableIndex < index) return;`,
+      replace: "",
     }],
     hunters: [FORGETTING],
   },
@@ -188,9 +190,9 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "drop_segments_that_another_log_lives_in",
     edits: [{
-      file: "net/runtime/replica/retention.ts",
-      find: "    return logIndex(Math.min(last + 1, keepFrom));",
-      replace: "    return logIndex(Math.min(last + 1, Infinity + keepFrom));",
+      file: "net/runtime/replica/segment_reclaimer.ts",
+      find: "Math.min(liveFrom, this.#firstUnapplied);",
+      replace: "this.#firstUnapplied;",
     }],
     hunters: [test("many_logs_test")],
   },

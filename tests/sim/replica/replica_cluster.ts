@@ -149,6 +149,7 @@ export class ReplicaCluster extends World<ReplicaNode> implements NodeWatcher {
       isBusy: this.#wear.pipelined > 0 ||
         this.#wear.clockTurnEveryMs < Infinity,
       section: this.commands.section,
+      reserveBytes: this.#wear.reserveBytes,
     });
     this.nodes.set(id, node);
     this.addHost(clockSkew, {

@@ -4,11 +4,13 @@
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import type { SectionDefinition } from "../../../core/cluster/replicated_state.ts";
+import type { SectionOptions } from "../../../core/cluster/sections.ts";
+import { Reserve } from "../../../core/reserve.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import { decodeMessage, encodeMessage } from "../../../core/raft/codec.ts";
-import type { Outgoing } from "../../../core/raft/messages.ts";
+import type { Message, Outgoing } from "../../../core/raft/messages.ts";
 import type { RaftEvent } from "../../../core/raft/ready.ts";
 import { parseEntries } from "../../../net/runtime/replica/stored/entries.ts";
 import {
@@ -100,6 +102,7 @@ export class ReplicaNode {
   readonly retention: ReplicaOptions["retention"];
   readonly isBusy: boolean;
   readonly section: SectionDefinition;
+  readonly reserveBytes: number;
   syncMaxMs: number;
   /** Up, opened, and not thrown away. */
   replica: Replica | undefined;
@@ -125,6 +128,7 @@ export class ReplicaNode {
     /** Producers have many requests under way, or clocks are turned. */
     readonly isBusy: boolean;
     readonly section: SectionDefinition;
+    readonly reserveBytes: number;
   }) {
     this.id = options.id;
     this.name = options.id;
@@ -137,6 +141,14 @@ export class ReplicaNode {
     this.retention = options.retention;
     this.isBusy = options.isBusy;
     this.section = options.section;
+    this.reserveBytes = options.reserveBytes;
+  }
+
+  get sectionOptions(): SectionOptions {
+    return {
+      sections: [this.section],
+      producerLimits: this.isBusy ? WIDE_PRODUCER_LIMITS : SIM_PRODUCER_LIMITS,
+    };
   }
 
   boot(machine: Machine): Process {
@@ -160,8 +172,19 @@ export class ReplicaNode {
       return this.replica?.receiveBeside(decodeEntryMessage(bytes));
     }
     const message = decodeMessage(bytes, parseEntries);
-    if (message?.kind === "snapshot") this.copyNumber += 1;
+    if (message !== undefined && this.#mayMoveBase(message)) {
+      this.copyNumber += 1;
+    }
     if (message !== undefined) this.replica?.receive(message);
+  }
+
+  /** Whether a message may make the log begin where the sender's does. */
+  #mayMoveBase(message: Message): boolean {
+    if (message.kind === "snapshot") return true;
+    if (message.kind !== "heartbeat") return false;
+    const { firstIndex = 0 } = this.replica?.status() ?? {};
+    const isFull = this.replica?.facts.appendBlocked !== "";
+    return isFull && (message.storage?.baseIndex ?? 0) >= firstIndex;
   }
 
   /** While it is down: another disk, with less on it. */
@@ -252,8 +275,12 @@ export class ReplicaNode {
       checkpointBytes: this.checkpointBytes,
       retentionEveryMs: RETENTION_EVERY_MS,
       scrub: SCRUB,
-      sections: [this.section],
-      producerLimits: this.isBusy ? WIDE_PRODUCER_LIMITS : SIM_PRODUCER_LIMITS,
+      ...this.sectionOptions,
+      reserve: new Reserve({
+        disk: this.disk,
+        path: `${DIRECTORY}/reserve`,
+        bytesMax: this.reserveBytes,
+      }),
       network: {
         send: (message, attachment) => {
           if (life !== this.life) return;

@@ -14,6 +14,7 @@ import { checkRecords, checkReplicas } from "./replica_checks.ts";
 import { ReplicaCluster } from "./replica_cluster.ts";
 import { SideLogs } from "./side_logs.ts";
 import { Pipeline } from "./pipeline.ts";
+import { planLocalDeletions } from "./local_deletion.ts";
 import { planOlderCopies } from "./older_copy.ts";
 import { planPower } from "./power.ts";
 import { ReplicaNemesis } from "./replica_nemesis.ts";
@@ -73,6 +74,7 @@ async function run(
   nemesis.start();
   planPower(cluster, options, wear);
   planOlderCopies(cluster, wear);
+  planLocalDeletions(cluster, wear);
   planWipes(cluster, options, {
     saw: (sight) => cluster.saw(sight),
     replace: (ids) => replace(cluster, ids),

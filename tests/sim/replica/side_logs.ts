@@ -177,9 +177,8 @@ export class SideLogs {
     if (policy !== "trimmed" || log === undefined) return;
     const before = this.#random.between({ from: 0, to: truth.knownEnd });
     truth.deletions.trimSent(before);
-    const wasLeader = replica.isLeader;
     await log.trim(offset(before));
-    if (wasLeader) truth.deletions.trimAcknowledged(before);
+    truth.deletions.trimAcknowledged(before);
     this.#cluster.saw("log_trimmed");
   }
 

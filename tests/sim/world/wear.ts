@@ -10,13 +10,15 @@ import { SeededRandom } from "./random.ts";
 
 /**
  * What disks forget of what was acknowledged: nothing; what was not synced, with
- * the power of one node at a time or of all at once; all since an older copy.
+ * the power of one node at a time or of all at once; all since an older copy;
+ * old segments that one node dropped on its own, as version 0.2.0 did.
  */
 export type Forgetting =
   | "nothing"
   | "unsynced_of_one"
   | "unsynced_of_all"
-  | "since_a_copy";
+  | "since_a_copy"
+  | "deleted_locally";
 
 export interface Wear {
   readonly fsync: FsyncPolicy;
@@ -32,6 +34,8 @@ export interface Wear {
   readonly pipelined: number;
   /** Mean time between two firewalls that refuse for a node that lives. */
   readonly refuseEveryMs: number;
+  /** Size of each node's reserve; 0 for none. */
+  readonly reserveBytes: number;
 }
 
 /** How far a wall clock is turned, in either direction. */
@@ -46,6 +50,7 @@ export const NO_WEAR: Wear = {
   clockTurnEveryMs: Infinity,
   pipelined: 0,
   refuseEveryMs: Infinity,
+  reserveBytes: 0,
 };
 
 /** A seed decides what `directed` does not. */
@@ -61,11 +66,13 @@ export function drawRun(
 
 function drawForgetting(options: SimOptions): Forgetting {
   const random = new SeededRandom(options.seed ^ 0x33);
-  if (!isWhole(options) || random.chance(0.7)) return "nothing";
+  if (!isWhole(options) || random.chance(0.55)) return "nothing";
   return random.pick<Forgetting>([
     "unsynced_of_one",
     "unsynced_of_all",
     "since_a_copy",
+    "deleted_locally",
+    "deleted_locally",
   ]);
 }
 
@@ -107,6 +114,18 @@ function withoutExcuses(
         awkwardCrash: 0,
         partitionEveryMs: 1_500,
       };
+    case "deleted_locally":
+      // Other members must keep what one deletes, and it needs calm to be elected.
+      return {
+        ...options,
+        voterCount: Math.max(3, options.voterCount),
+        changeEveryMs: Infinity,
+        loss: Math.min(0.01, options.loss),
+        crashEveryMs: Math.max(3_000, options.crashEveryMs),
+        awkwardCrash: 0,
+        partitionEveryMs: Math.max(3_000, options.partitionEveryMs),
+        compactEveryMs: Math.max(2_000, options.compactEveryMs),
+      };
   }
 }
 
@@ -141,5 +160,6 @@ function drawWear(options: SimOptions, forgetting: Forgetting): Wear {
     clockTurnEveryMs: random.pick([Infinity, Infinity, 700]),
     pipelined: random.pick([0, 0, 3, 8]),
     refuseEveryMs: forgetting === "since_a_copy" ? Infinity : refuseEveryMs,
+    reserveBytes: random.pick([0, 8_000, 24_000, 24_000]),
   };
 }

@@ -99,22 +99,26 @@ export abstract class World<N extends WorldNode> extends Machines {
 
   /** Trims the default log at the leader, without regard for slow followers. */
   trim(node: N, random: SeededRandom): void {
+    const { knownEnd } = this.truth;
+    const isAll = random.chance(0.5);
+    this.trimBefore(node, isAll ? knownEnd : random.below(knownEnd + 1));
+  }
+
+  /** Trims the default log at the leader, then has `node` free its space. */
+  trimBefore(node: N, before: number): void {
     const { replica } = node;
     const leader = [...this.nodes.values()].find((it) =>
       this.isReachable(it) && it.replica?.isLeader
     );
     if (leader?.replica === undefined) return;
-    const { knownEnd, deletions } = this.truth;
-    const before = random.chance(0.5)
-      ? knownEnd
-      : random.between({ from: 0, to: knownEnd });
+    const { deletions } = this.truth;
     deletions.trimSent(before);
     const leaderReplica = leader.replica;
     leaderReplica.trim(offset(before)).then(async (leaderBytes) => {
       if (leader.replica === leaderReplica) deletions.trimAcknowledged(before);
       // The node may have crashed meanwhile, and its disk be another's.
       const isUp = node.replica === replica && this.isReachable(node);
-      const bytes = isUp ? await replica?.trim(offset(before)) ?? 0 : 0;
+      const bytes = isUp ? await replica?.reclaim() ?? 0 : 0;
       if (leaderBytes + bytes > 0) this.did("trim", `${node.id} ${before}`);
     }).catch(() => this.saw("trim_refused"));
   }

@@ -6,7 +6,10 @@ import type { AppliedState } from "../../../../core/cluster/applied_state.ts";
 import { crc32 } from "../../../../core/crc32.ts";
 import type { LogIndex } from "../../../../core/ids.ts";
 import type { Attachment } from "../../../../core/raft/codec.ts";
-import type { Outgoing } from "../../../../core/raft/messages.ts";
+import type {
+  Outgoing,
+  StorageReport,
+} from "../../../../core/raft/messages.ts";
 import { isDamage } from "../errors.ts";
 import type { ReplicaLogView } from "../stored/log_view.ts";
 import type { ReplicaNetwork } from "../types.ts";
@@ -16,25 +19,24 @@ interface Held {
   readonly messages: readonly Outgoing[];
 }
 
+export interface OutboxParts {
+  readonly network: ReplicaNetwork;
+  readonly view: ReplicaLogView;
+  /** Returns the state to which followers are reset; undefined if none may be. */
+  readonly snapshot: () => AppliedState | undefined;
+  readonly storage: () => StorageReport;
+}
+
 export class Outbox {
-  readonly #network: ReplicaNetwork;
-  readonly #view: ReplicaLogView;
-  /** The state with which the log begins: what followers are reset to. */
-  readonly #base: () => AppliedState;
+  readonly #parts: OutboxParts;
   /** In the order of their numbers; to read. */
   held: readonly Held[] = [];
   #checked:
     | { readonly state: Uint8Array; readonly checksum: number }
     | undefined;
 
-  constructor(parts: {
-    readonly network: ReplicaNetwork;
-    readonly view: ReplicaLogView;
-    readonly base: () => AppliedState;
-  }) {
-    this.#network = parts.network;
-    this.#view = parts.view;
-    this.#base = parts.base;
+  constructor(parts: OutboxParts) {
+    this.#parts = parts;
   }
 
   /** `release` sends them when Ready `number` is durable. */
@@ -55,25 +57,30 @@ export class Outbox {
    * been truncated since, also in the same turn, and have other entries in that place.
    */
   send(message: Outgoing, term: number): void {
+    const { network, storage } = this.#parts;
+    if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
+      return network.send({ ...message, storage: storage() }, undefined);
+    }
     const isOrder = message.kind === "append" || message.kind === "snapshot";
     if (isOrder && message.term !== term) return;
     const attachment = this.#attach(message);
     if (attachment === "gone") return;
-    this.#network.send(message, attachment);
+    network.send(message, attachment);
   }
 
   #attach(message: Outgoing): Attachment | undefined | "gone" {
     if (message.kind === "append") {
       const { range } = message;
       if (range === undefined) return undefined;
-      const isThere = range.from > this.#view.start.index &&
-        range.to <= this.#view.lastIndex;
+      const isThere = range.from > this.#parts.view.start.index &&
+        range.to <= this.#parts.view.lastIndex;
       if (!isThere) return "gone";
       return this.#entries(range);
     }
     if (message.kind !== "snapshot") return undefined;
-    const { at, sections } = this.#base();
-    if (message.start.index !== at.index) return "gone";
+    const snapshot = this.#parts.snapshot();
+    if (message.start.index !== snapshot?.at.index) return "gone";
+    const { sections } = snapshot;
     const end = message.position + message.chunkBytesMax;
     return {
       kind: "state",
@@ -86,7 +93,7 @@ export class Outbox {
   /** What turns out to be damaged is dropped, as what has no way to go is. */
   #entries(range: { from: LogIndex; to: LogIndex }): Attachment | "gone" {
     try {
-      return { kind: "entries", raw: this.#view.raw(range) };
+      return { kind: "entries", raw: this.#parts.view.raw(range) };
     } catch (error) {
       if (!isDamage(error)) throw error;
       return "gone";

@@ -3,6 +3,7 @@
  * write, send, apply. Syncs run beside the turns, one at a time: the next sync serves
  * all that was written while one runs (group commit).
  */
+import type { AppliedState } from "../../../../core/cluster/applied_state.ts";
 import type { Clock, Scheduler } from "../../../../core/env.ts";
 import {
   isProglogError,
@@ -23,8 +24,11 @@ import type {
   Reset,
 } from "../../../../core/raft/ready.ts";
 import type { FsyncPolicy } from "../../fsync.ts";
+import type { DiskSpace } from "../disk_space.ts";
 import { electionTimeoutOf } from "../election_timeout.ts";
 import { notLeader } from "../errors.ts";
+import type { MissingRecords } from "../missing_records.ts";
+import type { StorageReports } from "../storage_reports.ts";
 import type { ReplicaReader } from "../reader.ts";
 import type { OpenRequests } from "../open_requests.ts";
 import type { Waker } from "../proposals/proposals.ts";
@@ -41,7 +45,6 @@ import type { StateFile } from "../stored/state_file.ts";
 import type { Leadership, ReplicaOptions } from "../types.ts";
 import { Outbox } from "./outbox.ts";
 import type { SnapshotInstaller } from "./snapshot_installer.ts";
-import type { WriteBlock } from "./write_block.ts";
 
 /** What Raft passes through from the proposals to the log. */
 export type EntryProposal = OwnEntry & RaftProposal;
@@ -56,23 +59,17 @@ type Entries = readonly PersistEntry<EntryProposal>[];
 /** More entries go into another write, so that no buffer gets large. */
 const WRITE_BYTES_TARGET = 512 * 1024;
 
-/** Gives back the room of old records. */
-export interface RoomKeeper {
-  /** After this many written bytes there may be a new segment. */
-  readonly dueAtBytes: number;
-  written(bytes: number): void;
-  beginAsLeader(): void;
-}
-
 export interface ReadyWorkerParts {
   readonly options: ReplicaOptions;
   readonly recovered: Recovered;
   readonly requests: OpenRequests;
   readonly leadership: Leadership;
-  readonly block: WriteBlock;
+  readonly space: DiskSpace;
+  readonly missing: MissingRecords;
+  readonly reports: StorageReports;
   readonly installer: SnapshotInstaller;
   readonly reader: ReplicaReader;
-  readonly retention: RoomKeeper;
+  readonly retention: { becameLeader(): void };
   readonly loop: Waker;
   readonly onFailure: (cause: unknown) => void;
 }
@@ -92,8 +89,21 @@ export class ReadyWorker {
     this.outbox = new Outbox({
       ...options,
       ...recovered,
-      base: () => recovered.snapshots.current,
+      snapshot: () => this.#snapshot,
+      storage: () => parts.reports.outgoing,
     });
+  }
+
+  /**
+   * The base, unless this node certainly lacks live records: a follower discards
+   * its log for a snapshot, and may have their last copy.
+   */
+  get #snapshot(): AppliedState | undefined {
+    const { recovered: { snapshots, openEntries }, missing } = this.#parts;
+    const isCaughtUp = openEntries.applied.term === this.#parts.leadership.term;
+    const isIncomplete = missing.exist &&
+      (isCaughtUp || !openEntries.mayDeleteOrMove);
+    return isIncomplete ? undefined : snapshots.current;
   }
 
   stop(): void {
@@ -102,8 +112,8 @@ export class ReadyWorker {
 
   /** Refuses all proposals that Raft has not taken. */
   refuseQueue(): void {
-    const { requests, block, leadership: { leaderId } } = this.#parts;
-    requests.proposals.refuseAll(block.reason ?? notLeader(leaderId));
+    const { requests, space, leadership: { leaderId } } = this.#parts;
+    requests.proposals.refuseAll(space.fullError ?? notLeader(leaderId));
   }
 
   /** Raft must not be called until it resolves, as for `truncateFrom`. */
@@ -111,6 +121,7 @@ export class ReadyWorker {
     const { recovered: { openEntries }, installer, reader } = this.#parts;
     const { index } = reset.start;
     await installer.install(reset);
+    this.#parts.missing.check();
     raft.applied(index);
     const why = outcomeUnknown("the log was reset");
     openEntries.refuse(why, (entry) => entry.index <= index);
@@ -158,7 +169,7 @@ export class ReadyWorker {
     number: number,
     { hardState, entries }: Persist<EntryProposal>,
   ): boolean {
-    const { block, leadership } = this.#parts;
+    const { leadership } = this.#parts;
     this.sync.writtenNumber = number;
     if (hardState !== undefined) {
       leadership.term = hardState.term;
@@ -178,18 +189,17 @@ export class ReadyWorker {
       if (!isProglogError(error, "disk_full")) throw error;
       return this.#writeFailed(raft, error);
     }
-    if (block.reason !== undefined && entries.length > 0) this.unblock(raft);
     return true;
   }
 
   /** The entries before those that are missing are written. */
   #writeFailed(raft: ReplicaRaft, failure: ProglogError): false {
-    const { options: { clock, watcher }, recovered, block } = this.#parts;
+    const { options: { clock, watcher }, recovered, space } = this.#parts;
     recovered.openEntries.cutFrom(logIndex(recovered.log.lastIndex + 1));
     const nowMs = clock.monotonicMs();
     raft.writeFailed(nowMs);
     if (failure.code === "disk_full") {
-      block.begin(failure);
+      space.markFull(failure);
       this.#refuseUnwritten(failure);
     } else {
       // As if the message had never come: there is nothing wrong with the disk.
@@ -204,15 +214,14 @@ export class ReadyWorker {
    * do not fit.
    */
   #appendRaws(all: Entries, from: number): number | ProglogError {
-    const { recovered: { log, openEntries } } = this.#parts;
+    const { recovered: { log, openEntries }, reports, space } = this.#parts;
     const entries = parsedFrom(all, from);
+    const write = () => this.#writeRaws(entries) ?? entries.length;
     try {
-      for (const group of groupNeighbours(entries.map(({ raw }) => raw))) {
-        const { lastIndex } = log;
-        const result = log.appendRaw(joinNeighbours(group));
-        if (!result.ok) return misfit(lastIndex, result.reason);
-      }
-      return entries.length;
+      // Any other leader goes on without this node, and would use its reserve up.
+      if (reports.leader?.space !== "full") return write();
+      const bytes = entries.reduce((sum, { raw }) => sum + raw.length, 0);
+      return space.writeEntries(bytes, write);
     } finally {
       for (const { open } of entries) {
         if (open.index > log.lastIndex) break;
@@ -220,6 +229,18 @@ export class ReadyWorker {
         this.writtenBytes += open.sizeBytes;
       }
     }
+  }
+
+  /** Writes those of the entries that the log lacks; returns why some do not fit. */
+  #writeRaws(entries: readonly ParsedEntry[]): ProglogError | undefined {
+    const { log } = this.#parts.recovered;
+    const unwritten = entries.filter(({ open }) => open.index > log.lastIndex);
+    for (const group of groupNeighbours(unwritten.map(({ raw }) => raw))) {
+      const { lastIndex } = log;
+      const result = log.appendRaw(joinNeighbours(group));
+      if (!result.ok) return misfit(lastIndex, result.reason);
+    }
+    return undefined;
   }
 
   /** Writes this leader's own entries from `from` on, up to a bound; returns how many. */
@@ -242,9 +263,13 @@ export class ReadyWorker {
       log.append(...own);
     } catch (error) {
       if (!isProglogError(error, "disk_full")) throw error;
-      // One by one, as many as there is room for.
+      // Raft has accepted these, so they may use the reserve. Later proposals are
+      // rejected unless they free space.
+      const { space } = this.#parts;
       for (const entry of own) {
-        if (entry.index > log.lastIndex) log.append(entry);
+        space.writeEntries(entry.sizeBytes, () => {
+          if (entry.index > log.lastIndex) log.append(entry);
+        });
       }
     }
     this.writtenBytes += sizeBytes;
@@ -262,21 +287,14 @@ export class ReadyWorker {
     requests.proposals.refuseAll(reason);
   }
 
-  /** There is room on the disk again. */
-  unblock(raft: ReplicaRaft): void {
-    const { options, block } = this.#parts;
-    if (block.reason === undefined) return;
-    block.end();
-    raft.writeRecovered(options.clock.monotonicMs());
-  }
-
   #handle(event: RaftEvent): void {
     const { leadership, options } = this.#parts;
     if (event.kind === "leader_changed") leadership.leaderId = event.leaderId;
     if (event.kind === "role_changed") {
       const wasLeader = leadership.role === "leader";
       leadership.role = event.role;
-      if (event.role === "leader") this.#parts.retention.beginAsLeader();
+      if (wasLeader || event.role === "leader") this.#parts.reports.clear();
+      if (event.role === "leader") this.#parts.retention.becameLeader();
       else if (wasLeader) this.#leadershipLost();
     }
     options.watcher.event(event);

@@ -8,9 +8,11 @@ import type { AppliedState } from "../../../../core/cluster/applied_state.ts";
 import type { Scheduler } from "../../../../core/env.ts";
 import { isProglogError } from "../../../../core/errors.ts";
 import type { Log } from "../../../../core/log/log.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../../core/log/segment_header.ts";
 import type { Reset } from "../../../../core/raft/ready.ts";
 import type { OpenEntries } from "../stored/open_entries.ts";
 import type { SnapshotStore } from "../stored/snapshot_store.ts";
+import type { DiskSpace } from "../disk_space.ts";
 import { stopping } from "../errors.ts";
 import type { ReplicaLogView } from "../stored/log_view.ts";
 
@@ -22,6 +24,7 @@ export interface SnapshotInstallerParts {
   readonly openEntries: OpenEntries;
   readonly snapshots: SnapshotStore;
   readonly scheduler: Scheduler;
+  readonly space: DiskSpace;
 }
 
 export class SnapshotInstaller {
@@ -42,7 +45,7 @@ export class SnapshotInstaller {
   }
 
   async install(reset: Reset): Promise<void> {
-    const { log, view, openEntries, snapshots } = this.#parts;
+    const { log, view, openEntries, snapshots, space } = this.#parts;
     const { index } = reset.start;
     const state: AppliedState = {
       reason: "reset",
@@ -51,8 +54,10 @@ export class SnapshotInstaller {
       sections: concatBytes(reset.state),
     };
     this.isResetting = true;
-    await this.#whenThereIsRoom(() => snapshots.reset(state));
-    await this.#whenThereIsRoom(() => log.resetTo(reset.start));
+    await this.#whenThereIsRoom(() => snapshots.reset(state, space));
+    await this.#whenThereIsRoom(() =>
+      space.writeMetadata(SEGMENT_HEADER_BYTES, () => log.resetTo(reset.start))
+    );
     view.startWith(state);
     view.forgetReads();
     openEntries.reset(state);

@@ -6,6 +6,7 @@
  */
 import type { Sections } from "../../../../core/cluster/sections.ts";
 import { broken } from "../../../../core/assert.ts";
+import { freesSpace } from "../../../../core/cluster/logs.ts";
 import type { Accepted, Proposal } from "../../../../core/cluster/proposal.ts";
 import type {
   Command,
@@ -30,11 +31,13 @@ import {
 import { BytesOfLogs } from "../bytes_of_logs.ts";
 import { notLeader, refused } from "../errors.ts";
 import type { ReadBarriers } from "../loop/read_barriers.ts";
-import type { WriteBlock } from "../loop/write_block.ts";
+import type { DiskSpace } from "../disk_space.ts";
+import type { StorageReports } from "../storage_reports.ts";
 import type { NodeMemory } from "../node_memory.ts";
 import type { OpenEntries } from "../stored/open_entries.ts";
 import type { Leadership, ReplicaOptions } from "../types.ts";
 import { EntryTraces } from "./entry_traces.ts";
+import { LimitChanges } from "./limit_changes.ts";
 import { NEW, type ProducerAnswer } from "./producers.ts";
 import {
   Batch,
@@ -68,7 +71,8 @@ export interface ProposalsParts {
     readonly failure: ProglogError | undefined;
     readonly refusal: ProglogError | undefined;
   };
-  readonly block: Pick<WriteBlock, "reason">;
+  readonly space: Pick<DiskSpace, "canWriteEntries">;
+  readonly reports: Pick<StorageReports, "fullError">;
   readonly barriers: Pick<ReadBarriers, "wait">;
   readonly loop: Waker;
 }
@@ -77,6 +81,7 @@ export class Proposals {
   /** Number of records in each entry that was proposed here. */
   readonly batchRecords = Histogram.ofCounts();
   readonly traces: EntryTraces;
+  readonly limitChanges = new LimitChanges();
   /** From when an entry of records is proposed until a majority has it. */
   readonly commitSeconds = Histogram.ofSeconds();
   /** How long the last entry of records took until a majority had it. */
@@ -132,10 +137,10 @@ export class Proposals {
   }
 
   #refusal(proposal: Proposal, logId: LogId): ProglogError | undefined {
-    const { options, fence, block, leadership, openEntries } = this.#parts;
+    const { options, fence, reports, leadership, openEntries } = this.#parts;
     const { logs, restored } = this.#parts.sections;
     const { appendTimeMs, records } = proposal;
-    const refusal = fence.failure ?? fence.refusal ?? block.reason ??
+    const refusal = fence.failure ?? fence.refusal ?? reports.fullError ??
       options.keptRoom?.refusal ?? this.overload(logId, records.length);
     if (refusal !== undefined) return refusal;
     const { role, leaderId, term } = leadership;
@@ -272,11 +277,20 @@ export class Proposals {
   /** As `Replica.execute`. */
   execute(command: Command): Promise<CommandResult> {
     const { length } = command.bytes;
-    const refusal = this.#ended ??
+    const refusal = this.#ended ?? this.#spaceRefusal(command) ??
       this.#parts.sections.refusal(command) ??
       commandOverload(length, this.pendingBytes) ?? this.#notLeading;
     if (refusal !== undefined) return Promise.reject(refusal);
-    return this.#addAlone(new CommandEntry(command, this));
+    const result = this.#addAlone(new CommandEntry(command, this));
+    this.limitChanges.track(command, result);
+    return result;
+  }
+
+  /** On a full disk, only commands that free space may use the reserve. */
+  #spaceRefusal(command: Command): ProglogError | undefined {
+    const { reports: { fullError }, space } = this.#parts;
+    if (fullError === undefined) return undefined;
+    return freesSpace(command) && space.canWriteEntries ? undefined : fullError;
   }
 
   /** Records of an old entry become a new one; resolves when that is applied. */
@@ -287,8 +301,8 @@ export class Proposals {
   }
 
   get #ended(): ProglogError | undefined {
-    const { fence, block } = this.#parts;
-    return fence.failure ?? fence.refusal ?? block.reason;
+    const { fence } = this.#parts;
+    return fence.failure ?? fence.refusal;
   }
 
   get #notLeading(): ProglogError | undefined {

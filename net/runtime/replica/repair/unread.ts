@@ -72,7 +72,7 @@ export class Unread {
     ).join(", ");
     if (abstention === "none" || (abstention === "unless_alone" && isAlone)) {
       const held = this.#parts.sections.isHeld
-        ? ", and no command is executed until they are repaired or trimmed"
+        ? "; retention stops, and no command is executed until they are repaired or trimmed"
         : "";
       return `repeated requests of producers in the damaged entries ${where} can no longer be recognized${held}`;
     }

@@ -53,6 +53,12 @@ export class Checkpoints {
     this.#cancelLook = scheduler.after(LOOK_INTERVAL_MS, () => this.look());
   }
 
+  /** Makes the hint of the commit index current and durable. */
+  async syncHint(): Promise<void> {
+    this.#tryHint();
+    await this.#parts.stateFile.sync();
+  }
+
   get #isDue(): boolean {
     const { openEntries, options } = this.#parts;
     const dueBytes = options.checkpointBytes ?? CHECKPOINT_BYTES_DEFAULT;

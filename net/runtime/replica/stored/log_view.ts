@@ -11,8 +11,6 @@ import {
   type Term,
 } from "../../../../core/ids.ts";
 import type { AppliedState } from "../../../../core/cluster/applied_state.ts";
-import type { Logs } from "../../../../core/cluster/logs.ts";
-import { logsIn } from "../../../../core/cluster/sections.ts";
 import type { Log } from "../../../../core/log/log.ts";
 import { isDamage } from "../errors.ts";
 import type { LogView } from "../../../../core/raft/log_view.ts";
@@ -32,15 +30,12 @@ export class ReplicaLogView implements LogView {
   readonly #log: Log;
   readonly #entries: OpenEntries;
   start: LogPoint;
-  /** The logs as of the start: this node has none of their records before it. */
-  logsAtStart: Logs;
   #reads: RawRange[] = [];
 
   constructor(log: Log, base: AppliedState, entries: OpenEntries) {
     this.#log = log;
     this.#entries = entries;
     this.start = base.at;
-    this.logsAtStart = logsIn(base);
   }
 
   get lastIndex(): LogIndex {
@@ -117,7 +112,6 @@ export class ReplicaLogView implements LogView {
   /** The log begins with this state; what follows is as it was. */
   startWith(base: AppliedState): void {
     this.start = base.at;
-    this.logsAtStart = logsIn(base);
   }
 
   /** What one read of the engine gives: it ends at the end of a segment. */

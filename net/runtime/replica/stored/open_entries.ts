@@ -13,7 +13,7 @@
 import { assert, broken } from "../../../../core/assert.ts";
 import type { AppliedState } from "../../../../core/cluster/applied_state.ts";
 import type { CommandResult } from "../../../../core/cluster/replicated_state.ts";
-import { deletedLog } from "../../../../core/cluster/logs.ts";
+import { deletedLog, LOGS } from "../../../../core/cluster/logs.ts";
 import type { Sections } from "../../../../core/cluster/sections.ts";
 import type { ProglogError } from "../../../../core/errors.ts";
 import {
@@ -75,6 +75,13 @@ export class OpenEntries {
   /** In index order, with those that are not committed. */
   get configurations(): readonly ConfigurationEntry[] {
     return this.#configurations;
+  }
+
+  /** Whether an entry that is not applied yet may delete or move records. */
+  get mayDeleteOrMove(): boolean {
+    return this.#tail.some((entry) =>
+      entry?.isCarried || entry?.command?.section === LOGS
+    );
   }
 
   /** The offset for the next record of a log. No offset is given twice. */

@@ -19,6 +19,7 @@ import type { ConfigurationEntry } from "../../../../core/raft/configuration.ts"
 import { BASE_NAME, saveState } from "./applied_state_file.ts";
 import type { LogEnds } from "./log_ends.ts";
 import { Replay } from "./replay.ts";
+import type { DiskSpace } from "../disk_space.ts";
 import type { ReplicaWatcher } from "../types.ts";
 
 /** Entries that are read in one go before others may run. */
@@ -64,19 +65,22 @@ export class SnapshotStore {
   }
 
   /** Decides a reset; the log is to be reset before anything else happens. */
-  reset(state: AppliedState): Promise<void> {
-    return this.#change(() => this.#save(state));
+  reset(state: AppliedState, space: DiskSpace): Promise<void> {
+    return this.#change(() => this.#save(state, space));
   }
 
   /**
    * Takes the base of another node, as of an entry that is committed here; resolves
    * as `moveTo`.
    */
-  adopt(base: AppliedState): Promise<AppliedState | undefined> {
+  adopt(
+    base: AppliedState,
+    space: DiskSpace,
+  ): Promise<AppliedState | undefined> {
     return this.#change(async () => {
       if (base.at.index <= this.#base.at.index) return undefined;
       const state: AppliedState = { ...base, reason: "trimmed" };
-      await this.#save(state);
+      await this.#save(state, space);
       return state;
     });
   }
@@ -88,9 +92,10 @@ export class SnapshotStore {
    */
   moveTo(
     index: LogIndex,
-    { configurations, repair }: {
+    { configurations, repair, space }: {
       readonly configurations: () => readonly ConfigurationEntry[];
       readonly repair: DamageRepair;
+      readonly space: DiskSpace;
     },
   ): Promise<AppliedState | undefined> {
     return this.#change(async () => {
@@ -110,7 +115,7 @@ export class SnapshotStore {
         configurations: configuration === undefined ? [] : [configuration],
         sections: sections.encode(),
       };
-      await this.#save(state);
+      await this.#save(state, space);
       if (missing.length > 0) repair.dropped(missing);
       for (const range of missing) {
         this.#options.watcher.noticed?.(
@@ -160,9 +165,12 @@ export class SnapshotStore {
     return new Promise((resolve) => this.#options.scheduler.after(0, resolve));
   }
 
-  async #save(state: AppliedState): Promise<void> {
+  async #save(state: AppliedState, space: DiskSpace): Promise<void> {
     const { disk, directory } = this.#options;
-    await saveState(disk, { directory, name: BASE_NAME }, state);
+    await space.writeMetadata(
+      state.sections.length,
+      () => saveState(disk, { directory, name: BASE_NAME }, state),
+    );
     this.#base = state;
   }
 

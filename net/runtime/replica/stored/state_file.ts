@@ -1,7 +1,7 @@
 /**
  * The term and vote of a replica, and its identity, on disk. Two slots in one
  * file of fixed size, written in place: a vote needs no free space. Beside them
- * lies a hint, which is never synced.
+ * lies a hint, which is synced only before segments are dropped.
  *
  *        0   slot      4096   the same slot again      8192   hint
  *
@@ -35,6 +35,7 @@ import {
   type Term,
   term,
 } from "../../../../core/ids.ts";
+import { oneAtATime } from "../../../../core/log/log_writer.ts";
 import type { NodeId } from "../../../../core/raft/configuration.ts";
 import { COUNT_MAX } from "../../../../core/raft/codec.ts";
 import type { HardState } from "../../../../core/raft/ready.ts";
@@ -54,6 +55,8 @@ export interface StoredState {
 }
 
 export class StateFile {
+  /** Makes all earlier writes durable. Rejects with `disk_failed`. */
+  readonly sync: () => Promise<void> = oneAtATime(() => this.#file.sync());
   readonly #file: DiskFile;
   readonly #nodeId: NodeId;
   #isUnsynced: boolean;
@@ -161,7 +164,7 @@ export class StateFile {
     });
     for (const position of positions) {
       this.#file.writeAt(slot, position);
-      await this.#file.sync();
+      await this.sync();
     }
   }
 

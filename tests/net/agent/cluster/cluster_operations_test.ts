@@ -17,6 +17,7 @@ Deno.test("transferLeader() waits for a node that was just started before it sto
   const replica = {
     nodeId: "a",
     leadership,
+    worseFollowers: () => new Map(),
     status: () => ({
       role: "leader",
       configuration: {

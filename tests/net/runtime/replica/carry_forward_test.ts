@@ -125,54 +125,81 @@ Deno.test("records keep their time, and are found by it", async () => {
   await world.stopAll();
 });
 
-/** A log whose first record was carried forward, and not the others. */
-async function outOfOrder() {
-  const { world, leader, logs: [log] } = await mostlyDead(["a"], 1);
-  assert.ok(log !== undefined);
+Deno.test("a trim while a segment is being carried ends the carrying of that segment", async () => {
+  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 2_000_000 });
+  const leader = await world.leader();
   const { up } = leader;
-  await world.time.settled(up.trim(offset(45)));
-  await world.time.run(30_000);
-  const { logs } = up.sections;
-  const placeOf = (at: number) => logs.placeOf(log, at)?.firstIndex ?? 0;
-  assert.ok(placeOf(0) > placeOf(1));
-  return { world, leader, log };
-}
-
-Deno.test("a trim on a full disk keeps records that lie before older ones", async () => {
-  const { world, leader, log } = await outOfOrder();
-  const { up, disk } = leader;
-  disk.leaveRoom(3_000);
-  await assert.rejects(world.produce(leader, ["x".repeat(5_000)]), {
-    code: "disk_full",
-  });
-  await world.time.settled(up.log(log).trim(offset(0)));
-  assert.deepEqual(valuesOf(up.log(log)), expected(log));
-  disk.capacityBytes = Infinity;
+  const old = up.log(await world.time.settled(createLog(up, "old")));
+  const value = "x".repeat(100_000);
+  const records = recordsOf([value]);
+  for (let n = 0; n < 19; n++) {
+    await world.time.settled(old.propose({ records, count: 1 }));
+  }
+  for (let n = 0; n < 80; n++) await world.produce(leader, [value]);
+  // Slow syncs leave time between two batches.
+  leader.disk.beforeSync = () =>
+    new Promise((resolve) => world.time.after(5, resolve));
+  const { lastIndex } = up.status();
+  await world.time.settled(up.trim(up.nextOffset));
+  await world.time.until(() => up.status().lastIndex > lastIndex + 2);
+  await world.time.settled(old.trim(old.nextOffset));
+  await world.time.run(10_000);
+  assert.equal(leader.failure, undefined);
+  assert.equal(up.facts.segmentCount, 1);
   await world.stopAll();
 });
 
-Deno.test("a trim by a leader that forgot records by itself begins with what it has", async () => {
+Deno.test("dead bytes stay within two fifths of the live ones and two segments", async () => {
+  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 10_000 });
+  const leader = await world.leader();
+  const { up } = leader;
+  const kept = up.log(await world.time.settled(createLog(up, "kept")));
+  const value = "x".repeat(1_000);
+  for (let n = 0; n < 200; n++) {
+    await world.time.settled(
+      kept.propose({ records: recordsOf([value]), count: 1 }),
+    );
+  }
+  const allowedBytes = 1.4 * up.facts.sizeBytes + 2 * 10_000;
+  for (let round = 0; round < 100; round++) {
+    await world.produce(leader, Array(9).fill(value));
+    await world.time.settled(up.trim(up.nextOffset));
+    await world.time.run(100);
+    assert.ok(up.facts.sizeBytes <= allowedBytes, `in round ${round}`);
+  }
+  await world.stopAll();
+});
+
+Deno.test("carrying stops when the dead bytes are trimmed parts of live entries", async () => {
+  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 10_000 });
+  const { up } = await world.leader();
+  const records = recordsOf(Array(50).fill("x".repeat(100)));
+  for (let n = 0; n < 20; n++) {
+    const log = up.log(await world.time.settled(createLog(up, `log${n}`)));
+    await world.time.settled(log.propose({ records, count: 50 }));
+    await world.time.settled(log.trim(offset(49)));
+  }
+  await world.time.run(60_000);
+  const { lastIndex } = up.status();
+  await world.time.run(60_000);
+  assert.equal(up.status().lastIndex, lastIndex);
+  await world.stopAll();
+});
+
+Deno.test("carried records survive a power loss with --fsync never", async () => {
   const world = await ReplicaWorld.found(["a"], {
     segmentBytesMax: SEGMENT_BYTES,
+    fsync: { kind: "never" },
   });
   const leader = await world.leader();
-  const { up, disk } = leader;
-  const log = await world.time.settled(createLog(up, "long"));
-  for (let sequence = 1; sequence <= 20; sequence++) {
-    const value = `${sequence}`.padEnd(500, "x");
-    await produce(world, leader, { id: log, value, sequence });
-  }
-  disk.leaveRoom(3_000);
-  await assert.rejects(world.produce(leader, ["x".repeat(5_000)]), {
-    code: "disk_full",
-  });
-  await world.time.settled(up.log(log).trim(offset(10)));
-  const { lowestOffset } = up.log(log);
-  assert.ok(lowestOffset > 5);
-  disk.capacityBytes = Infinity;
-  await world.leader();
-  await world.time.settled(up.log(log).trim(offset(1)));
-  assert.equal(up.sections.logs.get(log)?.startOffset, lowestOffset);
-  assert.equal(valuesOf(up.log(log)).length, 20 - lowestOffset);
+  const id = await world.time.settled(createLog(leader.up, "kept"));
+  await produce(world, leader, { id, value: "old", sequence: 1 });
+  for (let n = 0; n < 40; n++) await world.produce(leader, ["x".repeat(500)]);
+  await world.stop("a");
+  const up = await world.open("a");
+  await world.time.settled(up.trim(up.nextOffset));
+  await world.time.until(() => up.facts.segmentCount < 3, 60_000);
+  world.crash("a", { nextU32: () => 0 });
+  assert.deepEqual(valuesOf((await world.open("a")).log(id)), ["old"]);
   await world.stopAll();
 });

@@ -119,7 +119,7 @@ Deno.test("a follower with a full disk does not acknowledge, and catches up when
   assert.equal(lag?.lagRecords, 5);
   full.disk.capacityBytes = Infinity;
   await world.converge();
-  assert.equal(full.up.facts.appendBlocked, "");
+  await world.time.until(() => full.up.facts.appendBlocked === "");
   assert.deepEqual(valuesOf(full.up), valuesOf(leader.up));
   await world.stopAll();
 });
@@ -255,7 +255,7 @@ Deno.test("a full disk that does not say how much room it has is asked again, an
   await world.time.run(3_000);
   await assert.rejects(world.produce(a, ["x"]), { code: "disk_full" });
   assert.deepEqual(a.notices, [
-    "nothing is appended: the free space is not known",
+    "cannot check or reserve disk space",
   ]);
   a.disk.freeBytes = freeBytes;
   await world.leader();
@@ -301,6 +301,7 @@ Deno.test("a quota that all nodes reach stops appends, and they go on by themsel
     assert.deepEqual(valuesOf(up), ["before"]);
   }
   for (const { disk } of world.nodes.values()) disk.capacityBytes = Infinity;
+  await world.time.run(16_500);
   await world.produce(await world.leader(), [BIG]);
   await world.converge();
   assert.equal(leader.failure, undefined);

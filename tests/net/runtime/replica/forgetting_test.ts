@@ -9,7 +9,7 @@ import { bootstrapMember, ReplicaWorld } from "./support/replica_world.ts";
 /** Whatever was not synced is gone. */
 const TAKES_ALL = { nextU32: () => 0 };
 
-Deno.test("trim() on a node whose log waits for a sync keeps what is not durable", async () => {
+Deno.test("a node whose log waits for a sync drops no segment", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"], {
     segmentBytesMax: 364,
   });
@@ -26,7 +26,8 @@ Deno.test("trim() on a node whose log waits for a sync keeps what is not durable
   await world.time.settled(leader.up.trim(offset(8)));
   await world.time.run(600);
   follower.disk.beforeSync = () => Promise.resolve();
-  await world.time.settled(follower.up.trim(offset(8)));
+  await world.time.run(10_000);
+  assert.equal(follower.up.status().firstIndex, 1);
   world.crash(follower.id, TAKES_ALL);
   await world.open(follower.id);
   await world.stopAll();
@@ -56,7 +57,7 @@ Deno.test("trim() takes no members into the base that were truncated", async () 
   await world.time.run(2_000);
   await world.time.settled(next.up.trim(offset(8)));
   await world.converge();
-  await world.time.settled(old.up.trim(offset(8)));
+  await world.time.settled(old.up.reclaim());
   assert.ok(old.up.lowestOffset > 0);
   world.crash(old.id);
   await world.open(old.id);

@@ -17,6 +17,7 @@ import type {
 import { fc } from "../../../support/property.ts";
 import {
   createLog,
+  executeOnLogs,
   ReplicaWorld,
   type WorldOptions,
 } from "./support/replica_world.ts";
@@ -219,29 +220,6 @@ Deno.test("a jump of hours makes nothing old that may get an hour old", async ()
   await end();
 });
 
-Deno.test("a node with a full disk forgets what is over a limit, and nothing else", async () => {
-  const world = await ReplicaWorld.found(["a"], {
-    segmentBytesMax: 4_000,
-    retention: { bytesMax: 10 * KILOBYTE.bytes, ageMaxMs: undefined },
-  });
-  const a = await world.leader();
-  const other = a.up.log(await world.time.settled(createLog(a.up, "other")));
-  const value = "x".repeat(1_000);
-  for (let n = 0; n < 40; n++) await world.produce(a, [value]);
-  const { records } = KILOBYTE;
-  for (let n = 0; n < 9; n++) {
-    await world.time.settled(other.propose({ records, count: 1 }));
-  }
-  a.disk.leaveRoom(500);
-  await assert.rejects(world.produce(a, [value]), { code: "disk_full" });
-  await world.time.run(2 * LOOK_MS);
-  const { lowestOffset, nextOffset } = a.up;
-  assert.ok(lowestOffset > 20, `it begins at ${lowestOffset}`);
-  assert.ok(nextOffset - lowestOffset >= 10);
-  assert.equal(other.lowestOffset, 0);
-  await world.stopAll();
-});
-
 Deno.test("a log that nobody uses for its time to live goes", async () => {
   let aheadMs = 0;
   const labels = new Map([["stream.ttl", "60"]]);
@@ -350,3 +328,22 @@ async function checkKept(
   check(true);
   await made.end();
 }
+
+Deno.test("retention proposes no trim after a change that removes the limit", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const leader = await world.leader();
+  const { up } = leader;
+  const id = await world.time.settled(createLog(up, "x", { retentionMs: 1 }));
+  const { records } = KILOBYTE;
+  await world.time.settled(up.log(id).propose({ records, count: 1 }));
+  // The change is in the log but not committed while retention checks the limit.
+  world.filter = ({ kind }) => kind !== "append_accepted";
+  const change = { retentionMs: Infinity };
+  const changed = executeOnLogs(up, { kind: "alter", id, change });
+  await world.time.run(2 * LOOK_MS);
+  world.filter = () => true;
+  await world.time.settled(changed);
+  await world.time.run(2 * LOOK_MS);
+  assert.equal(up.log(id).lowestOffset, 0);
+  await world.stopAll();
+});

@@ -26,8 +26,9 @@ async function leftBehind(options: { readonly firstValues?: string[] } = {}) {
     await world.produce(leader, [`value ${sequence}`], producer);
   }
   await world.time.run(200);
+  await world.time.settled(leader.up.trim(offset(12)));
   for (const node of world.nodes.values()) {
-    if (node !== behind) await world.time.settled(node.up.trim(offset(12)));
+    if (node !== behind) await world.time.settled(node.up.reclaim());
   }
   assert(leader.up.lowestOffset > 6, `starts at ${leader.up.lowestOffset}`);
   return { world, leader, behind };
@@ -49,6 +50,8 @@ Deno.test("a follower that was reset knows the producers, also after a restart, 
   await world.converge();
   await world.restart(behind.id);
   await world.converge();
+  // It declines to lead until it has seen that it lacks no record.
+  await world.time.run(500);
   const leader = await world.leader();
   if (leader !== behind) {
     await world.time.settled(leader.up.transferLeadership(behind.id));
@@ -105,7 +108,7 @@ Deno.test("a follower without room for the new beginning keeps the old, and begi
   await world.stopAll();
 });
 
-Deno.test("whenReadable() does not resolve while a reset keeps everything from being read", async () => {
+Deno.test("a live record is unavailable, not deleted, while the log is being reset", async () => {
   const { world, behind } = await leftBehind({ firstValues: ["x", "y"] });
   assert.equal(behind.up.nextOffset, 2);
   behind.disk.leaveRoom(0);
@@ -117,17 +120,10 @@ Deno.test("whenReadable() does not resolve while a reset keeps everything from b
     offsetEnd: offset(2),
     headroomBytes: 0,
   };
-  assert.equal(behind.up.read(request), undefined);
-  let isReadable = false;
-  const { signal } = new AbortController();
-  const waiting = behind.up.whenReadable(offset(0), signal).then(() => {
-    isReadable = true;
-  });
-  await world.time.run(1_500);
-  assert.equal(isReadable, false);
+  assert.throws(() => behind.up.read(request), { code: "unavailable" });
+  assert.throws(() => behind.up.offsetAtTime(0), { code: "unavailable" });
   behind.disk.capacityBytes = Infinity;
   await world.converge();
-  await waiting;
   assert(behind.up.lowestOffset > 0);
   await world.stopAll();
 });

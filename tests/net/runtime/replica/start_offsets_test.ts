@@ -46,16 +46,17 @@ Deno.test("a trim at the leader moves the start on every node, which all give ro
   await world.stopAll();
 });
 
-Deno.test("a trim at a follower moves nothing, and gives back what the leader let go", async () => {
+Deno.test("a follower rejects a trim, and frees the space of the leader's", async () => {
   const world = await ReplicaWorld.found(IDS, { segmentBytesMax: 400 });
   const leader = await world.leader();
   for (let n = 0; n < 20; n++) await world.produce(leader, [`v${n}`]);
   const [follower] = world.followersOf(leader);
   assert.ok(follower);
-  assert.equal(await world.time.settled(follower.up.trim(offset(13))), 0);
+  await assert.rejects(follower.up.trim(offset(13)), { code: "not_leader" });
+  assert.equal(await world.time.settled(follower.up.reclaim()), 0);
   assert.deepEqual(startsOf(world), [0, 0, 0]);
   await world.time.settled(leader.up.trim(offset(13)));
-  assert.ok(await world.time.settled(follower.up.trim(offset(13))) > 0);
+  assert.ok(await world.time.settled(follower.up.reclaim()) > 0);
   assert.equal(follower.up.lowestOffset, 13);
   await world.stopAll();
 });
@@ -99,23 +100,5 @@ Deno.test("a follower that begins anew has the starts from the snapshot", async 
   assert.equal(behind.up.log(id).lowestOffset, 20);
   const { logs } = behind.up.sections;
   assert.deepEqual(logs.get(DEFAULT_LOG_ID)?.startOffset, 5);
-  await world.stopAll();
-});
-
-Deno.test("a trim gives room on a full disk, where no command can be written, and counts for all then", async () => {
-  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 40_000 });
-  const a = await world.leader();
-  const value = "x".repeat(10_000);
-  for (let n = 0; n < 20; n++) await world.produce(a, [value]);
-  a.disk.leaveRoom(3_000);
-  await assert.rejects(world.produce(a, [value]), { code: "disk_full" });
-  const bytes = await world.time.settled(a.up.trim(offset(18)));
-  assert.ok(bytes > 100_000, `${bytes} bytes went`);
-  const start = a.up.lowestOffset;
-  assert.ok(start > 10 && start <= 18, `it begins at ${start}`);
-  a.disk.capacityBytes = Infinity;
-  await world.leader();
-  await world.time.run(LOOK_MS);
-  assert.equal(a.up.sections.logs.get(DEFAULT_LOG_ID)?.startOffset, start);
   await world.stopAll();
 });

@@ -119,7 +119,7 @@ Deno.test("stop() while a trim waits for a reset without room ends both", async 
   behind.disk.leaveRoom(0);
   world.heal();
   await world.time.run(3_000);
-  const trimming = assertUnavailable("trim", behind.up.trim(offset(1)))
+  const trimming = assertUnavailable("trim", behind.up.reclaim())
     .catch((error) => error);
   const fromMs = world.time.monotonicMs();
   await world.stop(behind.id);

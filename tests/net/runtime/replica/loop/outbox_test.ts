@@ -26,7 +26,12 @@ Deno.test("send() and release() send no order of an earlier leadership, and all 
       state,
       new OpenEntries(state, new Sections({})),
     ),
-    base: () => state,
+    snapshot: () => state,
+    storage: () => ({
+      space: "ok",
+      baseIndex: state.at.index,
+      hasMissingRecords: false,
+    }),
   });
   const envelope = { from: "a", to: "b", group: "0", term: term(1) };
   const order = {

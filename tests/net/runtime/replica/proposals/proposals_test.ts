@@ -32,7 +32,8 @@ function makeProposals(
     sections,
     leadership: { role: "leader", leaderId: "a", term: term(1) },
     fence: { failure: undefined, refusal: undefined },
-    block: { reason: undefined },
+    space: { canWriteEntries: true },
+    reports: { fullError: undefined },
     barriers: { wait: () => Promise.resolve() },
     loop: { wake: () => undefined },
   });

@@ -78,7 +78,7 @@ Deno.test("Replica refuses a repeated request beside a damaged entry, after a st
   await world.stopAll();
 });
 
-Deno.test("Retention drops a damaged segment, and the node goes on", async () => {
+Deno.test("retention waits while a damaged entry may hide a change of its limits", async () => {
   const world = await worldOf(["a"], {
     retention: { bytesMax: 800, ageMaxMs: undefined },
   });
@@ -88,7 +88,11 @@ Deno.test("Retention drops a damaged segment, and the node goes on", async () =>
   for (let n = 1; n <= 20; n++) await world.produce(a, [`w${n}`]);
   const before = a.up.lowestOffset;
   await world.time.run(20_000);
-  assert.ok(a.up.lowestOffset > before);
+  assert.equal(a.up.lowestOffset, before);
+  assert.match(a.up.facts.atRisk, /retention/);
+  await world.time.settled(a.up.trim(offset(10)));
+  await world.time.run(20_000);
+  assert.ok(a.up.lowestOffset > 10);
   assert.equal(a.failure, undefined);
   assert.deepEqual(a.up.facts.damage, []);
   assert.equal(isWhole(a), true);

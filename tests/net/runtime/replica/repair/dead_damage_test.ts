@@ -11,14 +11,9 @@ import {
   registerSection,
 } from "../../../../support/register_section.ts";
 import { flipEntry, LOG, readableOffsets } from "../support/damage.ts";
-import {
-  recordsOf,
-  ReplicaWorld,
-  type WorldNode,
-} from "../support/replica_world.ts";
+import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";
 
 const OPTIONS = { segmentBytesMax: 400, sections: [registerSection()] };
-const BIG = "x".repeat(2_000);
 
 /** Entries 3, 5, 7, ... are commands. */
 async function foundWorld(): Promise<ReplicaWorld> {
@@ -73,26 +68,21 @@ Deno.test("A node whose damaged entries are dead for all begins where the others
   await world.stopAll();
 });
 
-Deno.test("A node keeps damaged entries that live, although another one forgot them for want of room", async () => {
+Deno.test("A node keeps damaged entries that live, although an older version dropped them on another", async () => {
   const world = await foundWorld();
   const leader = await world.leader();
   const [forgetful, other] = world.followersOf(leader);
   assert(forgetful && other);
   world.cut(other.id);
-  forgetful.disk.leaveRoom(1_500);
-  const open = leader.up.propose({ records: recordsOf([BIG]), count: 1 });
-  await world.time.until(() => forgetful.up.facts.appendBlocked !== "");
-  await world.time.settled(forgetful.up.trim(offset(10)));
+  flipEntry(leader.disk, 8);
+  await world.dropOldSegments(forgetful.id);
   assert(forgetful.up.status().firstIndex > 8);
 
-  flipEntry(leader.disk, 8);
   assert.equal(readableOffsets(leader.up).lost.length, 1);
   await world.time.run(3_000);
   assert.equal(leader.up.isLeader, true);
   assert.equal(leader.up.lowestOffset, 0);
-  forgetful.disk.capacityBytes = Infinity;
   world.heal();
-  await world.time.settled(open);
   await world.time.until(() => leader.up.facts.damage.length === 0);
   assert.deepEqual(readableOffsets(leader.up).lost, []);
   await world.stopAll();

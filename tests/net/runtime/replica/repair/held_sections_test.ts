@@ -94,12 +94,7 @@ Deno.test("A follower has all commands again once the damaged one is mended", as
   await startDamaged(world, follower);
   await world.time.run(2_000);
   assert.equal(countOf(follower), 2);
-  await assert.rejects(
-    world.time.settled(follower.up.trim(offset(8))),
-    (error) =>
-      isProglogError(error, "unavailable") &&
-      /another node/.test(error.message),
-  );
+  assert.equal(await world.time.settled(follower.up.reclaim()), 0);
   world.heal();
   await execute(world, await world.leader(), 13);
   await world.converge();

@@ -7,6 +7,7 @@ import { concatBytes } from "../../../../../core/bytes.ts";
 import {
   encodeLogCommand,
   type LogChange,
+  type LogCommand,
 } from "../../../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../../../core/cluster/logs.ts";
 import { type LogId, offset } from "../../../../../core/ids.ts";
@@ -27,6 +28,8 @@ import type {
   BootstrapMember,
   ReplicaOptions,
 } from "../../../../../net/runtime/replica/types.ts";
+import { Reserve } from "../../../../../core/reserve.ts";
+import { deleteLocally } from "../../../../support/local_deletion.ts";
 import { MemoryDisk } from "../../../../support/memory_disk.ts";
 import { SeededRandom } from "../../../../sim/world/random.ts";
 import { VirtualTime } from "../../../../support/virtual_time.ts";
@@ -45,6 +48,8 @@ export interface WorldOptions {
   readonly scrub?: ReplicaOptions["scrub"];
   readonly retention?: ReplicaOptions["retention"];
   readonly sections?: ReplicaOptions["sections"];
+  /** Size of each node's reserve; default none. */
+  readonly reserveBytes?: number;
 }
 
 export class WorldNode {
@@ -133,6 +138,21 @@ export class ReplicaWorld {
     node.replica = undefined;
     node.life += 1;
     node.disk.kill();
+  }
+
+  /** Restarts a node without its sealed segments, as 0.2.0 left a full disk. */
+  async dropOldSegments(id: string): Promise<void> {
+    const { disk, up } = this.node(id);
+    const { commitIndex } = up.status();
+    await this.stop(id);
+    const isDeleted = await deleteLocally(disk, {
+      directory: "/data/default",
+      commitIndex,
+      sections: { sections: this.#options.sections ?? [] },
+      pick: (lastIndexes) => lastIndexes.at(-1)!,
+    });
+    if (!isDeleted) throw new Error(`${id} has no sealed segment`);
+    await this.open(id);
   }
 
   async restart(id: string): Promise<Replica> {
@@ -245,6 +265,11 @@ export class ReplicaWorld {
         { bytesMax: undefined, ageMaxMs: undefined },
       ...(this.#options.sections && { sections: this.#options.sections }),
       ...(this.#options.scrub && { scrub: this.#options.scrub }),
+      reserve: new Reserve({
+        disk,
+        path: "/data/reserve",
+        bytesMax: this.#options.reserveBytes ?? 0,
+      }),
       fsync: this.#options.fsync ?? { kind: "always" },
       network: {
         send: (message, attachment) => {
@@ -303,11 +328,18 @@ export async function createLog(
   name: string,
   change: LogChange = {},
 ): Promise<LogId> {
-  const kind = "create" as const;
-  const bytes = encodeLogCommand({ kind, name, createdBy: "", change });
+  await executeOnLogs(replica, { kind: "create", name, createdBy: "", change });
+  return replica.sections.logs.idOf(name)!;
+}
+
+/** Executes a command on logs, which must succeed. */
+export async function executeOnLogs(
+  replica: Replica,
+  command: LogCommand,
+): Promise<void> {
+  const bytes = encodeLogCommand(command);
   const result = await replica.execute({ section: LOGS, bytes });
   if (!result.ok) throw new Error(result.message);
-  return replica.sections.logs.idOf(name)!;
 }
 
 export function recordsOf(values: readonly string[]): Uint8Array {

@@ -1,0 +1,70 @@
+/**
+ * One node of a run has dropped segments on its own under an earlier version, and
+ * lacks live records. No other node may delete them, and it must get them back.
+ */
+import { deleteLocally } from "../../support/local_deletion.ts";
+import type { Wear } from "../world/wear.ts";
+import type { ReplicaCluster } from "./replica_cluster.ts";
+import { DIRECTORY, type ReplicaNode } from "./replica_node.ts";
+
+const EVERY_MS = 500;
+/** Long enough for a last resort to be elected and to apply retention. */
+const DRAIN_MS = 2_500;
+
+export function planLocalDeletions(cluster: ReplicaCluster, wear: Wear): void {
+  if (wear.forgetting !== "deleted_locally") return;
+  const random = cluster.random.fork();
+  // The node with the smallest segments has sealed ones soonest.
+  const [node] = [...cluster.nodes.values()]
+    .filter(({ founders }) => founders.length > 0)
+    .toSorted((one, other) => one.segmentBytesMax - other.segmentBytesMax);
+  if (node === undefined) return;
+  const host = cluster.hosts.get(node.id);
+  cluster.every(EVERY_MS, () => {
+    if (host === undefined || !cluster.isReachable(node)) return;
+    // A restart would keep it from ever leading.
+    if (node.replica?.facts.gap !== undefined) return;
+    const { commitIndex = 0 } = node.replica?.status() ?? {};
+    host.kill();
+    const deleting = deleteLocally(node.disk, {
+      directory: DIRECTORY,
+      commitIndex,
+      pick: (lastIndexes) => random.pick(lastIndexes),
+      sections: node.sectionOptions,
+    });
+    cluster.hold(
+      deleting.then((isDeleted) => {
+        if (isDeleted) cluster.did("local_deletion", node.id);
+        host.start();
+        if (!isDeleted || random.chance(0.3)) return;
+        // It can only win an election once it has caught up.
+        const delayMs = random.between({ from: 0, to: 120 });
+        cluster.events.after(delayMs, () => drainOthers(cluster, node));
+      }).catch((error) => cluster.broke(error)),
+    );
+  });
+  cluster.every(EVERY_MS / 10, () => {
+    if (node.replica?.facts.gap === undefined) return;
+    cluster.saw("missing_records");
+    if (!node.replica.isLeader) return;
+    cluster.saw("leader_with_missing_records");
+    const before = random.below(Math.ceil(cluster.truth.knownEnd / 2) + 1);
+    if (random.chance(0.2)) cluster.trimBefore(node, before);
+  });
+}
+
+/** Keeps all other nodes from leading for a while, as `proglog drain` does. */
+function drainOthers(cluster: ReplicaCluster, node: ReplicaNode): void {
+  const everyone = new Set(cluster.nodes.keys());
+  const ended = () => cluster.saw("drain_ended");
+  for (const other of cluster.nodes.values()) {
+    const { id, replica } = other;
+    if (id === node.id || replica === undefined) continue;
+    if (replica.isLeader) cluster.pause(cluster.hosts.get(id), () => DRAIN_MS);
+    else replica.transferBeforeStop(everyone).catch(ended);
+    cluster.events.after(DRAIN_MS, () => {
+      // A call would revive the replica of a process that has ended.
+      if (other.replica === replica) replica.leadAgain().catch(ended);
+    });
+  }
+}

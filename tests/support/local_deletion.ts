@@ -1,0 +1,52 @@
+/**
+ * Does to the directory of a stopped replica what versions 0.1.0 and 0.2.0 did
+ * on a full disk: moves its base past segments that may hold live records. The
+ * next start removes those segments.
+ */
+import { emptyState, encodeState } from "../../core/cluster/applied_state.ts";
+import { type SectionOptions, Sections } from "../../core/cluster/sections.ts";
+import type { LogIndex } from "../../core/ids.ts";
+import { Log } from "../../core/log/log.ts";
+import {
+  BASE_NAME,
+  loadState,
+} from "../../net/runtime/replica/stored/applied_state_file.ts";
+import { Replay } from "../../net/runtime/replica/stored/replay.ts";
+import { SeededRandom } from "../sim/world/random.ts";
+import type { MemoryDisk } from "./memory_disk.ts";
+
+/**
+ * `pick` chooses among the last indexes of the sealed, committed segments.
+ * Resolves to whether there was any.
+ */
+export async function deleteLocally(
+  disk: MemoryDisk,
+  { directory, commitIndex, pick, sections = {} }: {
+    directory: string;
+    commitIndex: number;
+    pick: (lastIndexes: LogIndex[]) => LogIndex;
+    sections?: SectionOptions;
+  },
+): Promise<boolean> {
+  const copy = disk.clone();
+  const base = loadState(copy, { directory, name: BASE_NAME }) ?? emptyState();
+  const { log } = await Log.open({
+    disk: copy,
+    directory: `${directory}/log`,
+    random: new SeededRandom(1),
+  });
+  const lastIndexes = log.segmentFacts().slice(0, -1)
+    .map(({ lastIndex }) => lastIndex)
+    .filter((index) => index > base.at.index && index <= commitIndex);
+  if (lastIndexes.length === 0) return false;
+  const replay = new Replay(base, new Sections(sections));
+  replay.readTo(log, pick(lastIndexes));
+  const state = encodeState({
+    reason: "trimmed",
+    at: replay.at,
+    configurations: replay.configurations.slice(-1),
+    sections: replay.sections.encode(),
+  });
+  disk.put(`${directory}/${BASE_NAME}`, state);
+  return true;
+}

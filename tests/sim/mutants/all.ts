@@ -1,6 +1,7 @@
 /** Every planted bug. */
 import { CLIENT_MUTANTS } from "./client_mutants.ts";
 import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
+import { DELETION_MUTANTS } from "./deletion_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { LOG_MUTANTS } from "./log_mutants.ts";
 import { MEMORY_MUTANTS } from "./memory_mutants.ts";
@@ -24,6 +25,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...CLIENT_MUTANTS,
   ...CONSUMER_MUTANTS,
   ...MANY_LOGS_MUTANTS,
+  ...DELETION_MUTANTS,
   ...RESTORE_MUTANTS,
   ...QUEUE_MUTANTS,
 ];

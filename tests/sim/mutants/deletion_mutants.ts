@@ -1,0 +1,125 @@
+/** Planted bugs that delete records which no request and no limit has deleted. */
+import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
+
+const RETENTION = "net/runtime/replica/retention.ts";
+const RECLAIMER = "net/runtime/replica/segment_reclaimer.ts";
+
+const REPLICA: SeedHunter = {
+  kind: "seeds",
+  simulator: "replica",
+  seedsMax: 300,
+};
+const LOCAL_DELETIONS: SeedHunter = {
+  ...REPLICA,
+  seedsMax: 100,
+  forgetting: "deleted_locally",
+};
+
+function test(name: string): TestHunter {
+  return { kind: "test", file: `tests/net/runtime/replica/${name}_test.ts` };
+}
+
+export const DELETION_MUTANTS: readonly Mutant[] = [
+  {
+    name: "leader_commits_its_own_gap_as_a_trim",
+    edits: [{
+      file: RETENTION,
+      find: "    if (sizeBytes > bytesMax) return true;",
+      replace:
+        "    if (sizeBytes > bytesMax || this.#parts.missing.exist) return true;",
+    }, {
+      file: RETENTION,
+      find: "    const limits = limitsOf(log, this.#limits);",
+      replace: `    const { gap } = this.#parts.missing;
+    if (gap?.log === log.name) return offset(gap.endOffset);
+    const limits = limitsOf(log, this.#limits);`,
+    }],
+    hunters: [LOCAL_DELETIONS, test("missing_records")],
+  },
+  {
+    name: "trim_extends_to_the_first_record_on_disk",
+    edits: [{
+      file: RETENTION,
+      find: "    await this.#moveStart({ id: logId, startOffset: before });",
+      replace: `    while (before < (log?.nextOffset ?? 0) &&
+      this.#parts.missing.includes(logId, before)) before = offset(before + 1);
+    await this.#moveStart({ id: logId, startOffset: before });`,
+    }],
+    hunters: [LOCAL_DELETIONS, test("missing_records")],
+  },
+  {
+    name: "full_node_drops_segments_by_the_limits_in_its_own_state",
+    edits: [{
+      file: RECLAIMER,
+      find: "    const { space, reports: { leader } } = this.#parts;",
+      replace:
+        `    const { space, reports: { leader }, log, options, sections: { logs } } = this.#parts;
+    const ageMs = Math.min(...logs.ids().map((id) => logs.get(id)!.retentionMs ?? Infinity));
+    if (space.fullError !== undefined && ageMs < Infinity) {
+      const expiredMs = options.clock.wallMs() - ageMs;
+      return log.segmentFacts().find((it) => it.timeMaxMs > expiredMs)?.firstIndex ?? Infinity;
+    }`,
+    }],
+    hunters: [REPLICA, test("full_disk_recovery")],
+  },
+  {
+    name: "log_starts_where_the_records_on_disk_do",
+    edits: [{
+      file: "net/runtime/replica/reader.ts",
+      find:
+        "    return offset(this.#parts.sections.logs.startOffset(logId) ?? 0);",
+      replace:
+        `    let start = this.#parts.sections.logs.startOffset(logId) ?? 0;
+    while (!this.isResetting && start < this.nextOffset(logId) &&
+      this.#parts.missing.includes(logId, start)) start += 1;
+    return offset(start);`,
+    }],
+    hunters: [REPLICA, test("missing_records")],
+  },
+  {
+    name: "retention_trims_after_its_limit_was_removed",
+    edits: [{
+      file: RETENTION,
+      find: "leadership.term === term && !changes.has(id);",
+      replace: "leadership.term === term && changes.size >= 0;",
+    }],
+    hunters: [test("retention")],
+  },
+  {
+    name: "incomplete_leader_calls_the_entries_of_its_gap_dead",
+    edits: [{
+      file: RETENTION,
+      find: "reader.isResetting || missing.includes(logId, start)",
+      replace: "reader.isResetting",
+    }],
+    hunters: [test("missing_records")],
+  },
+  {
+    name: "incomplete_leader_sends_its_snapshot",
+    edits: [{
+      file: "net/runtime/replica/loop/ready_worker.ts",
+      find: "return isIncomplete ? undefined : snapshots.current;",
+      replace: "return snapshots.current;",
+    }],
+    hunters: [test("missing_records")],
+  },
+  {
+    name: "full_follower_trusts_the_base_of_an_incomplete_leader",
+    edits: [{
+      file: RECLAIMER,
+      find: "leader.hasMissingRecords ? 0 : leader.baseIndex + 1;",
+      replace: "leader.baseIndex + 1;",
+    }],
+    hunters: [test("missing_records")],
+  },
+  {
+    name: "segments_are_dropped_before_their_copies_are_durable",
+    edits: [{
+      file: RECLAIMER,
+      find:
+        "      if (log.durableIndex < openEntries.applied.index) await log.sync();\n",
+      replace: "",
+    }],
+    hunters: [test("carry_forward")],
+  },
+];

@@ -180,7 +180,9 @@ class Campaign {
     const { cluster, names } = this.#stage;
     const { truth } = this.#clients;
     for (const name of names) {
-      const { lowestOffset, values } = await readKept(cluster, name, "local");
+      const { lowestOffset, values } = await readKept(cluster, name, {
+        consistency: "local",
+      });
       const byOffset = new Map(
         values.map((value, n) => [lowestOffset + n, value]),
       );

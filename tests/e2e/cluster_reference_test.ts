@@ -113,7 +113,9 @@ Deno.test("defects 2 and 16: a follower behind the start of the log is reset to 
     await send(2_000);
     await until(
       "retention has dropped the start",
-      async () => (await readKept(cluster, leader, "local")).lowestOffset > 1,
+      async () =>
+        (await readKept(cluster, leader, { consistency: "local" }))
+          .lowestOffset > 1,
       60_000,
     );
     await Promise.all([cluster.launch(behind), send(2_000)]);

@@ -22,7 +22,9 @@ export async function readNode(
   name: string,
   consistency: Consistency = "linearizable",
 ): Promise<string[]> {
-  const { lowestOffset, values } = await readKept(cluster, name, consistency);
+  const { lowestOffset, values } = await readKept(cluster, name, {
+    consistency,
+  });
   assert.equal(lowestOffset, 0, `${name} has lost its first records`);
   return values;
 }
@@ -36,13 +38,16 @@ export interface Kept {
 export async function readKept(
   cluster: Pick<Cluster, "address">,
   name: string,
-  consistency: Consistency = "linearizable",
+  { consistency = "linearizable", log = "" }: {
+    consistency?: Consistency;
+    log?: string;
+  } = {},
 ): Promise<Kept> {
   let kept: Kept | undefined;
   await until(`${name} serves reads`, async () => {
     kept = await askNode(
       cluster.address(name),
-      (client) => readOnce(client, { name, consistency }),
+      (client) => readOnce(client, { name, consistency, log }),
     );
     return kept !== undefined;
   });
@@ -52,12 +57,16 @@ export async function readKept(
 
 async function readOnce(
   client: GrpcClient,
-  { name, consistency }: { name: string; consistency: Consistency },
+  { name, consistency, log }: {
+    name: string;
+    consistency: Consistency;
+    log: string;
+  },
 ): Promise<Kept> {
   const request = encodeConsumeRequest({
     start: "earliest",
     offset: 0,
-    log: "",
+    log,
     batchBytesMax: BATCH_BYTES,
     stopsAtEnd: true,
     consistency,

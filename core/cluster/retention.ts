@@ -3,9 +3,13 @@
  * kept, and all that is younger than an age; what is over one of its limits goes.
  * A cursor may hold that back.
  */
-import type { CursorState } from "./cursors.ts";
+import { isProglogError } from "../errors.ts";
+import type { LogId } from "../ids.ts";
+import { decodeCursorCommand } from "./cursor_commands.ts";
+import { CURSORS, type CursorState } from "./cursors.ts";
 import type { LogSettings } from "./log_settings.ts";
-import type { LogState } from "./logs.ts";
+import { logCommandIn, type LogState } from "./logs.ts";
+import type { Command } from "./replicated_state.ts";
 
 /** Infinity for no limit. */
 export interface RetentionLimits {
@@ -69,4 +73,24 @@ export async function keptFrom(
     start = Math.min(start, Math.max(offset, held));
   }
   return start;
+}
+
+/**
+ * Returns the log that a command may make keep more records: by a change of its
+ * settings, or by a cursor that is put or reset.
+ */
+export function logWithChangedLimits(encoded: Command): LogId | undefined {
+  const logCommand = logCommandIn(encoded);
+  if (logCommand?.kind === "alter") return logCommand.id;
+  if (encoded.section !== CURSORS) return undefined;
+  try {
+    const command = decodeCursorCommand(encoded.bytes);
+    const mayHold = command.kind === "reset" ||
+      (command.kind === "put" && (command.holdBytesMax ?? 0) > 0);
+    return mayHold ? command.logId : undefined;
+  } catch (error) {
+    // The section rejects a malformed command.
+    if (isProglogError(error, "corrupt")) return undefined;
+    throw error;
+  }
 }

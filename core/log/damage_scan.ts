@@ -88,7 +88,7 @@ export function passRange(
     termMax: behind.term,
     checksum: checksumAt(file, { salt: segment.header.salt, position }),
     anchor,
-    ends: endsIn(file, {
+    ...contentsOf(file, {
       salt: segment.header.salt,
       from: position,
       end: next?.position ?? end,
@@ -97,28 +97,31 @@ export function passRange(
   };
 }
 
-function endsIn(
+/** Returns what the headers of damaged entries say, if they are all intact. */
+function contentsOf(
   file: DiskFile,
   { salt, from, end }: {
     readonly salt: number;
     readonly from: number;
     readonly end: number;
   },
-): ReadonlyMap<LogId, number> | undefined {
+): Pick<DamagedRange, "ends" | "mayHoldCommand"> {
   const ends = new Map<LogId, number>();
+  let mayHoldCommand = false;
   const head = byteWindow(new Uint8Array(ENTRY_HEADER_BYTES));
   for (let position = from; position < end;) {
     const { count } = readAround(file, head.bytes, position);
     const header = count === ENTRY_HEADER_BYTES
       ? placedHeader(head, 0, { salt, position })
       : undefined;
-    if (header === undefined) return undefined;
+    if (header === undefined) return { ends: undefined, mayHoldCommand: true };
+    mayHoldCommand ||= header.kind === "control";
     const { logId, baseOffset, recordCount } = header;
     const last = baseOffset + recordCount;
     if (recordCount > 0) ends.set(logId, Math.max(last, ends.get(logId) ?? 0));
     position += header.lengthBytes;
   }
-  return ends;
+  return { ends, mayHoldCommand };
 }
 
 /** The checksum of a damaged entry, if the bytes around it are whole. */

@@ -158,8 +158,9 @@ export class SegmentReclaimer {
   /** The first entry to keep: the start of the first segment that may be live. */
   get #deadBefore(): LogIndex {
     const { sections, log } = this.#parts;
-    // A command in a damaged entry may have changed which records are live.
-    if (sections.isHeld) return log.firstIndex;
+    if (sections.isHeld) {
+      return this.#isDamageDead ? this.#deadBeforeDespiteDamage : log.firstIndex;
+    }
     const liveFrom = Math.max(sections.logs.liveFrom(), this.#leaderLiveFrom);
     const keepFrom = Math.min(liveFrom, this.#firstUnapplied);
     return log.segmentFacts().findLast(({ firstIndex }) =>
@@ -187,6 +188,15 @@ export class SegmentReclaimer {
     if (!isLost) return log.firstIndex;
     return logIndex(
       Math.min(logs.liveFrom(), logs.unknownLiveFrom, this.#firstUnapplied),
+    );
+  }
+
+  /** Whether the damaged entries are known to hold only records that are deleted. */
+  get #isDamageDead(): boolean {
+    const { sections: { logs }, repair } = this.#parts;
+    return repair.unread.ranges.every(({ mayHoldCommand, ends = [] }) =>
+      !mayHoldCommand &&
+      [...ends].every(([id, end]) => end <= (logs.startOffset(id) ?? 0))
     );
   }
 

@@ -71,8 +71,12 @@ export class Unread {
       `${firstIndex} to ${lastIndex}`
     ).join(", ");
     if (abstention === "none" || (abstention === "unless_alone" && isAlone)) {
-      const held = this.#parts.sections.isHeld
-        ? "; retention stops, and no command is executed until they are repaired or trimmed"
+      const { sections, openEntries } = this.#parts;
+      const retention = openEntries.mayHaveMissedLimits
+        ? "; retention has stopped"
+        : "";
+      const held = sections.isHeld
+        ? `${retention}, and no command is executed until they are repaired or trimmed`
         : "";
       return `repeated requests of producers in the damaged entries ${where} can no longer be recognized${held}`;
     }

@@ -14,6 +14,7 @@ import { assert, broken } from "../../../../core/assert.ts";
 import type { AppliedState } from "../../../../core/cluster/applied_state.ts";
 import type { CommandResult } from "../../../../core/cluster/replicated_state.ts";
 import { deletedLog, LOGS } from "../../../../core/cluster/logs.ts";
+import { logWithChangedLimits } from "../../../../core/cluster/retention.ts";
 import type { Sections } from "../../../../core/cluster/sections.ts";
 import type { ProglogError } from "../../../../core/errors.ts";
 import {
@@ -58,6 +59,7 @@ export class OpenEntries {
   #configurations: ConfigurationEntry[];
   /** The first damaged entry that the sections did not see. */
   #missingFrom = Infinity;
+  #mayHaveMissedLimits = false;
 
   /** Resets `sections` to `state`, and follows the log with them. */
   constructor(state: AppliedState, sections: Sections) {
@@ -75,6 +77,11 @@ export class OpenEntries {
   /** In index order, with those that are not committed. */
   get configurations(): readonly ConfigurationEntry[] {
     return this.#configurations;
+  }
+
+  /** Whether a command that was damaged, or skipped after damage, may have changed limits. */
+  get mayHaveMissedLimits(): boolean {
+    return this.#mayHaveMissedLimits;
   }
 
   /** Whether an entry that is not applied yet may delete or move records. */
@@ -122,6 +129,7 @@ export class OpenEntries {
   pass(range: DamagedRange, ends: KnownEnds | undefined): void {
     const { lastIndex, termMin } = range;
     this.ends.missed(range, ends);
+    this.#mayHaveMissedLimits ||= range.mayHoldCommand;
     this.#missingFrom = Math.min(this.#missingFrom, this.lastIndex + 1);
     while (this.lastIndex < lastIndex) {
       const index = logIndex(this.lastIndex + 1);
@@ -178,6 +186,9 @@ export class OpenEntries {
   #apply(entry: OpenEntry): CommandResult | undefined {
     const { index, term, logId, baseOffset, recordCount } = entry;
     if (index >= this.#missingFrom) this.#sections.hold();
+    if (entry.command !== undefined && this.#sections.isHeld) {
+      this.#mayHaveMissedLimits ||= logWithChangedLimits(entry.command) !== undefined;
+    }
     const result = this.#sections.apply(entry);
     if (entry.marks.length > 0) this.producers.committed(entry);
     const isLast = this.#nextOffsets.get(logId) === baseOffset + recordCount;
@@ -267,6 +278,7 @@ export class OpenEntries {
     this.#configurations = [...state.configurations];
     this.membersAt = lastIndexOf(state.configurations);
     this.#missingFrom = Infinity;
+    this.#mayHaveMissedLimits = false;
     this.#sections.reset(state.sections);
     this.producers.reset();
     this.ends.restored();
@@ -283,6 +295,7 @@ export class OpenEntries {
     this.#configurations = [...configurations, ...newer];
     this.membersAt = lastIndexOf(configurations);
     this.#missingFrom = Infinity;
+    this.#mayHaveMissedLimits = false;
     this.#sections.reset(sections.encode());
     this.ends.restored();
   }

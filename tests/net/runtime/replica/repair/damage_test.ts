@@ -3,7 +3,7 @@
  * nobody dies of it, and another node's entry takes its place.
  */
 import assert from "node:assert/strict";
-import { offset } from "../../../../../core/ids.ts";
+import { DEFAULT_LOG_ID, offset } from "../../../../../core/ids.ts";
 import { verifyLogFiles } from "../../../../../core/log/verify.ts";
 import {
   entryPlaces,
@@ -13,6 +13,7 @@ import {
 } from "../support/damage.ts";
 import {
   bootstrapMember,
+  executeOnLogs,
   recordsOf,
   ReplicaWorld,
   type WorldNode,
@@ -78,7 +79,7 @@ Deno.test("Replica refuses a repeated request beside a damaged entry, after a st
   await world.stopAll();
 });
 
-Deno.test("retention waits while a damaged entry may hide a change of its limits", async () => {
+Deno.test("retention drops a segment with damaged records, and the node goes on", async () => {
   const world = await worldOf(["a"], {
     retention: { bytesMax: 800, ageMaxMs: undefined },
   });
@@ -88,11 +89,7 @@ Deno.test("retention waits while a damaged entry may hide a change of its limits
   for (let n = 1; n <= 20; n++) await world.produce(a, [`w${n}`]);
   const before = a.up.lowestOffset;
   await world.time.run(20_000);
-  assert.equal(a.up.lowestOffset, before);
-  assert.match(a.up.facts.atRisk, /retention/);
-  await world.time.settled(a.up.trim(offset(10)));
-  await world.time.run(20_000);
-  assert.ok(a.up.lowestOffset > 10);
+  assert.ok(a.up.lowestOffset > before);
   assert.equal(a.failure, undefined);
   assert.deepEqual(a.up.facts.damage, []);
   assert.equal(isWhole(a), true);
@@ -100,6 +97,26 @@ Deno.test("retention waits while a damaged entry may hide a change of its limits
   assert.equal(a.up.isLeader, true);
   await world.stopAll();
 });
+
+for (const damaged of ["the change", "an entry before the change"]) {
+  Deno.test(`retention does not apply a removed limit when ${damaged} is damaged`, async () => {
+    const world = await worldOf(["a"], {
+      retention: { bytesMax: undefined, ageMaxMs: 60_000 },
+    });
+    const a = world.node("a");
+    const change = { retentionMs: Infinity };
+    const command = { kind: "alter", id: DEFAULT_LOG_ID, change } as const;
+    await world.time.settled(executeOnLogs(a.up, command));
+    const { lastIndex } = a.up.status();
+    for (let n = 1; n <= 20; n++) await world.produce(a, [`w${n}`]);
+    killDamaged(world, a, damaged === "the change" ? lastIndex : 3);
+    await world.open("a");
+    await world.time.run(200_000);
+    assert.equal(a.up.lowestOffset, 0);
+    assert.match(a.up.facts.atRisk, /retention has stopped/);
+    await world.stopAll();
+  });
+}
 
 Deno.test("trim() drops a damaged segment, and says what can no longer be recognized", async () => {
   const world = await worldOf(["a"]);

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import * as today from "../../net/client/mod.ts";
 import { VERSION } from "../../net/version.ts";
+import { RELEASES } from "../../scripts/released.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import {
   onceInThree,
@@ -50,43 +51,62 @@ testWithEachRelease(
       const roll = async (to: Version) => {
         for (const [n, name] of cluster.names.entries()) {
           await both.change(name, to, load, ours);
-          if (
-            to === "today" && n === 0 && released.version === "0.1.0"
-          ) await both.refusesQueues(name);
+          if (released.version !== "0.1.0") {
+            await runJob(n === 1 ? theirs : ours);
+          } else if (to === "today" && n === 0) await both.refusesQueues(name);
           await everydayCalls(n === 1 ? theirs : ours);
         }
       };
-      const steps: readonly [name: string, run: () => Promise<void>][] = [
-        ["today's verbs and client at released agents", async () => {
-          const ofProgram = file.filter((fact) => !isOfAgents(fact));
-          const found = await programFacts(cluster, TODAY);
-          assert.deepEqual(breaksOf(ofProgram, found), []);
-          await everydayCalls(ours);
-          const newCall = ours.pass("/proglog.v1.Logs/OfToday", NO_BYTES, {
-            isRepeatable: "yes",
-          });
-          await assert.rejects(newCall, /does not have the call .*OfToday/);
-          assertSame(file, await agentFacts(cluster), isOfAgents);
-        }],
-        ["an upgrade under load", () => roll("today")],
-        ["released verbs and client at today's agents", async () => {
-          const found = await programFacts(cluster, released.sources);
-          assertSame(file, found, (fact) => !isOfAgents(fact));
-          await everydayCalls(theirs);
-          const members = await ours.members();
-          const versions = members.map(({ tags }) => tags["version"]);
-          assert.deepEqual(versions, cluster.names.map(() => VERSION));
-        }],
-        ["back to the released version", () => roll("released")],
-        ["an upgrade once more", () => roll("today")],
-        ["the log has what was acknowledged", () => load.check(cluster)],
-      ];
+      const steps:
+        readonly (readonly [name: string, run: () => Promise<void>])[] = [
+          ["today's verbs and client at released agents", async () => {
+            const ofProgram = file.filter((fact) => !isOfAgents(fact));
+            const found = await programFacts(cluster, TODAY);
+            assert.deepEqual(breaksOf(ofProgram, found), []);
+            await everydayCalls(ours);
+            const newCall = ours.pass("/proglog.v1.Logs/OfToday", NO_BYTES, {
+              isRepeatable: "yes",
+            });
+            await assert.rejects(newCall, /does not have the call .*OfToday/);
+            assertSame(file, await agentFacts(cluster), isOfAgents);
+          }],
+          ["an upgrade under load", () => roll("today")],
+          ["released verbs and client at today's agents", async () => {
+            const found = await programFacts(cluster, released.sources);
+            assertSame(file, found, (fact) => !isOfAgents(fact));
+            await everydayCalls(theirs);
+            const members = await ours.members();
+            const versions = members.map(({ tags }) => tags["version"]);
+            assert.deepEqual(versions, cluster.names.map(() => VERSION));
+          }],
+          ["back to the released version", () => roll("released")],
+          // Each roll takes 25 s, so only the latest release gets a third one.
+          ...released.version === RELEASES.at(-1)?.version
+            ? [["an upgrade once more", () => roll("today")] as const]
+            : [],
+          ["the log has what was acknowledged", () => load.check(cluster)],
+        ];
       for (const [name, run] of steps) {
         const isGood = await test.step(name, run);
         assert.ok(isGood, `after "${name}" the next ones would say nothing`);
       }
     }),
 );
+
+/** Adds a job to a queue that lives through the whole test. Only that job is open. */
+async function runJob(client: today.ProglogClient): Promise<void> {
+  const log = "jobs";
+  const logs = await Array.fromAsync(client.logs.list({ prefix: log }));
+  if (logs.length === 0) await client.logs.create(log);
+  await using producer = client.producer({ log });
+  const { offset } = await producer.send("job");
+  await using work = client.work({ log, queue: "workers" });
+  for await (const job of work) {
+    assert.equal(job.offset, offset);
+    return await job.done();
+  }
+  assert.fail("The worker ended without a job");
+}
 
 /** The file says of the released version what that one says of itself. */
 function assertSame(
@@ -95,8 +115,8 @@ function assertSame(
   isMeant: (fact: Fact) => boolean,
 ): void {
   assert.deepEqual(breaksOf(file.filter(isMeant), found), []);
-  // Agents of today may have tags that the released ones had not.
-  const known = found.filter(([, what]) => !what.includes(".tags."));
+  // Today's agents may have new tags, and the file was recorded without a queue.
+  const known = found.filter(([, what]) => !/\.tags\.|queues\[\]/.test(what));
   assert.deepEqual(breaksOf(known, file), []);
 }
 

@@ -1,10 +1,17 @@
 /**
- * Writes `surface_VERSION.txt` by running that release. Run it once per release:
- * `deno run -A tests/compat/write_surface.ts 0.2.0`.
+ * Runs a release to record what later versions must keep: `surface_VERSION.txt` and
+ * the output of the programs in `programs/VERSION`. Run it once per release:
+ * `deno run -A tests/compat/record_release.ts 0.2.0`.
  */
 import assert from "node:assert/strict";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";
+import {
+  outputFile,
+  PROGRAM_FILES,
+  programFile,
+  runProgram,
+} from "./support/old_programs.ts";
 import { getRelease } from "./support/released_program.ts";
 import { surfaceFile, surfaceOf, surfaceText } from "./support/surface.ts";
 
@@ -13,6 +20,15 @@ assert.ok(version !== undefined, "Name the version, such as 0.2.0");
 const { sources, program } = getRelease(version);
 
 await Workspace.use(async (workspace) => {
+  for (const file of PROGRAM_FILES) {
+    const agent = await workspace.agent({ name: file, program });
+    const path = programFile(version, file);
+    const output = await runProgram(workspace, { sources, program, agent }, {
+      path,
+    });
+    await Deno.writeTextFile(outputFile(version, file), output);
+    await agent.end("SIGTERM");
+  }
   const cluster = await Cluster.start(workspace, { program: () => program });
   const text = surfaceText(await surfaceOf(cluster, sources));
   await Deno.writeTextFile(surfaceFile(version), text);

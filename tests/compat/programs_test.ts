@@ -1,0 +1,91 @@
+/**
+ * Runs programs and scripts that were written for each release against today's
+ * agent, with today's library and CLI and with the release's own. The expected
+ * output comes from running them with that release; see record_release.ts.
+ */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { program, Workspace } from "../e2e/support/process.ts";
+import { stepWith, succeeds } from "../support/requirements.ts";
+import {
+  outputFile,
+  PROGRAM_FILES,
+  programFile,
+  runProgram,
+} from "./support/old_programs.ts";
+import { testWithEachRelease } from "./support/released_program.ts";
+import { TODAY } from "./support/surface.ts";
+
+const JQ = {
+  name: "jq",
+  isMet: succeeds("jq", ["--version"]),
+  remedy: "apt-get install jq",
+};
+
+testWithEachRelease(
+  "programs written for a release print what they printed then",
+  (release, test) =>
+    Workspace.use(async (workspace) => {
+      const clients = {
+        today: { sources: TODAY, program: program() },
+        release,
+      };
+      for (const [name, client] of Object.entries(clients)) {
+        for (const file of PROGRAM_FILES) {
+          const step = `${file} with the client of ${
+            name === "today" ? name : release.version
+          }`;
+          const run = async () => {
+            const agent = await workspace.agent({ name: `${name}-${file}` });
+            const path = programFile(release.version, file);
+            const output = await runProgram(workspace, { ...client, agent }, {
+              path,
+            });
+            assert.equal(
+              output,
+              await Deno.readTextFile(outputFile(release.version, file)),
+            );
+            await agent.end("SIGTERM");
+          };
+          await (file.endsWith(".sh")
+            ? stepWith(test, JQ, step, run)
+            : test.step(step, run));
+        }
+      }
+    }),
+);
+
+const HELLO_WORLD = "0 hello\n1 world\n";
+const READERS = `ann did order 1
+ann did order 2
+bob waits for ann, who dies
+3 orders to do, the first is lost in 60 minutes
+bob did order 3
+bob did order 4
+bob did order 5
+0 orders to do, nothing can be lost
+`;
+
+testWithEachRelease(
+  "the examples of a release run with today's library and agent",
+  ({ sources }) =>
+    Workspace.use(async (workspace) => {
+      const agent = await workspace.agent({ args: ["--insecure"] });
+      const today = { sources: TODAY, program: program(), agent };
+      const examples: [file: string, args: string[], output: string][] = [
+        ["producer.ts", [...agent.address, "hello", "world"], HELLO_WORLD],
+        ["consumer.ts", agent.address, HELLO_WORLD],
+        ["readers.ts", agent.address, READERS],
+        ["embedded_log.ts", [], '[ "one", "two", "three" ]\n'],
+        ["embedded_raft.ts", ["a"], '[ [ "a" ], [ "a" ], [ "a" ] ]\n'],
+      ];
+      for (const [file, args, output] of examples) {
+        const path = join(sources, "examples", file);
+        assert.equal(
+          await runProgram(workspace, today, { path, args, redirect: sources }),
+          output,
+          file,
+        );
+      }
+    }),
+);

@@ -8,7 +8,7 @@ import type { MemberStatus, MemberView } from "../swim/serf/events.ts";
 import type { Tags } from "../swim/wire/tags.ts";
 
 /** Tags that each node gives itself; `rpc_addr` is the reference's. */
-const TAG_RPC_ADDRESS = "rpc_addr";
+export const TAG_RPC_ADDRESS = "rpc_addr";
 export const TAG_NODE_ID = "node_id";
 export const TAG_CLUSTER_ID = "cluster_id";
 /** Of the program; agents up to version 0.1.0 may say none. */
@@ -53,6 +53,24 @@ export function gossipWord(nodes: readonly NodeView[]): GossipWord {
     if (status === "leaving" || status === "left") leaving.add(id);
   }
   return { alive, leaving: leaving.difference(alive) };
+}
+
+/**
+ * Removes the former names of renamed nodes. Gossip identifies a node by its name, so
+ * it keeps the old name as a member that has left or failed. Two live names with one
+ * ID both stay: that is a copied data directory.
+ */
+export function withoutFormerNames(
+  members: readonly MemberView[],
+): MemberView[] {
+  const byId = Map.groupBy(members, ({ tags }) => tags[TAG_NODE_ID]);
+  return members.filter(({ tags, status, sinceMs }) => {
+    const id = tags[TAG_NODE_ID];
+    if (id === undefined || status === "alive") return true;
+    return !byId.get(id)!.some((other) =>
+      other.status === "alive" || other.sinceMs > sinceMs
+    );
+  });
 }
 
 /** What a configuration and a greeting between peers have room for. */

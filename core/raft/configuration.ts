@@ -36,6 +36,8 @@ export type ConfigurationChange =
     readonly kind: "readdress";
     readonly id: NodeId;
     readonly address: string;
+    /** The member's new name; by default it keeps its name. */
+    readonly name?: string;
   };
 
 export type ChangeResult =
@@ -79,11 +81,13 @@ export function applyChange(
     case "promote":
       if (member.role === "voter") return { ok: false, reason: "no_change" };
       return changed([...others, { ...member, role: "voter" }]);
-    case "readdress":
-      if (member.address === change.address) {
+    case "readdress": {
+      const { address, name = member.name } = change;
+      if (member.address === address && member.name === name) {
         return { ok: false, reason: "no_change" };
       }
-      return changed([...others, { ...member, address: change.address }]);
+      return changed([...others, { ...member, address, name }]);
+    }
     case "remove":
       if (!others.some((other) => other.role === "voter")) {
         return { ok: false, reason: "last_voter" };

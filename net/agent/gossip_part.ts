@@ -2,7 +2,11 @@
  * Gossip of an agent: who is there. Binds, joins the seeds in the background
  * until one answers, tells members and their changes, and leaves in order.
  */
-import { nodesOf, TAG_NODE_ID } from "../../core/cluster/node_view.ts";
+import {
+  nodesOf,
+  TAG_NODE_ID,
+  withoutFormerNames,
+} from "../../core/cluster/node_view.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { TIMINGS_LAN } from "../../core/swim/swim_timings.ts";
 import { SERF_TIMINGS } from "../../core/swim/serf/context.ts";
@@ -66,9 +70,9 @@ export class GossipPart implements Part {
     this.#notices = new RemoteLines(part.host);
   }
 
-  /** Also after the end. */
+  /** Returns each node under its current name. Works after `stop` too. */
   members(): MemberView[] {
-    return this.#lastMembers ?? this.#node?.members() ?? [];
+    return this.#lastMembers ?? withoutFormerNames(this.#node?.members() ?? []);
   }
 
   /**

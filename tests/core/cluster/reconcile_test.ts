@@ -420,6 +420,16 @@ const ROWS: readonly Row[] = [
     expect: "readdress id-b b2:1",
   },
   {
+    name: "a member that returns at its address under a new name is renamed",
+    gossip: [
+      node("a"),
+      node("b2", { id: "id-b", rpcAddress: "b:1" }),
+      node("c"),
+    ],
+    members: ABC,
+    expect: "readdress id-b b:1",
+  },
+  {
     name: "a wiped node's new identity is added first where voters are few",
     gossip: [node("a"), node("b"), node("c", { id: "id-c2" })],
     members: ABC,

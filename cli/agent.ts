@@ -14,6 +14,7 @@ import {
 } from "../net/telemetry/logger.ts";
 import { WORDS } from "../net/telemetry/log_words.ts";
 import { addAgentOptions, agentOptionsOf } from "./agent_options.ts";
+import { withAddresses, withStartHint } from "./agent_start.ts";
 import { zeroRetentionWarnings } from "./limit_options.ts";
 import { findData } from "./data_directory.ts";
 import { recordAgent } from "./local_agent.ts";
@@ -31,6 +32,7 @@ export function agentCommand(): Command {
     summary: "run a node",
     examples: [
       "proglog agent",
+      "proglog agent --join 10.0.0.1:8401",
       "proglog agent --bind-addr 10.0.0.1:8401 --bootstrap-expect 3 --join 10.0.0.2:8401,10.0.0.3:8401",
       "proglog agent --data-dir /var/lib/proglog --rpc-port 8400 --retention-age 7d",
     ],
@@ -55,10 +57,19 @@ async function runAgent(command: Command): Promise<void> {
     ...literalPathWarnings(command, environment),
   ];
   for (const warning of warnings) logger.warn(warning);
-  const options = { ...asked, dataDirectory };
   let reload = () => logger.warn("nothing is read again before the start");
   const stopSignal = untilSignal(() => reload());
-  const agent = await Agent.start(options, logger);
+  const choosing = withAddresses({ ...asked, dataDirectory }, {
+    command,
+    logger,
+  });
+  const options = await Promise.race([choosing, stopSignal]);
+  if (typeof options === "string") {
+    return logger.info("stopped", { cause: options });
+  }
+  const agent = await Agent.start(options, logger).catch((error) => {
+    throw withStartHint(error, options);
+  });
   reload = () => reloadSettings(command, { agent, logger });
   const forget = record(options, agent, logger);
   try {

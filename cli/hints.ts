@@ -9,10 +9,10 @@ export function hintFor(error: ProglogError, verb = ""): string {
   if (verb === "produce" && error.outcome === "unknown") {
     return BY_CODE.outcome_unknown;
   }
-  const { kind = "", directory = "DIR" } = error.details;
+  const { kind = "", directory = "DIR", flags = "" } = error.details;
   const hint = BY_CAUSE[`${kind} ${error.code}`] ?? BY_CAUSE[kind] ??
     BY_VERB[`${verb} ${error.code}`] ?? BY_CODE[error.code];
-  return hint.replace("DIR", `${directory}`);
+  return hint.replace("DIR", `${directory}`).replace("FLAGS", `${flags}`);
 }
 
 /** Under a kind alone, or a kind and a code. */
@@ -44,6 +44,15 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "Create it with `proglog certs init` or copy it from another node; --gossip-key-file none turns encryption of gossip off",
   join:
     "Check that --join has gossip addresses, and that all nodes have the same gossip.key",
+  join_certificate:
+    "Copy the certificates of the cluster from its first machine: all of ~/.proglog except ca-key.pem",
+  join_insecure:
+    "Then start the first agent with --bind-addr, and both without --insecure",
+  join_route: "Check the names in --join and the network, or set --bind-addr",
+  foreign_address:
+    "Use an address of this machine; behind NAT, use --bind-addr 0.0.0.0:8401 with --advertise-addr",
+  second_agent:
+    "To run a second agent on this machine, add --data-dir DIR --node-name NAME FLAGS",
   listen:
     "Stop the process that uses it, or choose another address with --rpc-port, --bind-addr or --http-addr",
   long_line: "Split it, or set the end of a record with --delimiter",

@@ -28,6 +28,7 @@ import {
   writeAtomically,
 } from "../net/os/files.ts";
 import { systemCodeOf } from "../net/os/system_error.ts";
+import { stateDirectory } from "./data_directory.ts";
 import { printRemark } from "./output.ts";
 import { unreachableAt } from "./reach.ts";
 
@@ -54,28 +55,42 @@ export function recordAgent(
   env: Environment,
 ): () => void {
   const { name, dataDirectory } = agent;
-  const directory = env("RUNTIME_DIRECTORY") || directoriesOf(env)[0]!;
+  const ofService = env("RUNTIME_DIRECTORY");
+  const directories = ofService ? [ofService] : directoriesOf(env);
   const id = crc32(new TextEncoder().encode(dataDirectory)).toString(16);
-  const path = join(directory, `agent-${id}.json`);
   const text = JSON.stringify({
     name,
     listens_at: formatEndpoint(agent.listensAt),
     address: formatEndpoint(agent.address),
     config_dir: configDirectory(env),
   });
-  makeDirectory(directory);
-  writeAtomically({ path, text, mode: 0o644 });
-  return () => removeFile(path);
+  let failure: unknown;
+  for (const directory of directories) {
+    const path = join(directory, `agent-${id}.json`);
+    try {
+      makeDirectory(directory);
+      writeAtomically({ path, text, mode: 0o644 });
+      return () => removeFile(path);
+    } catch (error) {
+      failure = error;
+    }
+  }
+  throw failure;
 }
 
-/** The named directory, else those of the user and of the system. */
+/**
+ * Returns the directories for agent records, in order of preference. The last one is
+ * for a user without a runtime directory, as after `su` or on macOS.
+ */
 function directoriesOf(env: Environment): string[] {
   const named = env("PROGLOG_RUNTIME_DIR") ?? "";
   if (named !== "") return [named];
   const own = env("XDG_RUNTIME_DIR") ?? "";
-  return own === ""
-    ? [SYSTEM_DIRECTORY]
-    : [join(own, "proglog"), SYSTEM_DIRECTORY];
+  const others = [
+    SYSTEM_DIRECTORY,
+    join(stateDirectory(env), "proglog-agents"),
+  ];
+  return own === "" ? others : [join(own, "proglog"), ...others];
 }
 
 /**
@@ -111,11 +126,17 @@ export async function useLocalAgent(
 }
 
 function recordedAgents(env: Environment): LocalAgent[] {
-  return directoriesOf(env).flatMap((directory) =>
+  const agents = directoriesOf(env).flatMap((directory) =>
     (readableNamesIn(directory) ?? [])
       .filter((name) => /^agent-\w+\.json$/.test(name))
       .flatMap((name) => agentIn(textOf(join(directory, name)) ?? "") ?? [])
   );
+  // A killed agent may have left a record of the same address in another directory.
+  const byAddress = Map.groupBy(
+    agents,
+    ({ listensAt }) => formatEndpoint(listensAt),
+  );
+  return [...byAddress.values()].map(([first]) => first!);
 }
 
 /** An agent of another user may have made the directory for itself alone. */

@@ -5,6 +5,7 @@
 import {
   nodesOf,
   TAG_NODE_ID,
+  TAG_RPC_ADDRESS,
   withoutFormerNames,
 } from "../../core/cluster/node_view.ts";
 import { ProglogError } from "../../core/errors.ts";
@@ -21,6 +22,7 @@ import { toWholeSecond } from "../../core/whole_second.ts";
 import { type GossipEnvironment, GossipNode } from "../runtime/gossip_loop.ts";
 import type { SeedRound } from "../runtime/gossip_join.ts";
 import { type Keyring, openKeyring } from "../transport/gossip/keyring.ts";
+import { JoinProgress } from "./addresses/join_progress.ts";
 import { KnownPeers } from "./cluster/known_peers.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { Host } from "./host.ts";
@@ -56,6 +58,7 @@ export class GossipPart implements Part {
   readonly name = "gossip";
   readonly #part: GossipPartOptions;
   readonly #notices: RemoteLines;
+  readonly joinProgress: JoinProgress;
   #node: GossipNode | undefined;
   #keyring: Keyring | undefined;
   #known: KnownPeers | undefined;
@@ -68,6 +71,7 @@ export class GossipPart implements Part {
   constructor(part: GossipPartOptions) {
     this.#part = part;
     this.#notices = new RemoteLines(part.host);
+    this.joinProgress = new JoinProgress(part.host);
   }
 
   /** Returns each node under its current name. Works after `stop` too. */
@@ -170,18 +174,21 @@ export class GossipPart implements Part {
     const limit = joinTimeoutMs === undefined
       ? {}
       : { timeoutMs: joinTimeoutMs };
-    const onRound = (round: SeedRound) => this.#called(round);
+    const onRound = (round: SeedRound) => {
+      this.joinProgress.seedsCalled(round);
+      this.#called(round);
+    };
     node.join(this.#seeds(), { ...limit, onRound }).then((outcome) => {
-      if (outcome.ok) {
-        const answered = outcome.answered.map(formatEndpoint);
-        host.logger.info("joined", { seeds: answered.join(" ") });
-      } else if (outcome.reason === "timed_out") {
+      if (!outcome.ok && outcome.reason === "timed_out") {
+        const { advice } = this.joinProgress;
         host.fail(
           new ProglogError(
             "unavailable",
             `Cannot join: none of ${
               joinSeeds.join(", ")
-            } answered in ${joinTimeoutMs} ms`,
+            } answered in ${joinTimeoutMs} ms${
+              advice === undefined ? "" : `: ${advice}`
+            }`,
             { details: { kind: "join" } },
           ),
         );
@@ -201,6 +208,11 @@ export class GossipPart implements Part {
     const isAlone = node.members().every(({ name, status }) =>
       name === options.nodeName || status !== "alive"
     );
+    if (!isAlone) {
+      this.joinProgress.checkReachable(
+        this.#part.tags()[TAG_RPC_ADDRESS] ?? "",
+      );
+    }
     if (missed.length > 0 || isAlone) {
       this.#call(node, [...this.#seeds(), ...this.#guesses(missed)]);
     } else if (round % every === 0) {

@@ -527,3 +527,24 @@ Deno.test("a numeric setting in YAML accepts every form of a YAML number", () =>
     /"1e9" is not a whole number/,
   );
 });
+
+Deno.test("a seed without a port uses the default gossip port", () => {
+  const { joinSeeds } = optionsWith({
+    args: ["--join", "log1,10.0.0.1,[fd00::1],log2:9"],
+  });
+  assert.deepEqual(joinSeeds, [
+    "log1:8401",
+    "10.0.0.1:8401",
+    "[fd00::1]:8401",
+    "log2:9",
+  ]);
+  for (
+    const seed of ["http://log1:8401", "fd00::1", "fd00::a", "log1:", "log1,"]
+  ) {
+    assert.match(
+      agentWith({ args: ["--join", seed] }),
+      /write one like 10.0.0.1:8401/,
+      seed,
+    );
+  }
+});

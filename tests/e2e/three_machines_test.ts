@@ -58,11 +58,13 @@ function onMachine(name: string, commands = ""): string {
 }
 
 async function byHand({ machines, deployment }: Site): Promise<void> {
-  const [make = "", copy = "", agent, use = ""] = deployment("Three machines");
+  const [make = "", copy = "", agent = "", use = ""] = deployment(
+    "Three machines",
+  );
   const install = "install dist/proglog /usr/local/bin";
   for (const name of FOUNDERS) await machines.run(name, RELEASE + install);
   await machines.run("log1", make + copy);
-  for (const name of FOUNDERS) machines.start(name, onMachine(name, agent));
+  for (const name of FOUNDERS) machines.start(name, agent);
   await untilVoters(machines, FOUNDERS);
   assert.match(await machines.run("log2", use), /^0\nhello\ncluster /);
   assert.equal(await machines.run("log3", "proglog consume"), "hello\n");

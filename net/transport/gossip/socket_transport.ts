@@ -66,9 +66,12 @@ async function listenGossip(
       await transport.close();
       if (bind.port === 0 && attempt < PORT_ATTEMPTS_MAX) continue;
       const where = formatEndpoint(bind);
+      const reason = cause instanceof Error
+        ? cause.message.replace(/^Cannot listen on \S+ /, "")
+        : cause;
       throw new ProglogError(
         "unavailable",
-        `Cannot listen for gossip on ${where}`,
+        `Cannot listen for gossip on ${where}: ${reason}`,
         { details: { kind: "listen" }, cause },
       );
     }

@@ -1,0 +1,203 @@
+/**
+ * Chooses the addresses of an agent before it starts. The default is loopback, which
+ * other machines cannot reach. An agent with TLS whose seeds or former peers are on
+ * the network therefore binds the local address that routes to them.
+ */
+import { X509Certificate } from "node:crypto";
+import { isIP } from "node:net";
+import { formatEndpoint, parseEndpoint } from "../../../core/address.ts";
+import { type Backoff, backoffMs } from "../../../core/backoff.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { readCertificateFiles } from "../../auth/certificate_files.ts";
+import { isLoopback } from "../../auth/insecure.ts";
+import { certificateHosts, identityError } from "../../transport/connector.ts";
+import type { AgentOptions } from "../agent_config.ts";
+import { KnownPeers } from "../cluster/known_peers.ts";
+import type { Host } from "../host.ts";
+import {
+  bestRoute,
+  findRoutes,
+  isRemote,
+  type Network,
+  type SeedRoute,
+} from "./seed_routes.ts";
+
+const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 10_000, jitterShare: 0.25 };
+
+export interface AddressContext {
+  readonly host: Host;
+  readonly network: Network;
+  /** Whether the user left the host of each address to its default. */
+  readonly isDefault: { readonly bind: boolean; readonly rpc: boolean };
+}
+
+/**
+ * Returns the options with their final addresses. Waits while no seed has a route, up
+ * to the join timeout. Throws `invalid_argument` if the seeds could never reach the agent.
+ */
+export async function chooseAddresses(
+  options: AgentOptions,
+  context: AddressContext,
+): Promise<AgentOptions> {
+  const isAutomatic = context.isDefault.bind && options.security.kind === "tls";
+  const bound = isAutomatic
+    ? await withRoutedAddress(options, context)
+    : options;
+  await rejectLoopbackForRemoteSeeds(bound, context.network);
+  return await withCertifiedName(bound, context);
+}
+
+async function withRoutedAddress(
+  options: AgentOptions,
+  context: AddressContext,
+): Promise<AgentOptions> {
+  const route = await waitForRoute(options, context);
+  if (route === undefined) return options;
+  const { source: host, seed } = route;
+  context.host.logger.info("chose the address that routes to a seed", {
+    host,
+    seed,
+  });
+  return {
+    ...options,
+    bindAddress: { ...options.bindAddress, host },
+    rpcAddress: context.isDefault.rpc
+      ? { ...options.rpcAddress, host }
+      : options.rpcAddress,
+  };
+}
+
+/** Returns undefined if the agent is to stay on loopback. */
+async function waitForRoute(
+  { joinSeeds, joinTimeoutMs = Infinity, bindAddress, dataDirectory }:
+    AgentOptions,
+  { host, network }: AddressContext,
+): Promise<SeedRoute | undefined> {
+  const peers = new KnownPeers(host, dataDirectory).addresses;
+  const seeds = [...new Set([...joinSeeds, ...peers])];
+  // Only an explicit loopback address shows that the cluster is on this machine. A name
+  // may be this machine's own, which many systems resolve to 127.0.1.1.
+  const isLocalCluster = seeds.some((seed) =>
+    isLoopback(parseEndpoint(seed)?.host ?? "")
+  );
+  const deadlineMs = host.clock.monotonicMs() + joinTimeoutMs;
+  for (let attempt = 0;; attempt++) {
+    const { routes, failures } = await findRoutes(seeds, {
+      network,
+      defaultPort: bindAddress.port,
+    });
+    const route = await bestRoute(routes, network);
+    if (route !== undefined || failures.length === 0 || isLocalCluster) {
+      return route;
+    }
+    const reason = failures.join("; ");
+    const leftMs = deadlineMs - host.clock.monotonicMs();
+    if (leftMs <= 0) {
+      throw new ProglogError(
+        "unavailable",
+        `Cannot join: no seed had a route in ${joinTimeoutMs} ms (${reason})`,
+        { details: { kind: "join_route" } },
+      );
+    }
+    host.logger.warn(
+      "waiting for a route to a seed; --bind-addr starts the agent without one",
+      { reason },
+    );
+    const delayMs = Math.min(leftMs, backoffMs(attempt, host.random, BACKOFF));
+    await new Promise<void>((resolve) =>
+      host.scheduler.after(delayMs, resolve)
+    );
+  }
+}
+
+/** Throws if the agent would advertise loopback although all seeds are on other machines. */
+async function rejectLoopbackForRemoteSeeds(
+  options: AgentOptions,
+  network: Network,
+): Promise<void> {
+  const { joinSeeds, bindAddress, rpcAddress, security } = options;
+  if (joinSeeds.length === 0) return;
+  const advertised = [
+    options.advertiseAddress ?? bindAddress,
+    options.advertiseRpcAddress ?? rpcAddress,
+  ];
+  const addresses = await Promise.all(
+    advertised.map(({ host }) => lookUp(host, network)),
+  );
+  const index = addresses.findIndex(([first = ""]) => isLoopback(first));
+  if (index < 0) return;
+  const { routes } = await findRoutes(joinSeeds, {
+    network,
+    defaultPort: bindAddress.port,
+  });
+  const [route] = routes;
+  if (route === undefined || !routes.every(isRemote)) return;
+  const { seed, to, source } = route;
+  const start = `Cannot join ${seed}, which is on another machine`;
+  if (security.kind === "insecure") {
+    throw new ProglogError(
+      "invalid_argument",
+      `${start}: --insecure is for one machine only. Run \`proglog certs init --host ${to.host} --host ${source}\` there, and copy its ~/.proglog to this machine`,
+      { details: { kind: "join_insecure" } },
+    );
+  }
+  const flags = index === 0
+    ? [options.advertiseAddress, "--advertise-addr", "--bind-addr"] as const
+    : [
+      options.advertiseRpcAddress,
+      "--advertise-rpc-addr",
+      "--rpc-addr",
+    ] as const;
+  const flag = flags[0] === undefined ? flags[2] : flags[1];
+  const { host, port } = advertised[index]!;
+  throw new ProglogError(
+    "invalid_argument",
+    `${start}: ${host} is a loopback address, which that machine cannot reach. Use ${flag} ${
+      formatEndpoint({ host: source, port })
+    }`,
+  );
+}
+
+/**
+ * If the server certificate lacks the agent's IP address but has a name that resolves
+ * to it, advertises that name: peers verify the certificate against the advertised host.
+ */
+async function withCertifiedName(
+  options: AgentOptions,
+  { host, network }: AddressContext,
+): Promise<AgentOptions> {
+  const { security, rpcAddress, advertiseRpcAddress } = options;
+  const address = rpcAddress.host;
+  if (security.kind !== "tls" || advertiseRpcAddress !== undefined) {
+    return options;
+  }
+  if (isIP(address) === 0 || isLoopback(address)) return options;
+  const certificate = new X509Certificate(
+    readCertificateFiles(security.server).cert,
+  );
+  const { raw } = certificate;
+  const { subject } = certificate.toLegacyObject();
+  if (identityError(address, { subject, raw }) === undefined) return options;
+  const names = certificateHosts(raw).filter((name) =>
+    isIP(name) === 0 && !name.startsWith("*")
+  );
+  const resolved = await Promise.all(
+    names.map((name) => lookUp(name, network)),
+  );
+  // A name of several machines, such as a load balancer's, does not identify this one.
+  const isOnlyHere = (addresses: readonly string[]) =>
+    addresses.includes(address) &&
+    addresses.every((one) => one === address || isIP(one) !== isIP(address));
+  const name = names.find((_, index) => isOnlyHere(resolved[index]!));
+  if (name === undefined) return options;
+  host.logger.info("advertising a name from the certificate", {
+    name,
+    address,
+  });
+  return { ...options, advertiseRpcAddress: { ...rpcAddress, host: name } };
+}
+
+/** Returns no address for a name that does not resolve. */
+function lookUp(name: string, network: Network): Promise<readonly string[]> {
+  return network.resolver.addresses(name).catch(() => []);
+}

@@ -1,0 +1,92 @@
+/**
+ * Logs how far an agent has come with joining, and what to do if it is stuck. A seed's
+ * response shows only that this node reaches the seed. The node has joined when a
+ * peer has also connected to the address that it advertises.
+ */
+import { formatEndpoint } from "../../../core/address.ts";
+import type { SeedRound } from "../../runtime/gossip_join.ts";
+import type { Host } from "../host.ts";
+
+/** Peers connect within a second or two of learning an address. */
+const CONNECT_GRACE_MS = 10_000;
+
+export class JoinProgress {
+  readonly #host: Pick<Host, "clock" | "logger">;
+  readonly #warned = new Set<string>();
+  #response: { readonly seeds: string; readonly atMs: number } | undefined;
+  #isReached = false;
+  #hasJoined = false;
+  #advice: string | undefined;
+
+  constructor(host: Pick<Host, "clock" | "logger">) {
+    this.#host = host;
+  }
+
+  /** What to do about the most recent failure, if its cause is known. */
+  get advice(): string | undefined {
+    return this.#advice;
+  }
+
+  /** Records one round of requests to the seeds. */
+  seedsCalled({ answered, failures }: SeedRound): void {
+    if (answered.length > 0) {
+      const seeds = answered.map(formatEndpoint).join(" ");
+      this.#response ??= { seeds, atMs: this.#host.clock.monotonicMs() };
+      this.#logIfJoined();
+    }
+    // The seed that responded may be this node itself, so the other failures count too.
+    if (this.#hasJoined) return;
+    this.#advice = failures.map(adviceFor).find((one) => one !== undefined);
+    if (this.#advice !== undefined) this.#warnOnce(this.#advice, {});
+  }
+
+  /** Records that a peer has connected to this node. */
+  peerConnected(): void {
+    this.#isReached = true;
+    this.#logIfJoined();
+  }
+
+  /** Warns if gossip has found other nodes, and none of them has connected in time. */
+  checkReachable(rpcAddress: string): void {
+    if (this.#isReached || this.#response === undefined) return;
+    const waitedMs = this.#host.clock.monotonicMs() - this.#response.atMs;
+    if (waitedMs < CONNECT_GRACE_MS) return;
+    this.#warnOnce(
+      "no other node has connected to this one: open its port in the firewall, set --advertise-addr behind NAT, and use certificates of one CA",
+      { advertised: rpcAddress },
+    );
+  }
+
+  #logIfJoined(): void {
+    if (this.#hasJoined || !this.#isReached || this.#response === undefined) {
+      return;
+    }
+    this.#hasJoined = true;
+    this.#host.logger.info("joined", { seeds: this.#response.seeds });
+  }
+
+  #warnOnce(message: string, fields: Record<string, string>): void {
+    if (this.#warned.has(message)) return;
+    this.#warned.add(message);
+    this.#host.logger.warn(message, fields);
+  }
+}
+
+/** Returns advice for a failure of the form "host:port: reason". */
+function adviceFor(failure: string): string | undefined {
+  const [, seed = "", reason = ""] = /^(\S+): (.*)$/s.exec(failure) ?? [];
+  if (reason.includes("ECONNREFUSED")) {
+    if (/^(127\.|\[::1\])/.test(seed)) return undefined;
+    return `no agent listens at ${seed}. An agent listens on loopback by default: on that machine, restart it with --bind-addr ${seed} and a certificate that names this host, and add --bootstrap if the cluster is new`;
+  }
+  if (/timed out|EHOSTUNREACH/.test(reason)) {
+    return `${seed} does not respond: check the address, and open the port for TCP and UDP`;
+  }
+  if (reason === "no address") {
+    return `${seed} has no address in the IP version of this agent: set --bind-addr to match it`;
+  }
+  if (/closed|ECONNRESET|no key opens|encrypted/.test(reason)) {
+    return `${seed} rejected this agent: use the gossip port (8401 by default, not 8400), and the same gossip.key on all machines`;
+  }
+  return undefined;
+}

@@ -1,0 +1,85 @@
+/** Resolves seeds, and finds the local address from which each one is reached. */
+import type { Endpoint } from "../../../core/address.ts";
+import { isLoopback } from "../../auth/insecure.ts";
+import { resolveSeed } from "../../runtime/gossip_join.ts";
+import type { Resolver } from "../../transport/gossip/types.ts";
+
+/** The machine's view of the network. */
+export interface Network {
+  readonly resolver: Resolver;
+  /** Returns the source address of the route to an IP address, if there is a route. */
+  sourceAddress(destination: string): string | undefined;
+  /** Reports whether an endpoint accepts a TCP connection. */
+  accepts(endpoint: Endpoint): Promise<boolean>;
+}
+
+/** The route to one address of a seed. */
+export interface SeedRoute {
+  /** As the user wrote it. */
+  readonly seed: string;
+  readonly to: Endpoint;
+  readonly source: string;
+}
+
+export interface SeedRoutes {
+  /** In the order of the seeds. */
+  readonly routes: readonly SeedRoute[];
+  /** One message for each seed without a route. */
+  readonly failures: readonly string[];
+}
+
+/** Gossip carries no zone, so other nodes could not use such an address. */
+const LINK_LOCAL_IPV6 = /^fe[89ab][\da-f]:/i;
+
+/** Resolves all seeds once. `defaultPort` applies to a seed without a port. */
+export async function findRoutes(
+  seeds: readonly string[],
+  { network, defaultPort }: {
+    readonly network: Network;
+    readonly defaultPort: number;
+  },
+): Promise<SeedRoutes> {
+  const failures: string[] = [];
+  const routes = await Promise.all(seeds.map(async (seed) => {
+    try {
+      const endpoints = await resolveSeed(seed, { ...network, defaultPort });
+      const found = endpoints.flatMap((to) => {
+        const source = isLoopback(to.host)
+          ? to.host
+          : network.sourceAddress(to.host);
+        const isUsable = source !== undefined && !LINK_LOCAL_IPV6.test(source);
+        return isUsable ? [{ seed, to, source }] : [];
+      });
+      if (found.length === 0) failures.push(`${seed}: no usable route`);
+      return found;
+    } catch (error) {
+      failures.push(
+        `${seed}: ${error instanceof Error ? error.message : error}`,
+      );
+      return [];
+    }
+  }));
+  return { routes: routes.flat(), failures };
+}
+
+/** Reports whether a route leads to another machine. */
+export function isRemote({ to, source }: SeedRoute): boolean {
+  return to.host !== source;
+}
+
+/**
+ * Chooses among routes that do not use loopback. If they leave from different
+ * addresses, it prefers a seed that is up, then another machine, then IPv4.
+ */
+export async function bestRoute(
+  all: readonly SeedRoute[],
+  network: Network,
+): Promise<SeedRoute | undefined> {
+  const rank = (route: SeedRoute) =>
+    (isRemote(route) ? 0 : 2) + (route.source.includes(":") ? 1 : 0);
+  const routes = all.filter(({ source }) => !isLoopback(source))
+    .toSorted((left, right) => rank(left) - rank(right));
+  if (new Set(routes.map(({ source }) => source)).size <= 1) return routes[0];
+  const isUp = await Promise.all(routes.map(({ to }) => network.accepts(to)));
+  return routes.find((_, index) => isUp[index]) ?? routes[0];
+}

@@ -1,0 +1,57 @@
+/** Asks the kernel which local address it uses to reach another host. */
+import { networkInterfaces } from "node:os";
+import { formatIp, parseIp } from "../../core/swim/wire/ip.ts";
+import { openSystemLibrary } from "./libc.ts";
+
+const IS_MACOS = Deno.build.os === "darwin";
+const SOCK_DGRAM = 2;
+/** Any port will do: connecting a UDP socket sends nothing. */
+const DISCARD_PORT = 9;
+/** The layouts of sockaddr_in and sockaddr_in6. */
+const IPV4 = { family: 2, size: 16, addressAt: 4 };
+const IPV6 = { family: IS_MACOS ? 30 : 10, size: 28, addressAt: 8 };
+
+/**
+ * Returns the source address of the route to an IP address, or undefined if there is
+ * no route. It calls the C library, because `connect` of the runtime's UDP sockets
+ * only remembers the peer and selects no route.
+ */
+export function sourceAddress(destination: string): string | undefined {
+  const ip = parseIp(destination);
+  if (ip === undefined) return undefined;
+  // Linux would return the primary address of the interface for a secondary one.
+  if (isOwnAddress(formatIp(ip)!)) return destination;
+  const libc = openSystemLibrary({
+    socket: { parameters: ["i32", "i32", "i32"], result: "i32" },
+    connect: { parameters: ["i32", "buffer", "u32"], result: "i32" },
+    getsockname: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
+    close: { parameters: ["i32"], result: "i32" },
+  });
+  if (libc === undefined) return undefined;
+  const { family, size, addressAt } = ip.length === 4 ? IPV4 : IPV6;
+  const address = new Uint8Array(size);
+  // macOS has a length and a family byte; Linux has a little-endian 16-bit family.
+  address.set([...IS_MACOS ? [size, family] : [family, 0], 0, DISCARD_PORT]);
+  address.set(ip, addressAt);
+  const { socket, connect, getsockname, close } = libc.symbols;
+  const descriptor = socket(family, SOCK_DGRAM, 0);
+  const hasRoute = descriptor >= 0 &&
+    connect(descriptor, address, size) === 0 &&
+    getsockname(descriptor, address, Uint32Array.of(size)) === 0;
+  if (descriptor >= 0) close(descriptor);
+  libc.close();
+  const source = address.subarray(addressAt, addressAt + ip.length);
+  return hasRoute ? formatIp(source) : undefined;
+}
+
+function isOwnAddress(address: string): boolean {
+  try {
+    return Object.values(networkInterfaces()).flat().some((one) =>
+      one?.address === address
+    );
+  } catch (error) {
+    // A sandbox may forbid the netlink socket that lists the interfaces.
+    if (!(error instanceof Error)) throw error;
+    return false;
+  }
+}

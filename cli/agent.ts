@@ -58,7 +58,8 @@ async function runAgent(command: Command): Promise<void> {
   ];
   for (const warning of warnings) logger.warn(warning);
   let reload = () => logger.warn("nothing is read again before the start");
-  const stopSignal = untilSignal(() => reload());
+  using signals = listenForSignals(() => reload());
+  const { stopSignal } = signals;
   const choosing = withAddresses({ ...asked, dataDirectory }, {
     command,
     logger,
@@ -105,14 +106,15 @@ function record(
 }
 
 /** SIGHUP is the end where a terminal was closed, else the wish to read again. */
-function untilSignal(readAgain: () => void): Promise<Signal> {
-  return new Promise((resolve) => {
-    onSignal(["SIGINT", "SIGTERM"], resolve);
-    onSignal(["SIGHUP"], (signal) => {
-      if (isTerminal("stderr")) resolve(signal);
-      else readAgain();
-    });
+function listenForSignals(
+  readAgain: () => void,
+): { stopSignal: Promise<Signal> } & Disposable {
+  const { promise, resolve } = Promise.withResolvers<Signal>();
+  const unlisten = onSignal(["SIGINT", "SIGTERM", "SIGHUP"], (signal) => {
+    if (signal === "SIGHUP" && !isTerminal("stderr")) readAgain();
+    else resolve(signal);
   });
+  return { stopSignal: promise, [Symbol.dispose]: unlisten };
 }
 
 /** Options that take effect at once, by what they are in LiveOptions. */

@@ -236,6 +236,7 @@ export class Producer {
   /** Keeps a stream open and reads its answers until all is answered or fails. */
   async #run(): Promise<void> {
     const retry = new Retry(this.#options, this.#options.timeoutMs);
+    void this.#failed.promise.then(() => retry.interrupt());
     while (!this.#isDone()) {
       try {
         await this.#stream(() => retry.succeeded());

@@ -134,9 +134,20 @@ export class SubjectLimits {
     allBytes.take(count, this.nowMs);
   }
 
-  /** Of a stream, both ways: the next message waits, and nothing is refused. */
-  pace(account: Account, bytes: number): Promise<void> | undefined {
-    return this.#after(account, account.allBytes.take(bytes, this.nowMs));
+  /**
+   * Charges a stream message to the account and returns the wait before the next
+   * message, if any. The wait ends early if `signal` aborts.
+   */
+  pace(
+    account: Account,
+    bytes: number,
+    signal?: AbortSignal,
+  ): Promise<void> | undefined {
+    return this.#after(
+      account,
+      account.allBytes.take(bytes, this.nowMs),
+      signal,
+    );
   }
 
   /**
@@ -144,16 +155,7 @@ export class SubjectLimits {
    * has booked, or else who begins anew had no limit. Ends with the call, too.
    */
   async begin(account: Account, { signal }: ServerCall): Promise<void> {
-    const waitMs = account.allBytes.waitMs(this.nowMs);
-    if (waitMs === 0 || signal.aborted) return;
-    account.counts.waitedMs += waitMs;
-    const turn = Promise.withResolvers<void>();
-    const cancel = this.#options.scheduler.after(waitMs, turn.resolve);
-    const over = () => turn.resolve();
-    signal.addEventListener("abort", over, { once: true });
-    await turn.promise;
-    cancel();
-    signal.removeEventListener("abort", over);
+    await this.#after(account, account.allBytes.waitMs(this.nowMs), signal);
   }
 
   #open(subject: string): Account {
@@ -198,12 +200,23 @@ export class SubjectLimits {
     return false;
   }
 
-  #after({ counts }: Account, waitMs: number): Promise<void> | undefined {
-    if (waitMs === 0) return undefined;
+  /** Waits for `waitMs`, or until `signal` aborts. Undefined if there is no wait. */
+  #after(
+    { counts }: Account,
+    waitMs: number,
+    signal?: AbortSignal,
+  ): Promise<void> | undefined {
+    if (waitMs === 0 || signal?.aborted) return undefined;
     counts.waitedMs += waitMs;
-    return new Promise((resolve) =>
-      this.#options.scheduler.after(waitMs, resolve)
-    );
+    return new Promise((resolve) => {
+      const finish = () => {
+        cancel();
+        signal?.removeEventListener("abort", finish);
+        resolve();
+      };
+      const cancel = this.#options.scheduler.after(waitMs, finish);
+      signal?.addEventListener("abort", finish);
+    });
   }
 }
 
@@ -270,7 +283,7 @@ function serverStream(
     if (account === undefined) return await handle(request, sink, call);
     await limits.admit(account, call, request.length);
     await limits.begin(account, call);
-    const paced = new PacedRoomySink(sink, { limits, account });
+    const paced = new PacedRoomySink(sink, { limits, account, call });
     await handle(request, paced, call);
   };
 }
@@ -280,7 +293,7 @@ function bidi(handle: BidiHandler, limits: SubjectLimits): BidiHandler {
     const account = limits.accountOf(call);
     if (account === undefined) return await handle(requests, sink, call);
     await limits.admit(account, call, 0);
-    const pace = { limits, account };
+    const pace = { limits, account, call };
     const paced = pacedRequests(requests, pace);
     await handle(paced, new PacedAnswerSink(sink, pace), call);
   };
@@ -300,6 +313,7 @@ async function booked(
 interface Pace {
   readonly limits: SubjectLimits;
   readonly account: Account;
+  readonly call: ServerCall;
 }
 
 async function* pacedRequests(
@@ -346,8 +360,8 @@ class PacedSink<S extends MessageSink> implements MessageSink {
   }
 
   protected book(bytes: number): boolean {
-    const { limits, account } = this.#pace;
-    this.#turn = limits.pace(account, bytes) ?? this.#turn;
+    const { limits, account, call } = this.#pace;
+    this.#turn = limits.pace(account, bytes, call.signal) ?? this.#turn;
     return this.#turn === undefined;
   }
 }

@@ -34,9 +34,9 @@ async function withLimit(
   }
 }
 
-async function secondsOf(work: Promise<unknown>): Promise<number> {
+async function secondsOf(work: () => Promise<unknown>): Promise<number> {
   const startMs = performance.now();
-  await work;
+  await work();
   return (performance.now() - startMs) / 1_000;
 }
 
@@ -48,7 +48,7 @@ Deno.test("requests over the limit are done later: the client waits as it is tol
         Array.from({ length: count }, (_, n) => producing.produce(`${n}`)),
       );
     // One second's worth goes at once, one waits here, and one is told to.
-    assert.ok(await secondsOf(all(220)) > 1);
+    assert.ok(await secondsOf(() => all(220)) > 1);
     const [log] = (await producing.status()).logs;
     assert.equal(log?.nextOffset, 220n);
     agent.reload({ logLevel: "info", limits: [] });
@@ -60,42 +60,51 @@ Deno.test("streams over the limit go on slower, and nothing is refused", async (
   await withLimit(["bytes", 200_000], async ({ client }) => {
     const producer = client().producer();
     const batch = "x".repeat(20_000);
-    const sent = Array.from({ length: 20 }, () => producer.send(batch));
-    assert.ok(await secondsOf(Promise.all(sent)) > 0.7);
+    const sendAll = () =>
+      Promise.all(Array.from({ length: 20 }, () => producer.send(batch)));
+    assert.ok(await secondsOf(sendAll) > 0.7);
     await producer.close();
-    const reading = Array.fromAsync(
-      client().consume({ start: "earliest", batchBytesMax: 20_000 }),
-    );
-    assert.ok(await secondsOf(reading) > 0.7);
+    const readAll = () =>
+      Array.fromAsync(
+        client().consume({ start: "earliest", batchBytesMax: 20_000 }),
+      );
+    assert.ok(await secondsOf(readAll) > 0.7);
   });
 });
 
-Deno.test("streams that take all there is leave their subject its requests", async () => {
-  await withLimit(["bytes", Number.MAX_SAFE_INTEGER], async (running) => {
-    const writer = running.client();
-    for (let n = 0; n < 20; n++) await writer.produce("x".repeat(900_000));
-    const limits = [{
-      subject: EVERYBODY,
-      what: "bytes",
-      max: 1_000_000,
-    }] as const;
-    running.agent.reload({ logLevel: "info", limits });
-    const over = new AbortController();
-    const readers = Array.from(
-      { length: 4 },
-      () =>
-        running.client().consume({ start: "earliest", signal: over.signal }),
-    );
-    // By then they have booked seconds.
-    await Promise.all(readers.map((reader) => reader.next()));
-    const reading = readers.map((reader) => Array.fromAsync(reader));
-    for (let n = 0; n < 3; n++) {
-      const tookS = await secondsOf(writer.produce("a request"));
-      assert.ok(tookS < 2, `it took ${tookS} s`);
-    }
-    over.abort();
-    await Promise.allSettled(reading);
-  });
+Deno.test("a request does not wait behind the throttled streams of its subject", () => {
+  const time = new VirtualTime();
+  const rules = [{ subject: EVERYBODY, what: "bytes", max: 1_000 }] as const;
+  const limits = new SubjectLimits({ clock: time, scheduler: time, rules });
+  const call = { peer: CLIENT } as ServerCall;
+  const account = limits.accountOf(call);
+  assert.ok(account !== undefined);
+  limits.pace(account, 100_000);
+  assert.notEqual(limits.pace(account, 100), undefined);
+  for (let n = 0; n < 3; n++) {
+    assert.equal(limits.admit(account, call, 100), undefined);
+  }
+});
+
+Deno.test("a throttled stream that is cancelled leaves no timer behind", async () => {
+  await withLimit(
+    ["bytes", Number.MAX_SAFE_INTEGER],
+    async ({ client, agent }) => {
+      for (let n = 0; n < 3; n++) await client().produce("x".repeat(900_000));
+      const limits = [{
+        subject: EVERYBODY,
+        what: "bytes",
+        max: 1_000,
+      }] as const;
+      agent.reload({ logLevel: "info", limits });
+      // The third record is due in 15 minutes. The op sanitizer finds the timer.
+      const reader = client().consume({ start: "earliest", batchBytesMax: 1 });
+      for (let n = 0; n < 2; n++) {
+        assert.equal((await reader.next()).done, false);
+      }
+      await reader.return();
+    },
+  );
 });
 
 Deno.test("a stream that is cancelled before its turn waits no longer", async () => {

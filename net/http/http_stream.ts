@@ -241,7 +241,17 @@ class HttpStream implements ConnectionStream, HttpAnswer {
       doneBytes: () => doneBytes,
     });
     if (this.#over instanceof StatusError) throw this.#over;
-    if (end === "whole") return { ok: true, bytes: plain.whole() };
+    if (end === "whole") {
+      // A getter, so that the result does not refer to the buffer after `#close`. The
+      // promise of a queued request is in the old generation, and would keep the
+      // buffer alive until the next full garbage collection.
+      return {
+        ok: true,
+        get bytes() {
+          return plain.whole();
+        },
+      };
+    }
     return { ok: false, reason: end === "stopped" ? "too_large" : "damaged" };
   }
 

@@ -43,6 +43,12 @@ const ROWS: readonly Row[] = [
     violation: "net/os/a.ts:1 imports ../../cli/x.ts, which net may not",
   },
   {
+    name: "certs imports cli",
+    path: "certs/a.ts",
+    text: 'import "../cli/main.ts";',
+    violation: "certs/a.ts:1 imports ../cli/main.ts, which certs may not",
+  },
+  {
     name: "the product imports tests",
     path: "cli/a.ts",
     text: 'import "../tests/x.ts";',

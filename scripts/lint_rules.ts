@@ -1,12 +1,66 @@
-/**
- * Our own rules of `deno lint`: a function has one job and fits on two screens.
- * Files are bounded in code_law.ts.
- */
+/** The project's own rules for `deno lint`. code_law.ts limits the length of files. */
 const FUNCTION_LINES_MAX = 100;
+
+/** Options of a test that could hide a failure, and what to do instead. */
+const FORBIDDEN_TEST_OPTIONS = new Map([
+  ["ignore", "declare what the test needs with testWith()"],
+  ["retry", "fix the cause of the failure"],
+  ["sanitizeExit", "run the code in a child process"],
+  ["sanitizeOps", "fix the leak"],
+  ["sanitizeResources", "fix the leak"],
+]);
+/** The callees that take the options of a test. */
+const DECLARES_TEST = /^Deno\.test$|\.step$/;
 
 const plugin: Deno.lint.Plugin = {
   name: "proglog",
   rules: {
+    "no-hidden-failure": {
+      create(context) {
+        const textOf = (node: Deno.lint.Node): string =>
+          context.sourceCode.getText(node);
+        return {
+          CallExpression({ callee, arguments: args }) {
+            if (!DECLARES_TEST.test(textOf(callee))) return;
+            const options = args.flatMap((arg) =>
+              arg.type === "ObjectExpression" ? arg.properties : []
+            );
+            for (const node of options) {
+              if (node.type !== "Property") continue;
+              const name = textOf(node.key);
+              const hint = FORBIDDEN_TEST_OPTIONS.get(name);
+              if (hint === undefined) continue;
+              context.report({
+                node,
+                message: `Do not set "${name}": ${hint}`,
+              });
+            }
+          },
+        };
+      },
+    },
+    "seeded-tests": {
+      create(context) {
+        if (!context.filename.includes("/tests/")) return {};
+        return {
+          ImportDeclaration(node) {
+            if (!node.source.value.includes("fast-check")) return;
+            if (context.filename.endsWith("/support/property.ts")) return;
+            const message =
+              "Import fc from tests/support/property.ts, which seeds it";
+            context.report({ node, message });
+          },
+          MemberExpression(node) {
+            const text = context.sourceCode.getText(node);
+            if (!["Math.random", "crypto.getRandomValues"].includes(text)) {
+              return;
+            }
+            const message = `${text} is not seeded: use tests/support/seed.ts`;
+            context.report({ node, message });
+          },
+        };
+      },
+    },
     "function-length": {
       create(context) {
         if (context.filename.includes("/tests/")) return {};

@@ -1,107 +1,116 @@
 /**
- * `deno task test`: all tests. First those of `deno task ok`; then whole processes
- * and outside programs are run with the executable. Simulators and some planted bugs
- * take the processor time that these leave. A test whose outside program is missing
- * skips and says so by name.
+ * `deno task test` runs the gate, the integration and security tests, the
+ * simulators, and this commit's sample of the mutants and slow tests.
  *
- * `deno task hunt` looks longer for rare faults: more seeds, every planted bug, all
- * attacks, and faults on real agents. It runs before a release.
+ * `deno task soak` runs all mutants and slow tests and many more simulations, with a
+ * fresh seed unless `TEST_SEED` is set.
  */
-import { join } from "node:path";
+import { randomInt } from "node:crypto";
+import { resolve } from "node:path";
+import { runGate } from "./ok.ts";
 import { finish, runStep, runSteps, type Step } from "./steps.ts";
-
-const executable = join(import.meta.dirname ?? ".", "..", "dist", "proglog");
-
-const OK: Step = { name: "ok", args: ["run", "-A", "scripts/ok.ts"] };
-
-const EXECUTABLE: Step = {
-  name: "executable",
-  args: ["run", "-A", "scripts/compile.ts"],
-  place: "behind",
-};
+import {
+  listTests,
+  rotationOfRun,
+  SEED_LIMIT,
+  seedOfRun,
+  takeShard,
+} from "./test_plan.ts";
 
 interface Scope {
-  /** Runs, by simulator. */
-  readonly seeds: {
-    readonly raft: string;
-    readonly replica: string;
-    readonly node: string;
-  };
-  /** Hunts one in this many planted bugs. */
-  readonly mutantsEvery: string;
-  /** Run one after another, because others beside them would spoil their times. */
-  readonly alone: readonly string[];
-  readonly isWithOthers: boolean;
+  /** The number of runs of each simulator. */
+  readonly runs: Readonly<Record<"raft" | "replica" | "node", number>>;
+  /** The number of consecutive commits that together run every mutant. */
+  readonly mutantShards: number;
+  /** The number of consecutive commits that together run every slow test. */
+  readonly slowShards: number;
 }
-
-/** Have bounds for times. */
-const TIMED = ["cluster_restart", "executable", "verb_timeout"]
-  .map((name) => `tests/e2e/${name}_test.ts`);
-/** What an outsider or a client must never be able to do; the rest costs minutes. */
-const QUICK_ATTACKS = [
-  "identities",
-  "planted_cache",
-  "raft_frames",
-  "smuggled_requests",
-  "tls_resumption",
-  "weak_tls",
-].map((name) => `tests/attacks/${name}_test.ts`);
 
 const TEST: Scope = {
-  seeds: { raft: "100", replica: "50", node: "12" },
-  mutantsEvery: "16",
-  alone: [...TIMED, ...QUICK_ATTACKS, "tests/campaign/explain_test.ts"],
-  isWithOthers: true,
+  runs: { raft: 100, replica: 50, node: 12 },
+  mutantShards: 16,
+  slowShards: 8,
 };
-const HUNT: Scope = {
-  seeds: { raft: "1000", replica: "400", node: "200" },
-  mutantsEvery: "1",
-  alone: ["tests/attacks", "tests/campaign"],
-  isWithOthers: false,
+const SOAK: Scope = {
+  runs: { raft: 5_000, replica: 2_000, node: 400 },
+  mutantShards: 1,
+  slowShards: 1,
 };
 
-/** More than processors, because the processes wait for each other. */
-const FILES_AT_A_TIME = "3";
+/** More than the number of processors, because processes wait for each other. */
+const INTEGRATION_JOBS = 3;
 
-const scope = Deno.args.includes("--hunt") ? HUNT : TEST;
-const made = runStep(EXECUTABLE);
-const computing = made.then(() => runSteps(computingSteps(scope)));
-const ok = scope.isWithOthers ? [await runStep(OK)] : [];
-const first = [...ok, await made];
-const waiting = await runSteps(waitingSteps(scope));
-finish([...first, ...await computing, ...waiting]);
-
-function computingSteps({ seeds, mutantsEvery }: Scope): Step[] {
-  return [
-    simulator("raft", "--seeds", seeds.raft),
-    simulator("replica", "--seeds", seeds.replica, "--regressions"),
-    simulator("node", "--seeds", seeds.node, "--regressions"),
-    simulator("mutants", "--every", mutantsEvery),
-  ];
+const isSoak = Deno.args.includes("--soak");
+if (isSoak && !Deno.env.get("TEST_SEED")) {
+  Deno.env.set("TEST_SEED", String(randomInt(SEED_LIMIT)));
 }
+const { runs, mutantShards, slowShards } = isSoak ? SOAK : TEST;
+const seed = seedOfRun();
+const rotation = rotationOfRun();
+const replayCommand = isSoak
+  ? `TEST_SEED=${seed} deno task soak`
+  : `TEST_SEED=${seed} TEST_ROTATION=${rotation} deno task test`;
+console.log(replayCommand);
 
-function waitingSteps({ alone, isWithOthers }: Scope): Step[] {
-  const others = wholeProcesses(
-    // Deno leaves out what is ignored of the first folder alone.
-    ["tests/e2e", "tests/interop", "tests/formats", "tests/compat"],
-    "--parallel",
-    `--ignore=${TIMED.join()}`,
-  );
-  return [...(isWithOthers ? [others] : []), wholeProcesses(alone)];
-}
+const compiled = runStep({
+  name: "executable",
+  args: ["run", "-A", "scripts/compile.ts"],
+  mode: "background",
+});
+// The simulators use virtual time, so they can run on spare processor time.
+const simulated = compiled.then(() =>
+  runSteps([
+    simulatorStep("raft", runs.raft),
+    simulatorStep("replica", runs.replica),
+    simulatorStep("node", runs.node),
+  ])
+);
+const first = [...await runGate(), await compiled];
+const slowTests = takeShard(listTests("slow"), {
+  index: rotation % slowShards,
+  count: slowShards,
+});
+const integration = await runSteps(
+  listTests("integration").map((file) => ({
+    ...testStep(file),
+    mode: "concurrent",
+  })),
+  INTEGRATION_JOBS,
+);
+const serial = await runSteps([
+  ...[...listTests("security"), ...slowTests].map(testStep),
+  mutantStep(`${rotation % mutantShards + 1}/${mutantShards}`),
+]);
+finish(
+  [...first, ...await simulated, ...integration, ...serial],
+  replayCommand,
+);
 
-function wholeProcesses(folders: readonly string[], ...how: string[]): Step {
+/**
+ * Each file gets its own process. With the threads of `deno test --parallel`, a child
+ * process of one test can inherit a file that another test is writing, and running
+ * that file then fails with ETXTBSY.
+ */
+function testStep(file: string): Step {
   return {
-    name: folders.join(", "),
-    args: ["test", "-A", "--no-check", ...how, ...folders],
-    env: { PROGLOG_BIN: executable, DENO_JOBS: FILES_AT_A_TIME },
+    name: file,
+    args: ["test", "-A", "--no-check", file],
+    env: { PROGLOG_BIN: resolve("dist/proglog") },
   };
 }
 
-function simulator(name: string, ...args: string[]): Step {
+function simulatorStep(name: string, count: number): Step {
+  const flags = ["--from", `${seed}`, "--seeds", `${count}`, "--regressions"];
   return {
-    name: `simulator ${name}, ${args.join(" ")}`,
-    args: ["run", "-A", `tests/sim/${name}/main.ts`, ...args],
-    place: "behind",
+    name: `sim:${name} ${flags.join(" ")}`,
+    args: ["run", "-A", `tests/sim/${name}/main.ts`, ...flags],
+    mode: "background",
+  };
+}
+
+function mutantStep(shard: string): Step {
+  return {
+    name: `sim:mutants --shard ${shard}`,
+    args: ["run", "-A", "tests/sim/mutants/main.ts", "--shard", shard],
   };
 }

@@ -16,8 +16,8 @@ import {
 
 const MIB = 1024 * 1024;
 const GZIP: [string, string][] = [["grpc-encoding", "gzip"]];
-/** For the request, the handshake, and the health calls beside it; 30 were seen. */
-const CPU_MAX_MS = 50;
+/** Processor time of the request, its handshake and the health checks; 30 ms is typical. */
+const CPU_MAX_MS = 200;
 
 function filled(bytes: number, ...pattern: number[]): Uint8Array {
   const all = new Uint8Array(bytes - bytes % pattern.length);

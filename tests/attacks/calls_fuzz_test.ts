@@ -1,6 +1,6 @@
 /**
  * Mutated calls of several identities on a real agent: it answers, refuses or
- * hangs up, and goes on. `ATTACK_SECONDS` and `ATTACK_SEED` set how long and
+ * hangs up, and goes on. `ATTACK_SECONDS` and `TEST_SEED` set how long and
  * which.
  */
 import assert from "node:assert/strict";
@@ -13,6 +13,7 @@ import { Consumers } from "../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { pathOf } from "../../net/rpc/method.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import { SEED } from "../support/seed.ts";
 import {
   bytesField,
   callHead,
@@ -25,7 +26,6 @@ import {
 import { MEMORY_MAX_MB, pause, withVictim } from "./support/victim.ts";
 
 const SECONDS = Number(Deno.env.get("ATTACK_SECONDS") ?? 6);
-const SEED = Number(Deno.env.get("ATTACK_SEED") ?? 1);
 /** Of all our services; a node that is drained has less to say. */
 const PATHS = [
   ...[Log, Logs, Consumers, Admin, Backups]

@@ -91,7 +91,9 @@ Deno.test("floods of frames end their connection, and nobody waits", async (t) =
             victim.identities.nobody,
           );
           raw.send(bytes);
-          const end = await raw.endWithin(expected === "open" ? 300 : 5_000);
+          const end = await raw.endWithin(
+            expected === "open" ? 300 : WAIT_MAX_MS,
+          );
           // A socket that is closed with bytes unread may lose the GOAWAY.
           const isOver = end.kind !== "open";
           assert.equal(isOver, expected !== "open", JSON.stringify(end));

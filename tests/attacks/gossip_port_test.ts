@@ -4,36 +4,50 @@
  */
 import assert from "node:assert/strict";
 import net, { type Socket } from "node:net";
-import { TestNode } from "../support/gossip_env.ts";
+import { TIMINGS_LAN } from "../../core/swim/swim_timings.ts";
+import { gossipListener } from "../../net/transport/gossip/socket_transport.ts";
+import { until } from "../e2e/support/process.ts";
+import { realEnvironment, TestNode } from "../support/gossip_env.ts";
+import { VirtualTime } from "../support/virtual_time.ts";
 
 const CONNECTIONS = 200;
 /** What the port takes of peers; the core would take some more. */
 const STREAMS_MAX = 96;
-/** Well before silence alone ends a stream, which is after 3 s. */
-const WITHIN_MS = 2_000;
+/** Only detects a hang. */
+const TIMEOUT_MS = 60_000;
 
 Deno.test("silent connections to the gossip port make room for each other and for who joins", async () => {
-  const first = new TestNode({ name: "first" });
+  const first = new TestNode({
+    name: "first",
+    timings: { ...TIMINGS_LAN, streamTimeoutMs: TIMEOUT_MS },
+  }, {
+    ...realEnvironment,
+    // The listener's clock never advances, so no silent stream times out.
+    listen: gossipListener({
+      scheduler: new VirtualTime(),
+      onTrouble: (reason) => assert.fail(reason),
+    }),
+  });
   const second = new TestNode({ name: "second" });
   await first.node.start();
   await second.node.start();
   const { host, port } = first.node.local;
   const silent: Silent[] = [];
-  const startedMs = performance.now();
   for (let n = 0; n < CONNECTIONS; n++) {
     silent.push(await connected({ host, port }));
   }
   const outcome = await second.node.join([first.address], {
-    timeoutMs: WITHIN_MS,
+    timeoutMs: TIMEOUT_MS,
   });
-  const joinedMs = performance.now() - startedMs;
-  assert.ok(outcome.ok, `not joined in ${joinedMs} ms`);
-  const open = silent.flatMap(({ isOpen }, n) => isOpen() ? [n] : []);
-  assert.ok(joinedMs < WITHIN_MS, `joined after ${joinedMs} ms`);
+  assert.ok(outcome.ok, "the second node could not join");
+  const listOpen = () => silent.flatMap(({ isOpen }, n) => isOpen() ? [n] : []);
+  await until("the oldest connections are closed", () => {
+    const open = listOpen();
+    return open.length <= STREAMS_MAX && open[0] === CONNECTIONS - open.length;
+  });
+  const open = listOpen();
   // The oldest went, one for each that came; the stream that joined is one of them.
-  assert.ok(open.length <= STREAMS_MAX, `${open.length} are open`);
   assert.ok(open.length >= STREAMS_MAX - 5, `${open.length} are open`);
-  assert.equal(open[0], CONNECTIONS - open.length);
   for (const { socket } of silent) socket.destroy();
   await second.node.stop();
   await first.node.stop();

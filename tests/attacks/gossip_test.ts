@@ -1,13 +1,15 @@
 /**
  * Packets of one who holds the gossip key, on real agents: single ones that are
  * made to end a node, and for a while mutated ones. `ATTACK_SECONDS` and
- * `ATTACK_SEED` set how long and which.
+ * `TEST_SEED` set how long and which.
  */
 import assert from "node:assert/strict";
 import dgram from "node:dgram";
 import type { Random } from "../../core/env.ts";
 import { randomBelow } from "../../core/swim/random.ts";
 import { encodeCompound } from "../../core/swim/wire/compound.ts";
+import { decodeMessage } from "../../core/swim/wire/message_decoder.ts";
+import { decodeSerfMessage } from "../../core/swim/wire/serf_decoder.ts";
 import {
   encodeAccusation,
   encodeAlive,
@@ -24,6 +26,8 @@ import {
 import { encodeTags } from "../../core/swim/wire/tags.ts";
 import { Keyring } from "../../net/transport/gossip/keyring.ts";
 import { SeededRandom } from "../sim/world/random.ts";
+import { freePort } from "../support/free_port.ts";
+import { SEED, seededBytes } from "../support/seed.ts";
 import {
   MEMORY_MAX_MB,
   pause,
@@ -33,12 +37,13 @@ import {
 } from "./support/victim.ts";
 
 const SECONDS = Number(Deno.env.get("ATTACK_SECONDS") ?? 6);
-const SEED = Number(Deno.env.get("ATTACK_SEED") ?? 1);
 const U32_MAX = 2 ** 32 - 1;
 const LAMPORT_END = Number.MAX_SAFE_INTEGER - 1;
 const LOOPBACK = Uint8Array.of(127, 0, 0, 1);
 const VERSIONS = Uint8Array.of(1, 5, 2, 2, 5, 5);
 const NAME = "node1";
+/** The port of the test's own socket, which receives whatever the agent sends. */
+const OWN_PORT = await freePort();
 const JUNK_COUNT = 40_000;
 /** Notices a second that gossip writes at most. */
 const JUNK_LINES_MAX = 25;
@@ -54,6 +59,7 @@ class Stranger {
     this.#cipher = new Keyring([key.trim()]);
     this.#port = agent.gossipPort;
     this.#socket.on("error", (error) => console.error(error.message));
+    this.#socket.bind(OWN_PORT, "127.0.0.1");
   }
 
   /** As it is, without the key. */
@@ -87,7 +93,7 @@ function query(options: {
       lamportTime: options.lamportTime ?? 5,
       id: 7,
       address: LOOPBACK,
-      port: options.port ?? 9,
+      port: options.port ?? OWN_PORT,
       sourceNode: "x",
       filters: options.filters ?? [],
       flags: 1,
@@ -114,7 +120,10 @@ function left(node: string, incarnation: number): Uint8Array {
 }
 
 function alive(node: string, incarnation: number, port: number): Uint8Array {
-  const meta = encodeTags({ node_id: node, rpc_addr: "127.0.0.1:9" })!;
+  const meta = encodeTags({
+    node_id: node,
+    rpc_addr: `127.0.0.1:${OWN_PORT}`,
+  })!;
   const address = LOOPBACK;
   return encodeAlive({
     node,
@@ -141,7 +150,10 @@ const PACKETS: readonly [name: string, message: Uint8Array][] = [
     "left, with the last incarnation",
     encodeCompound([leave(NAME, 1_000), left(NAME, U32_MAX)]),
   ],
-  ["alive elsewhere, with the last incarnation", alive(NAME, U32_MAX, 9)],
+  [
+    "alive elsewhere, with the last incarnation",
+    alive(NAME, U32_MAX, OWN_PORT),
+  ],
 ];
 
 Deno.test("one gossip packet ends, hangs and removes nobody", async (t) => {
@@ -160,7 +172,7 @@ Deno.test("one gossip packet ends, hangs and removes nobody", async (t) => {
       const linesBefore = victim.agent.log.split("\n").length;
       const startedMs = performance.now();
       const seen = await victim.under(async () => {
-        const junk = crypto.getRandomValues(new Uint8Array(60));
+        const junk = seededBytes(60);
         for (let n = 0; n < JUNK_COUNT; n++) {
           stranger.sendPlain(junk);
           if (n % 200 === 0) await pause(5);
@@ -226,7 +238,7 @@ function mutated(random: Random): Uint8Array {
     : pick(NAMES);
   const number = pick(NUMBERS);
   const u32 = Math.min(number, U32_MAX);
-  const port = Math.min(number, 65_535);
+  const port = number === 0 ? 0 : OWN_PORT;
   const message = pick<() => Uint8Array>([
     () => leave(node, number),
     () => left(node, u32),
@@ -255,9 +267,35 @@ function mutated(random: Random): Uint8Array {
         }),
       ),
   ])();
+  const bytes = damage(message, random);
+  return random.nextU32() % 4 === 0 ? encodeCompound([bytes, message]) : bytes;
+}
+
+/** The type bytes of the SWIM message and of the Serf message inside it. */
+const TYPE_BYTES = 2;
+
+/**
+ * Overwrites up to two bytes of a message. It never changes the type or an address,
+ * because the agent would then send packets to hosts that the test does not own.
+ */
+function damage(message: Uint8Array, random: Random): Uint8Array {
   const bytes = message.slice();
   for (let n = random.nextU32() % 3; n > 0; n--) {
-    bytes[randomBelow(random, bytes.length)] = random.nextU32() & 0xff;
+    const at = TYPE_BYTES + randomBelow(random, bytes.length - TYPE_BYTES);
+    bytes[at] = random.nextU32() & 0xff;
   }
-  return random.nextU32() % 4 === 0 ? encodeCompound([bytes, message]) : bytes;
+  const addresses = addressesIn(bytes);
+  const isSafe = addresses === undefined || addresses === addressesIn(message);
+  return isSafe ? bytes : message;
+}
+
+/** Returns the addresses in a message as text, or undefined if it names none. */
+function addressesIn(bytes: Uint8Array): string | undefined {
+  const message = decodeMessage(bytes);
+  if (message?.kind === "alive") {
+    return `${message.address} ${message.port} ${message.meta}`;
+  }
+  if (message?.kind !== "user") return undefined;
+  const inner = decodeSerfMessage(message.payload);
+  return inner?.kind === "query" ? `${inner.address} ${inner.port}` : undefined;
 }

@@ -7,6 +7,8 @@ import tls, { type TLSSocket } from "node:tls";
 import { PROTOCOL_HTTP1 } from "../../net/transport/types.ts";
 import { encodeProduceRequest } from "../../net/rpc/log_messages.ts";
 import { RecordBuilder } from "../../net/client/mod.ts";
+import { SeededRandom } from "../sim/world/random.ts";
+import { SEED } from "../support/seed.ts";
 import {
   MEMORY_MAX_MB,
   pause,
@@ -92,12 +94,13 @@ Deno.test("HTTP/1.1 survives 5,000 connects, 300 killed clients and 100 readers 
       assert.ok(waitMs < WAIT_MAX_MS, `${waitMs} ms`);
     });
     await t.step("300 clients killed within their request", async () => {
+      const random = new SeededRandom(SEED);
       await victim.under(() =>
         inTurns(300, async () => {
           const socket = connect(victim);
           await new Promise((resolve) => socket.once("secureConnect", resolve));
-          socket.write(ASK.slice(0, 20 + Math.floor(Math.random() * 100)));
-          await pause(Math.random() * 20);
+          socket.write(ASK.slice(0, 20 + random.below(100)));
+          await pause(random.below(20));
           socket.destroy();
         })
       );

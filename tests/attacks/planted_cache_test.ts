@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { selfExtracting } from "../../scripts/self_extracting.ts";
+import { allOf, LINUX, ROOT_USER, testWith } from "../support/requirements.ts";
 
 const ATTACKER = 4242;
 const VICTIM = 4243;
@@ -25,7 +26,7 @@ interface Start {
 }
 
 function attack(name: string, run: (place: Place) => void): void {
-  Deno.test({ name, ignore: Deno.uid() !== ROOT, fn: () => inPlace(run) });
+  testWith(allOf(LINUX, ROOT_USER), name, () => inPlace(run));
 }
 
 function inPlace(run: (place: Place) => void): void {

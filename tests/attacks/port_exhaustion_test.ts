@@ -10,6 +10,8 @@ import { dialGrpc } from "../../net/grpc/dial.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { GetServersResponseSchema } from "../../net/rpc/gen/log/v1/log_pb.ts";
 import { Workspace } from "../e2e/support/process.ts";
+import { PYTHON, python } from "../interop/programs.ts";
+import { allOf, LINUX, testWith } from "../support/requirements.ts";
 import { MEMORY_MAX_MB, Victim } from "./support/victim.ts";
 
 const HERE = import.meta.dirname ?? ".";
@@ -33,7 +35,7 @@ for (
     ["handshakes that only begin close the port for nobody", "hello"],
     ["connections full of noise close the port for nobody", "noise"],
   ] as const
-) Deno.test(name, () => endure(words));
+) testWith(allOf(LINUX, python()), name, () => endure(words));
 
 function endure(words: string): Promise<void> {
   return Workspace.use(async (workspace) => {
@@ -72,7 +74,7 @@ function endure(words: string): Promise<void> {
 }
 
 function outsiders(port: number, words: string) {
-  const child = new Deno.Command("python3", {
+  const child = new Deno.Command(PYTHON, {
     args: [
       join(HERE, "support/idle_connections.py"),
       `${port}`,

@@ -13,6 +13,8 @@ import {
   PROTOCOL_GRPC,
   PROTOCOL_RAFT,
 } from "../../net/transport/types.ts";
+import { PYTHON, python } from "../interop/programs.ts";
+import { testWith } from "../support/requirements.ts";
 import { makeTestCertificates } from "../support/test_certificates.ts";
 
 const HERE = import.meta.dirname ?? ".";
@@ -54,19 +56,23 @@ const ATTACKS: readonly Attack[] = [
   },
 ];
 
-Deno.test("a session that is resumed is worth what its certificate is worth now", async (t) => {
-  const seen = await Promise.all(ATTACKS.map(resume));
-  for (const [n, { name, change }] of ATTACKS.entries()) {
-    await t.step(name, () => {
-      const lines = seen[n] ?? [];
-      assert.equal(lines.length, 4, lines.join("\n"));
-      for (const line of lines) {
-        if (change === "none") assert.match(line, /resumed answered|open/);
-        else assert.match(line, /closed|refused|ended/);
-      }
-    });
-  }
-});
+testWith(
+  python(),
+  "a session that is resumed is worth what its certificate is worth now",
+  async (t) => {
+    const seen = await Promise.all(ATTACKS.map(resume));
+    for (const [n, { name, change }] of ATTACKS.entries()) {
+      await t.step(name, () => {
+        const lines = seen[n] ?? [];
+        assert.equal(lines.length, 4, lines.join("\n"));
+        for (const line of lines) {
+          if (change === "none") assert.match(line, /resumed answered|open/);
+          else assert.match(line, /closed|refused|ended/);
+        }
+      });
+    }
+  },
+);
 
 /** What the client saw: for each version of TLS, a new connection and the old. */
 async function resume(attack: Attack): Promise<string[]> {
@@ -87,7 +93,7 @@ async function resume(attack: Attack): Promise<string[]> {
     scheduler: createScheduler(),
     limits: listenerLimits(10_000),
   });
-  const child = new Deno.Command("python3", {
+  const child = new Deno.Command(PYTHON, {
     args: [
       join(HERE, "support/resume.py"),
       `${listener.port}`,

@@ -5,7 +5,9 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { PYTHON, python } from "../interop/programs.ts";
 import { type EchoServer, startEchoServer } from "../support/echo_server.ts";
+import { testWith } from "../support/requirements.ts";
 import { makeTestCertificates } from "../support/test_certificates.ts";
 
 const HERE = import.meta.dirname ?? ".";
@@ -24,27 +26,33 @@ const CLIENTS: readonly [
   ["a SHA-1 signature", "old_digest", "TLSv1_3", /^refused|^closed/],
 ];
 
-Deno.test("weak keys, old digests and old versions of TLS are refused", async (t) => {
-  const certificates = makeTestCertificates();
-  const ca = Deno.readTextFileSync(join(HERE, "weak/ca.pem"));
-  const server = await startEchoServer({ tls: { ...certificates.server, ca } });
-  const answers = await Promise.all(
-    CLIENTS.map(([, certificate, version]) =>
-      connect(server, { certificate, version })
-    ),
-  );
-  for (const [n, [name, , , seen]] of CLIENTS.entries()) {
-    await t.step(name, () => assert.match(answers[n] ?? "", seen));
-  }
-  await server.stop();
-  certificates.remove();
-});
+testWith(
+  python(),
+  "weak keys, old digests and old versions of TLS are refused",
+  async (t) => {
+    const certificates = makeTestCertificates();
+    const ca = Deno.readTextFileSync(join(HERE, "weak/ca.pem"));
+    const server = await startEchoServer({
+      tls: { ...certificates.server, ca },
+    });
+    const answers = await Promise.all(
+      CLIENTS.map(([, certificate, version]) =>
+        connect(server, { certificate, version })
+      ),
+    );
+    for (const [n, [name, , , seen]] of CLIENTS.entries()) {
+      await t.step(name, () => assert.match(answers[n] ?? "", seen));
+    }
+    await server.stop();
+    certificates.remove();
+  },
+);
 
 async function connect(
   { port }: EchoServer,
   { certificate, version }: { certificate: string; version: string },
 ): Promise<string> {
-  const { stdout, stderr } = await new Deno.Command("python3", {
+  const { stdout, stderr } = await new Deno.Command(PYTHON, {
     args: [
       join(HERE, "support/weak_tls.py"),
       `${port}`,

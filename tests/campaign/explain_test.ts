@@ -4,12 +4,13 @@
  */
 import assert from "node:assert/strict";
 import { Load } from "../e2e/support/load.ts";
-import { networkObstacle, tellSkipped } from "../e2e/support/network.ts";
+import { isolatedNetwork } from "../e2e/support/network.ts";
 import { until } from "../e2e/support/process.ts";
+import { gcc } from "../interop/programs.ts";
+import { allOf, testWith } from "../support/requirements.ts";
 import { buildFaultyMachine } from "./faulty_machine.ts";
 import { Stage } from "./stage.ts";
 
-const FILE = "tests/campaign/explain_test.ts";
 const NAMES = ["node-1", "node-2", "node-3"];
 const SLOW_SYNC_MS = 4_000;
 
@@ -57,13 +58,11 @@ const CASES: [name: string, strike: Strike, why: (leader: string) => RegExp][] =
   ];
 
 const library = buildFaultyMachine(Deno.makeTempDirSync());
-if (library === undefined) tellSkipped(`${FILE}: no gcc`);
-const obstacle = networkObstacle(FILE);
 
-Deno.test({
-  name: "explain tells a kill, a cut, a slow disk and a full disk apart",
-  ignore: obstacle !== undefined || library === undefined,
-  fn: async (t) => {
+testWith(
+  allOf(isolatedNetwork(), gcc()),
+  "explain tells a kill, a cut, a slow disk and a full disk apart",
+  async (t) => {
     await Stage.use({ names: NAMES, library: library ?? "" }, async (stage) => {
       const load = new Load(stage.cluster);
       await load.untilAcknowledged(20);
@@ -73,7 +72,7 @@ Deno.test({
       await load.check();
     });
   },
-});
+);
 
 async function explained(
   stage: Stage,

@@ -4,6 +4,7 @@
  * the end of the process and its next start, what no sync had made durable.
  */
 import { join } from "node:path";
+import { gcc } from "../interop/programs.ts";
 import type { SeededRandom } from "../sim/world/random.ts";
 import { losePower, type PowerLoss } from "./power_loss.ts";
 
@@ -25,17 +26,13 @@ export interface MachineFaults {
 
 /** Builds the library that agents preload; undefined where there is no gcc. */
 export function buildFaultyMachine(directory: string): string | undefined {
+  if (!gcc().isMet) return undefined;
   const library = join(directory, "faulty_machine.so");
   const args = ["-O2", "-shared", "-fPIC", "-o", library, SOURCE];
-  try {
-    const output = new Deno.Command("gcc", { args: [...args, "-ldl"] })
-      .outputSync();
-    if (output.success) return library;
-    throw new Error(new TextDecoder().decode(output.stderr));
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return undefined;
-    throw error;
-  }
+  const output = new Deno.Command("gcc", { args: [...args, "-ldl"] })
+    .outputSync();
+  if (output.success) return library;
+  throw new Error(new TextDecoder().decode(output.stderr));
 }
 
 export class FaultyMachine {

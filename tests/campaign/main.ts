@@ -7,7 +7,9 @@
  * program from source).
  */
 import { parseArgs } from "node:util";
-import { networkObstacle } from "../e2e/support/network.ts";
+import { isolatedNetwork } from "../e2e/support/network.ts";
+import { gcc } from "../interop/programs.ts";
+import { allOf } from "../support/requirements.ts";
 import {
   CampaignFailure,
   type CampaignReport,
@@ -32,10 +34,9 @@ const { values } = parseArgs({
 const directory = Deno.makeTempDirSync({ prefix: "proglog-campaign-" });
 try {
   const library = buildFaultyMachine(directory);
-  const obstacle = networkObstacle("campaign") ??
-    (library === undefined ? "no gcc" : undefined);
-  if (library === undefined || obstacle !== undefined) {
-    throw new Error(`Cannot run a campaign here: ${obstacle}`);
+  const { isMet, name, remedy } = allOf(isolatedNetwork(), gcc());
+  if (library === undefined || !isMet) {
+    throw new Error(`A campaign needs ${name}: ${remedy}`);
   }
   const report = await runCampaign({
     seed: Number(values.seed),

@@ -9,14 +9,15 @@ import {
   tlsSecurity,
   withAgent,
 } from "../support/agent_in_process.ts";
+import { LINUX, testWith } from "../support/requirements.ts";
 
 /** On the loopback, and in no certificate. */
 const HOST = "127.0.0.2";
 
-Deno.test({
-  name: "doctor says that a certificate does not have the name of its node",
-  ignore: Deno.build.os !== "linux",
-  fn: async () => {
+testWith(
+  LINUX,
+  "doctor says that a certificate does not have the name of its node",
+  async () => {
     const directory = Deno.makeTempDirSync({ prefix: "proglog_doctor_" });
     try {
       initSecurityFiles({ directory });
@@ -63,4 +64,4 @@ Deno.test({
       Deno.removeSync(directory, { recursive: true });
     }
   },
-});
+);

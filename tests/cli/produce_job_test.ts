@@ -1,5 +1,6 @@
 /** What `proglog produce` says of records that may be in the log. */
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { describeFailure } from "../../cli/output.ts";
 import { ProduceJob } from "../../cli/produce_job.ts";
 import { encodeBatch } from "../../net/client/records.ts";
@@ -38,18 +39,19 @@ Deno.test("ProduceJob.finish() does not advise to repeat a record that an earlie
 Deno.test("ProduceJob sends a long line once all before it are acknowledged", async () => {
   const events: string[] = [];
   let first = 0;
+  let lastDelay = Promise.resolve();
   const job = new ProduceJob({
     send: async (batch) => {
       const { count, records } = encodeBatch(batch);
       events.push(records.length > 300_000 ? "long sent" : `${count} sent`);
-      await new Promise((resolve) => setTimeout(resolve));
+      await (lastDelay = delay(0));
       events.push("answered");
       const offset = first;
       first += count;
       return { offset, count };
     },
     room: () => Promise.resolve(),
-    close: () => Promise.resolve(),
+    close: () => lastDelay,
   }, OPTIONS);
   const text = `1\n2\n${"x".repeat(300_000)}\n4\n`;
   const input = ReadableStream.from([new TextEncoder().encode(text)]);

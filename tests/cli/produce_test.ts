@@ -1,7 +1,9 @@
 /** The verbs of a client, with an agent in this process; in a shell where that matters. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { scriptProgram } from "../interop/programs.ts";
 import { agentOptions, withAgent } from "../support/agent_in_process.ts";
+import { testWith } from "../support/requirements.ts";
 import { proglog } from "./support/proglog.ts";
 
 const MAIN = join(import.meta.dirname ?? ".", "../../cli/main.ts");
@@ -163,36 +165,40 @@ Deno.test("produce makes keys of lines, records of files, and other ends of reco
     assert.deepEqual(none, { code: 0, out: "", err: "" });
   }));
 
-Deno.test("on a terminal long work shows how far it is, and ends with one line", () =>
-  withAddress(async (flags) => {
-    const directory = Deno.makeTempDirSync({ prefix: "proglog_progress_" });
-    const typed = async (line: string) => {
-      const program = `${Deno.execPath()} run -A --no-check ${MAIN}`;
-      const words = line.replace("proglog", program);
-      const child = new Deno.Command("script", {
-        args: ["-qec", words, "/dev/null"],
-        cwd: directory,
-        stdin: "piped",
-        stdout: "piped",
-      }).spawn();
-      const text = await new Response(child.stdout).text();
-      await child.stdin.close();
-      assert.equal((await child.status).code, 0, text);
-      return text;
-    };
-    try {
-      const lines = "a line of twenty chars\n".repeat(50_000);
-      Deno.writeTextFileSync(join(directory, "in"), lines);
-      const to = flags.join(" ");
-      const produced = await typed(`proglog produce ${to} < in`);
-      assert.match(produced, /0 % of 1\.\d MB/);
-      assert.match(produced, /Appended 50,000 records, .* from offset 0 on/);
-      const consumed = await typed(`proglog consume ${to} > out`);
-      assert.match(consumed, /proglog: 50,000 records in .* s \(.*\/s\)/);
-      assert.equal(Deno.readTextFileSync(join(directory, "out")), lines);
-      const part = await typed(`proglog consume --count 7 ${to} > out`);
-      assert.match(part, /proglog: 7 records in/);
-    } finally {
-      Deno.removeSync(directory, { recursive: true });
-    }
-  }));
+testWith(
+  scriptProgram(),
+  "on a terminal long work shows how far it is, and ends with one line",
+  () =>
+    withAddress(async (flags) => {
+      const directory = Deno.makeTempDirSync({ prefix: "proglog_progress_" });
+      const typed = async (line: string) => {
+        const program = `${Deno.execPath()} run -A --no-check ${MAIN}`;
+        const words = line.replace("proglog", program);
+        const child = new Deno.Command("script", {
+          args: ["-qec", words, "/dev/null"],
+          cwd: directory,
+          stdin: "piped",
+          stdout: "piped",
+        }).spawn();
+        const text = await new Response(child.stdout).text();
+        await child.stdin.close();
+        assert.equal((await child.status).code, 0, text);
+        return text;
+      };
+      try {
+        const lines = "a line of twenty chars\n".repeat(50_000);
+        Deno.writeTextFileSync(join(directory, "in"), lines);
+        const to = flags.join(" ");
+        const produced = await typed(`proglog produce ${to} < in`);
+        assert.match(produced, /0 % of 1\.\d MB/);
+        assert.match(produced, /Appended 50,000 records, .* from offset 0 on/);
+        const consumed = await typed(`proglog consume ${to} > out`);
+        assert.match(consumed, /proglog: 50,000 records in .* s \(.*\/s\)/);
+        assert.equal(Deno.readTextFileSync(join(directory, "out")), lines);
+        const part = await typed(`proglog consume --count 7 ${to} > out`);
+        assert.match(part, /proglog: 7 records in/);
+      } finally {
+        Deno.removeSync(directory, { recursive: true });
+      }
+    }),
+);

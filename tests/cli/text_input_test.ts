@@ -4,6 +4,7 @@ import { Buffer } from "node:buffer";
 import { gzipSync } from "node:zlib";
 import { openInput } from "../../cli/text_input.ts";
 import { fc } from "../support/property.ts";
+import { threadCpuMs } from "../support/thread_cpu.ts";
 
 const utf8 = new TextEncoder();
 
@@ -94,9 +95,9 @@ Deno.test("records are cut as `split` does it, wherever the chunks end", async (
 Deno.test("a long line takes time by its length, not by its square", async () => {
   const piece = new Uint8Array(16 * 1024).fill(97);
   const pieces = Array<Uint8Array>(4_000).fill(piece);
-  const startedMs = performance.now();
+  const startedMs = threadCpuMs();
   const [record] = await recordsOf([...pieces, "\n"], "\n");
   assert.equal(record?.length, 4_000 * piece.length);
   // A copy for each chunk took a hundred times as long.
-  assert.ok(performance.now() - startedMs < 5_000);
+  assert.ok(threadCpuMs() - startedMs < 5_000);
 });

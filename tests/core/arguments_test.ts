@@ -53,7 +53,7 @@ Deno.test("milliseconds() refuses what a timer would make one millisecond of", (
   assert.equal(milliseconds(0.5, "t"), 0.5);
   refused(
     (value) => milliseconds(value, "t"),
-    [Infinity, 2 ** 31, -1, NaN, "1000"].map((value) => [
+    [Infinity, 2 ** 53, -1, NaN, "1000"].map((value) => [
       value,
       /^Cannot take t: .* is not a number of milliseconds/,
     ]),

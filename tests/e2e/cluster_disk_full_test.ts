@@ -2,26 +2,31 @@
  * A disk of the cluster that is full: leadership leaves it, writes go on, the
  * node says so, and catches up when there is room.
  */
+import { testWith, tmpfsMounts } from "../support/requirements.ts";
 import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
-import { mountSmallDisk, unmount } from "./support/small_disk.ts";
+import { mountTmpfs, unmount } from "./support/small_disk.ts";
 import { until, Workspace } from "./support/process.ts";
 
 const DISK_BYTES = 4 * 1024 * 1024;
 const SMALL = "node-1";
 
-Deno.test("agents: a full disk costs the leader its place and a follower its votes, until there is room", async () => {
-  await Workspace.use(async (workspace) => {
-    const disk = workspace.path("disk");
-    await Deno.mkdir(disk);
-    if (!await mountSmallDisk(disk, DISK_BYTES)) return;
-    try {
-      await fillLeaderThenFollower(workspace, disk);
-    } finally {
-      await unmount(disk);
-    }
-  });
-});
+testWith(
+  tmpfsMounts(),
+  "agents: a full disk costs the leader its place and a follower its votes, until there is room",
+  async () => {
+    await Workspace.use(async (workspace) => {
+      const disk = workspace.path("disk");
+      await Deno.mkdir(disk);
+      await mountTmpfs(disk, DISK_BYTES);
+      try {
+        await fillLeaderThenFollower(workspace, disk);
+      } finally {
+        await unmount(disk);
+      }
+    });
+  },
+);
 
 async function fillLeaderThenFollower(workspace: Workspace, disk: string) {
   const cluster = await Cluster.start(workspace, {

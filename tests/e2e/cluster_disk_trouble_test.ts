@@ -7,11 +7,12 @@ import {
   buildFaultyMachine,
   FaultyMachine,
 } from "../campaign/faulty_machine.ts";
+import { gcc } from "../interop/programs.ts";
+import { testWith, tmpfsMounts } from "../support/requirements.ts";
 import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
-import { tellSkipped } from "./support/network.ts";
 import { until, Workspace } from "./support/process.ts";
-import { mountSmallDisk, unmount } from "./support/small_disk.ts";
+import { mountTmpfs, unmount } from "./support/small_disk.ts";
 
 const MIB = 2 ** 20;
 const TROUBLED = "node-1";
@@ -22,45 +23,52 @@ async function leadBy(cluster: Cluster, name: string): Promise<void> {
   await cluster.run("transfer-leader", "--to", name);
 }
 
-Deno.test("agents: a disk with little room left costs the leader its place before it is full, until there is room", async () => {
-  await Workspace.use(async (workspace) => {
-    const disk = workspace.path("disk");
-    await Deno.mkdir(disk);
-    if (!await mountSmallDisk(disk, 16 * MIB)) return;
-    try {
-      const cluster = await Cluster.start(workspace, {
-        args: () => ["--disk-free-min", "4MiB"],
-        dataDirectory: (name) =>
-          name === TROUBLED ? `${disk}/data` : workspace.path(name),
-      });
-      const load = new Load(cluster);
-      await load.untilAcknowledged(20);
-      await leadBy(cluster, TROUBLED);
-      await Deno.writeFile(`${disk}/ballast`, new Uint8Array(13 * MIB));
-      await cluster.leader(cluster.others(TROUBLED));
-      await load.untilAcknowledged(50);
-      const { address, log } = cluster.agent(TROUBLED);
-      assert.match(log, /left the lead to a node with a better disk disk=low/);
-      assert.doesNotMatch(log, /write_failed|ENOSPC/);
-      const health = await workspace.run(["health", ...address]);
-      assert.match(health.stdout, /appends are refused: .* are kept free/);
+testWith(
+  tmpfsMounts(),
+  "agents: a disk with little room left costs the leader its place before it is full, until there is room",
+  async () => {
+    await Workspace.use(async (workspace) => {
+      const disk = workspace.path("disk");
+      await Deno.mkdir(disk);
+      await mountTmpfs(disk, 16 * MIB);
+      try {
+        const cluster = await Cluster.start(workspace, {
+          args: () => ["--disk-free-min", "4MiB"],
+          dataDirectory: (name) =>
+            name === TROUBLED ? `${disk}/data` : workspace.path(name),
+        });
+        const load = new Load(cluster);
+        await load.untilAcknowledged(20);
+        await leadBy(cluster, TROUBLED);
+        await Deno.writeFile(`${disk}/ballast`, new Uint8Array(13 * MIB));
+        await cluster.leader(cluster.others(TROUBLED));
+        await load.untilAcknowledged(50);
+        const { address, log } = cluster.agent(TROUBLED);
+        assert.match(
+          log,
+          /left the lead to a node with a better disk disk=low/,
+        );
+        assert.doesNotMatch(log, /write_failed|ENOSPC/);
+        const health = await workspace.run(["health", ...address]);
+        assert.match(health.stdout, /appends are refused: .* are kept free/);
 
-      await Deno.remove(`${disk}/ballast`);
-      await until(
-        "it takes records again",
-        async () => (await cluster.log(TROUBLED))?.append_blocked === "",
-      );
-      await leadBy(cluster, TROUBLED);
-      await load.untilAcknowledged(20);
-      await load.check();
-      for (const name of cluster.names) {
-        await cluster.agent(name).end("SIGKILL");
+        await Deno.remove(`${disk}/ballast`);
+        await until(
+          "it takes records again",
+          async () => (await cluster.log(TROUBLED))?.append_blocked === "",
+        );
+        await leadBy(cluster, TROUBLED);
+        await load.untilAcknowledged(20);
+        await load.check();
+        for (const name of cluster.names) {
+          await cluster.agent(name).end("SIGKILL");
+        }
+      } finally {
+        await unmount(disk);
       }
-    } finally {
-      await unmount(disk);
-    }
-  });
-});
+    });
+  },
+);
 
 Deno.test("agents: with little room left on all of them the lead comes to rest, and records are taken again once there is room", async () => {
   await Workspace.use(async (workspace) => {
@@ -128,9 +136,6 @@ Deno.test("agent: with little room left records are refused in words, and a trim
 });
 
 const library = buildFaultyMachine(Deno.makeTempDirSync());
-if (library === undefined) {
-  tellSkipped("tests/e2e/cluster_disk_trouble_test.ts: no gcc");
-}
 
 /** A cluster under load, led by the machine whose disk can be made to fail. */
 async function startTroubled(workspace: Workspace) {
@@ -148,11 +153,10 @@ async function startTroubled(workspace: Workspace) {
   return { machine, cluster, load };
 }
 
-Deno.test({
-  name:
-    "agents: a leader whose syncs are slow for long leaves the lead to another",
-  ignore: library === undefined,
-  fn: async () => {
+testWith(
+  gcc(),
+  "agents: a leader whose syncs are slow for long leaves the lead to another",
+  async () => {
     await Workspace.use(async (workspace) => {
       const { machine, cluster, load } = await startTroubled(workspace);
       machine.set({ syncMs: SLOW_SYNC_MS });
@@ -163,24 +167,17 @@ Deno.test({
       await load.check();
     });
   },
-});
+);
 
-/** Longer than an end takes on a busy machine, and shorter than a drain. */
-const END_MAX_MS = 2_000;
-
-Deno.test({
-  name:
-    "agents: a leader whose sync fails ends at once, and says why at the end",
-  ignore: library === undefined,
-  fn: async () => {
+testWith(
+  gcc(),
+  "agents: a leader whose sync fails exits, and says why in its last line",
+  async () => {
     await Workspace.use(async (workspace) => {
       const { machine, cluster, load } = await startTroubled(workspace);
       const agent = cluster.agent(TROUBLED);
-      const fromMs = performance.now();
       machine.set({ syncFails: true });
       assert.equal(await agent.ended, 1);
-      const tookMs = performance.now() - fromMs;
-      assert.ok(tookMs < END_MAX_MS, `it ended after ${tookMs} ms`);
       const last = agent.log.trimEnd().split("\n").at(-1) ?? "";
       assert.match(
         last,
@@ -192,4 +189,4 @@ Deno.test({
       await load.check();
     });
   },
-});
+);

@@ -1,21 +1,18 @@
 /**
  * Agents whose network breaks, each in a namespace of its own: the leader cut
- * off, one link cut, packets lost and late. What was acknowledged is one history
+ * off, one link cut, packets lost. What was acknowledged is one history
  * on all nodes afterwards.
  */
 import assert from "node:assert/strict";
+import { testWith } from "../support/requirements.ts";
 import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
-import { Network, networkObstacle, tellSkipped } from "./support/network.ts";
-import { onceInThree, Workspace } from "./support/process.ts";
+import { isolatedNetwork, Network } from "./support/network.ts";
+import { until, Workspace } from "./support/process.ts";
 import { readNode } from "./support/read_node.ts";
 
-const FILE = "tests/e2e/cluster_partition_test.ts";
 const NAMES = ["node-1", "node-2", "node-3"];
 const LOSS_PERCENT = 10;
-const DELAY_MS = 20;
-
-const obstacle = networkObstacle(FILE);
 
 partitionTest(
   "agents: a leader cut off from the majority acknowledges nothing more, the majority goes on, and one history is left (defect 3)",
@@ -44,42 +41,45 @@ partitionTest(
 );
 
 partitionTest(
-  "agents: a follower cut off, from all or from the leader alone, comes back without an election",
+  "agents: a follower cut off, from all or from the leader alone, does not raise its term, and catches up",
   async (cluster, network) => {
     const load = new Load(cluster);
     await load.untilAcknowledged(20);
-    await onceInThree(
-      "the leader stays in its term",
-      () => cutFollower(cluster, network, load),
+    const leader = await cluster.leader();
+    const [cutOff = "", third = ""] = cluster.others(leader);
+    network.cut(leader, cutOff);
+    await load.untilAcknowledged(200);
+    network.cut(third, cutOff);
+    await load.untilAcknowledged(200);
+    // Without pre-vote, its term would pass that of the majority. The majority
+    // itself may hold an election on a busy machine.
+    const isolatedTerm = await termOf(cluster, cutOff);
+    const majorityTerm = await termOf(
+      cluster,
+      await cluster.leader([leader, third]),
     );
+    assert.ok(
+      isolatedTerm <= majorityTerm,
+      `${isolatedTerm} > ${majorityTerm}`,
+    );
+    network.heal();
+    await load.untilAcknowledged(50);
     await load.check();
   },
 );
 
-/** Whether the leader and its term stayed as they were. */
-async function cutFollower(
-  cluster: Cluster,
-  network: Network,
-  load: Load,
-): Promise<boolean> {
-  const leader = await cluster.leader();
-  const [cutOff = "", third = ""] = cluster.others(leader);
-  const term = (await cluster.log(leader))?.raft.term;
-  network.cut(leader, cutOff);
-  await load.untilAcknowledged(200);
-  network.cut(third, cutOff);
-  await load.untilAcknowledged(200);
-  network.heal();
-  await load.untilAcknowledged(50);
-  const after = (await cluster.log(leader))?.raft;
-  return after?.role === "leader" && after.term === term;
+async function termOf(cluster: Cluster, name: string): Promise<number> {
+  let term: string | undefined;
+  await until(`${name} reports its term`, async () => {
+    term = (await cluster.log(name))?.raft.term;
+    return term !== undefined;
+  });
+  return Number(term);
 }
 
 partitionTest(
-  "agents: lost and late packets slow a cluster down and cost nothing",
+  "agents: lost packets slow a cluster down and cost nothing",
   async (cluster, network) => {
-    const isLate = NAMES.map((name) => network.delay(name, DELAY_MS));
-    if (isLate.includes(false)) tellSkipped(`${FILE}: delay: no netem in tc`);
     for (const name of NAMES) network.lose(name, LOSS_PERCENT);
     const load = new Load(cluster);
     await load.untilAcknowledged(100);
@@ -106,10 +106,10 @@ function partitionTest(
   name: string,
   test: (cluster: Cluster, network: Network) => Promise<void>,
 ): void {
-  Deno.test({
-    name: obstacle === undefined ? name : `${name} (${obstacle})`,
-    ignore: obstacle !== undefined,
-    fn: () =>
+  testWith(
+    isolatedNetwork(),
+    name,
+    () =>
       Network.use(NAMES, (network) =>
         Workspace.use(async (workspace) => {
           const hosts = network.hosts.flatMap((host) => ["--host", host]);
@@ -118,5 +118,5 @@ function partitionTest(
           const place = (name: string) => network.place(name);
           await test(await Cluster.start(workspace, { place }), network);
         })),
-  });
+  );
 }

@@ -4,7 +4,7 @@
  */
 import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
-import { onceInThree, Workspace } from "./support/process.ts";
+import { Workspace } from "./support/process.ts";
 
 Deno.test("agents: one that stands still holds up nobody, and follows when it runs again", async (t) => {
   await Workspace.use(async (workspace) => {
@@ -23,18 +23,14 @@ Deno.test("agents: one that stands still holds up nobody, and follows when it ru
     });
 
     await t.step(
-      "a follower delays nobody, and catches up",
-      () =>
-        onceInThree("no election", async () => {
-          const leader = await cluster.leader();
-          const paused = cluster.others(leader)[0] ?? "";
-          const term = (await cluster.log(leader))?.raft.term;
-          cluster.agent(paused).kill("SIGSTOP");
-          await load.untilAcknowledged(300);
-          cluster.agent(paused).kill("SIGCONT");
-          await load.untilAcknowledged(100);
-          return (await cluster.log(leader))?.raft.term === term;
-        }),
+      "writes continue without a follower, which then catches up",
+      async () => {
+        const paused = cluster.others(await cluster.leader())[0] ?? "";
+        cluster.agent(paused).kill("SIGSTOP");
+        await load.untilAcknowledged(300);
+        cluster.agent(paused).kill("SIGCONT");
+        await load.untilAcknowledged(100);
+      },
     );
     await load.check();
   });

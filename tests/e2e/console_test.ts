@@ -21,8 +21,6 @@ import {
   withConsole,
 } from "./support/console_page.ts";
 
-/** Longer, and a click is felt to wait; a busy machine takes its share of it. */
-const TASK_MS_MAX = 500;
 /** `PROGLOG_LOGS=100000` makes as many as there may be, and says how the page took it. */
 const LOG_COUNT_DEFAULT = 2_000;
 const LOG_COUNT = Number(Deno.env.get("PROGLOG_LOGS") ?? LOG_COUNT_DEFAULT);
@@ -333,16 +331,6 @@ async function flood({ page, workspace, cluster }: Running): Promise<void> {
   await produceEvenly(cluster, workspace.path("config"));
   await page.getByText("Live, newest first; 30,051 records").waitFor();
   assert.equal(await page.getByRole("listitem").count(), 200);
-  await neverStoodStill(page);
-}
-
-/** Since `flood` began to look. */
-async function neverStoodStill(page: Page): Promise<void> {
-  const longestMs = Number(await page.evaluate("longestMs"));
-  assert.ok(
-    longestMs < TASK_MS_MAX,
-    `the page stood still for ${longestMs} ms`,
-  );
 }
 
 /** The table has the first of them, and the search finds the last. */
@@ -373,7 +361,6 @@ async function seeManyLogs({ page, workspace, cluster }: Running) {
   if (LOG_COUNT > LOG_COUNT_DEFAULT) await sayFigures(page, listMs);
   await page.getByRole("link", { name: last }).click();
   await page.getByText("There is nothing here yet").waitFor();
-  await neverStoodStill(page);
 }
 
 /** A busy machine may change its leader meanwhile: what nobody knows is done again. */

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { seededBytes } from "../support/seed.ts";
 import { type AgentProcess, until, Workspace } from "./support/process.ts";
 
 const SEGMENTS = ["--segment-bytes-max", "64KiB"];
@@ -110,7 +111,7 @@ async function fill(workspace: Workspace) {
 }
 
 function lines(count: number): string {
-  const bytes = crypto.getRandomValues(new Uint8Array(450));
+  const bytes = seededBytes(450);
   return `${bytes.toHex()}\n`.repeat(count);
 }
 

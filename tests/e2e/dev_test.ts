@@ -1,5 +1,7 @@
 /** `proglog dev`: three agents that outlive one of them, on ports of their own. */
 import assert from "node:assert/strict";
+import { scriptProgram } from "../interop/programs.ts";
+import { testWith } from "../support/requirements.ts";
 import { FIRST_PORT } from "../support/thread_id.ts";
 import { program, until, Workspace } from "./support/process.ts";
 
@@ -50,45 +52,50 @@ async function tryOut(
   assert.doesNotMatch(first.text, /node-[13] has ended/);
 }
 
-Deno.test("dev kills an agent and starts it again by a key, and ends all when its terminal is closed", async () => {
-  await Workspace.use(async (workspace) => {
-    const directory = workspace.path("dev");
-    const port = `${FIRST_PORT}`;
-    const args = ["dev", "--dir", directory, "--base-port", port];
-    const terminal = new Running(
-      new Deno.Command("script", {
-        args: ["-qec", [...program(), ...args].join(" "), "/dev/null"],
-        env: { PROGLOG_RUNTIME_DIR: workspace.path("run") },
-        stdin: "piped",
-        stdout: "piped",
-        stderr: "piped",
-      }).spawn(),
-    );
-    try {
-      await terminal.untilSaid("Three agents run");
-      const keys = terminal.child.stdin.getWriter();
-      const press = (key: string) => keys.write(new TextEncoder().encode(key));
-      const areRunning = (count: number) => async () =>
-        (await agentsIn(directory)).length === count;
-      await press("2");
-      await terminal.untilSaid("node-2 was killed; 2 starts it again");
-      await until("two are left", areRunning(2));
-      await press("2");
-      await terminal.untilSaid("node-2 starts again");
-      await until("all run again", areRunning(3));
-      keys.releaseLock();
-      terminal.child.kill("SIGKILL");
-      await until(
-        "no agent is left",
-        async () => (await agentsIn(directory)).length === 0,
+testWith(
+  scriptProgram(),
+  "dev kills an agent and starts it again by a key, and ends all when its terminal is closed",
+  async () => {
+    await Workspace.use(async (workspace) => {
+      const directory = workspace.path("dev");
+      const port = `${FIRST_PORT}`;
+      const args = ["dev", "--dir", directory, "--base-port", port];
+      const terminal = new Running(
+        new Deno.Command("script", {
+          args: ["-qec", [...program(), ...args].join(" "), "/dev/null"],
+          env: { PROGLOG_RUNTIME_DIR: workspace.path("run") },
+          stdin: "piped",
+          stdout: "piped",
+          stderr: "piped",
+        }).spawn(),
       );
-    } finally {
-      for (const pid of await agentsIn(directory)) Deno.kill(pid, "SIGKILL");
-      await terminal.child.stdin.close().catch(() => undefined);
-      await terminal.end();
-    }
-  });
-});
+      try {
+        await terminal.untilSaid("Three agents run");
+        const keys = terminal.child.stdin.getWriter();
+        const press = (key: string) =>
+          keys.write(new TextEncoder().encode(key));
+        const areRunning = (count: number) => async () =>
+          (await agentsIn(directory)).length === count;
+        await press("2");
+        await terminal.untilSaid("node-2 was killed; 2 starts it again");
+        await until("two are left", areRunning(2));
+        await press("2");
+        await terminal.untilSaid("node-2 starts again");
+        await until("all run again", areRunning(3));
+        keys.releaseLock();
+        terminal.child.kill("SIGKILL");
+        await until(
+          "no agent is left",
+          async () => (await agentsIn(directory)).length === 0,
+        );
+      } finally {
+        for (const pid of await agentsIn(directory)) Deno.kill(pid, "SIGKILL");
+        await terminal.child.stdin.close().catch(() => undefined);
+        await terminal.end();
+      }
+    });
+  },
+);
 
 /** kill -9 of the agent of this data directory, whose process we do not hold. */
 async function killAgent(dataDirectory: string): Promise<void> {

@@ -9,7 +9,7 @@ import { dnsmasq, haproxy, nginx } from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { Cluster } from "./support/cluster.ts";
 import { NameServer } from "./support/name_server.ts";
-import { Network, networkObstacle } from "./support/network.ts";
+import { isolatedNetwork, Network } from "./support/network.ts";
 import { until, Workspace } from "./support/process.ts";
 
 const DEPLOY = join(import.meta.dirname ?? ".", "../../deploy");
@@ -24,38 +24,34 @@ const HTTP_PORT = 8402;
 const PORTS = { http: 8400, grpc: 8500 } as const;
 const NGINX_PORT = 8600;
 
-const obstacle = networkObstacle("discovery_test.ts");
-
-if (obstacle === undefined) {
-  testWith(
-    allOf(dnsmasq(), haproxy(), nginx()),
-    "three agents find each other by SRV records, and clients find those that are ready behind HAProxy and nginx",
-    async () => {
-      await Network.use([DNS, BALANCER, ...NODES], async (network) => {
-        await Workspace.use(async (workspace) => {
-          await renewCertificates(workspace, network);
-          const cluster = await Cluster.prepare(workspace, {
-            place: (name) => network.place(name),
-            args: (name) => [
-              ...["--join", `srv:${SERVICE}`, "--bootstrap-expect", "3"],
-              ...["--http-addr", `0.0.0.0:${HTTP_PORT}`],
-              // Known in the network of the agents only.
-              ...["--advertise-rpc-addr", `${name}.${ZONE}:0`],
-            ],
-          });
-          const dns = await startDns(cluster, network);
-          try {
-            await Promise.all(NODES.map((name) => cluster.launch(name)));
-            await cluster.untilVoters(NODES);
-            await balance(cluster, network);
-          } finally {
-            await dns.stop();
-          }
+testWith(
+  allOf(isolatedNetwork(), dnsmasq(), haproxy(), nginx()),
+  "three agents find each other by SRV records, and clients find those that are ready behind HAProxy and nginx",
+  async () => {
+    await Network.use([DNS, BALANCER, ...NODES], async (network) => {
+      await Workspace.use(async (workspace) => {
+        await renewCertificates(workspace, network);
+        const cluster = await Cluster.prepare(workspace, {
+          place: (name) => network.place(name),
+          args: (name) => [
+            ...["--join", `srv:${SERVICE}`, "--bootstrap-expect", "3"],
+            ...["--http-addr", `0.0.0.0:${HTTP_PORT}`],
+            // Known in the network of the agents only.
+            ...["--advertise-rpc-addr", `${name}.${ZONE}:0`],
+          ],
         });
+        const dns = await startDns(cluster, network);
+        try {
+          await Promise.all(NODES.map((name) => cluster.launch(name)));
+          await cluster.untilVoters(NODES);
+          await balance(cluster, network);
+        } finally {
+          await dns.stop();
+        }
       });
-    },
-  );
-}
+    });
+  },
+);
 
 async function renewCertificates(
   workspace: Workspace,

@@ -3,26 +3,29 @@ import {
   buildFaultyMachine,
   FaultyMachine,
 } from "../campaign/faulty_machine.ts";
-import { tellSkipped } from "./support/network.ts";
+import { gcc } from "../interop/programs.ts";
+import { testWith, tmpfsMounts } from "../support/requirements.ts";
 import { Workspace } from "./support/process.ts";
+import { mountTmpfs } from "./support/small_disk.ts";
 
 const DISK_BYTES = 4 * 1024 * 1024;
 
-Deno.test("a full disk refuses appends, serves reads, and takes appends again when there is room", async () => {
-  await Workspace.use(async (workspace) => {
-    const disk = workspace.path("disk");
-    await Deno.mkdir(disk);
-    if (!await mountSmallDisk(disk)) {
-      console.log("SKIPPED: mount (tmpfs) is not permitted here");
-      return;
-    }
-    try {
-      await fillAndFree(workspace, disk);
-    } finally {
-      await new Deno.Command("umount", { args: ["-l", disk] }).output();
-    }
-  });
-});
+testWith(
+  tmpfsMounts(),
+  "a full disk refuses appends, serves reads, and takes appends again when there is room",
+  async () => {
+    await Workspace.use(async (workspace) => {
+      const disk = workspace.path("disk");
+      await Deno.mkdir(disk);
+      await mountTmpfs(disk, DISK_BYTES);
+      try {
+        await fillAndFree(workspace, disk);
+      } finally {
+        await new Deno.Command("umount", { args: ["-l", disk] }).output();
+      }
+    });
+  },
+);
 
 async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
   const ballast = `${disk}/ballast`;
@@ -73,14 +76,7 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
   await restarted.end("SIGTERM");
 }
 
-async function mountSmallDisk(directory: string): Promise<boolean> {
-  const args = ["-t", "tmpfs", "-o", `size=${DISK_BYTES}`, "tmpfs", directory];
-  const { success } = await new Deno.Command("mount", { args }).output();
-  return success;
-}
-
 const library = buildFaultyMachine(Deno.makeTempDirSync());
-if (library === undefined) tellSkipped("tests/e2e/disk_full_test.ts: no gcc");
 
 /** An agent on a disk that the test commands. */
 async function withMachine(
@@ -112,11 +108,10 @@ async function withMachine(
   });
 }
 
-Deno.test({
-  name:
-    "a quota refuses appends, serves reads, and takes appends again when there is room",
-  ignore: library === undefined,
-  fn: async () => {
+testWith(
+  gcc(),
+  "a quota refuses appends, serves reads, and takes appends again when there is room",
+  async () => {
     await withMachine(async ({ machine, start, run }) => {
       const agent = await start();
       assert.equal((await run("produce", "before")).stdout, "0\n");
@@ -131,13 +126,12 @@ Deno.test({
       assert.equal(await agent.end("SIGTERM"), 0);
     });
   },
-});
+);
 
-Deno.test({
-  name:
-    "on a full disk that copies on write an agent goes on, starts again, and serves reads",
-  ignore: library === undefined,
-  fn: async () => {
+testWith(
+  gcc(),
+  "on a full disk that copies on write an agent goes on, starts again, and serves reads",
+  async () => {
     await withMachine(async ({ machine, start, run }) => {
       machine.set({ copiesOnWrite: true });
       const first = await start();
@@ -155,4 +149,4 @@ Deno.test({
       assert.equal(await second.end("SIGTERM"), 0);
     });
   },
-});
+);

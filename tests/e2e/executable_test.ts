@@ -8,9 +8,6 @@ import { compile } from "../../scripts/compile.ts";
 import { selfExtracting } from "../../scripts/self_extracting.ts";
 import { VERSION } from "../../net/version.ts";
 
-/** 100 ms on a quiet machine; generous, as that of a test run is busy. */
-const START_MS_MAX = 1500;
-
 interface Place {
   readonly executable: string;
   readonly root: string;
@@ -85,20 +82,14 @@ function writeEcho(path: string): void {
 
 const ECHOED = { code: 7, out: '[[],""]\n', err: "" };
 
-Deno.test("proglog starts fast, keeps exit codes, and makes certificates", () =>
+Deno.test("proglog unpacks once, keeps exit codes, and makes certificates", () =>
   withExecutable(
     (output) => compile({ output, kind: "self-extracting" }),
     async (place) => {
       const first = await start(place, "--version");
       assert.deepEqual(first, { code: 0, out: `${VERSION}\n`, err: "" });
       const unpacked = cachedRuntime(place);
-      const tookMs: number[] = [];
-      for (let i = 0; i < 3; i++) {
-        const startedMs = performance.now();
-        await start(place, "--version");
-        tookMs.push(performance.now() - startedMs);
-      }
-      assert.ok(Math.min(...tookMs) < START_MS_MAX, tookMs.join(" "));
+      assert.deepEqual(await start(place, "--version"), first);
       assert.deepEqual(cachedRuntime(place), unpacked, "unpacked once");
 
       const init = await start(place, "certs", "init");

@@ -1,22 +1,17 @@
-// deno-lint-ignore-file no-console
 /**
  * Agents and a stock Serf agent in one gossip cluster, encrypted with the key
  * of `certs init`: what each side shows of the other.
  */
 import assert from "node:assert/strict";
-import { hasSerf, SerfAgent } from "../support/serf_agent.ts";
+import { serf } from "../interop/programs.ts";
+import { testWith } from "../support/requirements.ts";
+import { SerfAgent } from "../support/serf_agent.ts";
 import { type AgentProcess, until, Workspace } from "./support/process.ts";
 
-const isThere = hasSerf();
-if (!isThere) {
-  console.error("SKIPPED: tests/e2e/gossip_test.ts needs `apt install serf`");
-}
-
-Deno.test({
-  name:
-    "`serf members` shows our agents with their rpc_addr, `proglog members` shows Serf's back, through failure and leave",
-  ignore: !isThere,
-  fn: () =>
+testWith(
+  serf(),
+  "`serf members` shows our agents with their rpc_addr, `proglog members` shows Serf's back, through failure and leave",
+  () =>
     Workspace.use(async (workspace) => {
       const first = await workspace.agent({ name: "node1" });
       const second = await workspace.agent({
@@ -37,7 +32,7 @@ Deno.test({
         await serf.kill();
       }
     }),
-});
+);
 
 interface Nodes {
   readonly first: AgentProcess;

@@ -9,11 +9,10 @@ import { allOf, testWith } from "../support/requirements.ts";
 import { CLIENT, DNS, Kubernetes } from "./support/kubernetes/cluster.ts";
 import { askLog } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
-import { Network, networkObstacle } from "./support/network.ts";
+import { isolatedNetwork, Network } from "./support/network.ts";
 import { readNode } from "./support/read_node.ts";
 import { until, Workspace } from "./support/process.ts";
 
-const FILE = "kubernetes_test.ts";
 const PODS = Array.from({ length: 5 }, (_, n) => `proglog-${n}`);
 /** Other tests load a cluster more; here the processor is for many starts. */
 const PAUSE_MS = 50;
@@ -24,29 +23,27 @@ const HOSTS = [
   "*.proglog-headless.default.svc.cluster.local",
 ];
 
-if (networkObstacle(FILE) === undefined) {
-  testWith(
-    allOf(helmProgram(), kubernetes(), etcd(), dnsmasq()),
-    "the chart under load: 1 pod, 5, 3, drained machines, an update, a broken one, a rollback; nothing is lost",
-    async () => {
-      await Network.use([DNS, CLIENT, ...PODS], async (network) => {
-        await Workspace.use(async (workspace) => {
-          const hosts = [...HOSTS, ...network.hosts];
-          const flags = hosts.flatMap((host) => ["--host", host]);
-          const renewed = await workspace.run(["certs", "renew", ...flags]);
-          assert.equal(renewed.code, 0, renewed.stderr);
-          await Kubernetes.use(workspace, network, async (kubernetes) => {
-            await kubernetes.createSecret(
-              "proglog-tls",
-              await credentials(workspace),
-            );
-            await operate(kubernetes);
-          });
+testWith(
+  allOf(isolatedNetwork(), helmProgram(), kubernetes(), etcd(), dnsmasq()),
+  "the chart under load: 1 pod, 5, 3, drained machines, an update, a broken one, a rollback; nothing is lost",
+  async () => {
+    await Network.use([DNS, CLIENT, ...PODS], async (network) => {
+      await Workspace.use(async (workspace) => {
+        const hosts = [...HOSTS, ...network.hosts];
+        const flags = hosts.flatMap((host) => ["--host", host]);
+        const renewed = await workspace.run(["certs", "renew", ...flags]);
+        assert.equal(renewed.code, 0, renewed.stderr);
+        await Kubernetes.use(workspace, network, async (kubernetes) => {
+          await kubernetes.createSecret(
+            "proglog-tls",
+            await credentials(workspace),
+          );
+          await operate(kubernetes);
         });
       });
-    },
-  );
-}
+    });
+  },
+);
 
 async function operate(kubernetes: Kubernetes): Promise<void> {
   await kubernetes.install({ replicas: 1 });

@@ -115,7 +115,8 @@ async function check(
   cluster: Cluster,
   logs: ReadonlyMap<string, Known | undefined>,
 ): Promise<void> {
-  const infos = await infosOf(clientOf(cluster));
+  await using anyNode = clientOf(cluster);
+  const infos = await infosOf(anyNode);
   for (const [name, known] of logs) {
     const info = infos.get(name);
     const bounds = info && [info.lowestOffset, info.nextOffset];
@@ -124,7 +125,7 @@ async function check(
   }
   const there = [...logs].filter(([, known]) => known !== undefined);
   for (const node of cluster.names) {
-    const client = clientOf(cluster, [node]);
+    await using client = clientOf(cluster, [node]);
     await together(READ_COUNT, async (n) => {
       const at = Math.floor(n * there.length / READ_COUNT);
       const [log, known] = there[at] ?? assert.fail("There are no logs");
@@ -139,7 +140,7 @@ Deno.test("agents: kill -9 while logs are made, trimmed and deleted by the thous
     const cluster = await Cluster.start(workspace, {
       args: () => ["--segment-bytes-max", "1MiB"],
     });
-    const client = clientOf(cluster);
+    await using client = clientOf(cluster);
     const logs = new Map<string, Known | undefined>();
     for (const kind of VICTIMS) {
       const from = logs.size;
@@ -171,7 +172,7 @@ Deno.test("agents: kill -9 while logs are made, trimmed and deleted by the thous
 Deno.test(`agents: ${AT_REST_COUNT} logs with a record each are there after all were killed and started again`, async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
-    const client = clientOf(cluster);
+    await using client = clientOf(cluster);
     const logs = new Map<string, Known>();
     await together(AT_REST_COUNT, async (n) => {
       const name = `many/${n}`;

@@ -3,6 +3,8 @@
  * makes, and in a pipe.
  */
 import assert from "node:assert/strict";
+import { scriptProgram } from "../interop/programs.ts";
+import { testWith } from "../support/requirements.ts";
 import { program, until, Workspace } from "./support/process.ts";
 
 /** To another screen, and back. */
@@ -38,54 +40,62 @@ async function inTerminal(
   return shown;
 }
 
-Deno.test("top redraws a terminal, ends on q, and leaves it as it was; a pipe gets it once", async () => {
-  await Workspace.use(async (workspace) => {
-    const { address } = await workspace.agent();
-    const piped = await workspace.run([
-      "top",
-      "--interval",
-      "50ms",
-      ...address,
-    ]);
-    assert.equal(piped.code, 0, piped.stderr);
-    assert.match(piped.stdout, /^ proglog top .* node1 leads/);
-    assert.ok(!piped.stdout.includes("\x1b"));
-    await inTerminal(
-      workspace,
-      // As of a terminal that was never told.
-      { args: ["top", ...address], size: "cols 0 rows 0" },
-      (shown) => until("it is drawn", () => shown().includes("q quit")),
-    );
-  });
-});
-
-Deno.test("status --watch fits a small terminal, goes on where nobody answers, and leaves what it saw last", async () => {
-  await Workspace.use(async (workspace) => {
-    const agent = await workspace.agent();
-    for (const log of ["a", "b", "c", "d", "e"]) {
-      const { code } = await workspace.run(
-        ["logs", "create", log, ...agent.address],
+testWith(
+  scriptProgram(),
+  "top redraws a terminal, ends on q, and leaves it as it was; a pipe gets it once",
+  async () => {
+    await Workspace.use(async (workspace) => {
+      const { address } = await workspace.agent();
+      const piped = await workspace.run([
+        "top",
+        "--interval",
+        "50ms",
+        ...address,
+      ]);
+      assert.equal(piped.code, 0, piped.stderr);
+      assert.match(piped.stdout, /^ proglog top .* node1 leads/);
+      assert.ok(!piped.stdout.includes("\x1b"));
+      await inTerminal(
+        workspace,
+        // As of a terminal that was never told.
+        { args: ["top", ...address], size: "cols 0 rows 0" },
+        (shown) => until("it is drawn", () => shown().includes("q quit")),
       );
-      assert.equal(code, 0);
-    }
-    const shown = await inTerminal(
-      workspace,
-      {
-        args: ["status", "--watch", ...agent.address],
-        size: "cols 80 rows 12",
-      },
-      async (shown) => {
-        await until("it is drawn", () => shown().includes("q quit"));
-        await agent.end("SIGKILL");
-        await until("it says so", () => shown().includes("NO ANSWER: "));
-      },
-    );
-    const [, first = ""] = shown.split(BEGIN);
-    const drawn = first.slice(0, first.indexOf("q quit"));
-    assert.match(drawn, /1 of 1 voters up/);
-    assert.match(drawn, /and more: proglog logs list/);
-    assert.equal(drawn.split("\r\n").length, 12);
-    const after = shown.slice(shown.lastIndexOf(END));
-    assert.match(after, /1 of 1 voters up/);
-  });
-});
+    });
+  },
+);
+
+testWith(
+  scriptProgram(),
+  "status --watch fits a small terminal, goes on where nobody answers, and leaves what it saw last",
+  async () => {
+    await Workspace.use(async (workspace) => {
+      const agent = await workspace.agent();
+      for (const log of ["a", "b", "c", "d", "e"]) {
+        const { code } = await workspace.run(
+          ["logs", "create", log, ...agent.address],
+        );
+        assert.equal(code, 0);
+      }
+      const shown = await inTerminal(
+        workspace,
+        {
+          args: ["status", "--watch", ...agent.address],
+          size: "cols 80 rows 12",
+        },
+        async (shown) => {
+          await until("it is drawn", () => shown().includes("q quit"));
+          await agent.end("SIGKILL");
+          await until("it says so", () => shown().includes("NO ANSWER: "));
+        },
+      );
+      const [, first = ""] = shown.split(BEGIN);
+      const drawn = first.slice(0, first.indexOf("q quit"));
+      assert.match(drawn, /1 of 1 voters up/);
+      assert.match(drawn, /and more: proglog logs list/);
+      assert.equal(drawn.split("\r\n").length, 12);
+      const after = shown.slice(shown.lastIndexOf(END));
+      assert.match(after, /1 of 1 voters up/);
+    });
+  },
+);

@@ -5,7 +5,9 @@
  */
 import { Chance } from "../net/http2/support/chance.ts";
 import { makeCorpus, runCase } from "../net/http2/support/fuzz.ts";
+import { threadCpuMs } from "../support/thread_cpu.ts";
 
+/** Processor time, so that other work on the machine does not count. */
 const CASE_MAX_MS = 1_000;
 const HEAP_MAX_BYTES = 512 * 1024 * 1024;
 
@@ -16,7 +18,7 @@ function replayCommand(seed: number): string {
 /** Runs `count` cases; throws with the replay command at the first that fails. */
 export function runFuzz(options: { seed: number; count: number }): void {
   const corpus = makeCorpus();
-  let startMs = performance.now();
+  let startMs = threadCpuMs();
   for (let place = 0; place < options.count; place++) {
     const seed = options.seed + place;
     try {
@@ -24,7 +26,7 @@ export function runFuzz(options: { seed: number; count: number }): void {
     } catch (cause) {
       throw new Error(`Fuzz case failed: ${replayCommand(seed)}`, { cause });
     }
-    const endMs = performance.now();
+    const endMs = threadCpuMs();
     if (endMs - startMs > CASE_MAX_MS) {
       throw new Error(`Fuzz case is too slow: ${replayCommand(seed)}`);
     }

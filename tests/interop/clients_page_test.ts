@@ -165,7 +165,12 @@ testWith(
       };
       const json = "application/json";
       const record = { value: btoa("hello") };
-      await ask("log.v1.Log/Produce", json, JSON.stringify({ record }));
+      const produced = await ask(
+        "log.v1.Log/Produce",
+        json,
+        JSON.stringify({ record }),
+      );
+      await produced.body?.cancel();
       const stop = JSON.stringify({ atEnd: "AT_END_STOP" });
       const read = await ask("log.v1.Log/ConsumeStream", json, stop);
       assert.match(await read.text(), /aGVsbG8=/);

@@ -1,13 +1,14 @@
 /**
  * The streams of HTTP judged by the protocol's own suite: on one agent, and on a
- * follower of three whose leader is killed meanwhile. What is left out has its
+ * follower of three after its leader was killed. What is left out has its
  * reason in LEFT_OUT.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Cluster } from "../e2e/support/cluster.ts";
-import { Workspace } from "../e2e/support/process.ts";
+import { until, Workspace } from "../e2e/support/process.ts";
 import { testWith } from "../support/requirements.ts";
+import { readTestCertificates } from "../support/test_certificates.ts";
 import { durableStreams } from "./programs.ts";
 
 const RUNNER = `
@@ -68,26 +69,87 @@ testWith(
 
 testWith(
   suite,
-  "Durable Streams 1.0: the same on a follower while the leader is killed",
+  "Durable Streams 1.0: the same on a follower after the leader is killed",
   () =>
     Workspace.use(async (workspace) => {
       const cluster = await Cluster.start(workspace, {
         args: () => PAGES,
       });
       const leader = await cluster.leader();
-      const other = cluster.names.find((name) => name !== leader) ?? "";
-      const address = `127.0.0.1:${cluster.agent(other).rpcPort}`;
-      const judging = judge(workspace, address);
-      await new Promise((resolve) => setTimeout(resolve, KILLED_AFTER_MS));
-      await cluster.agent(leader).end("SIGKILL");
-      const { failed, passed } = await judging;
+      const survivors = cluster.others(leader);
+      const addressOf = (name: string) =>
+        `127.0.0.1:${cluster.agent(name).rpcPort}`;
+      await appendDuringFailover(workspace, addressOf(survivors[0]!), () =>
+        cluster.agent(leader).end("SIGKILL"));
+      // The suite does not repeat a request that gets 503, so it needs a leader.
+      const [follower = ""] = cluster.others(
+        leader,
+        await cluster.leader(survivors),
+      );
+      const { failed, passed } = await judge(workspace, addressOf(follower));
       assert.deepEqual(failed, []);
       assert.ok(passed >= 250, `${passed} passed`);
     }),
 );
 
-/** In the middle of the suite, which takes a minute. */
-const KILLED_AFTER_MS = 10_000;
+/** The number of acknowledged appends before the kill, and again after it. */
+const APPENDS = 20;
+
+/**
+ * Appends numbered lines to a stream while the leader is killed. An append may get
+ * 503. Every acknowledged line must be in the stream, once and in order.
+ */
+async function appendDuringFailover(
+  workspace: Workspace,
+  address: string,
+  killLeader: () => Promise<unknown>,
+): Promise<void> {
+  const { root } = readTestCertificates(workspace.path("config"));
+  using client = Deno.createHttpClient({
+    cert: root.cert,
+    key: root.key,
+    caCerts: [root.ca],
+  });
+  const request = async (
+    method: string,
+    { body = null as string | null, query = "" } = {},
+  ) => {
+    const url = `https://${address}/v1/stream/failover${query}`;
+    const headers = { "content-type": "text/plain" };
+    const response = await fetch(url, { client, method, headers, body });
+    const { status, headers: head } = response;
+    return { status, head, text: await response.text() };
+  };
+  assert.equal((await request("PUT")).status, 201);
+  const acknowledged: string[] = [];
+  const uncertain = new Set<string>();
+  const appendMore = () => {
+    const goal = acknowledged.length + APPENDS;
+    return until(`${goal} appends are acknowledged`, async () => {
+      const line = `${acknowledged.length + uncertain.size}`;
+      const { status, text } = await request("POST", { body: `${line}\n` });
+      assert.ok(status === 204 || status === 503, `${status} ${text}`);
+      if (status === 204) acknowledged.push(line);
+      else uncertain.add(line);
+      return acknowledged.length === goal;
+    }, 60_000);
+  };
+  await appendMore();
+  await Promise.all([appendMore(), killLeader()]);
+  let content = "";
+  for (let offset = "-1", isComplete = false; !isComplete;) {
+    const { status, head, text } = await request("GET", {
+      query: `?offset=${offset}`,
+    });
+    assert.equal(status, 200, text);
+    content += text;
+    offset = head.get("stream-next-offset")!;
+    isComplete = head.has("stream-up-to-date");
+  }
+  const lines = content.trimEnd().split("\n");
+  assert.deepEqual(lines.filter((line) => !uncertain.has(line)), acknowledged);
+  assert.equal(new Set(lines).size, lines.length, "a line was appended twice");
+}
 
 async function judge(workspace: Workspace, address: string) {
   const others = `^(?!.*(?:${LEFT_OUT.join("|")}|${WAITS}))`;

@@ -13,6 +13,7 @@ import {
 } from "../../net/http2/mod.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { type Child, startChild } from "../support/child.ts";
+import { LINUX, testWith } from "../support/requirements.ts";
 import {
   makeTestCertificates,
   type TestCertificates,
@@ -117,10 +118,10 @@ async function settledMiB(bench: Bench): Promise<number> {
   return rssMiB(bench.server.pid);
 }
 
-Deno.test({
-  name: "a server lives through connects, kills and stalled readers",
-  ignore: Deno.build.os !== "linux",
-  fn: async (context) => {
+testWith(
+  LINUX,
+  "a server lives through connects, kills and stalled readers",
+  async (context) => {
     const certificates = makeTestCertificates();
     const server = await startChild(Deno.execPath(), {
       args: [
@@ -175,4 +176,4 @@ Deno.test({
     assert.deepEqual({ code, signal }, { code: 0, signal: null });
     certificates.remove();
   },
-});
+);

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { createClient } from "../../net/client/mod.ts";
 import { Workspace } from "../e2e/support/process.ts";
+import { LINUX, testWith } from "../support/requirements.ts";
 
 const CONNECTS = 5_000;
 const KILLED_CLIENTS = 300;
@@ -54,11 +55,10 @@ function rssMiB(pid: number): number {
   return Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1]) / 1024;
 }
 
-Deno.test({
-  name:
-    "an agent lives through connects, kills and stalled readers of HTTP/1.1",
-  ignore: Deno.build.os !== "linux",
-  fn: (t) =>
+testWith(
+  LINUX,
+  "an agent lives through connects, kills and stalled readers of HTTP/1.1",
+  (t) =>
     Workspace.use(async (workspace) => {
       const agent = await workspace.agent({ args: ["--insecure"] });
       const place = { hostname: agent.host, port: agent.rpcPort };
@@ -98,4 +98,4 @@ Deno.test({
       });
       assert.equal(await agent.end("SIGTERM"), 0);
     }),
-});
+);

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { isThere } from "../../net/os/files.ts";
-import { succeeds } from "../support/requirements.ts";
+import { LINUX, succeeds } from "../support/requirements.ts";
 import { THREAD_ID } from "../support/thread_id.ts";
 
 const GRPC_JS = ["@grpc/grpc-js@1.14.7", "@grpc/proto-loader@0.8.0"];
@@ -67,6 +67,32 @@ export function systemdAnalyze() {
     name: "systemd-analyze",
     isMet: succeeds("systemd-analyze", ["--version"]),
     remedy: "apt-get install systemd",
+  };
+}
+
+export function serf() {
+  return {
+    name: "serf",
+    isMet: succeeds("serf", ["version"]),
+    remedy: "apt-get install serf",
+  };
+}
+
+/** The compiler for `faulty_machine.c`, which builds only on Linux. */
+export function gcc() {
+  return {
+    name: "gcc on Linux",
+    isMet: LINUX.isMet && succeeds("gcc", ["--version"]),
+    remedy: "apt-get install gcc libc6-dev",
+  };
+}
+
+/** `script` of util-linux, which runs a command on a pseudo-terminal. */
+export function scriptProgram() {
+  return {
+    name: "script of util-linux",
+    isMet: succeeds("script", ["--version"]),
+    remedy: "apt-get install bsdutils",
   };
 }
 

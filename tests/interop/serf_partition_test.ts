@@ -5,8 +5,10 @@
  */
 import assert from "node:assert/strict";
 import { GossipProcess, type Table } from "../support/gossip_process.ts";
-import { hasSerf, SerfAgent, until } from "../support/serf_agent.ts";
+import { allOf, testWith } from "../support/requirements.ts";
+import { SerfAgent, until } from "../support/serf_agent.ts";
 import { THREAD_ID } from "../support/thread_id.ts";
+import { namespaces, serf } from "./programs.ts";
 
 const ID = `${THREAD_ID % 10_000}`;
 const LEFT = {
@@ -23,18 +25,10 @@ const SEED = `${LEFT.host}:7001`;
 const SERF_CONFIG = { reconnect_interval: "2s" };
 const STATE_CHANGE_MS = 60_000;
 
-const obstacle = findObstacle();
-if (obstacle !== undefined) {
-  const text = `SKIPPED: tests/interop/serf_partition_test.ts: ${obstacle}\n`;
-  Deno.stderr.writeSync(new TextEncoder().encode(text));
-}
-
-Deno.test({
-  name: `GossipNode: 3 + 3 nodes of both kinds are one table after a partition${
-    obstacle === undefined ? "" : ` (${obstacle})`
-  }`,
-  ignore: obstacle !== undefined,
-  async fn() {
+testWith(
+  allOf(serf(), namespaces()),
+  "GossipNode: 3 + 3 nodes of both kinds are one table after a partition",
+  async () => {
     makeNetwork();
     const cluster = new MixedCluster();
     try {
@@ -53,7 +47,7 @@ Deno.test({
       ip("netns", "del", RIGHT.namespace);
     }
   },
-});
+);
 
 class MixedCluster {
   readonly #ours = new Map<string, GossipProcess>();
@@ -152,16 +146,4 @@ function ip(...args: string[]): void {
   if (output.success) return;
   const reason = new TextDecoder().decode(output.stderr);
   throw new Error(`ip ${args.join(" ")}: ${reason}`);
-}
-
-function findObstacle(): string | undefined {
-  if (!hasSerf()) return "no serf";
-  try {
-    ip("netns", "add", `plog-t${ID}`);
-    ip("netns", "del", `plog-t${ID}`);
-    return undefined;
-  } catch (error) {
-    if (error instanceof Error) return "no network namespaces";
-    throw error;
-  }
 }

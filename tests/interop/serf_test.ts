@@ -1,26 +1,21 @@
 /**
  * Our gossip against Debian's `serf` 0.9.4, each side seen from the other. The
- * clusters run side by side: the first test starts them all, each test waits
- * for its own. Without `serf` every test is skipped by name.
+ * clusters run concurrently, and each is reported as a step.
  */
 import assert from "node:assert/strict";
 import { TIMINGS_LOCAL } from "../../core/swim/swim_timings.ts";
 import { SERF_TIMINGS } from "../../core/swim/serf/context.ts";
 import { Keyring } from "../../net/transport/gossip/keyring.ts";
 import { TestNode } from "../support/gossip_env.ts";
-import { hasSerf, SerfAgent, until } from "../support/serf_agent.ts";
+import { testWith } from "../support/requirements.ts";
+import { SerfAgent, until } from "../support/serf_agent.ts";
+import { serf } from "./programs.ts";
 
 const KEY = "aGVyZSBhcmUgdGhpcnR5LXR3byBieXRlcyBvZiBrZXk=";
 const OTHER_KEY = "YW5vdGhlciBrZXkgb2YgdGhpcnR5LXR3byBieXRlcyE=";
 const TAGS = { rpc_addr: "127.0.0.1:8400" };
 /** Two periods of probing, the longest suspicion (18 s), and a busy machine. */
 const FAILURE_KNOWN_MS = 30_000;
-
-const isThere = hasSerf();
-if (!isThere) {
-  const text = "SKIPPED: tests/interop/serf_test.ts needs `apt install serf`\n";
-  Deno.stderr.writeSync(new TextEncoder().encode(text));
-}
 
 const scenarios: { name: string; run: (cluster: Cluster) => Promise<void> }[] =
   [
@@ -60,36 +55,27 @@ const scenarios: { name: string; run: (cluster: Cluster) => Promise<void> }[] =
     { name: "a name that two live nodes have is reported", run: nameConflict },
   ];
 
-/** Started by the first test that runs; kept so that each awaits its own. */
-const runs = new Map<string, Promise<string>>();
-
-for (const { name } of scenarios) {
-  Deno.test({
-    name: isThere ? `GossipNode: ${name}` : `GossipNode: ${name} (no serf)`,
-    ignore: !isThere,
-    // The other clusters run on while one test ends.
-    sanitizeOps: false,
-    sanitizeResources: false,
-    async fn() {
-      if (runs.size === 0) startAll();
-      await runs.get(name);
-    },
-  });
-}
-
-function startAll(): void {
-  for (const { name, run } of scenarios) {
-    const cluster = new Cluster();
-    const done = run(cluster).then(
-      () => cluster.stop(),
-      async (cause) => {
-        throw new Error(await cluster.stop(), { cause });
-      },
-    );
-    // Its own test reports the failure, perhaps much later.
-    done.catch(() => undefined);
-    runs.set(name, done);
+testWith(serf(), "GossipNode interoperates with serf", async (t) => {
+  const outcomes = await Promise.allSettled(
+    scenarios.map(({ run }) => runScenario(run)),
+  );
+  for (const [index, outcome] of outcomes.entries()) {
+    await t.step(scenarios[index]!.name, () => {
+      if (outcome.status === "rejected") throw outcome.reason;
+    });
   }
+});
+
+async function runScenario(
+  run: (cluster: Cluster) => Promise<void>,
+): Promise<void> {
+  const cluster = new Cluster();
+  try {
+    await run(cluster);
+  } catch (cause) {
+    throw new Error(await cluster.stop(), { cause });
+  }
+  await cluster.stop();
 }
 
 class Cluster {

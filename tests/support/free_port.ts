@@ -3,6 +3,7 @@
  * above these to whoever asks for any: it would give one away that is meant for
  * another program.
  */
+import { randomInt } from "node:crypto";
 import { createServer } from "node:net";
 
 const PORTS = { from: 10_000, to: 32_000 };
@@ -10,8 +11,8 @@ const PORTS = { from: 10_000, to: 32_000 };
 /** A port that is free now. */
 export async function freePort(): Promise<number> {
   for (;;) {
-    const port = PORTS.from +
-      Math.floor(Math.random() * (PORTS.to - PORTS.from));
+    // Not seeded: tests that run at the same time must choose different ports.
+    const port = randomInt(PORTS.from, PORTS.to);
     if (await isFree(port)) return port;
   }
 }

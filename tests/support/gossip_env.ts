@@ -30,7 +30,10 @@ export class TestNode {
   readonly node: GossipNode;
   readonly #waiters = new Set<() => void>();
 
-  constructor(options: Partial<GossipOptions> & { name: string }) {
+  constructor(
+    options: Partial<GossipOptions> & { name: string },
+    environment = realEnvironment,
+  ) {
     this.node = new GossipNode(
       {
         bindAddr: "127.0.0.1:0",
@@ -39,7 +42,7 @@ export class TestNode {
         serfTimings: SERF_TIMINGS,
         ...options,
       },
-      realEnvironment,
+      environment,
       (event) => {
         this.events.push(event);
         for (const wake of this.#waiters) wake();

@@ -8,17 +8,6 @@ export interface SerfMemberLine {
   readonly tags: Readonly<Record<string, string>>;
 }
 
-/** Whether the `serf` command is installed. */
-export function hasSerf(): boolean {
-  try {
-    return new Deno.Command("serf", { args: ["version"], stdout: "null" })
-      .outputSync().success;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound) return false;
-    throw error;
-  }
-}
-
 /** No serf command takes longer; one that does has failed. */
 const COMMAND_S = 20;
 

@@ -37,11 +37,6 @@ export class MixedLoad {
     );
   }
 
-  /** The longest that any writer went without an acknowledgement since then. */
-  longestPauseMs(sinceMs: number): number {
-    return Math.max(...this.#writers.map((one) => one.longestPauseMs(sinceMs)));
-  }
-
   /** Every node and reader has each acknowledged record once, in order. */
   async check(cluster: Cluster): Promise<void> {
     const acknowledged = await Promise.all(
@@ -63,21 +58,12 @@ export class MixedLoad {
 class Writer {
   readonly acknowledged: { value: string; offset: number }[] = [];
   failure: unknown;
-  readonly #answeredMs: number[] = [];
   readonly #work: Promise<void>;
   #isFinished = false;
 
   constructor(client: ProglogClient, name: string) {
     this.#work = this.#write(client, name)
       .catch((error) => void (this.failure = error));
-  }
-
-  longestPauseMs(sinceMs: number): number {
-    const times = [...this.#answeredMs, performance.now()]
-      .filter((atMs) => atMs > sinceMs);
-    return Math.max(
-      ...times.map((atMs, n) => atMs - (times[n - 1] ?? sinceMs)),
-    );
   }
 
   async finish() {
@@ -93,7 +79,6 @@ class Writer {
       const value = `${name}-${n}`;
       producer.send(value).then(({ offset }) => {
         this.acknowledged.push({ value, offset });
-        this.#answeredMs.push(performance.now());
       }, (error) => this.failure ??= error);
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
       await producer.room();

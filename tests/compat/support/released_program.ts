@@ -19,8 +19,8 @@ import {
   releasedSources,
   RELEASES,
 } from "../../../scripts/released.ts";
-import { tellSkipped } from "../../e2e/support/network.ts";
 import { programIn } from "../../e2e/support/process.ts";
+import { testWith } from "../../support/requirements.ts";
 
 type ClientModule = typeof import("../../../net/client/mod.ts");
 
@@ -62,9 +62,12 @@ export function testWithRelease(
   run: ReleaseTest,
 ): void {
   const release = findRelease(version);
-  const ignore = !available.has(release);
-  if (ignore) tellSkipped(`${name}: ${missingHistory(release)}`);
-  Deno.test({ name, ignore, fn: (test) => run(getRelease(version), test) });
+  const history = {
+    name: `the sources of version ${version}`,
+    isMet: available.has(release),
+    remedy: "git fetch --unshallow",
+  };
+  testWith(history, name, (test) => run(getRelease(version), test));
 }
 
 /** Declares a test for each release, with the version appended to its name. */

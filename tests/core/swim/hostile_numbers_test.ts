@@ -24,10 +24,11 @@ import {
 } from "../../../core/swim/wire/serf_messages.ts";
 import { encodeTags } from "../../../core/swim/wire/tags.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { SEED } from "../../support/seed.ts";
+import { threadCpuMs } from "../../support/thread_cpu.ts";
 import { addressOf, SCRIPT_WALL_MS, ScriptedNode } from "./scripted_node.ts";
 
 const U32_MAX = 2 ** 32 - 1;
-const SEED = Number(Deno.env.get("SWIM_SEED") ?? 1);
 const QUERY = {
   lamportTime: 5,
   id: 7,
@@ -152,12 +153,12 @@ Deno.test("a query's expression that runs away elsewhere holds nobody up", () =>
       .text("Expr").text(expression).finish();
     return body;
   };
-  const startMs = performance.now();
+  const startMs = threadCpuMs();
   for (const expression of [".?".repeat(50) + "Z", "(.|.)".repeat(20) + "Z"]) {
     const query = { ...QUERY, filters: [filter(expression)] };
     node.receive("b", encodeUserPacket(encodeQuery(query)));
   }
-  assert.ok(performance.now() - startMs < 200);
+  assert.ok(threadCpuMs() - startMs < 1_000);
 });
 
 Deno.test("a member whose name is not what it looks like is not taken in", () => {
@@ -181,7 +182,7 @@ Deno.test("30,000 messages of extreme numbers end nothing, and all can be outdon
     node.serf.takeWork();
     node.serf.takeEvents();
   }
-  assert.equal(statusIn(node, "a"), "alive", `SWIM_SEED=${SEED}`);
+  assert.equal(statusIn(node, "a"), "alive", `TEST_SEED=${SEED}`);
   const wallMs = SCRIPT_WALL_MS + node.nowMs;
   const highest = incarnationMax(wallMs, "alive");
   for (const line of node.swimTable()) {

@@ -1,7 +1,7 @@
 /**
  * Bytes of an enemy: mutated packets and streams into a running core. Nothing
  * throws, nothing grows without bound, no input takes long. A quick number by
- * default; `SWIM_FUZZ=full` takes a million. `SWIM_SEED` replays a run.
+ * default; `SWIM_FUZZ=full` takes a million. `TEST_SEED` replays a run.
  */
 import assert from "node:assert/strict";
 import type { Random } from "../../../core/env.ts";
@@ -31,10 +31,11 @@ import {
 import { encodeTags } from "../../../core/swim/wire/tags.ts";
 import { MEMBERS_MAX } from "../../../core/swim/swim_limits.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { SEED } from "../../support/seed.ts";
+import { threadCpuMs } from "../../support/thread_cpu.ts";
 import { addressOf, ScriptedNode } from "./scripted_node.ts";
 
 const isFull = Deno.env.get("SWIM_FUZZ") === "full";
-const SEED = Number(Deno.env.get("SWIM_SEED") ?? 1);
 const PACKETS = isFull ? 1_000_000 : 20_000;
 const STREAMS = isFull ? 200_000 : 4000;
 const INPUT_MS_MAX = 500;
@@ -303,11 +304,11 @@ function mutateOnce(
 }
 
 function timed(action: () => void): number {
-  const startedAtMs = performance.now();
+  const startedAtMs = threadCpuMs();
   action();
-  return performance.now() - startedAtMs;
+  return threadCpuMs() - startedAtMs;
 }
 
 function fail(input: Uint8Array, what: string): never {
-  throw new Error(`SWIM_SEED=${SEED}: ${what}: ${input.toHex()}`);
+  throw new Error(`TEST_SEED=${SEED}: ${what}: ${input.toHex()}`);
 }

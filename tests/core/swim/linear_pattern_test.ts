@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { compileLinear } from "../../../core/swim/serf/linear_pattern.ts";
 import { fc } from "../../support/property.ts";
+import { threadCpuMs } from "../../support/thread_cpu.ts";
 
 Deno.test("compileLinear() fits what the language's own engine fits", () => {
   const atom = fc.constantFrom(
@@ -55,9 +56,9 @@ Deno.test("compileLinear() takes milliseconds for what runs away elsewhere", () 
     "a*".repeat(60) + "Z",
   ];
   for (const source of hostile) {
-    const startMs = performance.now();
+    const startMs = threadCpuMs();
     assert.equal(compileLinear(source)?.test(text), false, source);
-    const ms = performance.now() - startMs;
-    assert.ok(ms < 100, `${source} took ${ms} ms`);
+    const ms = threadCpuMs() - startMs;
+    assert.ok(ms < 1_000, `${source} took ${ms} ms`);
   }
 });

@@ -27,8 +27,9 @@ export class Machines {
     await installProgram(dist);
     const lab = spawnLab([dist, DEPLOY, ...names]);
     const machines = new Machines(lab);
+    const reader = lab.stdout.getReader();
     try {
-      const { value } = await lab.stdout.getReader().read();
+      const { value } = await reader.read();
       assert.equal(text.decode(value), "ready\n");
       await test(machines);
     } catch (error) {
@@ -37,6 +38,7 @@ export class Machines {
     } finally {
       await lab.stdin.close();
       await lab.status;
+      await reader.cancel();
       for (const { ended } of machines.#started) await ended;
       await Deno.remove(dist, { recursive: true });
     }

@@ -1,9 +1,9 @@
 /**
  * A network namespace for each agent, all on one bridge. The machine has a cable
  * to the bridge too: a test and its clients reach every agent, also when the
- * agents do not reach each other. Needs root, `ip` and `nft`; delay needs `tc`
- * with netem.
+ * agents do not reach each other. Needs root, `ip` and `nft`.
  */
+import { type Requirement, succeeds } from "../../support/requirements.ts";
 import type { Place } from "./cluster.ts";
 import { THREAD_ID } from "../../support/thread_id.ts";
 
@@ -12,7 +12,6 @@ const SUBNET = `10.79.${THREAD_ID % 250}`;
 const HUB = `plog-h${ID}`;
 const OUTSIDE = `plog-o${ID}`;
 const TABLE = "plog";
-const utf8 = new TextEncoder();
 
 /** How many addresses a node can have, one after another. */
 const ADDRESSES_COUNT = 4;
@@ -107,14 +106,6 @@ export class Network {
     }
   }
 
-  /** Answers whether this kernel can. */
-  delay(name: string, ms: number): boolean {
-    const { namespace = "" } = this.place(name);
-    const netem = ["netem", "delay", `${ms}ms`, `${ms / 2}ms`];
-    const tc = ["qdisc", "add", "dev", "eth0", "root", ...netem];
-    return run("ip", ["netns", "exec", namespace, "tc", ...tc]).success;
-  }
-
   /** All that was cut and lost works again. */
   heal(): void {
     for (const name of this.#names) {
@@ -183,35 +174,23 @@ function configOf({ namespace = "" }: Place): string {
   return `/etc/netns/${namespace}`;
 }
 
-/** Why there can be no network here; says so by the name of the test's file. */
-export function networkObstacle(file: string): string | undefined {
-  const obstacle = findObstacle();
-  if (obstacle !== undefined) tellSkipped(`${file}: ${obstacle}`);
-  return obstacle;
+/** The programs and privileges that `Network` needs. */
+export function isolatedNetwork(): Requirement {
+  return {
+    name: "network namespaces with nftables",
+    isMet: canFilterPackets(),
+    remedy: "run the test as root, apt-get install iproute2 nftables",
+  };
 }
 
-export function tellSkipped(what: string): void {
-  Deno.stderr.writeSync(utf8.encode(`SKIPPED: ${what}\n`));
-}
-
-function findObstacle(): string | undefined {
+function canFilterPackets(): boolean {
   const namespace = `plog-t${ID}`;
-  try {
-    ip("netns", "add", namespace);
-  } catch (error) {
-    if (error instanceof Error) return "no network namespaces";
-    throw error;
-  }
-  try {
-    nft(namespace, ["add", "table", "ip", TABLE]);
-    nft(namespace, ["add", "table", "netdev", TABLE]);
-    return undefined;
-  } catch (error) {
-    if (error instanceof Error) return "no nft";
-    throw error;
-  } finally {
-    ip("netns", "del", namespace);
-  }
+  if (!succeeds("ip", ["netns", "add", namespace])) return false;
+  const addTable = ["netns", "exec", namespace, "nft", "add", "table"];
+  const hasNft = ["ip", "netdev"]
+    .every((family) => succeeds("ip", [...addTable, family, TABLE]));
+  ip("netns", "del", namespace);
+  return hasNft;
 }
 
 function ip(...args: string[]): void {

@@ -257,17 +257,6 @@ export async function until(
   }
 }
 
-const TRIES_COUNT = 3;
-
-/** For what a busy machine can spoil, but not each time: one try in three is good. */
-export async function onceInThree(
-  what: string,
-  isGood: () => Promise<boolean>,
-): Promise<void> {
-  for (let n = 0; n < TRIES_COUNT; n++) if (await isGood()) return;
-  throw new Error(`In ${TRIES_COUNT} tries never: ${what}`);
-}
-
 /** The command line of the program under test. */
 export function program(): string[] {
   const executable = Deno.env.get("PROGLOG_BIN");

@@ -1,18 +1,16 @@
-/** A file system of few bytes, for tests of full disks. */
-const utf8 = new TextEncoder();
+/** A small file system for tests of full disks. Callers require `tmpfsMounts()`. */
 
-/** Answers false, and says so by name, where mounting is not permitted. */
-export async function mountSmallDisk(
+/** Mounts a tmpfs of the given size, or throws. */
+export async function mountTmpfs(
   directory: string,
   sizeBytes: number,
-): Promise<boolean> {
+): Promise<void> {
   const args = ["-t", "tmpfs", "-o", `size=${sizeBytes}`, "tmpfs", directory];
-  const { success } = await new Deno.Command("mount", { args }).output();
-  if (!success) {
-    const text = "SKIPPED: tests/e2e/cluster_disk_full_test.ts: no mounts\n";
-    Deno.stderr.writeSync(utf8.encode(text));
-  }
-  return success;
+  const { success, stderr } = await new Deno.Command("mount", { args })
+    .output();
+  if (success) return;
+  const reason = new TextDecoder().decode(stderr);
+  throw new Error(`Cannot mount a tmpfs on ${directory}: ${reason}`);
 }
 
 export async function unmount(directory: string): Promise<void> {

@@ -75,7 +75,8 @@ Deno.test("a second reader waits, and takes over where the first one ends", asyn
     await produce(client(), 3);
     const cursor = "billing";
     const first = client();
-    const records = first.subscribe({ cursor, clientId: "ann" });
+    const leaseMs = 120_000;
+    const records = first.subscribe({ cursor, clientId: "ann", leaseMs });
     const iterator = records[Symbol.asyncIterator]();
     const { value } = await iterator.next() as { value: SubscribedRecord };
     assert.equal(value.offset, 0);
@@ -93,7 +94,10 @@ Deno.test("a second reader waits, and takes over where the first one ends", asyn
     const killedMs = performance.now();
     await first.close();
     assert.deepEqual(await second, ["r1", "r2"]);
-    assert.ok(performance.now() - killedMs < 5_000);
+    assert.ok(
+      performance.now() - killedMs < leaseMs / 2,
+      "the lease had to expire",
+    );
     await iterator.return?.(undefined).catch(() => undefined);
   });
 });

@@ -189,6 +189,7 @@ Deno.test("work(): the jobs of a worker that is gone go to another one", async (
     // As if its process had ended.
     await gone.close();
     assert.deepEqual(await runUntil(client(), { count: 1 }), ["a 2"]);
+    await first.close();
   });
 });
 

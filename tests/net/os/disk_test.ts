@@ -8,7 +8,8 @@ import { DEFAULT_LOG_ID, logIndex, offset, term } from "../../../core/ids.ts";
 import { Log } from "../../../core/log/log.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { createDisk } from "../../../net/os/disk.ts";
-import { createRandom } from "../../../net/os/random.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
+import { SEED } from "../../support/seed.ts";
 
 async function inDirectory(
   run: (directory: string) => Promise<void> | void,
@@ -152,7 +153,7 @@ Deno.test("Log works on the real disk and is found again", async () => {
   await inDirectory(async (root) => {
     const options = {
       disk: createDisk(),
-      random: createRandom(),
+      random: new SeededRandom(SEED),
       directory: `${root}/log`,
       config: { segmentBytesMax: 564 },
     };

@@ -3,24 +3,22 @@ import {
   buildFaultyMachine,
   FaultyMachine,
 } from "../../campaign/faulty_machine.ts";
+import { gcc } from "../../interop/programs.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { testWith } from "../../support/requirements.ts";
 
 const MODULE = new URL("../../../net/os/files.ts", import.meta.url).href;
 const directory = Deno.makeTempDirSync({ prefix: "proglog-files-" });
 const library = buildFaultyMachine(directory);
-if (library === undefined) {
-  console.log("SKIPPED: tests/net/os/files_test.ts: no gcc");
-}
 
 addEventListener("unload", () => {
   Deno.removeSync(directory, { recursive: true });
 });
 
-Deno.test({
-  name:
-    "writeAtomically() leaves whole files after a loss of power, and removeFile() none of the old ones",
-  ignore: library === undefined,
-  fn: () => {
+testWith(
+  gcc(),
+  "writeAtomically() leaves whole files after a loss of power, and removeFile() none of the old ones",
+  () => {
     for (let seed = 1; seed <= 5; seed++) {
       const machine = new FaultyMachine({
         library: library ?? "",
@@ -51,4 +49,4 @@ Deno.test({
       assert.deepEqual(names.sort(), ["cert", "key"]);
     }
   },
-});
+);

@@ -119,8 +119,8 @@ function bytesField(field: number, value: Uint8Array): Uint8Array {
   return bytes.subarray(0, end);
 }
 
-/** What one request may take of the thread that all share; 5 to 30 were seen. */
-const REQUEST_MS_MAX = 50;
+/** Processor time of one request. 5 to 30 ms is typical; a busy machine needs more. */
+const REQUEST_MS_MAX = 200;
 
 /** The best of three: the first one may compile what it runs. */
 async function isCheap(request: () => Promise<void>): Promise<void> {

@@ -40,8 +40,8 @@ async function makeConsumers() {
 
 /** Lets what is written be applied; "waits" while it has no lease. */
 async function stateOf(granted: Promise<number>): Promise<number | "waits"> {
-  const later = new Promise<"waits">((go) => setTimeout(() => go("waits"), 50));
-  return await Promise.race([granted, later]);
+  await new Promise((resolve) => setTimeout(resolve, 50));
+  return await Promise.race([granted, "waits" as const]);
 }
 
 Deno.test("what the last reader did counts, also where it was not written yet", async () => {

@@ -23,11 +23,11 @@ Deno.test("streams by HTTP", async (t) => {
           status: response.status,
           head: response.headers,
           url,
-          response,
+          text: await response.text(),
         };
       };
       const textOf = async (name: string) =>
-        await (await ask("GET", `${name}?offset=-1`)).response.text();
+        (await ask("GET", `${name}?offset=-1`)).text;
 
       await t.step(
         "a new stream has the address by which it was made",
@@ -58,8 +58,8 @@ Deno.test("streams by HTTP", async (t) => {
         "an expiry date that does not exist is rejected",
         async () => {
           const headers = { "stream-expires-at": "2099-02-30T00:00:00Z" };
-          const { status, response } = await ask("PUT", "late", { headers });
-          assert.match(await response.text(), /no such date: 2099-02-30/);
+          const { status, text } = await ask("PUT", "late", { headers });
+          assert.match(text, /no such date: 2099-02-30/);
           assert.equal(status, 400);
         },
       );
@@ -74,7 +74,6 @@ Deno.test("streams by HTTP", async (t) => {
         "a tag is known again in a list, and when it became weak",
         async () => {
           const first = await ask("GET", "a");
-          await first.response.body?.cancel();
           const tag = first.head.get("etag");
           for (const known of [tag, `W/${tag}`, `"x", W/${tag}`, "*"]) {
             const headers = { "if-none-match": known ?? "" };
@@ -95,14 +94,14 @@ Deno.test("streams by HTTP", async (t) => {
           const headers = { ...TEXT, "stream-forked-from": "/v1/stream/a" };
           const fork = await ask("PUT", "fork", { headers });
           assert.equal(fork.status, 501);
-          assert.match(await fork.response.text(), /no forks/);
+          assert.match(fork.text, /no forks/);
           assert.equal((await ask("HEAD", "fork")).status, 404);
           const subscription = await ask("PUT", "__ds/subscriptions/s1", {
             headers: JSON_TYPE,
             body: "{}",
           });
           assert.equal(subscription.status, 501);
-          assert.match(await subscription.response.text(), /no subscriptions/);
+          assert.match(subscription.text, /no subscriptions/);
         },
       );
 

@@ -47,6 +47,7 @@ async function huntBySeeds(
     throw new Error(`${simulator} did not find ${name} in ${seedsMax} seeds`);
   }
   const { seed, message } = found;
+  rejectBrokenMutant(name, message);
   const clean = await seek(ROOT, { ...hunter, from: seed, to: seed });
   if (clean !== null) {
     throw new Error(
@@ -63,7 +64,8 @@ async function huntByTest(
 ): Promise<string> {
   const args = ["test", "-A", "--no-check", "--reporter=dot"];
   const planted = [...args, "--fail-fast", join(tree, file)];
-  const { success } = await runDeno(tree, planted);
+  const { success, text } = await runDeno(tree, planted);
+  rejectBrokenMutant(name, text);
   if (success) throw new Error(`${file} did not find ${name}`);
   let clean = cleanRuns.get(file);
   if (clean === undefined) {
@@ -71,8 +73,21 @@ async function huntByTest(
       .then(({ success }) => success);
     cleanRuns.set(file, clean);
   }
-  if (await clean) return file;
+  const [, test = "no test finished"] =
+    /^ FAILURES \n\n(.*?)(?: => |$)/m.exec(text) ?? [];
+  if (await clean) return `${file}: ${test.slice(0, WORDS_MAX)}`;
   throw new Error(`${file} blames ${name} for what is there without it`);
+}
+
+/** A mutant that does not load, or uses an unknown name, fails every test. */
+function rejectBrokenMutant(name: string, output: string): void {
+  const [error] =
+    /(Module not found|SyntaxError|ReferenceError|is not defined).*/.exec(
+      output,
+    ) ?? [];
+  if (error !== undefined) {
+    throw new Error(`${name} is not valid code: ${error}`);
+  }
 }
 
 async function seek(tree: string, task: Task): Promise<Found | null> {
@@ -92,9 +107,10 @@ async function runDeno(
     args: [...args],
     cwd: tree,
     stdin: "null",
-    env: { NO_COLOR: "1" },
+    // The default seed, so that a mutant is caught on every run or on none.
+    env: { NO_COLOR: "1", TEST_SEED: "" },
     signal: AbortSignal.timeout(SEEK_MS_MAX),
   }).output();
   const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
-  return { success, text: success ? decode(stdout) : decode(stderr) };
+  return { success, text: decode(stdout) + (success ? "" : decode(stderr)) };
 }

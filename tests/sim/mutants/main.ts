@@ -1,26 +1,44 @@
 /**
- * `deno task sim:mutants [--every N] [NAME...]` hunts the named planted bugs, or each
- * Nth of all, and prints which test found each. Fails when one was not found.
+ * `deno task sim:mutants [--shard INDEX/COUNT] [NAME...]` checks that the tests catch
+ * the mutants, and prints which test caught each. It runs all mutants, the named
+ * ones, or every COUNT-th starting at INDEX (from 1). It fails if one survives.
  */
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
+import { takeShard } from "../../../scripts/test_plan.ts";
 import { MUTANTS } from "./all.ts";
 import { type CleanRuns, huntMutant } from "./hunt.ts";
 import type { Mutant } from "./mutant.ts";
 
-const { values: { every }, positionals: names } = parseArgs({
-  options: { every: { type: "string", default: "1" } },
+const { values, positionals: names } = parseArgs({
+  options: { shard: { type: "string", default: "1/1" } },
   allowPositionals: true,
 });
-const wanted = MUTANTS.filter(({ name }, index) =>
-  names.length === 0 ? index % Number(every) === 0 : names.includes(name)
-);
+const wanted = names.length > 0
+  ? names.map(findMutant)
+  : takeShard(MUTANTS, parseShard(values.shard));
 const queue = [...wanted];
 const cleanRuns: CleanRuns = new Map();
 const workers = Array.from({ length: 2 }, () => work());
 const failed = (await Promise.all(workers)).flat();
 console.log(`${wanted.length - failed.length} passed, ${failed.length} failed`);
 Deno.exit(failed.length === 0 && wanted.length > 0 ? 0 : 1);
+
+function findMutant(name: string): Mutant {
+  const mutant = MUTANTS.find((mutant) => mutant.name === name);
+  if (mutant === undefined) throw new Error(`Unknown mutant "${name}"`);
+  return mutant;
+}
+
+function parseShard(text: string): { index: number; count: number } {
+  const [index = NaN, count = NaN] = text.split("/").map(Number);
+  if (/^\d+\/\d+$/.test(text) && index >= 1 && index <= count) {
+    return { index: index - 1, count };
+  }
+  throw new Error(
+    `Invalid --shard "${text}": expected INDEX/COUNT, as in 1/16`,
+  );
+}
 
 async function work(): Promise<readonly string[]> {
   const failed: string[] = [];

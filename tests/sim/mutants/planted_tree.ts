@@ -7,7 +7,16 @@ import { dirname, join } from "node:path";
 import type { Edit, Mutant } from "./mutant.ts";
 
 export const ROOT = join(import.meta.dirname ?? ".", "..", "..", "..");
-const LINKED = ["core", "net", "tests", "deno.json", "deno.lock"];
+const LINKED = [
+  "certs",
+  "cli",
+  "core",
+  "net",
+  "scripts",
+  "tests",
+  "deno.json",
+  "deno.lock",
+];
 
 /** Returns the path of the tree. Throws when a text is not there exactly once. */
 export function plantTree({ name, edits }: Mutant): string {

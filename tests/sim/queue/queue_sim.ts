@@ -40,7 +40,7 @@ export async function runQueueSeed(seed: number): Promise<Sights> {
     await sim.run();
     return sim.sights;
   } catch (error) {
-    const replay = `QUEUE_SIM_SEED=${seed} replays it`;
+    const replay = `TEST_SEED=${seed} replays it`;
     throw new Error(`Queue seed ${seed}, ${replay}: ${error}`, {
       cause: error,
     });

@@ -1,13 +1,12 @@
 import assert from "node:assert/strict";
+import { SEED } from "../../support/seed.ts";
 import { runQueueSeed, type Sights } from "./queue_sim.ts";
 
 const SEEDS = Number(Deno.env.get("QUEUE_SIM_SEEDS") ?? 15);
-const REPLAYED = Deno.env.get("QUEUE_SIM_SEED");
 
 Deno.test("a queue: every job ends once, alone of its key, whatever workers and leaders do", async () => {
-  if (REPLAYED !== undefined) return void await runQueueSeed(Number(REPLAYED));
   const seen: Sights = { leaders: 0, deaths: 0, hangs: 0, letters: 0 };
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (let seed = SEED; seed < SEED + SEEDS; seed++) {
     const sights = await runQueueSeed(seed);
     seen.leaders += sights.leaders;
     seen.deaths += sights.deaths;

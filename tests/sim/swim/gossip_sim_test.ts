@@ -1,16 +1,16 @@
 /**
  * Clusters in virtual time. Sizes are for a quick run; `SWIM_SIM=full` takes
  * those of docs/protocols.md: an hour of 100 nodes, and 1,000 nodes.
- * `SWIM_SEED=7` replays a seed that a failure has printed.
+ * `TEST_SEED=7` replays a seed that a failure has printed.
  */
 import assert from "node:assert/strict";
 import { TIMINGS_LAN } from "../../../core/swim/swim_timings.ts";
 import { suspicionMinMs } from "../../../core/swim/suspicion.ts";
 import { transmissionsMax } from "../../../core/swim/broadcast_queue.ts";
+import { REPLAY_HINT, SEED } from "../../support/seed.ts";
 import { GossipSim, type SimNode, type SimOptions } from "./gossip_sim.ts";
 
 const isFull = Deno.env.get("SWIM_SIM") === "full";
-const SEED = Number(Deno.env.get("SWIM_SEED") ?? 1);
 const LOSSY_MINUTES = isFull ? 60 : 4;
 const CROWD = isFull ? 1000 : 120;
 const LOSSY_COUNT = isFull ? 100 : 50;
@@ -30,7 +30,7 @@ function simTest(
         `${name}: ${figures} (seed ${SEED}, ${sim.packets} packets, ${tookMs} ms)`,
       );
     } catch (cause) {
-      throw new Error(`Replay with SWIM_SEED=${SEED}`, { cause });
+      throw new Error(REPLAY_HINT, { cause });
     } finally {
       await sim.stop();
     }

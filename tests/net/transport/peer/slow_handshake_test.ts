@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { identityOf } from "../../../../net/auth/subject.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
-import { createRandom } from "../../../../net/os/random.ts";
 import { listen, listenerLimits } from "../../../../net/transport/listener.ts";
 import {
   LANES,
@@ -10,7 +9,9 @@ import {
 } from "../../../../net/transport/peer/link_limits.ts";
 import { PeerLinks } from "../../../../net/transport/peer/peer_links.ts";
 import { PROTOCOL_RAFT } from "../../../../net/transport/types.ts";
+import { SeededRandom } from "../../../sim/world/random.ts";
 import { Relay } from "../../../support/relay.ts";
+import { SEED } from "../../../support/seed.ts";
 import { makeTestCertificates } from "../../../support/test_certificates.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
@@ -28,7 +29,7 @@ Deno.test("a handshake that takes longer than a connect is waited for, and not b
   });
   const options = {
     tls: () => material.peer,
-    random: createRandom(),
+    random: new SeededRandom(SEED),
     onMessage: nothing,
     onEnded: nothing,
     onNotice: nothing,

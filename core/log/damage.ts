@@ -32,8 +32,8 @@ export interface DamagedRange {
    * where a header is damaged too.
    */
   readonly ends: ReadonlyMap<LogId, number> | undefined;
-  /** False if intact headers show that no entry of the range is a command. */
-  readonly mayHoldCommand: boolean;
+  /** False if intact headers show that no entry is a command; default true. */
+  readonly mayHoldCommand?: boolean;
   readonly reason: string;
 }
 

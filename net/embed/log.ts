@@ -6,6 +6,7 @@
  */
 import { encodeRecords as encode } from "../../core/log/record.ts";
 import { newRecordsOf, type RecordInput } from "../../core/log/record_input.ts";
+import { createDisk as createOsDisk, type OsDisk } from "../os/disk.ts";
 
 export { DEFAULT_LOG_ID, logIndex, offset, term } from "../../core/ids.ts";
 export { Log } from "../../core/log/log.ts";
@@ -16,8 +17,12 @@ export type {
   RecordInput,
 } from "../../core/log/record_input.ts";
 export { isProglogError, ProglogError } from "../../core/errors.ts";
-export { createDisk } from "../os/disk.ts";
 export { createRandom } from "../os/random.ts";
+
+/** Returns the disk of this machine, for `Log.open`. */
+export function createDisk(): OsDisk {
+  return createOsDisk();
+}
 
 /** The bytes of records, for `Log.append`. Throws `invalid_argument`. */
 export function encodeRecords(

@@ -194,7 +194,7 @@ export class SegmentReclaimer {
   /** Whether the damaged entries are known to hold only records that are deleted. */
   get #isDamageDead(): boolean {
     const { sections: { logs }, repair } = this.#parts;
-    return repair.unread.ranges.every(({ mayHoldCommand, ends = [] }) =>
+    return repair.unread.ranges.every(({ mayHoldCommand = true, ends = [] }) =>
       !mayHoldCommand &&
       [...ends].every(([id, end]) => end <= (logs.startOffset(id) ?? 0))
     );

@@ -129,7 +129,7 @@ export class OpenEntries {
   pass(range: DamagedRange, ends: KnownEnds | undefined): void {
     const { lastIndex, termMin } = range;
     this.ends.missed(range, ends);
-    this.#mayHaveMissedLimits ||= range.mayHoldCommand;
+    this.#mayHaveMissedLimits ||= range.mayHoldCommand ?? true;
     this.#missingFrom = Math.min(this.#missingFrom, this.lastIndex + 1);
     while (this.lastIndex < lastIndex) {
       const index = logIndex(this.lastIndex + 1);

@@ -95,7 +95,8 @@ Deno.test("start() says which address is taken, and that 0.0.0.0 is none to adve
     const b = new TestNode({ name: "b", bindAddr: a.address });
     await assert.rejects(b.node.start(), {
       code: "unavailable",
-      message: `Cannot listen for gossip on ${a.address}`,
+      message:
+        `Cannot listen for gossip on ${a.address}: another process uses the port`,
     });
   } finally {
     await a.node.stop();

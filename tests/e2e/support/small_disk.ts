@@ -16,3 +16,18 @@ export async function mountTmpfs(
 export async function unmount(directory: string): Promise<void> {
   await new Deno.Command("umount", { args: ["-l", directory] }).output();
 }
+
+/** Takes all free space of a file system, as another program would. Returns the file. */
+export function fillDisk(directory: string): string {
+  const path = `${directory}/ballast`;
+  using file = Deno.openSync(path, { create: true, append: true });
+  const block = new Uint8Array(64 * 1024);
+  try {
+    for (;;) file.writeSync(block);
+  } catch (error) {
+    if (!(error instanceof Error && error.message.includes("os error 28"))) {
+      throw error;
+    }
+  }
+  return path;
+}

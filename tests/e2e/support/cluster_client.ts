@@ -1,0 +1,27 @@
+/** The production client for a cluster of agents. */
+import type { ProglogClient } from "../../../net/client/client.ts";
+import { createClient } from "../../../net/client/connect.ts";
+import type { Cluster } from "./cluster.ts";
+
+/** Returns a client with the root certificate that connects to the named nodes first. */
+export function clusterClient(
+  cluster: Cluster,
+  { names = cluster.names, timeoutMs = 60_000 }: {
+    names?: readonly string[];
+    timeoutMs?: number;
+  } = {},
+): ProglogClient {
+  const path = (file: string) => cluster.workspace.path(`config/${file}.pem`);
+  return createClient({
+    addrs: names.map((name) => {
+      const { host, port } = cluster.address(name);
+      return `${host}:${port}`;
+    }),
+    tls: {
+      certFile: path("root-client"),
+      keyFile: path("root-client-key"),
+      caFile: path("ca"),
+    },
+    timeoutMs,
+  });
+}

@@ -129,6 +129,9 @@ export class MissingRecords {
     const name = this.#logs.get(logId)?.name ?? "";
     for (const { offset, endOffset } of this.#logs.placesOf(logId)) {
       if (!this.includes(logId, offset)) continue;
+      if (this.#gap?.log === name && this.#gap.fromOffset === offset) {
+        return this.#gap;
+      }
       // The missing records of a place are its first ones.
       let [missing, present] = [offset, endOffset];
       while (present - missing > 1) {

@@ -159,7 +159,9 @@ export class SegmentReclaimer {
   get #deadBefore(): LogIndex {
     const { sections, log } = this.#parts;
     if (sections.isHeld) {
-      return this.#isDamageDead ? this.#deadBeforeDespiteDamage : log.firstIndex;
+      return this.#isDamageDead
+        ? this.#deadBeforeDespiteDamage
+        : log.firstIndex;
     }
     const liveFrom = Math.max(sections.logs.liveFrom(), this.#leaderLiveFrom);
     const keepFrom = Math.min(liveFrom, this.#firstUnapplied);

@@ -187,7 +187,8 @@ export class OpenEntries {
     const { index, term, logId, baseOffset, recordCount } = entry;
     if (index >= this.#missingFrom) this.#sections.hold();
     if (entry.command !== undefined && this.#sections.isHeld) {
-      this.#mayHaveMissedLimits ||= logWithChangedLimits(entry.command) !== undefined;
+      this.#mayHaveMissedLimits ||=
+        logWithChangedLimits(entry.command) !== undefined;
     }
     const result = this.#sections.apply(entry);
     if (entry.marks.length > 0) this.producers.committed(entry);

@@ -1,7 +1,7 @@
 /**
  * Seeds that once broke a promise of the replica, and what it was. A change of
- * the simulator gives a seed another history: each fault also has a test of its
- * own in tests/net/runtime/replica, except the foundings of the last two.
+ * the simulator gives a seed another history: most faults also have a test of its
+ * own in tests/net/runtime/replica.
  */
 export const REPLICA_REGRESSIONS: readonly {
   readonly seed: number;
@@ -70,6 +70,11 @@ export const REPLICA_REGRESSIONS: readonly {
     seed: 70550,
     was:
       "a leader that forgot records by itself told others that they were carried forward",
+  },
+  {
+    seed: 3641,
+    was:
+      "a node skipped commands for good after its damaged entry was truncated",
   },
   { seed: 100798, was: "a vote given while founding was forgotten" },
 ];

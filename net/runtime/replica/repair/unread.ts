@@ -157,7 +157,10 @@ export class Unread {
   #finish(replay: Replay): boolean {
     const { openEntries, log } = this.#parts;
     const { index } = openEntries.applied;
-    const isApplied = this.#ranges.every(({ lastIndex }) => lastIndex <= index);
+    // A truncation may have removed the end of a range.
+    const isApplied = this.#ranges.every(({ lastIndex }) =>
+      Math.min(lastIndex, log.lastIndex) <= index
+    );
     if (!isApplied || !this.#isThere(replay)) return false;
     replay.readTo(log, logIndex(index));
     // Found since: without these too it would be another state.

@@ -4,6 +4,7 @@
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import type { SectionDefinition } from "../../../core/cluster/replicated_state.ts";
+import { decodeState } from "../../../core/cluster/applied_state.ts";
 import type { SectionOptions } from "../../../core/cluster/sections.ts";
 import { Reserve } from "../../../core/reserve.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -108,11 +109,8 @@ export class ReplicaNode {
   replica: Replica | undefined;
   /** Counts starts. */
   life = 0;
-  /**
-   * Counts the events after which the node may lack records that it has served:
-   * a start, and a log that now begins where another node's does.
-   */
-  copyNumber = 0;
+  /** The highest base that another node has named as dead or sent to this one. */
+  #offeredBase = 0;
   /** Where a reader goes on that has seen all before. */
   #readTo = 0;
 
@@ -153,7 +151,6 @@ export class ReplicaNode {
 
   boot(machine: Machine): Process {
     this.life += 1;
-    this.copyNumber += 1;
     const { life } = this;
     this.disk.beforeSync = syncTime(machine, {
       maxMs: () => this.syncMaxMs,
@@ -169,22 +166,25 @@ export class ReplicaNode {
 
   #receive(bytes: Uint8Array): void {
     if (isEntryMessage(bytes)) {
-      return this.replica?.receiveBeside(decodeEntryMessage(bytes));
+      const message = decodeEntryMessage(bytes);
+      const isState = message.kind === "entry_response" &&
+        message.outcome === "not_here" && message.raw.length > 0;
+      if (isState) this.#noteOffer(decodeState(message.raw, "state").at.index);
+      return this.replica?.receiveBeside(message);
     }
     const message = decodeMessage(bytes, parseEntries);
-    if (message !== undefined && this.#mayMoveBase(message)) {
-      this.copyNumber += 1;
-    }
+    if (message !== undefined) this.#noteOffer(baseOfferedBy(message));
     if (message !== undefined) this.replica?.receive(message);
   }
 
-  /** Whether a message may make the log begin where the sender's does. */
-  #mayMoveBase(message: Message): boolean {
-    if (message.kind === "snapshot") return true;
-    if (message.kind !== "heartbeat") return false;
+  #noteOffer(baseIndex: number): void {
+    this.#offeredBase = Math.max(this.#offeredBase, baseIndex);
+  }
+
+  /** Whether its log begins later than any other node has given it reason for. */
+  get isBaseItsOwn(): boolean {
     const { firstIndex = 0 } = this.replica?.status() ?? {};
-    const isFull = this.replica?.facts.appendBlocked !== "";
-    return isFull && (message.storage?.baseIndex ?? 0) >= firstIndex;
+    return firstIndex - 1 > this.#offeredBase;
   }
 
   /** While it is down: another disk, with less on it. */
@@ -308,6 +308,13 @@ export class ReplicaNode {
       },
     };
   }
+}
+
+function baseOfferedBy(message: Message): number {
+  if (message.kind === "snapshot") return message.start.index;
+  if (message.kind !== "heartbeat") return 0;
+  const { baseIndex = 0, hasMissingRecords } = message.storage ?? {};
+  return hasMissingRecords ? 0 : baseIndex;
 }
 
 const text = new TextDecoder();

@@ -53,7 +53,7 @@ interface SideLog {
   readonly truth: Truth;
   /** Progress of the request that removes its limit or deletes it. */
   change: "none" | "sent" | "acknowledged";
-  /** The nodes that have served all its records, each with its `copyNumber` then. */
+  /** The nodes that have served all its records, each with its `life` then. */
   readonly completeOn: Map<string, number>;
 }
 
@@ -212,12 +212,12 @@ export class SideLogs {
         }
         truth.saw(record, node.id);
       }
-      completeOn.set(node.id, node.copyNumber);
+      completeOn.set(node.id, node.life);
     } catch (error) {
       if (isDamage(error)) return this.#cluster.damageRead(node, error);
       if (!isProglogError(error, "unavailable")) throw error;
       this.#cluster.saw("read_unavailable");
-      if (completeOn.get(node.id) !== node.copyNumber) return;
+      if (completeOn.get(node.id) !== node.life || !node.isBaseItsOwn) return;
       fail(`Deletion: ${node.id} dropped records of ${name}: ${error.message}`);
     }
   }

@@ -5,7 +5,7 @@
 import { testWith, tmpfsMounts } from "../support/requirements.ts";
 import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
-import { mountTmpfs, unmount } from "./support/small_disk.ts";
+import { fillDisk, mountTmpfs, unmount } from "./support/small_disk.ts";
 import { until, Workspace } from "./support/process.ts";
 
 const DISK_BYTES = 4 * 1024 * 1024;
@@ -38,7 +38,7 @@ async function fillLeaderThenFollower(workspace: Workspace, disk: string) {
   if (await cluster.leader() !== SMALL) {
     await cluster.run("transfer-leader", "--to", SMALL);
   }
-  fill(`${disk}/ballast`);
+  fillDisk(disk);
   await cluster.leader(cluster.others(SMALL));
   await load.untilAcknowledged(100);
   await untilBlocked(cluster, /full|space/i);
@@ -46,7 +46,7 @@ async function fillLeaderThenFollower(workspace: Workspace, disk: string) {
   await untilBlocked(cluster, /^$/);
   await load.untilAcknowledged(50);
 
-  fill(`${disk}/ballast`);
+  fillDisk(disk);
   await untilBlocked(cluster, /full|space/i);
   await load.untilAcknowledged(100);
   await Deno.remove(`${disk}/ballast`);
@@ -64,18 +64,5 @@ async function untilBlocked(cluster: Cluster, reason: RegExp): Promise<void> {
     });
   } catch (cause) {
     throw new Error(`The node said "${last}"`, { cause });
-  }
-}
-
-/** Writes until the disk takes no more. */
-function fill(path: string): void {
-  const block = new Uint8Array(4096);
-  using file = Deno.openSync(path, { create: true, write: true, append: true });
-  try {
-    for (;;) file.writeSync(block);
-  } catch (error) {
-    if (!(error instanceof Error && error.message.includes("os error 28"))) {
-      throw error;
-    }
   }
 }

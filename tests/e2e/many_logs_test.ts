@@ -8,8 +8,8 @@ import {
   isProglogError,
   outcomeOf,
 } from "../../core/errors.ts";
-import { createClient } from "../../net/client/connect.ts";
 import type { LogInfo, ProglogClient } from "../../net/client/mod.ts";
+import { clusterClient } from "./support/cluster_client.ts";
 import { Cluster } from "./support/cluster.ts";
 import { until, Workspace } from "./support/process.ts";
 
@@ -22,22 +22,6 @@ const ROUNDS = 8;
 const TRIES_MAX = 100;
 const PAUSE_MS = 100;
 const VICTIMS = ["leader", "follower", "leader"] as const;
-
-function clientOf(cluster: Cluster, names = cluster.names): ProglogClient {
-  const path = (file: string) => cluster.workspace.path(`config/${file}.pem`);
-  return createClient({
-    addrs: names.map((name) => {
-      const { host, port } = cluster.address(name);
-      return `${host}:${port}`;
-    }),
-    tls: {
-      certFile: path("root-client"),
-      keyFile: path("root-client-key"),
-      caFile: path("ca"),
-    },
-    timeoutMs: 60_000,
-  });
-}
 
 async function together(
   count: number,
@@ -115,7 +99,7 @@ async function check(
   cluster: Cluster,
   logs: ReadonlyMap<string, Known | undefined>,
 ): Promise<void> {
-  await using anyNode = clientOf(cluster);
+  await using anyNode = clusterClient(cluster);
   const infos = await infosOf(anyNode);
   for (const [name, known] of logs) {
     const info = infos.get(name);
@@ -125,7 +109,7 @@ async function check(
   }
   const there = [...logs].filter(([, known]) => known !== undefined);
   for (const node of cluster.names) {
-    await using client = clientOf(cluster, [node]);
+    await using client = clusterClient(cluster, { names: [node] });
     await together(READ_COUNT, async (n) => {
       const at = Math.floor(n * there.length / READ_COUNT);
       const [log, known] = there[at] ?? assert.fail("There are no logs");
@@ -140,7 +124,7 @@ Deno.test("agents: kill -9 while logs are made, trimmed and deleted by the thous
     const cluster = await Cluster.start(workspace, {
       args: () => ["--segment-bytes-max", "1MiB"],
     });
-    await using client = clientOf(cluster);
+    await using client = clusterClient(cluster);
     const logs = new Map<string, Known | undefined>();
     for (const kind of VICTIMS) {
       const from = logs.size;
@@ -172,7 +156,7 @@ Deno.test("agents: kill -9 while logs are made, trimmed and deleted by the thous
 Deno.test(`agents: ${AT_REST_COUNT} logs with a record each are there after all were killed and started again`, async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
-    await using client = clientOf(cluster);
+    await using client = clusterClient(cluster);
     const logs = new Map<string, Known>();
     await together(AT_REST_COUNT, async (n) => {
       const name = `many/${n}`;

@@ -20,7 +20,7 @@ import {
   RELEASES,
 } from "../../../scripts/released.ts";
 import { programIn } from "../../e2e/support/process.ts";
-import { testWith } from "../../support/requirements.ts";
+import { type Requirement, testWith } from "../../support/requirements.ts";
 
 type ClientModule = typeof import("../../../net/client/mod.ts");
 
@@ -55,18 +55,23 @@ export function getRelease(version: string): Released {
   return available.get(release) ?? assert.fail(missingHistory(release));
 }
 
+/** The requirement that the git history has a release. */
+export function releaseSources(version: Release["version"]): Requirement {
+  const release = findRelease(version);
+  return {
+    name: `the sources of version ${version}`,
+    isMet: available.has(release),
+    remedy: "git fetch --unshallow",
+  };
+}
+
 /** Declares a test that needs one release. It skips in a shallow clone. */
 export function testWithRelease(
   version: Release["version"],
   name: string,
   run: ReleaseTest,
 ): void {
-  const release = findRelease(version);
-  const history = {
-    name: `the sources of version ${version}`,
-    isMet: available.has(release),
-    remedy: "git fetch --unshallow",
-  };
+  const history = releaseSources(version);
   testWith(history, name, (test) => run(getRelease(version), test));
 }
 

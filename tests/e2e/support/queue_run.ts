@@ -5,9 +5,10 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
 import { DEAD_HEADERS } from "../../../core/log/job_headers.ts";
 import { Cluster } from "./cluster.ts";
+import { clusterClient } from "./cluster_client.ts";
 import { Workspace } from "./process.ts";
 import { LOG, QUEUE } from "./queue_jobs.ts";
 
@@ -39,7 +40,7 @@ export async function runQueue(run: QueueRun): Promise<QueueFigures> {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     for (const name of ["runs", "keys"]) Deno.mkdirSync(workspace.path(name));
-    await using client = clientOf(cluster);
+    await using client = clusterClient(cluster);
     await client.logs.create(LOG);
     await addJobs(client, run);
     using workers = new Workers(cluster, run);
@@ -50,19 +51,6 @@ export async function runQueue(run: QueueRun): Promise<QueueFigures> {
     figures = { seconds, workerKills: workers.kills, ...pace, ...checked };
   });
   return figures ?? assert.fail("There are no figures");
-}
-
-function clientOf(cluster: Cluster): ProglogClient {
-  const path = (name: string) => cluster.workspace.path(`config/${name}.pem`);
-  return createClient({
-    addrs: addressesOf(cluster),
-    tls: {
-      certFile: path("root-client"),
-      keyFile: path("root-client-key"),
-      caFile: path("ca"),
-    },
-    timeoutMs: 60_000,
-  });
 }
 
 function addressesOf(cluster: Cluster): string[] {

@@ -169,6 +169,22 @@ Deno.test("decodeMessage() refuses terms, indexes and rounds that no count leads
   }
 });
 
+Deno.test("heartbeats and their responses carry a storage report after the fields of 0.2.0", () => {
+  const heartbeats = plain.filter(({ kind }) => kind.startsWith("heartbeat"));
+  const reports = fc.record({
+    space: fc.constantFrom("ok", "low", "full"),
+    baseIndex: indexes,
+    hasMissingRecords: fc.boolean(),
+  });
+  fc.assert(fc.property(heartbeats, reports, (message, report) => {
+    const reporting = { ...message, storage: { ...report } };
+    assert.deepEqual(decode(encodeMessage(reporting)), reporting);
+    const released = concatBytes(encodeMessage(message));
+    const extended = concatBytes(encodeMessage(reporting));
+    assert.deepEqual(extended.subarray(0, released.length), released);
+  }));
+});
+
 Deno.test("decodeMessage() answers every truncation with corrupt", () => {
   fc.assert(fc.property(plain, (message) => {
     const bytes = concatBytes(encodeMessage(message));

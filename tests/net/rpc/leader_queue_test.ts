@@ -2,10 +2,13 @@
 import assert from "node:assert/strict";
 import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
 import { QUEUES } from "../../../core/cluster/queues.ts";
+import { ProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
+import { encodeRecords } from "../../../core/log/record.ts";
 import { groupOf } from "../../../net/agent/group_part.ts";
 import type { LeaderQueue } from "../../../net/rpc/queues/leader_queue.ts";
 import { LeaderQueues } from "../../../net/rpc/queues/leader_queues.ts";
+import type { Replica } from "../../../net/runtime/replica/replica.ts";
 import { makeLogService } from "../../support/log_service.ts";
 import type { VirtualTime } from "../../support/virtual_time.ts";
 
@@ -20,6 +23,7 @@ async function withQueue(
     readonly time: VirtualTime;
     readonly lead: () => LeaderQueue;
     readonly workers: () => readonly string[];
+    readonly log: Replica;
   }) => Promise<void>,
 ): Promise<void> {
   const { log, time } = await makeLogService();
@@ -36,7 +40,7 @@ async function withQueue(
     queues = new LeaderQueues(parts);
     return queues.open(state);
   };
-  await test({ time, lead, workers: () => [...state.workers.keys()] });
+  await test({ time, lead, log, workers: () => [...state.workers.keys()] });
   queues?.close();
   await log.stop();
 }
@@ -80,4 +84,26 @@ Deno.test("a worker that comes back while it is being forgotten is known to the 
     await time.settled(queue.join("here", worker()));
     await time.run(LEASE_MS / 2);
     assert.deepEqual(workers(), ["here"]);
+  }));
+
+Deno.test("jobs that the leader cannot read yet are handed out once it can", () =>
+  withQueue(async ({ time, lead, log }) => {
+    const records = encodeRecords([{ value: new Uint8Array(1) }]);
+    await time.settled(log.propose({ records, count: 1 }));
+    const read = log.read;
+    log.read = () => {
+      throw new ProglogError("unavailable", "This node lacks the record");
+    };
+    const given = [];
+    const link = { give: (jobs) => given.push(...jobs), end: assert.fail };
+    const queue = lead();
+    const leaseMs = 60_000;
+    await time.settled(queue.join("here", { ...worker(), leaseMs, link }));
+    await time.run(5_000);
+    assert.deepEqual(given, []);
+
+    log.read = read;
+    await time.run(2_000);
+    assert.deepEqual(given.map((job) => [job.offset, job.attempt]), [[0, 1]]);
+    link.end = () => undefined;
   }));

@@ -9,7 +9,9 @@ import { simulateReplicas } from "./replica_simulation.ts";
 
 /** A batch that lacks one of these proves less than it seems to. */
 const SIGHTS = [
+  "all_disks_full",
   "blackout",
+  "carried_forward",
   "change_done",
   "change_unknown",
   "command_done",
@@ -35,6 +37,7 @@ const SIGHTS = [
   "loss",
   "lost_name",
   "lost_write",
+  "missing_records",
   "partition_both",
   "partition_one",
   "older_copy",

@@ -28,7 +28,7 @@ interface Scope {
 
 const TEST: Scope = {
   runs: { raft: 100, replica: 50, node: 12 },
-  mutantShards: 16,
+  mutantShards: 4,
   slowShards: 8,
 };
 const SOAK: Scope = {

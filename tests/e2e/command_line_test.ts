@@ -98,15 +98,11 @@ Deno.test("consume of a closed pipe ends quietly, and --follow ends on Ctrl-C", 
       ...address,
     ]);
     const lines = follower.stdout.getReader();
-    const first = lines.read();
+    let hasRead = false;
+    const first = lines.read().finally(() => hasRead = true);
     await until("the follower sees a new record", async () => {
       await workspace.run(["produce", "live", ...address]);
-      return await Promise.race([
-        first.then(() => true),
-        new Promise<boolean>((resolve) =>
-          setTimeout(() => resolve(false), 100)
-        ),
-      ]);
+      return hasRead;
     });
     assert.match(new TextDecoder().decode((await first).value), /^live\n/);
     follower.kill("SIGINT");

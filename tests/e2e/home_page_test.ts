@@ -1,5 +1,7 @@
 /** `GET /` of an agent: the commands that it shows work as they are printed. */
 import assert from "node:assert/strict";
+import { curl } from "../interop/programs.ts";
+import { testWith } from "../support/requirements.ts";
 import { Terminal } from "../support/terminal.ts";
 import { program, Workspace } from "./support/process.ts";
 
@@ -31,43 +33,51 @@ async function getText(url: string, accept: string, client?: Deno.HttpClient) {
   };
 }
 
-Deno.test("GET / of an agent without TLS shows commands that write and read a record", () =>
-  Workspace.use(async (workspace) => {
-    const { rpcPort } = await workspace.agent({ args: ["--insecure"] });
-    const url = `http://127.0.0.1:${rpcPort}/`;
-    const { type: plain, text } = await getText(url, "*/*");
-    assert.equal(plain, "text/plain; charset=utf-8");
-    const said = [];
-    for (const command of commandsIn(text)) {
-      said.push(await type(workspace, command));
-    }
-    assert.equal(said.length, 4);
-    assert.match(said[1] ?? "", /Hello$/);
+testWith(
+  curl(),
+  "GET / of an agent without TLS shows commands that write and read a record",
+  () =>
+    Workspace.use(async (workspace) => {
+      const { rpcPort } = await workspace.agent({ args: ["--insecure"] });
+      const url = `http://127.0.0.1:${rpcPort}/`;
+      const { type: plain, text } = await getText(url, "*/*");
+      assert.equal(plain, "text/plain; charset=utf-8");
+      const said = [];
+      for (const command of commandsIn(text)) {
+        said.push(await type(workspace, command));
+      }
+      assert.equal(said.length, 4);
+      assert.match(said[1] ?? "", /Hello$/);
 
-    const page = await getText(url, "text/html,application/xhtml+xml");
-    assert.equal(page.type, "text/html; charset=utf-8");
-    for (const command of commandsIn(text)) {
-      assert.ok(page.text.includes(command), command);
-    }
-  }));
+      const page = await getText(url, "text/html,application/xhtml+xml");
+      assert.equal(page.type, "text/html; charset=utf-8");
+      for (const command of commandsIn(text)) {
+        assert.ok(page.text.includes(command), command);
+      }
+    }),
+);
 
-Deno.test("GET / of an agent with TLS shows commands that use certificates", () =>
-  Workspace.use(async (workspace) => {
-    const { rpcPort } = await workspace.agent();
-    const file = (name: string) =>
-      Deno.readTextFileSync(workspace.path(`config/${name}.pem`));
-    using client = Deno.createHttpClient({
-      cert: file("root-client"),
-      key: file("root-client-key"),
-      caCerts: [file("ca")],
-    });
-    const url = `https://127.0.0.1:${rpcPort}/`;
-    const { text } = await getText(url, "*/*", client);
-    const said = [];
-    for (const command of commandsIn(text)) {
-      said.push(await type(workspace, command));
-    }
-    assert.match(said[1] ?? "", /Hello/);
-    const missing = await fetch(`${url}nothing`, { client });
-    assert.equal(await missing.text(), "There is nothing at /nothing\n");
-  }));
+testWith(
+  curl(),
+  "GET / of an agent with TLS shows commands that use certificates",
+  () =>
+    Workspace.use(async (workspace) => {
+      const { rpcPort } = await workspace.agent();
+      const file = (name: string) =>
+        Deno.readTextFileSync(workspace.path(`config/${name}.pem`));
+      using client = Deno.createHttpClient({
+        cert: file("root-client"),
+        key: file("root-client-key"),
+        caCerts: [file("ca")],
+      });
+      const url = `https://127.0.0.1:${rpcPort}/`;
+      const { text } = await getText(url, "*/*", client);
+      const said = [];
+      for (const command of commandsIn(text)) {
+        said.push(await type(workspace, command));
+      }
+      assert.match(said[1] ?? "", /Hello/);
+      const missing = await fetch(`${url}nothing`, { client });
+      assert.equal(await missing.text(), "There is nothing at /nothing\n");
+    }),
+);

@@ -5,7 +5,9 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import { curl } from "../interop/programs.ts";
 import { blocksOf } from "../support/code_blocks.ts";
+import { allOf, type Requirement, testWith } from "../support/requirements.ts";
 import { Terminal } from "../support/terminal.ts";
 import { FIRST_PORT } from "../support/thread_id.ts";
 import { type AgentProcess, program, Workspace } from "./support/process.ts";
@@ -27,6 +29,7 @@ interface Page {
   /** Typed before, for which the page relies on another one. */
   readonly before?: readonly string[];
   readonly files?: Readonly<Record<string, string>>;
+  readonly needs?: readonly Requirement[];
 }
 
 const START = ["proglog certs init", "proglog agent"];
@@ -34,6 +37,7 @@ const START = ["proglog certs init", "proglog agent"];
 const PAGES: readonly Page[] = [
   {
     page: "README.md",
+    needs: [curl()],
     blocks: [0, 2],
     files: { "README.md": "a\nb\nc\nd\ne\n" },
     said: [
@@ -106,28 +110,36 @@ const PAGES: readonly Page[] = [
   },
 ];
 
-for (const { page, blocks, said, before = [], files = {} } of PAGES) {
-  Deno.test(`${page}: what it tells to type works`, () =>
-    Workspace.use(async (workspace) => {
-      const typist = Typist.sitDown(workspace);
-      for (const [name, text] of Object.entries(files)) {
-        Deno.writeTextFileSync(typist.path(name), text, { mode: 0o755 });
-      }
-      try {
-        for (const line of before) await typist.type(line, /^/);
-        const shell = (await blocksOf(page))
-          .filter(({ language }) => language === "sh");
-        const lines = blocks.flatMap((n) => commandsIn(shell[n]?.code ?? ""));
-        const left = [...said];
-        for (const line of lines) {
-          if (REMEMBERED.test(line)) typist.remember(line);
-          else await typist.type(line, left.shift() ?? assert.fail(line));
+for (
+  const { page, blocks, said, before = [], files = {}, needs = [] } of PAGES
+) {
+  testWith(
+    allOf(...needs),
+    `${page}: what it tells to type works`,
+    () =>
+      Workspace.use(async (workspace) => {
+        const typist = Typist.sitDown(workspace);
+        for (const [name, text] of Object.entries(files)) {
+          Deno.writeTextFileSync(typist.path(name), text, { mode: 0o755 });
         }
-        assert.deepEqual(left, []);
-      } finally {
-        await typist.goHome();
-      }
-    }));
+        try {
+          for (const line of before) {
+            await typist.type(line, /^/);
+          }
+          const shell = (await blocksOf(page))
+            .filter(({ language }) => language === "sh");
+          const lines = blocks.flatMap((n) => commandsIn(shell[n]?.code ?? ""));
+          const left = [...said];
+          for (const line of lines) {
+            if (REMEMBERED.test(line)) typist.remember(line);
+            else await typist.type(line, left.shift() ?? assert.fail(line));
+          }
+          assert.deepEqual(left, []);
+        } finally {
+          await typist.goHome();
+        }
+      }),
+  );
 }
 
 /** One a line, without comments. */

@@ -12,6 +12,7 @@ import {
   here,
   nginx,
   PYTHON,
+  python,
 } from "./programs.ts";
 
 const ROOT = join(here, "../..");
@@ -63,7 +64,7 @@ testWith(curl(), "docs/clients.md: a stream by plain HTTP", async () => {
   assert.equal(text, '[{"hello":1},{"hello":2}]');
 });
 
-Deno.test("docs/clients.md: Python with its own library", async () => {
+testWith(python(), "docs/clients.md: Python with its own library", async () => {
   const program = { language: "python", file: "client.py" };
   const text = await printed(program, (file) => [PYTHON, file]);
   assert.equal(text, "0 hello\n");

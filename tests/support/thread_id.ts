@@ -4,8 +4,8 @@
  */
 export const THREAD_ID = threadId();
 
-/** The first of ten below those that the system gives to connections. */
-export const FIRST_PORT = 10_000 + 10 * (THREAD_ID % 2_000);
+/** The first of ten consecutive ports, below the range of `freePort`. */
+export const FIRST_PORT = 10_000 + 10 * (THREAD_ID % 1_000);
 
 function threadId(): number {
   if (Deno.build.os !== "linux") return Deno.pid;

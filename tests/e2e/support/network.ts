@@ -8,7 +8,7 @@ import type { Place } from "./cluster.ts";
 import { THREAD_ID } from "../../support/thread_id.ts";
 
 const ID = `${THREAD_ID % 10_000}`;
-const SUBNET = `10.79.${THREAD_ID % 250}`;
+const SUBNET = `10.${79 + Math.floor(THREAD_ID / 250) % 8}.${THREAD_ID % 250}`;
 const HUB = `plog-h${ID}`;
 const OUTSIDE = `plog-o${ID}`;
 const TABLE = "plog";

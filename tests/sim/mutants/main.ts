@@ -36,7 +36,7 @@ function parseShard(text: string): { index: number; count: number } {
     return { index: index - 1, count };
   }
   throw new Error(
-    `Invalid --shard "${text}": expected INDEX/COUNT, as in 1/16`,
+    `Invalid --shard "${text}": expected INDEX/COUNT, as in 1/4`,
   );
 }
 

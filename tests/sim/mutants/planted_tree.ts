@@ -15,7 +15,6 @@ const LINKED = [
   "scripts",
   "tests",
   "deno.json",
-  "deno.lock",
 ];
 
 /** Returns the path of the tree. Throws when a text is not there exactly once. */
@@ -25,6 +24,8 @@ export function plantTree({ name, edits }: Mutant): string {
   removeTree(tree);
   Deno.mkdirSync(tree, { recursive: true });
   for (const entry of LINKED) link(join(ROOT, entry), join(tree, entry));
+  // A copy: Deno rewrites the lock file, because this tree has no package.json.
+  Deno.copyFileSync(join(ROOT, "deno.lock"), join(tree, "deno.lock"));
   for (const [file, source] of sources) {
     const path = join(tree, file);
     unlinkFolders(tree, dirname(file));

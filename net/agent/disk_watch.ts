@@ -29,6 +29,7 @@ const TAG_DISK = "disk";
 /** Room for one more segment, or a twentieth of a small disk. */
 const KEPT_BYTES_DEFAULT = 256 * 1024 * 1024;
 const KEPT_SHARE_DEFAULT = 1 / 20;
+const UNCHECKED_BYTES_MIN = 256 * 1024;
 const TROUBLES: readonly DiskTrouble[] = ["slow", "low"];
 
 /** What the watch wants of a replica. */
@@ -67,6 +68,8 @@ export class DiskWatch implements Part {
   #trouble: DiskTrouble | undefined;
   #isLeaving = false;
   #leaveFromMs = -Infinity;
+  /** Bytes that may be written before the free space is checked again. */
+  #uncheckedBytesLeft = Infinity;
   #cancel: () => void = () => undefined;
 
   constructor(options: DiskWatchOptions) {
@@ -99,7 +102,20 @@ export class DiskWatch implements Part {
 
   stop(): Promise<void> {
     this.#cancel();
+    this.#uncheckedBytesLeft = Infinity;
     return Promise.resolve();
+  }
+
+  /**
+   * Counts bytes that the replica writes, and checks the disk early after many:
+   * a fast writer can take all the space that is kept free within one interval.
+   */
+  noteWritten(bytes: number): void {
+    this.#uncheckedBytesLeft -= bytes;
+    if (this.#uncheckedBytesLeft > 0) return;
+    this.#uncheckedBytesLeft = Infinity;
+    this.#cancel();
+    this.#cancel = this.#options.host.scheduler.after(0, () => this.#look());
   }
 
   #look(): void {
@@ -122,6 +138,11 @@ export class DiskWatch implements Part {
     const { freeBytes, totalBytes } = storage;
     const keptBytes = this.#keptBytes ??
       Math.min(KEPT_BYTES_DEFAULT, totalBytes * KEPT_SHARE_DEFAULT);
+    // Half, because the reserve grows with the log.
+    this.#uncheckedBytesLeft = Math.max(
+      (freeBytes - keptBytes) / 2,
+      UNCHECKED_BYTES_MIN,
+    );
     const { counts } = replica.facts.measures.syncSeconds;
     const trouble = this.#health.look({
       nowMs: host.clock.monotonicMs(),

@@ -87,8 +87,13 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
     readonly bytesMax: number | undefined;
     readonly ageMaxMs: number | undefined;
   };
-  /** Why no records are taken, while there is some room for the rest; default never. */
-  readonly keptRoom?: { readonly refusal: ProglogError | undefined };
+  /** Watches the space that is kept free of records; by default there is none. */
+  readonly keptRoom?: {
+    /** Why records are rejected while commands are still accepted. */
+    readonly refusal: ProglogError | undefined;
+    /** Called with the size of entries that were written to the log. */
+    readonly onWritten?: (bytes: number) => void;
+  };
   /** Space for the writes that free a full disk. Without it they fail like any other. */
   readonly reserve?: Reserve;
   readonly fsync: FsyncPolicy;

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { statfsSync } from "node:fs";
 import {
   DiskWatch,
   type WatchedReplica,
@@ -53,4 +54,39 @@ Deno.test("DiskWatch does not hold writes up again and again for a voter that ta
   await time.run(60_000);
   await watch.stop();
   assert.equal(heldUpMs, TRY_MS);
+});
+
+Deno.test("DiskWatch checks the free space early when much has been written", async () => {
+  const time = new VirtualTime();
+  const room = { refusal: undefined };
+  const watch = new DiskWatch({
+    host: {
+      clock: time,
+      scheduler: time,
+      logger: createLogger({ level: "error", format: "text", write() {} }),
+      fail: (cause) => assert.fail(String(cause)),
+    },
+    directory: ".",
+    room,
+    keptBytes: 0,
+    replica: () => ({
+      isLeader: false,
+      status: () => ({ lastSyncMs: 0 }),
+      facts: { measures: { syncSeconds: { counts: [] } } },
+    }),
+    members: () => [],
+    tell: () => undefined,
+    isDraining: () => false,
+  });
+  await watch.start();
+  watch.keptBytes = Infinity;
+  watch.noteWritten(1);
+  await time.run(1);
+  assert.equal(room.refusal, undefined);
+
+  const { blocks, bsize } = statfsSync(".");
+  watch.noteWritten(blocks * bsize);
+  await time.run(1);
+  assert.equal(room.refusal?.code, "disk_full");
+  await watch.stop();
 });

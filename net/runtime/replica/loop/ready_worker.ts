@@ -226,7 +226,7 @@ export class ReadyWorker {
       for (const { open } of entries) {
         if (open.index > log.lastIndex) break;
         openEntries.append(open);
-        this.writtenBytes += open.sizeBytes;
+        this.#countWritten(open.sizeBytes);
       }
     }
   }
@@ -272,8 +272,13 @@ export class ReadyWorker {
         });
       }
     }
-    this.writtenBytes += sizeBytes;
+    this.#countWritten(sizeBytes);
     return own.length;
+  }
+
+  #countWritten(bytes: number): void {
+    this.writtenBytes += bytes;
+    this.#parts.options.keptRoom?.onWritten?.(bytes);
   }
 
   #refuseUnwritten(reason: ProglogError): void {

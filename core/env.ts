@@ -63,7 +63,7 @@ export interface Disk {
   syncDirectory(path: string): Promise<void>;
   /** Takes an exclusive lock file; `locked` if another process holds it. */
   lock(path: string): { release(): void };
-  /** Free bytes on the file system of `path` for this user. */
+  /** Free bytes on the file system of `path` for this user; Infinity if it reports no size. */
   freeBytes(path: string): number;
 }
 

@@ -25,6 +25,7 @@ export interface StatusSources {
 
 export function nodeStatus(sources: StatusSources): NodeStatus {
   const { options, host, groups } = sources;
+  const freeBytes = host.disk.freeBytes(options.dataDirectory);
   return {
     nodeName: options.nodeName,
     version: VERSION,
@@ -33,7 +34,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     tls: options.security.kind === "tls",
     memoryBytes: process.memoryUsage.rss(),
     dataDirectory: options.dataDirectory,
-    diskFreeBytes: host.disk.freeBytes(options.dataDirectory),
+    diskFreeBytes: freeBytes === Infinity ? 0 : freeBytes,
     failedChecks: sources.checks.flatMap(({ name, problem }) =>
       problem === undefined ? [] : [{ name, problem }]
     ),

@@ -9,6 +9,7 @@ import { Log } from "../../../core/log/log.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { LINUX, testWith } from "../../support/requirements.ts";
 import { SEED } from "../../support/seed.ts";
 
 async function inDirectory(
@@ -181,3 +182,11 @@ Deno.test("Log works on the real disk and is found again", async () => {
     await reopened.close();
   });
 });
+
+testWith(
+  LINUX,
+  "a file system that reports no size does not count as full",
+  () => {
+    assert.equal(createDisk().freeBytes("/proc"), Infinity);
+  },
+);

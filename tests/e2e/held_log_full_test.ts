@@ -1,0 +1,54 @@
+/** A log that a cursor holds fills the disk, and its reader frees the disk again. */
+import assert from "node:assert/strict";
+import { testWith, tmpfsMounts } from "../support/requirements.ts";
+import { Cluster } from "./support/cluster.ts";
+import { clusterClient } from "./support/cluster_client.ts";
+import { until, Workspace } from "./support/process.ts";
+import { mountTmpfs, unmount } from "./support/small_disk.ts";
+
+const DISK_BYTES = 32 * 1024 * 1024;
+const VALUE = new Uint8Array(200_000);
+const CURSOR = { log: "held", cursor: "reader" };
+
+testWith(
+  tmpfsMounts(),
+  "a reader drains a held log that a fast writer has filled the disk with",
+  () =>
+    Workspace.use(async (workspace) => {
+      const disk = workspace.path("disk");
+      await Deno.mkdir(disk);
+      await mountTmpfs(disk, DISK_BYTES);
+      try {
+        const dataDirectory = () => `${disk}/data`;
+        await run(await Cluster.start(workspace, { count: 1, dataDirectory }));
+      } finally {
+        await unmount(disk);
+      }
+    }),
+);
+
+async function run(cluster: Cluster) {
+  const { log } = CURSOR;
+  await using client = clusterClient(cluster);
+  await client.logs.create(log, { retentionMs: 1 });
+  await client.cursors.put({ ...CURSOR, holdBytesMax: 1e9 });
+
+  await using writer = clusterClient(cluster, { timeoutMs: 3_000 });
+  let count = 0;
+  await assert.rejects(async () => {
+    for (;; count++) await writer.produce(VALUE, { log });
+  }, { code: "disk_full" });
+  assert.ok(count * VALUE.length > DISK_BYTES / 2, `${count} records`);
+
+  let nextOffset = 0;
+  for await (const record of client.subscribe(CURSOR)) {
+    assert.equal(record.offset, nextOffset++);
+    record.ack();
+    if (nextOffset === count) break;
+  }
+  await until(
+    "the agent accepts records",
+    async () => (await cluster.log("node-1"))?.append_blocked === "",
+  );
+  assert.equal((await client.produce(VALUE, { log })).offset, count);
+}

@@ -1,4 +1,5 @@
 /** What is wrong with a cluster, in words, worst first. Pure. */
+import { describeTooOld } from "../core/cluster/feature_levels.ts";
 import { majority } from "../core/raft/quorum.ts";
 import type { GetStatusResponse } from "../net/rpc/gen/proglog/v1/admin_pb.ts";
 import type { ClusterLook, NodeLook } from "./cluster_look.ts";
@@ -21,7 +22,10 @@ const LAG_MS_MAX = 10_000;
 export function findingsOf(look: ClusterLook, nowMs: number): Finding[] {
   const all = [
     ...leadership(look),
-    ...look.nodes.flatMap((node) => ofNode(node, nowMs)),
+    ...checkPin(look),
+    ...look.nodes.flatMap((node) =>
+      checkVersion(node, look) ?? ofNode(node, look, nowMs)
+    ),
   ];
   return all.sort((a, b) =>
     Number(a.severity !== "down") - Number(b.severity !== "down")
@@ -66,7 +70,40 @@ function leadership(look: ClusterLook): Finding[] {
   }];
 }
 
-function ofNode(node: NodeLook, nowMs: number): Finding[] {
+/** A leader of version 0.2.0 does not know the pin, and can exceed it. */
+function checkPin({ featureLevel }: ClusterLook): Finding[] {
+  const { level = 0, pinnedLevel = 0 } = featureLevel ?? {};
+  if (pinnedLevel === 0 || level <= pinnedLevel) return [];
+  return [{
+    severity: "care",
+    node: "",
+    problem:
+      `the feature level is ${level} despite the pin at ${pinnedLevel}: an older version ignored the pin`,
+    remedy: "Run `proglog feature-level pin` or `proglog feature-level unpin`",
+  }];
+}
+
+/** Reports a node that is too old, which explains all its other problems. */
+function checkVersion(
+  { name, supportedLevel }: NodeLook,
+  { featureLevel }: ClusterLook,
+): Finding | undefined {
+  if (featureLevel === undefined || supportedLevel === undefined) return;
+  const { level, minVersion: version } = featureLevel;
+  if (supportedLevel >= level) return;
+  return {
+    severity: "care",
+    node: name,
+    problem: describeTooOld(supportedLevel, { level, version }),
+    remedy: "Upgrade it and start it again",
+  };
+}
+
+function ofNode(
+  node: NodeLook,
+  { featureLevel }: ClusterLook,
+  nowMs: number,
+): Finding[] {
   const { name, status, progress } = node;
   const care = (problem: string, remedy: string): Finding => ({
     severity: "care",
@@ -78,9 +115,13 @@ function ofNode(node: NodeLook, nowMs: number): Finding[] {
     const since = node.state === "failed" || node.state === "left"
       ? ` (${node.state} for ${duration(node.sinceMs)})`
       : "";
+    // A node that was rolled back too far stops before it can announce its version.
+    const version = featureLevel !== undefined && featureLevel.level > 1
+      ? ` with version ${featureLevel.minVersion} or later`
+      : "";
     return [care(
       `does not answer at ${node.address}${since}`,
-      `Start it again, or remove it with \`proglog remove ${name}\``,
+      `Start it again${version}, or remove it with \`proglog remove ${name}\``,
     )];
   }
   const found = [...ofStatus(status, nowMs)].map(([problem, remedy]) =>

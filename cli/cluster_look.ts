@@ -4,11 +4,13 @@
  */
 import type { ProglogClient } from "../net/client/mod.ts";
 import type {
+  FeatureLevel,
   GetStatusResponse,
   LogStatus,
   Member,
   ReplicaStatus,
 } from "../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { parseSupportedLevel } from "../core/cluster/node_view.ts";
 import { isProglogError } from "../core/errors.ts";
 import { withClient } from "./connection.ts";
 import type { ClientOptions } from "./options.ts";
@@ -26,6 +28,8 @@ export interface NodeLook {
   readonly state: string;
   /** How long it has said so. */
   readonly sinceMs: number;
+  /** The highest feature level that it supports; undefined if gossip does not know it. */
+  readonly supportedLevel: number | undefined;
   /** As the leader knows it; undefined for itself, and where nobody leads. */
   readonly progress: ReplicaStatus | undefined;
   /** Undefined where it does not answer. */
@@ -40,6 +44,8 @@ export interface ClusterLook {
   /** Name of who leads; undefined for nobody. */
   readonly leader: string | undefined;
   readonly nodes: readonly NodeLook[];
+  /** Undefined if only agents before 0.3.0 respond. */
+  readonly featureLevel: FeatureLevel | undefined;
 }
 
 /** From now on any node may answer: the named one may stop. */
@@ -87,6 +93,7 @@ export async function lookAtCluster(
     log: logs[0],
     logs,
     leader: leading?.nodeName,
+    featureLevel: leading?.featureLevel ?? latestFeatureLevel(statuses),
     nodes: places.map((place, n) => {
       const replica = replicas.find(({ id }) => id === place.id);
       const isLeader = leading !== undefined && place.id === leading.nodeId;
@@ -98,6 +105,16 @@ export async function lookAtCluster(
       };
     }),
   };
+}
+
+/** Returns the level at the node that has applied the most entries. */
+function latestFeatureLevel(
+  statuses: readonly (GetStatusResponse | undefined)[],
+): FeatureLevel | undefined {
+  const applied = (status: GetStatusResponse | undefined) =>
+    Number(status?.logs[0]?.raft?.appliedIndex ?? 0);
+  return statuses.toSorted((a, b) => applied(b) - applied(a))
+    .find((status) => status?.featureLevel !== undefined)?.featureLevel;
 }
 
 /** Runs `ask` at this node and no other; undefined where it does not answer. */
@@ -130,7 +147,10 @@ function statusAt(
   return askNode(options, place, (_, status) => Promise.resolve(status));
 }
 
-type Place = Pick<NodeLook, "name" | "id" | "address" | "state" | "sinceMs">;
+type Place = Pick<
+  NodeLook,
+  "name" | "id" | "address" | "state" | "sinceMs" | "supportedLevel"
+>;
 
 /** Sorted by name. Gossip knows newer addresses, Raft who is a member. */
 function placesOf(
@@ -147,6 +167,7 @@ function placesOf(
       address: member?.tags["rpc_addr"] ?? address,
       state: member?.status ?? "unknown",
       sinceMs: Number(member?.sinceMs ?? 0),
+      supportedLevel: member && parseSupportedLevel(member.tags),
     };
   });
   const known = new Set(replicas.map(({ id }) => id));
@@ -160,6 +181,7 @@ function placesOf(
     address: tags["rpc_addr"] ?? "",
     state: status,
     sinceMs: Number(sinceMs),
+    supportedLevel: parseSupportedLevel(tags),
   }));
   return [...ofRaft, ...others].sort((a, b) => a.name < b.name ? -1 : 1);
 }

@@ -15,7 +15,7 @@ const GROUPS: readonly (readonly [heading: string, verbs: string])[] = [
   ["Watch:", "status top health explain doctor console servers members"],
   [
     "Change the cluster:",
-    "transfer-leader drain remove leave gossip log-level",
+    "transfer-leader drain remove leave gossip feature-level log-level",
   ],
   ["Back up and repair:", "backup restore recover log"],
 ];

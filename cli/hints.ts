@@ -37,6 +37,16 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
   deleted_cursor: "List them with `proglog logs` and `proglog cursors`",
   dev:
     "Stop the process that uses these ports or this directory, or choose others with --base-port and --dir",
+  feature_label:
+    "Use `proglog feature-level pin` or `proglog feature-level unpin`",
+  feature_pin_range:
+    "`proglog feature-level` shows the level, and what each node supports",
+  feature_pinned:
+    "If you no longer need to roll back, run `proglog feature-level unpin`",
+  feature_unconfirmed:
+    "Start these nodes, or remove them with `proglog remove NODE`",
+  feature_unsupported:
+    "Upgrade these nodes, or remove them with `proglog remove NODE`",
   foreign_file:
     "Move that file to another directory, and try again: the log is not damaged",
   directory: "Name a file, or pass several with `cat FILE... |`",
@@ -77,6 +87,8 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "Use the same version as the agents; `proglog --version` prints the version of this program",
   older_agent:
     "Upgrade the agents; `proglog status --json` prints their versions",
+  older_leader:
+    "Upgrade one node, and make it the leader with `proglog transfer-leader --to NODE`",
   output: "Free space there, or write to another place",
   own_certificate:
     "Make new certificates with `proglog certs renew`, or name others with the --tls flags",
@@ -91,6 +103,7 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "Check that the agent runs and that no firewall blocks its port, or raise --timeout",
   state_missing:
     "Put the file back, or move the directory away and start with an empty one and --join",
+  too_old: "Install that version and try again; the data is intact",
   unknown_log:
     "List all with `proglog logs`, or create it with `proglog logs create NAME`",
   upgrade:

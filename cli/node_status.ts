@@ -6,6 +6,7 @@ import type {
   RaftStatus,
   ReplicaStatus,
 } from "../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { formatFeatureLevel } from "./feature_level_text.ts";
 import { duration, moreFailures, sizeText } from "./units.ts";
 
 export function statusLines(status: GetStatusResponse): string[] {
@@ -13,6 +14,7 @@ export function statusLines(status: GetStatusResponse): string[] {
     `node      ${status.nodeName}, proglog ${status.version}, up ${
       duration(Number(status.uptimeMs))
     }`,
+    ...featureLines(status),
     `security  ${status.tls ? "mutual TLS" : "none (--insecure)"}`,
     `fsync     ${fsyncInWords(status.fsync)}`,
     `memory    ${sizeText(Number(status.memoryBytes))}`,
@@ -20,6 +22,15 @@ export function statusLines(status: GetStatusResponse): string[] {
       sizeText(Number(status.diskFreeBytes))
     } free`,
     ...status.logs.flatMap(logLines),
+  ];
+}
+
+function featureLines({ featureLevel }: GetStatusResponse): string[] {
+  if (featureLevel === undefined) return [];
+  return [
+    `features  level ${
+      formatFeatureLevel(featureLevel)
+    }; this node supports level ${featureLevel.supportedLevel}`,
   ];
 }
 

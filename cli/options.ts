@@ -99,7 +99,8 @@ function repeated<T>(
   });
 }
 
-function accepted<T>(parsed: Parsed<T>): T {
+/** Returns a parsed value, or throws a usage error. */
+export function accepted<T>(parsed: Parsed<T>): T {
   if (parsed.ok) return parsed.value;
   throw new InvalidArgumentError(parsed.message);
 }

@@ -8,6 +8,7 @@ import { environment } from "../net/os/process.ts";
 import { type Finding, findingsOf } from "./cluster_findings.ts";
 import { withClient } from "./connection.ts";
 import { refuseOtherVersion } from "./data_directory.ts";
+import { featureLevelJson, formatFeatureLevel } from "./feature_level_text.ts";
 import { type LogRow, logTable } from "./logs.ts";
 import {
   type ClusterLook,
@@ -157,6 +158,11 @@ function clusterLines(
   );
   const versions = versionsInWords(look);
   const lines: Line[] = headlines(look);
+  if (look.featureLevel !== undefined) {
+    lines.push({
+      text: `feature level ${formatFeatureLevel(look.featureLevel)}`,
+    });
+  }
   if (versions !== undefined) {
     lines.push({ text: `different versions: ${versions}`, colour: "yellow" });
   }
@@ -213,7 +219,7 @@ const NODE_HEAD = [
 ];
 const NODE_SPARE = ["CERT", "RPC", "UP", "DISK FREE", "LAG"];
 /** Headlines, heads of tables and what is between them. */
-const LINES_AROUND = 8;
+const LINES_AROUND = 9;
 /** With the nodes they fit on one screen. */
 const LOGS_MAX = 10;
 const QUEUES_MAX = 5;
@@ -288,6 +294,9 @@ function clusterJson({ look, logs, queues, findings }: ClusterView) {
     leader: look.leader ?? "",
     term: Number(look.log?.raft?.term ?? 0n),
     led_for_ms: Number(look.log?.ledForMs ?? 0n),
+    feature_level: look.featureLevel
+      ? featureLevelJson(look.featureLevel)
+      : null,
     nodes: look.nodes.map((node) => nodeJson(node)),
     logs: logs.slice(0, LOGS_MAX).map((log) => ({
       name: log.name,
@@ -309,6 +318,7 @@ function nodeJson({ status, progress, ...node }: NodeLook) {
     role: node.role,
     state: node.state,
     since_ms: node.sinceMs,
+    supported_feature_level: node.supportedLevel ?? null,
     answers: status !== undefined,
     ...(progress !== undefined && {
       lag_records: Number(progress.lagRecords),

@@ -33,6 +33,10 @@ const VERBS: ReadonlyMap<string, () => Promise<Command>> = new Map([
   ["restore", async () => (await import("./restore.ts")).restoreCommand()],
   ["recover", async () => (await import("./recover.ts")).recoverCommand()],
   ["gossip", async () => (await import("./gossip.ts")).gossipCommand()],
+  [
+    "feature-level",
+    async () => (await import("./feature_level.ts")).featureLevelCommand(),
+  ],
   ["dev", async () => (await import("./dev.ts")).devCommand()],
   ["bench", async () => (await import("./bench.ts")).benchCommand()],
   ["logs", async () => (await import("./logs.ts")).logsCommand()],

@@ -133,6 +133,14 @@ export class Logs implements ReplicatedState {
     }
   }
 
+  /** Changes labels in the state of a backup. An empty value removes a label. */
+  relabel(id: LogId, labels: ReadonlyMap<string, string>): void {
+    const table = this.#table;
+    const row = table.rowOf(id);
+    if (row === undefined) return;
+    table.setSettings(row, changed(table.settings(row), { labels }));
+  }
+
   /** Their records come again, from these offsets on. */
   empty(startOf: (log: LogState) => number): void {
     for (const id of this.ids()) {

@@ -6,6 +6,7 @@ import { isDialable } from "../address.ts";
 import type { NodeId } from "../raft/configuration.ts";
 import type { MemberStatus, MemberView } from "../swim/serf/events.ts";
 import type { Tags } from "../swim/wire/tags.ts";
+import { FEATURES } from "./feature_levels.ts";
 
 /** Tags that each node gives itself; `rpc_addr` is the reference's. */
 export const TAG_RPC_ADDRESS = "rpc_addr";
@@ -13,6 +14,8 @@ export const TAG_NODE_ID = "node_id";
 export const TAG_CLUSTER_ID = "cluster_id";
 /** Of the program; agents up to version 0.1.0 may say none. */
 export const TAG_VERSION = "version";
+/** The highest feature level that the node supports; since version 0.3.0. */
+export const TAG_FEATURE_LEVEL = "feature_level";
 
 export interface NodeView {
   /** Unique in gossip: the newest claim to it counts. */
@@ -26,6 +29,16 @@ export interface NodeView {
   readonly status: MemberStatus;
   /** When the status began, on the clock of gossip. */
   readonly sinceMs: number;
+  /** The highest feature level that it supports. */
+  readonly supportedLevel: number;
+}
+
+/** Returns the highest feature level that a node with these tags supports. */
+export function parseSupportedLevel(tags: Tags): number {
+  const level = tags[TAG_FEATURE_LEVEL] ?? "";
+  if (/^[1-9]\d{0,8}$/.test(level)) return Number(level);
+  // Version 0.2.0 announces only its version, and 0.1.0 neither.
+  return (TAG_VERSION in tags ? FEATURES.queues : FEATURES.logs).level;
 }
 
 export function nodeTags(
@@ -87,7 +100,16 @@ export function nodesOf(members: readonly MemberView[]): NodeView[] {
     const rpcAddress = tags[TAG_RPC_ADDRESS] ?? "";
     if (!isShort(name) || !isShort(id) || !isAddress(rpcAddress)) return [];
     const clusterId = tags[TAG_CLUSTER_ID] ?? "";
-    return [{ name, id, rpcAddress, clusterId, status, sinceMs }];
+    const supportedLevel = parseSupportedLevel(tags);
+    return [{
+      name,
+      id,
+      rpcAddress,
+      clusterId,
+      status,
+      sinceMs,
+      supportedLevel,
+    }];
   });
   return nodes.sort((left, right) => left.name < right.name ? -1 : 1);
 }

@@ -1,6 +1,7 @@
 /** What reconcile.ts takes and gives, and the figures of its rules. */
 import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { RaftStatus } from "../raft/status.ts";
+import type { LevelVersion } from "./feature_levels.ts";
 import type { NodeView } from "./node_view.ts";
 
 export interface ReconcileConfig {
@@ -51,6 +52,8 @@ export interface ReconcileInput {
   readonly conflictedNames: ReadonlySet<string>;
   /** Our cluster; nodes of another one are not taken in. */
   readonly clusterId: string;
+  /** The feature level of the cluster; a node that does not support it is not added. */
+  readonly featureLevel: LevelVersion;
   readonly peers: PeerFacts;
   readonly raft: Pick<
     RaftStatus,
@@ -94,10 +97,13 @@ export interface Finding {
     | "left"
     | "failed"
     | "expelled"
-    | "not_authenticated";
+    | "not_authenticated"
+    | "too_old";
   /** Name of the node. */
   readonly node: string;
   readonly text: string;
+  /** The ID of a node that is not a member, if `text` must be sent to that node. */
+  readonly rejectedId?: NodeId;
 }
 
 export interface ReconcileResult {

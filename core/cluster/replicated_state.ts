@@ -67,7 +67,7 @@ export interface ReplicatedState {
    * its records. Missing where commands alone change the state.
    */
   apply?(entry: CommittedEntry): CommandResult | undefined | void;
-  /** A command for this section, in that entry. Never throws. */
+  /** A command for this section, in that entry. Throws only to stop the node. */
   execute(command: Uint8Array, entry: CommittedEntry): CommandResult;
   encode(): Uint8Array;
   /** Replaces all of it; no bytes are the state before the first entry. Throws `corrupt`. */

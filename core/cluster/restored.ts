@@ -85,6 +85,24 @@ export class Restored implements ReplicatedState {
     }
   }
 
+  /**
+   * For a command that begins a restore, returns the state that it would install,
+   * or why it would be rejected. Returns undefined for other commands.
+   */
+  preview(
+    bytes: Uint8Array,
+  ): { readonly state: Uint8Array } | Refusal | undefined {
+    const { kind, backup } = decodeRestoreCommand(bytes);
+    if (kind !== "begin" || this.isOpen) return undefined;
+    return this.#checkBegin(backup) ?? { state: concatBytes(this.#parts) };
+  }
+
+  #checkBegin(backup: string): Refusal | undefined {
+    if (!this.#sections.isUnused()) return USED;
+    if (this.phase !== "loading" || backup !== this.#backup) return OTHER;
+    return undefined;
+  }
+
   #execute(command: RestoreCommand): CommandResult {
     const { kind, backup } = command;
     if (this.isOpen && backup !== this.#backup) return busyWith(this.#backup);
@@ -123,8 +141,8 @@ export class Restored implements ReplicatedState {
   #begin(
     { backup, epochsBefore }: Extract<RestoreCommand, { kind: "begin" }>,
   ): CommandResult {
-    if (!this.#sections.isUnused()) return USED;
-    if (this.phase !== "loading" || backup !== this.#backup) return OTHER;
+    const refusal = this.#checkBegin(backup);
+    if (refusal !== undefined) return refusal;
     this.#sections.install(concatBytes(this.#parts));
     this.phase = "open";
     this.#epochsBefore = Math.max(this.#epochsBefore, epochsBefore);

@@ -66,6 +66,7 @@ export function assembleNode<Rpc extends RpcDoor>(
       onDropped: (to) => groups.set.lost(to, "unreachable"),
       onLost: () => host.events.lostHeartbeat(),
     }),
+    members: () => gossip.members(),
     onChange: () => {
       cluster.changed();
       rpc.leaderChanged();

@@ -90,6 +90,7 @@ const ACTS = new Map(
   [
     ...[admin.trim, admin.transferLeader, admin.removeNode, admin.leave],
     ...[admin.drain, admin.gossipKey, admin.setLogLevel],
+    ...[admin.pinFeatureLevel, admin.unpinFeatureLevel],
     ...[logs.create, logs.alter, logs.rename, logs.delete],
     ...[backups.beginRestore, backups.endRestore],
     ...[consumers.reset, consumers.deleteCursor],

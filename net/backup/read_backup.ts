@@ -100,6 +100,8 @@ class Inspection {
     if (this.#sections === undefined) {
       this.#sections = new Sections({});
       this.#sections.reset(concatBytes(this.#parts));
+      // Earlier versions copy the reserved labels into a backup.
+      this.#sections.features.resetLabels({ pin: undefined });
     }
     return this.#sections;
   }

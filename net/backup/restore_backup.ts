@@ -5,6 +5,7 @@
  */
 import { concatBytes } from "../../core/bytes.ts";
 import { endOf, type RecordsOfLog } from "../../core/cluster/backup_codec.ts";
+import { checkRaise } from "../../core/cluster/feature_levels.ts";
 import type { Restored } from "../../core/cluster/restored.ts";
 import { Sections } from "../../core/cluster/sections.ts";
 import type { Disk } from "../../core/env.ts";
@@ -24,22 +25,37 @@ export interface RestoreOptions {
   readonly onRecords: (count: number) => void;
 }
 
-/** Throws `already_exists` where the cluster cannot take this backup. */
+/**
+ * Throws `already_exists` if the cluster is in use, and `invalid_argument` if it is
+ * pinned below the feature level of the backup.
+ */
 export async function checkTarget(
   client: ProglogClient,
-  { head }: BackupContents,
+  { head, sections }: BackupContents,
 ): Promise<"unused" | "begun"> {
+  const { restored, isUnused, features } = await readState(client);
+  if (restored.isOpen && restored.backup === head.backupId) return "begun";
+  if (!isUnused) {
+    throw new ProglogError(
+      "already_exists",
+      `Cannot restore the backup there: ${whyNot(restored, head.backupId)}`,
+      { details: { kind: "restore" } },
+    );
+  }
+  // The leader checks the members when the restore begins.
+  const error = checkRaise(sections.features.asBackup, {
+    pin: features.pin,
+    members: [],
+  });
+  if (error !== undefined) throw error;
+  return "unused";
+}
+
+async function readState(client: ProglogClient): Promise<Sections> {
   const { parts } = await client.backups.state();
   const sections = new Sections({});
   sections.reset(concatBytes(parts));
-  const { restored, isUnused } = sections;
-  if (restored.isOpen && restored.backup === head.backupId) return "begun";
-  if (isUnused) return "unused";
-  throw new ProglogError(
-    "already_exists",
-    `Cannot restore the backup there: ${whyNot(restored, head.backupId)}`,
-    { details: { kind: "restore" } },
-  );
+  return sections;
 }
 
 function whyNot({ isOpen, backup }: Restored, backupId: string): string {
@@ -53,6 +69,8 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
   const { backupId } = head;
   const starts = new Map(logs.map((log) => [log.id, log.firstOffset]));
   sections.logs.empty(({ id, nextOffset }) => starts.get(id) ?? nextOffset);
+  // The state replaces that of the target, including the label with its pin.
+  sections.features.resetLabels((await readState(client)).features);
   await client.backups.begin({
     backupId,
     state: sections.encode(),

@@ -70,6 +70,7 @@ export type {
   Durations,
   Event,
   FailedCheck,
+  FeatureLevel,
   GetEventsResponse,
   GetRatesResponse,
   GetStatusResponse,

@@ -3,6 +3,8 @@
  * them. A replica is both (net/runtime/replica/replica.ts).
  */
 import type { Cursors } from "../../core/cluster/cursors.ts";
+import type { Feature } from "../../core/cluster/feature_levels.ts";
+import type { FeatureState } from "../../core/cluster/feature_state.ts";
 import type { Logs } from "../../core/cluster/logs.ts";
 import type { Accepted, Proposal } from "../../core/cluster/proposal.ts";
 import type { Queues } from "../../core/cluster/queues.ts";
@@ -93,6 +95,13 @@ export interface Group {
   readonly cursors: Cursors;
   readonly queues: Queues;
   readonly restored: Restored;
+  readonly features: FeatureState;
+  /** Changes the feature level, at the leader (net/runtime/replica/feature_gate.ts). */
+  readonly featureGate: {
+    require(feature: Feature): Promise<void>;
+    pin(level?: number): Promise<void>;
+    unpin(): Promise<void>;
+  };
   /**
    * All of its state, encoded, as of an entry. Throws `unavailable` where damage
    * hides some of it.

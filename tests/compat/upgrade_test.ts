@@ -8,6 +8,7 @@ import * as today from "../../net/client/mod.ts";
 import { VERSION } from "../../net/version.ts";
 import { RELEASES } from "../../scripts/released.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
+import { clusterClient } from "../e2e/support/cluster_client.ts";
 import { program, until, Workspace } from "../e2e/support/process.ts";
 import { everydayCalls } from "./support/everyday_calls.ts";
 import { MixedLoad } from "./support/mixed_load.ts";
@@ -40,12 +41,30 @@ testWithEachRelease(
         await Deno.readTextFile(surfaceFile(released.version)),
       );
       const { cluster } = both;
+      const level = released.version === "0.1.0" ? 1 : 2;
+      let isPinned = false;
+      /** The first upgraded node sets the pin. Each later leader of today has it. */
+      const checkPin = async (name: string) => {
+        // The shared clients may still be connected to a node that has no queues.
+        await using leader = clusterClient(cluster, { names: [name] });
+        if (!isPinned) {
+          if (level === 1) {
+            await rejectsQueues(
+              leader,
+              /node-2, node-3 run a version before 0\.2\.0/,
+            );
+          }
+          await leader.pinFeatureLevel(level);
+          isPinned = true;
+        }
+        assert.equal((await leader.status()).featureLevel?.pinnedLevel, level);
+        if (level === 1) await rejectsQueues(leader, /pinned at level 1/);
+      };
       const roll = async (to: Version) => {
         for (const [n, name] of cluster.names.entries()) {
           await both.change(name, to, load, ours);
-          if (released.version !== "0.1.0") {
-            await runJob(n === 1 ? theirs : ours);
-          } else if (to === "today" && n === 0) await both.refusesQueues(name);
+          if (to === "today") await checkPin(name);
+          if (level > 1) await runJob(n === 1 ? theirs : ours);
           await everydayCalls(n === 1 ? theirs : ours);
         }
       };
@@ -84,6 +103,11 @@ testWithEachRelease(
       }
     }),
 );
+
+function rejectsQueues(client: today.ProglogClient, message: RegExp) {
+  const work = client.work({ queue: "early" }).run(() => undefined);
+  return assert.rejects(work, { code: "invalid_argument", message });
+}
 
 /** Adds a job to a queue that lives through the whole test. Only that job is open. */
 async function runJob(client: today.ProglogClient): Promise<void> {
@@ -139,19 +163,8 @@ class MixedCluster {
     return new MixedCluster(cluster, versions);
   }
 
-  /** Older nodes could not apply the commands of a queue. */
-  async refusesQueues(leader: string): Promise<void> {
-    await using client = this.client(today, 1_000);
-    const older = this.cluster.others(leader).join(", ");
-    await assert.rejects(
-      client.work({ queue: "early" }).run(() => undefined),
-      new RegExp(`Cannot create a queue: ${older} run a version without`),
-    );
-  }
-
   client(
     { createClient }: typeof today,
-    timeoutMs = 30_000,
   ): today.ProglogClient {
     const { workspace, addresses } = this.cluster;
     const config = workspace.path("config");
@@ -162,7 +175,7 @@ class MixedCluster {
         keyFile: `${config}/root-client-key.pem`,
         caFile: `${config}/ca.pem`,
       },
-      timeoutMs,
+      timeoutMs: 30_000,
     });
   }
 

@@ -46,6 +46,8 @@ export function fakeCluster(
 export function fakeGroup(): Group {
   const sections = new Sections({});
   const { logs, cursors, queues, restored } = sections;
+  const refuse = () =>
+    Promise.reject(new ProglogError("invalid_argument", "It takes none"));
   return {
     isLeader: true,
     isFencedLeader: false,
@@ -54,9 +56,10 @@ export function fakeGroup(): Group {
     cursors,
     queues,
     restored,
+    features: sections.features,
+    featureGate: { require: refuse, pin: refuse, unpin: refuse },
     state: () => ({ index: 0, bytes: sections.encode() }),
-    execute: () =>
-      Promise.reject(new ProglogError("invalid_argument", "It takes none")),
+    execute: refuse,
     retention: { bytesMax: Infinity, ageMaxMs: Infinity },
   };
 }

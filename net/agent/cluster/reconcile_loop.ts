@@ -19,6 +19,7 @@ import {
   type Configuration,
   type ConfigurationChange,
   memberOf,
+  type NodeId,
 } from "../../../core/raft/configuration.ts";
 import { nodesOf } from "../../../core/cluster/node_view.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
@@ -38,6 +39,8 @@ export interface ReconcileLoopOptions {
   readonly members: () => readonly MemberView[];
   readonly clusterId: () => string;
   readonly peers: PeerFacts;
+  /** Sets the nodes whose connections are rejected, each with the reason. */
+  readonly setRejected: (reasons: ReadonlyMap<NodeId, string>) => void;
   readonly failedReapMs: number | undefined;
   readonly leftGraceMs: number | undefined;
 }
@@ -119,6 +122,7 @@ export class ReconcileLoop {
       nodes: nodesOf(members()),
       conflictedNames: this.#conflicted(nowMs),
       clusterId: clusterId(),
+      featureLevel: replica.sections.features.current,
       peers,
       raft: { ...raft, peers: followers },
       nowMs,
@@ -131,6 +135,7 @@ export class ReconcileLoop {
     });
     this.#memory = result.memory;
     this.#tell(result.findings, nowMs);
+    this.#options.setRejected(rejections(result.findings));
     if (result.change === undefined || this.#isChanging) return;
     // Of a cluster without an identity nobody could tell later which one it is.
     if (clusterId() === "") return;
@@ -173,6 +178,14 @@ export class ReconcileLoop {
       this.#options.host.logger.warn(text, { finding: kind, member: node });
     }
   }
+}
+
+function rejections(findings: readonly Finding[]): Map<NodeId, string> {
+  return new Map(
+    findings.flatMap(({ rejectedId, text }) =>
+      rejectedId === undefined ? [] : [[rejectedId, text]]
+    ),
+  );
 }
 
 /** A removal, and nobody has taken over the name: the cluster is smaller now. */

@@ -36,6 +36,18 @@ const OF_GROUPS: readonly MetricOf<Replica>[] = [
     },
   },
   {
+    name: "proglog_server_feature_level",
+    help: "Feature level of the cluster.",
+    type: "gauge",
+    read: ({ sections }) => sections.features.level,
+  },
+  {
+    name: "proglog_server_feature_level_pinned",
+    help: "Level at which the cluster is pinned; 0 if it is not.",
+    type: "gauge",
+    read: ({ sections }) => sections.features.pin ?? 0,
+  },
+  {
     name: "proglog_server_term",
     help: "Raft term.",
     type: "gauge",

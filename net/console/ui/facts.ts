@@ -26,6 +26,7 @@ export function factsOf(nodes: readonly NodeStatus[], nowMs: number): Fact[] {
       text: versions.join(" and "),
       isUrgent: versions.length > 1,
     },
+    ...featureLevelFact(nodes),
     ends.length === 0
       ? { name: "Certificates", text: "none: no TLS", isUrgent: true }
       : {
@@ -39,6 +40,15 @@ export function factsOf(nodes: readonly NodeStatus[], nowMs: number): Fact[] {
       isUrgent: false,
     },
   ];
+}
+
+/** Agents before 0.3.0 report no feature level. */
+function featureLevelFact(nodes: readonly NodeStatus[]): Fact[] {
+  const [found] = nodes.flatMap(({ featureLevel }) => featureLevel ?? []);
+  if (found === undefined) return [];
+  const { level, pinnedLevel } = found;
+  const text = pinnedLevel ? `${level}, pinned at ${pinnedLevel}` : `${level}`;
+  return [{ name: "Feature level", text, isUrgent: false }];
 }
 
 /** Of the agents, for logs without a limit of their own. */

@@ -4,6 +4,10 @@
 import { ByteReader } from "../../../core/byte_codec.ts";
 import type { Action } from "../../../core/actions.ts";
 import {
+  isReservedLabel,
+  visibleLabels,
+} from "../../../core/cluster/feature_state.ts";
+import {
   encodeLogCommand,
   type LogChange,
   type LogCommand,
@@ -96,6 +100,7 @@ export function logsMethods(node: Node): Methods {
           ...(defaultBytes && { retentionBytes: "default" }),
           ...(defaultMs && { retentionMs: "default" }),
         };
+        checkLabels(log, change);
         const plan = await planAlteration(node, log, change);
         if (!dryRun) {
           refuseWhere(plan);
@@ -329,6 +334,18 @@ function isOfWriters({ settings, defaultBytes, defaultMs }: AlterLogRequest) {
     Object.keys(labels).every(isLabelOfWriters);
 }
 
+/** Throws `invalid_argument` if a change touches a reserved label. */
+function checkLabels(log: LogState, { labels }: LogChange): void {
+  for (const key of labels?.keys() ?? []) {
+    if (!isReservedLabel(log, key)) continue;
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot change the label "${key}": it is reserved for the feature level`,
+      { details: { kind: "feature_label" } },
+    );
+  }
+}
+
 function infoOf(log: LogState) {
   return {
     ...log,
@@ -336,7 +353,7 @@ function infoOf(log: LogState) {
     settings: {
       retentionBytes: limitOut(log.retentionBytes),
       retentionMs: limitOut(log.retentionMs),
-      labels: Object.fromEntries(log.labels),
+      labels: Object.fromEntries(visibleLabels(log)),
     },
   };
 }

@@ -47,7 +47,6 @@ import {
 import { queueFactsOf } from "./queue_facts.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
 import { ByteReader } from "../../../core/byte_codec.ts";
-import { TAG_NODE_ID, TAG_VERSION } from "../../../core/cluster/node_view.ts";
 import {
   encodeQueueCommand,
   type QueueSettings,
@@ -513,22 +512,4 @@ function checkNew(
       { details: { cursor: name, holder } },
     );
   }
-  const older = olderNodes(node);
-  if (older.length === 0) return;
-  throw new ProglogError(
-    "unavailable",
-    `Cannot create a queue: ${older.join(", ")} run${
-      older.length === 1 ? "s" : ""
-    } a version without queues`,
-    { outcome: "not_done" },
-  );
-}
-
-/** They could not apply the command, and would stop. */
-function olderNodes(node: Node): string[] {
-  return node.members().members
-    .filter(({ tags, status }) =>
-      TAG_NODE_ID in tags && !(TAG_VERSION in tags) && status !== "left"
-    )
-    .map(({ name }) => name);
 }

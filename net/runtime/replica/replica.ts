@@ -23,6 +23,7 @@ import type { Message, StorageReport } from "../../../core/raft/messages.ts";
 import type { EntryMessage } from "./repair/entry_messages.ts";
 import { failed, notLeader, stopping } from "./errors.ts";
 import { bootstrap } from "./bootstrap.ts";
+import { FeatureGate } from "./feature_gate.ts";
 import { Fence, type FenceReason } from "./fence.ts";
 import { TransferBeforeStop } from "./transfer_before_stop.ts";
 import { createRaft } from "./loop/create_raft.ts";
@@ -66,6 +67,8 @@ export class Replica {
   readonly recovery: RecoveryReport;
   /** Resolves when all damage was tried to be repaired from other nodes. */
   readonly repaired = () => this.#repair.run();
+  /** Raises and pins the feature level, at the leader. */
+  readonly featureGate: FeatureGate;
   readonly #options: ReplicaOptions;
   readonly #recovered: Recovered;
   readonly #fence = new Fence();
@@ -154,6 +157,7 @@ export class Replica {
       checkpoints,
       proposals: requests.proposals,
     };
+    this.featureGate = new FeatureGate({ ...work, fence });
     const reclaimer = this.#reclaimer = new SegmentReclaimer(work);
     const retention = new Retention({ ...work, reader, reclaimer });
     this.#retention = retention;
@@ -247,11 +251,12 @@ export class Replica {
   /**
    * Has a section of the replicated state execute a command; resolves to its
    * result when the entry is applied here. Rejects as `propose`, and with
-   * `invalid_argument` for a section that is not known. No repetition is
+   * `invalid_argument` for a section that is not known, or that needs a feature
+   * level to which the cluster cannot rise. No repetition is
    * recognized: a section that needs that has it in its commands.
    */
   execute(command: Command): Promise<CommandResult> {
-    return this.#requests.proposals.execute(command);
+    return this.featureGate.execute(command);
   }
 
   /** As of what is applied here; only to read. */
@@ -355,7 +360,10 @@ export class Replica {
    */
   changeMembership(change: ConfigurationChange): Promise<ChangeOutcome> {
     const { openEntries } = this.#recovered;
-    return this.#call(proposeChange({ openEntries, change }));
+    const propose = () => this.#call(proposeChange({ openEntries, change }));
+    return change.kind === "add_learner"
+      ? this.featureGate.admit(change.member.id, propose)
+      : propose();
   }
 
   /** At the leader: the followers that lack live records or space, unlike this node. */

@@ -2,6 +2,10 @@
  * What a replica is given and what it shows: the world as interfaces, its
  * settings, and the values of its public operations. No behaviour.
  */
+import type {
+  Feature,
+  MemberSupport,
+} from "../../../core/cluster/feature_levels.ts";
 import type { SectionOptions } from "../../../core/cluster/sections.ts";
 import type { Clock, Disk, Random, Scheduler } from "../../../core/env.ts";
 import type { ProglogError } from "../../../core/errors.ts";
@@ -60,6 +64,14 @@ export interface Forgotten {
   readonly by: "log" | "agent";
 }
 
+/** Connects the feature gate to the rest of the node. */
+export interface FeatureGateOptions {
+  /** Returns what gossip says about a node; undefined if it does not know the node. */
+  announced(id: NodeId): Omit<MemberSupport, "name"> | undefined;
+  /** Called after this leader has raised the level. */
+  onRaised(feature: Feature): void;
+}
+
 export interface ReplicaEnvironment {
   readonly disk: Disk;
   readonly clock: Clock;
@@ -99,6 +111,8 @@ export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
   readonly fsync: FsyncPolicy;
   readonly network: ReplicaNetwork;
   readonly watcher: ReplicaWatcher;
+  /** Without it, the feature levels of the other members are unknown. */
+  readonly featureGate?: FeatureGateOptions;
   readonly raft?: Partial<RaftConfig>;
   /** The log is read again and again for damage; not where this is undefined. */
   readonly scrub?: ScrubOptions;
@@ -137,8 +151,9 @@ export type ChangeOutcome =
     /**
      * "lost": another leader's entry took its place, it did not happen.
      * "unknown": leadership was lost before it was committed.
+     * "too_old": the new member does not support the feature level.
      */
-    readonly reason: ChangeRefusal | "lost" | "unknown";
+    readonly reason: ChangeRefusal | "lost" | "unknown" | "too_old";
   };
 
 /** Resolved when the transfer has begun, not when it has ended. */

@@ -1,5 +1,9 @@
 import assert from "node:assert/strict";
-import { nodesOf, nodeTags } from "../../../core/cluster/node_view.ts";
+import {
+  nodesOf,
+  nodeTags,
+  parseSupportedLevel,
+} from "../../../core/cluster/node_view.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
 
 function member(
@@ -39,5 +43,17 @@ Deno.test("nodesOf() leaves out what cannot be a member or be dialled", () => {
   ];
   for (const row of rows) {
     assert.deepEqual(nodesOf([member(row)]), [], JSON.stringify(row));
+  }
+});
+
+Deno.test("parseSupportedLevel() prefers the announced level to the version", () => {
+  assert.equal(parseSupportedLevel({}), 1);
+  assert.equal(parseSupportedLevel({ version: "0.2.0" }), 2);
+  assert.equal(
+    parseSupportedLevel({ version: "9.0.0", feature_level: "12" }),
+    12,
+  );
+  for (const feature_level of ["", "0", "-3", "3.5", "1e3", "9".repeat(40)]) {
+    assert.equal(parseSupportedLevel({ version: "9.0.0", feature_level }), 2);
   }
 });

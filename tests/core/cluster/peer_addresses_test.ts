@@ -121,6 +121,6 @@ Deno.test("nodesOf() reads the tags that nodeTags() makes, and skips other agent
       { ...view, name: "serf", tags: { role: "web" } },
       { ...view, name: "b", tags },
     ]),
-    [node("b", { sinceMs: 7 })],
+    [node("b", { sinceMs: 7, supportedLevel: 1 })],
   );
 });

@@ -37,6 +37,7 @@ function node(name: string, over: Partial<NodeView> & { ageMs?: number } = {}) {
     clusterId: "c1",
     status: "alive",
     sinceMs: NOW_MS - ageMs,
+    supportedLevel: 2,
     ...rest,
   };
   return view;
@@ -93,6 +94,32 @@ const ROWS: readonly Row[] = [
     gossip: [node("a"), node("b")],
     members: [member("a")],
     expect: "add_learner id-b b b:1",
+  },
+  {
+    name: "a node that is too old is reported, and does not delay a newer one",
+    gossip: [
+      node("a"),
+      node("b", { supportedLevel: 1 }),
+      node("c", { supportedLevel: 3 }),
+    ],
+    members: [member("a")],
+    expect: "add_learner id-c c c:1",
+    reports: ["too_old b"],
+  },
+  {
+    name: "a member that is too old is reported and stays",
+    gossip: [node("a"), node("b", { supportedLevel: 1 }), node("c")],
+    members: ABC,
+    expect: "none",
+    reports: ["too_old b"],
+  },
+  {
+    name: "a node that is too old does not replace the member of its name",
+    gossip: [...gossipABD, node("c", { id: "id-old", supportedLevel: 1 })],
+    members: ABCD,
+    silent: ["c"],
+    expect: "none",
+    reports: ["failed c", "too_old c"],
   },
   {
     name: "a node that has not joined a cluster yet is taken in",
@@ -574,6 +601,7 @@ function inputOf(row: Omit<Row, "name" | "expect">): ReconcileInput {
     nodes: row.gossip,
     conflictedNames: new Set(row.conflictedNames ?? []),
     clusterId: "c1",
+    featureLevel: { level: 2, version: "0.2.0" },
     peers: {
       isAuthenticated: (id) =>
         !(row.unauthenticated ?? []).includes(id.replace("id-", "")),

@@ -2,6 +2,7 @@
 import { CLIENT_MUTANTS } from "./client_mutants.ts";
 import { CONSUMER_MUTANTS } from "./consumer_mutants.ts";
 import { DELETION_MUTANTS } from "./deletion_mutants.ts";
+import { FEATURE_LEVEL_MUTANTS } from "./feature_level_mutants.ts";
 import { IDENTITY_MUTANTS } from "./identity_mutants.ts";
 import { LOG_MUTANTS } from "./log_mutants.ts";
 import { MEMORY_MUTANTS } from "./memory_mutants.ts";
@@ -28,4 +29,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...DELETION_MUTANTS,
   ...RESTORE_MUTANTS,
   ...QUEUE_MUTANTS,
+  ...FEATURE_LEVEL_MUTANTS,
 ];

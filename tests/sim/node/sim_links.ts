@@ -80,6 +80,11 @@ export class SimLinks implements Links {
     return this.#heardAt.get(id) === route.current ? route.current : undefined;
   }
 
+  /** All simulated nodes support the same feature level. */
+  setRejected(reasons: ReadonlyMap<string, string>): void {
+    for (const reason of reasons.values()) throw new Error(reason);
+  }
+
   setPeers(peers: ReadonlyMap<string, readonly string[]>): void {
     for (const id of this.#routes.keys()) {
       if (!peers.has(id)) this.#routes.delete(id);

@@ -1,5 +1,6 @@
 /** Membership that is looked after whatever happens, or ends the node. */
 import assert from "node:assert/strict";
+import { Sections } from "../../../../core/cluster/sections.ts";
 import { ProglogError } from "../../../../core/errors.ts";
 import { ReconcileLoop } from "../../../../net/agent/cluster/reconcile_loop.ts";
 import type { MemberView } from "../../../../core/swim/serf/events.ts";
@@ -48,6 +49,7 @@ function newLoop() {
     removedCount: 0,
   };
   const replica = {
+    sections: new Sections({}),
     status: () => {
       world.askedCount += 1;
       if (world.error !== undefined) throw world.error;
@@ -70,6 +72,7 @@ function newLoop() {
     replica: replica as unknown as Replica,
     members: () => world.members,
     clusterId: () => "c",
+    setRejected: () => undefined,
     peers: {
       isAuthenticated: () => true,
       linkedAt: () => undefined,

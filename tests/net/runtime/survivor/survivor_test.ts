@@ -36,6 +36,7 @@ async function lostCluster(): Promise<ReplicaWorld> {
   }
   for (const id of ids) await world.bootstrap(id, ids);
   const [last = "", ...others] = VALUES.toReversed();
+  await world.time.settled((await world.leader()).up.featureGate.pin(2));
   await world.produce(await world.leader(), others.toReversed());
   await world.converge();
   if ((await world.leader()).id === "c") {
@@ -100,6 +101,7 @@ Deno.test("goOnAlone() makes a cluster of one with all that was there, which oth
   const up = await world.open("b", { ...OPTIONS, history: "kept" });
   assert.equal(up.isLeader, true);
   assert.deepEqual(valuesOf(up), VALUES);
+  assert.equal(up.sections.features.pin, 2);
   await world.open("d");
   const member = bootstrapMember("d");
   const change = { kind: "add_learner", member } as const;

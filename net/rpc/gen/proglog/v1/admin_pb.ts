@@ -9,7 +9,7 @@ import { file_proglog_v1_plan } from "./plan_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_admin: GenFile = /*@__PURE__*/
-  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3QiogMKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQFCEgoQX3JldGVudGlvbl9ieXRlc0IPCg1fcmV0ZW50aW9uX21zIiwKC0ZhaWxlZENoZWNrEgwKBG5hbWUYASABKAkSDwoHcHJvYmxlbRgCIAEoCSLrAgoJTG9nU3RhdHVzEgwKBG5hbWUYASABKAkSFQoNbG93ZXN0X29mZnNldBgCIAEoBBITCgtuZXh0X29mZnNldBgDIAEoBBISCgpsYXN0X2luZGV4GAQgASgEEhEKCWxhc3RfdGVybRgFIAEoBBIVCg1zZWdtZW50X2NvdW50GAYgASgEEhIKCnNpemVfYnl0ZXMYByABKAQSFgoOYXBwZW5kX2Jsb2NrZWQYCCABKAkSJAoEcmFmdBgJIAEoCzIWLnByb2dsb2cudjEuUmFmdFN0YXR1cxIqCgZkYW1hZ2UYCiADKAsyGi5wcm9nbG9nLnYxLkRhbWFnZWRFbnRyaWVzEg8KB2F0X3Jpc2sYCyABKAkSGAoQb2xkZXN0X3JlY29yZF9tcxgMIAEoBBISCgpsZWRfZm9yX21zGA0gASgEEikKCG1lYXN1cmVzGA4gASgLMhcucHJvZ2xvZy52MS5Mb2dNZWFzdXJlcyKgAQoLTG9nTWVhc3VyZXMSGAoQcHJvcG9zZWRfcmVjb3JkcxgBIAEoBBIVCg13cml0dGVuX2J5dGVzGAIgASgEEhIKCnJlYWRfYnl0ZXMYAyABKAQSJgoHY29tbWl0cxgEIAEoCzIVLnByb2dsb2cudjEuRHVyYXRpb25zEiQKBXN5bmNzGAUgASgLMhUucHJvZ2xvZy52MS5EdXJhdGlvbnMiLgoJRHVyYXRpb25zEhEKCWJvdW5kc19tcxgBIAMoARIOCgZjb3VudHMYAiADKAQiaQoORGFtYWdlZEVudHJpZXMSDAoEZmlsZRgBIAEoCRIQCghwb3NpdGlvbhgCIAEoBBITCgtmaXJzdF9pbmRleBgDIAEoBBISCgpsYXN0X2luZGV4GAQgASgEEg4KBnJlYXNvbhgFIAEoCSKIAgoKUmFmdFN0YXR1cxIMCgRyb2xlGAEgASgJEgwKBHRlcm0YAiABKAQSEQoJbGVhZGVyX2lkGAMgASgJEhMKC2xlYWRlcl9uYW1lGAQgASgJEhYKDmxlYWRlcl9hZGRyZXNzGAUgASgJEhQKDGNvbW1pdF9pbmRleBgGIAEoBBIVCg1hcHBsaWVkX2luZGV4GAcgASgEEisKCHJlcGxpY2FzGAggAygLMhkucHJvZ2xvZy52MS5SZXBsaWNhU3RhdHVzEhEKCWlzX2xlYWRlchgJIAEoCBIcChRmYXVsdF90b2xlcmFuY2VfbGVmdBgKIAEoERITCgtpc19kb3VidGZ1bBgLIAEoCCLxAQoNUmVwbGljYVN0YXR1cxIKCgJpZBgBIAEoCRIMCgRuYW1lGAIgASgJEg8KB2FkZHJlc3MYAyABKAkSDAoEcm9sZRgEIAEoCRIRCglpc19sZWFkZXIYBSABKAgSDQoFc3RhdGUYBiABKAkSEwoLbWF0Y2hfaW5kZXgYByABKAQSEwoLbGFnX3JlY29yZHMYCCABKAQSDgoGbGFnX21zGAkgASgEEhEKCXNpbGVudF9tcxgKIAEoBBISCgpibG9ja2VkX2J5GAsgASgJEhAKCGlzX2hlYXJkGAwgASgIEhIKCmxvc3RfaW5kZXgYDSABKAQicgoLVHJpbVJlcXVlc3QSCwoDbG9nGAEgASgJEhUKDWJlZm9yZV9vZmZzZXQYAiABKAQSDwoHZHJ5X3J1bhgDIAEoCBIbCg5iZWZvcmVfdGltZV9tcxgEIAEoBEgAiAEBQhEKD19iZWZvcmVfdGltZV9tcyJcCgxUcmltUmVzcG9uc2USFQoNbG93ZXN0X29mZnNldBgBIAEoBBIVCg1yZW1vdmVkX2J5dGVzGAIgASgEEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iEAoOTWVtYmVyc1JlcXVlc3QiNgoPTWVtYmVyc1Jlc3BvbnNlEiMKB21lbWJlcnMYASADKAsyEi5wcm9nbG9nLnYxLk1lbWJlciKiAQoGTWVtYmVyEgwKBG5hbWUYASABKAkSDwoHYWRkcmVzcxgCIAEoCRIOCgZzdGF0dXMYAyABKAkSKgoEdGFncxgEIAMoCzIcLnByb2dsb2cudjEuTWVtYmVyLlRhZ3NFbnRyeRIQCghzaW5jZV9tcxgFIAEoBBorCglUYWdzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASIwChVUcmFuc2ZlckxlYWRlclJlcXVlc3QSCwoDbG9nGAEgASgJEgoKAnRvGAIgASgJIkAKFlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USEQoJbGVhZGVyX2lkGAEgASgJEhMKC2xlYWRlcl9uYW1lGAIgASgJIkEKEVJlbW92ZU5vZGVSZXF1ZXN0EgwKBG5vZGUYASABKAkSDwoHZHJ5X3J1bhgCIAEoCBINCgVmb3JjZRgDIAEoCCJYChJSZW1vdmVOb2RlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoCRIRCglub2RlX25hbWUYAiABKAkSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiIwCgxMZWF2ZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoCRIPCgdkcnlfcnVuGAIgASgIIi8KDUxlYXZlUmVzcG9uc2USHgoEcGxhbhgBIAEoCzIQLnByb2dsb2cudjEuUGxhbiIsCgxEcmFpblJlcXVlc3QSCwoDZW5kGAEgASgIEg8KB2RyeV9ydW4YAiABKAgiVwoNRHJhaW5SZXNwb25zZRIRCglub2RlX25hbWUYASABKAkSEwoLbGVhZHNfc3RpbGwYAiABKAgSHgoEcGxhbhgDIAEoCzIQLnByb2dsb2cudjEuUGxhbiJMChBHb3NzaXBLZXlSZXF1ZXN0EisKCW9wZXJhdGlvbhgBIAEoDjIYLnByb2dsb2cudjEuS2V5T3BlcmF0aW9uEgsKA2tleRgCIAEoCSJzChFHb3NzaXBLZXlSZXNwb25zZRIgCgRrZXlzGAEgAygLMhIucHJvZ2xvZy52MS5LZXlVc2USKAoIZmFpbHVyZXMYAiADKAsyFi5wcm9nbG9nLnYxLktleUZhaWx1cmUSEgoKbm9kZV9jb3VudBgDIAEoDSJFCgZLZXlVc2USCwoDa2V5GAEgASgJEhcKD2luc3RhbGxlZF9jb3VudBgCIAEoDRIVCg1wcmltYXJ5X2NvdW50GAMgASgNIisKCktleUZhaWx1cmUSDAoEbm9kZRgBIAEoCRIPCgdtZXNzYWdlGAIgASgJIhIKEEdldEV2ZW50c1JlcXVlc3QiRgoRR2V0RXZlbnRzUmVzcG9uc2USDgoGbm93X21zGAEgASgEEiEKBmV2ZW50cxgCIAMoCzIRLnByb2dsb2cudjEuRXZlbnQiOQoFRXZlbnQSDwoHdGltZV9tcxgBIAEoBBIPCgdtZXNzYWdlGAIgASgJEg4KBmZpZWxkcxgDIAEoCSIRCg9HZXRSYXRlc1JlcXVlc3QiOwoQR2V0UmF0ZXNSZXNwb25zZRInCgdzYW1wbGVzGAEgAygLMhYucHJvZ2xvZy52MS5SYXRlU2FtcGxlIs8BCgpSYXRlU2FtcGxlEg8KB3RpbWVfbXMYASABKAQSEwoLaW50ZXJ2YWxfbXMYAiABKA0SGAoQcHJvcG9zZWRfcmVjb3JkcxgDIAEoBBIVCg13cml0dGVuX2J5dGVzGAQgASgEEhIKCnJlYWRfYnl0ZXMYBSABKAQSFQoNY29tbWl0X3A1MF9tcxgGIAEoARIVCg1jb21taXRfcDk5X21zGAcgASgBEhMKC3N5bmNfcDUwX21zGAggASgBEhMKC3N5bmNfcDk5X21zGAkgASgBIiMKElNldExvZ0xldmVsUmVxdWVzdBINCgVsZXZlbBgBIAEoCSIkChNTZXRMb2dMZXZlbFJlc3BvbnNlEg0KBWxldmVsGAEgASgJKnIKDEtleU9wZXJhdGlvbhIWChJLRVlfT1BFUkFUSU9OX0xJU1QQABIZChVLRVlfT1BFUkFUSU9OX0lOU1RBTEwQARIVChFLRVlfT1BFUkFUSU9OX1VTRRACEhgKFEtFWV9PUEVSQVRJT05fUkVNT1ZFEAMynQYKBUFkbWluEkgKCUdldFN0YXR1cxIcLnByb2dsb2cudjEuR2V0U3RhdHVzUmVxdWVzdBodLnByb2dsb2cudjEuR2V0U3RhdHVzUmVzcG9uc2USOQoEVHJpbRIXLnByb2dsb2cudjEuVHJpbVJlcXVlc3QaGC5wcm9nbG9nLnYxLlRyaW1SZXNwb25zZRJCCgdNZW1iZXJzEhoucHJvZ2xvZy52MS5NZW1iZXJzUmVxdWVzdBobLnByb2dsb2cudjEuTWVtYmVyc1Jlc3BvbnNlElcKDlRyYW5zZmVyTGVhZGVyEiEucHJvZ2xvZy52MS5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIi5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USSwoKUmVtb3ZlTm9kZRIdLnByb2dsb2cudjEuUmVtb3ZlTm9kZVJlcXVlc3QaHi5wcm9nbG9nLnYxLlJlbW92ZU5vZGVSZXNwb25zZRI8CgVMZWF2ZRIYLnByb2dsb2cudjEuTGVhdmVSZXF1ZXN0GhkucHJvZ2xvZy52MS5MZWF2ZVJlc3BvbnNlEjwKBURyYWluEhgucHJvZ2xvZy52MS5EcmFpblJlcXVlc3QaGS5wcm9nbG9nLnYxLkRyYWluUmVzcG9uc2USSAoJR29zc2lwS2V5EhwucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5Hb3NzaXBLZXlSZXNwb25zZRJICglHZXRFdmVudHMSHC5wcm9nbG9nLnYxLkdldEV2ZW50c1JlcXVlc3QaHS5wcm9nbG9nLnYxLkdldEV2ZW50c1Jlc3BvbnNlEkUKCEdldFJhdGVzEhsucHJvZ2xvZy52MS5HZXRSYXRlc1JlcXVlc3QaHC5wcm9nbG9nLnYxLkdldFJhdGVzUmVzcG9uc2USTgoLU2V0TG9nTGV2ZWwSHi5wcm9nbG9nLnYxLlNldExvZ0xldmVsUmVxdWVzdBofLnByb2dsb2cudjEuU2V0TG9nTGV2ZWxSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM", [file_proglog_v1_plan]);
+  fileDesc("ChZwcm9nbG9nL3YxL2FkbWluLnByb3RvEgpwcm9nbG9nLnYxIhIKEEdldFN0YXR1c1JlcXVlc3Qi0wMKEUdldFN0YXR1c1Jlc3BvbnNlEhEKCW5vZGVfbmFtZRgBIAEoCRIPCgd2ZXJzaW9uGAIgASgJEhEKCXVwdGltZV9tcxgDIAEoBBINCgVmc3luYxgEIAEoCRIjCgRsb2dzGAUgAygLMhUucHJvZ2xvZy52MS5Mb2dTdGF0dXMSCwoDdGxzGAYgASgIEhQKDG1lbW9yeV9ieXRlcxgHIAEoBBIWCg5kYXRhX2RpcmVjdG9yeRgIIAEoCRIXCg9kaXNrX2ZyZWVfYnl0ZXMYCSABKAQSDwoHbm9kZV9pZBgKIAEoCRISCgpjbHVzdGVyX2lkGAsgASgJEi4KDWZhaWxlZF9jaGVja3MYDCADKAsyFy5wcm9nbG9nLnYxLkZhaWxlZENoZWNrEhsKE2NlcnRpZmljYXRlX2VuZHNfbXMYDSABKAQSHAoPcmV0ZW50aW9uX2J5dGVzGA4gASgESACIAQESGQoMcmV0ZW50aW9uX21zGA8gASgESAGIAQESLwoNZmVhdHVyZV9sZXZlbBgQIAEoCzIYLnByb2dsb2cudjEuRmVhdHVyZUxldmVsQhIKEF9yZXRlbnRpb25fYnl0ZXNCDwoNX3JldGVudGlvbl9tcyJhCgxGZWF0dXJlTGV2ZWwSDQoFbGV2ZWwYASABKA0SEwoLbWluX3ZlcnNpb24YAiABKAkSFAoMcGlubmVkX2xldmVsGAMgASgNEhcKD3N1cHBvcnRlZF9sZXZlbBgEIAEoDSIsCgtGYWlsZWRDaGVjaxIMCgRuYW1lGAEgASgJEg8KB3Byb2JsZW0YAiABKAki6wIKCUxvZ1N0YXR1cxIMCgRuYW1lGAEgASgJEhUKDWxvd2VzdF9vZmZzZXQYAiABKAQSEwoLbmV4dF9vZmZzZXQYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIRCglsYXN0X3Rlcm0YBSABKAQSFQoNc2VnbWVudF9jb3VudBgGIAEoBBISCgpzaXplX2J5dGVzGAcgASgEEhYKDmFwcGVuZF9ibG9ja2VkGAggASgJEiQKBHJhZnQYCSABKAsyFi5wcm9nbG9nLnYxLlJhZnRTdGF0dXMSKgoGZGFtYWdlGAogAygLMhoucHJvZ2xvZy52MS5EYW1hZ2VkRW50cmllcxIPCgdhdF9yaXNrGAsgASgJEhgKEG9sZGVzdF9yZWNvcmRfbXMYDCABKAQSEgoKbGVkX2Zvcl9tcxgNIAEoBBIpCghtZWFzdXJlcxgOIAEoCzIXLnByb2dsb2cudjEuTG9nTWVhc3VyZXMioAEKC0xvZ01lYXN1cmVzEhgKEHByb3Bvc2VkX3JlY29yZHMYASABKAQSFQoNd3JpdHRlbl9ieXRlcxgCIAEoBBISCgpyZWFkX2J5dGVzGAMgASgEEiYKB2NvbW1pdHMYBCABKAsyFS5wcm9nbG9nLnYxLkR1cmF0aW9ucxIkCgVzeW5jcxgFIAEoCzIVLnByb2dsb2cudjEuRHVyYXRpb25zIi4KCUR1cmF0aW9ucxIRCglib3VuZHNfbXMYASADKAESDgoGY291bnRzGAIgAygEImkKDkRhbWFnZWRFbnRyaWVzEgwKBGZpbGUYASABKAkSEAoIcG9zaXRpb24YAiABKAQSEwoLZmlyc3RfaW5kZXgYAyABKAQSEgoKbGFzdF9pbmRleBgEIAEoBBIOCgZyZWFzb24YBSABKAkiiAIKClJhZnRTdGF0dXMSDAoEcm9sZRgBIAEoCRIMCgR0ZXJtGAIgASgEEhEKCWxlYWRlcl9pZBgDIAEoCRITCgtsZWFkZXJfbmFtZRgEIAEoCRIWCg5sZWFkZXJfYWRkcmVzcxgFIAEoCRIUCgxjb21taXRfaW5kZXgYBiABKAQSFQoNYXBwbGllZF9pbmRleBgHIAEoBBIrCghyZXBsaWNhcxgIIAMoCzIZLnByb2dsb2cudjEuUmVwbGljYVN0YXR1cxIRCglpc19sZWFkZXIYCSABKAgSHAoUZmF1bHRfdG9sZXJhbmNlX2xlZnQYCiABKBESEwoLaXNfZG91YnRmdWwYCyABKAgi8QEKDVJlcGxpY2FTdGF0dXMSCgoCaWQYASABKAkSDAoEbmFtZRgCIAEoCRIPCgdhZGRyZXNzGAMgASgJEgwKBHJvbGUYBCABKAkSEQoJaXNfbGVhZGVyGAUgASgIEg0KBXN0YXRlGAYgASgJEhMKC21hdGNoX2luZGV4GAcgASgEEhMKC2xhZ19yZWNvcmRzGAggASgEEg4KBmxhZ19tcxgJIAEoBBIRCglzaWxlbnRfbXMYCiABKAQSEgoKYmxvY2tlZF9ieRgLIAEoCRIQCghpc19oZWFyZBgMIAEoCBISCgpsb3N0X2luZGV4GA0gASgEInIKC1RyaW1SZXF1ZXN0EgsKA2xvZxgBIAEoCRIVCg1iZWZvcmVfb2Zmc2V0GAIgASgEEg8KB2RyeV9ydW4YAyABKAgSGwoOYmVmb3JlX3RpbWVfbXMYBCABKARIAIgBAUIRCg9fYmVmb3JlX3RpbWVfbXMiXAoMVHJpbVJlc3BvbnNlEhUKDWxvd2VzdF9vZmZzZXQYASABKAQSFQoNcmVtb3ZlZF9ieXRlcxgCIAEoBBIeCgRwbGFuGAMgASgLMhAucHJvZ2xvZy52MS5QbGFuIhAKDk1lbWJlcnNSZXF1ZXN0IjYKD01lbWJlcnNSZXNwb25zZRIjCgdtZW1iZXJzGAEgAygLMhIucHJvZ2xvZy52MS5NZW1iZXIiogEKBk1lbWJlchIMCgRuYW1lGAEgASgJEg8KB2FkZHJlc3MYAiABKAkSDgoGc3RhdHVzGAMgASgJEioKBHRhZ3MYBCADKAsyHC5wcm9nbG9nLnYxLk1lbWJlci5UYWdzRW50cnkSEAoIc2luY2VfbXMYBSABKAQaKwoJVGFnc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiMAoVVHJhbnNmZXJMZWFkZXJSZXF1ZXN0EgsKA2xvZxgBIAEoCRIKCgJ0bxgCIAEoCSJAChZUcmFuc2ZlckxlYWRlclJlc3BvbnNlEhEKCWxlYWRlcl9pZBgBIAEoCRITCgtsZWFkZXJfbmFtZRgCIAEoCSJBChFSZW1vdmVOb2RlUmVxdWVzdBIMCgRub2RlGAEgASgJEg8KB2RyeV9ydW4YAiABKAgSDQoFZm9yY2UYAyABKAgiWAoSUmVtb3ZlTm9kZVJlc3BvbnNlEg8KB25vZGVfaWQYASABKAkSEQoJbm9kZV9uYW1lGAIgASgJEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iMAoMTGVhdmVSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAkSDwoHZHJ5X3J1bhgCIAEoCCIvCg1MZWF2ZVJlc3BvbnNlEh4KBHBsYW4YASABKAsyEC5wcm9nbG9nLnYxLlBsYW4iLAoMRHJhaW5SZXF1ZXN0EgsKA2VuZBgBIAEoCBIPCgdkcnlfcnVuGAIgASgIIlcKDURyYWluUmVzcG9uc2USEQoJbm9kZV9uYW1lGAEgASgJEhMKC2xlYWRzX3N0aWxsGAIgASgIEh4KBHBsYW4YAyABKAsyEC5wcm9nbG9nLnYxLlBsYW4iTAoQR29zc2lwS2V5UmVxdWVzdBIrCglvcGVyYXRpb24YASABKA4yGC5wcm9nbG9nLnYxLktleU9wZXJhdGlvbhILCgNrZXkYAiABKAkicwoRR29zc2lwS2V5UmVzcG9uc2USIAoEa2V5cxgBIAMoCzISLnByb2dsb2cudjEuS2V5VXNlEigKCGZhaWx1cmVzGAIgAygLMhYucHJvZ2xvZy52MS5LZXlGYWlsdXJlEhIKCm5vZGVfY291bnQYAyABKA0iRQoGS2V5VXNlEgsKA2tleRgBIAEoCRIXCg9pbnN0YWxsZWRfY291bnQYAiABKA0SFQoNcHJpbWFyeV9jb3VudBgDIAEoDSIrCgpLZXlGYWlsdXJlEgwKBG5vZGUYASABKAkSDwoHbWVzc2FnZRgCIAEoCSISChBHZXRFdmVudHNSZXF1ZXN0IkYKEUdldEV2ZW50c1Jlc3BvbnNlEg4KBm5vd19tcxgBIAEoBBIhCgZldmVudHMYAiADKAsyES5wcm9nbG9nLnYxLkV2ZW50IjkKBUV2ZW50Eg8KB3RpbWVfbXMYASABKAQSDwoHbWVzc2FnZRgCIAEoCRIOCgZmaWVsZHMYAyABKAkiEQoPR2V0UmF0ZXNSZXF1ZXN0IjsKEEdldFJhdGVzUmVzcG9uc2USJwoHc2FtcGxlcxgBIAMoCzIWLnByb2dsb2cudjEuUmF0ZVNhbXBsZSLPAQoKUmF0ZVNhbXBsZRIPCgd0aW1lX21zGAEgASgEEhMKC2ludGVydmFsX21zGAIgASgNEhgKEHByb3Bvc2VkX3JlY29yZHMYAyABKAQSFQoNd3JpdHRlbl9ieXRlcxgEIAEoBBISCgpyZWFkX2J5dGVzGAUgASgEEhUKDWNvbW1pdF9wNTBfbXMYBiABKAESFQoNY29tbWl0X3A5OV9tcxgHIAEoARITCgtzeW5jX3A1MF9tcxgIIAEoARITCgtzeW5jX3A5OV9tcxgJIAEoASIjChJTZXRMb2dMZXZlbFJlcXVlc3QSDQoFbGV2ZWwYASABKAkiJAoTU2V0TG9nTGV2ZWxSZXNwb25zZRINCgVsZXZlbBgBIAEoCSI2ChZQaW5GZWF0dXJlTGV2ZWxSZXF1ZXN0EhIKBWxldmVsGAEgASgNSACIAQFCCAoGX2xldmVsIkoKF1BpbkZlYXR1cmVMZXZlbFJlc3BvbnNlEi8KDWZlYXR1cmVfbGV2ZWwYASABKAsyGC5wcm9nbG9nLnYxLkZlYXR1cmVMZXZlbCIaChhVbnBpbkZlYXR1cmVMZXZlbFJlcXVlc3QiTAoZVW5waW5GZWF0dXJlTGV2ZWxSZXNwb25zZRIvCg1mZWF0dXJlX2xldmVsGAEgASgLMhgucHJvZ2xvZy52MS5GZWF0dXJlTGV2ZWwqcgoMS2V5T3BlcmF0aW9uEhYKEktFWV9PUEVSQVRJT05fTElTVBAAEhkKFUtFWV9PUEVSQVRJT05fSU5TVEFMTBABEhUKEUtFWV9PUEVSQVRJT05fVVNFEAISGAoUS0VZX09QRVJBVElPTl9SRU1PVkUQAzLbBwoFQWRtaW4SSAoJR2V0U3RhdHVzEhwucHJvZ2xvZy52MS5HZXRTdGF0dXNSZXF1ZXN0Gh0ucHJvZ2xvZy52MS5HZXRTdGF0dXNSZXNwb25zZRI5CgRUcmltEhcucHJvZ2xvZy52MS5UcmltUmVxdWVzdBoYLnByb2dsb2cudjEuVHJpbVJlc3BvbnNlEkIKB01lbWJlcnMSGi5wcm9nbG9nLnYxLk1lbWJlcnNSZXF1ZXN0GhsucHJvZ2xvZy52MS5NZW1iZXJzUmVzcG9uc2USVwoOVHJhbnNmZXJMZWFkZXISIS5wcm9nbG9nLnYxLlRyYW5zZmVyTGVhZGVyUmVxdWVzdBoiLnByb2dsb2cudjEuVHJhbnNmZXJMZWFkZXJSZXNwb25zZRJLCgpSZW1vdmVOb2RlEh0ucHJvZ2xvZy52MS5SZW1vdmVOb2RlUmVxdWVzdBoeLnByb2dsb2cudjEuUmVtb3ZlTm9kZVJlc3BvbnNlEjwKBUxlYXZlEhgucHJvZ2xvZy52MS5MZWF2ZVJlcXVlc3QaGS5wcm9nbG9nLnYxLkxlYXZlUmVzcG9uc2USPAoFRHJhaW4SGC5wcm9nbG9nLnYxLkRyYWluUmVxdWVzdBoZLnByb2dsb2cudjEuRHJhaW5SZXNwb25zZRJICglHb3NzaXBLZXkSHC5wcm9nbG9nLnYxLkdvc3NpcEtleVJlcXVlc3QaHS5wcm9nbG9nLnYxLkdvc3NpcEtleVJlc3BvbnNlEkgKCUdldEV2ZW50cxIcLnByb2dsb2cudjEuR2V0RXZlbnRzUmVxdWVzdBodLnByb2dsb2cudjEuR2V0RXZlbnRzUmVzcG9uc2USRQoIR2V0UmF0ZXMSGy5wcm9nbG9nLnYxLkdldFJhdGVzUmVxdWVzdBocLnByb2dsb2cudjEuR2V0UmF0ZXNSZXNwb25zZRJOCgtTZXRMb2dMZXZlbBIeLnByb2dsb2cudjEuU2V0TG9nTGV2ZWxSZXF1ZXN0Gh8ucHJvZ2xvZy52MS5TZXRMb2dMZXZlbFJlc3BvbnNlEloKD1BpbkZlYXR1cmVMZXZlbBIiLnByb2dsb2cudjEuUGluRmVhdHVyZUxldmVsUmVxdWVzdBojLnByb2dsb2cudjEuUGluRmVhdHVyZUxldmVsUmVzcG9uc2USYAoRVW5waW5GZWF0dXJlTGV2ZWwSJC5wcm9nbG9nLnYxLlVucGluRmVhdHVyZUxldmVsUmVxdWVzdBolLnByb2dsb2cudjEuVW5waW5GZWF0dXJlTGV2ZWxSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM", [file_proglog_v1_plan]);
 
 export type GetStatusRequest = Message<"proglog.v1.GetStatusRequest"> & {
 };
@@ -39,10 +39,27 @@ export type GetStatusResponse = Message<"proglog.v1.GetStatusResponse"> & {
   /** Limits of logs without limits of their own, as in LogSettings; 0: no limit. */
   retentionBytes?: bigint | undefined;
   retentionMs?: bigint | undefined;
+  /** Absent before version 0.3.0. */
+  featureLevel?: FeatureLevel | undefined;
 };
 
 export const GetStatusResponseSchema: GenMessage<GetStatusResponse> = /*@__PURE__*/
   messageDesc(file_proglog_v1_admin, 1);
+
+/** The feature level of the cluster, as the node that answers has applied it. */
+export type FeatureLevel = Message<"proglog.v1.FeatureLevel"> & {
+  /** Rises on the first use of a feature that older versions cannot apply; never falls. */
+  level: number;
+  /** The oldest version that supports `level`. */
+  minVersion: string;
+  /** The level that the cluster must not exceed; 0 if it is not pinned. */
+  pinnedLevel: number;
+  /** The highest level that this node supports. */
+  supportedLevel: number;
+};
+
+export const FeatureLevelSchema: GenMessage<FeatureLevel> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 2);
 
 /** A check of /readyz that fails. */
 export type FailedCheck = Message<"proglog.v1.FailedCheck"> & {
@@ -51,7 +68,7 @@ export type FailedCheck = Message<"proglog.v1.FailedCheck"> & {
 };
 
 export const FailedCheckSchema: GenMessage<FailedCheck> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 2);
+  messageDesc(file_proglog_v1_admin, 3);
 
 /** One log of the node that answers. */
 export type LogStatus = Message<"proglog.v1.LogStatus"> & {
@@ -79,7 +96,7 @@ export type LogStatus = Message<"proglog.v1.LogStatus"> & {
 };
 
 export const LogStatusSchema: GenMessage<LogStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 3);
+  messageDesc(file_proglog_v1_admin, 4);
 
 /** Counters since the start of the node: ask twice to compute rates. */
 export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
@@ -95,7 +112,7 @@ export type LogMeasures = Message<"proglog.v1.LogMeasures"> & {
 };
 
 export const LogMeasuresSchema: GenMessage<LogMeasures> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 4);
+  messageDesc(file_proglog_v1_admin, 5);
 
 /** A histogram of durations. */
 export type Durations = Message<"proglog.v1.Durations"> & {
@@ -106,7 +123,7 @@ export type Durations = Message<"proglog.v1.Durations"> & {
 };
 
 export const DurationsSchema: GenMessage<Durations> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 5);
+  messageDesc(file_proglog_v1_admin, 6);
 
 /** Entries that cannot be read. */
 export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
@@ -119,7 +136,7 @@ export type DamagedEntries = Message<"proglog.v1.DamagedEntries"> & {
 };
 
 export const DamagedEntriesSchema: GenMessage<DamagedEntries> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 6);
+  messageDesc(file_proglog_v1_admin, 7);
 
 /** The Raft group of a log, as the node that answers sees it. */
 export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
@@ -146,7 +163,7 @@ export type RaftStatus = Message<"proglog.v1.RaftStatus"> & {
 };
 
 export const RaftStatusSchema: GenMessage<RaftStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 7);
+  messageDesc(file_proglog_v1_admin, 8);
 
 /** A member of a Raft group. */
 export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
@@ -177,7 +194,7 @@ export type ReplicaStatus = Message<"proglog.v1.ReplicaStatus"> & {
 };
 
 export const ReplicaStatusSchema: GenMessage<ReplicaStatus> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 8);
+  messageDesc(file_proglog_v1_admin, 9);
 
 export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
   log: string;
@@ -196,7 +213,7 @@ export type TrimRequest = Message<"proglog.v1.TrimRequest"> & {
 };
 
 export const TrimRequestSchema: GenMessage<TrimRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 9);
+  messageDesc(file_proglog_v1_admin, 10);
 
 /** The log after the call. */
 export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
@@ -207,13 +224,13 @@ export type TrimResponse = Message<"proglog.v1.TrimResponse"> & {
 };
 
 export const TrimResponseSchema: GenMessage<TrimResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 10);
+  messageDesc(file_proglog_v1_admin, 11);
 
 export type MembersRequest = Message<"proglog.v1.MembersRequest"> & {
 };
 
 export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 11);
+  messageDesc(file_proglog_v1_admin, 12);
 
 /** All nodes known by gossip. */
 export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
@@ -221,7 +238,7 @@ export type MembersResponse = Message<"proglog.v1.MembersResponse"> & {
 };
 
 export const MembersResponseSchema: GenMessage<MembersResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 12);
+  messageDesc(file_proglog_v1_admin, 13);
 
 /** A node known by gossip. */
 export type Member = Message<"proglog.v1.Member"> & {
@@ -236,7 +253,7 @@ export type Member = Message<"proglog.v1.Member"> & {
 };
 
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 13);
+  messageDesc(file_proglog_v1_admin, 14);
 
 export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> & {
   log: string;
@@ -245,7 +262,7 @@ export type TransferLeaderRequest = Message<"proglog.v1.TransferLeaderRequest"> 
 };
 
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 14);
+  messageDesc(file_proglog_v1_admin, 15);
 
 /** The new leader. */
 export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"> & {
@@ -254,7 +271,7 @@ export type TransferLeaderResponse = Message<"proglog.v1.TransferLeaderResponse"
 };
 
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 15);
+  messageDesc(file_proglog_v1_admin, 16);
 
 export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
   /** Name or id. */
@@ -266,7 +283,7 @@ export type RemoveNodeRequest = Message<"proglog.v1.RemoveNodeRequest"> & {
 };
 
 export const RemoveNodeRequestSchema: GenMessage<RemoveNodeRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 16);
+  messageDesc(file_proglog_v1_admin, 17);
 
 /** The removed node. */
 export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
@@ -276,7 +293,7 @@ export type RemoveNodeResponse = Message<"proglog.v1.RemoveNodeResponse"> & {
 };
 
 export const RemoveNodeResponseSchema: GenMessage<RemoveNodeResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 17);
+  messageDesc(file_proglog_v1_admin, 18);
 
 export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
   /** Id of the asked agent: another agent refuses the call. */
@@ -286,14 +303,14 @@ export type LeaveRequest = Message<"proglog.v1.LeaveRequest"> & {
 };
 
 export const LeaveRequestSchema: GenMessage<LeaveRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 18);
+  messageDesc(file_proglog_v1_admin, 19);
 
 export type LeaveResponse = Message<"proglog.v1.LeaveResponse"> & {
   plan?: Plan | undefined;
 };
 
 export const LeaveResponseSchema: GenMessage<LeaveResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 19);
+  messageDesc(file_proglog_v1_admin, 20);
 
 export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
   /** Ends the drain. */
@@ -303,7 +320,7 @@ export type DrainRequest = Message<"proglog.v1.DrainRequest"> & {
 };
 
 export const DrainRequestSchema: GenMessage<DrainRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 20);
+  messageDesc(file_proglog_v1_admin, 21);
 
 export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
   nodeName: string;
@@ -314,7 +331,7 @@ export type DrainResponse = Message<"proglog.v1.DrainResponse"> & {
 };
 
 export const DrainResponseSchema: GenMessage<DrainResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 21);
+  messageDesc(file_proglog_v1_admin, 22);
 
 export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
   operation: KeyOperation;
@@ -323,7 +340,7 @@ export type GossipKeyRequest = Message<"proglog.v1.GossipKeyRequest"> & {
 };
 
 export const GossipKeyRequestSchema: GenMessage<GossipKeyRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 22);
+  messageDesc(file_proglog_v1_admin, 23);
 
 /** The answers of the nodes. */
 export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
@@ -335,7 +352,7 @@ export type GossipKeyResponse = Message<"proglog.v1.GossipKeyResponse"> & {
 };
 
 export const GossipKeyResponseSchema: GenMessage<GossipKeyResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 23);
+  messageDesc(file_proglog_v1_admin, 24);
 
 /** A key, and how many nodes have it. */
 export type KeyUse = Message<"proglog.v1.KeyUse"> & {
@@ -346,7 +363,7 @@ export type KeyUse = Message<"proglog.v1.KeyUse"> & {
 };
 
 export const KeyUseSchema: GenMessage<KeyUse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 24);
+  messageDesc(file_proglog_v1_admin, 25);
 
 /** A node that failed. */
 export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
@@ -355,13 +372,13 @@ export type KeyFailure = Message<"proglog.v1.KeyFailure"> & {
 };
 
 export const KeyFailureSchema: GenMessage<KeyFailure> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 25);
+  messageDesc(file_proglog_v1_admin, 26);
 
 export type GetEventsRequest = Message<"proglog.v1.GetEventsRequest"> & {
 };
 
 export const GetEventsRequestSchema: GenMessage<GetEventsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 26);
+  messageDesc(file_proglog_v1_admin, 27);
 
 /** Oldest first, from level "info" on. */
 export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
@@ -371,7 +388,7 @@ export type GetEventsResponse = Message<"proglog.v1.GetEventsResponse"> & {
 };
 
 export const GetEventsResponseSchema: GenMessage<GetEventsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 27);
+  messageDesc(file_proglog_v1_admin, 28);
 
 /** A line of the log. */
 export type Event = Message<"proglog.v1.Event"> & {
@@ -382,13 +399,13 @@ export type Event = Message<"proglog.v1.Event"> & {
 };
 
 export const EventSchema: GenMessage<Event> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 28);
+  messageDesc(file_proglog_v1_admin, 29);
 
 export type GetRatesRequest = Message<"proglog.v1.GetRatesRequest"> & {
 };
 
 export const GetRatesRequestSchema: GenMessage<GetRatesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 29);
+  messageDesc(file_proglog_v1_admin, 30);
 
 /** Oldest first, one for each ten seconds. */
 export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
@@ -396,7 +413,7 @@ export type GetRatesResponse = Message<"proglog.v1.GetRatesResponse"> & {
 };
 
 export const GetRatesResponseSchema: GenMessage<GetRatesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 30);
+  messageDesc(file_proglog_v1_admin, 31);
 
 /** What a node counted in an interval. */
 export type RateSample = Message<"proglog.v1.RateSample"> & {
@@ -416,7 +433,7 @@ export type RateSample = Message<"proglog.v1.RateSample"> & {
 };
 
 export const RateSampleSchema: GenMessage<RateSample> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 31);
+  messageDesc(file_proglog_v1_admin, 32);
 
 export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
   /** "debug", "info", "warn", "error" or "silent"; empty changes nothing. */
@@ -424,7 +441,7 @@ export type SetLogLevelRequest = Message<"proglog.v1.SetLogLevelRequest"> & {
 };
 
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 32);
+  messageDesc(file_proglog_v1_admin, 33);
 
 /** The level in force. */
 export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
@@ -432,7 +449,38 @@ export type SetLogLevelResponse = Message<"proglog.v1.SetLogLevelResponse"> & {
 };
 
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_admin, 33);
+  messageDesc(file_proglog_v1_admin, 34);
+
+export type PinFeatureLevelRequest = Message<"proglog.v1.PinFeatureLevelRequest"> & {
+  /**
+   * Default: the current level. A level below it, or one that the leader does not
+   * support, fails with INVALID_ARGUMENT.
+   */
+  level?: number | undefined;
+};
+
+export const PinFeatureLevelRequestSchema: GenMessage<PinFeatureLevelRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 35);
+
+export type PinFeatureLevelResponse = Message<"proglog.v1.PinFeatureLevelResponse"> & {
+  featureLevel?: FeatureLevel | undefined;
+};
+
+export const PinFeatureLevelResponseSchema: GenMessage<PinFeatureLevelResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 36);
+
+export type UnpinFeatureLevelRequest = Message<"proglog.v1.UnpinFeatureLevelRequest"> & {
+};
+
+export const UnpinFeatureLevelRequestSchema: GenMessage<UnpinFeatureLevelRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 37);
+
+export type UnpinFeatureLevelResponse = Message<"proglog.v1.UnpinFeatureLevelResponse"> & {
+  featureLevel?: FeatureLevel | undefined;
+};
+
+export const UnpinFeatureLevelResponseSchema: GenMessage<UnpinFeatureLevelResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_admin, 38);
 
 /** An operation on a gossip key, on all nodes. */
 export enum KeyOperation {
@@ -516,6 +564,21 @@ export const Admin: GenService<{
     methodKind: "unary";
     input: typeof SetLogLevelRequestSchema;
     output: typeof SetLogLevelResponseSchema;
+  },
+  /**
+   * Keeps the feature level of the cluster from rising above a level, so that rollback
+   * stays possible.
+   */
+  pinFeatureLevel: {
+    methodKind: "unary";
+    input: typeof PinFeatureLevelRequestSchema;
+    output: typeof PinFeatureLevelResponseSchema;
+  },
+  /** Removes the pin, if there is one. */
+  unpinFeatureLevel: {
+    methodKind: "unary";
+    input: typeof UnpinFeatureLevelRequestSchema;
+    output: typeof UnpinFeatureLevelResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_admin, 0);

@@ -1,0 +1,118 @@
+/**
+ * The feature levels, and the rules for changing the level of a cluster. A level
+ * names what a node must be able to apply. It rises on the first use of a feature
+ * and never falls. feature_state.ts stores it, and the leader enforces these
+ * rules in net/runtime/replica/feature_gate.ts.
+ */
+import { ProglogError } from "../errors.ts";
+import { QUEUES } from "./queues.ts";
+import type { SectionTag } from "./replicated_state.ts";
+
+/** A feature level and the first version that supports it. */
+export interface LevelVersion {
+  readonly level: number;
+  readonly version: string;
+}
+
+/** A feature that older versions cannot apply. */
+export interface Feature extends LevelVersion {
+  /** Completes the message "Cannot use ...". */
+  readonly name: string;
+  /** The section that the feature added, if any. Its commands need the level. */
+  readonly section?: SectionTag;
+}
+
+/** All features, by ascending level. Rows are permanent. */
+export const FEATURES = {
+  logs: { level: 1, version: "0.1.0", name: "logs" },
+  queues: { level: 2, version: "0.2.0", name: "work queues", section: QUEUES },
+} as const satisfies Readonly<Record<string, Feature>>;
+
+/** The highest level that this version supports. */
+export const SUPPORTED_LEVEL: number = Math.max(
+  ...Object.values(FEATURES).map(({ level }) => level),
+);
+
+/** What the leader knows about the version of a member. */
+export interface MemberSupport {
+  readonly name: string;
+  /** The level that the member last announced; undefined if it is unknown. */
+  readonly supportedLevel: number | undefined;
+  /** Whether the member runs now, so that the announcement is current. */
+  readonly isUp: boolean;
+}
+
+/** Returns why the level cannot rise to that of `feature`, or undefined if it can. */
+export function checkRaise(
+  feature: Feature,
+  { pin, members }: {
+    readonly pin: number | undefined;
+    readonly members: readonly MemberSupport[];
+  },
+): ProglogError | undefined {
+  const { name, level, version } = feature;
+  const action = `Cannot use ${name} (feature level ${level})`;
+  if (pin !== undefined && pin < level) {
+    return new ProglogError(
+      "invalid_argument",
+      `${action}: the cluster is pinned at level ${pin}`,
+      { details: { kind: "feature_pinned" } },
+    );
+  }
+  const old = members.filter(({ supportedLevel = level }) =>
+    supportedLevel < level
+  );
+  if (old.length > 0) {
+    const verb = old.length === 1 ? "runs" : "run";
+    return new ProglogError(
+      "invalid_argument",
+      `${action}: ${joinNames(old)} ${verb} a version before ${version}`,
+      { details: { kind: "feature_unsupported" } },
+    );
+  }
+  // Version 0.2.0 created the first queue while a member was down.
+  if (level <= FEATURES.queues.level) return undefined;
+  const unknown = members.filter(({ supportedLevel, isUp }) =>
+    supportedLevel === undefined || !isUp
+  );
+  if (unknown.length === 0) return undefined;
+  const verb = unknown.length === 1 ? "is" : "are";
+  return new ProglogError(
+    "unavailable",
+    `${action}: ${
+      joinNames(unknown)
+    } ${verb} down, and every member must confirm that it runs ${version} or later`,
+    { details: { kind: "feature_unconfirmed" }, outcome: "not_done" },
+  );
+}
+
+/** Returns why the cluster cannot be pinned at `pin`, or undefined if it can. */
+export function checkPin(
+  pin: number,
+  { level, supportedLevel }: {
+    readonly level: number;
+    readonly supportedLevel: number;
+  },
+): ProglogError | undefined {
+  if (pin >= level && pin <= supportedLevel) return undefined;
+  const reason = pin < level
+    ? `the cluster is already at level ${level}, and the level never falls`
+    : `the leader's version supports levels up to ${supportedLevel}`;
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot pin the feature level at ${pin}: ${reason}`,
+    { details: { kind: "feature_pin_range" } },
+  );
+}
+
+/** Explains why a node is too old, as a predicate for its name. */
+export function describeTooOld(
+  supportedLevel: number,
+  { level, version }: LevelVersion,
+): string {
+  return `is too old: it supports feature level ${supportedLevel}, and the cluster is at level ${level}, which needs version ${version} or later`;
+}
+
+function joinNames(members: readonly MemberSupport[]): string {
+  return members.map(({ name }) => name).sort().join(", ");
+}

@@ -1,0 +1,205 @@
+/**
+ * The feature level and the pin in the replicated state. Versions 0.1.0 and 0.2.0
+ * must be able to apply and preserve both up to level 2, so they are stored in
+ * three places:
+ *
+ *   level 2       The queues section has been used. Version 0.2.0 forgets this
+ *                 with the last queue, so a label of the default log repeats it.
+ *   level 3 on    This section. It is absent until then, and released versions
+ *                 stop when they meet it.
+ *   the pin       A label of the default log.
+ *
+ * The state of the section and its only command have the same layout:
+ * ```
+ * | level varint | first version that supports it, text |
+ * ```
+ * The layout and the labels are permanent.
+ */
+import { ByteReader, ByteWriter } from "../byte_codec.ts";
+import { isProglogError, ProglogError } from "../errors.ts";
+import { DEFAULT_LOG_ID, NO_LOG } from "../ids.ts";
+import { type Feature, FEATURES, type LevelVersion } from "./feature_levels.ts";
+import { encodeLogCommand } from "./log_commands.ts";
+import { LOGS, type Logs, type LogState } from "./logs.ts";
+import { encodeQueueCommand } from "./queue_commands.ts";
+import { QUEUES, type Queues } from "./queues.ts";
+import type {
+  Command,
+  CommandResult,
+  CommittedEntry,
+  ReplicatedState,
+  SectionTag,
+} from "./replicated_state.ts";
+
+/** The section's tag; permanent. */
+export const FEATURE_LEVEL = 6;
+
+const LEVEL_LABEL = "proglog.feature-level";
+const PIN_LABEL = "proglog.feature-level-pin";
+const QUEUES_LEVEL = `${FEATURES.queues.level}`;
+
+/** The feature level and the pin of a group, as of the last applied entry. */
+export class FeatureState implements ReplicatedState {
+  /** The highest level that this node can apply. */
+  readonly supportedLevel: number;
+  readonly #features: readonly Feature[];
+  readonly #logs: Logs;
+  readonly #queues: Queues;
+  #raised: LevelVersion | undefined;
+
+  constructor(
+    { logs, queues }: { readonly logs: Logs; readonly queues: Queues },
+    features: readonly Feature[] = Object.values(FEATURES),
+  ) {
+    this.#logs = logs;
+    this.#queues = queues;
+    this.#features = features;
+    this.supportedLevel = Math.max(...features.map(({ level }) => level));
+  }
+
+  /** The level of the cluster, and the oldest version that can run in it. */
+  get current(): LevelVersion {
+    if (this.#raised !== undefined) return this.#raised;
+    const hasQueues = this.#queues.isUsed ||
+      this.#label(LEVEL_LABEL) === QUEUES_LEVEL;
+    const { level, version } = hasQueues ? FEATURES.queues : FEATURES.logs;
+    return { level, version };
+  }
+
+  /** The level of the cluster. */
+  get level(): number {
+    return this.current.level;
+  }
+
+  /** The level that the cluster must not exceed; undefined if it is not pinned. */
+  get pin(): number | undefined {
+    const value = this.#label(PIN_LABEL) ?? "";
+    return /^[1-9]\d{0,8}$/.test(value) ? Number(value) : undefined;
+  }
+
+  /** Whether the cluster is at level 2 and lacks the label that says so. */
+  get lacksLevelLabel(): boolean {
+    return this.#queues.isUsed && this.#raised === undefined &&
+      this.#label(LEVEL_LABEL) !== QUEUES_LEVEL;
+  }
+
+  /** For the state of a backup: the feature that a restore of it uses. */
+  get asBackup(): Feature {
+    return { ...this.current, name: "this backup" };
+  }
+
+  /** Returns the feature that added a section, if any. */
+  findFeature(section: SectionTag): Feature | undefined {
+    return this.#features.find((feature) => feature.section === section);
+  }
+
+  /**
+   * Replaces the labels in the state of a backup. They describe the history of
+   * one cluster, so a backup has none, and a restore keeps the target's pin.
+   */
+  resetLabels({ pin }: { readonly pin: number | undefined }): void {
+    const labels = new Map([[LEVEL_LABEL, ""], [PIN_LABEL, `${pin ?? ""}`]]);
+    this.#logs.relabel(DEFAULT_LOG_ID, labels);
+  }
+
+  /** Raises the level. Throws if this node does not support it: the node must stop. */
+  execute(command: Uint8Array, { index }: CommittedEntry): CommandResult {
+    this.raiseTo(this.#decode(command, `entry ${index}`));
+    return { ok: true, answer: new Uint8Array(0) };
+  }
+
+  /** Raises the level unless it is already as high. */
+  raiseTo(target: LevelVersion): void {
+    if (target.level === FEATURES.queues.level) this.#queues.markUsed();
+    else if (target.level > this.level) this.#raised = target;
+  }
+
+  encode(): Uint8Array {
+    return this.#raised ? encodeLevel(this.#raised) : new Uint8Array(0);
+  }
+
+  /** Throws `corrupt`, or the error of `isTooOld`. */
+  reset(bytes: Uint8Array): void {
+    this.#raised = bytes.length === 0
+      ? undefined
+      : this.#decode(bytes, "the replicated state");
+  }
+
+  #decode(bytes: Uint8Array, source: string): LevelVersion {
+    const reader = new ByteReader(bytes, "a feature level");
+    const level = reader.varint();
+    const version = reader.text();
+    // A later version may add fields, so the level is checked first.
+    if (level > this.supportedLevel) {
+      throw new ProglogError(
+        "invalid_argument",
+        `Cannot apply ${source}: it has feature level ${level}, and this version supports levels up to ${this.supportedLevel}; run version ${version} or later`,
+        { details: { kind: "too_old", level, version } },
+      );
+    }
+    reader.end();
+    return { level, version };
+  }
+
+  #label(key: string): string | undefined {
+    return this.#logs.get(DEFAULT_LOG_ID)?.labels.get(key);
+  }
+}
+
+/** Reports whether an error says that this version does not support a level. */
+export function isTooOld(error: unknown): boolean {
+  return isProglogError(error) && error.details["kind"] === "too_old";
+}
+
+/**
+ * Returns the command that raises the level. Every version that is too old stops
+ * at it. For level 2 it addresses a queue that cannot exist: 0.2.0 rejects it
+ * without an effect, and 0.1.0 does not know its section.
+ */
+export function raiseCommand(target: LevelVersion): Command {
+  if (target.level === FEATURES.queues.level) {
+    const queue = { logId: NO_LOG, name: "", epoch: 0 };
+    const bytes = encodeQueueCommand({ kind: "leave", ...queue, worker: "" });
+    return { section: QUEUES, bytes };
+  }
+  return { section: FEATURE_LEVEL, bytes: encodeLevel(target) };
+}
+
+/** Returns the command that adds the label for level 2. */
+export function levelLabelCommand(): Command {
+  return labelCommand(LEVEL_LABEL, QUEUES_LEVEL);
+}
+
+/** Returns the command that sets the pin, or removes it if `pin` is undefined. */
+export function pinCommand(pin: number | undefined): Command {
+  return labelCommand(PIN_LABEL, `${pin ?? ""}`);
+}
+
+/** Reports whether a label of a log stores the level or the pin. */
+export function isReservedLabel(
+  log: Pick<LogState, "id">,
+  key: string,
+): boolean {
+  return log.id === DEFAULT_LOG_ID &&
+    (key === LEVEL_LABEL || key === PIN_LABEL);
+}
+
+/** Returns the labels of a log without the reserved ones. */
+export function visibleLabels(
+  log: Pick<LogState, "id" | "labels">,
+): [key: string, value: string][] {
+  return [...log.labels].filter(([key]) => !isReservedLabel(log, key));
+}
+
+function labelCommand(key: string, value: string): Command {
+  const change = { labels: new Map([[key, value]]) };
+  const bytes = encodeLogCommand({ kind: "alter", id: DEFAULT_LOG_ID, change });
+  return { section: LOGS, bytes };
+}
+
+function encodeLevel({ level, version }: LevelVersion): Uint8Array {
+  const writer = new ByteWriter();
+  writer.varint(level);
+  writer.text(version);
+  return writer.finish().slice();
+}

@@ -1,0 +1,38 @@
+/** Mutants of the feature level. */
+import type { Mutant, TestHunter } from "./mutant.ts";
+
+const GATE = "net/runtime/replica/feature_gate.ts";
+const GATE_TEST: TestHunter = {
+  kind: "test",
+  file: "tests/net/runtime/replica/feature_gate_test.ts",
+};
+
+export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
+  {
+    name: "raise_the_level_while_a_pin_is_in_flight",
+    edits: [{
+      file: GATE,
+      find: "    this.#last = result.catch(() => undefined);\n",
+      replace: "",
+    }],
+    hunters: [GATE_TEST],
+  },
+  {
+    name: "check_the_pin_before_the_log_is_applied",
+    edits: [{
+      file: GATE,
+      find: "    if (index <= openEntries.applied.index) return;",
+      replace: "    if (index < Infinity) return;",
+    }],
+    hunters: [GATE_TEST],
+  },
+  {
+    name: "restore_without_the_feature_gate",
+    edits: [{
+      file: GATE,
+      find: "    if (command.section === RESTORED) {",
+      replace: "    if (command.section === -RESTORED) {",
+    }],
+    hunters: [GATE_TEST],
+  },
+];

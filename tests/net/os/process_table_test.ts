@@ -29,12 +29,18 @@ testWith(
     const child = new Deno.Command("cat", {
       args: ["-u", "-"],
       stdin: "piped",
-      stdout: "null",
+      stdout: "piped",
       detached: true,
     }).spawn();
     const { pid } = child;
+    // The command line is empty until exec has finished.
+    const input = child.stdin.getWriter();
+    const output = child.stdout.getReader();
+    await input.write(new Uint8Array(1));
+    await output.read();
     const found = [lookUpInProc(pid), lookUpWithPs(pid)];
-    await child.stdin.close();
+    await input.close();
+    await output.cancel();
     await child.status;
     for (const process of found) {
       const { commandLine = "", ...rest } = process ?? {};

@@ -64,10 +64,11 @@ export function checkRaise(
   );
   if (old.length > 0) {
     const verb = old.length === 1 ? "runs" : "run";
+    // Retryable: a worker that starts during a rolling upgrade waits for its end.
     return new ProglogError(
-      "invalid_argument",
+      "unavailable",
       `${action}: ${joinNames(old)} ${verb} a version before ${version}`,
-      { details: { kind: "feature_unsupported" } },
+      { details: { kind: "feature_unsupported" }, outcome: "not_done" },
     );
   }
   // Version 0.2.0 created the first queue while a member was down.

@@ -27,14 +27,20 @@ testWithRelease(
       await using client = clusterClient(cluster, { names: ["node-1"] });
 
       const blocked = /level 2\): node-2 runs a version before 0\.2\.0/;
-      await assert.rejects(
-        runJob(client, "default", { isAdded: false }),
-        blocked,
-      );
-      await assert.rejects(restoreQueues(client), blocked);
+      await using impatient = clusterClient(cluster, {
+        names: ["node-1"],
+        timeoutMs: 2_000,
+      });
+      const worker = takeJob(client, "default");
+      await Promise.all([
+        assert.rejects(takeJob(impatient, "default"), blocked),
+        assert.rejects(restoreQueues(impatient), blocked),
+      ]);
 
+      // The first worker has waited, as it does with agents of 0.2.0.
       await client.removeNode({ node: "node-2", living: "removed" });
-      await runJob(client, "default");
+      await client.produce("job");
+      await worker;
       await cluster.agent("node-2").end("SIGKILL");
 
       const newcomer = await cluster.launch("node-3", join);
@@ -110,7 +116,8 @@ testWithRelease(
 
       await use(async (client) => {
         await client.logs.create("jobs");
-        await runJob(client, "jobs");
+        await client.produce("job", { log: "jobs" });
+        await takeJob(client, "jobs");
       });
       assert.match(
         (await run(cluster, "feature-level")).err,
@@ -162,12 +169,7 @@ function restoreQueues(client: ProglogClient): Promise<void> {
   });
 }
 
-async function runJob(
-  client: ProglogClient,
-  log: string,
-  { isAdded = true } = {},
-): Promise<void> {
-  if (isAdded) await client.produce("job", { log });
+async function takeJob(client: ProglogClient, log: string): Promise<void> {
   await using work = client.work({ log, queue: "workers" });
   for await (const job of work) return await job.done();
 }

@@ -48,12 +48,6 @@ testWithEachRelease(
         // The shared clients may still be connected to a node that has no queues.
         await using leader = clusterClient(cluster, { names: [name] });
         if (!isPinned) {
-          if (level === 1) {
-            await rejectsQueues(
-              leader,
-              /node-2, node-3 run a version before 0\.2\.0/,
-            );
-          }
           await leader.pinFeatureLevel(level);
           isPinned = true;
         }

@@ -185,7 +185,7 @@ Deno.test("a member that is known to be too old blocks level 2, also while it is
   group.announced.set("c", { supportedLevel: 1, isUp: false });
   const { lastIndex } = a.up.status();
   await assert.rejects(group.settled(openQueue(a)), {
-    code: "invalid_argument",
+    code: "unavailable",
     message:
       "Cannot use work queues (feature level 2): b, c run a version before 0.2.0",
   });
@@ -293,7 +293,7 @@ Deno.test("level 3 needs every voter and learner to be up and to support it", as
   const require = () => group.settled(a.up.featureGate.require(FUTURE));
   await group.restart("b", 2);
   await assert.rejects(require(), {
-    code: "invalid_argument",
+    code: "unavailable",
     message:
       "Cannot use time travel (feature level 3): b runs a version before 9.0.0",
   });

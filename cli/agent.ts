@@ -3,7 +3,7 @@
  */
 import { environment, onSignal, type Signal } from "../net/os/process.ts";
 import { isTerminal } from "../net/os/terminal.ts";
-import { Command, CommanderError } from "commander";
+import { type AnyCommand, Command, CommanderError } from "./commander.ts";
 import { readEndpoint } from "../core/address.ts";
 import { Agent } from "../net/agent/agent.ts";
 import type { AgentOptions, LiveOptions } from "../net/agent/agent_config.ts";
@@ -27,7 +27,7 @@ import {
   settingsOf,
 } from "./settings.ts";
 
-export function agentCommand(): Command {
+export function agentCommand(): AnyCommand {
   const command = verb("agent", {
     summary: "run a node",
     examples: [
@@ -37,10 +37,10 @@ export function agentCommand(): Command {
       "proglog agent --data-dir /var/lib/proglog --rpc-port 8400 --retention-age 7d",
     ],
   });
-  return addAgentOptions(command).action((_, own: Command) => runAgent(own));
+  return addAgentOptions(command).action((_, own: AnyCommand) => runAgent(own));
 }
 
-async function runAgent(command: Command): Promise<void> {
+async function runAgent(command: AnyCommand): Promise<void> {
   const asked = agentOptionsOf(command);
   const logger = createLogger({
     level: asked.logLevel,
@@ -130,7 +130,7 @@ const LIVE: Readonly<Record<string, keyof LiveOptions>> = {
  * runs; what cannot is named.
  */
 function reloadSettings(
-  command: Command,
+  command: AnyCommand,
   { agent, logger }: {
     readonly agent: Pick<Agent, "reload">;
     readonly logger: RootLogger;
@@ -162,7 +162,7 @@ function reloadSettings(
 }
 
 /** The same options, with what the command line said and new values for the rest. */
-function readAgain(command: Command): Command {
+function readAgain(command: AnyCommand): AnyCommand {
   const fresh = addAgentOptions(new Command("agent"))
     .exitOverride()
     .configureOutput({ writeErr: () => undefined });
@@ -176,6 +176,6 @@ function readAgain(command: Command): Command {
   return fresh;
 }
 
-function textOf(command: Command, key: string): string {
+function textOf(command: AnyCommand, key: string): string {
   return JSON.stringify(command.opts()[key]) ?? "";
 }

@@ -2,7 +2,7 @@
  * The flags of `proglog agent` by which one sees what it does: log lines, audit,
  * traces, the plain port.
  */
-import { type Command, Option } from "commander";
+import { type AnyCommand, Option } from "./commander.ts";
 import type { Endpoint } from "../core/address.ts";
 import type { AgentOptions, HttpAddress } from "../net/agent/agent_config.ts";
 import { LOG_FORMATS, LOG_LEVELS } from "../net/telemetry/logger.ts";
@@ -34,7 +34,7 @@ export function logOptions(): Option[] {
 }
 
 /** Several agents on one machine need not be told apart to start. */
-export function httpAddressOf(command: Command): HttpAddress | undefined {
+export function httpAddressOf(command: AnyCommand): HttpAddress | undefined {
   const address: Endpoint | "none" = command.opts()["httpAddr"];
   if (address === "none") return undefined;
   const isDefault = command.getOptionValueSource("httpAddr") === "default";
@@ -42,7 +42,7 @@ export function httpAddressOf(command: Command): HttpAddress | undefined {
 }
 
 /** Undefined without a collector. */
-export function tracesOf(command: Command): AgentOptions["traces"] {
+export function tracesOf(command: AnyCommand): AgentOptions["traces"] {
   const { otlpEndpoint: endpoint, tracePercent } = command.opts();
   return endpoint === undefined
     ? undefined

@@ -1,5 +1,5 @@
 /** Chooses the addresses of `proglog agent`, and explains the usual failures of a start. */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { formatEndpoint } from "../core/address.ts";
 import { isProglogError, ProglogError } from "../core/errors.ts";
 import { chooseAddresses } from "../net/agent/addresses/choose_addresses.ts";
@@ -17,7 +17,10 @@ const PORT_STEP = 10;
 /** Returns the options with the addresses that the agent will use on this machine. */
 export function withAddresses(
   options: AgentOptions,
-  { command, logger }: { readonly command: Command; readonly logger: Logger },
+  { command, logger }: {
+    readonly command: AnyCommand;
+    readonly logger: Logger;
+  },
 ): Promise<AgentOptions> {
   const fail = (cause: unknown) => {
     throw cause;

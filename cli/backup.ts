@@ -2,7 +2,7 @@
  * `proglog backup FILE`: a file with logs, cursors and producers of a cluster that
  * works; `proglog backup verify FILE` says what is in one, and whether it is whole.
  */
-import { type Command, Option } from "commander";
+import { type AnyCommand, Option } from "./commander.ts";
 import {
   type BackupContents,
   type BackupLog,
@@ -47,7 +47,7 @@ import { table } from "./table.ts";
 import { localSecond } from "./times.ts";
 import { parseSizeBytes, recordsText, sizeText } from "./units.ts";
 
-export function backupCommand(): Command {
+export function backupCommand(): AnyCommand {
   return verb("backup", {
     summary: "back up a running cluster, or verify a backup",
     examples: [
@@ -60,7 +60,7 @@ export function backupCommand(): Command {
     .addCommand(verifyCommand());
 }
 
-function takeCommand(): Command {
+function takeCommand(): AnyCommand {
   const command = verb("take", {
     summary: "write logs, cursors and producers to a file",
     examples: [
@@ -93,7 +93,7 @@ function takeCommand(): Command {
 
 const STANDARD = "-";
 
-async function take(path: string, _: unknown, own: Command): Promise<void> {
+async function take(path: string, _: unknown, own: AnyCommand): Promise<void> {
   const options = clientOptionsOf(own);
   const { log: patterns = ["*"], rate = Infinity, force } = own.opts();
   if (path === STANDARD && isTerminal("stdout")) {
@@ -203,7 +203,7 @@ function* summaryInWords(path: string, summary: BackupSummary) {
   }
 }
 
-function verifyCommand(): Command {
+function verifyCommand(): AnyCommand {
   return verb("verify", {
     summary: "check every byte of a backup and list its content",
     examples: ["proglog backup verify monday.backup --json"],

@@ -2,7 +2,7 @@
  * `proglog bench`: puts a bounded load on a running agent and prints a table. What
  * it appends is in a log of its own, which goes at the end.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import type { ProglogClient } from "../net/client/mod.ts";
 import {
   loadConsume,
@@ -99,7 +99,7 @@ const WORKLOADS: readonly Workload[] = [
   },
 ];
 
-export function benchCommand(): Command {
+export function benchCommand(): AnyCommand {
   const bench = verb("bench", {
     summary: "measure a running agent; uses a temporary log",
     examples: [
@@ -112,7 +112,7 @@ export function benchCommand(): Command {
   return bench.addCommand(failoverCommand());
 }
 
-function workloadCommand(workload: Workload): Command {
+function workloadCommand(workload: Workload): AnyCommand {
   const command = verb(workload.name, {
     summary: workload.summary,
     examples: [`proglog bench ${workload.name}`],
@@ -126,7 +126,7 @@ function workloadCommand(workload: Workload): Command {
   }
   if (workload.appends) addLogOptions(command);
   else command.option("--log <name>", "log to read", "default");
-  return command.action(async (_, own: Command) => {
+  return command.action(async (_, own: AnyCommand) => {
     const options = clientOptionsOf(own);
     const [result, about] = await withClient(
       options,
@@ -156,7 +156,7 @@ async function measuredWith(client: ProglogClient): Promise<string> {
   }`;
 }
 
-function failoverCommand(): Command {
+function failoverCommand(): AnyCommand {
   const command = verb("failover", {
     summary: "the longest gap between acknowledgements while something fails",
     examples: ["proglog bench failover --duration 10s"],
@@ -164,7 +164,7 @@ function failoverCommand(): Command {
   const [flags, description, parse] = OPTIONS.duration;
   return addLogOptions(addClientOptions(command))
     .addOption(valueOption(flags, description, parse).default(6_000, "6s"))
-    .action(async (_, own: Command) => {
+    .action(async (_, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const result = await withClient(
         options,
@@ -234,7 +234,7 @@ function latencyRow(name: string, latency: LatencySummary): string {
  * The log that a load of `proglog bench` is appended to: one of its own that goes
  * at the end, whatever that is, or a named one.
  */
-function addLogOptions(command: Command): Command {
+function addLogOptions(command: AnyCommand): AnyCommand {
   return command
     .option(
       "--log <name>",
@@ -246,7 +246,7 @@ function addLogOptions(command: Command): Command {
 /** Runs in a new log, or in the log that the command names. */
 async function inLog<T>(
   client: ProglogClient,
-  command: Command,
+  command: AnyCommand,
   use: (log: string) => Promise<T>,
 ): Promise<T> {
   const { log: named, yes } = command.opts();

@@ -3,7 +3,7 @@
  * The work is in net/auth; this is words only.
  */
 import { environment } from "../net/os/process.ts";
-import { type Command, Option } from "commander";
+import type { AnyCommand, Option } from "./commander.ts";
 import { isProglogError, ProglogError } from "../core/errors.ts";
 import {
   type CertificateDescription,
@@ -24,7 +24,7 @@ import { plainJson, printJson, printLine, printRemark } from "./output.ts";
 import { localSecond } from "./times.ts";
 import { parseWholeNumber } from "./units.ts";
 
-export function certsCommand(): Command {
+export function certsCommand(): AnyCommand {
   return verb("certs", {
     summary: "create and show certificates, permissions and the gossip key",
     examples: [
@@ -41,7 +41,7 @@ export function certsCommand(): Command {
     .addCommand(rotateCommand());
 }
 
-function bundleCommand(): Command {
+function bundleCommand(): AnyCommand {
   return verb("bundle", {
     summary: "create the files that one more machine needs",
     examples: [
@@ -56,7 +56,7 @@ function bundleCommand(): Command {
     .addOption(validityOption())
     .option("--force", "replace the files of an earlier bundle", false)
     .option("--json", "print JSON", false)
-    .action((out: string, options, command: Command) =>
+    .action((out: string, options, command: AnyCommand) =>
       asUsage(command, async () => {
         const { writeBundle } = await import("../net/auth/bundle.ts");
         const files = writeBundle({
@@ -71,7 +71,7 @@ function bundleCommand(): Command {
     );
 }
 
-function initCommand(): Command {
+function initCommand(): AnyCommand {
   return verb("init", {
     summary: "create an authority, certificates, permissions and a gossip key",
     examples: [
@@ -83,7 +83,7 @@ function initCommand(): Command {
     .addOption(validityOption())
     .option("--force", "replace existing files", false)
     .option("--json", "print JSON", false)
-    .action((options, command: Command) =>
+    .action((options, command: AnyCommand) =>
       asUsage(command, async () => {
         const { initSecurityFiles } = await loadPki();
         const files = initSecurityFiles({
@@ -97,7 +97,7 @@ function initCommand(): Command {
     );
 }
 
-function showCommand(): Command {
+function showCommand(): AnyCommand {
   return verb("show", {
     summary: "show the certificates in the config directory",
     examples: ["proglog certs show", "proglog certs show --json"],
@@ -113,7 +113,7 @@ function showCommand(): Command {
     });
 }
 
-function issueCommand(): Command {
+function issueCommand(): AnyCommand {
   return verb("issue", {
     summary: "create a client certificate; NAME is the subject in policy.csv",
     examples: [
@@ -125,7 +125,7 @@ function issueCommand(): Command {
     .addOption(validityOption())
     .option("--force", "replace the files of an earlier certificate", false)
     .option("--json", "print JSON", false)
-    .action((name: string, options, command: Command) =>
+    .action((name: string, options, command: AnyCommand) =>
       asUsage(command, async () => {
         const { issueClientCertificate } = await loadPki();
         const files = issueClientCertificate({
@@ -139,7 +139,7 @@ function issueCommand(): Command {
     );
 }
 
-function renewCommand(): Command {
+function renewCommand(): AnyCommand {
   return verb("renew", {
     summary: "create all certificates again with the same authority",
     examples: [
@@ -150,7 +150,7 @@ function renewCommand(): Command {
     .addOption(hostOption("in addition to those in the certificates"))
     .addOption(validityOption())
     .option("--json", "print JSON", false)
-    .action((options, command: Command) =>
+    .action((options, command: AnyCommand) =>
       asUsage(command, async () => {
         const { renewCertificates } = await import("../net/auth/renew.ts");
         const files = renewCertificates({
@@ -191,7 +191,7 @@ function validityOption(): Option {
 
 /** Here an invalid argument can only be one of the command line. */
 async function asUsage(
-  command: Command,
+  command: AnyCommand,
   run: () => Promise<void>,
 ): Promise<void> {
   try {

@@ -2,7 +2,7 @@
  * `proglog certs rotate-ca`: a new authority and a new gossip key in three steps,
  * each checked on every server before it is taken.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { ProglogError } from "../core/errors.ts";
 import type { ProofMaterial } from "../net/auth/rotate_authority.ts";
 import { configDirectory } from "../net/auth/security_files.ts";
@@ -16,13 +16,13 @@ import { printLine } from "./output.ts";
 const SAME_FILES =
   "Copy it to the config directory of every machine, then run this command again.";
 
-export function rotateCommand(): Command {
+export function rotateCommand(): AnyCommand {
   const command = verb("rotate-ca", {
     summary:
       "replace the authority and the gossip key of a running cluster, one step for each run",
     examples: ["proglog certs rotate-ca --addr log1:8400"],
   });
-  return addClientOptions(command).action(async (_, own: Command) => {
+  return addClientOptions(command).action(async (_, own: AnyCommand) => {
     const rotation = await import("../net/auth/rotate_authority.ts");
     const directory = configDirectory(environment);
     const servers = await serversOf(own);
@@ -64,13 +64,13 @@ export function rotateCommand(): Command {
 }
 
 function onAll<T>(
-  command: Command,
+  command: AnyCommand,
   run: (client: ProglogClient) => Promise<T>,
 ): Promise<T> {
   return withClient(clientOptionsOf(command), run);
 }
 
-async function serversOf(command: Command): Promise<string[]> {
+async function serversOf(command: AnyCommand): Promise<string[]> {
   const servers = await onAll(command, (client) => client.servers());
   return servers.map(({ rpcAddr }) => rpcAddr);
 }
@@ -79,7 +79,7 @@ async function serversOf(command: Command): Promise<string[]> {
 async function checkEach(
   servers: readonly string[],
   tls: ProofMaterial,
-  { own, lacks }: { readonly own: Command; readonly lacks: string },
+  { own, lacks }: { readonly own: AnyCommand; readonly lacks: string },
 ): Promise<void> {
   const { timeoutMs } = clientOptionsOf(own);
   for (const address of servers) {

@@ -2,12 +2,12 @@
  * `proglog completion SHELL`: a completion script made from the commands
  * themselves, so that it knows every verb and option there is.
  */
-import { Argument, type Command, Option } from "commander";
+import { type AnyCommand, Argument, Option } from "./commander.ts";
 import { isKnownByCluster, valuesOf } from "./completion_values.ts";
 import { rootOf, verb } from "./options.ts";
 import { printNames, writeOut } from "./output.ts";
 
-export function completionCommand(): Command {
+export function completionCommand(): AnyCommand {
   return verb("completion", {
     summary: "print a completion script for bash, zsh or fish",
     examples: [
@@ -25,7 +25,7 @@ export function completionCommand(): Command {
         "print what this option may be here and now: for the scripts",
       ).hideHelp(),
     )
-    .action(async (shell: string, { values }, command: Command) => {
+    .action(async (shell: string, { values }, command: AnyCommand) => {
       const root = rootOf(command);
       if (values === undefined) {
         return writeOut(completionScript(root, shell as Shell));
@@ -36,7 +36,7 @@ export function completionCommand(): Command {
 
 export type Shell = "bash" | "zsh" | "fish";
 
-export function completionScript(program: Command, shell: Shell): string {
+export function completionScript(program: AnyCommand, shell: Shell): string {
   const words = wordsOf(program);
   switch (shell) {
     case "bash":
@@ -64,7 +64,7 @@ interface Word {
   readonly values?: readonly string[] | undefined;
 }
 
-function wordsOf(command: Command, path: readonly string[] = []): Words[] {
+function wordsOf(command: AnyCommand, path: readonly string[] = []): Words[] {
   const verbs = command.commands.map((child) => ({
     word: child.name(),
     description: child.description(),

@@ -2,7 +2,7 @@
  * Values that only the cluster or the config directory knows, for completion: names
  * of logs, cursors, contexts and users. Says nothing where it cannot tell.
  */
-import { Command } from "commander";
+import { type AnyCommand, Command } from "./commander.ts";
 import { isProglogError } from "../core/errors.ts";
 import { configDirectory } from "../net/auth/security_files.ts";
 import type { ProglogClient } from "../net/client/mod.ts";
@@ -20,7 +20,7 @@ const CLIENT_CERTIFICATE = /^([^.].*)-client\.pem$/;
 
 /** By the name of an option. */
 const SOURCES: Readonly<
-  Record<string, (program: Command) => Promise<string[]>>
+  Record<string, (program: AnyCommand) => Promise<string[]>>
 > = {
   log: (program) =>
     asked(program, ({ logs }) => logs.list(), ({ name }) => name),
@@ -38,7 +38,7 @@ export function isKnownByCluster(option: string): boolean {
 
 export async function valuesOf(
   option: string,
-  program: Command,
+  program: AnyCommand,
 ): Promise<string[]> {
   try {
     return harmless(await SOURCES[option]?.(program) ?? []);
@@ -54,7 +54,7 @@ export function harmless(names: readonly string[]): string[] {
 }
 
 async function asked<T>(
-  program: Command,
+  program: AnyCommand,
   list: (client: ProglogClient) => AsyncIterable<T>,
   nameOf: (one: T) => string,
 ): Promise<string[]> {
@@ -71,12 +71,12 @@ async function asked<T>(
 }
 
 /** What `proglog copy` takes: logs here, and the contexts where others are. */
-async function places(program: Command): Promise<string[]> {
+async function places(program: AnyCommand): Promise<string[]> {
   const there = contexts(program).map((name) => `${name}/`);
   return [...there, ...await valuesOf("log", program)];
 }
 
-function contexts(program: Command): string[] {
+function contexts(program: AnyCommand): string[] {
   const file = configFileOf(verbWithSettings(program), environment);
   return [...file?.contexts.keys() ?? []];
 }
@@ -87,7 +87,7 @@ function users(): string[] {
 }
 
 /** As any client verb that is called here and now without options. */
-function verbWithSettings(program: Command): Command {
+function verbWithSettings(program: AnyCommand): AnyCommand {
   const verb = addClientOptions(new Command("completion"));
   verb.exitOverride().configureOutput({ writeErr: () => undefined });
   const knownKeys = optionNamesOf(program);

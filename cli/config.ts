@@ -2,7 +2,7 @@
  * `proglog config`: what the settings are and where they come from, whether a file
  * is a good one, and its schema for editors. Made from the options themselves.
  */
-import type { Command, Option } from "commander";
+import type { AnyCommand, Option } from "./commander.ts";
 import { environment } from "../net/os/process.ts";
 import { ProglogError } from "../core/errors.ts";
 import { readConfigFile } from "./config_file.ts";
@@ -17,7 +17,7 @@ import {
 import { table } from "./table.ts";
 import { environmentNameOf } from "./variables.ts";
 
-export function configCommand(): Command {
+export function configCommand(): AnyCommand {
   return verb("config", {
     summary: "show options and their sources, and check config files",
     examples: [
@@ -31,7 +31,7 @@ export function configCommand(): Command {
     .addCommand(schemaCommand());
 }
 
-function showCommand(): Command {
+function showCommand(): AnyCommand {
   return verb("show", {
     summary: "show the options that a command would use, and their sources",
     examples: [
@@ -41,7 +41,7 @@ function showCommand(): Command {
   })
     .argument("<verb...>", "such as agent, or consume")
     .option("--json", "print JSON", false)
-    .action((names: string[], { json }, own: Command) => {
+    .action((names: string[], { json }, own: AnyCommand) => {
       const root = rootOf(own);
       const found = commandAt(root, names);
       applySettings(found, {
@@ -62,7 +62,7 @@ interface Row {
   readonly from: string;
 }
 
-function rowOf(command: Command, option: Option): Row {
+function rowOf(command: AnyCommand, option: Option): Row {
   const key = option.attributeName();
   const source = command.getOptionValueSource(key);
   const value = command.opts()[key];
@@ -86,13 +86,13 @@ function textOf(value: unknown): string {
     : JSON.stringify(value);
 }
 
-function checkCommand(): Command {
+function checkCommand(): AnyCommand {
   return verb("check", {
     summary: "list all errors in a config file",
     examples: ["proglog config check /etc/proglog/config.yaml"],
   })
     .argument("<file>", "YAML or JSON")
-    .action((path: string, _, own: Command) => {
+    .action((path: string, _, own: AnyCommand) => {
       const file = readConfigFile(path);
       const faults = faultsOf(rootOf(own), file, environment);
       for (const fault of faults) printLine(fault);
@@ -107,15 +107,15 @@ function checkCommand(): Command {
     });
 }
 
-function schemaCommand(): Command {
+function schemaCommand(): AnyCommand {
   return verb("schema", {
     summary: "print the JSON Schema of the config file, for editors and CI",
     examples: ["proglog config schema > proglog.schema.json"],
-  }).action((_, own: Command) => printJson(schemaOf(rootOf(own))));
+  }).action((_, own: AnyCommand) => printJson(schemaOf(rootOf(own))));
 }
 
 /** JSON Schema 2020-12. */
-export function schemaOf(program: Command): unknown {
+export function schemaOf(program: AnyCommand): unknown {
   const options = Map.groupBy(optionsIn(program), (option) => option.name());
   const properties = Object.fromEntries(
     [...options].sort(([a], [b]) => a < b ? -1 : 1)
@@ -164,11 +164,11 @@ function propertyOf(option: Option) {
     : { description, ...scalar };
 }
 
-function optionsIn(command: Command): Option[] {
+function optionsIn(command: AnyCommand): Option[] {
   return [...settingsOf(command), ...command.commands.flatMap(optionsIn)];
 }
 
-function commandAt(root: Command, names: readonly string[]): Command {
+function commandAt(root: AnyCommand, names: readonly string[]): AnyCommand {
   let found = root;
   for (const name of names) {
     const next = found.commands.find((child) => child.name() === name);

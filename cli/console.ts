@@ -1,7 +1,7 @@
 /**
  * `proglog console`: the cluster in a browser on this machine, or read-only on others.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { startConsole } from "../net/console/console.ts";
 import { onSignal } from "../net/os/process.ts";
 import { explainAsJson } from "./explain.ts";
@@ -14,7 +14,7 @@ import {
 import { printLine } from "./output.ts";
 import { parseWholeNumber } from "./units.ts";
 
-export function consoleCommand(): Command {
+export function consoleCommand(): AnyCommand {
   const command = verb("console", {
     summary: "browse the cluster and its records",
     examples: [
@@ -42,7 +42,7 @@ export function consoleCommand(): Command {
       "show everything, change nothing; the link is good until the end",
       false,
     )
-    .action(async (_, own: Command) => {
+    .action(async (_, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const { addrs, tls, timeoutMs, clusterId } = options;
       const { listen: host, port, readOnly: isReadOnly } = own.opts();

@@ -4,7 +4,7 @@
 import { createScheduler } from "../net/os/clock.ts";
 import { onSignal } from "../net/os/process.ts";
 import { onReaderGone } from "../net/os/reader_watch.ts";
-import { type Command, Option } from "commander";
+import { type AnyCommand, Option } from "./commander.ts";
 import type { ConsumeRange } from "../net/client/mod.ts";
 import { withClient } from "./connection.ts";
 import { consumeFromCursor, parseAckEvery } from "./consume_cursor.ts";
@@ -26,7 +26,7 @@ import { type Parsed, parseWholeNumber } from "./units.ts";
 
 type From = Required<Pick<ConsumeRange, "start" | "offset">>;
 
-export function consumeCommand(): Command {
+export function consumeCommand(): AnyCommand {
   const command = verb("consume", {
     summary: "print records, by default all",
     examples: [
@@ -121,11 +121,11 @@ export function consumeCommand(): Command {
         (text) => parseWholeNumber(text, { min: 1, max: 1_000_000 }),
       ),
     )
-    .action((_, own: Command) => consume(own));
+    .action((_, own: AnyCommand) => consume(own));
 }
 
 /** What the options ask for. */
-function printerOf(command: Command): Printer {
+function printerOf(command: AnyCommand): Printer {
   const { count, key, until } = command.opts();
   return new Printer({
     form: formOf(command.opts()),
@@ -145,7 +145,7 @@ function formOf(options: Record<string, unknown>): PrintOptions["form"] {
   return isSeen ? SAFE_LINES : "lines";
 }
 
-async function consume(command: Command): Promise<void> {
+async function consume(command: AnyCommand): Promise<void> {
   const options = command.opts();
   if (options["cursor"] !== undefined) {
     return await consumeFromCursor(command, printerOf(command));

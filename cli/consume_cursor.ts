@@ -3,7 +3,7 @@
  * what is done only after it was written, or the program for it ended with 0.
  * Where another reader has the cursor it waits, and takes over.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { isProglogError, ProglogError } from "../core/errors.ts";
 import type {
   ProglogClient,
@@ -41,7 +41,7 @@ export function parseAckEvery(text: string): Parsed<AckEvery> {
 }
 
 export async function consumeFromCursor(
-  command: Command,
+  command: AnyCommand,
   printer: Printer,
 ): Promise<void> {
   const options = command.opts();

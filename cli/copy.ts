@@ -2,7 +2,7 @@
  * `proglog copy`: the records of a log into another one, here or in another
  * cluster. It goes on where it was, whatever ended it; with --follow it is a mirror.
  */
-import { Command } from "commander";
+import { type AnyCommand, Command } from "./commander.ts";
 import { formatEndpoint } from "../core/address.ts";
 import { ProglogError } from "../core/errors.ts";
 import { copyLog, type CopyPlace } from "../net/copy/copy_log.ts";
@@ -27,7 +27,7 @@ import { printJson, printNames, printRemark } from "./output.ts";
 import { Progress } from "./progress.ts";
 import { recordsText } from "./units.ts";
 
-export function copyCommand(): Command {
+export function copyCommand(): AnyCommand {
   const command = verb("copy", {
     summary: "copy logs, also between clusters; continues where it stopped",
     examples: [
@@ -54,10 +54,10 @@ export function copyCommand(): Command {
       ).default({ start: "earliest", offset: 0 }, "earliest"),
     )
     .option("-f, --follow", "continue with new records until Ctrl-C", false)
-    .action((_, own: Command) => copy(own));
+    .action((_, own: AnyCommand) => copy(own));
 }
 
-async function copy(command: Command): Promise<void> {
+async function copy(command: AnyCommand): Promise<void> {
   const { from, to } = command.opts();
   const named = [from, to].map((text) => namedEndOf(command, text));
   if (named.includes(undefined)) await useLocalAgent(command, environment);
@@ -107,7 +107,7 @@ interface Ends {
   readonly signal: AbortSignal;
 }
 
-async function copyMany(command: Command, ends: Ends): Promise<Report> {
+async function copyMany(command: AnyCommand, ends: Ends): Promise<Report> {
   const { source, target, signal } = ends;
   const { from, to, offset, follow } = command.opts();
   // Their first answers say which clusters they are.
@@ -144,7 +144,7 @@ async function copyMany(command: Command, ends: Ends): Promise<Report> {
   }
 }
 
-async function copyOne(command: Command, ends: Ends): Promise<Report> {
+async function copyOne(command: AnyCommand, ends: Ends): Promise<Report> {
   const { source, target, signal } = ends;
   const { from, to, offset, follow } = command.opts();
   await refuseItself(source, target);
@@ -183,7 +183,7 @@ async function copyOne(command: Command, ends: Ends): Promise<Report> {
   }
 }
 
-function sayBegin(command: Command, place: CopyPlace): void {
+function sayBegin(command: AnyCommand, place: CopyPlace): void {
   const { next, end, lostCount } = place;
   const { from, to } = command.opts();
   if (lostCount > 0) {
@@ -220,7 +220,7 @@ interface End {
  *
  * Names of logs have a "/" too: what is before the first is a context only if there is one.
  */
-export function namedEndOf(command: Command, text: string): End | undefined {
+export function namedEndOf(command: AnyCommand, text: string): End | undefined {
   const place = text.replace(/^https?:\/\//, "");
   const at = place.indexOf("/");
   const [first, rest] = [place.slice(0, Math.max(at, 0)), place.slice(at + 1)];
@@ -247,7 +247,7 @@ export function namedEndOf(command: Command, text: string): End | undefined {
 }
 
 /** Neither the environment nor other options say anything of it: they name one cluster. */
-function inContext(command: Command, context: string): ClientOptions {
+function inContext(command: AnyCommand, context: string): ClientOptions {
   const end = addClientOptions(new Command(command.name()));
   const { configFile, timeout } = command.opts();
   end.setOptionValueWithSource("context", context, "cli");

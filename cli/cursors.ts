@@ -2,7 +2,7 @@
  * `proglog cursors`: who reads what, how far behind, and how long until records
  * are lost; and cursors moved or deleted by hand.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import type { CursorInfo, CursorPlace } from "../net/client/mod.ts";
 import { withClient } from "./connection.ts";
 import { parseFrom } from "./consume.ts";
@@ -19,7 +19,7 @@ import { listQueues, queueJson, queueTable } from "./queues.ts";
 import { table } from "./table.ts";
 import { duration, sizeText } from "./units.ts";
 
-export function cursorsCommand(): Command {
+export function cursorsCommand(): AnyCommand {
   return verb("cursors", {
     summary: "stored positions of readers, and their lag",
     examples: [
@@ -32,14 +32,14 @@ export function cursorsCommand(): Command {
     .addCommand(deleteCommand());
 }
 
-function listCommand(): Command {
+function listCommand(): AnyCommand {
   const command = verb("list", {
     summary: "show the cursors and work queues of one log, or of all",
     examples: ["proglog cursors list --log orders/eu"],
   });
   return addClientOptions(command)
     .option("--log <name>", "only cursors of this log")
-    .action(async (_, own: Command) => {
+    .action(async (_, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const log: string | undefined = own.opts()["log"];
       const only = log === undefined ? {} : { log };
@@ -60,7 +60,7 @@ function listCommand(): Command {
     });
 }
 
-function resetCommand(): Command {
+function resetCommand(): AnyCommand {
   const command = verb("reset", {
     summary: "move a cursor forward or back; its readers continue from there",
     examples: [
@@ -77,7 +77,7 @@ function resetCommand(): Command {
         parseFrom,
       ).makeOptionMandatory(),
     )
-    .action(async (cursor: string, _, own: Command) => {
+    .action(async (cursor: string, _, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const { log, to } = own.opts();
       const place: CursorPlace = to;
@@ -92,14 +92,14 @@ function resetCommand(): Command {
     });
 }
 
-function deleteCommand(): Command {
+function deleteCommand(): AnyCommand {
   const command = verb("delete", {
     summary: "delete a cursor",
     examples: ["proglog cursors delete billing --dry-run"],
   }).argument("<cursor>", "its name");
   return addPlanOptions(addClientOptions(command))
     .option("--log <name>", "log of the cursor", "default")
-    .action(async (cursor: string, _, own: Command) => {
+    .action(async (cursor: string, _, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const request = { log: own.opts()["log"], cursor };
       const mode = modeOf(own);

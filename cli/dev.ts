@@ -10,7 +10,7 @@ import {
   programCommand,
 } from "../net/os/process.ts";
 import { isTerminal } from "../net/os/terminal.ts";
-import { type Command, Option } from "commander";
+import { type AnyCommand, Option } from "./commander.ts";
 import { existsSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import process from "node:process";
@@ -39,7 +39,7 @@ interface Plan {
   readonly logLevel: string | undefined;
 }
 
-export function devCommand(): Command {
+export function devCommand(): AnyCommand {
   return verb("dev", {
     summary: "run a cluster of three on this machine",
     examples: ["proglog dev", "proglog dev --dir /tmp/try --base-port 9000"],
@@ -59,7 +59,7 @@ export function devCommand(): Command {
       )
         .choices(["debug", "info", "warn", "error"]),
     )
-    .action((_, own: Command) => {
+    .action((_, own: AnyCommand) => {
       const { dir: directory, basePort, logLevel } = own.opts();
       return runDev({ directory, basePort, logLevel });
     });

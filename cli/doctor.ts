@@ -3,7 +3,7 @@
  * says what to do. Ends with 3 when it has found something, with 1 when no agent
  * answers.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { isProglogError } from "../core/errors.ts";
 import { configDirectory } from "../net/auth/security_files.ts";
 import { environment } from "../net/os/process.ts";
@@ -27,7 +27,7 @@ import {
 import { EXIT, printJson, Verdict } from "./output.ts";
 import { type Line, printLines } from "./lines.ts";
 
-export function doctorCommand(): Command {
+export function doctorCommand(): AnyCommand {
   const command = verb("doctor", {
     summary: "find problems here and on all nodes, with their solution",
     examples: ["proglog doctor", "proglog doctor --dir /var/lib/proglog"],
@@ -38,7 +38,7 @@ export function doctorCommand(): Command {
       "directory in which to measure the disk's syncs",
       ".",
     )
-    .action(async (_, own: Command) => {
+    .action(async (_, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const here = [
         ...(options.tls ? ofCertificates(configDirectory(environment)) : []),

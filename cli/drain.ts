@@ -2,14 +2,14 @@
  * `proglog drain`: prepares a short stop of an agent. Another node takes the lead, and
  * the readiness check fails, so that load balancers send no calls here.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { ProglogError } from "../core/errors.ts";
 import { withClient } from "./connection.ts";
 import { addClientOptions, clientOptionsOf, verb } from "./options.ts";
 import { printNames, printRemark } from "./output.ts";
 import { addDryRun, modeOf, printPlan } from "./plan.ts";
 
-export function drainCommand(): Command {
+export function drainCommand(): AnyCommand {
   const command = verb("drain", {
     summary:
       "prepare the agent at --addr for a stop that clients do not notice",
@@ -20,7 +20,7 @@ export function drainCommand(): Command {
   });
   return addDryRun(addClientOptions(command))
     .option("--end", "end the drain", false)
-    .action(async (_, own: Command) => {
+    .action(async (_, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       if (options.addrs.length > 1) {
         throw new ProglogError(

@@ -2,7 +2,7 @@
  * `proglog explain`: why the leader changed and appends were refused, from the
  * flight recorders of all nodes.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { type Finding, findingsOf } from "./cluster_findings.ts";
 import { lookAtCluster } from "./cluster_look.ts";
 import { explain, type Explanation } from "./explanations.ts";
@@ -21,7 +21,7 @@ import { type Line, printLines } from "./lines.ts";
 
 const DAY_MS = 86_400_000;
 
-export function explainCommand(): Command {
+export function explainCommand(): AnyCommand {
   const command = verb("explain", {
     summary: "explain changes of leader and refused writes",
     examples: ["proglog explain", "proglog explain --since 10m --events"],
@@ -32,7 +32,7 @@ export function explainCommand(): Command {
         .default(DAY_MS, "24h"),
     )
     .option("--events", "also show all log lines of the nodes", false)
-    .action(async (_, own: Command) => {
+    .action(async (_, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const { since, events: withEvents } = own.opts();
       const story = await readStory(options, Date.now() - since);

@@ -1,5 +1,5 @@
 /** `proglog feature-level`: shows, pins and unpins the feature level of the cluster. */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { isProglogError, ProglogError } from "../core/errors.ts";
 import type { FeatureLevel, ProglogClient } from "../net/client/mod.ts";
 import { lookAtCluster } from "./cluster_look.ts";
@@ -16,7 +16,7 @@ import { printJson, printLine, printNames, printRemark } from "./output.ts";
 import { table } from "./table.ts";
 import { parseWholeNumber } from "./units.ts";
 
-export function featureLevelCommand(): Command {
+export function featureLevelCommand(): AnyCommand {
   const show = verb("show", {
     summary: "show the level, the pin, and the level that each node supports",
     examples: ["proglog feature-level show --json"],
@@ -29,13 +29,17 @@ export function featureLevelCommand(): Command {
     summary: "allow the level to rise when a new feature is used",
     examples: ["proglog feature-level unpin"],
   });
-  addClientOptions(show).action((_, own: Command) =>
+  addClientOptions(show).action((_, own: AnyCommand) =>
     showLevel(clientOptionsOf(own))
   );
-  addClientOptions(pin).action((level: number | undefined, _, own: Command) =>
+  addClientOptions(pin).action((
+    level: number | undefined,
+    _,
+    own: AnyCommand,
+  ) =>
     changePin(clientOptionsOf(own), (client) => client.pinFeatureLevel(level))
   );
-  addClientOptions(unpin).action((_, own: Command) =>
+  addClientOptions(unpin).action((_, own: AnyCommand) =>
     changePin(clientOptionsOf(own), (client) => client.unpinFeatureLevel())
   );
   return verb("feature-level", {

@@ -3,7 +3,7 @@
  * nodes and without a restart: add the new one, use it, remove the old one.
  */
 import { Buffer } from "node:buffer";
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { readUtf8 } from "../core/text_format.ts";
 import { KeyOperation } from "../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { standardInput } from "../net/os/terminal.ts";
@@ -49,7 +49,7 @@ const VERBS: readonly KeyVerb[] = [
   },
 ];
 
-export function gossipCommand(): Command {
+export function gossipCommand(): AnyCommand {
   const keys = verb("keys", {
     summary: "list and rotate the keys that encrypt gossip",
     examples: [
@@ -64,7 +64,7 @@ export function gossipCommand(): Command {
   }).addCommand(keys);
 }
 
-function keyCommand(keyVerb: KeyVerb): Command {
+function keyCommand(keyVerb: KeyVerb): AnyCommand {
   const { name, summary } = keyVerb;
   const command = verb(name, {
     summary,
@@ -82,7 +82,7 @@ function keyCommand(keyVerb: KeyVerb): Command {
 }
 
 /** From stdin for "-": arguments are shown to everybody on the machine. */
-async function keyOf(keyVerb: KeyVerb, command: Command): Promise<string> {
+async function keyOf(keyVerb: KeyVerb, command: AnyCommand): Promise<string> {
   const [given] = command.args;
   if (given === STDIN) {
     const reading = readUtf8(await new Response(standardInput()).bytes());
@@ -94,7 +94,7 @@ async function keyOf(keyVerb: KeyVerb, command: Command): Promise<string> {
   return keyVerb.key === "given_or_new" ? newGossipKey() : "";
 }
 
-async function changeKey(keyVerb: KeyVerb, command: Command): Promise<void> {
+async function changeKey(keyVerb: KeyVerb, command: AnyCommand): Promise<void> {
   const options = clientOptionsOf(command);
   const key = await keyOf(keyVerb, command);
   const { length } = Buffer.from(key, "base64");

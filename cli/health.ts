@@ -4,7 +4,7 @@
  * they do and somebody must see to something. With --live it is the health check
  * of a container: whether the agent beside it runs, whatever the cluster does.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { type Endpoint, formatEndpoint } from "../core/address.ts";
 import { isProglogError, ProglogError } from "../core/errors.ts";
 import { timeoutSignal } from "../net/os/clock.ts";
@@ -36,7 +36,7 @@ interface Health {
   readonly look: ClusterLook | undefined;
 }
 
-export function healthCommand(): Command {
+export function healthCommand(): AnyCommand {
   const command = verb("health", {
     summary:
       "check whether the cluster works: exit code 0, 1 if not, 3 if something needs attention",
@@ -55,7 +55,7 @@ export function healthCommand(): Command {
       valueOption("--http-addr <host:port>", "for --live", parseHostPort)
         .default(HTTP_DEFAULT, formatEndpoint(HTTP_DEFAULT)),
     )
-    .action(async (_, own: Command) => {
+    .action(async (_, own: AnyCommand) => {
       const { wait, watch: isWatching, live, httpAddr, timeout } = own.opts();
       if (live) return await checkLife(httpAddr, timeout);
       if (isWatching) {
@@ -98,7 +98,7 @@ async function checkLife(
  * Also where the agent of this machine is still starting: only then it records where
  * it listens, and where the certificates are.
  */
-async function untilHealthy(command: Command): Promise<Health> {
+async function untilHealthy(command: AnyCommand): Promise<Health> {
   const endMs = performance.now() + command.opts()["timeout"];
   for (;;) {
     await useLocalAgent(command, environment);

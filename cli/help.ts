@@ -2,13 +2,13 @@
  * `proglog help TOPIC`: what several verbs have in common. `help VERB` is the same
  * as `VERB --help` (main.ts).
  */
-import { Argument, type Command } from "commander";
+import { type AnyCommand, Argument } from "./commander.ts";
 import { verb } from "./options.ts";
 import { printLine } from "./output.ts";
 import { table } from "./table.ts";
 import { TOPICS } from "./topics.ts";
 
-export function helpCommand(): Command {
+export function helpCommand(): AnyCommand {
   return verb("help", {
     summary: "explain a command or a topic: offsets, times, formats and others",
     examples: ["proglog help offsets", "proglog help consume"],

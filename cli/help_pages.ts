@@ -2,7 +2,7 @@
  * How the help looks: verbs in groups, by what one wants to do, and the options by
  * which a cluster is reached behind those of the verb itself. Caller: main.ts.
  */
-import { type Command, Help, type HelpConfiguration } from "commander";
+import { type AnyCommand, Help, type HelpConfiguration } from "./commander.ts";
 
 /** Heading of the options that all client verbs have. */
 export const CONNECTION = "Connection:";
@@ -29,7 +29,7 @@ export function groupOf(verb: string): string {
 
 export const HELP_PAGES: HelpConfiguration = {
   /** That a verb has options is no news. */
-  subcommandTerm: (command: Command) =>
+  subcommandTerm: (command: AnyCommand) =>
     [
       command.name(),
       ...command.registeredArguments.map((argument) =>
@@ -39,7 +39,7 @@ export const HELP_PAGES: HelpConfiguration = {
       ),
     ].join(" "),
   /** The list has one thing of each; the verb's own page has the rest. */
-  subcommandDescription: (command: Command) =>
+  subcommandDescription: (command: AnyCommand) =>
     command.description().split(/[:;]/)[0] ?? "",
   /** That a flag is off before it is given is no news either. */
   optionDescription: (option) =>

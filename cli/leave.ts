@@ -2,20 +2,20 @@
  * `proglog leave`: the agent at --addr resigns. It is a member no more, as a node
  * that was removed, and ends by itself.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { ProglogError } from "../core/errors.ts";
 import { withClient } from "./connection.ts";
 import { addClientOptions, clientOptionsOf, verb } from "./options.ts";
 import { printLine } from "./output.ts";
 import { addPlanOptions, askFirst, modeOf, printPlan } from "./plan.ts";
 
-export function leaveCommand(): Command {
+export function leaveCommand(): AnyCommand {
   const command = verb("leave", {
     summary: "remove the agent at --addr from the cluster and stop it",
     examples: ["proglog leave --dry-run", "proglog leave --addr 10.0.0.7:8400"],
   });
   return addPlanOptions(addClientOptions(command)).action(
-    async (_, own: Command) => {
+    async (_, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       if (options.addrs.length > 1) {
         throw new ProglogError(

@@ -2,7 +2,7 @@
  * Limits: what one subject may take of a node, how much room the disk keeps, and
  * how much is kept of a log.
  */
-import type { Option } from "commander";
+import type { Option } from "./commander.ts";
 import { comparableName } from "../core/names.ts";
 import {
   LIMITED,

@@ -4,7 +4,7 @@
  * of the system or of its user for such files. `127.0.0.1:8400` counts first: what
  * listens there is used, recorded or not.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import {
@@ -98,7 +98,7 @@ function directoriesOf(env: Environment): string[] {
  * certificates. Ends with a usage error where several run and none is at the default.
  */
 export async function useLocalAgent(
-  command: Command,
+  command: AnyCommand,
   env: Environment,
 ): Promise<void> {
   if (command.getOptionValueSource("addr") !== "default") return;
@@ -196,7 +196,7 @@ function isAnyAddress(host: string): boolean {
 
 /** The caller's own certificates count where the agent's authority made them. */
 function useCertificates(
-  command: Command,
+  command: AnyCommand,
   agent: LocalAgent,
   env: Environment,
 ): void {

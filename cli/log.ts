@@ -4,7 +4,7 @@
  */
 import { isSystemName } from "../core/foreign_names.ts";
 import { namesIn } from "../net/os/files.ts";
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { basename, dirname, join, resolve } from "node:path";
 import { ProglogError } from "../core/errors.ts";
 import { FORMAT_1_LOG } from "../net/runtime/node_file.ts";
@@ -22,7 +22,7 @@ import { createRandom } from "../net/os/random.ts";
 import { upgradeData, type UpgradeResult } from "../net/runtime/upgrade.ts";
 import { Progress } from "./progress.ts";
 
-export function logCommand(): Command {
+export function logCommand(): AnyCommand {
   return verb("log", {
     summary: "check, print, repair or upgrade the files of a stopped agent",
     examples: [
@@ -36,7 +36,7 @@ export function logCommand(): Command {
     .addCommand(upgradeCommand());
 }
 
-function verifyCommand(): Command {
+function verifyCommand(): AnyCommand {
   return verb("verify", {
     summary: "check every byte; print JSON; exit 1 if there is damage",
     examples: ["proglog log verify ~/.local/state/proglog"],
@@ -57,7 +57,7 @@ function verifyCommand(): Command {
     });
 }
 
-function repairCommand(): Command {
+function repairCommand(): AnyCommand {
   return verb("repair", {
     summary: "replace damaged entries by those of a copy of the log",
     examples: [
@@ -104,7 +104,7 @@ async function repair(
   );
 }
 
-function dumpCommand(): Command {
+function dumpCommand(): AnyCommand {
   return verb("dump", {
     summary: "print every segment, entry and record as a line of JSON",
     examples: ["proglog log dump ~/.local/state/proglog | head"],
@@ -195,7 +195,7 @@ interface Upgraded extends UpgradeResult {
  * `proglog log upgrade DIR...`: data of the first format as files of today. The old
  * files stay as they are: the older version can open them again.
  */
-function upgradeCommand(): Command {
+function upgradeCommand(): AnyCommand {
   return verb("upgrade", {
     summary: "convert the data of an older version; the old files stay",
     examples: [
@@ -218,7 +218,7 @@ function upgradeCommand(): Command {
 async function upgrade(
   directories: readonly string[],
   { to, json }: { readonly to?: string; readonly json: boolean },
-  command: Command,
+  command: AnyCommand,
 ): Promise<void> {
   if (to !== undefined && directories.length > 1) {
     command.error("--to is for one directory: name them one by one");

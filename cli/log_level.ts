@@ -1,13 +1,13 @@
 /**
  * `proglog log-level`: how much the agent at --addr logs, from now to its end.
  */
-import { Argument, type Command } from "commander";
+import { type AnyCommand, Argument } from "./commander.ts";
 import { LOG_LEVELS } from "../net/telemetry/logger.ts";
 import { withClient } from "./connection.ts";
 import { addClientOptions, clientOptionsOf, verb } from "./options.ts";
 import { printJson, printLine } from "./output.ts";
 
-export function logLevelCommand(): Command {
+export function logLevelCommand(): AnyCommand {
   const command = verb("log-level", {
     summary: "show or change the log level of the agent at --addr",
     examples: ["proglog log-level", "proglog log-level debug"],
@@ -17,7 +17,7 @@ export function logLevelCommand(): Command {
       new Argument("[level]", "in force until it is changed or the agent ends")
         .choices(LOG_LEVELS),
     )
-    .action(async (asked: string | undefined, _, own: Command) => {
+    .action(async (asked: string | undefined, _, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const { level } = await withClient(
         options,

@@ -1,7 +1,7 @@
 /**
  * `proglog logs`: the logs that there are, made, looked at, changed and deleted.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import type {
   AlteredLog,
   LogChanges,
@@ -25,7 +25,7 @@ import { table } from "./table.ts";
 import { localSecond } from "./times.ts";
 import { duration, type Parsed, sizeText } from "./units.ts";
 
-export function logsCommand(): Command {
+export function logsCommand(): AnyCommand {
   return verb("logs", {
     summary:
       "list, create and change logs: one for each topic, device or session",
@@ -39,13 +39,13 @@ export function logsCommand(): Command {
     .addCommand(deleteCommand());
 }
 
-function listCommand(): Command {
+function listCommand(): AnyCommand {
   const command = verb("list", {
     summary: "list all logs, or those with a prefix",
     examples: ["proglog logs list orders/"],
   }).argument("[prefix]", "first characters of the names", "");
   return addClientOptions(command)
-    .action(async (prefix: string, _, own: Command) => {
+    .action(async (prefix: string, _, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const logs = await withClient(
         options,
@@ -58,7 +58,7 @@ function listCommand(): Command {
     });
 }
 
-function createCommand(): Command {
+function createCommand(): AnyCommand {
   return settingsVerb("create", {
     summary: "create a log",
     examples: [
@@ -76,7 +76,7 @@ function createCommand(): Command {
   });
 }
 
-function setCommand(): Command {
+function setCommand(): AnyCommand {
   const command = settingsVerb("set", {
     summary: "change the retention and the labels of a log",
     examples: [
@@ -134,9 +134,9 @@ function settingsVerb(
   work: (asked: {
     readonly name: string;
     readonly changes: LogChanges;
-    readonly own: Command;
+    readonly own: AnyCommand;
   }) => Promise<void>,
-): Command {
+): AnyCommand {
   const command = verb(name, about).argument("<log>", "its name");
   for (const option of retentionOptions("log")) command.addOption(option);
   return addClientOptions(command)
@@ -147,7 +147,7 @@ function settingsVerb(
         parseLabel,
       ),
     )
-    .action(async (log: string, _, own: Command) => {
+    .action(async (log: string, _, own: AnyCommand) => {
       const { retentionBytes, retentionAge: retentionMs, label } = own.opts();
       const labels = Object.fromEntries(label ?? []);
       const changes = { retentionBytes, retentionMs, labels };
@@ -155,13 +155,13 @@ function settingsVerb(
     });
 }
 
-function describeCommand(): Command {
+function describeCommand(): AnyCommand {
   const command = verb("describe", {
     summary: "show one log and its readers",
     examples: ["proglog logs describe orders/eu"],
   }).argument("<log>", "its name");
   return addClientOptions(command)
-    .action(async (log: string, _, own: Command) => {
+    .action(async (log: string, _, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       await withClient(options, async (client) => {
         const info = await client.logs.describe(log);
@@ -181,13 +181,13 @@ function describeCommand(): Command {
     });
 }
 
-function renameCommand(): Command {
+function renameCommand(): AnyCommand {
   const command = verb("rename", {
     summary: "rename a log; its records and cursors stay",
     examples: ["proglog logs rename orders/eu orders/europe"],
   }).argument("<log>", "its name").argument("<new-name>", "its new name");
   return addClientOptions(command)
-    .action(async (log: string, newName: string, _, own: Command) => {
+    .action(async (log: string, newName: string, _, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const info = await withClient(
         options,
@@ -198,13 +198,13 @@ function renameCommand(): Command {
     });
 }
 
-function deleteCommand(): Command {
+function deleteCommand(): AnyCommand {
   const command = verb("delete", {
     summary: "delete a log with its records and cursors",
     examples: ["proglog logs delete orders/eu --dry-run"],
   }).argument("<log>", "its name");
   return addPlanOptions(addClientOptions(command))
-    .action(async (log: string, _, own: Command) => {
+    .action(async (log: string, _, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       await askFirst(own, ({ logs }) => logs.delete(log, "dry_run"));
       const plan = await withClient(

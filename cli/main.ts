@@ -10,7 +10,7 @@ import {
   programArguments,
 } from "../net/os/process.ts";
 import { tryWriteStderr, writeStream } from "../net/os/terminal.ts";
-import { Command, CommanderError } from "commander";
+import { type AnyCommand, Command, CommanderError } from "./commander.ts";
 import { VERSION } from "../net/version.ts";
 import {
   describeFailure,
@@ -36,7 +36,7 @@ const ABOUT_ALL_VERBS = ["completion", "config"];
 const NAMES_ITS_AGENTS = "copy";
 
 /** The whole program, or with one verb only; a word that is none loads none. */
-export async function buildProgram(verb?: string): Promise<Command> {
+export async function buildProgram(verb?: string): Promise<AnyCommand> {
   const program = new Command("proglog")
     .description("a distributed commit log in one executable")
     .version(VERSION, "-v, --version", "print the version")
@@ -62,7 +62,7 @@ To begin, run \`proglog dev\`: three agents on this machine, and what to try.
 }
 
 /** Makes a command and all below it report usage errors our way, by throwing. */
-function harden(command: Command): void {
+function harden(command: AnyCommand): void {
   command.exitOverride().helpCommand(false).configureOutput({
     writeOut: (text) => void writeStream("stdout", text),
     writeErr: tryWriteStderr,
@@ -83,7 +83,7 @@ export async function run(args: readonly string[]): Promise<number> {
 }
 
 /** An agent traces the calls that come to it; clients have no share to choose. */
-async function traceOf(command: Command): Promise<VerbTrace | undefined> {
+async function traceOf(command: AnyCommand): Promise<VerbTrace | undefined> {
   const { otlpEndpoint: endpoint, tracePercent } = command.opts();
   if (endpoint === undefined || tracePercent !== undefined) return undefined;
   const { VerbTrace } = await import("./verb_trace.ts");
@@ -92,7 +92,7 @@ async function traceOf(command: Command): Promise<VerbTrace | undefined> {
 
 async function runVerb(
   args: readonly string[],
-  before: (command: Command) => Promise<void>,
+  before: (command: AnyCommand) => Promise<void>,
 ): Promise<number> {
   try {
     const words = inOptions(args);
@@ -117,15 +117,18 @@ async function runVerb(
 }
 
 /** An agent has a log for it, and the scripts of completion have nobody who reads. */
-async function tellMisspelt(program: Command, command: Command): Promise<void> {
+async function tellMisspelt(
+  program: AnyCommand,
+  command: AnyCommand,
+): Promise<void> {
   const remarks = await remarksOnVariables(program);
   if (command.name() === "agent") command.setOptionValue("remarks", remarks);
   else if (command.name() !== "completion") remarks.forEach(printRemark);
 }
 
-async function remarksOnVariables(program: Command): Promise<string[]> {
+async function remarksOnVariables(program: AnyCommand): Promise<string[]> {
   const variables = allVariables();
-  const find = (from: Command) =>
+  const find = (from: AnyCommand) =>
     misspeltVariables(variables, optionNamesOf(from));
   if (find(program).length === 0) return [];
   // What this verb does not know may be meant for another one.
@@ -161,7 +164,7 @@ function inOptions(args: readonly string[]): readonly string[] {
   return first === "version" ? ["--version", ...rest] : args;
 }
 
-function usageText(command: Command, text: string): string {
+function usageText(command: AnyCommand, text: string): string {
   const what = text.trim().replace(/^error: /, "").replace(/\s+/g, " ")
     .replace(/\.$/, "")
     .replace(
@@ -172,7 +175,7 @@ function usageText(command: Command, text: string): string {
   return `proglog: ${what}${end} See \`${fullName(command)} --help\`\n`;
 }
 
-function fullName(command: Command): string {
+function fullName(command: AnyCommand): string {
   return command.parent === null
     ? command.name()
     : `${fullName(command.parent)} ${command.name()}`;

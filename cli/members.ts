@@ -1,7 +1,7 @@
 /**
  * `proglog members`: everyone that gossip knows, the gone ones too.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { withoutUnseen } from "../core/names.ts";
 import type { ProglogClient } from "../net/client/mod.ts";
 import { outputWidth } from "../net/os/terminal.ts";
@@ -11,19 +11,19 @@ import { jsonText, writeOut } from "./output.ts";
 import { table } from "./table.ts";
 import { duration } from "./units.ts";
 
-export function membersCommand(): Command {
+export function membersCommand(): AnyCommand {
   const command = verb("members", {
     summary: "list all nodes known by gossip, including stopped ones",
     examples: ["proglog members", "proglog members --watch"],
   });
   return addClientOptions(command)
     .option("--watch", "show every change until Ctrl-C", false)
-    .action((_, own: Command) => showMembers(own));
+    .action((_, own: AnyCommand) => showMembers(own));
 }
 
 const WATCH_INTERVAL_MS = 500;
 
-async function showMembers(command: Command): Promise<void> {
+async function showMembers(command: AnyCommand): Promise<void> {
   const options = clientOptionsOf(command);
   await withClient(options, async (client) => {
     let shown = "";

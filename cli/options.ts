@@ -4,7 +4,12 @@
  */
 import type { Trace } from "../core/trace.ts";
 import { environment } from "../net/os/process.ts";
-import { Command, InvalidArgumentError, Option } from "commander";
+import {
+  type AnyCommand,
+  Command,
+  InvalidArgumentError,
+  Option,
+} from "./commander.ts";
 import { dirname, join } from "node:path";
 import { type Endpoint, formatEndpoint } from "../core/address.ts";
 import { isProglogError, ProglogError } from "../core/errors.ts";
@@ -23,7 +28,7 @@ import { type Parsed, parseDurationMs, parseHostPort } from "./units.ts";
 export function verb(
   name: string,
   about: { summary: string; examples: readonly string[] },
-): Command {
+): AnyCommand {
   const examples = about.examples.map((example) => `  $ ${example}`).join("\n");
   return new Command(name)
     .description(about.summary)
@@ -31,7 +36,7 @@ export function verb(
 }
 
 /** The program that a verb belongs to. */
-export function rootOf(command: Command): Command {
+export function rootOf(command: AnyCommand): AnyCommand {
   return command.parent === null ? command : rootOf(command.parent);
 }
 
@@ -138,7 +143,7 @@ export function parseAgent(text: string): Parsed<Endpoint> {
 }
 
 /** Adds --addr, --tls-*, --insecure, --timeout, --json and --config-file. */
-export function addClientOptions(command: Command): Command {
+export function addClientOptions(command: AnyCommand): AnyCommand {
   const directory = configDirectory(environment);
   const { rootClient, authority } = SECURITY_FILES;
   const before = command.options.length;
@@ -203,7 +208,7 @@ export function addClientOptions(command: Command): Command {
 }
 
 /** The values of addClientOptions, once the command line has been read. */
-export function clientOptionsOf(command: Command): ClientOptions {
+export function clientOptionsOf(command: AnyCommand): ClientOptions {
   const values = command.opts();
   if (values["insecure"]) refuseRemote(command, values["addr"]);
   return {
@@ -220,7 +225,7 @@ export function clientOptionsOf(command: Command): ClientOptions {
 }
 
 /** --as is short for two files; a path that is given counts more. */
-function certificateOf(command: Command) {
+function certificateOf(command: AnyCommand) {
   const { as: name, tlsCertFile, tlsKeyFile } = command.opts();
   const isOwn = command.getOptionValueSource("tlsCertFile") === "default";
   if (name === undefined || !isOwn) {
@@ -255,7 +260,7 @@ function refuseAgentsFiles(certFile: string): void {
 }
 
 /** What is sent without TLS must not leave this machine. */
-function refuseRemote(command: Command, addrs: readonly Endpoint[]): void {
+function refuseRemote(command: AnyCommand, addrs: readonly Endpoint[]): void {
   const remote = addrs.find(({ host }) => !isLoopback(host));
   if (remote === undefined) return;
   command.error(

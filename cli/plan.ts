@@ -2,7 +2,7 @@
  * What a change did, or would do: the same lines and the same JSON for every verb
  * that takes something away, and the question before it at a terminal.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { ProglogError } from "../core/errors.ts";
 import { withoutUnseen } from "../core/names.ts";
 import type { Mode, Plan, ProglogClient, VoterSet } from "../net/client/mod.ts";
@@ -17,7 +17,7 @@ import { isTypedCommand } from "./typed_command.ts";
 import { moreFailures, recordsText, sizeText } from "./units.ts";
 
 /** For verbs that take something away. */
-export function addPlanOptions(command: Command): Command {
+export function addPlanOptions(command: AnyCommand): AnyCommand {
   return addDryRun(command).option(
     "--yes",
     "do not ask for confirmation; scripts are not asked",
@@ -25,7 +25,7 @@ export function addPlanOptions(command: Command): Command {
   );
 }
 
-export function addDryRun(command: Command): Command {
+export function addDryRun(command: AnyCommand): AnyCommand {
   return command.option(
     "--dry-run",
     "show the effect and change nothing",
@@ -33,7 +33,7 @@ export function addDryRun(command: Command): Command {
   );
 }
 
-export function modeOf(command: Command): Mode {
+export function modeOf(command: AnyCommand): Mode {
   return command.opts()["dryRun"] ? "dry_run" : "do";
 }
 
@@ -57,7 +57,7 @@ const TERMINAL: Questioner = {
  * `cancelled` unless the answer is yes. A script is not asked.
  */
 export async function askFirst(
-  command: Command,
+  command: AnyCommand,
   planOf: (client: ProglogClient) => Promise<Plan>,
   questioner: Questioner = TERMINAL,
 ): Promise<void> {

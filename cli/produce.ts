@@ -3,7 +3,7 @@
  * log. Prints offsets as they are acknowledged, never earlier.
  */
 import { fileSizeOf, isTerminal, standardInput } from "../net/os/terminal.ts";
-import { type Command, Option } from "commander";
+import { type AnyCommand, Option } from "./commander.ts";
 import { readBytes } from "../net/os/files.ts";
 import { onSignal } from "../net/os/process.ts";
 import type { Accepted } from "../net/client/mod.ts";
@@ -26,7 +26,7 @@ import { parseWholeNumber } from "./units.ts";
 const BATCH_COUNT_DEFAULT = 1_000;
 const utf8 = new TextEncoder();
 
-export function produceCommand(): Command {
+export function produceCommand(): AnyCommand {
   const command = verb("produce", {
     summary: "append records: the values, or each line of stdin",
     examples: [
@@ -65,10 +65,10 @@ export function produceCommand(): Command {
       "the same, as it printed them before they had append_time_ms: value and key are base64",
       false,
     )
-    .action((values: string[], _, own: Command) => produce(values, own));
+    .action((values: string[], _, own: AnyCommand) => produce(values, own));
 }
 
-async function produce(values: string[], command: Command): Promise<void> {
+async function produce(values: string[], command: AnyCommand): Promise<void> {
   const options = command.opts();
   if (options["follow"] !== undefined) return await follow(values, command);
   await withClient(clientOptionsOf(command), async (client) => {
@@ -105,7 +105,7 @@ async function produce(values: string[], command: Command): Promise<void> {
   });
 }
 
-async function follow(values: string[], command: Command): Promise<void> {
+async function follow(values: string[], command: AnyCommand): Promise<void> {
   const options = command.opts();
   if (values.length > 0) command.error("--follow appends lines, not values");
   const stop = new AbortController();

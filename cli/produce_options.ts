@@ -1,5 +1,5 @@
 /** What the records of `proglog produce` are made of: keys, headers, files, lines. */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { equalBytes } from "../core/bytes.ts";
 import { NOT_BEFORE_HEADER } from "../core/log/job_headers.ts";
 import type { NewRecord, RecordHeader } from "../core/log/record.ts";
@@ -12,7 +12,7 @@ import { type Parsed, parseDurationMs } from "./units.ts";
 
 const utf8 = new TextEncoder();
 
-export function addRecordOptions(command: Command): Command {
+export function addRecordOptions(command: AnyCommand): AnyCommand {
   return command
     .option("--key <text>", "key of all records")
     .addOption(

@@ -3,7 +3,7 @@
  * Shows what the data directories that are left hold, and which is furthest; with
  * --yes that one becomes a cluster of its own. No agent may run on them.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import type { Configuration } from "../core/raft/configuration.ts";
 import { ProglogError } from "../core/errors.ts";
 import { createClock, createScheduler } from "../net/os/clock.ts";
@@ -23,7 +23,7 @@ import { verb } from "./options.ts";
 import { printJson, printNames } from "./output.ts";
 import { table } from "./table.ts";
 
-export function recoverCommand(): Command {
+export function recoverCommand(): AnyCommand {
   return verb("recover", {
     summary: "start a new cluster from one node after most nodes are lost",
     examples: [

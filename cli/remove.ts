@@ -2,19 +2,19 @@
  * `proglog remove NODE`: takes a node out of the cluster for good. Shows the
  * voters before and after; with --dry-run that is all it does.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { withClient } from "./connection.ts";
 import { addClientOptions, clientOptionsOf, verb } from "./options.ts";
 import { addPlanOptions, askFirst, modeOf, printPlan } from "./plan.ts";
 
-export function removeCommand(): Command {
+export function removeCommand(): AnyCommand {
   const command = verb("remove", {
     summary: "remove a dead node from the cluster",
     examples: ["proglog remove node-3 --dry-run", "proglog remove node-3"],
   }).argument("<node>", "name or id of the node");
   return addPlanOptions(addClientOptions(command))
     .option("--force", "remove the node even if it is alive", false)
-    .action(async (node: string, _, own: Command) => {
+    .action(async (node: string, _, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const mode = modeOf(own);
       const living = own.opts()["force"] ? "removed" : "refused";

@@ -2,7 +2,7 @@
  * `proglog restore FILE`: a backup into a new cluster, with the offsets and times
  * that its records had; with --log some of its logs into a cluster that works.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { ProglogError } from "../core/errors.ts";
 import { isLogName } from "../core/names.ts";
 import {
@@ -28,7 +28,7 @@ import { Progress } from "./progress.ts";
 import type { Parsed } from "./units.ts";
 import { recordsText } from "./units.ts";
 
-export function restoreCommand(): Command {
+export function restoreCommand(): AnyCommand {
   const command = verb("restore", {
     summary:
       "restore a backup into a new cluster, or single logs into any cluster",
@@ -58,7 +58,11 @@ interface Restoring {
   readonly isDry: boolean;
 }
 
-async function restore(path: string, _: unknown, own: Command): Promise<void> {
+async function restore(
+  path: string,
+  _: unknown,
+  own: AnyCommand,
+): Promise<void> {
   const options = clientOptionsOf(own);
   const { dryRun: isDry = false, log: names } = own.opts();
   await withBackupFile(path, async (file) => {

@@ -1,14 +1,14 @@
 /**
  * `proglog servers`: who is in the cluster and who leads.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { isProglogError } from "../core/errors.ts";
 import type { ProglogClient } from "../net/client/mod.ts";
 import { withClient } from "./connection.ts";
 import { addClientOptions, clientOptionsOf, verb } from "./options.ts";
 import { printJson, printNames, printRemark } from "./output.ts";
 
-export function serversCommand(): Command {
+export function serversCommand(): AnyCommand {
   const command = verb("servers", {
     summary: "list the servers of the cluster",
     examples: [
@@ -16,7 +16,7 @@ export function serversCommand(): Command {
       "proglog servers --addr 10.0.0.7:8400 --json",
     ],
   });
-  return addClientOptions(command).action(async (_, own: Command) => {
+  return addClientOptions(command).action(async (_, own: AnyCommand) => {
     const options = clientOptionsOf(own);
     const { servers, stateOf } = await withClient(options, lookAround);
     if (options.json) {

@@ -3,7 +3,7 @@
  * for --addr), then from the context and the rest of the config file (addr:), then
  * the default. All forms of an option go through the same parser.
  */
-import { type Command, CommanderError, type Option } from "commander";
+import { type AnyCommand, CommanderError, type Option } from "./commander.ts";
 import { join, resolve } from "node:path";
 import { configDirectory } from "../net/auth/security_files.ts";
 import { isThere } from "../net/os/files.ts";
@@ -47,7 +47,7 @@ const NOT_SETTINGS = ["help", "version"];
 
 /** Fills in what the command line left open; ends with a usage error (exit 2). */
 export function applySettings(
-  command: Command,
+  command: AnyCommand,
   sources: SettingsSources,
 ): void {
   const options = settingsOf(command);
@@ -67,7 +67,7 @@ export function applySettings(
   }
 }
 
-export function settingsOf(command: Command): Option[] {
+export function settingsOf(command: AnyCommand): Option[] {
   return command.options.filter((option) =>
     !NOT_SETTINGS.includes(option.name()) && !isTypedOption(option)
   );
@@ -75,7 +75,7 @@ export function settingsOf(command: Command): Option[] {
 
 /** The named file, or the file of the config directory. */
 export function configFileOf(
-  command: Command,
+  command: AnyCommand,
   env: Environment,
 ): ConfigFile | undefined {
   const named = command.opts()["configFile"];
@@ -97,7 +97,7 @@ function defaultConfigFile(env: Environment): string {
 }
 
 /** Of client verbs; empty where none is chosen. */
-function contextOf(command: Command, file: ConfigFile): ConfigValues {
+function contextOf(command: AnyCommand, file: ConfigFile): ConfigValues {
   if (!settingsOf(command).some((option) => option.name() === "context")) {
     return new Map();
   }
@@ -112,7 +112,7 @@ function contextOf(command: Command, file: ConfigFile): ConfigValues {
 }
 
 /** Names of all options in a tree of commands. */
-export function optionNamesOf(command: Command): Set<string> {
+export function optionNamesOf(command: AnyCommand): Set<string> {
   const own = command.options.map((option) => option.name());
   const below = command.commands.flatMap((child) => [...optionNamesOf(child)]);
   const names = [...own, ...below].filter((name) =>
@@ -123,7 +123,7 @@ export function optionNamesOf(command: Command): Set<string> {
 
 /** Ends with a usage error for a value in the quotes or with the remark of an env file. */
 function inEnvironment(
-  command: Command,
+  command: AnyCommand,
   { option, env }: { readonly option: Option; readonly env: Environment },
 ): Setting | undefined {
   const name = environmentNameOf(option);
@@ -178,7 +178,7 @@ function isPathOption({ flags }: Option): boolean {
 
 /** Returns a warning for each unexpanded path that was accepted because it exists. */
 export function literalPathWarnings(
-  command: Command,
+  command: AnyCommand,
   env: Environment,
 ): string[] {
   return settingsOf(command).filter(isPathOption).flatMap((option) => {
@@ -198,7 +198,7 @@ function isFreeText({ flags }: Option): boolean {
 }
 
 /** On the command line: what a shell does not replace behind "=" or in a container. */
-function refuseShellText(command: Command, env: Environment): void {
+function refuseShellText(command: AnyCommand, env: Environment): void {
   for (const option of settingsOf(command)) {
     const key = option.attributeName();
     const value = command.opts()[key];
@@ -248,7 +248,7 @@ interface Given {
 }
 
 /** What came before it stays: the command line, then the environment. */
-function apply(command: Command, { option, setting, env }: Given): void {
+function apply(command: AnyCommand, { option, setting, env }: Given): void {
   const key = option.attributeName();
   const before = command.getOptionValueSource(key);
   if (setting === undefined || before === "cli" || before === "env") return;
@@ -325,7 +325,7 @@ const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
 ]);
 
 function refuseUnknownKeys(
-  command: Command,
+  command: AnyCommand,
   from: { file: ConfigFile; knownKeys: ReadonlySet<string> },
 ): void {
   for (const [key] of pairsIn(from.file)) {
@@ -352,7 +352,7 @@ function unknownKey(
 
 /** What is wrong in a file, a sentence each, with the options of all verbs. */
 export function faultsOf(
-  program: Command,
+  program: AnyCommand,
   file: ConfigFile,
   env: Environment = () => undefined,
 ): string[] {
@@ -367,7 +367,7 @@ export function faultsOf(
   });
 }
 
-function optionNamed(command: Command, name: string): Option | undefined {
+function optionNamed(command: AnyCommand, name: string): Option | undefined {
   const own = command.options.find((option) => option.name() === name);
   if (own !== undefined) return own;
   for (const child of command.commands) {

@@ -1,7 +1,7 @@
 /**
  * `proglog status`: the whole cluster as a table, or all of one node.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { isProglogError, ProglogError } from "../core/errors.ts";
 import { majority } from "../core/raft/quorum.ts";
 import { environment } from "../net/os/process.ts";
@@ -33,7 +33,7 @@ import { duration, moreFailures, sizeText } from "./units.ts";
 import { type Line, printLines, wrappedLine } from "./lines.ts";
 import { watch } from "./watch.ts";
 
-export function statusCommand(): Command {
+export function statusCommand(): AnyCommand {
   const command = verb("status", {
     summary: "show the state of the cluster, or of one node",
     examples: [
@@ -45,7 +45,7 @@ export function statusCommand(): Command {
   return addClientOptions(command)
     .argument("[node]", "name or id of one node")
     .option("--watch", "show every change until Ctrl-C", false)
-    .action(async (node: string | undefined, _, own: Command) => {
+    .action(async (node: string | undefined, _, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const show = async (options: ClientOptions, rows: number) => {
         const look = await lookAtCluster(options);

@@ -2,7 +2,7 @@
  * `proglog tokens`: for callers without a certificate. Agents that are given the
  * file (`--tokens-file`) follow its changes.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { join } from "node:path";
 import {
   issueToken,
@@ -19,7 +19,7 @@ import { parseDurationMs } from "./units.ts";
 
 const DAY_MS = 86_400_000;
 
-export function tokensCommand(): Command {
+export function tokensCommand(): AnyCommand {
   return verb("tokens", {
     summary: "issue, list and revoke tokens for clients without a certificate",
     examples: [
@@ -33,7 +33,7 @@ export function tokensCommand(): Command {
     .addCommand(revokeCommand());
 }
 
-function issueCommand(): Command {
+function issueCommand(): AnyCommand {
   return withFile(verb("issue", {
     summary: "create a token and print it once",
     examples: ["proglog tokens issue alice --expires 30d"],
@@ -52,7 +52,7 @@ function issueCommand(): Command {
     });
 }
 
-function listCommand(): Command {
+function listCommand(): AnyCommand {
   return withFile(verb("list", {
     summary: "list the tokens in the file",
     examples: ["proglog tokens list"],
@@ -65,7 +65,7 @@ function listCommand(): Command {
     });
 }
 
-function revokeCommand(): Command {
+function revokeCommand(): AnyCommand {
   return withFile(verb("revoke", {
     summary: "revoke tokens; effective within seconds",
     examples: ["proglog tokens revoke alice"],
@@ -74,14 +74,14 @@ function revokeCommand(): Command {
       "<name>",
       "the subject, or the first characters of a token's hash",
     )
-    .action((name: string, { file }, command: Command) => {
+    .action((name: string, { file }, command: AnyCommand) => {
       const gone = revokeTokens(file, name);
       if (gone.length === 0) command.error(`There is no token of ${name}`);
       for (const one of gone) printLine(`revoked ${textOf(one)}`);
     });
 }
 
-function withFile(command: Command): Command {
+function withFile(command: AnyCommand): AnyCommand {
   return command.option(
     "--file <path>",
     "file with the hashes of the tokens",

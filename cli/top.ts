@@ -2,7 +2,7 @@
  * `proglog top`: a cluster at work, redrawn every second: nodes, syncs, rates, the
  * busiest logs and how far readers are. Without a terminal it says it once.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { isTerminal, type TerminalSize } from "../net/os/terminal.ts";
 import { withNodes } from "./cluster_look.ts";
 import { FullScreen } from "./full_screen.ts";
@@ -27,7 +27,7 @@ const ENDLESS = { columns: 200, rows: 1_000 };
 const PATIENCE_MS = 3_000;
 const HISTORY_MAX = 500;
 
-export function topCommand(): Command {
+export function topCommand(): AnyCommand {
   const command = verb("top", {
     summary: "show the cluster live: nodes, rates, busiest logs, lags",
     examples: [
@@ -44,7 +44,7 @@ export function topCommand(): Command {
         parseDurationMs,
       ).default(1_000, "1s"),
     )
-    .action(async (_, own: Command) => {
+    .action(async (_, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const top = new Top(options, own.opts()["interval"]);
       if (isTerminal("stdout") && !options.json) await top.live();

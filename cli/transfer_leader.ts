@@ -1,12 +1,12 @@
 /**
  * `proglog transfer-leader`: hands leadership of a log to another node.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import { withClient } from "./connection.ts";
 import { addClientOptions, clientOptionsOf, verb } from "./options.ts";
 import { printJson, printLine } from "./output.ts";
 
-export function transferLeaderCommand(): Command {
+export function transferLeaderCommand(): AnyCommand {
   const command = verb("transfer-leader", {
     summary: "move leadership to another node",
     examples: [
@@ -20,7 +20,7 @@ export function transferLeaderCommand(): Command {
       "name or id; default: the voter with the most entries",
     )
     .option("--log <name>", "log whose leader moves", "default")
-    .action(async (_, own: Command) => {
+    .action(async (_, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const { to, log } = own.opts();
       const leader = await withClient(

@@ -2,7 +2,7 @@
  * `proglog trim --before WHERE`: a log begins later, and gives back room. The
  * leader moves the start for all; each server is asked what that gave back.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 import {
   type ErrorCode,
   isProglogError,
@@ -30,7 +30,7 @@ interface TrimmedServer {
   readonly removed_bytes: number;
 }
 
-export function trimCommand(): Command {
+export function trimCommand(): AnyCommand {
   const command = verb("trim", {
     summary: "delete the oldest records of a log",
     examples: [
@@ -47,7 +47,7 @@ export function trimCommand(): Command {
       ).makeOptionMandatory(),
     )
     .option("--log <name>", "log to trim", "default")
-    .action(async (_, own: Command) => {
+    .action(async (_, own: AnyCommand) => {
       const options = clientOptionsOf(own);
       const { before, log } = own.opts();
       const request = { before, log };

@@ -2,7 +2,7 @@
  * The variables of the environment that are settings: PROGLOG_ADDR for --addr. Others
  * begin with the same letters: those that Kubernetes sets, and misspelt ones.
  */
-import type { Option } from "commander";
+import type { Option } from "./commander.ts";
 import { nearest } from "../core/nearest.ts";
 
 const PREFIX = "PROGLOG_";

@@ -3,9 +3,9 @@
  * is called: an agent starts without the code of clients, and a client without
  * that of agents.
  */
-import type { Command } from "commander";
+import type { AnyCommand } from "./commander.ts";
 
-const VERBS: ReadonlyMap<string, () => Promise<Command>> = new Map([
+const VERBS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
   ["certs", async () => (await import("./certs.ts")).certsCommand()],
   ["config", async () => (await import("./config.ts")).configCommand()],
   ["agent", async () => (await import("./agent.ts")).agentCommand()],
@@ -56,7 +56,7 @@ export function isVerb(name: string | undefined): name is string {
 }
 
 /** All verbs, or the named one. */
-export async function loadVerbs(name?: string): Promise<Command[]> {
+export async function loadVerbs(name?: string): Promise<AnyCommand[]> {
   const loaders = name === undefined ? [...VERBS.values()] : [VERBS.get(name)];
   return await Promise.all(loaders.flatMap((load) => load?.() ?? []));
 }

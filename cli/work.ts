@@ -2,7 +2,7 @@
  * `proglog work LOG`: a worker of a work queue, which runs a command for each job;
  * and `--requeue`, which returns dead letters to their log (requeue.ts).
  */
-import { type Command, Option } from "commander";
+import { type AnyCommand, Option } from "./commander.ts";
 import type { Job, ProglogClient, WorkOptions } from "../net/client/mod.ts";
 import { hostName, onSignal, runShell } from "../net/os/process.ts";
 import { withClient } from "./connection.ts";
@@ -17,7 +17,7 @@ import { printError, printJson, printLine, printRemark } from "./output.ts";
 import { requeue } from "./requeue.ts";
 import { parseDurationMs, parseWholeNumber } from "./units.ts";
 
-export function workCommand(): Command {
+export function workCommand(): AnyCommand {
   const command = verb("work", {
     summary: "run a command for each job of a log: many workers share them",
     examples: [
@@ -68,10 +68,10 @@ export function workCommand(): Command {
       "return the dead letters in this log to the logs that they are from, and end",
       false,
     )
-    .action((log: string, _, own: Command) => work(log, own));
+    .action((log: string, _, own: AnyCommand) => work(log, own));
 }
 
-async function work(log: string, command: Command): Promise<void> {
+async function work(log: string, command: AnyCommand): Promise<void> {
   const options = command.opts();
   if (options["requeue"]) return await returnLetters(log, command);
   if (options["exec"] === undefined) {
@@ -159,7 +159,7 @@ async function runJob(
   throw new Error(lastLine || ending);
 }
 
-async function returnLetters(log: string, command: Command): Promise<void> {
+async function returnLetters(log: string, command: AnyCommand): Promise<void> {
   const options = clientOptionsOf(command);
   const counts = await withClient(options, (client) => requeue(client, log));
   if (options.json) printJson({ requeued: Object.fromEntries(counts) });

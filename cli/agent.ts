@@ -3,7 +3,13 @@
  */
 import { environment, onSignal, type Signal } from "../net/os/process.ts";
 import { isTerminal } from "../net/os/terminal.ts";
-import { type AnyCommand, Command, CommanderError } from "./commander.ts";
+import {
+  type AnyCommand,
+  Command,
+  CommanderError,
+  type CommandWith,
+  optionSource,
+} from "./commander.ts";
 import { readEndpoint } from "../core/address.ts";
 import { Agent } from "../net/agent/agent.ts";
 import type { AgentOptions, LiveOptions } from "../net/agent/agent_config.ts";
@@ -13,7 +19,12 @@ import {
   type RootLogger,
 } from "../net/telemetry/logger.ts";
 import { WORDS } from "../net/telemetry/log_words.ts";
-import { addAgentOptions, agentOptionsOf } from "./agent_options.ts";
+import {
+  addAgentOptions,
+  type AgentCommand,
+  agentOptionsOf,
+  type AgentValues,
+} from "./agent_options.ts";
 import { withAddresses, withStartHint } from "./agent_start.ts";
 import { zeroRetentionWarnings } from "./limit_options.ts";
 import { findData } from "./data_directory.ts";
@@ -26,6 +37,7 @@ import {
   optionNamesOf,
   settingsOf,
 } from "./settings.ts";
+import type { StartupWarnings } from "./variables.ts";
 
 export function agentCommand(): AnyCommand {
   const command = verb("agent", {
@@ -37,21 +49,23 @@ export function agentCommand(): AnyCommand {
       "proglog agent --data-dir /var/lib/proglog --rpc-port 8400 --retention-age 7d",
     ],
   });
-  return addAgentOptions(command).action((_, own: AnyCommand) => runAgent(own));
+  return addAgentOptions(command).action((_, own) => runAgent(own));
 }
 
-async function runAgent(command: AnyCommand): Promise<void> {
+async function runAgent(
+  command: CommandWith<AgentValues & StartupWarnings>,
+): Promise<void> {
   const asked = agentOptionsOf(command);
   const logger = createLogger({
     level: asked.logLevel,
     format: asked.logFormat,
   });
-  const isToldWhere = command.getOptionValueSource("dataDir") !== "default";
+  const isToldWhere = optionSource(command, "dataDir") !== "default";
   const { directory: dataDirectory, remarks } = isToldWhere
     ? { directory: asked.dataDirectory, remarks: [] }
     : findData(environment);
   const warnings = [
-    ...command.opts()["remarks"] ?? [],
+    ...command.opts().remarks ?? [],
     ...remarks,
     ...zeroRetentionWarnings(command.opts()),
     ...literalPathWarnings(command, environment),
@@ -162,14 +176,14 @@ function reloadSettings(
 }
 
 /** The same options, with what the command line said and new values for the rest. */
-function readAgain(command: AnyCommand): AnyCommand {
+function readAgain(command: AnyCommand): AgentCommand {
   const fresh = addAgentOptions(new Command("agent"))
     .exitOverride()
     .configureOutput({ writeErr: () => undefined });
   for (const option of settingsOf(command)) {
     const key = option.attributeName();
     if (command.getOptionValueSource(key) !== "cli") continue;
-    fresh.setOptionValueWithSource(key, command.opts()[key], "cli");
+    fresh.setOptionValueWithSource(key, command.getOptionValue(key), "cli");
   }
   const knownKeys = optionNamesOf(rootOf(command));
   applySettings(fresh, { env: environment, knownKeys });
@@ -177,5 +191,5 @@ function readAgain(command: AnyCommand): AnyCommand {
 }
 
 function textOf(command: AnyCommand, key: string): string {
-  return JSON.stringify(command.opts()[key]) ?? "";
+  return JSON.stringify(command.getOptionValue(key)) ?? "";
 }

@@ -1,5 +1,5 @@
 /** Chooses the addresses of `proglog agent`, and explains the usual failures of a start. */
-import type { AnyCommand } from "./commander.ts";
+import { optionSource } from "./commander.ts";
 import { formatEndpoint } from "../core/address.ts";
 import { isProglogError, ProglogError } from "../core/errors.ts";
 import { chooseAddresses } from "../net/agent/addresses/choose_addresses.ts";
@@ -9,6 +9,7 @@ import { sourceAddress } from "../net/os/routes.ts";
 import { systemCodeOf } from "../net/os/system_error.ts";
 import type { Logger } from "../net/telemetry/logger.ts";
 import { dnsResolver } from "../net/transport/gossip/dns_resolver.ts";
+import type { AgentCommand } from "./agent_options.ts";
 import { unreachableAt } from "./reach.ts";
 
 /** The suggested ports of a second agent are this much higher. */
@@ -18,7 +19,7 @@ const PORT_STEP = 10;
 export function withAddresses(
   options: AgentOptions,
   { command, logger }: {
-    readonly command: AnyCommand;
+    readonly command: AgentCommand;
     readonly logger: Logger;
   },
 ): Promise<AgentOptions> {
@@ -33,8 +34,8 @@ export function withAddresses(
       accepts: async (endpoint) => await unreachableAt(endpoint) === undefined,
     },
     isDefault: {
-      bind: command.getOptionValueSource("bindAddr") === "default",
-      rpc: command.opts()["rpcAddr"] === undefined,
+      bind: optionSource(command, "bindAddr") === "default",
+      rpc: command.opts().rpcAddr === undefined,
     },
   }).catch((error) => {
     throw withStartHint(error, options);

@@ -2,7 +2,12 @@
  * `proglog backup FILE`: a file with logs, cursors and producers of a cluster that
  * works; `proglog backup verify FILE` says what is in one, and whether it is whole.
  */
-import { type AnyCommand, Option } from "./commander.ts";
+import {
+  type AnyCommand,
+  type CommandWith,
+  Option,
+  type OptionsOf,
+} from "./commander.ts";
 import {
   type BackupContents,
   type BackupLog,
@@ -61,6 +66,12 @@ export function backupCommand(): AnyCommand {
 }
 
 function takeCommand(): AnyCommand {
+  return declareTake().action(take);
+}
+
+type TakeCommand = CommandWith<OptionsOf<typeof declareTake>>;
+
+function declareTake() {
   const command = verb("take", {
     summary: "write logs, cursors and producers to a file",
     examples: [
@@ -87,13 +98,12 @@ function takeCommand(): AnyCommand {
         "bytes of records a second at most (default: no limit)",
         parseSizeBytes,
       ),
-    )
-    .action(take);
+    );
 }
 
 const STANDARD = "-";
 
-async function take(path: string, _: unknown, own: AnyCommand): Promise<void> {
+async function take(path: string, _: unknown, own: TakeCommand): Promise<void> {
   const options = clientOptionsOf(own);
   const { log: patterns = ["*"], rate = Infinity, force } = own.opts();
   if (path === STANDARD && isTerminal("stdout")) {
@@ -210,7 +220,7 @@ function verifyCommand(): AnyCommand {
   })
     .argument("<file>", "a file of `proglog backup`; - is standard input")
     .option("--json", "print JSON", false)
-    .action(async (path: string, { json }: { readonly json: boolean }) => {
+    .action(async (path: string, { json }) => {
       const contents = await withBackupFile(
         path,
         (file) => inspectBackup(createDisk(), file),

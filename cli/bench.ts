@@ -2,7 +2,13 @@
  * `proglog bench`: puts a bounded load on a running agent and prints a table. What
  * it appends is in a log of its own, which goes at the end.
  */
-import type { AnyCommand } from "./commander.ts";
+import {
+  addOptions,
+  type AnyCommand,
+  Command,
+  type CommandWith,
+  type OptionsOf,
+} from "./commander.ts";
 import type { ProglogClient } from "../net/client/mod.ts";
 import {
   loadConsume,
@@ -19,6 +25,7 @@ import { withClient } from "./connection.ts";
 import {
   addClientOptions,
   clientOptionsOf,
+  type ClientValues,
   valueOption,
   verb,
 } from "./options.ts";
@@ -28,122 +35,149 @@ import { parseDurationMs, parseSizeBytes, parseWholeNumber } from "./units.ts";
 import { ProglogError } from "../core/errors.ts";
 import { exitProcess, onSignal } from "../net/os/process.ts";
 
-type Values = Record<string, number>;
+/** A command with the client options, --log and, if it appends, --yes. */
+type BenchCommand = CommandWith<
+  ClientValues & Partial<OptionsOf<typeof logOptions>>
+>;
 
 interface Workload {
-  readonly name: string;
-  readonly summary: string;
-  readonly appends: boolean;
-  readonly options: readonly OptionName[];
-  readonly run: (
-    env: LoadEnvironment,
-    values: Values,
-  ) => Promise<LoadResult>;
+  /** The number of records, if it is known in advance. */
+  readonly records?: number;
+  readonly run: (env: LoadEnvironment) => Promise<LoadResult>;
 }
 
-const count = (text: string) => parseWholeNumber(text, { min: 1, max: 1e9 });
-
-const OPTIONS = {
-  size: ["--size <bytes>", "bytes of a record", parseSizeBytes, 128],
-  inFlight: ["--in-flight <n>", "requests at a time", count, 64],
-  duration: ["--duration <time>", "how long", parseDurationMs, 5_000, "5s"],
-  records: ["--records <n>", "how many records", count, 1_000_000],
-  batch: ["--batch <n>", "records a request", count, 1_000],
-  rate: ["--rate <n>", "records a second", count, 1_000],
-  offset: [
-    "--offset <n>",
-    "first offset",
-    (text: string) => parseWholeNumber(text, { min: 0, max: 2 ** 53 - 1 }),
-    0,
-  ],
-} as const;
-
-type OptionName = keyof typeof OPTIONS;
-
-const WORKLOADS: readonly Workload[] = [
-  {
-    name: "produce",
-    summary: "one record in each request (unary)",
-    appends: true,
-    options: ["size", "inFlight", "duration"],
-    run: (env, { size = 0, inFlight = 0, duration = 0 }) =>
-      loadProduce(env, { sizeBytes: size, inFlight, durationMs: duration }),
-  },
-  {
-    name: "stream",
-    summary: "pipelined batches",
-    appends: true,
-    options: ["size", "records", "batch"],
-    run: (env, { size = 0, records = 0, batch = 0 }) =>
-      loadStream(env, { sizeBytes: size, records, batchCount: batch }),
-  },
-  {
-    name: "consume",
-    summary: "read records from an offset on",
-    appends: false,
-    options: ["offset", "records"],
-    run: (env, { offset = 0, records = 0 }) =>
-      loadConsume(env, { offset, records }),
-  },
-  {
-    name: "latency",
-    summary: "from a producer to a live consumer, at a fixed rate",
-    appends: true,
-    options: ["size", "rate", "duration"],
-    run: (env, { size = 0, rate = 0, duration = 0 }) =>
-      loadLatency(env, {
-        sizeBytes: size,
-        ratePerSecond: rate,
-        durationMs: duration,
-      }),
-  },
-];
-
 export function benchCommand(): AnyCommand {
-  const bench = verb("bench", {
+  return verb("bench", {
     summary: "measure a running agent; uses a temporary log",
     examples: [
       "proglog bench produce --in-flight 64",
       "proglog bench stream --size 1KiB --records 500000",
       "proglog bench consume --log orders",
     ],
-  });
-  for (const workload of WORKLOADS) bench.addCommand(workloadCommand(workload));
-  return bench.addCommand(failoverCommand());
+  })
+    .addCommand(produceCommand())
+    .addCommand(streamCommand())
+    .addCommand(consumeCommand())
+    .addCommand(latencyCommand())
+    .addCommand(failoverCommand());
 }
 
-function workloadCommand(workload: Workload): AnyCommand {
-  const command = verb(workload.name, {
-    summary: workload.summary,
-    examples: [`proglog bench ${workload.name}`],
-  });
-  addClientOptions(command);
-  for (const name of workload.options) {
-    const [flags, description, parse, fallback, shown] = OPTIONS[name];
-    command.addOption(
-      valueOption(flags, description, parse).default(fallback, shown),
+function produceCommand(): AnyCommand {
+  const command = workloadVerb("produce", "one record in each request (unary)")
+    .addOption(sizeOption())
+    .addOption(countOption("--in-flight <n>", "requests at a time").default(64))
+    .addOption(durationOption());
+  return addOptions(command, logOptions()).action((
+    { size, inFlight, duration },
+    own,
+  ) =>
+    runWorkload(own, {
+      run: (env) =>
+        loadProduce(env, { sizeBytes: size, inFlight, durationMs: duration }),
+    })
+  );
+}
+
+function streamCommand(): AnyCommand {
+  const command = workloadVerb("stream", "pipelined batches")
+    .addOption(sizeOption())
+    .addOption(recordsOption())
+    .addOption(countOption("--batch <n>", "records a request").default(1_000));
+  return addOptions(command, logOptions()).action((
+    { size, records, batch },
+    own,
+  ) =>
+    runWorkload(own, {
+      records,
+      run: (env) =>
+        loadStream(env, { sizeBytes: size, records, batchCount: batch }),
+    })
+  );
+}
+
+function consumeCommand(): AnyCommand {
+  return workloadVerb("consume", "read records from an offset on")
+    .addOption(
+      valueOption(
+        "--offset <n>",
+        "first offset",
+        (text) => parseWholeNumber(text, { min: 0, max: 2 ** 53 - 1 }),
+      ).default(0),
+    )
+    .addOption(recordsOption())
+    .option("--log <name>", "log to read", "default")
+    .action(({ offset, records }, own) =>
+      runWorkload(own, {
+        records,
+        run: (env) => loadConsume(env, { offset, records }),
+      })
     );
+}
+
+function latencyCommand(): AnyCommand {
+  const summary = "from a producer to a live consumer, at a fixed rate";
+  const command = workloadVerb("latency", summary)
+    .addOption(sizeOption())
+    .addOption(countOption("--rate <n>", "records a second").default(1_000))
+    .addOption(durationOption());
+  return addOptions(command, logOptions()).action((
+    { size, rate, duration },
+    own,
+  ) =>
+    runWorkload(own, {
+      run: (env) =>
+        loadLatency(env, {
+          sizeBytes: size,
+          ratePerSecond: rate,
+          durationMs: duration,
+        }),
+    })
+  );
+}
+
+function workloadVerb(name: string, summary: string) {
+  const examples = [`proglog bench ${name}`];
+  return addClientOptions(verb(name, { summary, examples }));
+}
+
+function countOption<Flags extends string>(flags: Flags, description: string) {
+  return valueOption(
+    flags,
+    description,
+    (text) => parseWholeNumber(text, { min: 1, max: 1e9 }),
+  );
+}
+
+function sizeOption() {
+  return valueOption("--size <bytes>", "bytes of a record", parseSizeBytes)
+    .default(128);
+}
+
+function recordsOption() {
+  return countOption("--records <n>", "how many records").default(1_000_000);
+}
+
+function durationOption() {
+  return valueOption("--duration <time>", "how long", parseDurationMs)
+    .default(5_000, "5s");
+}
+
+async function runWorkload(
+  command: BenchCommand,
+  workload: Workload,
+): Promise<void> {
+  const options = clientOptionsOf(command);
+  const [result, about] = await withClient(
+    options,
+    async (client) => [
+      await inLog(client, command, (log) => measure({ client, log }, workload)),
+      await measuredWith(client),
+    ],
+  );
+  if (options.json) {
+    return printJson(plainJson({ workload: command.name(), ...result }));
   }
-  if (workload.appends) addLogOptions(command);
-  else command.option("--log <name>", "log to read", "default");
-  return command.action(async (_, own: AnyCommand) => {
-    const options = clientOptionsOf(own);
-    const [result, about] = await withClient(
-      options,
-      async (client) => [
-        await inLog(
-          client,
-          own,
-          (log) => measure({ client, log }, workload, own.opts()),
-        ),
-        await measuredWith(client),
-      ],
-    );
-    if (options.json) {
-      return printJson(plainJson({ workload: workload.name, ...result }));
-    }
-    for (const line of [about, ...table(result)]) printLine(line);
-  });
+  for (const line of [about, ...table(result)]) printLine(line);
 }
 
 /** "measured  3 agents of version 0.2.0, fsync always, TLS" */
@@ -161,10 +195,9 @@ function failoverCommand(): AnyCommand {
     summary: "the longest gap between acknowledgements while something fails",
     examples: ["proglog bench failover --duration 10s"],
   });
-  const [flags, description, parse] = OPTIONS.duration;
-  return addLogOptions(addClientOptions(command))
-    .addOption(valueOption(flags, description, parse).default(6_000, "6s"))
-    .action(async (_, own: AnyCommand) => {
+  return addOptions(addClientOptions(command), logOptions())
+    .addOption(durationOption().default(6_000, "6s"))
+    .action(async (_, own) => {
       const options = clientOptionsOf(own);
       const result = await withClient(
         options,
@@ -176,7 +209,7 @@ function failoverCommand(): AnyCommand {
               clock: createClock(),
               scheduler: createScheduler(),
               onProgress: () => undefined,
-            }, { durationMs: own.opts()["duration"] })),
+            }, { durationMs: own.opts().duration })),
       );
       if (options.json) {
         return printJson(plainJson({ workload: "failover", ...result }));
@@ -189,16 +222,15 @@ function failoverCommand(): AnyCommand {
 async function measure(
   place: Pick<LoadEnvironment, "client" | "log">,
   workload: Workload,
-  values: Values,
 ): Promise<LoadResult> {
-  const progress = new Progress("records", values["records"]);
+  const progress = new Progress("records", workload.records);
   try {
     return await workload.run({
       ...place,
       clock: createClock(),
       scheduler: createScheduler(),
       onProgress: (records) => progress.add(records),
-    }, values);
+    });
   } finally {
     progress.stop();
   }
@@ -234,8 +266,8 @@ function latencyRow(name: string, latency: LatencySummary): string {
  * The log that a load of `proglog bench` is appended to: one of its own that goes
  * at the end, whatever that is, or a named one.
  */
-function addLogOptions(command: AnyCommand): AnyCommand {
-  return command
+function logOptions() {
+  return new Command()
     .option(
       "--log <name>",
       "append to this log and keep the records (default: a temporary log)",
@@ -246,7 +278,7 @@ function addLogOptions(command: AnyCommand): AnyCommand {
 /** Runs in a new log, or in the log that the command names. */
 async function inLog<T>(
   client: ProglogClient,
-  command: AnyCommand,
+  command: BenchCommand,
   use: (log: string) => Promise<T>,
 ): Promise<T> {
   const { log: named, yes } = command.opts();

@@ -3,7 +3,7 @@
  * The work is in net/auth; this is words only.
  */
 import { environment } from "../net/os/process.ts";
-import type { AnyCommand, Option } from "./commander.ts";
+import type { AnyCommand } from "./commander.ts";
 import { isProglogError, ProglogError } from "../core/errors.ts";
 import {
   type CertificateDescription,
@@ -56,7 +56,7 @@ function bundleCommand(): AnyCommand {
     .addOption(validityOption())
     .option("--force", "replace the files of an earlier bundle", false)
     .option("--json", "print JSON", false)
-    .action((out: string, options, command: AnyCommand) =>
+    .action((out: string, options, command) =>
       asUsage(command, async () => {
         const { writeBundle } = await import("../net/auth/bundle.ts");
         const files = writeBundle({
@@ -83,7 +83,7 @@ function initCommand(): AnyCommand {
     .addOption(validityOption())
     .option("--force", "replace existing files", false)
     .option("--json", "print JSON", false)
-    .action((options, command: AnyCommand) =>
+    .action((options, command) =>
       asUsage(command, async () => {
         const { initSecurityFiles } = await loadPki();
         const files = initSecurityFiles({
@@ -125,7 +125,7 @@ function issueCommand(): AnyCommand {
     .addOption(validityOption())
     .option("--force", "replace the files of an earlier certificate", false)
     .option("--json", "print JSON", false)
-    .action((name: string, options, command: AnyCommand) =>
+    .action((name: string, options, command) =>
       asUsage(command, async () => {
         const { issueClientCertificate } = await loadPki();
         const files = issueClientCertificate({
@@ -150,7 +150,7 @@ function renewCommand(): AnyCommand {
     .addOption(hostOption("in addition to those in the certificates"))
     .addOption(validityOption())
     .option("--json", "print JSON", false)
-    .action((options, command: AnyCommand) =>
+    .action((options, command) =>
       asUsage(command, async () => {
         const { renewCertificates } = await import("../net/auth/renew.ts");
         const files = renewCertificates({
@@ -172,7 +172,7 @@ function directory(): string {
   return configDirectory(environment);
 }
 
-function hostOption(description: string): Option {
+function hostOption(description: string) {
   return listOption(
     "--host <name-or-address>",
     description,
@@ -181,7 +181,7 @@ function hostOption(description: string): Option {
     .default([], "none");
 }
 
-function validityOption(): Option {
+function validityOption() {
   return valueOption(
     "--validity-days <n>",
     "days that certificates are valid",

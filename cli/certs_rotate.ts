@@ -10,7 +10,12 @@ import { createClient, type ProglogClient } from "../net/client/mod.ts";
 import { environment } from "../net/os/process.ts";
 import { withClient } from "./connection.ts";
 import { removeUnusedKeys, useNewKey } from "./gossip_keys.ts";
-import { addClientOptions, clientOptionsOf, verb } from "./options.ts";
+import {
+  addClientOptions,
+  type ClientCommand,
+  clientOptionsOf,
+  verb,
+} from "./options.ts";
 import { printLine } from "./output.ts";
 
 const SAME_FILES =
@@ -22,7 +27,7 @@ export function rotateCommand(): AnyCommand {
       "replace the authority and the gossip key of a running cluster, one step for each run",
     examples: ["proglog certs rotate-ca --addr log1:8400"],
   });
-  return addClientOptions(command).action(async (_, own: AnyCommand) => {
+  return addClientOptions(command).action(async (_, own) => {
     const rotation = await import("../net/auth/rotate_authority.ts");
     const directory = configDirectory(environment);
     const servers = await serversOf(own);
@@ -64,13 +69,13 @@ export function rotateCommand(): AnyCommand {
 }
 
 function onAll<T>(
-  command: AnyCommand,
+  command: ClientCommand,
   run: (client: ProglogClient) => Promise<T>,
 ): Promise<T> {
   return withClient(clientOptionsOf(command), run);
 }
 
-async function serversOf(command: AnyCommand): Promise<string[]> {
+async function serversOf(command: ClientCommand): Promise<string[]> {
   const servers = await onAll(command, (client) => client.servers());
   return servers.map(({ rpcAddr }) => rpcAddr);
 }
@@ -79,7 +84,7 @@ async function serversOf(command: AnyCommand): Promise<string[]> {
 async function checkEach(
   servers: readonly string[],
   tls: ProofMaterial,
-  { own, lacks }: { readonly own: AnyCommand; readonly lacks: string },
+  { own, lacks }: { readonly own: ClientCommand; readonly lacks: string },
 ): Promise<void> {
   const { timeoutMs } = clientOptionsOf(own);
   for (const address of servers) {

@@ -25,10 +25,10 @@ export function completionCommand(): AnyCommand {
         "print what this option may be here and now: for the scripts",
       ).hideHelp(),
     )
-    .action(async (shell: string, { values }, command: AnyCommand) => {
+    .action(async (shell, { values }, command) => {
       const root = rootOf(command);
       if (values === undefined) {
-        return writeOut(completionScript(root, shell as Shell));
+        return writeOut(completionScript(root, shell));
       }
       for (const value of await valuesOf(values, root)) printNames(value);
     });

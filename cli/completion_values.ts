@@ -9,7 +9,11 @@ import type { ProglogClient } from "../net/client/mod.ts";
 import { createDisk } from "../net/os/disk.ts";
 import { environment } from "../net/os/process.ts";
 import { withClient } from "./connection.ts";
-import { addClientOptions, clientOptionsOf } from "./options.ts";
+import {
+  addClientOptions,
+  type ClientCommand,
+  clientOptionsOf,
+} from "./options.ts";
 import { applySettings, configFileOf, optionNamesOf } from "./settings.ts";
 
 /** Nobody waits for longer after a Tab. */
@@ -87,7 +91,7 @@ function users(): string[] {
 }
 
 /** As any client verb that is called here and now without options. */
-function verbWithSettings(program: AnyCommand): AnyCommand {
+function verbWithSettings(program: AnyCommand): ClientCommand {
   const verb = addClientOptions(new Command("completion"));
   verb.exitOverride().configureOutput({ writeErr: () => undefined });
   const knownKeys = optionNamesOf(program);

@@ -41,7 +41,7 @@ function showCommand(): AnyCommand {
   })
     .argument("<verb...>", "such as agent, or consume")
     .option("--json", "print JSON", false)
-    .action((names: string[], { json }, own: AnyCommand) => {
+    .action((names: string[], { json }, own) => {
       const root = rootOf(own);
       const found = commandAt(root, names);
       applySettings(found, {
@@ -65,7 +65,7 @@ interface Row {
 function rowOf(command: AnyCommand, option: Option): Row {
   const key = option.attributeName();
   const source = command.getOptionValueSource(key);
-  const value = command.opts()[key];
+  const value = command.getOptionValue(key);
   const text = source === "default" && option.defaultValueDescription
     ? option.defaultValueDescription
     : textOf(value);
@@ -92,7 +92,7 @@ function checkCommand(): AnyCommand {
     examples: ["proglog config check /etc/proglog/config.yaml"],
   })
     .argument("<file>", "YAML or JSON")
-    .action((path: string, _, own: AnyCommand) => {
+    .action((path: string, _, own) => {
       const file = readConfigFile(path);
       const faults = faultsOf(rootOf(own), file, environment);
       for (const fault of faults) printLine(fault);
@@ -111,7 +111,7 @@ function schemaCommand(): AnyCommand {
   return verb("schema", {
     summary: "print the JSON Schema of the config file, for editors and CI",
     examples: ["proglog config schema > proglog.schema.json"],
-  }).action((_, own: AnyCommand) => printJson(schemaOf(rootOf(own))));
+  }).action((_, own) => printJson(schemaOf(rootOf(own))));
 }
 
 /** JSON Schema 2020-12. */

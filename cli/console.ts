@@ -42,7 +42,7 @@ export function consoleCommand(): AnyCommand {
       "show everything, change nothing; the link is good until the end",
       false,
     )
-    .action(async (_, own: AnyCommand) => {
+    .action(async (_, own) => {
       const options = clientOptionsOf(own);
       const { addrs, tls, timeoutMs, clusterId } = options;
       const { listen: host, port, readOnly: isReadOnly } = own.opts();

@@ -4,7 +4,12 @@
 import { createScheduler } from "../net/os/clock.ts";
 import { onSignal } from "../net/os/process.ts";
 import { onReaderGone } from "../net/os/reader_watch.ts";
-import { type AnyCommand, Option } from "./commander.ts";
+import {
+  type AnyCommand,
+  type CommandWith,
+  Option,
+  type OptionsOf,
+} from "./commander.ts";
 import type { ConsumeRange } from "../net/client/mod.ts";
 import { withClient } from "./connection.ts";
 import { consumeFromCursor, parseAckEvery } from "./consume_cursor.ts";
@@ -18,7 +23,7 @@ import {
 import { fileSizeOf, isTerminal, terminalSize } from "../net/os/terminal.ts";
 import { printRemark } from "./output.ts";
 import { Progress } from "./progress.ts";
-import { parseFormat, RecordFormat } from "./record_format.ts";
+import { parseFormat } from "./record_format.ts";
 import { RecordTable, SAFE_LINES } from "./record_looks.ts";
 import { Printer, type PrintOptions } from "./record_printer.ts";
 import { parseMoment, stillToCome } from "./times.ts";
@@ -27,6 +32,13 @@ import { type Parsed, parseWholeNumber } from "./units.ts";
 type From = Required<Pick<ConsumeRange, "start" | "offset">>;
 
 export function consumeCommand(): AnyCommand {
+  return declareConsume().action((_, own) => consume(own));
+}
+
+type ConsumeValues = OptionsOf<typeof declareConsume>;
+type ConsumeCommand = CommandWith<ConsumeValues>;
+
+function declareConsume() {
   const command = verb("consume", {
     summary: "print records, by default all",
     examples: [
@@ -120,12 +132,11 @@ export function consumeCommand(): AnyCommand {
         "with --exec: pass up to n records at once, as they would be printed",
         (text) => parseWholeNumber(text, { min: 1, max: 1_000_000 }),
       ),
-    )
-    .action((_, own: AnyCommand) => consume(own));
+    );
 }
 
 /** What the options ask for. */
-function printerOf(command: AnyCommand): Printer {
+function printerOf(command: ConsumeCommand): Printer {
   const { count, key, until } = command.opts();
   return new Printer({
     form: formOf(command.opts()),
@@ -135,43 +146,51 @@ function printerOf(command: AnyCommand): Printer {
   });
 }
 
-function formOf(options: Record<string, unknown>): PrintOptions["form"] {
+function formOf(options: ConsumeValues): PrintOptions["form"] {
   const { json, raw, format, table, exec } = options;
   const isSeen = isTerminal("stdout") && exec === undefined;
-  if (format instanceof RecordFormat) return format;
+  if (format !== undefined) return format;
   if (table) return new RecordTable(isSeen ? terminalSize().columns : Infinity);
   if (json) return "json";
   if (raw) return "raw";
   return isSeen ? SAFE_LINES : "lines";
 }
 
-async function consume(command: AnyCommand): Promise<void> {
+async function consume(command: ConsumeCommand): Promise<void> {
   const options = command.opts();
-  if (options["cursor"] !== undefined) {
-    return await consumeFromCursor(command, printerOf(command));
+  if (options.cursor !== undefined) {
+    return await consumeFromCursor(clientOptionsOf(command), {
+      log: options.log,
+      cursor: options.cursor,
+      from: options.offset,
+      count: options.count,
+      exec: options.exec,
+      execBatch: options.execBatch,
+      ackEvery: options.ackEvery,
+    }, printerOf(command));
   }
-  if (options["exec"] !== undefined) {
+  if (options.exec !== undefined) {
     command.error("--exec needs --cursor, which remembers what is done");
   }
   const stop = new AbortController();
   const unlisten = onSignal(["SIGINT"], () => stop.abort());
-  const unwatch = options["follow"]
+  const unwatch = options.follow
     ? onReaderGone(() => stop.abort())
     : () => undefined;
-  const sinceMs: number | undefined = options["since"];
+  const sinceMs = options.since;
   const from: From = sinceMs === undefined
-    ? options["offset"]
+    ? options.offset
     : { start: "time", offset: sinceMs };
   const cancelEnd = endOfFollowing(options, () => stop.abort());
-  const progress = options["follow"] ? undefined : progressIntoFile(options);
+  const progress = options.follow ? undefined : progressIntoFile(options);
   try {
     await withClient(clientOptionsOf(command), async (client) => {
       const printer = printerOf(command);
       const batches = client.consume({
         ...from,
-        log: options["log"],
-        follow: options["follow"],
-        consistency: options["consistency"],
+        log: options.log,
+        follow: options.follow,
+        consistency: options.consistency,
         appendTimes: printer.appendTimes,
         signal: stop.signal,
       });
@@ -194,19 +213,19 @@ async function consume(command: AnyCommand): Promise<void> {
 
 /** For who sees nothing else of it. */
 function progressIntoFile(
-  { count }: Record<string, unknown>,
+  { count }: ConsumeValues,
 ): Progress | undefined {
   const isSeen = isTerminal("stderr") && fileSizeOf("stdout") !== undefined;
   if (!isSeen) return undefined;
-  return new Progress("records", typeof count === "number" ? count : undefined);
+  return new Progress("records", count);
 }
 
 /** A quiet log ends at `--until` too. Returns how to cancel it. */
 function endOfFollowing(
-  { follow, until }: Record<string, unknown>,
+  { follow, until }: ConsumeValues,
   stop: () => void,
 ): () => void {
-  if (!follow || typeof until !== "number") return () => undefined;
+  if (!follow || until === undefined) return () => undefined;
   return createScheduler().after(Math.max(until - Date.now(), 0), stop);
 }
 

@@ -3,7 +3,6 @@
  * what is done only after it was written, or the program for it ended with 0.
  * Where another reader has the cursor it waits, and takes over.
  */
-import type { AnyCommand } from "./commander.ts";
 import { isProglogError, ProglogError } from "../core/errors.ts";
 import type {
   ProglogClient,
@@ -13,7 +12,7 @@ import type {
 import { hostName, onSignal } from "../net/os/process.ts";
 import { withClient } from "./connection.ts";
 import { type Execution, runFor } from "./consume_exec.ts";
-import { clientOptionsOf } from "./options.ts";
+import type { ClientOptions } from "./options.ts";
 import { printRemark } from "./output.ts";
 import type { Printer } from "./record_printer.ts";
 import {
@@ -40,28 +39,40 @@ export function parseAckEvery(text: string): Parsed<AckEvery> {
   };
 }
 
+/** The options of `proglog consume` that apply with --cursor. */
+interface CursorOptions {
+  readonly log: string;
+  readonly cursor: string;
+  /** Where a new cursor starts. */
+  readonly from: Pick<SubscribeOptions, "start" | "offset">;
+  readonly count: number | undefined;
+  readonly exec: string | undefined;
+  readonly execBatch: number | undefined;
+  readonly ackEvery: AckEvery | undefined;
+}
+
 export async function consumeFromCursor(
-  command: AnyCommand,
+  connection: ClientOptions,
+  options: CursorOptions,
   printer: Printer,
 ): Promise<void> {
-  const options = command.opts();
+  const { cursor } = options;
   const stop = new AbortController();
   const unlisten = onSignal(["SIGINT", "SIGTERM"], () => stop.abort());
-  const cursor: string = options["cursor"];
   const work: Work = {
     printer,
-    countMax: options["count"] ?? Infinity,
-    execution: options["exec"] === undefined ? undefined : {
-      command: options["exec"],
-      batchCountMax: options["execBatch"],
+    countMax: options.count ?? Infinity,
+    execution: options.exec === undefined ? undefined : {
+      command: options.exec,
+      batchCountMax: options.execBatch,
       printer,
     },
-    ackEvery: options["ackEvery"] ?? { records: 1 },
+    ackEvery: options.ackEvery ?? { records: 1 },
     stop: stop.signal,
   };
   const subscribe: SubscribeOptions = {
-    ...options["offset"],
-    log: options["log"],
+    ...options.from,
+    log: options.log,
     cursor,
     appendTimes: printer.appendTimes,
     clientId: `${hostName()}-${crypto.randomUUID().slice(0, 8)}`,
@@ -76,7 +87,7 @@ export async function consumeFromCursor(
   };
   try {
     await withClient(
-      clientOptionsOf(command),
+      connection,
       (client) => untilStopped(client, subscribe, work),
     );
   } finally {

@@ -2,7 +2,14 @@
  * `proglog copy`: the records of a log into another one, here or in another
  * cluster. It goes on where it was, whatever ended it; with --follow it is a mirror.
  */
-import { type AnyCommand, Command } from "./commander.ts";
+import {
+  type AnyCommand,
+  Command,
+  type CommandWith,
+  type OptionsOf,
+  optionSource,
+  setOption,
+} from "./commander.ts";
 import { formatEndpoint } from "../core/address.ts";
 import { ProglogError } from "../core/errors.ts";
 import { copyLog, type CopyPlace } from "../net/copy/copy_log.ts";
@@ -17,6 +24,7 @@ import { applySettings, configFileOf, optionNamesOf } from "./settings.ts";
 import { parseHostPort } from "./units.ts";
 import {
   addClientOptions,
+  type ClientCommand,
   type ClientOptions,
   clientOptionsOf,
   rootOf,
@@ -28,6 +36,12 @@ import { Progress } from "./progress.ts";
 import { recordsText } from "./units.ts";
 
 export function copyCommand(): AnyCommand {
+  return declareCopy().action((_, own) => copy(own));
+}
+
+type CopyCommand = CommandWith<OptionsOf<typeof declareCopy>>;
+
+function declareCopy() {
   const command = verb("copy", {
     summary: "copy logs, also between clusters; continues where it stopped",
     examples: [
@@ -53,11 +67,10 @@ export function copyCommand(): AnyCommand {
         parseFrom,
       ).default({ start: "earliest", offset: 0 }, "earliest"),
     )
-    .option("-f, --follow", "continue with new records until Ctrl-C", false)
-    .action((_, own: AnyCommand) => copy(own));
+    .option("-f, --follow", "continue with new records until Ctrl-C", false);
 }
 
-async function copy(command: AnyCommand): Promise<void> {
+async function copy(command: CopyCommand): Promise<void> {
   const { from, to } = command.opts();
   const named = [from, to].map((text) => namedEndOf(command, text));
   if (named.includes(undefined)) await useLocalAgent(command, environment);
@@ -87,7 +100,7 @@ async function copy(command: AnyCommand): Promise<void> {
           return isOfMany ? copyMany(command, ends) : copyOne(command, ends);
         }),
     );
-    if (command.opts()["json"]) printJson(report.json);
+    if (command.opts().json) printJson(report.json);
     else printNames(report.text);
   } finally {
     unlisten();
@@ -107,7 +120,7 @@ interface Ends {
   readonly signal: AbortSignal;
 }
 
-async function copyMany(command: AnyCommand, ends: Ends): Promise<Report> {
+async function copyMany(command: CopyCommand, ends: Ends): Promise<Report> {
   const { source, target, signal } = ends;
   const { from, to, offset, follow } = command.opts();
   // Their first answers say which clusters they are.
@@ -144,7 +157,7 @@ async function copyMany(command: AnyCommand, ends: Ends): Promise<Report> {
   }
 }
 
-async function copyOne(command: AnyCommand, ends: Ends): Promise<Report> {
+async function copyOne(command: CopyCommand, ends: Ends): Promise<Report> {
   const { source, target, signal } = ends;
   const { from, to, offset, follow } = command.opts();
   await refuseItself(source, target);
@@ -183,7 +196,7 @@ async function copyOne(command: AnyCommand, ends: Ends): Promise<Report> {
   }
 }
 
-function sayBegin(command: AnyCommand, place: CopyPlace): void {
+function sayBegin(command: CopyCommand, place: CopyPlace): void {
   const { next, end, lostCount } = place;
   const { from, to } = command.opts();
   if (lostCount > 0) {
@@ -220,7 +233,10 @@ interface End {
  *
  * Names of logs have a "/" too: what is before the first is a context only if there is one.
  */
-export function namedEndOf(command: AnyCommand, text: string): End | undefined {
+export function namedEndOf(
+  command: ClientCommand,
+  text: string,
+): End | undefined {
   const place = text.replace(/^https?:\/\//, "");
   const at = place.indexOf("/");
   const [first, rest] = [place.slice(0, Math.max(at, 0)), place.slice(at + 1)];
@@ -230,7 +246,7 @@ export function namedEndOf(command: AnyCommand, text: string): End | undefined {
     const addrs = [formatEndpoint(addr.value)];
     const { clusterId, ...options } = clientOptionsOf(command);
     // That of the settings is another cluster's: this one has an address of its own.
-    const isMeant = command.getOptionValueSource("clusterId") === "cli";
+    const isMeant = optionSource(command, "clusterId") === "cli";
     return {
       options: {
         ...options,
@@ -247,13 +263,13 @@ export function namedEndOf(command: AnyCommand, text: string): End | undefined {
 }
 
 /** Neither the environment nor other options say anything of it: they name one cluster. */
-function inContext(command: AnyCommand, context: string): ClientOptions {
+function inContext(command: ClientCommand, context: string): ClientOptions {
   const end = addClientOptions(new Command(command.name()));
   const { configFile, timeout } = command.opts();
-  end.setOptionValueWithSource("context", context, "cli");
-  end.setOptionValueWithSource("timeout", timeout, "cli");
+  setOption(end, "context", { value: context, source: "cli" });
+  setOption(end, "timeout", { value: timeout, source: "cli" });
   if (configFile !== undefined) {
-    end.setOptionValueWithSource("configFile", configFile, "cli");
+    setOption(end, "configFile", { value: configFile, source: "cli" });
   }
   applySettings(end, {
     env: (name) =>

@@ -39,9 +39,9 @@ function listCommand(): AnyCommand {
   });
   return addClientOptions(command)
     .option("--log <name>", "only cursors of this log")
-    .action(async (_, own: AnyCommand) => {
+    .action(async (_, own) => {
       const options = clientOptionsOf(own);
-      const log: string | undefined = own.opts()["log"];
+      const log = own.opts().log;
       const only = log === undefined ? {} : { log };
       const { cursors, queues } = await withClient(options, async (client) => ({
         cursors: await Array.fromAsync(client.cursors.list(only)),
@@ -77,7 +77,7 @@ function resetCommand(): AnyCommand {
         parseFrom,
       ).makeOptionMandatory(),
     )
-    .action(async (cursor: string, _, own: AnyCommand) => {
+    .action(async (cursor: string, _, own) => {
       const options = clientOptionsOf(own);
       const { log, to } = own.opts();
       const place: CursorPlace = to;
@@ -99,9 +99,9 @@ function deleteCommand(): AnyCommand {
   }).argument("<cursor>", "its name");
   return addPlanOptions(addClientOptions(command))
     .option("--log <name>", "log of the cursor", "default")
-    .action(async (cursor: string, _, own: AnyCommand) => {
+    .action(async (cursor: string, _, own) => {
       const options = clientOptionsOf(own);
-      const request = { log: own.opts()["log"], cursor };
+      const request = { log: own.opts().log, cursor };
       const mode = modeOf(own);
       await askFirst(own, ({ cursors }) => cursors.delete(request, "dry_run"));
       const plan = await withClient(

@@ -59,7 +59,7 @@ export function devCommand(): AnyCommand {
       )
         .choices(["debug", "info", "warn", "error"]),
     )
-    .action((_, own: AnyCommand) => {
+    .action((_, own) => {
       const { dir: directory, basePort, logLevel } = own.opts();
       return runDev({ directory, basePort, logLevel });
     });

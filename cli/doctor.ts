@@ -38,12 +38,12 @@ export function doctorCommand(): AnyCommand {
       "directory in which to measure the disk's syncs",
       ".",
     )
-    .action(async (_, own: AnyCommand) => {
+    .action(async (_, own) => {
       const options = clientOptionsOf(own);
       const here = [
         ...(options.tls ? ofCertificates(configDirectory(environment)) : []),
         ofOpenFiles(),
-        await ofDisk(own.opts()["dir"]),
+        await ofDisk(own.opts().dir),
       ];
       const { isReached, found } = await ofCluster(options);
       const all = [...here, ...found];

@@ -20,7 +20,7 @@ export function drainCommand(): AnyCommand {
   });
   return addDryRun(addClientOptions(command))
     .option("--end", "end the drain", false)
-    .action(async (_, own: AnyCommand) => {
+    .action(async (_, own) => {
       const options = clientOptionsOf(own);
       if (options.addrs.length > 1) {
         throw new ProglogError(
@@ -28,7 +28,7 @@ export function drainCommand(): AnyCommand {
           "Cannot drain: --addr names several agents; name one",
         );
       }
-      const end: boolean = own.opts()["end"];
+      const end = own.opts().end;
       const mode = modeOf(own);
       const { nodeName, leadsStill, plan } = await withClient(
         options,

@@ -32,7 +32,7 @@ export function explainCommand(): AnyCommand {
         .default(DAY_MS, "24h"),
     )
     .option("--events", "also show all log lines of the nodes", false)
-    .action(async (_, own: AnyCommand) => {
+    .action(async (_, own) => {
       const options = clientOptionsOf(own);
       const { since, events: withEvents } = own.opts();
       const story = await readStory(options, Date.now() - since);

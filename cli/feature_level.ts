@@ -29,17 +29,15 @@ export function featureLevelCommand(): AnyCommand {
     summary: "allow the level to rise when a new feature is used",
     examples: ["proglog feature-level unpin"],
   });
-  addClientOptions(show).action((_, own: AnyCommand) =>
-    showLevel(clientOptionsOf(own))
-  );
+  addClientOptions(show).action((_, own) => showLevel(clientOptionsOf(own)));
   addClientOptions(pin).action((
     level: number | undefined,
     _,
-    own: AnyCommand,
+    own,
   ) =>
     changePin(clientOptionsOf(own), (client) => client.pinFeatureLevel(level))
   );
-  addClientOptions(unpin).action((_, own: AnyCommand) =>
+  addClientOptions(unpin).action((_, own) =>
     changePin(clientOptionsOf(own), (client) => client.unpinFeatureLevel())
   );
   return verb("feature-level", {

@@ -9,7 +9,12 @@ import { KeyOperation } from "../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { standardInput } from "../net/os/terminal.ts";
 import { withClient } from "./connection.ts";
 import { assertDone, newGossipKey } from "./gossip_keys.ts";
-import { addClientOptions, clientOptionsOf, verb } from "./options.ts";
+import {
+  addClientOptions,
+  type ClientCommand,
+  clientOptionsOf,
+  verb,
+} from "./options.ts";
 import { printJson, printLine, printRemark } from "./output.ts";
 
 const STDIN = "-";
@@ -78,7 +83,8 @@ function keyCommand(keyVerb: KeyVerb): AnyCommand {
   if (keyVerb.key === "given_or_new") {
     command.argument("[key]", KEY_HELP);
   }
-  return addClientOptions(command).action(() => changeKey(keyVerb, command));
+  const client = addClientOptions(command);
+  return client.action(() => changeKey(keyVerb, client));
 }
 
 /** From stdin for "-": arguments are shown to everybody on the machine. */
@@ -94,7 +100,10 @@ async function keyOf(keyVerb: KeyVerb, command: AnyCommand): Promise<string> {
   return keyVerb.key === "given_or_new" ? newGossipKey() : "";
 }
 
-async function changeKey(keyVerb: KeyVerb, command: AnyCommand): Promise<void> {
+async function changeKey(
+  keyVerb: KeyVerb,
+  command: ClientCommand,
+): Promise<void> {
   const options = clientOptionsOf(command);
   const key = await keyOf(keyVerb, command);
   const { length } = Buffer.from(key, "base64");

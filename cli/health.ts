@@ -4,7 +4,7 @@
  * they do and somebody must see to something. With --live it is the health check
  * of a container: whether the agent beside it runs, whatever the cluster does.
  */
-import type { AnyCommand } from "./commander.ts";
+import { type AnyCommand, optionSource } from "./commander.ts";
 import { type Endpoint, formatEndpoint } from "../core/address.ts";
 import { isProglogError, ProglogError } from "../core/errors.ts";
 import { timeoutSignal } from "../net/os/clock.ts";
@@ -14,6 +14,7 @@ import { type ClusterLook, lookAtCluster } from "./cluster_look.ts";
 import { useLocalAgent } from "./local_agent.ts";
 import {
   addClientOptions,
+  type ClientCommand,
   type ClientOptions,
   clientOptionsOf,
   valueOption,
@@ -55,7 +56,7 @@ export function healthCommand(): AnyCommand {
       valueOption("--http-addr <host:port>", "for --live", parseHostPort)
         .default(HTTP_DEFAULT, formatEndpoint(HTTP_DEFAULT)),
     )
-    .action(async (_, own: AnyCommand) => {
+    .action(async (_, own) => {
       const { wait, watch: isWatching, live, httpAddr, timeout } = own.opts();
       if (live) return await checkLife(httpAddr, timeout);
       if (isWatching) {
@@ -98,8 +99,8 @@ async function checkLife(
  * Also where the agent of this machine is still starting: only then it records where
  * it listens, and where the certificates are.
  */
-async function untilHealthy(command: AnyCommand): Promise<Health> {
-  const endMs = performance.now() + command.opts()["timeout"];
+async function untilHealthy(command: ClientCommand): Promise<Health> {
+  const endMs = performance.now() + command.opts().timeout;
   for (;;) {
     await useLocalAgent(command, environment);
     const timeoutMs = Math.max(1, endMs - performance.now());
@@ -109,7 +110,7 @@ async function untilHealthy(command: AnyCommand): Promise<Health> {
       const health = await askOrDown(options);
       if (health.status === "healthy" || isLast) return health;
     } catch (error) {
-      const isFound = command.getOptionValueSource("addr") !== "default";
+      const isFound = optionSource(command, "addr") !== "default";
       if (isLast || isFound || !isProglogError(error, "not_found")) throw error;
     }
     await pause(POLL_MS);
@@ -149,7 +150,7 @@ const COLOURS = { healthy: "green", care: "yellow", down: "red" } as const;
 
 function linesOf(
   { status, summary, findings }: Health,
-  { json }: { readonly json?: boolean },
+  { json }: { readonly json: boolean },
 ): Line[] {
   if (json) return [{ text: jsonText({ status, summary, findings }) }];
   return [

@@ -15,7 +15,7 @@ export function leaveCommand(): AnyCommand {
     examples: ["proglog leave --dry-run", "proglog leave --addr 10.0.0.7:8400"],
   });
   return addPlanOptions(addClientOptions(command)).action(
-    async (_, own: AnyCommand) => {
+    async (_, own) => {
       const options = clientOptionsOf(own);
       if (options.addrs.length > 1) {
         throw new ProglogError(

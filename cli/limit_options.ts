@@ -2,7 +2,7 @@
  * Limits: what one subject may take of a node, how much room the disk keeps, and
  * how much is kept of a log.
  */
-import type { Option } from "./commander.ts";
+import { Command, type OptionsOf } from "./commander.ts";
 import { comparableName } from "../core/names.ts";
 import {
   LIMITED,
@@ -17,19 +17,22 @@ import {
   parseWholeNumber,
 } from "./units.ts";
 
-export function limitOptions(): Option[] {
-  return [
-    listOption(
-      "--limit <subject:what=n>",
-      "limit for a subject on this node: connections, or requests or bytes a second, such as *:requests=1000 for each subject, alice:bytes=10MB",
-      parseLimitRule,
-    ),
-    valueOption(
-      "--disk-free-min <size>",
-      "with less free disk space, accept no records and hand over leadership (256MiB, or a twentieth of a smaller disk)",
-      parseSizeBytes,
-    ),
-  ];
+export function limitOptions() {
+  return new Command()
+    .addOption(
+      listOption(
+        "--limit <subject:what=n>",
+        "limit for a subject on this node: connections, or requests or bytes a second, such as *:requests=1000 for each subject, alice:bytes=10MB",
+        parseLimitRule,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--disk-free-min <size>",
+        "with less free disk space, accept no records and hand over leadership (256MiB, or a twentieth of a smaller disk)",
+        parseSizeBytes,
+      ),
+    );
 }
 
 function parseLimitRule(text: string): Parsed<LimitRule> {
@@ -57,34 +60,41 @@ function parseLimitRule(text: string): Parsed<LimitRule> {
     };
 }
 
-/** Of an agent, for logs without a limit of their own, or of one log. */
-export function retentionOptions(of: "agent" | "log"): Option[] {
-  const [whose, words] = of === "agent"
-    ? [" of each log that has no limit of its own", "none or 0: no limit"]
-    : ["", "none: no limit; default: the agents' limit"];
-  const option = (
-    flags: string,
-    description: string,
-    parse: (text: string) => Parsed<number>,
-  ) =>
-    valueOption<number | "default">(
-      flags,
-      `${description}${whose}; ${words}`,
-      (text) =>
-        of === "agent" ? parseLimit(text, parse) : parseLogLimit(text, parse),
+/** The retention options of an agent, which apply to logs without limits of their own. */
+export function agentRetentionOptions() {
+  const suffix =
+    " of each log that has no limit of its own; none or 0: no limit";
+  return retentionOptions(suffix, parseLimit);
+}
+
+/** The retention options of one log. */
+export function logRetentionOptions() {
+  const suffix = "; none: no limit; default: the agents' limit";
+  return retentionOptions(suffix, parseLogLimit);
+}
+
+function retentionOptions<Limit>(
+  descriptionSuffix: string,
+  parse: (
+    text: string,
+    parseAmount: (text: string) => Parsed<number>,
+  ) => Parsed<Limit>,
+) {
+  return new Command()
+    .addOption(
+      valueOption(
+        "--retention-bytes <size>",
+        `keep at least this many of the newest bytes${descriptionSuffix}`,
+        (text) => parse(text, parseSizeBytes),
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--retention-age <duration>",
+        `delete records that are older${descriptionSuffix}`,
+        (text) => parse(text, parseDurationMs),
+      ),
     );
-  return [
-    option(
-      "--retention-bytes <size>",
-      "keep at least this many of the newest bytes",
-      parseSizeBytes,
-    ),
-    option(
-      "--retention-age <duration>",
-      "delete records that are older",
-      parseDurationMs,
-    ),
-  ];
 }
 
 /** Parses a retention limit. "none" becomes Infinity. */
@@ -116,11 +126,11 @@ export function agentRetentionLimit(
 
 /** Returns a warning for each retention option of an agent that is 0. */
 export function zeroRetentionWarnings(
-  values: Record<string, unknown>,
+  values: OptionsOf<typeof agentRetentionOptions>,
 ): string[] {
   const flags = {
-    "--retention-bytes": values["retentionBytes"],
-    "--retention-age": values["retentionAge"],
+    "--retention-bytes": values.retentionBytes,
+    "--retention-age": values.retentionAge,
   };
   return Object.entries(flags).filter(([, value]) => value === 0).map((
     [flag],

@@ -4,7 +4,7 @@
  * of the system or of its user for such files. `127.0.0.1:8400` counts first: what
  * listens there is used, recorded or not.
  */
-import type { AnyCommand } from "./commander.ts";
+import { optionSource, setOption } from "./commander.ts";
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
 import {
@@ -29,6 +29,7 @@ import {
 } from "../net/os/files.ts";
 import { systemCodeOf } from "../net/os/system_error.ts";
 import { stateDirectory } from "./data_directory.ts";
+import type { ClientCommand, ClientValues } from "./options.ts";
 import { printRemark } from "./output.ts";
 import { unreachableAt } from "./reach.ts";
 
@@ -98,13 +99,13 @@ function directoriesOf(env: Environment): string[] {
  * certificates. Ends with a usage error where several run and none is at the default.
  */
 export async function useLocalAgent(
-  command: AnyCommand,
+  command: ClientCommand,
   env: Environment,
 ): Promise<void> {
-  if (command.getOptionValueSource("addr") !== "default") return;
+  if (optionSource(command, "addr") !== "default") return;
   const recorded = recordedAgents(env);
   if (recorded.length === 0) return;
-  const [usual]: Endpoint[] = command.opts()["addr"];
+  const [usual] = command.opts().addr;
   if (usual === undefined) return;
   if (await unreachableAt(usual) === undefined) {
     const agent = recorded.find(({ listensAt }) => covers(listensAt, usual));
@@ -121,7 +122,7 @@ export async function useLocalAgent(
       }`,
     );
   }
-  command.setOptionValueWithSource("addr", [agent.address], "agent");
+  setOption(command, "addr", { value: [agent.address], source: "agent" });
   useCertificates(command, agent, env);
 }
 
@@ -196,14 +197,16 @@ function isAnyAddress(host: string): boolean {
 
 /** The caller's own certificates count where the agent's authority made them. */
 function useCertificates(
-  command: AnyCommand,
+  command: ClientCommand,
   agent: LocalAgent,
   env: Environment,
 ): void {
-  const keys = ["tlsCertFile", "tlsKeyFile", "tlsCaFile"];
-  const isNamed = keys.some((key) =>
-    command.getOptionValueSource(key) !== "default"
-  );
+  const keys: (keyof ClientValues)[] = [
+    "tlsCertFile",
+    "tlsKeyFile",
+    "tlsCaFile",
+  ];
+  const isNamed = keys.some((key) => optionSource(command, key) !== "default");
   const own = configDirectory(env);
   const theirs = agent.configDirectory;
   if (isNamed || own === theirs) return;
@@ -221,7 +224,7 @@ function useCertificates(
   // Of files that nobody named, `clientOptionsOf` says what their directory lacks.
   const source = isComplete ? "agent" : "default";
   keys.forEach((key, n) =>
-    command.setOptionValueWithSource(key, files[n], source)
+    setOption(command, key, { value: files[n], source })
   );
   if (ownAuthority === undefined) return;
   printRemark(

@@ -4,7 +4,7 @@
  */
 import { isSystemName } from "../core/foreign_names.ts";
 import { namesIn } from "../net/os/files.ts";
-import type { AnyCommand } from "./commander.ts";
+import type { AnyCommand, OptionsOf } from "./commander.ts";
 import { basename, dirname, join, resolve } from "node:path";
 import { ProglogError } from "../core/errors.ts";
 import { FORMAT_1_LOG } from "../net/runtime/node_file.ts";
@@ -58,6 +58,10 @@ function verifyCommand(): AnyCommand {
 }
 
 function repairCommand(): AnyCommand {
+  return declareRepair().action(repair);
+}
+
+function declareRepair() {
   return verb("repair", {
     summary: "replace damaged entries by those of a copy of the log",
     examples: [
@@ -71,13 +75,12 @@ function repairCommand(): AnyCommand {
       "--from <dir>",
       "a copy of this log or of another node's; without it, only list what is lost",
     )
-    .option("--dry-run", "list what would be repaired and change nothing")
-    .action(repair);
+    .option("--dry-run", "list what would be repaired and change nothing");
 }
 
 async function repair(
   directory: string,
-  options: { readonly from?: string; readonly dryRun?: true },
+  options: OptionsOf<typeof declareRepair>,
 ): Promise<void> {
   const { from, dryRun } = options;
   const copies = from === undefined ? [] : logsIn(from);
@@ -196,6 +199,10 @@ interface Upgraded extends UpgradeResult {
  * files stay as they are: the older version can open them again.
  */
 function upgradeCommand(): AnyCommand {
+  return declareUpgrade().action(upgrade);
+}
+
+function declareUpgrade() {
   return verb("upgrade", {
     summary: "convert the data of an older version; the old files stay",
     examples: [
@@ -211,13 +218,12 @@ function upgradeCommand(): AnyCommand {
       "--to <dir>",
       "directory for the new files (default: beside the old ones)",
     )
-    .option("--json", "print JSON", false)
-    .action(upgrade);
+    .option("--json", "print JSON", false);
 }
 
 async function upgrade(
   directories: readonly string[],
-  { to, json }: { readonly to?: string; readonly json: boolean },
+  { to, json }: OptionsOf<typeof declareUpgrade>,
   command: AnyCommand,
 ): Promise<void> {
   if (to !== undefined && directories.length > 1) {

@@ -17,7 +17,7 @@ export function logLevelCommand(): AnyCommand {
       new Argument("[level]", "in force until it is changed or the agent ends")
         .choices(LOG_LEVELS),
     )
-    .action(async (asked: string | undefined, _, own: AnyCommand) => {
+    .action(async (asked: string | undefined, _, own) => {
       const options = clientOptionsOf(own);
       const { level } = await withClient(
         options,

@@ -1,7 +1,7 @@
 /**
  * `proglog logs`: the logs that there are, made, looked at, changed and deleted.
  */
-import type { AnyCommand } from "./commander.ts";
+import { addOptions, type AnyCommand, type OptionsOf } from "./commander.ts";
 import type {
   AlteredLog,
   LogChanges,
@@ -12,7 +12,7 @@ import type {
 import { outputWidth } from "../net/os/terminal.ts";
 import { withClient } from "./connection.ts";
 import { cursorJson, cursorTable } from "./cursors.ts";
-import { retentionOptions } from "./limit_options.ts";
+import { logRetentionOptions } from "./limit_options.ts";
 import {
   addClientOptions,
   clientOptionsOf,
@@ -45,7 +45,7 @@ function listCommand(): AnyCommand {
     examples: ["proglog logs list orders/"],
   }).argument("[prefix]", "first characters of the names", "");
   return addClientOptions(command)
-    .action(async (prefix: string, _, own: AnyCommand) => {
+    .action(async (prefix: string, _, own) => {
       const options = clientOptionsOf(own);
       const logs = await withClient(
         options,
@@ -65,7 +65,8 @@ function createCommand(): AnyCommand {
       "proglog logs create orders/eu",
       "proglog logs create sensors/7 --retention-age 7d --label site=north",
     ],
-  }, async ({ name, changes, own }) => {
+  }).action(async (name, values, own) => {
+    const changes = changesOf(values);
     const options = clientOptionsOf(own);
     const log = await withClient(
       options,
@@ -84,7 +85,9 @@ function setCommand(): AnyCommand {
       "proglog logs set orders/eu --dry-run",
       "proglog logs set orders/eu --retention-bytes default --label site=",
     ],
-  }, async ({ name, changes, own }) => {
+  });
+  return addPlanOptions(command).action(async (name, values, own) => {
+    const changes = changesOf(values);
     await askFirst(
       own,
       async ({ logs }) => (await logs.alter(name, changes, "dry_run")).plan,
@@ -103,7 +106,6 @@ function setCommand(): AnyCommand {
     }
     printPlan(plan, { json, more: { log: logJson(log) } });
   });
-  return addPlanOptions(command);
 }
 
 function isEmpty(
@@ -128,31 +130,25 @@ async function previewRetention(logs: Logs, name: string): Promise<AlteredLog> {
   return { log, plan: { ...plan, change } };
 }
 
-function settingsVerb(
-  name: string,
-  about: Parameters<typeof verb>[1],
-  work: (asked: {
-    readonly name: string;
-    readonly changes: LogChanges;
-    readonly own: AnyCommand;
-  }) => Promise<void>,
-): AnyCommand {
+function settingsVerb(name: string, about: Parameters<typeof verb>[1]) {
   const command = verb(name, about).argument("<log>", "its name");
-  for (const option of retentionOptions("log")) command.addOption(option);
-  return addClientOptions(command)
+  return addClientOptions(addOptions(command, logRetentionOptions()))
     .addOption(
       listOption(
         "--label <key=value>",
         "an empty value removes it",
         parseLabel,
       ),
-    )
-    .action(async (log: string, _, own: AnyCommand) => {
-      const { retentionBytes, retentionAge: retentionMs, label } = own.opts();
-      const labels = Object.fromEntries(label ?? []);
-      const changes = { retentionBytes, retentionMs, labels };
-      await work({ name: log, changes, own });
-    });
+    );
+}
+
+function changesOf(values: OptionsOf<typeof settingsVerb>): LogChanges {
+  const { retentionBytes, retentionAge: retentionMs, label } = values;
+  return {
+    ...(retentionBytes !== undefined && { retentionBytes }),
+    ...(retentionMs !== undefined && { retentionMs }),
+    labels: Object.fromEntries(label ?? []),
+  };
 }
 
 function describeCommand(): AnyCommand {
@@ -161,7 +157,7 @@ function describeCommand(): AnyCommand {
     examples: ["proglog logs describe orders/eu"],
   }).argument("<log>", "its name");
   return addClientOptions(command)
-    .action(async (log: string, _, own: AnyCommand) => {
+    .action(async (log: string, _, own) => {
       const options = clientOptionsOf(own);
       await withClient(options, async (client) => {
         const info = await client.logs.describe(log);
@@ -187,7 +183,7 @@ function renameCommand(): AnyCommand {
     examples: ["proglog logs rename orders/eu orders/europe"],
   }).argument("<log>", "its name").argument("<new-name>", "its new name");
   return addClientOptions(command)
-    .action(async (log: string, newName: string, _, own: AnyCommand) => {
+    .action(async (log: string, newName: string, _, own) => {
       const options = clientOptionsOf(own);
       const info = await withClient(
         options,
@@ -204,7 +200,7 @@ function deleteCommand(): AnyCommand {
     examples: ["proglog logs delete orders/eu --dry-run"],
   }).argument("<log>", "its name");
   return addPlanOptions(addClientOptions(command))
-    .action(async (log: string, _, own: AnyCommand) => {
+    .action(async (log: string, _, own) => {
       const options = clientOptionsOf(own);
       await askFirst(own, ({ logs }) => logs.delete(log, "dry_run"));
       const plan = await withClient(

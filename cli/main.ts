@@ -10,7 +10,13 @@ import {
   programArguments,
 } from "../net/os/process.ts";
 import { tryWriteStderr, writeStream } from "../net/os/terminal.ts";
-import { type AnyCommand, Command, CommanderError } from "./commander.ts";
+import {
+  type AnyCommand,
+  Command,
+  CommanderError,
+  type CommandWith,
+  setOption,
+} from "./commander.ts";
 import { VERSION } from "../net/version.ts";
 import {
   describeFailure,
@@ -27,7 +33,8 @@ import {
 import { groupOf, HELP_PAGES } from "./help_pages.ts";
 import { TOPICS } from "./topics.ts";
 import { useLocalAgent } from "./local_agent.ts";
-import { misspeltVariables } from "./variables.ts";
+import { type ClientCommand, isClientCommand } from "./options.ts";
+import { misspeltVariables, type StartupWarnings } from "./variables.ts";
 import type { VerbTrace } from "./verb_trace.ts";
 import { isVerb, loadVerbs } from "./verbs.ts";
 
@@ -75,17 +82,18 @@ function harden(command: AnyCommand): void {
 export async function run(args: readonly string[]): Promise<number> {
   let trace: VerbTrace | undefined;
   const exitCode = await runVerb(args, async (command) => {
+    if (!isClientCommand(command)) return;
     trace = await traceOf(command);
-    command.setOptionValue("trace", trace?.span);
+    setOption(command, "trace", { value: trace?.span });
   });
   await trace?.end(exitCode);
   return exitCode;
 }
 
-/** An agent traces the calls that come to it; clients have no share to choose. */
-async function traceOf(command: AnyCommand): Promise<VerbTrace | undefined> {
-  const { otlpEndpoint: endpoint, tracePercent } = command.opts();
-  if (endpoint === undefined || tracePercent !== undefined) return undefined;
+/** Starts the trace of a client command, if --otlp-endpoint is set. */
+async function traceOf(command: ClientCommand): Promise<VerbTrace | undefined> {
+  const { otlpEndpoint: endpoint } = command.opts();
+  if (endpoint === undefined) return undefined;
   const { VerbTrace } = await import("./verb_trace.ts");
   return new VerbTrace({ endpoint, name: fullName(command) });
 }
@@ -98,7 +106,9 @@ async function runVerb(
     const words = inOptions(args);
     const program = await buildProgram(verbAlone(words));
     program.hook("preAction", async (_, command) => {
-      if (command.name() === NAMES_ITS_AGENTS) return;
+      if (!isClientCommand(command) || command.name() === NAMES_ITS_AGENTS) {
+        return;
+      }
       await useLocalAgent(command, environment);
     });
     program.hook("preAction", (_, command) => before(command));
@@ -119,11 +129,12 @@ async function runVerb(
 /** An agent has a log for it, and the scripts of completion have nobody who reads. */
 async function tellMisspelt(
   program: AnyCommand,
-  command: AnyCommand,
+  command: CommandWith<StartupWarnings>,
 ): Promise<void> {
   const remarks = await remarksOnVariables(program);
-  if (command.name() === "agent") command.setOptionValue("remarks", remarks);
-  else if (command.name() !== "completion") remarks.forEach(printRemark);
+  if (command.name() === "agent") {
+    setOption(command, "remarks", { value: remarks });
+  } else if (command.name() !== "completion") remarks.forEach(printRemark);
 }
 
 async function remarksOnVariables(program: AnyCommand): Promise<string[]> {

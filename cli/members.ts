@@ -6,7 +6,12 @@ import { withoutUnseen } from "../core/names.ts";
 import type { ProglogClient } from "../net/client/mod.ts";
 import { outputWidth } from "../net/os/terminal.ts";
 import { withClient } from "./connection.ts";
-import { addClientOptions, clientOptionsOf, verb } from "./options.ts";
+import {
+  addClientOptions,
+  type ClientOptions,
+  clientOptionsOf,
+  verb,
+} from "./options.ts";
 import { jsonText, writeOut } from "./output.ts";
 import { table } from "./table.ts";
 import { duration } from "./units.ts";
@@ -18,13 +23,15 @@ export function membersCommand(): AnyCommand {
   });
   return addClientOptions(command)
     .option("--watch", "show every change until Ctrl-C", false)
-    .action((_, own: AnyCommand) => showMembers(own));
+    .action((_, own) => showMembers(clientOptionsOf(own), own.opts()));
 }
 
 const WATCH_INTERVAL_MS = 500;
 
-async function showMembers(command: AnyCommand): Promise<void> {
-  const options = clientOptionsOf(command);
+async function showMembers(
+  options: ClientOptions,
+  { watch }: { readonly watch: boolean },
+): Promise<void> {
   await withClient(options, async (client) => {
     let shown = "";
     do {
@@ -41,12 +48,12 @@ async function showMembers(command: AnyCommand): Promise<void> {
         const lines = options.json
           ? [jsonText(membersJson(members))]
           : membersTable(members).map(withoutUnseen);
-        if (command.opts()["watch"] && !options.json) lines.push("");
+        if (watch && !options.json) lines.push("");
         writeOut(lines.map((line) => `${line}\n`).join(""));
       }
       shown = state;
-      if (command.opts()["watch"]) await pause(WATCH_INTERVAL_MS);
-    } while (command.opts()["watch"]);
+      if (watch) await pause(WATCH_INTERVAL_MS);
+    } while (watch);
   });
 }
 

@@ -5,10 +5,15 @@
 import type { Trace } from "../core/trace.ts";
 import { environment } from "../net/os/process.ts";
 import {
+  addOptions,
   type AnyCommand,
   Command,
+  type CommandWith,
   InvalidArgumentError,
   Option,
+  type OptionsOf,
+  optionSource,
+  type OptionValues,
 } from "./commander.ts";
 import { dirname, join } from "node:path";
 import { type Endpoint, formatEndpoint } from "../core/address.ts";
@@ -28,7 +33,7 @@ import { type Parsed, parseDurationMs, parseHostPort } from "./units.ts";
 export function verb(
   name: string,
   about: { summary: string; examples: readonly string[] },
-): AnyCommand {
+): Command {
   const examples = about.examples.map((example) => `  $ ${example}`).join("\n");
   return new Command(name)
     .description(about.summary)
@@ -40,23 +45,31 @@ export function rootOf(command: AnyCommand): AnyCommand {
   return command.parent === null ? command : rootOf(command.parent);
 }
 
+/** An option whose parser returns a `T`. */
+type ParsedOption<Flags extends string, T> = Option<
+  Flags,
+  undefined,
+  undefined,
+  T
+>;
+
 /** An option whose text goes through `parse`; a refusal is a usage error. */
-export function valueOption<T>(
-  flags: string,
+export function valueOption<Flags extends string, T>(
+  flags: Flags,
   description: string,
   parse: (text: string) => Parsed<T>,
-): Option {
+): ParsedOption<Flags, T> {
   return new Option(flags, description).argParser((text) =>
     accepted(parse(text))
   );
 }
 
 /** As valueOption, but may be given many times; or once, with commas between. */
-export function listOption<T>(
-  flags: string,
+export function listOption<Flags extends string, T>(
+  flags: Flags,
   description: string,
   parse: (text: string) => Parsed<T>,
-): Option {
+): ParsedOption<Flags, T[]> {
   return repeated(
     flags,
     description,
@@ -65,11 +78,11 @@ export function listOption<T>(
 }
 
 /** As valueOption, but may be given many times; a comma is a part of the value. */
-export function eachOption<T>(
-  flags: string,
+export function eachOption<Flags extends string, T>(
+  flags: Flags,
   description: string,
   parse: (text: string) => Parsed<T>,
-): Option {
+): ParsedOption<Flags, T[]> {
   return repeated(flags, description, (text) => [accepted(parse(text))]);
 }
 
@@ -77,7 +90,7 @@ export function eachOption<T>(
  * For the command line alone: the environment and config files serve several verbs,
  * and mean the option of this name that another verb has.
  */
-export function typedOption(option: Option): Option {
+export function typedOption<T extends Option>(option: T): T {
   return Object.assign(option, { isTyped: true });
 }
 
@@ -91,11 +104,11 @@ export function isRepeatable({ description }: Option): boolean {
   return description.endsWith(REPEATABLE);
 }
 
-function repeated<T>(
-  flags: string,
+function repeated<Flags extends string, T>(
+  flags: Flags,
   description: string,
   valuesIn: (text: string) => T[],
-): Option {
+): ParsedOption<Flags, T[]> {
   // Commander hands the default over as `previous`: it must not be added to.
   const given: T[] = [];
   return new Option(flags, `${description} ${REPEATABLE}`).argParser((text) => {
@@ -143,11 +156,17 @@ export function parseAgent(text: string): Parsed<Endpoint> {
 }
 
 /** Adds --addr, --tls-*, --insecure, --timeout, --json and --config-file. */
-export function addClientOptions(command: AnyCommand): AnyCommand {
+export function addClientOptions<
+  Args extends unknown[],
+  Values extends OptionValues,
+>(command: Command<Args, Values>): Command<Args, Values & ClientValues> {
+  return addOptions(command, connectionOptions());
+}
+
+function connectionOptions() {
   const directory = configDirectory(environment);
   const { rootClient, authority } = SECURITY_FILES;
-  const before = command.options.length;
-  command
+  const group = new Command()
     .addOption(
       listOption("--addr <host:port>", "an agent of the cluster", parseAgent)
         .default([ADDR_DEFAULT], formatEndpoint(ADDR_DEFAULT)),
@@ -201,33 +220,46 @@ export function addClientOptions(command: AnyCommand): AnyCommand {
       "--config-file <path>",
       "YAML or JSON file with options",
     );
-  for (const option of command.options.slice(before)) {
+  for (const option of group.options) {
     if (option.name() !== "json") option.helpGroup(CONNECTION);
   }
-  return command;
+  return group;
+}
+
+/** The values of the options that addClientOptions adds. */
+export type ClientValues = OptionsOf<typeof connectionOptions>;
+
+/** A command with the client options. main.ts sets `trace` before the action runs. */
+export type ClientCommand = CommandWith<
+  ClientValues & { trace?: Trace | undefined }
+>;
+
+/** Reports whether the command has the options of addClientOptions. */
+export function isClientCommand(command: AnyCommand): command is ClientCommand {
+  return command.options.some((option) => option.name() === "addr");
 }
 
 /** The values of addClientOptions, once the command line has been read. */
-export function clientOptionsOf(command: AnyCommand): ClientOptions {
+export function clientOptionsOf(command: ClientCommand): ClientOptions {
   const values = command.opts();
-  if (values["insecure"]) refuseRemote(command, values["addr"]);
+  if (values.insecure) refuseRemote(command, values.addr);
   return {
-    addrs: values["addr"].map(formatEndpoint),
-    tls: values["insecure"] ? undefined : {
+    addrs: values.addr.map(formatEndpoint),
+    tls: values.insecure ? undefined : {
       ...certificateOf(command),
-      caFile: values["tlsCaFile"],
+      caFile: values.tlsCaFile,
     },
-    timeoutMs: values["timeout"],
-    clusterId: values["clusterId"],
-    json: values["json"],
-    trace: values["trace"],
+    timeoutMs: values.timeout,
+    clusterId: values.clusterId,
+    json: values.json,
+    trace: values.trace,
   };
 }
 
 /** --as is short for two files; a path that is given counts more. */
-function certificateOf(command: AnyCommand) {
+function certificateOf(command: ClientCommand) {
   const { as: name, tlsCertFile, tlsKeyFile } = command.opts();
-  const isOwn = command.getOptionValueSource("tlsCertFile") === "default";
+  const isOwn = optionSource(command, "tlsCertFile") === "default";
   if (name === undefined || !isOwn) {
     if (isOwn) refuseAgentsFiles(tlsCertFile);
     return { certFile: tlsCertFile, keyFile: tlsKeyFile };

@@ -2,7 +2,13 @@
  * What a change did, or would do: the same lines and the same JSON for every verb
  * that takes something away, and the question before it at a terminal.
  */
-import type { AnyCommand } from "./commander.ts";
+import {
+  addOptions,
+  Command,
+  type CommandWith,
+  type OptionsOf,
+  type OptionValues,
+} from "./commander.ts";
 import { ProglogError } from "../core/errors.ts";
 import { withoutUnseen } from "../core/names.ts";
 import type { Mode, Plan, ProglogClient, VoterSet } from "../net/client/mod.ts";
@@ -10,31 +16,47 @@ import { programArguments } from "../net/os/process.ts";
 import { ancestry } from "../net/os/process_table.ts";
 import { askAtTerminal, isTerminal } from "../net/os/terminal.ts";
 import { withClient } from "./connection.ts";
-import { clientOptionsOf } from "./options.ts";
+import { clientOptionsOf, type ClientValues } from "./options.ts";
 import { plainJson, printJson, printNames } from "./output.ts";
 import { table } from "./table.ts";
 import { isTypedCommand } from "./typed_command.ts";
 import { moreFailures, recordsText, sizeText } from "./units.ts";
 
 /** For verbs that take something away. */
-export function addPlanOptions(command: AnyCommand): AnyCommand {
-  return addDryRun(command).option(
+export function addPlanOptions<
+  Args extends unknown[],
+  Values extends OptionValues,
+>(command: Command<Args, Values>): Command<Args, Values & PlanValues> {
+  return addOptions(command, planOptions());
+}
+
+export function addDryRun<Args extends unknown[], Values extends OptionValues>(
+  command: Command<Args, Values>,
+): Command<Args, Values & DryRunValues> {
+  return addOptions(command, dryRunOptions());
+}
+
+type PlanValues = OptionsOf<typeof planOptions>;
+type DryRunValues = OptionsOf<typeof dryRunOptions>;
+
+function planOptions() {
+  return dryRunOptions().option(
     "--yes",
     "do not ask for confirmation; scripts are not asked",
     false,
   );
 }
 
-export function addDryRun(command: AnyCommand): AnyCommand {
-  return command.option(
+function dryRunOptions() {
+  return new Command().option(
     "--dry-run",
     "show the effect and change nothing",
     false,
   );
 }
 
-export function modeOf(command: AnyCommand): Mode {
-  return command.opts()["dryRun"] ? "dry_run" : "do";
+export function modeOf(command: CommandWith<DryRunValues>): Mode {
+  return command.opts().dryRun ? "dry_run" : "do";
 }
 
 /** The operator who confirms a deletion. */
@@ -57,13 +79,13 @@ const TERMINAL: Questioner = {
  * `cancelled` unless the answer is yes. A script is not asked.
  */
 export async function askFirst(
-  command: AnyCommand,
+  command: CommandWith<ClientValues & PlanValues>,
   planOf: (client: ProglogClient) => Promise<Plan>,
   questioner: Questioner = TERMINAL,
 ): Promise<void> {
   const options = clientOptionsOf(command);
   const isAsked = modeOf(command) === "do" &&
-    !options.json && !command.opts()["yes"] && questioner.isThere;
+    !options.json && !command.opts().yes && questioner.isThere;
   if (!isAsked) return;
   const plan = await withClient(options, planOf);
   // The servers refuse with a reason, and what is only read again is not lost.

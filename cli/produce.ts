@@ -3,7 +3,13 @@
  * log. Prints offsets as they are acknowledged, never earlier.
  */
 import { fileSizeOf, isTerminal, standardInput } from "../net/os/terminal.ts";
-import { type AnyCommand, Option } from "./commander.ts";
+import {
+  addOptions,
+  type AnyCommand,
+  type CommandWith,
+  Option,
+  type OptionsOf,
+} from "./commander.ts";
 import { readBytes } from "../net/os/files.ts";
 import { onSignal } from "../net/os/process.ts";
 import type { Accepted } from "../net/client/mod.ts";
@@ -18,7 +24,7 @@ import {
 import { printJson, printLine, printRemark } from "./output.ts";
 import { followFile } from "./produce_follow.ts";
 import { ProduceJob } from "./produce_job.ts";
-import { addRecordOptions, commonFieldsOf } from "./produce_options.ts";
+import { commonFieldsOf, recordOptions } from "./produce_options.ts";
 import { Progress } from "./progress.ts";
 import { JsonRecords } from "./record_json.ts";
 import { parseWholeNumber } from "./units.ts";
@@ -27,6 +33,15 @@ const BATCH_COUNT_DEFAULT = 1_000;
 const utf8 = new TextEncoder();
 
 export function produceCommand(): AnyCommand {
+  return declareProduce().action((values: string[], _, own) =>
+    produce(values, own)
+  );
+}
+
+type ProduceValues = OptionsOf<typeof declareProduce>;
+type ProduceCommand = CommandWith<ProduceValues>;
+
+function declareProduce() {
   const command = verb("produce", {
     summary: "append records: the values, or each line of stdin",
     examples: [
@@ -38,7 +53,7 @@ export function produceCommand(): AnyCommand {
       "proglog consume --json | proglog produce --json-input --addr other:8400",
     ],
   }).argument("[value...]", "records; without one, lines of stdin are read");
-  return addRecordOptions(addClientOptions(command))
+  return addOptions(addClientOptions(command), recordOptions())
     .option("--log <name>", "log to append to", "default")
     .addOption(
       typedOption(
@@ -64,27 +79,31 @@ export function produceCommand(): AnyCommand {
       "--json-base64",
       "the same, as it printed them before they had append_time_ms: value and key are base64",
       false,
-    )
-    .action((values: string[], _, own: AnyCommand) => produce(values, own));
+    );
 }
 
-async function produce(values: string[], command: AnyCommand): Promise<void> {
+async function produce(
+  values: string[],
+  command: ProduceCommand,
+): Promise<void> {
   const options = command.opts();
-  if (options["follow"] !== undefined) return await follow(values, command);
+  if (options.follow !== undefined) {
+    return await follow(options.follow, values, command);
+  }
   await withClient(clientOptionsOf(command), async (client) => {
-    const producer = client.producer({ log: options["log"] });
-    const files: string[] = options["file"] ?? [];
+    const producer = client.producer({ log: options.log });
+    const files = options.file ?? [];
     const readsLines = values.length + files.length === 0;
     const isTyped = readsLines && isTerminal("stdin");
     if (isTyped) printRemark("each line is a record; Ctrl-D ends");
     // Who looks on wants to know how far it is, and not thousands of offsets.
     const isWatched = readsLines && !isTyped && isTerminal("stdout") &&
-      !options["json"];
+      !options.json;
     const job = new ProduceJob(producer, {
       common: commonFieldsOf(options),
-      keySeparator: options["keySeparator"],
-      delimiter: options["delimiter"],
-      batchCountMax: options["batch"],
+      keySeparator: options.keySeparator,
+      delimiter: options.delimiter,
+      batchCountMax: options.batch,
       json: jsonOf(options),
       report: isWatched ? () => undefined : reportOf(options),
       progress: readsLines && !isTyped ? progressOfInput() : undefined,
@@ -105,7 +124,11 @@ async function produce(values: string[], command: AnyCommand): Promise<void> {
   });
 }
 
-async function follow(values: string[], command: AnyCommand): Promise<void> {
+async function follow(
+  file: string,
+  values: string[],
+  command: ProduceCommand,
+): Promise<void> {
   const options = command.opts();
   if (values.length > 0) command.error("--follow appends lines, not values");
   const stop = new AbortController();
@@ -113,15 +136,15 @@ async function follow(values: string[], command: AnyCommand): Promise<void> {
   try {
     await withClient(clientOptionsOf(command), (client) =>
       followFile(client, {
-        file: options["follow"],
-        log: options["log"],
+        file,
+        log: options.log,
         common: commonFieldsOf(options),
-        keySeparator: options["keySeparator"],
+        keySeparator: options.keySeparator,
         json: undefined,
-        delimiter: options["delimiter"],
-        batchCountMax: options["batch"],
+        delimiter: options.delimiter,
+        batchCountMax: options.batch,
         report: reportOf(options),
-        timeoutMs: options["timeout"],
+        timeoutMs: options.timeout,
         signal: stop.signal,
       }));
   } finally {
@@ -129,14 +152,14 @@ async function follow(values: string[], command: AnyCommand): Promise<void> {
   }
 }
 
-function reportOf({ json }: Record<string, unknown>) {
+function reportOf({ json }: ProduceValues) {
   return json ? printAcceptedJson : printOffsets;
 }
 
-function jsonOf(options: Record<string, unknown>): JsonRecords | undefined {
+function jsonOf(options: ProduceValues): JsonRecords | undefined {
   const { jsonInput, jsonBase64 } = options;
   return jsonInput || jsonBase64
-    ? new JsonRecords({ isBase64: jsonBase64 === true, warn: printRemark })
+    ? new JsonRecords({ isBase64: jsonBase64, warn: printRemark })
     : undefined;
 }
 

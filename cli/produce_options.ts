@@ -1,5 +1,5 @@
 /** What the records of `proglog produce` are made of: keys, headers, files, lines. */
-import type { AnyCommand } from "./commander.ts";
+import { Command, type OptionsOf } from "./commander.ts";
 import { equalBytes } from "../core/bytes.ts";
 import { NOT_BEFORE_HEADER } from "../core/log/job_headers.ts";
 import type { NewRecord, RecordHeader } from "../core/log/record.ts";
@@ -12,8 +12,8 @@ import { type Parsed, parseDurationMs } from "./units.ts";
 
 const utf8 = new TextEncoder();
 
-export function addRecordOptions(command: AnyCommand): AnyCommand {
-  return command
+export function recordOptions() {
+  return new Command()
     .option("--key <text>", "key of all records")
     .addOption(
       eachOption(
@@ -87,14 +87,14 @@ export function addLine(
 }
 
 export function commonFieldsOf(
-  options: Record<string, unknown>,
+  options: OptionsOf<typeof recordOptions>,
 ): CommonFields | undefined {
   const { key, header: headers, delay } = options;
   const common = {
-    ...(typeof key === "string" ? { key: utf8.encode(key) } : {}),
-    ...(Array.isArray(headers) ? { headers } : {}),
+    ...(key !== undefined ? { key: utf8.encode(key) } : {}),
+    ...(headers !== undefined ? { headers } : {}),
   };
-  if (typeof delay === "number") return delayed(common, delay);
+  if (delay !== undefined) return delayed(common, delay);
   return key === undefined && headers === undefined ? undefined : common;
 }
 

@@ -14,10 +14,10 @@ export function removeCommand(): AnyCommand {
   }).argument("<node>", "name or id of the node");
   return addPlanOptions(addClientOptions(command))
     .option("--force", "remove the node even if it is alive", false)
-    .action(async (node: string, _, own: AnyCommand) => {
+    .action(async (node: string, _, own) => {
       const options = clientOptionsOf(own);
       const mode = modeOf(own);
-      const living = own.opts()["force"] ? "removed" : "refused";
+      const living = own.opts().force ? "removed" : "refused";
       await askFirst(
         own,
         (client) => client.removeNode({ node, mode: "dry_run", living }),

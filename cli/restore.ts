@@ -2,7 +2,7 @@
  * `proglog restore FILE`: a backup into a new cluster, with the offsets and times
  * that its records had; with --log some of its logs into a cluster that works.
  */
-import type { AnyCommand } from "./commander.ts";
+import type { AnyCommand, CommandWith, OptionsOf } from "./commander.ts";
 import { ProglogError } from "../core/errors.ts";
 import { isLogName } from "../core/names.ts";
 import {
@@ -29,6 +29,12 @@ import type { Parsed } from "./units.ts";
 import { recordsText } from "./units.ts";
 
 export function restoreCommand(): AnyCommand {
+  return declareRestore().action(restore);
+}
+
+type RestoreCommand = CommandWith<OptionsOf<typeof declareRestore>>;
+
+function declareRestore() {
   const command = verb("restore", {
     summary:
       "restore a backup into a new cluster, or single logs into any cluster",
@@ -48,8 +54,7 @@ export function restoreCommand(): AnyCommand {
         ),
       ),
     )
-    .option("--dry-run", "check the file and the cluster, and change nothing")
-    .action(restore);
+    .option("--dry-run", "check the file and the cluster, and change nothing");
 }
 
 interface Restoring {
@@ -61,7 +66,7 @@ interface Restoring {
 async function restore(
   path: string,
   _: unknown,
-  own: AnyCommand,
+  own: RestoreCommand,
 ): Promise<void> {
   const options = clientOptionsOf(own);
   const { dryRun: isDry = false, log: names } = own.opts();

@@ -16,7 +16,7 @@ export function serversCommand(): AnyCommand {
       "proglog servers --addr 10.0.0.7:8400 --json",
     ],
   });
-  return addClientOptions(command).action(async (_, own: AnyCommand) => {
+  return addClientOptions(command).action(async (_, own) => {
     const options = clientOptionsOf(own);
     const { servers, stateOf } = await withClient(options, lookAround);
     if (options.json) {

@@ -3,7 +3,12 @@
  * for --addr), then from the context and the rest of the config file (addr:), then
  * the default. All forms of an option go through the same parser.
  */
-import { type AnyCommand, CommanderError, type Option } from "./commander.ts";
+import {
+  type AnyCommand,
+  CommanderError,
+  type CommandWith,
+  type Option,
+} from "./commander.ts";
 import { join, resolve } from "node:path";
 import { configDirectory } from "../net/auth/security_files.ts";
 import { isThere } from "../net/os/files.ts";
@@ -16,7 +21,7 @@ import {
 } from "./config_file.ts";
 import { nearest } from "../core/nearest.ts";
 import { type ShellText, shellTextIn } from "../core/shell_text.ts";
-import { isRepeatable, isTypedOption } from "./options.ts";
+import { type ClientValues, isRepeatable, isTypedOption } from "./options.ts";
 import { environmentNameOf, isOfService } from "./variables.ts";
 
 type Environment = (name: string) => string | undefined;
@@ -26,6 +31,11 @@ export interface SettingsSources {
   /** All option names of all verbs: one file may serve several of them. */
   readonly knownKeys: ReadonlySet<string>;
 }
+
+/** A command that may have the options that select a config file and a context. */
+type ConfigurableCommand = CommandWith<
+  Pick<ClientValues, "configFile" | "context">
+>;
 
 type Text = string | AmbiguousScalar;
 
@@ -75,11 +85,11 @@ export function settingsOf(command: AnyCommand): Option[] {
 
 /** The named file, or the file of the config directory. */
 export function configFileOf(
-  command: AnyCommand,
+  command: ConfigurableCommand,
   env: Environment,
 ): ConfigFile | undefined {
-  const named = command.opts()["configFile"];
-  if (typeof named === "string") return readConfigFile(named);
+  const named = command.opts().configFile;
+  if (named !== undefined) return readConfigFile(named);
   const takesOne = settingsOf(command).some((option) =>
     option.name() === "config-file"
   );
@@ -97,11 +107,14 @@ function defaultConfigFile(env: Environment): string {
 }
 
 /** Of client verbs; empty where none is chosen. */
-function contextOf(command: AnyCommand, file: ConfigFile): ConfigValues {
+function contextOf(
+  command: ConfigurableCommand,
+  file: ConfigFile,
+): ConfigValues {
   if (!settingsOf(command).some((option) => option.name() === "context")) {
     return new Map();
   }
-  const name = command.opts()["context"] ?? file.values.get("context");
+  const name = command.opts().context ?? file.values.get("context");
   if (name === undefined) return new Map();
   const context = file.contexts.get(`${name}`);
   if (context !== undefined) return context;
@@ -182,7 +195,7 @@ export function literalPathWarnings(
   env: Environment,
 ): string[] {
   return settingsOf(command).filter(isPathOption).flatMap((option) => {
-    const value = command.opts()[option.attributeName()];
+    const value = command.getOptionValue(option.attributeName());
     if (typeof value !== "string") return [];
     const found = shellTextIn(value, { env, remarks: "impossible" });
     return found === undefined ? [] : [
@@ -201,7 +214,7 @@ function isFreeText({ flags }: Option): boolean {
 function refuseShellText(command: AnyCommand, env: Environment): void {
   for (const option of settingsOf(command)) {
     const key = option.attributeName();
-    const value = command.opts()[key];
+    const value = command.getOptionValue(key);
     if (command.getOptionValueSource(key) !== "cli") continue;
     const problem = problemOfPlace(option, value, env);
     if (problem !== undefined) {

@@ -1,7 +1,7 @@
 /**
  * `proglog status`: the whole cluster as a table, or all of one node.
  */
-import type { AnyCommand } from "./commander.ts";
+import { type AnyCommand, optionSource } from "./commander.ts";
 import { isProglogError, ProglogError } from "../core/errors.ts";
 import { majority } from "../core/raft/quorum.ts";
 import { environment } from "../net/os/process.ts";
@@ -45,7 +45,7 @@ export function statusCommand(): AnyCommand {
   return addClientOptions(command)
     .argument("[node]", "name or id of one node")
     .option("--watch", "show every change until Ctrl-C", false)
-    .action(async (node: string | undefined, _, own: AnyCommand) => {
+    .action(async (node: string | undefined, _, own) => {
       const options = clientOptionsOf(own);
       const show = async (options: ClientOptions, rows: number) => {
         const look = await lookAtCluster(options);
@@ -53,10 +53,10 @@ export function statusCommand(): AnyCommand {
         return { look, lines: await linesOf(look, { ...known, node, rows }) };
       };
       try {
-        if (own.opts()["watch"]) await watch(options, show);
+        if (own.opts().watch) await watch(options, show);
         else printLines((await show(options, Infinity)).lines);
       } catch (error) {
-        const isHere = own.getOptionValueSource("addr") === "default";
+        const isHere = optionSource(own, "addr") === "default";
         if (isHere && isProglogError(error, "unavailable")) {
           refuseOtherVersion(environment);
         }

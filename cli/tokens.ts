@@ -2,7 +2,7 @@
  * `proglog tokens`: for callers without a certificate. Agents that are given the
  * file (`--tokens-file`) follow its changes.
  */
-import type { AnyCommand } from "./commander.ts";
+import type { AnyCommand, Command } from "./commander.ts";
 import { join } from "node:path";
 import {
   issueToken,
@@ -74,14 +74,14 @@ function revokeCommand(): AnyCommand {
       "<name>",
       "the subject, or the first characters of a token's hash",
     )
-    .action((name: string, { file }, command: AnyCommand) => {
+    .action((name: string, { file }, command) => {
       const gone = revokeTokens(file, name);
       if (gone.length === 0) command.error(`There is no token of ${name}`);
       for (const one of gone) printLine(`revoked ${textOf(one)}`);
     });
 }
 
-function withFile(command: AnyCommand): AnyCommand {
+function withFile(command: Command) {
   return command.option(
     "--file <path>",
     "file with the hashes of the tokens",

@@ -44,9 +44,9 @@ export function topCommand(): AnyCommand {
         parseDurationMs,
       ).default(1_000, "1s"),
     )
-    .action(async (_, own: AnyCommand) => {
+    .action(async (_, own) => {
       const options = clientOptionsOf(own);
-      const top = new Top(options, own.opts()["interval"]);
+      const top = new Top(options, own.opts().interval);
       if (isTerminal("stdout") && !options.json) await top.live();
       else await top.once();
     });

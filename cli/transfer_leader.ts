@@ -20,7 +20,7 @@ export function transferLeaderCommand(): AnyCommand {
       "name or id; default: the voter with the most entries",
     )
     .option("--log <name>", "log whose leader moves", "default")
-    .action(async (_, own: AnyCommand) => {
+    .action(async (_, own) => {
       const options = clientOptionsOf(own);
       const { to, log } = own.opts();
       const leader = await withClient(

@@ -47,7 +47,7 @@ export function trimCommand(): AnyCommand {
       ).makeOptionMandatory(),
     )
     .option("--log <name>", "log to trim", "default")
-    .action(async (_, own: AnyCommand) => {
+    .action(async (_, own) => {
       const options = clientOptionsOf(own);
       const { before, log } = own.opts();
       const request = { before, log };

@@ -68,3 +68,6 @@ export function misspeltVariables(
     return meant === undefined ? [] : [{ name, meant }];
   });
 }
+
+/** The warnings about misspelt variables, which main.ts passes to the agent command. */
+export type StartupWarnings = { remarks?: readonly string[] };

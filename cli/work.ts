@@ -2,7 +2,12 @@
  * `proglog work LOG`: a worker of a work queue, which runs a command for each job;
  * and `--requeue`, which returns dead letters to their log (requeue.ts).
  */
-import { type AnyCommand, Option } from "./commander.ts";
+import {
+  type AnyCommand,
+  type CommandWith,
+  Option,
+  type OptionsOf,
+} from "./commander.ts";
 import type { Job, ProglogClient, WorkOptions } from "../net/client/mod.ts";
 import { hostName, onSignal, runShell } from "../net/os/process.ts";
 import { withClient } from "./connection.ts";
@@ -18,6 +23,13 @@ import { requeue } from "./requeue.ts";
 import { parseDurationMs, parseWholeNumber } from "./units.ts";
 
 export function workCommand(): AnyCommand {
+  return declareWork().action((log: string, _, own) => work(log, own));
+}
+
+type WorkValues = OptionsOf<typeof declareWork>;
+type WorkCommand = CommandWith<WorkValues>;
+
+function declareWork() {
   const command = verb("work", {
     summary: "run a command for each job of a log: many workers share them",
     examples: [
@@ -67,14 +79,14 @@ export function workCommand(): AnyCommand {
       "--requeue",
       "return the dead letters in this log to the logs that they are from, and end",
       false,
-    )
-    .action((log: string, _, own: AnyCommand) => work(log, own));
+    );
 }
 
-async function work(log: string, command: AnyCommand): Promise<void> {
+async function work(log: string, command: WorkCommand): Promise<void> {
   const options = command.opts();
-  if (options["requeue"]) return await returnLetters(log, command);
-  if (options["exec"] === undefined) {
+  if (options.requeue) return await returnLetters(log, command);
+  const { exec } = options;
+  if (exec === undefined) {
     command.error("--exec is missing: the command that does a job");
   }
   const stop = new AbortController();
@@ -89,7 +101,7 @@ async function work(log: string, command: AnyCommand): Promise<void> {
       clientOptionsOf(command),
       (client) =>
         runJobs(client, {
-          command: options["exec"],
+          command: exec,
           work: { ...workOptionsOf(log, options), signal: stop.signal },
           kill: kill.signal,
         }),
@@ -101,17 +113,17 @@ async function work(log: string, command: AnyCommand): Promise<void> {
 
 function workOptionsOf(
   log: string,
-  options: Record<string, unknown>,
+  options: WorkValues,
 ): WorkOptions {
   const { queue, workers, byKey, maxAttempts, retryAfter } = options;
   return {
     log,
-    queue: `${queue}`,
+    queue,
     worker: `${hostName()}-${crypto.randomUUID().slice(0, 8)}`,
-    concurrency: Number(workers),
-    ...(typeof byKey === "boolean" && { byKey }),
-    ...(typeof maxAttempts === "number" && { attemptsMax: maxAttempts }),
-    ...(typeof retryAfter === "number" && { retryMs: retryAfter }),
+    concurrency: workers,
+    ...(byKey !== undefined && { byKey }),
+    ...(maxAttempts !== undefined && { attemptsMax: maxAttempts }),
+    ...(retryAfter !== undefined && { retryMs: retryAfter }),
   };
 }
 
@@ -159,7 +171,7 @@ async function runJob(
   throw new Error(lastLine || ending);
 }
 
-async function returnLetters(log: string, command: AnyCommand): Promise<void> {
+async function returnLetters(log: string, command: WorkCommand): Promise<void> {
   const options = clientOptionsOf(command);
   const counts = await withClient(options, (client) => requeue(client, log));
   if (options.json) printJson({ requeued: Object.fromEntries(counts) });

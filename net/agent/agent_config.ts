@@ -84,7 +84,7 @@ export interface AgentOptions {
   /** With less room no records are taken; undefined: by the size of the disk. */
   readonly diskFreeMinBytes?: number | undefined;
   /** What each subject may take of this node; default: anything. */
-  readonly limits?: readonly LimitRule[];
+  readonly limits?: readonly LimitRule[] | undefined;
   /** Where denied calls and operators' acts are written too; undefined: nowhere. */
   readonly auditFile: string | undefined;
   /** Where spans of calls go, and of how many calls; undefined: nowhere. */

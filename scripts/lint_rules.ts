@@ -12,6 +12,14 @@ const FORBIDDEN_TEST_OPTIONS = new Map([
 /** The callees that take the options of a test. */
 const DECLARES_TEST = /^Deno\.test$|\.step$/;
 
+/** Methods of a command that accept any option name, and their typed replacements. */
+const UNTYPED_OPTION_METHODS = new Map([
+  ["getOptionValue", "opts()"],
+  ["getOptionValueSource", "optionSource()"],
+  ["setOptionValue", "setOption()"],
+  ["setOptionValueWithSource", "setOption()"],
+]);
+
 const plugin: Deno.lint.Plugin = {
   name: "proglog",
   rules: {
@@ -57,6 +65,25 @@ const plugin: Deno.lint.Plugin = {
             }
             const message = `${text} is not seeded: use tests/support/seed.ts`;
             context.report({ node, message });
+          },
+        };
+      },
+    },
+    "typed-options": {
+      create(context) {
+        if (context.filename.includes("/tests/")) return {};
+        return {
+          CallExpression({ callee, arguments: [name] }) {
+            if (callee.type !== "MemberExpression") return;
+            if (name?.type !== "Literal") return;
+            const method = context.sourceCode.getText(callee.property);
+            const typed = UNTYPED_OPTION_METHODS.get(method);
+            if (typed === undefined) return;
+            context.report({
+              node: name,
+              message:
+                `${method}() does not check the option name: use ${typed}`,
+            });
           },
         };
       },

@@ -23,6 +23,22 @@ Deno.test("buildProgram() gives every verb a summary and an example", async () =
   }
 });
 
+// The type check does not cover the names that are passed to conflicts().
+Deno.test("buildProgram() declares conflicts only with existing options", async () => {
+  const conflicts = verbsBelow(await buildProgram()).flatMap((command) =>
+    command.options.flatMap((option) =>
+      option.conflictsWith.map((name) => ({ command, option, name }))
+    )
+  );
+  assert.notEqual(conflicts.length, 0);
+  for (const { command, option, name } of conflicts) {
+    assert.ok(
+      command.options.some((other) => other.attributeName() === name),
+      `${command.name()} ${option.long} conflicts with unknown option "${name}"`,
+    );
+  }
+});
+
 Deno.test("VERSION equals the version in deno.json", () => {
   const config = Deno.readTextFileSync(
     new URL("../../deno.json", import.meta.url),

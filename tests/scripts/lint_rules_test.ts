@@ -18,3 +18,20 @@ for (const [code, expected] of ROWS) {
     if (expected !== undefined) assert.match(found[0]!.message, expected);
   });
 }
+
+const OPTION_ROWS: readonly [code: string, message: RegExp | undefined][] = [
+  ["command.getOptionValueSource(option.attributeName());", undefined],
+  ['optionSource(command, "addr");', undefined],
+  ['command.getOptionValue("addr");', /use opts\(\)/],
+  ['command.getOptionValueSource("addr");', /use optionSource\(\)/],
+  ['command.setOptionValue("addr", []);', /use setOption\(\)/],
+  ['command.setOptionValueWithSource("addr", [], "cli");', /use setOption\(\)/],
+];
+
+for (const [code, expected] of OPTION_ROWS) {
+  Deno.test(`the lint rules ${expected ? "reject" : "accept"} ${code}`, () => {
+    const found = Deno.lint.runPlugin(plugin, "/a/cli/a.ts", code);
+    assert.equal(found.length, expected === undefined ? 0 : 1);
+    if (expected !== undefined) assert.match(found[0]!.message, expected);
+  });
+}

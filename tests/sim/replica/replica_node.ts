@@ -69,7 +69,7 @@ const SIM_PRODUCER_LIMITS = {
 /** One that has many under way must not push out those that are slow. */
 const WIDE_PRODUCER_LIMITS = {
   ageMaxMs: 20_000,
-  countMax: 120,
+  countMax: 2_000,
   requestsMax: 10_000,
 };
 const READ_BYTES = 400;

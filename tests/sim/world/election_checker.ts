@@ -4,7 +4,7 @@
  * was asked one must have said so. Only where members do not change: majorities
  * that are several changes apart need not meet.
  */
-import type { RaftEvent } from "../../../core/raft/ready.ts";
+import type { RaftEvent, RoleName } from "../../../core/raft/ready.ts";
 import { fail } from "./fail.ts";
 
 export class ElectionChecker {
@@ -15,6 +15,7 @@ export class ElectionChecker {
    * that may still be under way when it asks again.
    */
   readonly #asking = new Map<string, { term: number; ledTerm: number }>();
+  readonly #roles = new Map<string, RoleName>();
   #isFixed = true;
   #founding: string | undefined;
 
@@ -27,11 +28,15 @@ export class ElectionChecker {
     if (event.kind !== "role_changed") return;
     const { role, term } = event;
     const asked = this.#asking.get(id);
+    const previousRole = this.#roles.get(id);
+    this.#roles.set(id, role);
     if (role === "pre_candidate" && asked?.term !== term) {
       this.#asking.set(id, { term, ledTerm: this.#ledTerm });
     }
     if (role === "leader") this.#ledTerm = Math.max(this.#ledTerm, term);
     if (role !== "candidate" || asked?.term !== term - 1) return;
+    // A transfer of leadership skips the pre-vote.
+    if (previousRole !== "pre_candidate") return;
     if (!this.#isFixed || term > asked.ledTerm) return;
     fail(`Needless election: ${id} in term ${term}, ${asked.ledTerm} was led`);
   }

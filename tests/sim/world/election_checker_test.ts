@@ -30,3 +30,12 @@ Deno.test("ElectionChecker allows for a late answer to pre-votes that began befo
     ["c", "candidate", 5],
   )();
 });
+
+Deno.test("ElectionChecker allows for a transfer by a leader that has been replaced", () => {
+  seen(
+    ["a", "leader", 5],
+    ["c", "pre_candidate", 4],
+    ["c", "follower", 4],
+    ["c", "candidate", 5],
+  )();
+});

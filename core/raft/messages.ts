@@ -102,7 +102,7 @@ export interface AppendRejected extends Envelope {
 export interface StorageReport {
   /** "low": client records are rejected. "full": a write has failed. */
   readonly space: "ok" | "low" | "full";
-  /** The last entry before the start of the sender's log. */
+  /** The last entry before the sender's log, or the end of damage that no peer can repair. */
   readonly baseIndex: LogIndex;
   /** Whether entries up to `baseIndex` hold records that are still live. */
   readonly hasMissingRecords: boolean;

@@ -316,7 +316,7 @@ export class Replica {
   #storageChanged(): void {
     const { fullError } = this.#reports;
     const isFull = fullError !== undefined;
-    const isImpaired = isFull || this.#missing.exist;
+    const isImpaired = isFull || this.#reports.own.hasMissingRecords;
     const hasBecomeFull = isFull && !this.#wasFull;
     this.#wasFull = isFull;
     this.#reclaimer.pollIfUrgent();

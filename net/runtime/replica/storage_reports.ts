@@ -4,6 +4,8 @@
  * 0.3.0 send none and ignore those they receive.
  */
 import { ProglogError } from "../../../core/errors.ts";
+import type { LogIndex } from "../../../core/ids.ts";
+import type { Log } from "../../../core/log/log.ts";
 import {
   memberOf,
   type NodeId,
@@ -33,6 +35,7 @@ interface Received {
 
 export interface StorageReportsParts {
   readonly options: ReplicaOptions;
+  readonly log: Pick<Log, "damage">;
   readonly view: ReplicaLogView;
   readonly loop: {
     readonly leadership: Readonly<Leadership>;
@@ -56,11 +59,33 @@ export class StorageReports {
   get own(): StorageReport {
     const { options, view, space, missing } = this.#parts;
     const isLow = options.keptRoom?.refusal !== undefined;
+    const unrepairableIndex = this.#unrepairableIndex;
     return {
       space: space.fullError !== undefined ? "full" : isLow ? "low" : "ok",
-      baseIndex: view.start.index,
-      hasMissingRecords: missing.exist,
+      baseIndex: unrepairableIndex ?? view.start.index,
+      hasMissingRecords: missing.exist || unrepairableIndex !== undefined,
     };
+  }
+
+  /**
+   * The end of a damaged range that begins before the logs of the peers and ends
+   * within them. A range is repaired only from its start, so its live records
+   * must be fetched like missing ones.
+   */
+  get #unrepairableIndex(): LogIndex | undefined {
+    const { log: { damage }, view } = this.#parts;
+    if (damage.ranges.length === 0) return undefined;
+    const peers = this.#leader === undefined
+      ? Array.from(this.followers(), ([, report]) => report)
+      : [this.#leader];
+    const peerBase = Math.min(
+      ...peers.filter((peer) => !peer.hasMissingRecords)
+        .map((peer) => peer.baseIndex),
+    );
+    const ownBase = view.start.index;
+    return damage.ranges.find(({ firstIndex, lastIndex }) =>
+      firstIndex <= peerBase && Math.max(peerBase, ownBase) < lastIndex
+    )?.lastIndex;
   }
 
   /** The report to send. A leader reports "full" also if its majority is. */

@@ -87,3 +87,38 @@ Deno.test("A node keeps damaged entries that live, although an older version dro
   assert.deepEqual(readableOffsets(leader.up).lost, []);
   await world.stopAll();
 });
+
+for (const role of ["follower", "leader"]) {
+  Deno.test(`a ${role} gets back live records in damage that begins before the logs of its peers`, async () => {
+    const world = await ReplicaWorld.found(["a", "b", "c"], {
+      segmentBytesMax: 400,
+    });
+    const first = await world.leader();
+    const [node] = world.followersOf(first);
+    // Its segments end elsewhere than those of the others.
+    await world.stop(node.id);
+    const config = { segmentBytesMax: 2_000, segmentAgeMaxMs: Infinity };
+    await world.open(node.id, { config });
+    for (let n = 0; n < 40; n++) await world.produce(first, [`v${n}`]);
+    await world.time.settled(first.up.trim(offset(6)));
+    await world.converge();
+    await world.time.run(10_000);
+    const peerStart = first.up.status().firstIndex;
+    assert.ok(node.up.status().firstIndex < peerStart);
+    if (role === "leader") {
+      await world.time.settled(first.up.transferLeadership(node.id));
+      await world.time.until(() => node.up.isLeader);
+    }
+
+    for (let index = peerStart - 1; index < peerStart + 6; index++) {
+      flipEntry(node.disk, index);
+    }
+    assert.notDeepEqual(readableOffsets(node.up).lost, []);
+
+    await world.time.run(30_000);
+    const { read, lost } = readableOffsets(node.up);
+    assert.deepEqual([read.length, read[0], lost], [34, 6, []]);
+    assert.equal(node.failure, undefined);
+    await world.stopAll();
+  });
+}

@@ -77,4 +77,9 @@ export const REPLICA_REGRESSIONS: readonly {
       "a node skipped commands for good after its damaged entry was truncated",
   },
   { seed: 100798, was: "a vote given while founding was forgotten" },
+  {
+    seed: 300379,
+    was:
+      "a node whose damage hid the members dropped it as if it were the only voter",
+  },
 ];

@@ -110,10 +110,12 @@ export class Repair implements DamageRepair {
    */
   isLost(range: DamagedRange): boolean {
     const { loop, recovered } = this.#parts;
-    const { configuration, id } = loop.raft.status;
+    const { configuration, id, leaderId } = loop.raft.status;
     const { ends } = recovered.openEntries;
-    return (this.#repairer.isDenied(range) && ends.areAllKnown) ||
+    // The damage may hide the other voters, so the configuration is no proof.
+    const isAlone = leaderId === id &&
       votersOf(configuration).every((voter) => voter === id);
+    return isAlone || (this.#repairer.isDenied(range) && ends.areAllKnown);
   }
 
   /** The log begins behind these now, without what they did. */

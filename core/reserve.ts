@@ -75,9 +75,12 @@ export class Reserve {
     return this.#grow(Math.max(0, allowedBytes));
   }
 
-  /** Takes borrowed space back, as far as the disk has it. */
+  /**
+   * Takes all borrowed space back, as far as the disk has it, before appends can use
+   * it. That is more than one step only if `release` had to remove the file.
+   */
   repay(): void {
-    this.#grow(this.#borrowedBytes);
+    while (this.#grow(this.#borrowedBytes));
   }
 
   #grow(wantedBytes: number): boolean {

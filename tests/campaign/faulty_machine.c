@@ -28,7 +28,7 @@
  * FAULTY_DIR/control, 24 bytes, read at each call: i64 nanoseconds to add to the
  * wall clock, then i32 milliseconds that a sync takes, i32 1 where syncs fail,
  * i32 1 where the disk is full and 2 where a quota is, of which statfs knows
- * nothing, i32 1 where the file system copies on write, as btrfs does: then what is
+ * nothing, i32 1 where the file system copies on write, as ZFS does: then what is
  * written over needs room, too, and a truncate, and what is removed gives some.
  */
 #define _GNU_SOURCE
@@ -36,7 +36,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <linux/magic.h>
 #include <pthread.h>
 #include <stdarg.h>
 #include <stdint.h>
@@ -50,6 +49,8 @@
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
+
+#define ZFS_SUPER_MAGIC 0x2fc12fc1
 
 struct control {
   int64_t clock_ns;
@@ -357,7 +358,9 @@ int statfs64(const char *path, struct statfs64 *found) {
   int result = REAL(statfs64)(path, found);
   if (result != 0 || !is_ours(path)) return result;
   if (control->is_full == 1) found->f_bavail = room / found->f_bsize;
-  if (control->copies_on_write) found->f_type = BTRFS_SUPER_MAGIC;
+  /* On ZFS the agent reserves space with writes, which this library counts. It
+   * cannot see fallocate, which the agent looks up in the C library itself. */
+  if (control->copies_on_write) found->f_type = ZFS_SUPER_MAGIC;
   return result;
 }
 

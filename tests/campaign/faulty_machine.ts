@@ -20,7 +20,7 @@ export interface MachineFaults {
   readonly isFull?: boolean;
   /** As `isFull`, by a quota that the free space does not show. */
   readonly isOverQuota?: boolean;
-  /** As btrfs: on a full disk no file can be written over, either. */
+  /** As on ZFS or btrfs, a full disk also rejects overwrites and truncations. */
   readonly copiesOnWrite?: boolean;
 }
 

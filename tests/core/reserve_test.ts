@@ -53,6 +53,19 @@ Deno.test("Reserve.release() removes the file where a full disk cannot truncate 
   assert.deepEqual([reserve.sizeBytes, reserve.borrowedBytes], [1_000, 0]);
 });
 
+Deno.test("Reserve.repay() restores a removed file that is larger than one step", () => {
+  const bytesMax = 20 * 1024 * 1024;
+  const disk = new MemoryDisk();
+  disk.capacityBytes = 4 * bytesMax;
+  const reserve = new Reserve({ disk, path: "/reserve", bytesMax });
+  while (reserve.resize(bytesMax, disk.freeBytes("/")));
+  disk.copiesOnWrite = true;
+  disk.leaveRoom(0);
+  reserve.release(100);
+  reserve.repay();
+  assert.deepEqual([reserve.borrowedBytes, disk.freeBytes("/")], [0, 0]);
+});
+
 Deno.test("Reserve.resize() recreates a file that was removed", () => {
   const { disk, resize } = setUp(10_000);
   resize(1_000);

@@ -137,15 +137,20 @@ testWith(
       const first = await start();
       assert.equal((await run("produce", "before")).stdout, "0\n");
       machine.set({ copiesOnWrite: true, isFull: true });
+      // This append is written with the reserve if it is the first to find the
+      // disk full, and rejected if the agent's periodic check was earlier.
+      const last = await run("produce", "last", "--timeout", "2s");
+      const acknowledged = last.code === 0 ? ["before", "last"] : ["before"];
+      const lines = `${acknowledged.join("\n")}\n`;
       const refused = await run("produce", "x", "--timeout", "2s");
       assert.match(refused.stderr, /No space|disk is full/);
-      assert.equal((await run("consume")).stdout, "before\n");
+      assert.equal((await run("consume")).stdout, lines);
       await first.end("SIGKILL");
       const second = await start();
-      assert.equal((await run("consume")).stdout, "before\n");
+      assert.equal((await run("consume")).stdout, lines);
       machine.set({ copiesOnWrite: true });
       const after = await run("produce", "after", "--timeout", "20s");
-      assert.equal(after.stdout, "1\n", after.stderr);
+      assert.equal(after.stdout, `${acknowledged.length}\n`, after.stderr);
       assert.equal(await second.end("SIGTERM"), 0);
     });
   },

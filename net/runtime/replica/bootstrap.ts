@@ -35,12 +35,15 @@ export async function bootstrap(
   });
   if (votedIn === undefined) return { ok: false, reason: "not_empty" };
   await recovered.log.sync();
-  await loop.call(() => {
+  await loop.call(({ readyNumber }) => {
     // The node may have voted for a candidate that was lost before it sent an entry, so
     // it continues in a term without a vote. After a power loss the term is that of the
     // entry or of the vote again.
     const begun = { ...hardState, term: term(votedIn + 1) };
-    const raft = createRaft(options, { ...recovered, hardState: begun });
+    // The loop tracks durability by the numbers of Readies, so they must continue.
+    const raft = createRaft(options, { ...recovered, hardState: begun }, {
+      readyNumber,
+    });
     loop.replaceRaft(raft, begun.term);
   });
   return { ok: true };

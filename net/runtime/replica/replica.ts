@@ -166,7 +166,9 @@ export class Replica {
     this.#transferBeforeStop = new TransferBeforeStop({ ...options, loop });
     const isOver = () => this.#fence.failure !== undefined;
     this.#settling = new Settling({ ...work, isOver });
-    const raft = createRaft(options, recovered, repair.abstention);
+    const raft = createRaft(options, recovered, {
+      abstention: repair.abstention,
+    });
     const { openEntries } = recovered;
     loop.begin({
       raft,

@@ -1,7 +1,6 @@
 /** Raft as of what is on disk. */
 import { concatBytes } from "../../../../core/bytes.ts";
-import { Raft } from "../../../../core/raft/raft.ts";
-import type { Abstention } from "../../../../core/raft/state.ts";
+import { Raft, type RaftOptions } from "../../../../core/raft/raft.ts";
 import type { ReplicaRaft } from "./ready_worker.ts";
 import type { Recovered } from "../stored/recover.ts";
 import type { ReplicaOptions } from "../types.ts";
@@ -12,7 +11,7 @@ export const COMMITS_AWAITED_FOR_MS = 100;
 export function createRaft(
   options: ReplicaOptions,
   recovered: Recovered,
-  abstention: Abstention = "none",
+  start: Pick<RaftOptions, "abstention" | "readyNumber">,
 ): ReplicaRaft {
   const { nodeId, hardState, openEntries, sections, view } = recovered;
   return Raft.create({
@@ -24,7 +23,7 @@ export function createRaft(
     hardState,
     appliedIndex: openEntries.applied.index,
     configurations: openEntries.configurations,
-    abstention,
+    ...start,
     isStateValid: (state) => sections.isReadable(concatBytes(state)),
     config: { commitsAwaitedForMs: COMMITS_AWAITED_FOR_MS, ...options.raft },
   });

@@ -3,6 +3,7 @@
  * write, send, apply. Syncs run beside the turns, one at a time: the next sync serves
  * all that was written while one runs (group commit).
  */
+import { assert } from "../../../../core/assert.ts";
 import type { AppliedState } from "../../../../core/cluster/applied_state.ts";
 import type { Clock, Scheduler } from "../../../../core/env.ts";
 import {
@@ -170,6 +171,7 @@ export class ReadyWorker {
     { hardState, entries }: Persist<EntryProposal>,
   ): boolean {
     const { leadership } = this.#parts;
+    assert(number > this.sync.writtenNumber, "A Ready number was reused");
     this.sync.writtenNumber = number;
     if (hardState !== undefined) {
       leadership.term = hardState.term;

@@ -18,12 +18,12 @@ function watchVotes(world: ReplicaWorld): string[] {
   return granted;
 }
 
-function askForVote(world: ReplicaWorld, from: string): void {
+function askForVote(world: ReplicaWorld, from: string, inTerm = TERM): void {
   world.node("a").up.receive({
     group: "0",
     from,
     to: "a",
-    term: TERM,
+    term: inTerm,
     kind: "vote_request",
     cause: "transfer",
     lastIndex: logIndex(1),
@@ -69,6 +69,31 @@ Deno.test("bootstrap() of a node that voted for one that was lost begins in a la
   askForVote(world, "c");
   await world.time.run(20);
   assert.deepEqual(granted, ["b"]);
+  await world.stopAll();
+});
+
+Deno.test("bootstrap() of a node that has voted still syncs each later vote before it is sent", async () => {
+  const world = new ReplicaWorld();
+  await world.open("a");
+  const a = world.node("a");
+  const ask = async (inTerm: number) => {
+    askForVote(world, "b", term(inTerm));
+    await world.time.run(20);
+  };
+  for (let inTerm = 2; inTerm < 10; inTerm++) await ask(inTerm);
+  await world.time.settled(a.up.bootstrap(IDS.map(bootstrapMember)));
+  let voteCount = 0;
+  world.filter = ({ kind }) => {
+    if (kind === "vote_response") voteCount += 1;
+    return true;
+  };
+  const held = Promise.withResolvers<void>();
+  a.disk.beforeSync = () => held.promise;
+  await ask(20);
+  assert.equal(voteCount, 0);
+  held.resolve();
+  await world.time.run(20);
+  assert.equal(voteCount, 1);
   await world.stopAll();
 });
 

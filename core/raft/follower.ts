@@ -27,6 +27,7 @@ import {
   send,
   sendAfterPersist,
   setLeader,
+  setMemory,
 } from "./state.ts";
 
 /** A message of the own term. */
@@ -112,7 +113,10 @@ function receiveAppend(state: RaftState, append: Append): void {
   if (end <= state.commitIndex) return accept(state, append, end);
   const ours = state.entries.termAt(prevIndex);
   // Damaged here: neither true nor false until it is repaired.
-  if (ours === undefined && state.entries.has(prevIndex)) return;
+  if (ours === undefined && state.entries.has(prevIndex)) {
+    if (discardDamage(state, prevIndex, entries)) reject(state, append);
+    return;
+  }
   const fits = prevIndex < state.commitIndex || ours === prevTerm;
   if (!fits) return reject(state, append);
   const open = entries.filter(({ index }) => index > state.commitIndex);
@@ -141,12 +145,46 @@ function take(
   if (other === undefined) return received.length;
   if (entries.has(other.index)) {
     // Damaged here, of unknown term: it waits until it is repaired.
-    if (entries.termAt(other.index) === undefined) return knownCount;
+    if (entries.termAt(other.index) === undefined) {
+      discardDamage(state, other.index, received.slice(knownCount));
+      return knownCount;
+    }
     if (!entries.mayTruncateFrom(other.index)) return undefined;
     truncateFrom(state, other.index);
   }
   for (const entry of received.slice(knownCount)) appendRaw(state, entry);
   return received.length;
+}
+
+/**
+ * Removes the log from the damaged entries around `damaged` on, if `following` shows
+ * that the leader has another history behind them: no peer can repair them then.
+ * Returns whether it did. The first of them may be committed, so the node becomes
+ * doubtful (memory.ts) before it removes anything.
+ */
+function discardDamage(
+  state: RaftState,
+  damaged: LogIndex,
+  following: readonly ReceivedEntry[],
+): boolean {
+  const { entries, commitIndex } = state;
+  const isUnknown = (index: number): boolean =>
+    entries.termAt(logIndex(index)) === undefined;
+  if (isUnknown(entries.lastIndex)) return false;
+  const decisive = following.find(({ index, term }) =>
+    term > entries.lastTerm || (entries.has(index) && !isUnknown(index))
+  );
+  if (decisive === undefined) return false;
+  if (decisive.term === entries.termAt(decisive.index)) return false;
+  let first = damaged;
+  while (first > commitIndex && isUnknown(first - 1)) {
+    first = logIndex(first - 1);
+  }
+  if (first <= commitIndex || !entries.mayTruncateFrom(first)) return false;
+  setMemory(state, "doubtful");
+  if (state.isHardStateDirty || !entries.isHardStateDurable) return false;
+  truncateFrom(state, first);
+  return true;
 }
 
 function truncateFrom(state: RaftState, from: LogIndex): void {

@@ -227,6 +227,41 @@ Deno.test("A leader that was cut off removes its last entries although damage hi
   await world.stopAll();
 });
 
+Deno.test("A former leader replaces damaged entries that were never committed", async () => {
+  const world = await worldOf(["a", "b", "c"]);
+  const first = await world.leader();
+  const { lastIndex } = first.up.status();
+  // The damage covers the start of a term, which makes its terms unknown.
+  world.filter = ({ kind }) => kind !== "append";
+  await world.restart(first.id);
+  const findLeader = () =>
+    [...world.nodes.values()].find(({ up }) => up.isLeader);
+  await world.time.until(() => findLeader() !== undefined);
+  const old = findLeader();
+  world.cut(old.id);
+  world.filter = () => true;
+  for (let n = 0; n < 12; n++) {
+    const records = recordsOf([n < 6 ? "small" : LONG_VALUE]);
+    old.up.propose({ records, count: 1 }).catch(() => undefined);
+    await world.time.run(5);
+  }
+  const next = await world.leader(
+    ["a", "b", "c"].filter((id) => id !== old.id),
+  );
+  await world.produce(next, ["more"]);
+  world.kill(old.id);
+  flipEntry(old.disk, lastIndex + 1, "header");
+  await world.open(old.id);
+  world.heal();
+  await world.converge();
+  await world.time.until(() =>
+    isWhole(old) && old.up.status().memory === "whole"
+  );
+  assert.equal(old.failure, undefined);
+  assert.equal(readableOffsets(old.up).read.length, 21);
+  await world.stopAll();
+});
+
 Deno.test("Replicas with different damage mend each other, and one leads", async () => {
   const world = await worldOf(["a", "b", "c"]);
   for (const [n, id] of ["a", "b", "c"].entries()) {

@@ -340,13 +340,13 @@ export class Logs implements ReplicatedState {
   }
 
   /**
-   * Handles a command that follows a damaged entry. Only a trim is executed: it
-   * names its log by id and deletes the same records whatever was missed.
+   * Handles a command that follows a damaged entry. Only trims and deletions are
+   * executed: they name a log by id and delete the same records whatever was missed.
    */
   executeDespiteDamage(command: Command): CommandResult | undefined {
     const decoded = logCommandIn(command);
     if (decoded?.kind === "create") this.#nextId += 1;
-    if (decoded?.kind !== "trim") return undefined;
+    if (decoded?.kind !== "trim" && decoded?.kind !== "delete") return;
     const row = this.#table.rowOf(decoded.id);
     return row === undefined ? deleted(decoded.id) : this.#change(row, decoded);
   }

@@ -13,6 +13,7 @@ import {
 import { flipEntry } from "../support/damage.ts";
 import {
   createLog,
+  executeOnLogs,
   recordsOf,
   ReplicaWorld,
   valuesOf,
@@ -100,6 +101,22 @@ Deno.test("A follower has all commands again once the damaged one is mended", as
   await world.converge();
   await world.time.until(() => follower.up.facts.atRisk === "");
   assert.equal(countOf(follower), 13);
+  await world.stopAll();
+});
+
+Deno.test("A follower with a damaged entry stops serving a log that is deleted", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"], OPTIONS);
+  const leader = await world.leader();
+  const id = await world.time.settled(createLog(leader.up, "doomed"));
+  for (let n = 1; n <= 12; n++) await execute(world, leader, n);
+  await world.time.settled(executeOnLogs(leader.up, { kind: "delete", id }));
+  await world.converge();
+  await world.time.run(1_500);
+  const [follower] = world.followersOf(leader);
+  world.cut(follower.id);
+  await startDamaged(world, follower);
+  assert.equal(follower.up.sections.isHeld, true);
+  assert.equal(follower.up.logNamed("doomed"), undefined);
   await world.stopAll();
 });
 

@@ -45,7 +45,10 @@ class OlderCopies {
     this.#copy = undefined;
   }
 
-  /** All are up, have room and follow one leader, which is another node. */
+  /**
+   * All are up, have room and follow one leader, which is another node. The leader
+   * knows that `node` has every committed entry; otherwise nobody can notice the loss.
+   */
   #isQuiet(node: ReplicaNode): boolean {
     const cluster = this.#cluster;
     const all = [...cluster.nodes.values()];
@@ -56,7 +59,15 @@ class OlderCopies {
     const hasRoom = all.every(({ disk }) => disk.capacityBytes === Infinity);
     return hasRoom && all.every((it) => cluster.isReachable(it)) &&
       leaders.size === 1 && leader !== undefined && leader !== node.id &&
-      cluster.nodes.get(leader)?.replica?.isLeader === true;
+      this.#knowsProgress(leader, node);
+  }
+
+  #knowsProgress(leader: string, node: ReplicaNode): boolean {
+    const status = this.#cluster.nodes.get(leader)?.replica?.status();
+    if (status?.role !== "leader") return false;
+    const follower = status.followers.find(({ id }) => id === node.id);
+    return follower === undefined ||
+      follower.matchIndex >= Math.max(1, status.commitIndex);
   }
 
   #putBack(node: ReplicaNode, disk: MemoryDisk): void {

@@ -82,4 +82,17 @@ export const REPLICA_REGRESSIONS: readonly {
     was:
       "a node whose damage hid the members dropped it as if it were the only voter",
   },
+  {
+    seed: 401558,
+    was:
+      "a follower waited for the repair of entries that were never committed",
+  },
+  {
+    seed: 403472,
+    was: "a node with a damaged entry served records sent to a deleted log",
+  },
+  {
+    seed: 403732,
+    was: "a founder that had voted acknowledged entries without a sync",
+  },
 ];

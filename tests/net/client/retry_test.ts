@@ -21,3 +21,18 @@ Deno.test("reasonOf() says which voters are missing rather than that time is ove
   assert.match(told.message, /1 of 3 voters/);
   assert.equal(outcomeOf(told), "unknown", "the last try may have been done");
 });
+
+Deno.test("reasonOf() names the member that blocks a feature when the last attempt times out", async () => {
+  const time = new InstantTime();
+  const env = { clock: time, scheduler: time, random: new SeededRandom(1) };
+  for (const kind of ["feature_unsupported", "feature_unconfirmed"]) {
+    const retry = new Retry(env, 10_000);
+    await retry.pause(
+      new ProglogError("unavailable", "node-2 is in the way", {
+        details: { kind },
+        outcome: "not_done",
+      }),
+    );
+    assert.match(retry.reasonOf(LATE).message, /node-2/);
+  }
+});

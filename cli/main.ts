@@ -3,6 +3,7 @@
  * and turns every outcome into words and an exit code (0 done, 1 failed,
  * 2 wrongly called). Only the verb that is called is loaded (verbs.ts).
  */
+import { setWarningHandler } from "../net/os/options.ts";
 import {
   allVariables,
   environment,
@@ -192,4 +193,7 @@ function fullName(command: AnyCommand): string {
     : `${fullName(command.parent)} ${command.name()}`;
 }
 
-if (import.meta.main) exitProcess(await run(programArguments()));
+if (import.meta.main) {
+  setWarningHandler(printRemark);
+  exitProcess(await run(programArguments()));
+}

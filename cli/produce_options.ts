@@ -1,7 +1,7 @@
 /** What the records of `proglog produce` are made of: keys, headers, files, lines. */
 import { Command, type OptionsOf } from "./commander.ts";
 import { equalBytes } from "../core/bytes.ts";
-import { NOT_BEFORE_HEADER } from "../core/log/job_headers.ts";
+import { withNotBefore } from "../core/log/job_headers.ts";
 import type { NewRecord, RecordHeader } from "../core/log/record.ts";
 import type { RecordBuilder } from "../net/client/mod.ts";
 import type { Line } from "./line_splitter.ts";
@@ -103,8 +103,7 @@ function delayed(common: CommonFields, delayMs: number): CommonFields {
   return {
     ...common,
     get headers() {
-      const value = utf8.encode(`${Date.now() + delayMs}`);
-      return [...common.headers ?? [], { name: NOT_BEFORE_HEADER, value }];
+      return withNotBefore(common.headers ?? [], Date.now() + delayMs);
     },
   };
 }

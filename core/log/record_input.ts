@@ -37,8 +37,17 @@ export interface RecordFields {
   readonly type?: number;
 }
 
+/** Headers as an object from names to values. Undefined values are omitted. */
+export type HeaderMap = Readonly<Record<string, Bytes | undefined>>;
+
+/** A record whose headers are an object instead of a list. */
+export interface RecordWithHeaderMap extends Omit<RecordFields, "headers"> {
+  /** The headers, in the order of the object's properties. */
+  readonly headers: HeaderMap;
+}
+
 /** A record: its value alone, or with key, headers and time. */
-export type RecordInput = Bytes | RecordFields;
+export type RecordInput = Bytes | RecordFields | RecordWithHeaderMap;
 
 /**
  * Converts one record. Other fields of the object are ignored, and a null field
@@ -59,7 +68,9 @@ export function recordOf(input: unknown, place = ""): NewRecord {
   return {
     value: asBytes(fields.value, place, "value"),
     ...(key === undefined ? {} : { key: asBytes(key, place, "key") }),
-    ...(headers === undefined ? {} : { headers: headersOf(headers, place) }),
+    ...(headers === undefined
+      ? {}
+      : { headers: headersOf(headers, `${place}headers`) }),
     ...(timestampMs === undefined
       ? {}
       : { timestampMs: wholeNumber(timestampMs, `${place}timestampMs`) }),
@@ -74,15 +85,24 @@ function asBytes(value: unknown, place: string, name: string): Uint8Array {
   throw wrongBytes(value, `${place}${name}`);
 }
 
-function headersOf(headers: unknown, place: string): RecordHeader[] {
+/** Converts a list of headers or a `HeaderMap`. Throws `invalid_argument`. */
+export function headersOf(headers: unknown, argument: string): RecordHeader[] {
+  if (isHeaderMap(headers)) {
+    return Object.entries(headers)
+      .filter(([, value]) => value !== undefined && value !== null)
+      .map(([name, value]) => ({
+        name,
+        value: asBytes(value, `${argument}.`, name),
+      }));
+  }
   if (!Array.isArray(headers)) {
-    throw refusal(`${place}headers`, {
+    throw refusal(argument, {
       came: kindOf(headers),
-      expected: "an array of { name, value }",
+      expected: "an array of { name, value }, or a plain object of other names",
     });
   }
   return headers.map((header: unknown, index) => {
-    const where = `${place}headers[${index}].`;
+    const where = `${argument}[${index}].`;
     const { name, value }: Partial<Record<keyof HeaderFields, unknown>> =
       header ?? {};
     return {
@@ -90,6 +110,16 @@ function headersOf(headers: unknown, place: string): RecordHeader[] {
       value: asBytes(value, where, "value"),
     };
   });
+}
+
+/**
+ * Reports whether `value` is a plain object. A Map is not, because its entries are
+ * not properties, and `{ name, value }` is a header that lacks its array.
+ */
+function isHeaderMap(value: unknown): value is object {
+  return Object.prototype.toString.call(value) === "[object Object]" &&
+    !(Symbol.iterator in Object(value)) &&
+    Object.keys(Object(value)).sort().join() !== "name,value";
 }
 
 /** One record, or all of a list. */

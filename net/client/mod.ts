@@ -41,11 +41,14 @@ export { Producer } from "./producer.ts";
 export type { ProducerIdentity } from "./producer.ts";
 export { decodeRecords, RecordBuilder } from "./records.ts";
 export type { BatchInput, EncodedRecords, LogRecord } from "./records.ts";
+export type { RecordOptions } from "./record_options.ts";
 export type { Bytes, WholeNumber } from "../../core/arguments.ts";
 export type {
   HeaderFields,
+  HeaderMap,
   RecordFields,
   RecordInput,
+  RecordWithHeaderMap,
 } from "../../core/log/record_input.ts";
 export type { Accepted } from "../../core/cluster/proposal.ts";
 export type { DecodedRecord } from "../../core/log/record_walk.ts";

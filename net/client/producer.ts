@@ -32,6 +32,11 @@ import {
   SUSPECT_AFTER_MS,
   SUSPECT_AGAIN_MS,
 } from "./routing.ts";
+import {
+  RECORD_OPTIONS,
+  type RecordOptions,
+  recordTransform,
+} from "./record_options.ts";
 import { type BatchInput, encodeBatch } from "./records.ts";
 import { asProglogError } from "../rpc/outcomes.ts";
 import { Retry, type RetryEnvironment } from "./retry.ts";
@@ -153,9 +158,19 @@ export class Producer {
    * with `overloaded` where the caller did not wait for `room`, and with
    * `invalid_argument` for what is no record; others are sent all the same.
    */
-  send(batch: BatchInput): Promise<Accepted> {
+  send(batch: BatchInput, options?: RecordOptions): Promise<Accepted>;
+  /** Sends a batch without options. This form can be the callback of `map`. */
+  send(batch: BatchInput): Promise<Accepted>;
+  send(batch: BatchInput, options?: RecordOptions): Promise<Accepted> {
     try {
-      return this.#send(encodeBatch(batch).records);
+      // As a callback of Array.prototype.map, it gets an index in place of options.
+      const transform = typeof options !== "object"
+        ? undefined
+        : recordTransform(
+          readOptions(options, RECORD_OPTIONS, { call: "send()" }),
+          this.#options.clock,
+        );
+      return this.#send(encodeBatch(batch, transform).records);
     } catch (error) {
       return Promise.reject(error);
     }

@@ -4,30 +4,71 @@
  */
 import { bytesOf, kindOf, refusal } from "../../core/arguments.ts";
 import { varintLength, writeVarint } from "../../core/bytes.ts";
-import { encodeRecords } from "../../core/log/record.ts";
+import {
+  checkNotBefore,
+  type NotBeforeWarning,
+} from "../../core/log/job_headers.ts";
+import { encodeRecords, type NewRecord } from "../../core/log/record.ts";
 import {
   newRecordsOf,
   type RecordInput,
   recordOf,
 } from "../../core/log/record_input.ts";
 import {
+  checkRecords,
   type DecodedRecord,
   decodeRecords as decode,
 } from "../../core/log/record_walk.ts";
+import { warnOnce } from "../os/options.ts";
 import {
   type ConsumeBatch,
   TAG_RECORDS,
   WIRE_BYTES,
 } from "../rpc/log_messages.ts";
+import type { RecordTransform } from "./record_options.ts";
 
 /** One record, several as one atomic batch, or a batch of a RecordBuilder. */
 export type BatchInput = RecordInput | readonly RecordInput[] | EncodedRecords;
 
-/** Throws `invalid_argument` for what is no record. */
-export function encodeBatch(input: BatchInput): EncodedRecords {
-  if (isEncoded(input)) return checkedBatch(input);
-  const records = newRecordsOf(input);
+/** Encodes a batch, after `transform` if there is one. Throws `invalid_argument`. */
+export function encodeBatch(
+  input: BatchInput,
+  transform?: RecordTransform,
+): EncodedRecords {
+  let records: NewRecord[];
+  if (!isEncoded(input)) {
+    records = newRecordsOf(input);
+    warnOfDelayField(Array.isArray(input) ? input[0] : input);
+  } else if (transform === undefined) return checkedBatch(input);
+  else records = decodeBatch(input);
+  if (transform !== undefined) records = records.map(transform);
+  for (const { headers } of records) {
+    const warning = headers && checkNotBefore(headers);
+    if (warning !== undefined) warnOfHeader(warning);
+  }
   return { records: encodeRecords(records), count: records.length };
+}
+
+function decodeBatch(batch: EncodedRecords): NewRecord[] {
+  const { records } = checkedBatch(batch);
+  if (checkRecords(records).ok) return decode(records);
+  throw refusal("records", {
+    came: "a malformed batch",
+    expected: "what RecordBuilder.take() returns",
+  });
+}
+
+/** Extra fields of a record are ignored, but an ignored delay runs a job early. */
+function warnOfDelayField(record: unknown): void {
+  if (typeof record !== "object" || record === null) return;
+  if (!("delayMs" in record || "delay" in record)) return;
+  warnOnce(
+    "a delay in a record is ignored; pass { delayMs } as the second argument of produce() or send()",
+  );
+}
+
+function warnOfHeader({ kind, message }: NotBeforeWarning): void {
+  warnOnce(message, { key: kind, code: "PROGLOG_NOT_BEFORE" });
 }
 
 function isEncoded(input: BatchInput): input is EncodedRecords {
@@ -77,7 +118,11 @@ export class RecordBuilder {
 
   /** A record with whatever it has: key, headers, time of its own. */
   add(record: RecordInput): void {
-    const encoded = encodeRecords([recordOf(record)]);
+    const checked = recordOf(record);
+    const warning = checked.headers && checkNotBefore(checked.headers);
+    if (warning !== undefined) warnOfHeader(warning);
+    warnOfDelayField(record);
+    const encoded = encodeRecords([checked]);
     this.#reserve(encoded.length);
     this.#bytes.set(encoded, this.#size);
     this.#size += encoded.length;

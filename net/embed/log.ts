@@ -13,8 +13,10 @@ export { Log } from "../../core/log/log.ts";
 export { decodeRecords } from "../../core/log/record_walk.ts";
 export type {
   HeaderFields,
+  HeaderMap,
   RecordFields,
   RecordInput,
+  RecordWithHeaderMap,
 } from "../../core/log/record_input.ts";
 export { isProglogError, ProglogError } from "../../core/errors.ts";
 export { createRandom } from "../os/random.ts";

@@ -15,6 +15,7 @@ const WARNINGS_MAX = 100;
 
 /** The warnings emitted so far. All clients share it, so each appears once. */
 const emitted = new Set<string>();
+let warningHandler: ((message: string) => void) | undefined;
 
 /** Returns the checked options in `value`. Throws `invalid_argument`. */
 export function readOptions<C extends OptionChecks>(
@@ -25,15 +26,30 @@ export function readOptions<C extends OptionChecks>(
   return optionsOf(value, checks, { ...rule, warn: warnOnce });
 }
 
-function warnOnce(message: string): void {
-  if (emitted.has(message) || emitted.size >= WARNINGS_MAX) return;
-  emitted.add(message);
-  if (typeof globalThis.process?.emitWarning === "function") {
-    globalThis.process.emitWarning(message, {
-      type: "ProglogWarning",
-      code: "PROGLOG_UNKNOWN_OPTION",
-    });
+/**
+ * Emits a process warning, unless one with the same `key` was emitted before. The
+ * default key is the message.
+ */
+export function warnOnce(
+  message: string,
+  { key = message, code = "PROGLOG_UNKNOWN_OPTION" }: WarningOptions = {},
+): void {
+  if (emitted.has(key) || emitted.size >= WARNINGS_MAX) return;
+  emitted.add(key);
+  if (warningHandler !== undefined) warningHandler(message);
+  else if (typeof globalThis.process?.emitWarning === "function") {
+    globalThis.process.emitWarning(message, { type: "ProglogWarning", code });
   } else {
     console.warn(`proglog: ${message}`);
   }
+}
+
+interface WarningOptions {
+  readonly key?: string;
+  readonly code?: string;
+}
+
+/** Sends all later warnings to `handler`. The CLI prints them in its own format. */
+export function setWarningHandler(handler: (message: string) => void): void {
+  warningHandler = handler;
 }

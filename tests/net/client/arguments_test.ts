@@ -18,7 +18,7 @@ const ROWS: readonly Row[] = [
   [
     "a log instead of settings",
     (client, wrong) => client.produce("x", wrong("mail")),
-    "Cannot take settings: text is not an object with log, expectNextOffset",
+    "Cannot take settings: text is not an object with log, expectNextOffset, key, headers, delayMs",
   ],
   [
     "an expected offset below 0",

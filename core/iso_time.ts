@@ -1,0 +1,49 @@
+/** Parses ISO 8601 times, independently of the machine's time zone. Pure. */
+
+const ISO_TIME =
+  /^(\d{4})-(\d\d)-(\d\d)(?:[T ](\d\d):(\d\d)(?::(\d\d(?:[.,]\d+)?))? ?(Z|UTC|([+-])(\d\d)(?::?(\d\d))?)?)?$/i;
+const DAYS_IN_MONTH = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
+
+/** A parsed time. */
+export interface IsoTime {
+  /** Milliseconds since the epoch, possibly with a fraction. */
+  readonly timeMs: number;
+  /** False if the text has no time zone. The time is then in UTC. */
+  readonly hasZone: boolean;
+}
+
+/**
+ * Parses a date with an optional time and zone, such as "2026-01-31T08:30:00+01:00".
+ * Returns undefined for other text, and for a date or time that does not exist.
+ */
+export function parseIsoTime(text: string): IsoTime | undefined {
+  const match = ISO_TIME.exec(text);
+  if (match === null) return undefined;
+  const field = (index: number) => Number(match[index]?.replace(",", ".") ?? 0);
+  const [year, month, day] = [field(1), field(2), field(3)];
+  const [hour, minute, second] = [field(4), field(5), field(6)];
+  const [zoneHours, zoneMinutes] = [field(9), field(10)];
+  const isValid = day >= 1 && day <= daysInMonth(year, month) && hour < 24 &&
+    minute < 60 && second < 61 && zoneHours < 24 && zoneMinutes < 60;
+  if (!isValid) return undefined;
+  let days = daysBeforeYear(year) - daysBeforeYear(1970) + day - 1;
+  for (let past = 1; past < month; past++) days += daysInMonth(year, past);
+  const zone = (match[8] === "-" ? -1 : 1) * (zoneHours * 60 + zoneMinutes);
+  const minutes = (days * 24 + hour) * 60 + minute - zone;
+  return {
+    timeMs: minutes * 60_000 + Math.round(second * 1e6) / 1e3,
+    hasZone: match[7] !== undefined,
+  };
+}
+
+/** Returns 0 for a month that does not exist. */
+function daysInMonth(year: number, month: number): number {
+  const isLeap = daysBeforeYear(year + 1) - daysBeforeYear(year) === 366;
+  return month === 2 && isLeap ? 29 : DAYS_IN_MONTH[month - 1] ?? 0;
+}
+
+function daysBeforeYear(year: number): number {
+  const past = year - 1;
+  return past * 365 + Math.floor(past / 4) - Math.floor(past / 100) +
+    Math.floor(past / 400);
+}

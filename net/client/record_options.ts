@@ -1,0 +1,79 @@
+/** The options of `produce` and `send` that apply to every record of a batch. */
+import {
+  type Bytes,
+  bytes,
+  type Checks,
+  kindOf,
+  optional,
+  refusal,
+} from "../../core/arguments.ts";
+import type { Clock } from "../../core/env.ts";
+import { withNotBefore } from "../../core/log/job_headers.ts";
+import type { NewRecord, RecordHeader } from "../../core/log/record.ts";
+import {
+  type HeaderFields,
+  type HeaderMap,
+  headersOf,
+} from "../../core/log/record_input.ts";
+
+/** Options for every record of a batch. */
+export interface RecordOptions {
+  /** The key of the records that have none. */
+  readonly key?: Bytes;
+  /** Headers to add, unless a record has its own header of the same name. */
+  readonly headers?: readonly HeaderFields[] | HeaderMap;
+  /**
+   * The time until workers of a queue may get the records, by this machine's clock.
+   * It replaces their `proglog-not-before` header. Other readers get the records at
+   * once. A negative delay is the same as 0.
+   */
+  readonly delayMs?: number;
+}
+
+/** @internal */
+export const RECORD_OPTIONS = {
+  key: optional(bytes),
+  headers: optional(headersOf),
+  delayMs: optional(finiteMilliseconds),
+} satisfies Checks<RecordOptions>;
+
+/** @internal `RecordOptions` after validation. */
+export interface CheckedRecordOptions {
+  readonly key: Uint8Array | undefined;
+  readonly headers: readonly RecordHeader[] | undefined;
+  readonly delayMs: number | undefined;
+}
+
+/** @internal Returns a copy of a record with options applied. */
+export type RecordTransform = (record: NewRecord) => NewRecord;
+
+/** @internal Returns the transform for `options`, or undefined if none is set. */
+export function recordTransform(
+  { key, headers, delayMs }: CheckedRecordOptions,
+  clock: Clock,
+): RecordTransform | undefined {
+  if ((key ?? headers ?? delayMs) === undefined) return undefined;
+  const nowMs = clock.wallMs();
+  return (record) => {
+    const own = record.headers ?? [];
+    const added = (headers ?? []).filter(({ name }) =>
+      !own.some((header) => header.name === name)
+    );
+    const merged = [...own, ...added];
+    return {
+      ...record,
+      ...(key !== undefined && !record.key?.length && { key }),
+      headers: delayMs === undefined
+        ? merged
+        : withNotBefore(merged, nowMs + Math.max(delayMs, 0)),
+    };
+  };
+}
+
+function finiteMilliseconds(value: unknown, name: string): number {
+  if (typeof value === "number" && Number.isFinite(value)) return value;
+  throw refusal(name, {
+    came: typeof value === "number" ? `${value}` : kindOf(value),
+    expected: "a finite number of milliseconds",
+  });
+}

@@ -13,6 +13,10 @@ import {
   type BackupLog,
   inspectBackup,
 } from "../net/backup/read_backup.ts";
+import {
+  type BackupDisk,
+  checkBackupPrefix,
+} from "../net/backup/backup_file.ts";
 import { Pace } from "../net/backup/pace.ts";
 import {
   type BackupOptions,
@@ -24,12 +28,8 @@ import { createClock, createScheduler } from "../net/os/clock.ts";
 import { createDisk } from "../net/os/disk.ts";
 import { copyPermissions } from "../net/os/files.ts";
 import { resolveTarget } from "../net/os/replacement.ts";
-import {
-  isTerminal,
-  outputWidth,
-  withInputFile,
-  writeStream,
-} from "../net/os/terminal.ts";
+import { openSeekable } from "../net/os/seekable_input.ts";
+import { isTerminal, outputWidth, writeStream } from "../net/os/terminal.ts";
 import { ProglogError } from "../core/errors.ts";
 import { withClient } from "./connection.ts";
 import {
@@ -86,11 +86,11 @@ function declareTake() {
       ),
     )
     .addOption(
-      listOption(
+      typedOption(listOption(
         "--log <pattern>",
-        "only logs with such names; * stands for anything",
+        "back up only the logs that match; * matches any text",
         (text) => ({ ok: true, value: text }),
-      ),
+      )),
     )
     .addOption(
       valueOption(
@@ -118,7 +118,7 @@ async function take(path: string, _: unknown, own: TakeCommand): Promise<void> {
     const summary = await withClient(options, (client) => {
       const backup: BackupOptions = {
         client,
-        isWanted: matcherOf(patterns),
+        patterns,
         pace: new Pace(pace),
         nowMs: clock.wallMs(),
         onBegin: (count) => progress = new Progress("records", count),
@@ -167,22 +167,30 @@ function report(path: string, summary: BackupSummary, isJson: boolean): void {
   }
 }
 
-/** The file of a backup, which may come from standard input. */
-export function withBackupFile<T>(
-  path: string,
-  use: (path: string) => Promise<T>,
-): Promise<T> {
-  return path === STANDARD ? withInputFile(use) : use(path);
+/** An open backup: `disk.open(path)` returns its content any number of times. */
+export interface BackupInput extends Disposable {
+  readonly disk: BackupDisk;
+  /** The backup's name in messages. */
+  readonly path: string;
 }
 
-/** Whether one of the patterns has a name. Pure. */
-function matcherOf(
-  patterns: readonly string[],
-): (name: string) => boolean {
-  const expressions = patterns.map((pattern) =>
-    new RegExp(`^${pattern.split("*").map(RegExp.escape).join(".*")}$`)
-  );
-  return (name) => expressions.some((expression) => expression.test(name));
+/** Opens a backup in a file, a pipe or standard input ("-"). It may be gzipped. */
+export async function openBackup(argument: string): Promise<BackupInput> {
+  const path = argument === STANDARD ? "on standard input" : argument;
+  const input = await openSeekable(argument, {
+    name: `the backup ${path}`,
+    checkPrefix: (prefix) => checkBackupPrefix(prefix, path),
+  });
+  const file = {
+    size: () => input.size(),
+    readAt: input.readAt.bind(input),
+    close: () => undefined,
+  };
+  return {
+    path,
+    disk: { open: () => file },
+    [Symbol.dispose]: () => input[Symbol.dispose](),
+  };
 }
 
 function summaryJson(path: string, summary: BackupSummary) {
@@ -221,10 +229,8 @@ function verifyCommand(): AnyCommand {
     .argument("<file>", "a file of `proglog backup`; - is standard input")
     .option("--json", "print JSON", false)
     .action(async (path: string, { json }) => {
-      const contents = await withBackupFile(
-        path,
-        (file) => inspectBackup(createDisk(), file),
-      );
+      using backup = await openBackup(path);
+      const contents = await inspectBackup(backup.disk, backup.path);
       if (json) printJson(contentsJson(contents));
       else for (const line of contentsInWords(contents)) printNames(line);
     });

@@ -52,6 +52,8 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
   directory: "Name a file, or pass several with `cat FILE... |`",
   gossip_key:
     "Create it with `proglog certs init` or copy it from another node; --gossip-key-file none turns encryption of gossip off",
+  gzip: "Use another copy of the file: this one is damaged or incomplete",
+  input_file: "Check the path and its permissions",
   join:
     "Check that --join has gossip addresses, and that all nodes have the same gossip.key",
   join_certificate:
@@ -74,6 +76,7 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "Convert the data with `proglog log upgrade DIR`; the old files stay",
   majority:
     "Start their agents unchanged: they are a majority, and the others join them",
+  no_match: "List the logs with `proglog logs`",
   no_text:
     "To append its bytes unchanged, use --file, or add --delimiter '\\n'",
   no_leader:
@@ -82,6 +85,8 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "Check that the port is that for clients (8400 by default), not that of gossip; for agents that run with --insecure, add it here too",
   no_quorum:
     "Start them or repair their network; --consistency local reads what this node has",
+  not_a_backup:
+    "Name a file that `proglog backup` wrote, uncompressed or compressed with gzip",
   not_confirmed: "Answer y to do it, or add --yes",
   other_version:
     "Use the same version as the agents; `proglog --version` prints the version of this program",
@@ -103,6 +108,8 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "Check that the agent runs and that no firewall blocks its port, or raise --timeout",
   state_missing:
     "Put the file back, or move the directory away and start with an empty one and --join",
+  temporary_file:
+    "Set TMPDIR to a directory with enough space, or name an uncompressed file",
   too_old: "Install that version and try again; the data is intact",
   unknown_log:
     "List all with `proglog logs`, or create it with `proglog logs create NAME`",

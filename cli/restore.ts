@@ -12,8 +12,7 @@ import {
 } from "../net/backup/read_backup.ts";
 import { checkTarget, restoreBackup } from "../net/backup/restore_backup.ts";
 import { checkNames, restoreLogs } from "../net/backup/restore_logs.ts";
-import { createDisk } from "../net/os/disk.ts";
-import { contentsInWords, withBackupFile } from "./backup.ts";
+import { type BackupInput, contentsInWords, openBackup } from "./backup.ts";
 import { withClient } from "./connection.ts";
 import {
   addClientOptions,
@@ -57,30 +56,29 @@ function declareRestore() {
     .option("--dry-run", "check the file and the cluster, and change nothing");
 }
 
-interface Restoring {
-  readonly path: string;
+interface Restoring extends Pick<BackupInput, "disk" | "path"> {
   readonly contents: BackupContents;
   readonly isDry: boolean;
 }
 
 async function restore(
-  path: string,
+  file: string,
   _: unknown,
   own: RestoreCommand,
 ): Promise<void> {
   const options = clientOptionsOf(own);
   const { dryRun: isDry = false, log: names } = own.opts();
-  await withBackupFile(path, async (file) => {
-    const contents = await inspectBackup(createDisk(), file);
-    const restoring = { path: file, contents, isDry };
-    if (names === undefined) await restoreAll(options, restoring);
-    else await restoreSome(options, restoring, names);
-  });
+  using backup = await openBackup(file);
+  const { disk, path } = backup;
+  const contents = await inspectBackup(disk, path);
+  const restoring = { disk, path, contents, isDry };
+  if (names === undefined) await restoreAll(options, restoring);
+  else await restoreSome(options, restoring, names);
 }
 
 async function restoreAll(
   options: ClientOptions,
-  { path, contents, isDry }: Restoring,
+  { disk, path, contents, isDry }: Restoring,
 ): Promise<void> {
   const { head, logs } = contents;
   const recordCount = countOf(logs);
@@ -89,7 +87,6 @@ async function restoreAll(
     const target = await checkTarget(client, contents);
     if (target === "begun") printRemark("an earlier restore goes on");
     if (isDry) return;
-    const disk = createDisk();
     await withProgress(
       recordCount,
       (onRecords) => restoreBackup({ client, disk, path, contents, onRecords }),
@@ -111,7 +108,7 @@ async function restoreAll(
 
 async function restoreSome(
   options: ClientOptions,
-  { path, contents, isDry }: Restoring,
+  { disk, path, contents, isDry }: Restoring,
   names: readonly LogNames[],
 ): Promise<void> {
   const choices = names.map(({ from, to }) => {
@@ -123,7 +120,6 @@ async function restoreSome(
   await withClient(options, async (client) => {
     await checkNames({ client, contents }, choices);
     if (isDry) return;
-    const disk = createDisk();
     await withProgress(
       recordCount,
       (onRecords) =>

@@ -25,6 +25,14 @@ const CONTENT_BYTES_TARGET = 1024 * 1024;
 /** Written from its first byte to its last: a file, or a pipe. */
 export type BackupOutput = Pick<DiskFile, "writeAt">;
 
+/** The part of a `Disk` that reading a backup needs. */
+export interface BackupDisk {
+  open(
+    path: string,
+    mode: "existing",
+  ): Pick<DiskFile, "size" | "readAt" | "close">;
+}
+
 export class BackupWriter {
   readonly #file: BackupOutput;
   #position = 0;
@@ -75,9 +83,26 @@ export interface Block {
   readonly position: number;
 }
 
+/** Throws `corrupt` unless `prefix` is the start of a backup of any version. */
+export function checkBackupPrefix(prefix: Uint8Array, path: string): void {
+  // The last byte of the magic number is the version, which blocksIn checks.
+  const isBackup = [24, 16, 8].every((shift, index) =>
+    prefix[index] === ((BACKUP_MAGIC >>> shift) & 0xff)
+  );
+  if (isBackup) return;
+  const reason = prefix.length === 0
+    ? "it is empty"
+    : "it is not a proglog backup, or its first bytes are damaged";
+  throw new ProglogError(
+    "corrupt",
+    `Cannot use the backup ${path}: ${reason}`,
+    { details: { file: path, position: 0, kind: "not_a_backup" } },
+  );
+}
+
 /** All blocks in order, each checked. Throws `corrupt` with file and position. */
 export async function* blocksIn(
-  file: DiskFile,
+  file: Pick<DiskFile, "size" | "readAt">,
   path: string,
 ): AsyncGenerator<Block, void, undefined> {
   const sizeBytes = file.size();

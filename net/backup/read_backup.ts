@@ -13,11 +13,15 @@ import {
 } from "../../core/cluster/backup_codec.ts";
 import type { LogState } from "../../core/cluster/logs.ts";
 import { Sections } from "../../core/cluster/sections.ts";
-import type { Disk } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
 import { checkRecords } from "../../core/log/record_walk.ts";
-import { type Block, blocksIn, damaged } from "./backup_file.ts";
+import {
+  type BackupDisk,
+  type Block,
+  blocksIn,
+  damaged,
+} from "./backup_file.ts";
 
 /** A log as the backup has it. */
 export interface BackupLog extends LogState {
@@ -41,7 +45,7 @@ interface Found {
 
 /** All of it. Throws `corrupt` with the file and the position of the damage. */
 export async function inspectBackup(
-  disk: Disk,
+  disk: BackupDisk,
   path: string,
 ): Promise<BackupContents> {
   const file = disk.open(path, "existing");
@@ -65,7 +69,7 @@ export async function inspectBackup(
 
 /** The records alone, of a backup that was inspected. */
 export async function* recordsIn(
-  disk: Disk,
+  disk: BackupDisk,
   path: string,
 ): AsyncGenerator<RecordsOfLog, void, undefined> {
   const file = disk.open(path, "existing");

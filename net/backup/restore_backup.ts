@@ -8,10 +8,10 @@ import { endOf, type RecordsOfLog } from "../../core/cluster/backup_codec.ts";
 import { checkRaise } from "../../core/cluster/feature_levels.ts";
 import type { Restored } from "../../core/cluster/restored.ts";
 import { Sections } from "../../core/cluster/sections.ts";
-import type { Disk } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
 import type { ProglogClient } from "../client/mod.ts";
+import type { BackupDisk } from "./backup_file.ts";
 import { type BackupContents, recordsIn } from "./read_backup.ts";
 
 /** Logs that are written to at once: many small ones share their syncs. */
@@ -19,7 +19,7 @@ const LOGS_AT_ONCE_MAX = 32;
 
 export interface RestoreOptions {
   readonly client: ProglogClient;
-  readonly disk: Disk;
+  readonly disk: BackupDisk;
   readonly path: string;
   readonly contents: BackupContents;
   readonly onRecords: (count: number) => void;

@@ -4,12 +4,12 @@
  * continues, as a copy does (net/copy).
  */
 import { endOf, type RecordsOfLog } from "../../core/cluster/backup_codec.ts";
-import type { Disk } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
 import { skipRecords } from "../../core/log/record_walk.ts";
 import type { ConsumeBatch, LogInfo, ProglogClient } from "../client/mod.ts";
 import { CopyTarget, isPlaceLabel, placeLabelOf } from "../copy/copy_target.ts";
+import type { BackupDisk } from "./backup_file.ts";
 import {
   type BackupContents,
   type BackupLog,
@@ -24,7 +24,7 @@ export interface LogChoice {
 
 export interface RestoreLogsOptions {
   readonly client: ProglogClient;
-  readonly disk: Disk;
+  readonly disk: BackupDisk;
   readonly path: string;
   readonly contents: BackupContents;
   readonly choices: readonly LogChoice[];
@@ -38,7 +38,15 @@ export async function checkNames(
   { client, contents }: Target,
   choices: readonly LogChoice[],
 ): Promise<void> {
+  const names = new Set<string>();
   for (const { log, name } of choices) {
+    if (names.has(name)) {
+      throw new ProglogError(
+        "invalid_argument",
+        `Cannot restore two logs under the same name "${name}"`,
+      );
+    }
+    names.add(name);
     const existing = await find(client, name);
     const label = placeLabelOf(sourceOf(contents, log));
     if (existing === undefined || label in existing.labels) continue;
@@ -52,15 +60,17 @@ export async function checkNames(
 
 export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
   const { client, disk, path, contents, choices, onRecords } = options;
-  const targets = new Map<LogId, CopyTarget>();
+  // One log of the backup may be restored under several names.
+  const targets = new Map<LogId, CopyTarget[]>();
   for (const choice of choices) {
-    targets.set(choice.log.id, await open(options, choice));
+    const others = targets.get(choice.log.id) ?? [];
+    targets.set(choice.log.id, [...others, await open(options, choice)]);
   }
   for await (const batch of recordsIn(disk, path)) {
-    const target = targets.get(batch.logId);
-    if (target === undefined) continue;
-    if (endOf(batch) > target.next) await target.append(appendsOf(batch));
-    onRecords(endOf(batch) - batch.baseOffset);
+    for (const target of targets.get(batch.logId) ?? []) {
+      if (endOf(batch) > target.next) await target.append(appendsOf(batch));
+      onRecords(endOf(batch) - batch.baseOffset);
+    }
   }
   for (const choice of choices) {
     await restoreCursors(options, choice);

@@ -26,7 +26,8 @@ const PART_BYTES = 1024 * 1024;
 
 export interface BackupOptions {
   readonly client: ProglogClient;
-  readonly isWanted: (logName: string) => boolean;
+  /** Selects logs by name; `*` matches any text. Each pattern must match a log. */
+  readonly patterns: readonly string[];
   readonly pace: Pace;
   readonly nowMs: number;
   /** How many records there will be, before the first of them. */
@@ -92,7 +93,7 @@ export async function writeBackup(
   const { client, nowMs: createdMs } = options;
   const state = await client.backups.state();
   const { clusterId, index } = state;
-  const { sections, logs } = wantedOf(state, options.isWanted);
+  const { sections, logs } = wantedOf(state, options.patterns);
   const backupId = `${clusterId}-${index}-${createdMs}`;
   const head = { backupId, clusterId, index, createdMs, version: VERSION };
   await writer.block("head", encodeHead(head));
@@ -115,7 +116,7 @@ export async function writeBackup(
 
 function wantedOf(
   { parts }: ClusterState,
-  isWanted: (logName: string) => boolean,
+  patterns: readonly string[],
 ): { readonly sections: Sections; readonly logs: readonly LogState[] } {
   const sections = new Sections({});
   sections.reset(concatBytes(parts));
@@ -126,15 +127,32 @@ function wantedOf(
       { details: { kind: "restore" } },
     );
   }
-  const logs = [...sections.logs.ids()].flatMap((id) =>
+  const all = [...sections.logs.ids()].flatMap((id) =>
     sections.logs.get(id) ?? []
-  ).filter(({ name }) => isWanted(name));
-  if (logs.length === 0) {
-    throw new ProglogError("not_found", "No log has a name like that");
-  }
+  );
+  const logs = selectLogs(all, patterns);
   const ids = new Set<LogId>(logs.map(({ id }) => id));
   sections.leave((id) => ids.has(id));
   return { sections, logs };
+}
+
+/** Returns the logs that match a pattern. Throws `not_found` if a pattern matches none. */
+function selectLogs(
+  logs: readonly LogState[],
+  patterns: readonly string[],
+): LogState[] {
+  const selected = new Set(patterns.flatMap((pattern) => {
+    const source = pattern.split("*").map(RegExp.escape).join(".*");
+    const expression = new RegExp(`^${source}$`);
+    const matches = logs.filter(({ name }) => expression.test(name));
+    if (matches.length > 0) return matches;
+    throw new ProglogError(
+      "not_found",
+      `Cannot take the backup: no log matches "${pattern}"`,
+      { details: { kind: "no_match" } },
+    );
+  }));
+  return logs.filter((log) => selected.has(log));
 }
 
 async function writeRecords(

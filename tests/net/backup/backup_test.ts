@@ -47,7 +47,7 @@ function take(client: ProglogClient, path: string, log = "") {
     client,
     disk,
     path,
-    isWanted: (name) => name.startsWith(log),
+    patterns: [`${log}*`],
     pace: new Pace({ clock, scheduler, bytesPerSecond: Infinity }),
     nowMs: clock.wallMs(),
     onBegin: () => {},

@@ -5,6 +5,7 @@
  */
 import { join } from "node:path";
 import { buildProgram } from "../cli/main.ts";
+import { isTypedOption } from "../cli/options.ts";
 import { environmentNameOf } from "../cli/variables.ts";
 import { configDirectory } from "../net/auth/security_files.ts";
 import { environment } from "../net/os/process.ts";
@@ -91,7 +92,7 @@ function section(title: string, options: readonly Option[]): string {
     `\`${option.flags}\``,
     option.description,
     defaultOf(option),
-    `\`${environmentNameOf(option)}\``,
+    isTypedOption(option) ? "" : `\`${environmentNameOf(option)}\``,
   ]);
   const table = alignedTable([
     ["flag", "meaning", "default", "environment"],

@@ -12,14 +12,15 @@ import {
 } from "./commander.ts";
 import { formatEndpoint } from "../core/address.ts";
 import { ProglogError } from "../core/errors.ts";
-import { copyLog, type CopyPlace } from "../net/copy/copy_log.ts";
+import { nearest } from "../core/nearest.ts";
+import { copyLog, type CopyOptions } from "../net/copy/copy_log.ts";
+import { copyMatching } from "../net/copy/copy_matching.ts";
 import type { ProglogClient } from "../net/client/mod.ts";
 import { createClock, createScheduler } from "../net/os/clock.ts";
 import { environment, onSignal } from "../net/os/process.ts";
 import { withClient } from "./connection.ts";
 import { parseFrom } from "./consume.ts";
 import { useLocalAgent } from "./local_agent.ts";
-import { copyMatching } from "./copy_matching.ts";
 import { applySettings, configFileOf, optionNamesOf } from "./settings.ts";
 import { parseHostPort } from "./units.ts";
 import {
@@ -33,7 +34,6 @@ import {
 } from "./options.ts";
 import { printJson, printNames, printRemark } from "./output.ts";
 import { Progress } from "./progress.ts";
-import { recordsText } from "./units.ts";
 
 export function copyCommand(): AnyCommand {
   return declareCopy().action((_, own) => copy(own));
@@ -85,6 +85,9 @@ async function copy(command: CopyCommand): Promise<void> {
   if (isOfMany && starCounts.some((count) => count !== 1)) {
     command.error("to copy many logs, --from and --to have one * each");
   }
+  [from, to].forEach((text, n) => {
+    if (named[n] === undefined) warnOfSimilarContext(command, text);
+  });
   const stop = new AbortController();
   const unlisten = onSignal(["SIGINT", "SIGTERM"], () => stop.abort());
   try {
@@ -92,12 +95,11 @@ async function copy(command: CopyCommand): Promise<void> {
       source.options,
       (reader) =>
         withClient(target.options, (writer) => {
-          const ends = {
+          return copyBetween(command, {
             source: { ...source, client: reader },
             target: { ...target, client: writer },
             signal: stop.signal,
-          };
-          return isOfMany ? copyMany(command, ends) : copyOne(command, ends);
+          });
         }),
     );
     if (command.opts().json) printJson(report.json);
@@ -120,101 +122,103 @@ interface Ends {
   readonly signal: AbortSignal;
 }
 
-async function copyMany(command: CopyCommand, ends: Ends): Promise<Report> {
+/** The options that a single copy and a copy by pattern share. */
+type CommonOptions = Omit<CopyOptions, "source" | "target" | "onBegin">;
+
+/** The minimum time between two messages about an outage. */
+const RETRY_MESSAGE_INTERVAL_MS = 60_000;
+
+async function copyBetween(command: CopyCommand, ends: Ends): Promise<Report> {
   const { source, target, signal } = ends;
-  const { from, to, offset, follow } = command.opts();
-  // Their first answers say which clusters they are.
+  const { from, to, follow } = command.opts();
+  // This also makes a wrong address an error, which a mirror would retry forever.
   await source.client.servers();
   await target.client.servers();
-  const progress = new Progress("records");
-  let copied = 0;
-  try {
-    const logs = await copyMatching({
-      source,
-      target,
-      start: offset,
-      follow,
-      signal,
-      clock: createClock(),
-      scheduler: createScheduler(),
-      onCopied: (records, bytes) => {
-        copied += records;
-        progress.add(records, bytes);
-      },
-    });
-    const json = {
-      copied,
-      logs: logs.map(({ next, ...names }) => ({ ...names, next_offset: next })),
-    };
-    const text = logs.length === 0
-      ? `No log matches ${from}`
-      : copied > 0
-      ? `Copied ${progress.summary} of ${logs.length} logs`
-      : `Nothing new: ${to} has all of ${from}, ${logs.length} logs`;
-    return { json, text };
-  } finally {
-    progress.stop();
-  }
-}
-
-async function copyOne(command: CopyCommand, ends: Ends): Promise<Report> {
-  const { source, target, signal } = ends;
-  const { from, to, offset, follow } = command.opts();
-  await refuseItself(source, target);
+  refuseItself(source, target);
+  const clock = createClock();
   let progress = new Progress("records");
-  let count = 0;
+  let copied = 0;
+  let quietUntilMs = 0;
+  const common: CommonOptions = {
+    start: startOf(command),
+    follow,
+    signal,
+    clock,
+    scheduler: createScheduler(),
+    onWarning: printRemark,
+    onRetry: ({ message }) => {
+      if (clock.monotonicMs() < quietUntilMs) return;
+      quietUntilMs = clock.monotonicMs() + RETRY_MESSAGE_INTERVAL_MS;
+      printRemark(`${message}. Retrying until the cluster is available`);
+    },
+    onCopied: (records, bytes) => {
+      copied += records;
+      progress.add(records, bytes);
+    },
+  };
+  const where = `; the target is ${target.log} at ${
+    target.options.addrs.join(", ")
+  }`;
   try {
+    if (source.log.includes("*")) {
+      const results = await copyMatching({ ...common, source, target });
+      const logs = results.map(({ next, ...names }) => ({
+        ...names,
+        next_offset: next,
+      }));
+      const text = copied > 0
+        ? `Copied ${progress.summary} of ${logs.length} logs`
+        : `Nothing new: ${to} has all of ${from}, ${logs.length} logs`;
+      return { json: { copied, logs }, text: text + where };
+    }
     const next = await copyLog({
+      ...common,
       source: { ...source, clusterId: () => source.client.clusterId },
       target,
-      start: offset,
-      follow,
-      signal,
-      clock: createClock(),
-      scheduler: createScheduler(),
-      onBegin: (place) => {
-        sayBegin(command, place);
+      onBegin: ({ next, end }) => {
+        if (next > 0 && next < end) {
+          printRemark(`${to} gets ${from} from offset ${next} on`);
+        }
         progress.stop();
-        const left = place.end - place.next;
-        progress = follow
-          ? new Progress("records")
-          : new Progress("records", left);
-      },
-      onCopied: (records, bytes) => {
-        count += records;
-        progress.add(records, bytes);
+        progress = new Progress("records", follow ? undefined : end - next);
       },
     });
-    return {
-      json: { copied: count, next_offset: next },
-      text: count > 0
-        ? `Copied ${progress.summary}, up to offset ${next - 1}`
-        : `Nothing new: ${to} has all of ${from}`,
-    };
+    const text = copied > 0
+      ? `Copied ${progress.summary}, up to offset ${next - 1}`
+      : `Nothing new: ${to} has all of ${from}`;
+    return { json: { copied, next_offset: next }, text: text + where };
   } finally {
     progress.stop();
   }
 }
 
-function sayBegin(command: CopyCommand, place: CopyPlace): void {
-  const { next, end, lostCount } = place;
-  const { from, to } = command.opts();
-  if (lostCount > 0) {
-    printRemark(
-      `retention deleted ${
-        recordsText(lostCount)
-      } of ${from} before they were copied`,
-    );
+/** Returns the value of --offset, or undefined if it is not set. */
+function startOf(command: CopyCommand): CopyOptions["start"] {
+  const source = optionSource(command, "offset");
+  if (source === "default") return undefined;
+  if (source !== "cli") {
+    const origin = source === "env"
+      ? "PROGLOG_OFFSET"
+      : "the config key offset";
+    printRemark(`${origin} sets where a new copy begins`);
   }
-  if (next > 0 && next < end) {
-    printRemark(`${to} gets ${from} from offset ${next} on`);
-  }
+  return command.opts().offset;
 }
 
-async function refuseItself(from: Connected, to: Connected): Promise<void> {
+/** Warns if a local log name looks like a misspelled CONTEXT/LOG. */
+function warnOfSimilarContext(command: CopyCommand, log: string): void {
+  const [first = "", ...rest] = log.split("/");
+  const contexts = configFileOf(command, environment)?.contexts.keys() ?? [];
+  const similar = rest.length > 0 ? nearest(first, contexts) : undefined;
+  if (similar === undefined) return;
+  const addrs = command.opts().addr.map(formatEndpoint).join(", ");
+  printRemark(
+    `"${first}" is not a context (did you mean "${similar}"?), so ${log} is a log at ${addrs}`,
+  );
+}
+
+function refuseItself(from: Connected, to: Connected): void {
   if (from.log !== to.log) return;
-  await from.client.servers();
-  await to.client.servers();
   if (from.client.clusterId !== to.client.clusterId) return;
   throw new ProglogError(
     "invalid_argument",

@@ -34,6 +34,12 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
   config: "Correct the file, or name another with --config-file",
   copy:
     "`proglog logs describe` shows the positions of copies; `proglog logs set LOG --label NAME=` deletes one, and the next copy starts from the beginning",
+  copy_cluster:
+    "If the cluster was restored from a backup, run the command again: it resumes the copy",
+  copy_diverged:
+    "Copy into a new log, or add --offset with the first source offset that the target lacks",
+  copy_log_gone:
+    "After a rename, run the command with the new name to resume; after a deletion, it starts a new copy",
   deleted_cursor: "List them with `proglog logs` and `proglog cursors`",
   dev:
     "Stop the process that uses these ports or this directory, or choose others with --base-port and --dir",

@@ -4,11 +4,18 @@
  * continues, as a copy does (net/copy).
  */
 import { endOf, type RecordsOfLog } from "../../core/cluster/backup_codec.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
+import { ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
 import { skipRecords } from "../../core/log/record_walk.ts";
-import type { ConsumeBatch, LogInfo, ProglogClient } from "../client/mod.ts";
-import { CopyTarget, isPlaceLabel, placeLabelOf } from "../copy/copy_target.ts";
+import type { ConsumeBatch, ProglogClient } from "../client/mod.ts";
+import { findLog } from "../copy/copy_end.ts";
+import {
+  CopyTarget,
+  isPlaceLabel,
+  placeLabelOf,
+  positionsIn,
+} from "../copy/copy_target.ts";
+import { isOffsetLabel, streamLabels } from "../copy/stream_metadata.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import {
   type BackupContents,
@@ -47,14 +54,10 @@ export async function checkNames(
       );
     }
     names.add(name);
-    const existing = await find(client, name);
+    const existing = await findLog({ client, log: name });
     const label = placeLabelOf(sourceOf(contents, log));
     if (existing === undefined || label in existing.labels) continue;
-    throw new ProglogError(
-      "already_exists",
-      `Cannot restore log "${log.name}" as "${name}": the cluster has a log of this name`,
-      { details: { kind: "restored_log", log: name } },
-    );
+    throw nameTaken({ log, name });
   }
 }
 
@@ -86,19 +89,30 @@ async function open(
 ): Promise<CopyTarget> {
   const source = sourceOf(contents, log);
   const { retentionBytes = "default", retentionMs = "default" } = log;
-  const labels = [...log.labels].filter(([label]) => !isPlaceLabel(label));
-  if (await find(client, name) === undefined) {
-    await client.logs.create(name, {
-      retentionBytes,
-      retentionMs,
-      labels: {
-        ...Object.fromEntries(labels),
-        [placeLabelOf(source)]: `${log.firstOffset} 0`,
-      },
-    });
-  }
-  const first = () => Promise.resolve(log.firstOffset);
-  return await CopyTarget.open({ client, log: name }, { source, first });
+  const labels = [...log.labels].filter(([label]) =>
+    !isPlaceLabel(label) && !isOffsetLabel(label)
+  );
+  const end = { client, log: name };
+  const info = await findLog(end) ?? await client.logs.create(name, {
+    retentionBytes,
+    retentionMs,
+    labels: {
+      ...Object.fromEntries(labels),
+      ...streamLabels(Object.fromEntries(log.labels), log.firstOffset),
+      [placeLabelOf(source)]: `${log.firstOffset} 0`,
+    },
+  });
+  const position = positionsIn(info).find((found) => found.source === source);
+  if (position === undefined) throw nameTaken({ log, name });
+  return await CopyTarget.resume({ ...end, info }, position);
+}
+
+function nameTaken({ log, name }: LogChoice): ProglogError {
+  return new ProglogError(
+    "already_exists",
+    `Cannot restore log "${log.name}" as "${name}": the cluster has a log of this name`,
+    { details: { kind: "restored_log", log: name } },
+  );
 }
 
 async function restoreCursors(
@@ -118,18 +132,6 @@ async function restoreCursors(
 
 function sourceOf({ head }: BackupContents, { id }: BackupLog): string {
   return `${head.backupId}.${id}`;
-}
-
-async function find(
-  client: ProglogClient,
-  name: string,
-): Promise<LogInfo | undefined> {
-  try {
-    return await client.logs.describe(name);
-  } catch (error) {
-    if (isProglogError(error, "not_found")) return undefined;
-    throw error;
-  }
 }
 
 /** Records of one append time each. */

@@ -7,6 +7,7 @@ import { concatBytes } from "../../core/bytes.ts";
 import { encodeRecords, type NewRecord } from "../../core/log/record.ts";
 import { decodeRecord, RecordCursor } from "../../core/log/record_walk.ts";
 import type { ConsumeBatch, EncodedRecords } from "../client/mod.ts";
+import { shiftStreamEnd } from "./stream_metadata.ts";
 
 /** How far a copy is. */
 export interface CopyMark {
@@ -19,14 +20,27 @@ export interface CopyMark {
 const MARK_HEADER = "proglog-copied";
 const NO_BYTES = new Uint8Array(0);
 
-/** Records that have no time of their own get the one of their append. */
+/** The records to append to a target. */
+export interface CopiedRecords extends EncodedRecords {
+  /** The end offset of the target's stream, if one of the records closes it. */
+  readonly streamEnd: number | undefined;
+}
+
+/**
+ * Encodes batches for an append at `targetOffset`. A record without a timestamp gets
+ * its append time in the source.
+ */
 export function copiedRecords(
   batches: readonly ConsumeBatch[],
   mark: CopyMark,
-): EncodedRecords {
+  targetOffset: number,
+): CopiedRecords {
   const writer = new ByteWriter();
   const last = batches.at(-1);
+  const shift = targetOffset - (batches[0]?.baseOffset ?? 0);
   let count = 0;
+  let streamEnd: number | undefined;
+  const onStreamEnd = (end: number): void => void (streamEnd = end);
   for (const batch of batches) {
     const time = fieldsOf({ timestampMs: batch.appendTimeMs });
     const cursor = new RecordCursor(batch.records);
@@ -37,21 +51,33 @@ export function copiedRecords(
         cursor.timestampMs === 0 ? time : NO_BYTES,
         isLast ? fieldsOf({ headers: [headerOf(mark)] }) : NO_BYTES,
       ];
-      writeRecord(writer, withoutMarks(cursor), more);
+      writeRecord(writer, translateHeaders(cursor, shift, onStreamEnd), more);
     }
   }
-  return { records: writer.finish(), count };
+  return { records: writer.finish(), count, streamEnd };
 }
 
-/** Marks of other copies, or of who would mislead this one, say nothing of the target. */
-function withoutMarks(cursor: RecordCursor): RecordCursor {
+/**
+ * Adapts the headers that refer to offsets of the source: removes the positions of
+ * other copies, and adds `shift` to the end offset of a stream.
+ */
+function translateHeaders(
+  cursor: RecordCursor,
+  shift: number,
+  onStreamEnd: (end: number) => void,
+): RecordCursor {
   if (cursor.headerCount === 0) return cursor;
   const record = decodeRecord(cursor.bytes, cursor.start);
-  const headers = record.headers.filter(({ name }) => name !== MARK_HEADER);
-  if (headers.length === cursor.headerCount) return cursor;
-  const clean = new RecordCursor(encodeRecords([{ ...record, headers }]));
-  clean.next();
-  return clean;
+  const headers = record.headers.filter(({ name }) => name !== MARK_HEADER)
+    .map((header) => {
+      const shifted = shiftStreamEnd(header, shift);
+      if (shifted !== undefined) onStreamEnd(shifted.end);
+      return shifted?.header ?? header;
+    });
+  if (record.headers.every((header, n) => header === headers[n])) return cursor;
+  const changed = new RecordCursor(encodeRecords([{ ...record, headers }]));
+  changed.next();
+  return changed;
 }
 
 /**

@@ -1,92 +1,133 @@
 /**
- * The log that a copy is written to, which also has its place: the last record of
- * each batch says how far the copy is, and a label of the log where it began. Each
- * append names the offset where it expects to begin. So a copy that is killed goes
- * on where it was, and of two at once each record is appended by one.
+ * The target log of a copy, which also stores the copy's position: in a header of
+ * the last record of each batch, and from time to time in a label. Each append is
+ * conditional on the end offset. A killed copy therefore resumes exactly, and two
+ * concurrent copies append each record once.
  *
- * Invariant: of the source all below `#next` is in the target below `#end`, and
- * nothing else of it.
+ * Invariant: the target below `#endOffset` has the source's records below `#next`,
+ * and no later ones.
  */
 import { isProglogError, outcomeOf, ProglogError } from "../../core/errors.ts";
-import type { ConsumeBatch, LogInfo, ProglogClient } from "../client/mod.ts";
+import type { ConsumeBatch, LogInfo } from "../client/mod.ts";
 import { copiedRecords, markIn, unchangedRecords } from "./copied_records.ts";
+import { type CopyEnd, describeSameLog } from "./copy_end.ts";
+import { CLOSED_LABEL } from "./stream_metadata.ts";
 
-/** What a copy does with a cluster. */
-export type CopyClient =
-  & Pick<ProglogClient, "consume" | "produce">
-  & {
-    readonly logs: Pick<ProglogClient["logs"], "alter" | "create" | "describe">;
-  };
+export type { CopyClient, CopyEnd } from "./copy_end.ts";
 
-export interface CopyEnd {
-  readonly client: CopyClient;
-  readonly log: string;
+/** The position of a copy, as stored in a label of the target. */
+export interface CopyPosition {
+  /** Identifies the source log: "CLUSTER_ID.LOG_ID". */
+  readonly source: string;
+  /** The first source offset that is not copied. */
+  readonly next: number;
+  /** The end offset of the target at that time. */
+  readonly endOffset: number;
+  /** The creation time of the source log. Versions before 0.3.0 do not store it. */
+  readonly createdMs: number | undefined;
 }
+
+type DescribedTarget = CopyEnd & { readonly info: LogInfo };
 
 /** A search from the end reads 1 record, then in each step this many times more. */
 const STEP_GROWTH = 16;
-/** Appends in a row of which nobody knows what became of them. */
+/** The limit of consecutive appends with an unknown outcome. */
 const UNKNOWN_MAX = 3;
-/** Labels with this beginning are for who may write to the log. */
+/** The prefix of position labels. The permission to produce is enough to set them. */
 const LABEL = "copy.";
 
-/** The label that says how far the copy of a source is. */
+/** Returns the name of the label with the position of a source. */
 export function placeLabelOf(source: string): string {
   return `${LABEL}${source}`;
 }
 
-/** For labels that go with a log to another one, where no copy was at that place. */
+/** Reports whether a label holds the position of a copy. */
 export function isPlaceLabel(label: string): boolean {
   return label.startsWith(LABEL);
 }
 
+/** Returns the positions of all copies into a log. */
+export function positionsIn({ labels }: LogInfo): CopyPosition[] {
+  return Object.entries(labels).filter(([label]) => isPlaceLabel(label))
+    .map(([label, text]) => {
+      const [next = 0, endOffset = 0, createdMs] = text.split(" ").map(Number);
+      return { source: label.slice(LABEL.length), next, endOffset, createdMs };
+    });
+}
+
+/** Appends the records of one source to a log, each exactly once. */
 export class CopyTarget {
-  readonly #end: CopyEnd;
+  readonly #end: DescribedTarget;
   readonly #source: string;
+  readonly #createdMs: number | undefined;
   #endOffset: number;
   #next: number;
+  /** The value of the position label, if this object wrote it. */
+  #stored: string | undefined;
+  /** The end offset of the stream in the target, once its last record is copied. */
+  #streamEnd: number | undefined;
 
-  private constructor(
-    end: CopyEnd,
-    place: { source: string; endOffset: number; next: number },
-  ) {
+  private constructor(end: DescribedTarget, position: CopyPosition) {
     this.#end = end;
-    this.#source = place.source;
-    this.#endOffset = place.endOffset;
-    this.#next = place.next;
+    this.#source = position.source;
+    this.#createdMs = position.createdMs;
+    this.#endOffset = position.endOffset;
+    this.#next = position.next;
   }
 
-  /** Goes on where a copy of `source` was, or begins one at `first`. */
-  static async open(
-    end: CopyEnd,
-    { source, first }: {
-      readonly source: string;
-      readonly first: () => Promise<number>;
-    },
+  /** Starts a new copy at the end of the target, and stores its position. */
+  static async start(
+    end: DescribedTarget,
+    position: Omit<CopyPosition, "endOffset">,
   ): Promise<CopyTarget> {
-    const { lowestOffset, nextOffset, labels } = await logAt(end);
-    const label = labels[placeLabelOf(source)];
-    if (label === undefined) {
-      const place = { source, endOffset: nextOffset, next: await first() };
-      const target = new CopyTarget(end, place);
-      await target.note();
-      return target;
-    }
-    const [next = 0, endOffset = 0] = label.split(" ").map(Number);
-    const target = new CopyTarget(end, { source, endOffset, next });
-    const found = await target.#look();
-    if (found === "none" && lowestOffset > endOffset) {
-      throw lostPlace(end.log, placeLabelOf(source));
-    }
+    const endOffset = end.info.nextOffset;
+    const target = new CopyTarget(end, { ...position, endOffset });
+    await target.note();
     return target;
   }
 
-  /** Of the source: the first offset that is not there. */
+  /** Resumes a copy from a stored position and the records appended since. */
+  static async resume(
+    end: DescribedTarget,
+    position: CopyPosition,
+  ): Promise<CopyTarget> {
+    const target = new CopyTarget(end, position);
+    await target.refresh();
+    return target;
+  }
+
+  /** The first source offset that is not copied. */
   get next(): number {
     return this.#next;
   }
 
-  /** "moved": another copy was quicker, and `next` says how far it is. */
+  /** The last known end offset of the target. */
+  get endOffset(): number {
+    return this.#endOffset;
+  }
+
+  /** Describes the target. Throws `not_found` if it was deleted or renamed. */
+  describe(): Promise<LogInfo> {
+    const { id } = this.#end.info;
+    return describeSameLog(this.#end, { role: "target", id });
+  }
+
+  /**
+   * Reads the position from the target again. Throws `not_found` if records that
+   * may have contained it were deleted.
+   */
+  async refresh(): Promise<void> {
+    if (await this.#look() !== "lost") return;
+    throw lostPlace(this.#end.log, placeLabelOf(this.#source));
+  }
+
+  /** Moves the position past source records that no longer exist. */
+  async skipTo(next: number): Promise<void> {
+    this.#next = next;
+    await this.note();
+  }
+
+  /** Appends batches. Returns "moved" if a concurrent copy has advanced `next`. */
   async append(batches: readonly ConsumeBatch[]): Promise<"done" | "moved"> {
     const { client, log } = this.#end;
     const before = this.#next;
@@ -95,23 +136,22 @@ export class CopyTarget {
       ? before
       : last.baseOffset + last.count;
     const mark = { source: this.#source, nextOffset };
-    let records = copiedRecords(batches, mark);
     let isMarked = true;
     for (let unknownCount = 0;;) {
+      const expectNextOffset = this.#endOffset;
+      const copied = copiedRecords(batches, mark, expectNextOffset);
       try {
-        const expectNextOffset = this.#endOffset;
-        const accepted = await client.produce(records, {
-          log,
-          expectNextOffset,
-        });
+        const accepted = await client.produce(
+          isMarked ? copied : unchangedRecords(batches),
+          { log, expectNextOffset },
+        );
         this.#endOffset = accepted.offset + accepted.count;
         this.#next = nextOffset;
-        if (!isMarked) await this.note();
-        return "done";
+        this.#streamEnd ??= copied.streamEnd;
+        break;
       } catch (error) {
         if (!isProglogError(error)) throw error;
         if (isMarked && error.code === "too_large") {
-          records = unchangedRecords(batches);
           isMarked = false;
           continue;
         }
@@ -123,21 +163,33 @@ export class CopyTarget {
       if (this.#next === nextOffset) return "done";
       if (this.#next !== before) return "moved";
     }
+    if (!isMarked || this.#streamEnd !== undefined) await this.note();
+    return "done";
   }
 
-  /** The place outlives the records, which retention takes one day. */
+  /** Stores the position in its label, which outlives the records. */
   async note(): Promise<void> {
     const { client, log } = this.#end;
-    const place = `${this.#next} ${this.#endOffset}`;
+    const position = [this.#next, this.#endOffset, this.#createdMs ?? []]
+      .flat().join(" ");
+    if (position === this.#stored) return;
+    // The position must not end up on another log that has taken the name.
+    await this.describe();
+    const streamEnd = this.#streamEnd;
     await client.logs.alter(log, {
-      labels: { [placeLabelOf(this.#source)]: place },
+      labels: {
+        [placeLabelOf(this.#source)]: position,
+        ...(streamEnd !== undefined && { [CLOSED_LABEL]: `${streamEnd}` }),
+      },
     });
+    this.#stored = position;
+    this.#streamEnd = undefined;
   }
 
-  /** What came since `#endOffset`; mostly its last record says all. */
-  async #look(): Promise<"found" | "none"> {
-    const { client, log } = this.#end;
-    const { lowestOffset, nextOffset } = await client.logs.describe(log);
+  /** Searches the records after `#endOffset` for the position, newest first. */
+  async #look(): Promise<"found" | "none" | "lost"> {
+    const { lowestOffset, nextOffset } = await this.describe();
+    const isTrimmed = lowestOffset > this.#endOffset;
     const from = Math.max(this.#endOffset, lowestOffset);
     for (let count = 1;; count *= STEP_GROWTH) {
       const start = Math.max(from, nextOffset - count);
@@ -145,7 +197,8 @@ export class CopyTarget {
       if (next === undefined && start > from) continue;
       this.#endOffset = endOffset;
       this.#next = next ?? this.#next;
-      return next === undefined ? "none" : "found";
+      if (next !== undefined) return "found";
+      return isTrimmed ? "lost" : "none";
     }
   }
 
@@ -162,20 +215,10 @@ export class CopyTarget {
   }
 }
 
-/** Made where it is not there. */
-async function logAt({ client, log }: CopyEnd): Promise<LogInfo> {
-  try {
-    return await client.logs.describe(log);
-  } catch (error) {
-    if (!isProglogError(error, "not_found")) throw error;
-    return await client.logs.create(log);
-  }
-}
-
 function lostPlace(log: string, label: string): ProglogError {
   return new ProglogError(
     "not_found",
-    `Cannot find the place of the copy in ${log}: retention deleted the records that were copied last`,
+    `Cannot find the position of the copy in ${log}: the records that were copied last have been deleted`,
     { details: { kind: "copy", label } },
   );
 }

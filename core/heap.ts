@@ -1,0 +1,71 @@
+/** A binary min-heap whose items can be removed in O(log n). */
+
+/** An item of a `Heap`. It can be in one heap at a time. */
+export interface HeapItem {
+  /** Position in its heap; maintained by the heap. */
+  heapIndex: number;
+}
+
+export class Heap<T extends HeapItem> {
+  readonly #items: T[] = [];
+  readonly #isBefore: (a: T, b: T) => boolean;
+
+  constructor(isBefore: (a: T, b: T) => boolean) {
+    this.#isBefore = isBefore;
+  }
+
+  get size(): number {
+    return this.#items.length;
+  }
+
+  /** The smallest item; undefined if the heap is empty. */
+  get first(): T | undefined {
+    return this.#items[0];
+  }
+
+  add(item: T): void {
+    this.#siftUp(item, this.#items.length);
+  }
+
+  /** Removes an item, which must be in this heap. */
+  remove(item: T): void {
+    const last = this.#items.pop();
+    if (last === undefined || last === item) return;
+    this.#siftUp(last, item.heapIndex);
+    this.#siftDown(last);
+  }
+
+  #siftUp(item: T, from: number): void {
+    let at = from;
+    while (at > 0) {
+      const parentAt = (at - 1) >>> 1;
+      const parent = this.#items[parentAt];
+      if (parent === undefined || !this.#isBefore(item, parent)) break;
+      this.#put(parent, at);
+      at = parentAt;
+    }
+    this.#put(item, at);
+  }
+
+  #siftDown(item: T): void {
+    let at = item.heapIndex;
+    for (;;) {
+      const left = this.#items[2 * at + 1];
+      if (left === undefined) break;
+      const right = this.#items[2 * at + 2];
+      const child = right !== undefined && this.#isBefore(right, left)
+        ? right
+        : left;
+      if (!this.#isBefore(child, item)) break;
+      const childAt = child.heapIndex;
+      this.#put(child, at);
+      at = childAt;
+    }
+    this.#put(item, at);
+  }
+
+  #put(item: T, at: number): void {
+    this.#items[at] = item;
+    item.heapIndex = at;
+  }
+}

@@ -74,13 +74,19 @@ export const CURSORS_OF_CREATOR_MAX = 10_000;
 export const QUEUE_COUNT_MAX = 1_000;
 /** Of one queue, at one time. */
 export const QUEUE_WORKERS_MAX = 1_000;
+/** Maximum number of jobs that one worker runs at a time. */
+export const QUEUE_CAPACITY_MAX = 1_000;
+/** The default lease of a worker, and its bounds. */
+export const QUEUE_LEASE_DEFAULT_MS = 10_000;
+export const QUEUE_LEASE_MIN_MS = 1_000;
+export const QUEUE_LEASE_MAX_MS = 12 * 3_600_000;
 /**
- * Jobs of one queue that are in flight, wait for a worker, or for an earlier job of
- * their key. Later jobs wait.
+ * Maximum number of jobs of one queue that the leader tracks while they are delayed,
+ * wait for a retry or are blocked by their key. Later jobs wait.
  */
-export const QUEUE_OPEN_JOBS_MAX = 10_000;
-/** Jobs of one queue that wait for their time or another attempt. Later jobs wait. */
-export const QUEUE_DELAYED_JOBS_MAX = 100_000;
+export const QUEUE_WAITING_JOBS_MAX = 250_000;
+/** Maximum number of failed jobs of one queue whose reason is stored. */
+export const QUEUE_REASONS_MAX = 10_000;
 /** What a backup says of logs, cursors and producers; as many as may be are 40 MB. */
 export const RESTORED_STATE_BYTES_MAX = 128 * 1024 * 1024;
 

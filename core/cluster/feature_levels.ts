@@ -26,6 +26,7 @@ export interface Feature extends LevelVersion {
 export const FEATURES = {
   logs: { level: 1, version: "0.1.0", name: "logs" },
   queues: { level: 2, version: "0.2.0", name: "work queues", section: QUEUES },
+  jobHistory: { level: 3, version: "0.3.0", name: "the history of jobs" },
 } as const satisfies Readonly<Record<string, Feature>>;
 
 /** The highest level that this version supports. */

@@ -45,6 +45,27 @@ export class OffsetRuns {
     return run !== undefined && run.start <= offset ? run : undefined;
   }
 
+  /** The finished runs above the floor, in order. */
+  get runs(): readonly OffsetRun[] {
+    return this.#runs;
+  }
+
+  /** Returns the first offset from `from` on that is not finished. */
+  firstOpenFrom(from: number): number {
+    return this.runAt(from)?.end ?? Math.max(from, this.#floor);
+  }
+
+  /** Returns how many offsets below `end` are not finished. */
+  countOpenBelow(end: number): number {
+    if (end >= this.end) return end - this.#floor - this.#finishedAbove;
+    let count = Math.max(0, end - this.#floor);
+    for (const run of this.#runs) {
+      if (run.start >= end) break;
+      count -= Math.min(run.end, end) - run.start;
+    }
+    return count;
+  }
+
   /** Finished offsets may be added again. */
   add({ start, end }: OffsetRun): void {
     if (end <= this.#floor || end <= start) return;

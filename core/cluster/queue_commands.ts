@@ -7,6 +7,8 @@
  *               1 done   first offset | count
  *               2 retry  offset | attempts | due in ms since the epoch
  *               3 dead   offset | attempts | reason
+ *               4 retry  offset | attempts | due in ms | reason       level 3
+ *               5 deleted  first offset | count                       level 3
  *    3 buried   cursor | epoch | letter
  *    4 join     cursor | epoch | worker | lease in ms
  *    5 leave    cursor | epoch | worker
@@ -30,14 +32,22 @@ export interface QueueSettings {
   readonly isByKey: boolean;
 }
 
+/** What became of a job, or of `count` consecutive jobs. */
 export type Outcome =
-  | { readonly kind: "done"; readonly offset: number; readonly count: number }
+  | {
+    /** "deleted": the records were removed from the log before they were done. */
+    readonly kind: "done" | "deleted";
+    readonly offset: number;
+    readonly count: number;
+  }
   | {
     readonly kind: "retry";
     readonly offset: number;
     /** How often it has failed. */
     readonly attempts: number;
     readonly dueMs: number;
+    /** At most 255 bytes; empty if there is none. */
+    readonly reason: string;
   }
   | {
     readonly kind: "dead";
@@ -72,7 +82,7 @@ export type QueueCommand =
   | OfEpoch & { readonly kind: "leave"; readonly worker: string };
 
 const KINDS = ["open", "settle", "buried", "join", "leave"] as const;
-const OUTCOMES = ["done", "retry", "dead"] as const;
+const OUTCOMES = ["done", "retry", "dead", "explained", "deleted"] as const;
 
 export function encodeQueueCommand(command: QueueCommand): Uint8Array {
   const writer = new ByteWriter();
@@ -109,9 +119,21 @@ export function encodeQueueCommand(command: QueueCommand): Uint8Array {
   return writer.finish();
 }
 
-/** About how long an outcome is as bytes; never more. */
+/** Returns an upper bound of an outcome's encoded size. */
 export function outcomeBytesMax(outcome: Outcome): number {
-  return 24 + (outcome.kind === "dead" ? 3 * outcome.reason.length : 0);
+  return 24 + ("reason" in outcome ? 3 * outcome.reason.length : 0);
+}
+
+/** Reports whether an outcome needs the feature `jobHistory`. */
+export function isHistory(outcome: Outcome): boolean {
+  return outcome.kind === "deleted" ||
+    (outcome.kind === "retry" && outcome.reason !== "");
+}
+
+/** Returns the nearest outcome that version 0.2.0 can apply. */
+export function withoutHistory(outcome: Outcome): Outcome {
+  if (outcome.kind === "deleted") return { ...outcome, kind: "done" };
+  return outcome.kind === "retry" ? { ...outcome, reason: "" } : outcome;
 }
 
 /** Throws `corrupt`. */
@@ -125,6 +147,12 @@ export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
     : readChange(reader, kind, { ...ref, epoch: reader.varint() });
   reader.end();
   return command;
+}
+
+/** Returns the log of an `open` command without decoding others. Throws `corrupt`. */
+export function logOfOpenedQueue(bytes: Uint8Array): LogId | undefined {
+  const isOpen = KINDS[(bytes[0] ?? 0) - 1] === "open";
+  return isOpen ? decodeQueueCommand(bytes).logId : undefined;
 }
 
 function readOpening(reader: ByteReader) {
@@ -164,30 +192,27 @@ function readChange(
 }
 
 function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
-  writer.u8(OUTCOMES.indexOf(outcome.kind) + 1);
+  const isExplained = outcome.kind === "retry" && outcome.reason !== "";
+  writer.u8(OUTCOMES.indexOf(isExplained ? "explained" : outcome.kind) + 1);
   writer.varint(outcome.offset);
-  if (outcome.kind === "done") return writer.varint(outcome.count);
+  if ("count" in outcome) return writer.varint(outcome.count);
   writer.varint(outcome.attempts);
   if (outcome.kind === "retry") writer.varint(outcome.dueMs);
-  else writer.text(outcome.reason);
+  if (outcome.kind === "dead" || isExplained) writer.text(outcome.reason);
 }
 
 function readOutcome(reader: ByteReader): Outcome {
   const kind = OUTCOMES[reader.u8() - 1];
   if (kind === undefined) return reader.fail("an outcome is not known");
   const offset = reader.varint();
-  switch (kind) {
-    case "done":
-      return { kind, offset, count: reader.varint() };
-    case "retry": {
-      const attempts = reader.varint();
-      return { kind, offset, attempts, dueMs: reader.varint() };
-    }
-    case "dead": {
-      const attempts = reader.varint();
-      return { kind, offset, attempts, reason: reader.text() };
-    }
+  if (kind === "done" || kind === "deleted") {
+    return { kind, offset, count: reader.varint() };
   }
+  const attempts = reader.varint();
+  if (kind === "dead") return { kind, offset, attempts, reason: reader.text() };
+  const dueMs = reader.varint();
+  const reason = kind === "explained" ? reader.text() : "";
+  return { kind: "retry", offset, attempts, dueMs, reason };
 }
 
 function writeOptional(writer: ByteWriter, value: number | undefined): void {

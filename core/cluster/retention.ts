@@ -9,6 +9,8 @@ import { decodeCursorCommand } from "./cursor_commands.ts";
 import { CURSORS, type CursorState } from "./cursors.ts";
 import type { LogSettings } from "./log_settings.ts";
 import { logCommandIn, type LogState } from "./logs.ts";
+import { logOfOpenedQueue } from "./queue_commands.ts";
+import { QUEUES, type QueueState } from "./queues.ts";
 import type { Command } from "./replicated_state.ts";
 
 /** Infinity for no limit. */
@@ -48,20 +50,25 @@ export function recordBytes(log: LogState): number {
   return count === 0 ? 0 : log.sizeBytes / count;
 }
 
-/** Where a log is to begin now. */
+/**
+ * Returns where a log is to start now. The age limit spares open jobs. The size limit
+ * protects the disk, so it yields only to the hold of a cursor.
+ */
 export async function keptFrom(
   log: LogState,
-  { limits: { bytesMax, ageMaxMs }, nowMs, cursors, records }: {
+  { limits: { bytesMax, ageMaxMs }, nowMs, cursors, queues, records }: {
     readonly limits: RetentionLimits;
     readonly nowMs: number;
-    /** Of this log. */
+    /** The cursors and queues of this log. */
     readonly cursors: readonly CursorState[];
+    readonly queues: readonly QueueState[];
     readonly records: RecordSearch;
   },
 ): Promise<number> {
-  const byAge = ageMaxMs === Infinity
-    ? log.startOffset
-    : records.offsetAtTime(nowMs - ageMaxMs);
+  const byAge = ageMaxMs === Infinity ? log.startOffset : Math.min(
+    records.offsetAtTime(nowMs - ageMaxMs),
+    ...queues.map(({ finished }) => finished.firstOpenFrom(log.startOffset)),
+  );
   // The size in the state is an estimate: it only says whether to look.
   const bySize = log.sizeBytes <= bytesMax
     ? log.startOffset
@@ -77,13 +84,14 @@ export async function keptFrom(
 
 /**
  * Returns the log that a command may make keep more records: by a change of its
- * settings, or by a cursor that is put or reset.
+ * settings, by a cursor that is put or reset, or by a new queue.
  */
 export function logWithChangedLimits(encoded: Command): LogId | undefined {
   const logCommand = logCommandIn(encoded);
   if (logCommand?.kind === "alter") return logCommand.id;
-  if (encoded.section !== CURSORS) return undefined;
   try {
+    if (encoded.section === QUEUES) return logOfOpenedQueue(encoded.bytes);
+    if (encoded.section !== CURSORS) return undefined;
     const command = decodeCursorCommand(encoded.bytes);
     const mayHold = command.kind === "reset" ||
       (command.kind === "put" && (command.holdBytesMax ?? 0) > 0);

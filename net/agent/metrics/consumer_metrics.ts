@@ -89,14 +89,15 @@ const METRICS: readonly (Omit<Metric, "read"> & {
 function lagsOf({ clock, groups }: ConsumerSources): CursorLag[] {
   const { zero } = groups;
   if (!zero?.isLeader) return [];
-  const { cursors, logs, retention } = groups.group;
+  const { cursors, queues, logs, retention } = groups.group;
   const nowMs = clock.wallMs();
   return [...cursors.values()].slice(0, CURSORS_MAX).flatMap((cursor) => {
     const state = logs.get(cursor.logId);
     if (state === undefined) return [];
     try {
       const log = zero.log(cursor.logId);
-      const lag = lagOf({ cursor, state, log, retention, nowMs });
+      const queue = queues.get(cursor);
+      const lag = lagOf({ cursor, queue, state, log, retention, nowMs });
       const names = { log: state.name, cursor: cursor.name };
       return [{ ...lag, ...names, nextOffset: cursor.offset }];
     } catch (error) {
@@ -168,9 +169,28 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
   },
   {
     name: "proglog_queue_oldest_job_seconds",
-    help: "Age of the first job that is neither done nor dead; 0 without one.",
+    help: "Age of the oldest job that is due or has failed; 0 without one.",
     type: "gauge",
     read: ({ oldest }) => (oldest?.ageMs ?? 0) / 1_000,
+  },
+  {
+    name: "proglog_queue_delayed_jobs",
+    help: "Jobs that are not due yet, as far as the leader has read the log.",
+    type: "gauge",
+    read: ({ delayed }) => delayed,
+  },
+  {
+    name: "proglog_queue_deleted_jobs_total",
+    help: "Jobs that a trim or the size limit deleted before they were done.",
+    type: "counter",
+    read: ({ deleted }) => deleted,
+  },
+  {
+    name: "proglog_queue_at_limit",
+    help:
+      "1 if so many jobs are delayed, failed or blocked that later ones wait.",
+    type: "gauge",
+    read: ({ isAtLimit }) => Number(isAtLimit),
   },
 ];
 
@@ -179,13 +199,16 @@ function factsOf({ clock, groups, queues }: QueueSources): NamedFacts[] {
   if (!zero?.isLeader) return [];
   const { group } = groups;
   const nowMs = clock.wallMs();
+  // A queue without workers has its full figures from the next scrape on.
+  queues()?.scanAll();
   const shown = [...group.queues.values()].slice(0, QUEUES_MAX);
   return shown.flatMap((state) => {
     const name = group.logs.get(state.logId)?.name;
     if (name === undefined) return [];
     try {
       const log = zero.log(state.logId);
-      const facts = queueFactsOf({ state, log, queues: queues(), nowMs });
+      const queue = queues()?.get(state);
+      const facts = queueFactsOf({ state, log, queue, nowMs });
       return [{ ...facts, log: name, queue: state.name }];
     } catch (error) {
       // The oldest job is damaged: `status` says so.

@@ -6,6 +6,7 @@
 import type { CursorState } from "../../../core/cluster/cursors.ts";
 import { limitsOf, recordBytes } from "../../../core/cluster/retention.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
+import type { QueueState } from "../../../core/cluster/queues.ts";
 import { offset } from "../../../core/ids.ts";
 import { type Group, readOne, type ServedLog } from "../group.ts";
 
@@ -25,6 +26,8 @@ export interface LagFacts {
 
 export interface LagQuestion {
   readonly cursor: CursorState;
+  /** Its work queue, if it is one. */
+  readonly queue: QueueState | undefined;
   readonly state: LogState;
   readonly log: ServedLog;
   readonly retention: Group["retention"];
@@ -33,11 +36,13 @@ export interface LagQuestion {
 }
 
 export function lagOf(question: LagQuestion): LagFacts {
-  const { cursor, log, nowMs } = question;
+  const { cursor, queue, log, nowMs } = question;
   const { lowestOffset, nextOffset } = log;
   const from = offset(Math.max(cursor.offset, lowestOffset));
   const records = Math.max(0, nextOffset - from);
-  const lostRecords = from - cursor.offset;
+  const lostRecords = queue === undefined
+    ? from - cursor.offset
+    : queue.deletedCount + queue.finished.countOpenBelow(lowestOffset);
   if (records === 0) {
     const none = { records, bytes: 0, ms: 0, timeToLossMs: undefined };
     return { ...none, lostRecords };
@@ -56,11 +61,12 @@ export function lagOf(question: LagQuestion): LagFacts {
 
 /** By the average record: it may be a little sooner or later. */
 function timeToLoss(
-  { state, log, retention, nowMs }: LagQuestion,
+  { queue, state, log, retention, nowMs }: LagQuestion,
   unread: { readonly appendedMs: number; readonly bytes: number },
 ): number | undefined {
   const { ageMaxMs, bytesMax } = limitsOf(state, retention);
-  const byAgeMs = unread.appendedMs + ageMaxMs - nowMs;
+  // The age limit spares open jobs.
+  const byAgeMs = queue ? Infinity : unread.appendedMs + ageMaxMs - nowMs;
   const bytesLeft = Math.max(0, bytesMax - unread.bytes);
   const byBytesMs = bytesMax === Infinity
     ? Infinity

@@ -12,6 +12,9 @@ import {
   planForgetting,
   planMove,
 } from "../../../core/cluster/plan_records.ts";
+import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
+import { QUEUES, type QueueState } from "../../../core/cluster/queues.ts";
+import type { Command } from "../../../core/cluster/replicated_state.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { Methods, ServerCall } from "../../grpc/types.ts";
@@ -161,7 +164,15 @@ export class CursorWork {
     const { commits, leases, queues } = this.#node.consumers;
     commits.flush();
     const bytes = encodeCursorCommand(command);
-    await executed(this.#node.group, { section: CURSORS, bytes });
+    const { group } = this.#node;
+    const queue = command.kind === "reset"
+      ? group.queues.get(command)
+      : undefined;
+    // A reset ends the cursor's queue. The very next entry creates it again.
+    await Promise.all([
+      executed(group, { section: CURSORS, bytes }),
+      queue && executed(group, reopenCommand(queue)),
+    ]);
     leases.changed(command);
     queues.changed(command);
   }
@@ -191,10 +202,12 @@ export class CursorWork {
   describe(open: OpenLog, name: string) {
     const cursor = this.find(open, name);
     const { consumers, group } = this.#node;
-    const { finishedAbove = 0 } = group.queues.get(cursor)?.finished ?? {};
+    const queue = group.queues.get(cursor);
+    const { finishedAbove = 0 } = queue?.finished ?? {};
     const lag = lagOf({
       ...open,
       cursor,
+      queue,
       retention: group.retention,
       nowMs: consumers.clock.wallMs(),
     });
@@ -211,7 +224,19 @@ export class CursorWork {
   }
 }
 
-/** The jobs of a work queue are its workers'. */
+/** Returns the command that creates a queue with the same settings at its cursor. */
+function reopenCommand(queue: QueueState): Command {
+  const offset = queue.finished.floor;
+  const bytes = encodeQueueCommand({
+    ...queue,
+    kind: "open",
+    offset,
+    createdBy: "",
+  });
+  return { section: QUEUES, bytes };
+}
+
+/** Throws `conflict` if a cursor is a work queue. */
 export function checkNoQueue(
   { group }: Pick<Node, "group">,
   cursor: CursorRef,

@@ -212,9 +212,14 @@ class LogWork {
     return new ByteReader(answer, "the id of a log").varint() as LogId;
   }
 
-  change(command: LogCommand): Promise<Uint8Array> {
+  async change(command: LogCommand): Promise<Uint8Array> {
+    const { group, consumers } = this.#node;
     const bytes = encodeLogCommand(command);
-    return executed(this.#node.group, { section: LOGS, bytes });
+    const answer = await executed(group, { section: LOGS, bytes });
+    if (command.kind === "rename" || command.kind === "delete") {
+      consumers.queues.logChanged(command.id);
+    }
+    return answer;
   }
 
   describe(id: LogId) {

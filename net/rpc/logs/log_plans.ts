@@ -52,6 +52,7 @@ export async function planAlteration(
     limits: limitsOf(after, node.group.retention),
     nowMs,
     cursors: view.cursors,
+    queues: node.group.queues.ofLog(log.id),
     records,
   });
   return planStart(view, { change, startOffset });

@@ -26,7 +26,8 @@ export function deadLogOf(logName: string): string {
 export interface DeadLettersParts {
   readonly ref: CursorRef;
   readonly epoch: number;
-  readonly logName: string;
+  /** Returns the current name of the queue's log. */
+  readonly logName: () => string;
   readonly log: ServedLog;
   readonly logOf: (name: string) => ServedLog | undefined;
   readonly group: Group;
@@ -99,7 +100,7 @@ export class DeadLetters {
 
   async #deadLog(): Promise<ServedLog> {
     const { group, logName, logOf, ref } = this.#parts;
-    const name = deadLogOf(logName);
+    const name = deadLogOf(logName());
     const known = logOf(name);
     if (known !== undefined) return known;
     const createdBy = group.cursors.get(ref)?.createdBy ?? "";
@@ -129,7 +130,7 @@ export class DeadLetters {
       ...job,
       headers: [
         ...(job.headers ?? []),
-        header(DEAD_HEADERS.log, logName),
+        header(DEAD_HEADERS.log, logName()),
         header(DEAD_HEADERS.queue, ref.name),
         header(DEAD_HEADERS.offset, offset),
         header(DEAD_HEADERS.attempts, attempts),

@@ -1,14 +1,15 @@
-/** The work queues that this node serves while it leads: each from its first worker on. */
+/** The work queues that this node serves while it leads, each from its first use on. */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
 import type { Group, ServedLog } from "../group.ts";
 import { LeaderQueue } from "./leader_queue.ts";
 
 export interface LeaderQueuesOptions {
   readonly group: Group;
-  /** A log by its name. */
+  /** Finds a log by its name. */
   readonly log: (name: string) => ServedLog | undefined;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -17,48 +18,51 @@ export interface LeaderQueuesOptions {
 export class LeaderQueues {
   readonly #options: LeaderQueuesOptions;
   readonly #queues = new Map<string, LeaderQueue>();
-  #ledSinceMs: number | undefined;
+  /** Aborted when this node stops leading; undefined while it does not lead. */
+  #leading: AbortController | undefined;
+  /** When this node began to lead or last ended a queue, whose workers may hold jobs. */
+  #sinceMs = 0;
 
   constructor(options: LeaderQueuesOptions) {
     this.#options = options;
     this.leaderChanged();
   }
 
-  /** To be called whenever this node may lead, or lead no more. */
+  /** Must be called whenever this node may have started or stopped leading. */
   leaderChanged(): void {
     const { group, clock } = this.#options;
     if (!group.isLeader) {
-      this.#ledSinceMs = undefined;
       const message = "This agent does not lead any more: connect again";
       return this.#endAll(new ProglogError("not_leader", message));
     }
-    if (this.#ledSinceMs !== undefined) return;
-    this.#ledSinceMs = clock.monotonicMs();
+    if (this.#leading !== undefined) return;
+    this.#leading = new AbortController();
+    this.#sinceMs = clock.monotonicMs();
     for (const state of group.queues.values()) {
       if (state.dead.length > 0) this.open(state);
     }
   }
 
-  /** Undefined where nobody works on it now. */
+  /** Returns a queue if it is open. */
   get(ref: CursorRef): LeaderQueue | undefined {
     return this.#queues.get(keyOf(ref));
   }
 
+  /** Returns a queue, and opens it if necessary. Throws `not_found`. */
   open(state: QueueState): LeaderQueue {
     const { group, log: logOf, clock, scheduler } = this.#options;
     const key = keyOf(state);
     const known = this.#queues.get(key);
-    if (known?.epoch === state.epoch) return known;
+    if (known?.state === state) return known;
     known?.end(wasReset(state));
-    const logName = group.logs.get(state.logId)?.name ?? "";
-    const log = logOf(logName);
-    if (log === undefined) throw new ProglogError("not_found", "No such log");
+    const logName = (): string => group.logs.get(state.logId)?.name ?? "";
+    const log = logOf(logName());
+    if (log === undefined) throw logDeleted(state);
     const queue = new LeaderQueue({
-      ...{ group, log, logOf, logName, clock, scheduler },
-      ref: { logId: state.logId, name: state.name },
-      epoch: state.epoch,
-      ledSinceMs: this.#ledSinceMs ?? clock.monotonicMs(),
+      ...{ state, group, log, logOf, logName, clock, scheduler },
+      sinceMs: this.#leading ? this.#sinceMs : clock.monotonicMs(),
       onEnd: () => {
+        if (queue.state.workers.size > 0) this.#sinceMs = clock.monotonicMs();
         if (this.#queues.get(key) === queue) this.#queues.delete(key);
       },
     });
@@ -66,18 +70,50 @@ export class LeaderQueues {
     return queue;
   }
 
-  /** Its workers connect again, and keep their jobs. */
+  /**
+   * Opens and scans all queues in the background, so that their figures are known even
+   * without workers. A failure is left for the next call to retry.
+   */
+  async scanAll(): Promise<void> {
+    const { group, log } = this.#options;
+    const signal = this.#leading?.signal;
+    const closed = [...group.queues.values()].filter((state) =>
+      !this.get(state)
+    );
+    if (signal === undefined || closed.length === 0) return;
+    try {
+      await log("default")?.readBarrier("leader", signal);
+      for (const ref of closed) {
+        const state = group.queues.get(ref);
+        if (state && !signal.aborted) await this.open(state).scanned();
+      }
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+    }
+  }
+
+  /** Makes a queue read its state again. Its workers reconnect and keep their jobs. */
   restart(ref: CursorRef): void {
-    const message = "The settings of the queue have changed: connect again";
+    const message = `Queue "${ref.name}" has changed: connect again`;
     this.get(ref)?.end(new ProglogError("unavailable", message));
   }
 
-  /** A cursor was reset or deleted: after a reset workers connect again by themselves. */
+  /** Must be called after a cursor was reset or deleted. */
   changed(ref: CursorRef): void {
     const { queues, cursors } = this.#options.group;
-    if (queues.get(ref) !== undefined) return;
-    const isThere = cursors.get(ref) !== undefined;
-    this.get(ref)?.end(isThere ? wasReset(ref) : wasDeleted(ref));
+    const queue = this.get(ref);
+    if (queue === undefined || queue.state === queues.get(ref)) return;
+    queue.end(cursors.get(ref) ? wasReset(ref) : wasDeleted(ref));
+  }
+
+  /** Must be called after a log was renamed or deleted. */
+  logChanged(logId: LogId): void {
+    const isThere = this.#options.group.logs.get(logId) !== undefined;
+    for (const queue of [...this.#queues.values()]) {
+      if (queue.state.logId !== logId) continue;
+      if (isThere) queue.logChanged();
+      else queue.end(logDeleted(queue.state));
+    }
   }
 
   close(): void {
@@ -85,8 +121,15 @@ export class LeaderQueues {
   }
 
   #endAll(reason: ProglogError): void {
+    this.#leading?.abort();
+    this.#leading = undefined;
     for (const queue of [...this.#queues.values()]) queue.end(reason);
   }
+}
+
+/** Returns the error for the workers of a queue that was deleted. */
+export function wasDeleted({ name }: CursorRef): ProglogError {
+  return new ProglogError("fenced", `Queue "${name}" was deleted`);
 }
 
 function keyOf({ logId, name }: CursorRef): string {
@@ -94,10 +137,15 @@ function keyOf({ logId, name }: CursorRef): string {
 }
 
 function wasReset({ name }: CursorRef): ProglogError {
-  const message = `Queue "${name}" was reset: connect again`;
-  return new ProglogError("unavailable", message);
+  return new ProglogError(
+    "unavailable",
+    `Queue "${name}" was reset: connect again`,
+  );
 }
 
-function wasDeleted({ name }: CursorRef): ProglogError {
-  return new ProglogError("fenced", `Queue "${name}" was deleted`);
+function logDeleted({ name }: CursorRef): ProglogError {
+  return new ProglogError(
+    "not_found",
+    `The log of queue "${name}" was deleted`,
+  );
 }

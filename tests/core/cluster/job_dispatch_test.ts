@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { JobDispatch } from "../../../core/cluster/job_dispatch.ts";
+import { SEED } from "../../support/seed.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
 const NOW = 1_000;
@@ -9,9 +10,12 @@ function dispatch({ isByKey = false, keys = [], capacity = 1 }: {
   keys?: string[];
   capacity?: number;
 }): JobDispatch {
-  const jobs = new JobDispatch({ isByKey });
+  const jobs = new JobDispatch();
   for (const [offset, key] of keys.entries()) {
-    jobs.add({ offset, key, attempts: 0, dueMs: 0 }, NOW);
+    jobs.add(
+      { offset, key: isByKey ? key : undefined, attempts: 0, dueMs: 0 },
+      NOW,
+    );
   }
   for (const name of ["a", "b"]) jobs.join(name, capacity);
   return jobs;
@@ -20,8 +24,9 @@ function dispatch({ isByKey = false, keys = [], capacity = 1 }: {
 /** What is handed out now, as "worker offset". */
 function handOut(jobs: JobDispatch, nowMs = NOW): string[] {
   const out: string[] = [];
+  jobs.advance(nowMs, Infinity);
   for (;;) {
-    const next = jobs.next(nowMs);
+    const next = jobs.next();
     if (next === undefined) return out;
     out.push(`${next.worker} ${next.offset}`);
   }
@@ -30,23 +35,20 @@ function handOut(jobs: JobDispatch, nowMs = NOW): string[] {
 Deno.test("JobDispatch: workers take turns, up to their capacity", () => {
   const jobs = dispatch({ keys: ["", "", "", "", ""], capacity: 2 });
   assert.deepEqual(handOut(jobs), ["a 0", "b 1", "a 2", "b 3"]);
-  jobs.settling(1);
+  jobs.settle(1);
   assert.deepEqual(handOut(jobs), ["b 4"]);
-  assert.ok(jobs.isHungry === false);
-  jobs.settling(0);
-  assert.ok(jobs.isHungry);
 });
 
 Deno.test("JobDispatch: a job waits for the job before it of its key", () => {
   const jobs = dispatch({ isByKey: true, keys: ["x", "x", "y", "x"] });
   assert.deepEqual(handOut(jobs), ["a 0", "b 2"]);
-  jobs.settling(0);
+  jobs.settle(0);
   assert.deepEqual(handOut(jobs), []);
   jobs.retry(0, { attempts: 1, dueMs: NOW + 500 });
   assert.deepEqual(handOut(jobs), []);
   assert.equal(jobs.nextDueMs, NOW + 500);
   assert.deepEqual(handOut(jobs, NOW + 500), ["a 0"]);
-  jobs.settling(0);
+  jobs.settle(0);
   jobs.finish(0);
   assert.deepEqual(handOut(jobs), ["a 1"]);
 });
@@ -57,36 +59,90 @@ Deno.test("JobDispatch: a delayed job holds up nobody, and takes its place when 
   jobs.add({ offset: 1, key: "x", attempts: 0, dueMs: 0 }, NOW);
   assert.deepEqual(handOut(jobs), ["a 1"]);
   assert.deepEqual(handOut(jobs, NOW + 100), []);
-  jobs.settling(1);
+  jobs.settle(1);
   jobs.finish(1);
   assert.deepEqual(handOut(jobs, NOW + 100), ["b 0"]);
 });
 
-Deno.test("JobDispatch: the jobs of a worker that has left are taken again", () => {
-  const jobs = dispatch({ keys: ["", "", ""], capacity: 2 });
-  handOut(jobs);
-  assert.deepEqual(jobs.leave("a"), [0, 2]);
-  for (const offset of [0, 2]) jobs.retry(offset, { attempts: 1, dueMs: NOW });
-  assert.deepEqual(handOut(jobs), ["b 0"]);
+/** Loses all jobs of a worker and returns them; answers with those that are to blame. */
+function crash(jobs: JobDispatch, name: string): number[] {
+  const losses = jobs.lose(
+    name,
+    jobs.runningAt(name).map(({ offset }) => offset),
+  );
+  for (const { job } of losses) jobs.release(job.offset);
+  return losses.filter(({ isToBlame }) => isToBlame).map(({ job }) =>
+    job.offset
+  );
+}
+
+Deno.test("JobDispatch: a worker runs one suspect at a time, and a job that was lost twice runs alone", () => {
+  const jobs = dispatch({ keys: ["", "", "", "", "", ""], capacity: 3 });
+  jobs.leave("b");
+  assert.deepEqual(handOut(jobs), ["a 0", "a 1", "a 2"]);
+  assert.deepEqual(crash(jobs, "a"), []);
+  assert.deepEqual(handOut(jobs), ["a 0", "a 3", "a 4"]);
+  assert.deepEqual(crash(jobs, "a"), []);
+  assert.deepEqual(handOut(jobs), ["a 0"]);
+  assert.deepEqual(crash(jobs, "a"), [0]);
+  jobs.finish(0);
+  assert.deepEqual(handOut(jobs), ["a 1", "a 5"]);
+});
+
+Deno.test("JobDispatch: only one worker drains for a job that must run alone", () => {
+  const jobs = dispatch({ keys: Array(9).fill(""), capacity: 2 });
+  assert.deepEqual(handOut(jobs), ["a 0", "b 1", "a 2", "b 3"]);
+  for (let n = 0; n < 2; n++) {
+    jobs.lose("a", [0]);
+    jobs.release(0);
+    assert.deepEqual(handOut(jobs), n === 0 ? ["a 0"] : []);
+  }
+  jobs.finish(1);
+  assert.deepEqual(handOut(jobs), ["b 4"]);
+  jobs.finish(2);
+  assert.deepEqual(handOut(jobs), ["a 0"]);
 });
 
 Deno.test("JobDispatch: a job that a worker brings along is not handed out, nor one of its key", () => {
-  const jobs = new JobDispatch({ isByKey: true });
-  jobs.join("a", 1);
-  jobs.join("b", 1);
-  assert.ok(jobs.claim("a", 1));
-  assert.equal(jobs.claim("b", 1), false);
-  assert.equal(jobs.lastClaim, 1);
-  for (const offset of [0, 1, 2]) {
-    jobs.add({ offset, key: "x", attempts: 0, dueMs: 0 }, NOW);
-  }
-  assert.equal(jobs.lastClaim, -1);
+  const jobs = dispatch({ isByKey: true, keys: ["x", "x", "x"] });
+  const claim = (name: string, offset: number) =>
+    jobs.claim(name, { offset, attempt: 1 });
+  assert.deepEqual([claim("a", 1), claim("b", 1), claim("b", 3)], [
+    true,
+    false,
+    false,
+  ]);
   assert.deepEqual(handOut(jobs), []);
-  jobs.settling(1);
   jobs.finish(1);
-  assert.deepEqual(handOut(jobs), ["a 0"]);
+  assert.deepEqual(handOut(jobs), ["b 0"]);
   // Too late: another job of its key runs.
-  assert.equal(jobs.claim("a", 2), false);
+  assert.equal(claim("a", 2), false);
+});
+
+Deno.test("JobDispatch: delayed jobs become due in the order of their times, a bounded number at once", () => {
+  const random = new SeededRandom(SEED);
+  const jobs = new JobDispatch();
+  const dueTimes = new Map<number, number>();
+  for (let offset = 0; offset < 2_000; offset++) {
+    dueTimes.set(offset, NOW + 1 + random.below(500));
+    jobs.add({
+      offset,
+      key: undefined,
+      attempts: 0,
+      dueMs: dueTimes.get(offset),
+    }, NOW);
+  }
+  for (let n = 0; n < 700; n++) {
+    const offset = random.below(2_000);
+    jobs.finish(offset);
+    dueTimes.delete(offset);
+  }
+  jobs.join("a", Infinity);
+  const expected = [...dueTimes].sort((a, b) => a[1] - b[1] || a[0] - b[0]);
+  for (const [offset] of expected) {
+    jobs.advance(Infinity, 1);
+    assert.deepEqual([jobs.next()?.offset, jobs.next()], [offset, undefined]);
+  }
 });
 
 Deno.test("JobDispatch: whatever happens, every job is finished, alone and in order", () => {
@@ -98,7 +154,7 @@ function runSeed(seed: number): void {
   const chance = new SeededRandom(seed);
   const random = (below: number) => chance.nextU32() % below;
   const isByKey = random(2) === 1;
-  const jobs = new JobDispatch({ isByKey });
+  const jobs = new JobDispatch();
   const count = 60;
   const keyOf = (offset: number) => `k${(offset * 7 + seed) % 5}`;
   const running = new Map<number, string>();
@@ -117,7 +173,12 @@ function runSeed(seed: number): void {
       case 0:
         if (next < count) {
           const dueMs = random(8) === 0 ? nowMs + random(50) : 0;
-          const job = { offset: next, key: keyOf(next), attempts: 0, dueMs };
+          const job = {
+            offset: next,
+            key: isByKey ? keyOf(next) : undefined,
+            attempts: 0,
+            dueMs,
+          };
           jobs.add(job, nowMs);
           next += 1;
         }
@@ -128,7 +189,9 @@ function runSeed(seed: number): void {
       case 2: {
         if (random(4) > 0) break;
         const name = `w${random(4)}`;
-        const left = jobs.leave(name);
+        const left = jobs.runningAt(name).map(({ offset }) => offset);
+        jobs.lose(name, left);
+        jobs.leave(name);
         const had = [...running].filter(([, worker]) => worker === name);
         assert.deepEqual([...left].sort(), had.map(([o]) => o).sort());
         for (const offset of left) {
@@ -138,8 +201,9 @@ function runSeed(seed: number): void {
         break;
       }
       case 3:
+        jobs.advance(nowMs, 3);
         for (;;) {
-          const job = jobs.next(nowMs);
+          const job = jobs.next();
           if (job === undefined) break;
           assert.ok(!running.has(job.offset) && !settling.has(job.offset));
           if (isByKey) {
@@ -155,7 +219,7 @@ function runSeed(seed: number): void {
         if (offset === undefined) break;
         running.delete(offset);
         settling.add(offset);
-        jobs.settling(offset);
+        jobs.settle(offset);
         break;
       }
       case 5: {

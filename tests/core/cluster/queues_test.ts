@@ -13,6 +13,7 @@ import {
 import { QUEUES, type QueueState } from "../../../core/cluster/queues.ts";
 import type { CommandResult } from "../../../core/cluster/replicated_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
+import { QUEUE_REASONS_MAX } from "../../../core/limits.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { commandEntry } from "../../support/committed_entry.ts";
 import { fc } from "../../support/property.ts";
@@ -53,15 +54,15 @@ Deno.test("a queue: the cursor follows the first job that is not finished", () =
   const offset = () => sections.cursors.get(JOBS)?.offset;
   assert.ok(settle({ kind: "done", offset: 1, count: 2 }).ok);
   assert.equal(offset(), 0);
-  settle({ kind: "retry", offset: 0, attempts: 1, dueMs: 5_000 });
+  settle({ kind: "retry", offset: 0, attempts: 1, dueMs: 5_000, reason: "" });
   assert.deepEqual([...queueIn(sections).failed], [
-    [0, { attempts: 1, dueMs: 5_000 }],
+    [0, { attempts: 1, dueMs: 5_000, reason: "" }],
   ]);
   settle({ kind: "done", offset: 0, count: 1 });
   assert.equal(offset(), 3);
   assert.equal(queueIn(sections).failed.size, 0);
   // A late answer about a finished job changes nothing.
-  settle({ kind: "retry", offset: 0, attempts: 2, dueMs: 9_000 });
+  settle({ kind: "retry", offset: 0, attempts: 2, dueMs: 9_000, reason: "" });
   assert.equal(queueIn(sections).failed.size, 0);
 });
 
@@ -127,7 +128,9 @@ Deno.test("queues are the same after encode() and reset(), and no bytes without 
     ...{ kind: "settle", ...at },
     outcomes: [
       { kind: "done", offset: 3, count: 4 },
-      { kind: "retry", offset: 1, attempts: 2, dueMs: 7_000 },
+      { kind: "retry", offset: 1, attempts: 2, dueMs: 7_000, reason: "" },
+      { kind: "retry", offset: 8, attempts: 1, dueMs: 7_000, reason: "büsy" },
+      { kind: "deleted", offset: 0, count: 1 },
       { kind: "dead", offset: 2, attempts: 5, reason: "näh" },
     ],
   });
@@ -139,6 +142,30 @@ Deno.test("queues are the same after encode() and reset(), and no bytes without 
   assert.equal(copy.queues.size, 0);
   // Versions without queues know tags up to 4.
   assert.deepEqual(copy.encode(), without);
+});
+
+Deno.test("a queue counts each deleted job once, and stores a bounded number of reasons", () => {
+  const { sections, queue, open } = group();
+  const epoch = open();
+  const settle = (...outcomes: Outcome[]) =>
+    queue({ kind: "settle", ...JOBS, epoch, outcomes });
+  settle({ kind: "done", offset: 2, count: 2 }, {
+    kind: "dead",
+    offset: 5,
+    attempts: 1,
+    reason: "",
+  });
+  for (let n = 0; n < 2; n++) settle({ kind: "deleted", offset: 0, count: 8 });
+  assert.equal(queueIn(sections).deletedCount, 5);
+
+  const fail = (offset: number) => {
+    settle({ kind: "retry", offset, attempts: 1, dueMs: 0, reason: "why" });
+    return queueIn(sections).failed.get(offset)?.reason;
+  };
+  for (let n = 0; n < QUEUE_REASONS_MAX; n++) fail(10 + n);
+  assert.deepEqual([fail(10), fail(9)], ["why", ""]);
+  settle({ kind: "done", offset: 10, count: 1 });
+  assert.equal(fail(9), "why");
 });
 
 Deno.test("queue commands come back as they were", () => {
@@ -156,7 +183,15 @@ Deno.test("queue commands come back as they were", () => {
       ...{ kind: "settle", ...JOBS, epoch },
       outcomes: [
         { kind: "done", offset: 1, count: 2 },
-        { kind: "retry", offset: 5, attempts: 1, dueMs: 2 ** 41 },
+        { kind: "retry", offset: 5, attempts: 1, dueMs: 2 ** 41, reason: "" },
+        {
+          kind: "retry",
+          offset: 5,
+          attempts: 2,
+          dueMs: 2 ** 41,
+          reason: "why",
+        },
+        { kind: "deleted", offset: 0, count: 1 },
         { kind: "dead", offset: 6, attempts: 5, reason: "no" },
       ],
     },

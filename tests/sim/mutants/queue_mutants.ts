@@ -26,8 +26,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: "hand_out_jobs_of_workers_that_come_back",
     edits: [{
       file: LEADER,
-      find: "    if (waitMs <= 0) {",
-      replace: "    if (waitMs < Infinity) {",
+      find: "    if (waitMs > 0) return waitMs;",
+      replace: "    if (waitMs === Infinity) return waitMs;",
     }],
     hunters: [WORKERS],
   },
@@ -55,8 +55,26 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: "a_lease_begins_at_delivery",
     edits: [{
       file: LEADER,
-      find: "      worker.heardMs = this.#parts.clock.monotonicMs();",
-      replace: "      worker.heardMs += 0;",
+      find: "    this.#leases.heard(name);",
+      replace: "    this.#leases.leaseOf(name);",
+    }],
+    hunters: [{ kind: "test", file: "tests/net/rpc/leader_queue_test.ts" }],
+  },
+  {
+    name: "keep_jobs_that_a_worker_never_received",
+    edits: [{
+      file: LEADER,
+      find: "      .filter((offset) => !named.has(offset));",
+      replace: "      .filter((offset) => named.has(-1 - offset));",
+    }],
+    hunters: [WORKERS],
+  },
+  {
+    name: "blame_every_job_of_a_lost_worker",
+    edits: [{
+      file: "core/cluster/job_dispatch.ts",
+      find: "isToBlame: isAlone && job.lossCount > 1",
+      replace: "isToBlame: isAlone || job.lossCount > 0",
     }],
     hunters: [WORKERS],
   },

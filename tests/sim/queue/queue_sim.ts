@@ -25,13 +25,17 @@ const QUEUE = { logId: DEFAULT_LOG_ID, name: "jobs" };
 const JOBS = 300;
 const KEYS = 6;
 const WORKERS = 4;
+const ATTEMPTS_MAX = 2;
 /** How long workers and leaders fail; then all jobs must end. */
 const TROUBLE_MS = 15_000;
 const PEACE_MS = 120_000;
 const EVENTS_MAX = 40;
 
 /** What was seen in a run: a test asks for each of them. */
-export type Sights = Record<"leaders" | "deaths" | "hangs" | "letters", number>;
+export type Sights = Record<
+  "leaders" | "deaths" | "hangs" | "lostResponses" | "letters",
+  number
+>;
 
 export async function runQueueSeed(seed: number): Promise<Sights> {
   const { log, time } = await makeLogService();
@@ -53,11 +57,20 @@ export async function runQueueSeed(seed: number): Promise<Sights> {
 export class QueueSim {
   readonly time: VirtualTime;
   readonly random: SeededRandom;
-  readonly sights: Sights = { leaders: 0, deaths: 0, hangs: 0, letters: 0 };
+  readonly sights: Sights = {
+    leaders: 0,
+    deaths: 0,
+    hangs: 0,
+    lostResponses: 0,
+    letters: 0,
+  };
   readonly #log: Replica;
   /** Which worker runs a job of a key. */
   readonly #running = new Map<number, string>();
   readonly #done = new Set<number>();
+  /** How often each job has failed by itself, and how often it was lost. */
+  readonly #failures = new Map<number, number>();
+  readonly #losses = new Map<number, number>();
   #workers: SimWorker[] = [];
   #workerCount = 0;
   /** Of leaders. */
@@ -112,7 +125,7 @@ export class QueueSim {
     await this.time.settled(this.#log.propose({ records, count: JOBS }));
     const open = encodeQueueCommand({
       ...{ kind: "open", ...QUEUE, offset: 0, createdBy: "" },
-      ...{ attemptsMax: 4, retryMs: 50, isByKey: true },
+      ...{ attemptsMax: ATTEMPTS_MAX, retryMs: 50, isByKey: true },
     });
     const opened = this.#log.execute({ section: QUEUES, bytes: open });
     assert.ok((await this.time.settled(opened)).ok);
@@ -169,8 +182,14 @@ export class QueueSim {
     if (this.#running.get(key) === worker) this.#running.delete(key);
   }
 
-  done(offset: number): void {
-    this.#done.add(offset);
+  ran(offset: number, outcome: "done" | "retry" | "dead"): void {
+    if (outcome === "done") return void this.#done.add(offset);
+    const used = outcome === "dead" ? ATTEMPTS_MAX : 1;
+    this.#failures.set(offset, (this.#failures.get(offset) ?? 0) + used);
+  }
+
+  lost(offset: number): void {
+    this.#losses.set(offset, (this.#losses.get(offset) ?? 0) + 1);
   }
 
   async #changeLeader(): Promise<void> {
@@ -214,6 +233,11 @@ export class QueueSim {
     return {
       ...group,
       isLeader: true,
+      featureGate: {
+        ...group.featureGate,
+        require: (feature) =>
+          this.#commit(term, () => group.featureGate.require(feature)),
+      },
       execute: (command) => this.#commit(term, () => group.execute(command)),
     };
   }
@@ -234,7 +258,7 @@ export class QueueSim {
     return new Promise((resolve) => this.time.after(delayMs, resolve));
   }
 
-  /** Every job is done or has one dead letter. */
+  /** Every job is done, or has one dead letter that its own failures explain. */
   #check(): void {
     const letters = this.#letters();
     this.sights.letters = letters.length;
@@ -243,6 +267,14 @@ export class QueueSim {
     const lost = Array.from({ length: JOBS }, (_, n) => n)
       .filter((offset) => !ended.has(offset));
     assert.deepEqual(lost, [], "jobs are lost");
+    for (const offset of letters) {
+      const blamed = Math.max(0, (this.#losses.get(offset) ?? 0) - 1);
+      const used = (this.#failures.get(offset) ?? 0) + blamed;
+      assert.ok(
+        used >= ATTEMPTS_MAX,
+        `job ${offset} is dead after ${used} failures`,
+      );
+    }
   }
 
   #letters(): number[] {

@@ -1,17 +1,18 @@
 /** One worker of queue_sim.ts: follows the rules of a client, and has bad luck. */
 import { ProglogError } from "../../../core/errors.ts";
+import type { LeaderQueue } from "../../../net/rpc/queues/leader_queue.ts";
 import type {
   HandedJob,
   JobResult,
-  LeaderQueue,
   WorkerLink,
-} from "../../../net/rpc/queues/leader_queue.ts";
+} from "../../../net/rpc/queues/worker_link.ts";
 import type { QueueSim } from "./queue_sim.ts";
 
 const LEASE_MS = 1_000;
 
 interface OwnJob {
   readonly attempt: number;
+  readonly epoch: number;
   /** Undefined while it runs. */
   result: JobResult | undefined;
 }
@@ -38,7 +39,10 @@ export class SimWorker {
   die(): void {
     this.#isDead = true;
     this.#sim.note(`${this.#name} dies with ${[...this.#jobs.keys()]}`);
-    for (const offset of this.#jobs.keys()) this.#sim.end(this.#name, offset);
+    for (const offset of this.#jobs.keys()) {
+      this.#sim.end(this.#name, offset);
+      this.#sim.lost(offset);
+    }
     const { random } = this.#sim;
     const link = this.#link;
     if (link === undefined || random.chance(0.3)) return;
@@ -86,21 +90,32 @@ export class SimWorker {
     const { time, random, queue } = this.#sim;
     const sentMs = time.monotonicMs();
     const link: WorkerLink = {
-      give: (jobs) => jobs.forEach((job) => this.#begin(link, job)),
+      kind: "stream",
+      give: (jobs) => {
+        this.#receive(link, jobs);
+        return true;
+      },
+      revoke: (offsets) => offsets.forEach((offset) => this.#forget(offset)),
+      logChanged: () => undefined,
       end: () => this.#reconnect(link),
     };
     [this.#link, this.#queue] = [link, queue];
-    const holding = [...this.#jobs].map(([offset, { attempt }]) => ({
-      ...{ offset, attempt },
+    const holding = [...this.#jobs].map((
+      [offset, { attempt, epoch, result }],
+    ) => ({
+      ...{ offset, attempt, epoch, outcome: result?.outcome },
     }));
     try {
       const { lost, settled } = await queue.join(this.#name, {
-        ...{ capacity: 1 + random.below(3), leaseMs: LEASE_MS, holding, link },
+        leaseMs: LEASE_MS,
+        holding,
+        call: { link, capacity: 1 + random.below(3) },
       });
       this.#sim.note(
         `${this.#name} joins with ${holding.map(({ offset }) => offset)}: ` +
           `lost ${lost}, settled ${settled}`,
       );
+      for (const offset of lost) this.#sim.lost(offset);
       for (const offset of [...lost, ...settled]) this.#forget(offset);
       this.#extendLease(sentMs);
       for (const { result } of this.#jobs.values()) {
@@ -119,21 +134,36 @@ export class SimWorker {
     time.after(this.#silentMs + random.below(300), () => void this.#connect());
   }
 
-  #begin(link: WorkerLink, { offset, attempt }: HandedJob): void {
+  /** Sometimes the connection breaks with the response in flight. */
+  #receive(link: WorkerLink, jobs: readonly HandedJob[]): void {
+    const { random, time, isPeace } = this.#sim;
+    if (isPeace || this.#link !== link || !random.chance(0.05)) {
+      return jobs.forEach((job) => this.#begin(link, job));
+    }
+    this.#sim.note(`${this.#name} misses ${jobs.map(({ offset }) => offset)}`);
+    this.#sim.sights.lostResponses += 1;
+    for (const { offset } of jobs) this.#sim.lost(offset);
+    const queue = this.#queue;
+    time.after(0, () => queue?.left(this.#name, link, "unknown"));
+    this.#reconnect(link);
+  }
+
+  #begin(link: WorkerLink, { offset, attempt, epoch }: HandedJob): void {
     // What is sent to a process that is not there arrives nowhere.
-    if (this.#isDead || this.#link !== link) return;
+    if (this.#isDead || this.#link !== link) return this.#sim.lost(offset);
     const { time, random } = this.#sim;
-    const job: OwnJob = { attempt, result: undefined };
+    const job: OwnJob = { attempt, epoch, result: undefined };
     this.#sim.begin(this.#name, offset);
     this.#jobs.set(offset, job);
     time.after(random.below(400), () => {
       if (this.#isDead) return;
       const outcome = this.#outcome(offset);
-      const result = { offset, attempt, outcome };
-      if (outcome === "done") this.#sim.done(offset);
+      const result = { offset, attempt, epoch, outcome };
+      this.#sim.ran(offset, outcome);
       if (this.#jobs.get(offset) !== job) {
-        // Too late: others may have it, and then this must not count.
-        if (random.chance(0.5)) this.#queue?.settle(this.#name, [result]);
+        // Too late. A real worker knows if the job has come to it again.
+        const isSent = !this.#jobs.has(offset) && random.chance(0.5);
+        if (isSent) this.#queue?.settle(this.#name, [result]);
         return;
       }
       this.#sim.end(this.#name, offset);
@@ -158,6 +188,7 @@ export class SimWorker {
       return;
     }
     const settling = this.#queue?.settle(this.#name, [result]);
+    if (settling?.lost.length) this.#sim.lost(result.offset);
     settling?.written.then(
       () => {
         const isOpen = this.#jobs.get(result.offset)?.result === result;
@@ -173,7 +204,16 @@ export class SimWorker {
   }
 
   #loseAll(): void {
-    if (this.#jobs.size > 0) this.#sim.note(`${this.#name} loses its lease`);
-    for (const offset of [...this.#jobs.keys()]) this.#forget(offset);
+    const hadJobs = this.#jobs.size > 0;
+    if (hadJobs) this.#sim.note(`${this.#name} loses its lease`);
+    for (const offset of [...this.#jobs.keys()]) {
+      this.#forget(offset);
+      this.#sim.lost(offset);
+    }
+    // As the client does: the next call settles who holds what.
+    const [link, queue] = [this.#link, this.#queue];
+    if (link === undefined || !hadJobs) return;
+    this.#reconnect(link);
+    if (this.#silentMs === 0) queue?.left(this.#name, link, "unknown");
   }
 }

@@ -9,7 +9,7 @@ import { file_log_v1_log } from "../../log/v1/log_pb.ts";
 import type { Message } from "@bufbuild/protobuf";
 
 export const file_proglog_v1_queues: GenFile = /*@__PURE__*/
-  fileDesc("Chdwcm9nbG9nL3YxL3F1ZXVlcy5wcm90bxIKcHJvZ2xvZy52MSLIAQoMUXVldWVPcHRpb25zEgsKA2xvZxgBIAEoCRINCgVxdWV1ZRgCIAEoCRIZCgxhdHRlbXB0c19tYXgYAyABKA1IAIgBARIVCghyZXRyeV9tcxgEIAEoDUgBiAEBEhMKBmJ5X2tleRgFIAEoCEgCiAEBEhwKBXN0YXJ0GAYgASgOMg0ubG9nLnYxLlN0YXJ0Eg4KBm9mZnNldBgHIAEoBEIPCg1fYXR0ZW1wdHNfbWF4QgsKCV9yZXRyeV9tc0IJCgdfYnlfa2V5InMKA0pvYhIOCgZvZmZzZXQYASABKAQSDwoHYXR0ZW1wdBgCIAEoDRITCgtyZWRlbGl2ZXJlZBgDIAEoCBIWCg5hcHBlbmRfdGltZV9tcxgEIAEoBBIeCgZyZWNvcmQYCyABKAsyDi5sb2cudjEuUmVjb3JkIo0CCglKb2JSZXN1bHQSDgoGb2Zmc2V0GAEgASgEEg8KB2F0dGVtcHQYAiABKA0SLgoHb3V0Y29tZRgDIAEoDjIdLnByb2dsb2cudjEuSm9iUmVzdWx0Lk91dGNvbWUSGwoOcmV0cnlfYWZ0ZXJfbXMYBCABKARIAIgBARIOCgZyZWFzb24YBSABKAkibwoHT3V0Y29tZRIXChNPVVRDT01FX1VOU1BFQ0lGSUVEEAASEAoMT1VUQ09NRV9ET05FEAESEQoNT1VUQ09NRV9SRVRSWRACEhAKDE9VVENPTUVfREVBRBADEhQKEE9VVENPTUVfUkVMRUFTRUQQBEIRCg9fcmV0cnlfYWZ0ZXJfbXMi8QEKC1dvcmtSZXF1ZXN0EioKBG9wZW4YASABKAsyHC5wcm9nbG9nLnYxLldvcmtSZXF1ZXN0Lk9wZW4SJgoHcmVzdWx0cxgCIAMoCzIVLnByb2dsb2cudjEuSm9iUmVzdWx0Go0BCgRPcGVuEikKB29wdGlvbnMYASABKAsyGC5wcm9nbG9nLnYxLlF1ZXVlT3B0aW9ucxIOCgZ3b3JrZXIYAiABKAkSEAoIY2FwYWNpdHkYAyABKA0SEAoIbGVhc2VfbXMYBCABKA0SJgoHaG9sZGluZxgFIAMoCzIVLnByb2dsb2cudjEuSm9iUmVzdWx0IlsKDFdvcmtSZXNwb25zZRIdCgRqb2JzGAEgAygLMg8ucHJvZ2xvZy52MS5Kb2ISDwoHc2V0dGxlZBgCIAMoBBIMCgRsb3N0GAMgAygEEg0KBXJlYWR5GAQgASgIIn4KD1Rha2VKb2JzUmVxdWVzdBIpCgdvcHRpb25zGAEgASgLMhgucHJvZ2xvZy52MS5RdWV1ZU9wdGlvbnMSDgoGd29ya2VyGAIgASgJEg0KBWNvdW50GAMgASgNEg8KB3dhaXRfbXMYBCABKA0SEAoIbGVhc2VfbXMYBSABKA0iMQoQVGFrZUpvYnNSZXNwb25zZRIdCgRqb2JzGAEgAygLMg8ucHJvZ2xvZy52MS5Kb2IiZwoRU2V0dGxlSm9ic1JlcXVlc3QSCwoDbG9nGAEgASgJEg0KBXF1ZXVlGAIgASgJEg4KBndvcmtlchgDIAEoCRImCgdyZXN1bHRzGAQgAygLMhUucHJvZ2xvZy52MS5Kb2JSZXN1bHQiIgoSU2V0dGxlSm9ic1Jlc3BvbnNlEgwKBGxvc3QYASADKAQiLQoRTGlzdFF1ZXVlc1JlcXVlc3QSEAoDbG9nGAEgASgJSACIAQFCBgoEX2xvZyI3ChJMaXN0UXVldWVzUmVzcG9uc2USIQoGcXVldWVzGAEgAygLMhEucHJvZ2xvZy52MS5RdWV1ZSKZAgoFUXVldWUSCwoDbG9nGAEgASgJEgwKBG5hbWUYAiABKAkSFAoMYXR0ZW1wdHNfbWF4GAMgASgNEhAKCHJldHJ5X21zGAQgASgNEg4KBmJ5X2tleRgFIAEoCBIPCgd3b3JrZXJzGAYgASgNEgwKBG9wZW4YByABKAQSDwoHcnVubmluZxgIIAEoDRIOCgZmYWlsZWQYCSABKA0SDAoEZGVhZBgKIAEoBBIaCg1vbGRlc3Rfb2Zmc2V0GAsgASgESACIAQESFwoPb2xkZXN0X2F0dGVtcHRzGAwgASgNEhEKCW9sZGVzdF9tcxgNIAEoBBIVCg1vbGRlc3Rfd29ya2VyGA4gASgJQhAKDl9vbGRlc3Rfb2Zmc2V0MqgCCgZRdWV1ZXMSPQoEV29yaxIXLnByb2dsb2cudjEuV29ya1JlcXVlc3QaGC5wcm9nbG9nLnYxLldvcmtSZXNwb25zZSgBMAESRQoIVGFrZUpvYnMSGy5wcm9nbG9nLnYxLlRha2VKb2JzUmVxdWVzdBocLnByb2dsb2cudjEuVGFrZUpvYnNSZXNwb25zZRJLCgpTZXR0bGVKb2JzEh0ucHJvZ2xvZy52MS5TZXR0bGVKb2JzUmVxdWVzdBoeLnByb2dsb2cudjEuU2V0dGxlSm9ic1Jlc3BvbnNlEksKCkxpc3RRdWV1ZXMSHS5wcm9nbG9nLnYxLkxpc3RRdWV1ZXNSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5MaXN0UXVldWVzUmVzcG9uc2VCHloccHJvZ2xvZy9wcm9nbG9nL3YxO3Byb2dsb2d2MWIGcHJvdG8z", [file_log_v1_log]);
+  fileDesc("Chdwcm9nbG9nL3YxL3F1ZXVlcy5wcm90bxIKcHJvZ2xvZy52MSLIAQoMUXVldWVPcHRpb25zEgsKA2xvZxgBIAEoCRINCgVxdWV1ZRgCIAEoCRIZCgxhdHRlbXB0c19tYXgYAyABKA1IAIgBARIVCghyZXRyeV9tcxgEIAEoDUgBiAEBEhMKBmJ5X2tleRgFIAEoCEgCiAEBEhwKBXN0YXJ0GAYgASgOMg0ubG9nLnYxLlN0YXJ0Eg4KBm9mZnNldBgHIAEoBEIPCg1fYXR0ZW1wdHNfbWF4QgsKCV9yZXRyeV9tc0IJCgdfYnlfa2V5IoIBCgNKb2ISDgoGb2Zmc2V0GAEgASgEEg8KB2F0dGVtcHQYAiABKA0SEwoLcmVkZWxpdmVyZWQYAyABKAgSFgoOYXBwZW5kX3RpbWVfbXMYBCABKAQSDQoFZXBvY2gYBSABKAQSHgoGcmVjb3JkGAsgASgLMg4ubG9nLnYxLlJlY29yZCKcAgoJSm9iUmVzdWx0Eg4KBm9mZnNldBgBIAEoBBIPCgdhdHRlbXB0GAIgASgNEi4KB291dGNvbWUYAyABKA4yHS5wcm9nbG9nLnYxLkpvYlJlc3VsdC5PdXRjb21lEhsKDnJldHJ5X2FmdGVyX21zGAQgASgESACIAQESDgoGcmVhc29uGAUgASgJEg0KBWVwb2NoGAYgASgEIm8KB091dGNvbWUSFwoTT1VUQ09NRV9VTlNQRUNJRklFRBAAEhAKDE9VVENPTUVfRE9ORRABEhEKDU9VVENPTUVfUkVUUlkQAhIQCgxPVVRDT01FX0RFQUQQAxIUChBPVVRDT01FX1JFTEVBU0VEEARCEQoPX3JldHJ5X2FmdGVyX21zIi4KB0hvbGRpbmcSIwoEam9icxgBIAMoCzIVLnByb2dsb2cudjEuSm9iUmVzdWx0IqoCCgtXb3JrUmVxdWVzdBIqCgRvcGVuGAEgASgLMhwucHJvZ2xvZy52MS5Xb3JrUmVxdWVzdC5PcGVuEiYKB3Jlc3VsdHMYAiADKAsyFS5wcm9nbG9nLnYxLkpvYlJlc3VsdBIVCghjYXBhY2l0eRgDIAEoDUgAiAEBGqIBCgRPcGVuEikKB29wdGlvbnMYASABKAsyGC5wcm9nbG9nLnYxLlF1ZXVlT3B0aW9ucxIOCgZ3b3JrZXIYAiABKAkSEAoIY2FwYWNpdHkYAyABKA0SEAoIbGVhc2VfbXMYBCABKA0SJgoHaG9sZGluZxgFIAMoCzIVLnByb2dsb2cudjEuSm9iUmVzdWx0EhMKC2lzX3Jlc3VtaW5nGAYgASgIQgsKCV9jYXBhY2l0eSJtCgxXb3JrUmVzcG9uc2USHQoEam9icxgBIAMoCzIPLnByb2dsb2cudjEuSm9iEg8KB3NldHRsZWQYAiADKAQSDAoEbG9zdBgDIAMoBBINCgVyZWFkeRgEIAEoCBIQCghsZWFzZV9tcxgFIAEoDSKkAQoPVGFrZUpvYnNSZXF1ZXN0EikKB29wdGlvbnMYASABKAsyGC5wcm9nbG9nLnYxLlF1ZXVlT3B0aW9ucxIOCgZ3b3JrZXIYAiABKAkSDQoFY291bnQYAyABKA0SDwoHd2FpdF9tcxgEIAEoDRIQCghsZWFzZV9tcxgFIAEoDRIkCgdob2xkaW5nGAYgASgLMhMucHJvZ2xvZy52MS5Ib2xkaW5nIlEKEFRha2VKb2JzUmVzcG9uc2USHQoEam9icxgBIAMoCzIPLnByb2dsb2cudjEuSm9iEgwKBGxvc3QYAiADKAQSEAoIbGVhc2VfbXMYAyABKA0ijQEKEVNldHRsZUpvYnNSZXF1ZXN0EgsKA2xvZxgBIAEoCRINCgVxdWV1ZRgCIAEoCRIOCgZ3b3JrZXIYAyABKAkSJgoHcmVzdWx0cxgEIAMoCzIVLnByb2dsb2cudjEuSm9iUmVzdWx0EiQKB2hvbGRpbmcYBSABKAsyEy5wcm9nbG9nLnYxLkhvbGRpbmciNAoSU2V0dGxlSm9ic1Jlc3BvbnNlEgwKBGxvc3QYASADKAQSEAoIbGVhc2VfbXMYAiABKA0irAIKD1B1dFF1ZXVlUmVxdWVzdBIpCgdvcHRpb25zGAEgASgLMhgucHJvZ2xvZy52MS5RdWV1ZU9wdGlvbnMSMwoIZmluaXNoZWQYAiADKAsyIS5wcm9nbG9nLnYxLlB1dFF1ZXVlUmVxdWVzdC5SYW5nZRIzCgZmYWlsZWQYAyADKAsyIy5wcm9nbG9nLnYxLlB1dFF1ZXVlUmVxdWVzdC5GYWlsdXJlGiYKBVJhbmdlEg4KBm9mZnNldBgBIAEoBBINCgVjb3VudBgCIAEoBBpcCgdGYWlsdXJlEg4KBm9mZnNldBgBIAEoBBIQCghhdHRlbXB0cxgCIAEoDRIOCgZkdWVfbXMYAyABKAQSDgoGcmVhc29uGAQgASgJEg8KB2lzX2RlYWQYBSABKAgiEgoQUHV0UXVldWVSZXNwb25zZSItChFMaXN0UXVldWVzUmVxdWVzdBIQCgNsb2cYASABKAlIAIgBAUIGCgRfbG9nIjcKEkxpc3RRdWV1ZXNSZXNwb25zZRIhCgZxdWV1ZXMYASADKAsyES5wcm9nbG9nLnYxLlF1ZXVlItACCgVRdWV1ZRILCgNsb2cYASABKAkSDAoEbmFtZRgCIAEoCRIUCgxhdHRlbXB0c19tYXgYAyABKA0SEAoIcmV0cnlfbXMYBCABKA0SDgoGYnlfa2V5GAUgASgIEg8KB3dvcmtlcnMYBiABKA0SDAoEb3BlbhgHIAEoBBIPCgdydW5uaW5nGAggASgNEg4KBmZhaWxlZBgJIAEoDRIMCgRkZWFkGAogASgEEhoKDW9sZGVzdF9vZmZzZXQYCyABKARIAIgBARIXCg9vbGRlc3RfYXR0ZW1wdHMYDCABKA0SEQoJb2xkZXN0X21zGA0gASgEEhUKDW9sZGVzdF93b3JrZXIYDiABKAkSDwoHZGVsYXllZBgPIAEoDRIPCgdkZWxldGVkGBAgASgEEhMKC2lzX2F0X2xpbWl0GBEgASgIQhAKDl9vbGRlc3Rfb2Zmc2V0Mu8CCgZRdWV1ZXMSPQoEV29yaxIXLnByb2dsb2cudjEuV29ya1JlcXVlc3QaGC5wcm9nbG9nLnYxLldvcmtSZXNwb25zZSgBMAESRQoIVGFrZUpvYnMSGy5wcm9nbG9nLnYxLlRha2VKb2JzUmVxdWVzdBocLnByb2dsb2cudjEuVGFrZUpvYnNSZXNwb25zZRJLCgpTZXR0bGVKb2JzEh0ucHJvZ2xvZy52MS5TZXR0bGVKb2JzUmVxdWVzdBoeLnByb2dsb2cudjEuU2V0dGxlSm9ic1Jlc3BvbnNlEksKCkxpc3RRdWV1ZXMSHS5wcm9nbG9nLnYxLkxpc3RRdWV1ZXNSZXF1ZXN0Gh4ucHJvZ2xvZy52MS5MaXN0UXVldWVzUmVzcG9uc2USRQoIUHV0UXVldWUSGy5wcm9nbG9nLnYxLlB1dFF1ZXVlUmVxdWVzdBocLnByb2dsb2cudjEuUHV0UXVldWVSZXNwb25zZUIeWhxwcm9nbG9nL3Byb2dsb2cvdjE7cHJvZ2xvZ3YxYgZwcm90bzM", [file_log_v1_log]);
 
 export type QueueOptions = Message<"proglog.v1.QueueOptions"> & {
   log: string;
@@ -29,6 +29,7 @@ export type Job = Message<"proglog.v1.Job"> & {
   attempt: number;
   redelivered: boolean;
   appendTimeMs: bigint;
+  epoch: bigint;
   record?: Record | undefined;
 };
 
@@ -41,6 +42,7 @@ export type JobResult = Message<"proglog.v1.JobResult"> & {
   outcome: JobResult_Outcome;
   retryAfterMs?: bigint | undefined;
   reason: string;
+  epoch: bigint;
 };
 
 export const JobResultSchema: GenMessage<JobResult> = /*@__PURE__*/
@@ -57,13 +59,21 @@ export enum JobResult_Outcome {
 export const JobResult_OutcomeSchema: GenEnum<JobResult_Outcome> = /*@__PURE__*/
   enumDesc(file_proglog_v1_queues, 2, 0);
 
+export type Holding = Message<"proglog.v1.Holding"> & {
+  jobs: JobResult[];
+};
+
+export const HoldingSchema: GenMessage<Holding> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_queues, 3);
+
 export type WorkRequest = Message<"proglog.v1.WorkRequest"> & {
   open?: WorkRequest_Open | undefined;
   results: JobResult[];
+  capacity?: number | undefined;
 };
 
 export const WorkRequestSchema: GenMessage<WorkRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 3);
+  messageDesc(file_proglog_v1_queues, 4);
 
 export type WorkRequest_Open = Message<"proglog.v1.WorkRequest.Open"> & {
   options?: QueueOptions | undefined;
@@ -71,20 +81,22 @@ export type WorkRequest_Open = Message<"proglog.v1.WorkRequest.Open"> & {
   capacity: number;
   leaseMs: number;
   holding: JobResult[];
+  isResuming: boolean;
 };
 
 export const WorkRequest_OpenSchema: GenMessage<WorkRequest_Open> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 3, 0);
+  messageDesc(file_proglog_v1_queues, 4, 0);
 
 export type WorkResponse = Message<"proglog.v1.WorkResponse"> & {
   jobs: Job[];
   settled: bigint[];
   lost: bigint[];
   ready: boolean;
+  leaseMs: number;
 };
 
 export const WorkResponseSchema: GenMessage<WorkResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 4);
+  messageDesc(file_proglog_v1_queues, 5);
 
 export type TakeJobsRequest = Message<"proglog.v1.TakeJobsRequest"> & {
   options?: QueueOptions | undefined;
@@ -92,48 +104,87 @@ export type TakeJobsRequest = Message<"proglog.v1.TakeJobsRequest"> & {
   count: number;
   waitMs: number;
   leaseMs: number;
+  holding?: Holding | undefined;
 };
 
 export const TakeJobsRequestSchema: GenMessage<TakeJobsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 5);
+  messageDesc(file_proglog_v1_queues, 6);
 
 export type TakeJobsResponse = Message<"proglog.v1.TakeJobsResponse"> & {
   jobs: Job[];
+  lost: bigint[];
+  leaseMs: number;
 };
 
 export const TakeJobsResponseSchema: GenMessage<TakeJobsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 6);
+  messageDesc(file_proglog_v1_queues, 7);
 
 export type SettleJobsRequest = Message<"proglog.v1.SettleJobsRequest"> & {
   log: string;
   queue: string;
   worker: string;
   results: JobResult[];
+  holding?: Holding | undefined;
 };
 
 export const SettleJobsRequestSchema: GenMessage<SettleJobsRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 7);
+  messageDesc(file_proglog_v1_queues, 8);
 
 export type SettleJobsResponse = Message<"proglog.v1.SettleJobsResponse"> & {
   lost: bigint[];
+  leaseMs: number;
 };
 
 export const SettleJobsResponseSchema: GenMessage<SettleJobsResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 8);
+  messageDesc(file_proglog_v1_queues, 9);
+
+export type PutQueueRequest = Message<"proglog.v1.PutQueueRequest"> & {
+  options?: QueueOptions | undefined;
+  finished: PutQueueRequest_Range[];
+  failed: PutQueueRequest_Failure[];
+};
+
+export const PutQueueRequestSchema: GenMessage<PutQueueRequest> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_queues, 10);
+
+export type PutQueueRequest_Range = Message<"proglog.v1.PutQueueRequest.Range"> & {
+  offset: bigint;
+  count: bigint;
+};
+
+export const PutQueueRequest_RangeSchema: GenMessage<PutQueueRequest_Range> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_queues, 10, 0);
+
+export type PutQueueRequest_Failure = Message<"proglog.v1.PutQueueRequest.Failure"> & {
+  offset: bigint;
+  attempts: number;
+  dueMs: bigint;
+  reason: string;
+  isDead: boolean;
+};
+
+export const PutQueueRequest_FailureSchema: GenMessage<PutQueueRequest_Failure> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_queues, 10, 1);
+
+export type PutQueueResponse = Message<"proglog.v1.PutQueueResponse"> & {
+};
+
+export const PutQueueResponseSchema: GenMessage<PutQueueResponse> = /*@__PURE__*/
+  messageDesc(file_proglog_v1_queues, 11);
 
 export type ListQueuesRequest = Message<"proglog.v1.ListQueuesRequest"> & {
   log?: string | undefined;
 };
 
 export const ListQueuesRequestSchema: GenMessage<ListQueuesRequest> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 9);
+  messageDesc(file_proglog_v1_queues, 12);
 
 export type ListQueuesResponse = Message<"proglog.v1.ListQueuesResponse"> & {
   queues: Queue[];
 };
 
 export const ListQueuesResponseSchema: GenMessage<ListQueuesResponse> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 10);
+  messageDesc(file_proglog_v1_queues, 13);
 
 export type Queue = Message<"proglog.v1.Queue"> & {
   log: string;
@@ -150,10 +201,13 @@ export type Queue = Message<"proglog.v1.Queue"> & {
   oldestAttempts: number;
   oldestMs: bigint;
   oldestWorker: string;
+  delayed: number;
+  deleted: bigint;
+  isAtLimit: boolean;
 };
 
 export const QueueSchema: GenMessage<Queue> = /*@__PURE__*/
-  messageDesc(file_proglog_v1_queues, 11);
+  messageDesc(file_proglog_v1_queues, 14);
 
 export const Queues: GenService<{
   work: {
@@ -175,6 +229,11 @@ export const Queues: GenService<{
     methodKind: "unary";
     input: typeof ListQueuesRequestSchema;
     output: typeof ListQueuesResponseSchema;
+  },
+  putQueue: {
+    methodKind: "unary";
+    input: typeof PutQueueRequestSchema;
+    output: typeof PutQueueResponseSchema;
   },
 }> = /*@__PURE__*/
   serviceDesc(file_proglog_v1_queues, 0);

@@ -1,0 +1,146 @@
+/**
+ * Commits the outcomes of a queue's jobs. Outcomes that arrive while a command is in
+ * flight share the next one.
+ */
+import { FEATURES } from "../../../core/cluster/feature_levels.ts";
+import {
+  isHistory,
+  type Outcome,
+  outcomeBytesMax,
+  withoutHistory,
+} from "../../../core/cluster/queue_commands.ts";
+import { deferred } from "../../../core/deferred.ts";
+import type { Clock } from "../../../core/env.ts";
+import { isProglogError, type ProglogError } from "../../../core/errors.ts";
+import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
+import type { Group } from "../group.ts";
+
+/** Upper bound of a command's size without its outcomes. */
+const COMMAND_HEAD_BYTES = 512;
+/** Delay before the feature level is requested again after a rejection. */
+const RAISE_RETRY_MS = 5_000;
+const REASON_BYTES_MAX = 255;
+
+export interface OutcomeWriterParts {
+  readonly group: Group;
+  readonly clock: Clock;
+  /** Commits outcomes that fit into one command. */
+  readonly commit: (outcomes: readonly Outcome[]) => Promise<void>;
+  /** Called with each committed batch, after its waiters have run. */
+  readonly onCommitted: (outcomes: readonly Outcome[]) => void;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+export class OutcomeWriter {
+  readonly #parts: OutcomeWriterParts;
+  #waiting: Outcome[] = [];
+  /** Settles with the commit of `#waiting`. */
+  #committed = newPromise();
+  #isWriting = false;
+  #failure: ProglogError | undefined;
+  #raiseAtMs = -Infinity;
+
+  constructor(parts: OutcomeWriterParts) {
+    this.#parts = parts;
+  }
+
+  /** Resolves when the outcomes are committed. A rejection need not be handled. */
+  write(outcomes: readonly Outcome[]): Promise<void> {
+    if (outcomes.length === 0) return Promise.resolve();
+    const { promise } = this.#committed;
+    if (this.#failure !== undefined) return promise;
+    for (const outcome of outcomes) this.#waiting.push(outcome);
+    if (!this.#isWriting) this.#run().catch(this.#parts.onFailure);
+    return promise;
+  }
+
+  /** Rejects all outcomes that are not in flight, and later ones. */
+  stop(reason: ProglogError): void {
+    this.#failure = reason;
+    this.#waiting = [];
+    this.#committed.reject(reason);
+  }
+
+  async #run(): Promise<void> {
+    this.#isWriting = true;
+    while (this.#waiting.length > 0) {
+      const [outcomes, committed] = [this.#waiting, this.#committed];
+      this.#waiting = [];
+      this.#committed = newPromise();
+      await this.#commit(outcomes).then(committed.resolve, committed.reject);
+      // A worker hears of its result before it can get the same job again.
+      await committed.promise;
+      this.#parts.onCommitted(outcomes);
+    }
+    this.#isWriting = false;
+  }
+
+  async #commit(outcomes: readonly Outcome[]): Promise<void> {
+    const isSupported = !outcomes.some(isHistory) ||
+      await this.#enableHistory();
+    const stored = isSupported ? outcomes : outcomes.map(withoutHistory);
+    for (const part of splitIntoCommands(mergeDone(stored))) {
+      await this.#parts.commit(part);
+    }
+  }
+
+  /** Returns whether the cluster stores the history of jobs, raising its level if it can. */
+  async #enableHistory(): Promise<boolean> {
+    const { group, clock } = this.#parts;
+    if (group.features.level >= FEATURES.jobHistory.level) return true;
+    if (clock.monotonicMs() < this.#raiseAtMs) return false;
+    try {
+      await group.featureGate.require(FEATURES.jobHistory);
+      return true;
+    } catch (error) {
+      // A pin or an older member is in the way. Jobs must go on regardless.
+      if (!isProglogError(error)) throw error;
+      this.#raiseAtMs = clock.monotonicMs() + RAISE_RETRY_MS;
+      return false;
+    }
+  }
+}
+
+/** Cuts a reason to what a command holds, at a character boundary. */
+export function cutReason(reason: string): string {
+  const bytes = new Uint8Array(REASON_BYTES_MAX);
+  return reason.slice(0, new TextEncoder().encodeInto(reason, bytes).read);
+}
+
+function newPromise(): PromiseWithResolvers<void> {
+  const made = deferred<void>();
+  made.promise.catch(() => undefined);
+  return made;
+}
+
+/** Merges consecutive jobs that are done into one outcome. */
+function mergeDone(outcomes: readonly Outcome[]): Outcome[] {
+  const done = outcomes
+    .flatMap((outcome) => outcome.kind === "done" ? outcome : [])
+    .sort((a, b) => a.offset - b.offset);
+  const runs: { kind: "done"; offset: number; count: number }[] = [];
+  for (const { offset, count } of done) {
+    const last = runs.at(-1);
+    if (last && last.offset + last.count === offset) last.count += count;
+    else runs.push({ kind: "done", offset, count });
+  }
+  return [...runs, ...outcomes.filter(({ kind }) => kind !== "done")];
+}
+
+function* splitIntoCommands(
+  outcomes: readonly Outcome[],
+): Generator<Outcome[]> {
+  let part: Outcome[] = [];
+  let bytes = COMMAND_HEAD_BYTES;
+  for (const outcome of outcomes) {
+    const size = outcomeBytesMax(outcome);
+    if (bytes + size > COMMAND_BYTES_MAX) {
+      yield part;
+      part = [];
+      bytes = COMMAND_HEAD_BYTES;
+    }
+    part.push(outcome);
+    bytes += size;
+  }
+  if (part.length > 0) yield part;
+}

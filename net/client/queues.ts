@@ -1,6 +1,7 @@
 /** Work queues as an operator sees them. Part of ProglogClient. */
 import {
   type Checks,
+  flag,
   optional,
   text,
   type WholeNumber,
@@ -10,9 +11,11 @@ import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {
   JobResult_Outcome as Outcome,
+  type PutQueueRequestSchema,
   type Queue,
   Queues as QueueService,
 } from "../rpc/gen/proglog/v1/queues_pb.ts";
+import type { MessageInitShape } from "../rpc/protobuf.ts";
 import type { Ask } from "./ask.ts";
 
 /** A work queue as the leader sees it. */
@@ -63,6 +66,27 @@ export interface JobName {
   readonly offset: WholeNumber;
 }
 
+/** Names a queue and its settings, as in `WorkOptions`. Missing ones stay as they are. */
+export interface QueueSettings {
+  /** Log name; default "default". */
+  readonly log?: string;
+  /** Queue name. */
+  readonly queue: string;
+  /** Number of failed attempts after which a job is dead. */
+  readonly attemptsMax?: WholeNumber;
+  /** Delay before the second attempt. */
+  readonly retryMs?: WholeNumber;
+  /** Whether jobs with the same key run one after another. */
+  readonly byKey?: boolean;
+}
+
+const SETTINGS = {
+  log: optional(text),
+  queue: text,
+  attemptsMax: optional(wholeNumber),
+  retryMs: optional(wholeNumber),
+  byKey: optional(flag),
+} satisfies Checks<QueueSettings>;
 const LISTING = { log: optional(text) };
 const JOB = {
   log: optional(text),
@@ -88,6 +112,33 @@ export class Queues {
     const request = log === undefined ? {} : { log };
     const { queues } = await this.#ask(method.listQueues, request);
     yield* queues.map(infoOf);
+  }
+
+  /** Creates a queue or changes its settings. Retention by age then keeps its jobs. */
+  async put(options: QueueSettings): Promise<void> {
+    const { log = "", queue, attemptsMax, retryMs, byKey } = readOptions(
+      options,
+      SETTINGS,
+      {
+        call: "queues.put()",
+        critical: ["log", "byKey"],
+      },
+    );
+    await this.import({
+      options: {
+        ...{ log, queue },
+        ...(attemptsMax !== undefined && { attemptsMax }),
+        ...(retryMs !== undefined && { retryMs }),
+        ...(byKey !== undefined && { byKey }),
+      },
+    });
+  }
+
+  /** @internal Sends PutQueue, with the progress of a backup. */
+  async import(
+    request: MessageInitShape<typeof PutQueueRequestSchema>,
+  ): Promise<void> {
+    await this.#ask(QueueService.method.putQueue, request);
   }
 
   /** The next free worker gets it, also before its time. Throws `conflict`. */

@@ -614,7 +614,9 @@ function worse(known: unknown, next: unknown): unknown {
 }
 
 function closed(): ProglogError {
-  return new ProglogError("unavailable", "The client is closed");
+  return new ProglogError("unavailable", "The client is closed", {
+    details: { kind: "client_closed" },
+  });
 }
 
 /**

@@ -36,6 +36,11 @@ export function warnOnce(
 ): void {
   if (emitted.has(key) || emitted.size >= WARNINGS_MAX) return;
   emitted.add(key);
+  emitWarning(message, code);
+}
+
+/** Emits a process warning, or writes to the console where there is no process. */
+export function emitWarning(message: string, code: string): void {
   if (warningHandler !== undefined) warningHandler(message);
   else if (typeof globalThis.process?.emitWarning === "function") {
     globalThis.process.emitWarning(message, { type: "ProglogWarning", code });

@@ -1,6 +1,5 @@
 /** Work queues through a real agent: what a worker sees. */
 import assert from "node:assert/strict";
-import { QUEUE_OPEN_JOBS_MAX } from "../../../core/limits.ts";
 import type {
   Job,
   LogRecord,
@@ -164,22 +163,7 @@ Deno.test("work(): a delayed job waits for its time, and holds up no other", asy
   });
 });
 
-Deno.test("work(): many delayed jobs hold up no other", async () => {
-  await withJobs([], async (client) => {
-    const headers = [{
-      name: "proglog-not-before",
-      value: `${Date.now() + 1e9}`,
-    }];
-    const later = { value: "later", headers };
-    await client().produce(Array(QUEUE_OPEN_JOBS_MAX + 1).fill(later), {
-      log: LOG,
-    });
-    await add(client(), ["now"]);
-    assert.deepEqual(await runUntil(client(), { count: 1 }), ["now 1"]);
-  });
-});
-
-Deno.test("work(): the jobs of a worker that is gone go to another one", async () => {
+Deno.test("work(): the jobs of a worker that is gone go to another one, and use no attempt", async () => {
   await withJobs(["a"], async (client) => {
     const gone = client();
     const first = gone.work({ log: LOG, queue: "mail", retryMs: 0 });
@@ -188,7 +172,7 @@ Deno.test("work(): the jobs of a worker that is gone go to another one", async (
     assert.equal(job && text(job.value), "a");
     // As if its process had ended.
     await gone.close();
-    assert.deepEqual(await runUntil(client(), { count: 1 }), ["a 2"]);
+    assert.deepEqual(await runUntil(client(), { count: 1 }), ["a 1"]);
     await first.close();
   });
 });

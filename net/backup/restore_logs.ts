@@ -22,6 +22,7 @@ import {
   type BackupLog,
   recordsIn,
 } from "./read_backup.ts";
+import { restoreQueues } from "./restore_queues.ts";
 
 /** A log of the backup, and the name that it gets. */
 export interface LogChoice {
@@ -77,6 +78,7 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
   }
   for (const choice of choices) {
     await restoreCursors(options, choice);
+    await restoreQueues(client, { ...choice, sections: contents.sections });
     const label = placeLabelOf(sourceOf(contents, choice.log));
     await client.logs.alter(choice.name, { labels: { [label]: "" } });
   }

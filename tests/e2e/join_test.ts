@@ -26,6 +26,8 @@ function useMachines(test) {
         until(
           `${name} logs ${pattern}`,
           async () => pattern.test(await log(name)),
+          // A first start unpacks the executable, and one warning takes 12 s by design.
+          60_000,
         ),
       /** Returns the error output of a command that must fail. */
       failure: (name, command) =>

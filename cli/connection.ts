@@ -9,6 +9,8 @@ import { printRemark } from "./output.ts";
 
 /** After this silence the command says what it waits for. */
 const SILENCE_MAX_MS = 1_000;
+/** A failure after this long without one begins a new outage, which is reported again. */
+const NEW_OUTAGE_AFTER_MS = 60_000;
 
 export async function withClient<T>(
   options: ClientOptions,
@@ -49,6 +51,7 @@ function tellAfter(silenceMs: number): (error: ProglogError) => void {
     const nowMs = performance.now();
     // Tries are further and further apart: only a long pause ends a trouble.
     if (nowMs - lastMs > 5 * silenceMs) sinceMs = nowMs;
+    if (nowMs - lastMs > NEW_OUTAGE_AFTER_MS) isTold = false;
     lastMs = nowMs;
     if (isTold || nowMs - sinceMs < silenceMs) return;
     isTold = true;

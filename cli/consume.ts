@@ -16,6 +16,7 @@ import { consumeFromCursor, parseAckEvery } from "./consume_cursor.ts";
 import {
   addClientOptions,
   clientOptionsOf,
+  reconnectTimeoutMsOf,
   typedOption,
   valueOption,
   verb,
@@ -167,6 +168,7 @@ async function consume(command: ConsumeCommand): Promise<void> {
       exec: options.exec,
       execBatch: options.execBatch,
       ackEvery: options.ackEvery,
+      reconnectTimeoutMs: reconnectTimeoutMsOf(command),
     }, printerOf(command));
   }
   if (options.exec !== undefined) {
@@ -190,6 +192,7 @@ async function consume(command: ConsumeCommand): Promise<void> {
         ...from,
         log: options.log,
         follow: options.follow,
+        reconnectTimeoutMs: reconnectTimeoutMsOf(command),
         consistency: options.consistency,
         appendTimes: printer.appendTimes,
         signal: stop.signal,

@@ -49,6 +49,7 @@ interface CursorOptions {
   readonly exec: string | undefined;
   readonly execBatch: number | undefined;
   readonly ackEvery: AckEvery | undefined;
+  readonly reconnectTimeoutMs: number;
 }
 
 export async function consumeFromCursor(
@@ -74,6 +75,7 @@ export async function consumeFromCursor(
     ...options.from,
     log: options.log,
     cursor,
+    reconnectTimeoutMs: options.reconnectTimeoutMs,
     appendTimes: printer.appendTimes,
     clientId: `${hostName()}-${crypto.randomUUID().slice(0, 8)}`,
     onWaiting: (holder) =>
@@ -109,14 +111,15 @@ async function untilStopped(
   options: SubscribeOptions,
   work: Work,
 ): Promise<void> {
-  for (;;) {
-    await using records = client.subscribe(options);
+  for (let next = client.subscribe(options);; next = next.successor()) {
+    await using records = next;
     try {
       return await readAll(records, work);
     } catch (error) {
       if (work.stop.aborted) return;
-      const hasBegun = records.epoch > 0;
-      if (hasBegun && isProglogError(error, "not_found")) throw gone(options);
+      const isUnexplained = isProglogError(error, "not_found") &&
+        error.details["reason"] === undefined;
+      if (records.epoch > 0 && isUnexplained) throw gone(options);
       if (!isProglogError(error, "fenced")) throw error;
       printRemark(error.message);
     }

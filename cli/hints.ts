@@ -31,6 +31,8 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "Copy root-client.pem and root-client-key.pem from the machine that has ca-key.pem, or create others there with `proglog certs issue NAME` and add --as NAME",
   bench:
     "Omit --log to use a temporary log, or add --yes to keep the records in this one",
+  cluster_replaced:
+    "If the cluster was restored, run the command again; else check --addr",
   config: "Correct the file, or name another with --config-file",
   copy:
     "`proglog logs describe` shows the positions of copies; `proglog logs set LOG --label NAME=` deletes one, and the next copy starts from the beginning",

@@ -256,6 +256,15 @@ export function clientOptionsOf(command: ClientCommand): ClientOptions {
   };
 }
 
+/**
+ * Returns how long a running command reconnects during an outage: --timeout if it was
+ * set by a flag, a variable or a config file, else Infinity.
+ */
+export function reconnectTimeoutMsOf(command: ClientCommand): number {
+  const isDefault = optionSource(command, "timeout") === "default";
+  return isDefault ? Infinity : command.opts().timeout;
+}
+
 /** --as is short for two files; a path that is given counts more. */
 function certificateOf(command: ClientCommand) {
   const { as: name, tlsCertFile, tlsKeyFile } = command.opts();

@@ -476,6 +476,13 @@ export function deletedLog(command: Command | undefined): LogId | undefined {
   return isDeleted ? decoded.id : undefined;
 }
 
+/** Returns the log that a command deletes or renames. */
+export function logLosingItsName(command: Command): LogId | undefined {
+  const decoded = logCommandIn(command);
+  const losesName = decoded?.kind === "delete" || decoded?.kind === "rename";
+  return losesName ? decoded.id : undefined;
+}
+
 /** Whether a command serves to free disk space, so that it may use the reserve. */
 export function freesSpace(command: Command): boolean {
   const decoded = logCommandIn(command);

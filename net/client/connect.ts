@@ -134,6 +134,7 @@ export function createClient(connect: ConnectOptions): ProglogClient {
   return new ProglogClient({
     addresses: options.addrs,
     timeoutMs,
+    reconnectTimeoutMs: options.timeoutMs ?? Infinity,
     clusterId: options.clusterId,
     clock,
     scheduler: createScheduler(),

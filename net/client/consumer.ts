@@ -9,6 +9,7 @@ import {
   callback,
   type Checks,
   flag,
+  limit,
   oneOf,
   optional,
   text,
@@ -30,7 +31,8 @@ import {
 } from "../rpc/log_messages.ts";
 import { answersOf, type CallKind, type ConnectionPool } from "./routing.ts";
 import { asProglogError } from "../rpc/outcomes.ts";
-import { Retry, type RetryEnvironment } from "./retry.ts";
+import { explainLoss, Reconnect } from "./reconnect.ts";
+import type { RetryEnvironment } from "./retry.ts";
 
 /** What of a log is read, and how. */
 export interface ConsumeRange {
@@ -45,6 +47,11 @@ export interface ConsumeRange {
   readonly offset?: WholeNumber;
   /** Waits for more at the end of the log instead of ending there; default false. */
   readonly follow?: boolean;
+  /**
+   * With `follow`: how long the reader reconnects during an outage before it throws.
+   * Default: the client's `timeoutMs` if that was set, else Infinity.
+   */
+  readonly reconnectTimeoutMs?: number;
   /** How fresh the first batch is; default "local". */
   readonly consistency?: Consistency;
   /** About how many bytes of records a batch has; default 512 KiB. */
@@ -68,6 +75,7 @@ const RANGE = {
   start: optional(oneOf(STARTS)),
   offset: optional(wholeNumber),
   follow: optional(flag),
+  reconnectTimeoutMs: optional(limit),
   consistency: optional(oneOf(CONSISTENCIES)),
   batchBytesMax: optional(wholeNumber),
   appendTimes: optional(oneOf(APPEND_TIMES)),
@@ -95,6 +103,8 @@ export interface ConsumeOptions extends RetryEnvironment {
   readonly appendTimes: AppendTimes;
   /** How long the log may be out of reach: until a stream begins, or a scan goes on. */
   readonly timeoutMs: number;
+  /** Replaces `timeoutMs` after the first response. */
+  readonly reconnectTimeoutMs: number;
   readonly onStart?: (offset: number) => void;
   readonly signal?: AbortSignal;
 }
@@ -106,6 +116,8 @@ interface Progress {
   /** Where the log ended when the first batch was read; 0 before it. */
   endOffset: number;
   isTold: boolean;
+  /** The ID of the log, so that a reconnect cannot reach another log of its name. */
+  logId: number | undefined;
 }
 
 const PATH = "/log.v1.Log/ConsumeStream";
@@ -119,14 +131,15 @@ export async function* consumeBatches(
     offset: options.offset,
     endOffset: 0,
     isTold: false,
+    logId: undefined,
   };
   const calling = options.signal === undefined
     ? {}
     : { signal: options.signal };
-  const retry = new Retry(options, options.timeoutMs);
+  const retry = new Reconnect(options);
   const firstGoal = options.consistency === "leader" ? "write" : "read";
   let goal: CallKind = firstGoal;
-  for (let attempt = 0;; attempt++) {
+  for (let attempt = 0; !retry.isCancelled; attempt++) {
     const offsetBefore = progress.offset;
     const request = requestFrom(progress, options);
     const answers = answersOf({ ...options, retry }, {
@@ -152,25 +165,30 @@ export async function* consumeBatches(
       // The leader may not reach a follower that gave nothing.
       goal = progress.offset > offsetBefore ? firstGoal : "write";
       const failure = withReason(asProglogError(error), options);
-      await retry.pause(asRetriable(failure, progress));
+      const known = progress.isTold
+        ? explainLoss(failure, options.log)
+        : failure;
+      await retry.pause(asRetriable(known, progress));
     }
   }
 }
 
 function advance(progress: Progress, batch: ConsumeBatch): void {
   if (progress.endOffset === 0) progress.endOffset = batch.nextOffset;
+  progress.logId ??= batch.logId;
   progress.start = "offset";
   progress.offset = batch.baseOffset + batch.count;
 }
 
 function requestFrom(
-  { start, offset }: Readonly<Progress>,
+  { start, offset, logId }: Readonly<Progress>,
   options: ConsumeOptions,
 ): Uint8Array {
   return encodeConsumeRequest({
     start,
     offset,
     log: options.log,
+    logId,
     batchBytesMax: options.batchBytesMax,
     appendTimes: options.appendTimes,
     stopsAtEnd: !options.follow,

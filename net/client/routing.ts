@@ -83,6 +83,10 @@ export class ConnectionPool {
     return this.#connections.pin.id;
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   /** Rejects when no server can be reached. */
   async route(kind: CallKind): Promise<Route> {
     this.#isUsed = true;
@@ -264,7 +268,7 @@ export async function* answersOf(
   { pool, scheduler, retry }: {
     readonly pool: ConnectionPool;
     readonly scheduler: Scheduler;
-    readonly retry: Retry;
+    readonly retry: Pick<Retry, "within">;
   },
   { kind, open, mayBeSilent, beforeEnd }: StreamCall,
 ): AsyncGenerator<Uint8Array, void, undefined> {
@@ -606,11 +610,14 @@ async function firstOf<T>(
 
 /**
  * Chooses the failure to report. A rejected certificate is permanent and comes first.
- * Silence comes before a closed port, because a silent server may still respond.
+ * Silence comes before a closed port, because a silent server may still respond, and so
+ * does a server of another cluster, because a reader would wait for a closed port.
  */
 function worse(known: unknown, next: unknown): unknown {
   if (isProglogError(known, "unauthenticated")) return known;
-  return isSilence(known) && isProglogError(next, "unavailable") ? known : next;
+  if (!isProglogError(next, "unavailable")) return next;
+  const isForeign = isProglogError(known, "wrong_cluster") && !isSilence(next);
+  return isForeign || isSilence(known) ? known : next;
 }
 
 function closed(): ProglogError {

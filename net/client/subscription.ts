@@ -10,6 +10,7 @@ import {
   abortSignal,
   callback,
   type Checks,
+  limit,
   oneOf,
   optional,
   text,
@@ -45,7 +46,8 @@ import { answersOf, type ConnectionPool } from "./routing.ts";
 import { OF_CURSORS } from "./cursors.ts";
 import { type LogRecord, recordsOf } from "./records.ts";
 import { asProglogError } from "../rpc/outcomes.ts";
-import { Retry, type RetryEnvironment } from "./retry.ts";
+import { explainLoss, Reconnect } from "./reconnect.ts";
+import type { RetryEnvironment } from "./retry.ts";
 
 /** The cursor to read from, and the name of the reader. */
 export interface SubscribeOptions {
@@ -63,6 +65,11 @@ export interface SubscribeOptions {
    * whose connection ends at once.
    */
   readonly leaseMs?: number;
+  /**
+   * How long a running reader reconnects during an outage before it throws. Default:
+   * the client's `timeoutMs` if that was set, else Infinity.
+   */
+  readonly reconnectTimeoutMs?: number;
   /** Where a new cursor begins; default at the lowest offset. */
   readonly start?: Start;
   /** What `start` counts. */
@@ -84,6 +91,7 @@ const SUBSCRIBING = {
   cursor: text,
   clientId: optional(text),
   leaseMs: optional(wholeNumber),
+  reconnectTimeoutMs: optional(limit),
   start: optional(oneOf(STARTS)),
   offset: optional(wholeNumber),
   appendTimes: optional(oneOf(APPEND_TIMES)),
@@ -119,6 +127,7 @@ export interface SubscribedRecord extends LogRecord {
 export interface SubscriptionParts extends RetryEnvironment {
   readonly pool: ConnectionPool;
   readonly timeoutMs: number;
+  readonly reconnectTimeoutMs: number;
   readonly options: CheckedOptions;
   /** Commits durably, wherever the leader is. */
   readonly commit: (
@@ -140,6 +149,10 @@ export class Subscription
   readonly #parts: SubscriptionParts;
   readonly #clientId: string;
   readonly #leaseMs: number;
+  readonly #reconnect: Reconnect;
+  /** The ID of the log, so that a reconnect cannot reach another log of its name. */
+  #logId: number | undefined;
+  #hasResponse = false;
   #call: BidiCall | undefined;
   /** Whether the call has its lease: before, no commit is taken on it. */
   #isLeased = false;
@@ -147,16 +160,23 @@ export class Subscription
   #next = 0;
   #done = 0;
   #committed = 0;
-  #isClosed = false;
   #cancelAck: (() => void) | undefined;
   #cancelSign: (() => void) | undefined;
 
   /** @internal Use `ProglogClient.subscribe`. */
   constructor(parts: SubscriptionParts) {
     this.#parts = parts;
-    const { clientId, leaseMs } = parts.options;
+    const { clientId, leaseMs, signal } = parts.options;
+    this.#reconnect = new Reconnect({ ...parts, signal });
     this.#clientId = clientId ?? `client-${parts.random.nextU32()}`;
     this.#leaseMs = leaseMs ?? LEASE_DEFAULT_MS;
+  }
+
+  /** @internal Returns a subscription that continues this one after `fenced`. */
+  successor(): Subscription {
+    const next = new Subscription(this.#parts);
+    if (this.#hasResponse) next.#noteResponse(this.#logId);
+    return next;
   }
 
   /** Of the lease; grows with each one. 0 before the first. */
@@ -195,28 +215,27 @@ export class Subscription
 
   /** The same as they came: `ack` says up to where they are done. */
   async *batches(): AsyncGenerator<ConsumeBatch> {
-    const { options, timeoutMs } = this.#parts;
-    const retry = new Retry(this.#parts, timeoutMs);
-    for (;;) {
+    const { log = "" } = this.#parts.options;
+    const retry = this.#reconnect;
+    while (!retry.isCancelled) {
       try {
-        for await (const batch of this.#stream(retry)) {
+        for await (const batch of this.#stream()) {
           const fresh = batchFrom(batch, this.#next);
           if (fresh === undefined) continue;
           this.#next = fresh.baseOffset + fresh.count;
           yield fresh;
         }
-        if (this.#isClosed) return;
         await retry.pause(endedEarly());
       } catch (error) {
-        if (this.#isClosed || options.signal?.aborted) return;
-        await retry.pause(asProglogError(error));
+        if (retry.isCancelled) return;
+        await retry.pause(explainLoss(asProglogError(error), log));
       }
     }
   }
 
   /** Commits what is done, and gives the lease back. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#isClosed = true;
+    this.#reconnect.cancel();
     if (this.#call !== undefined) await this.#end(this.#call);
   }
 
@@ -234,7 +253,8 @@ export class Subscription
   }
 
   /** One call, from the line for the lease to its end. */
-  async *#stream(retry: Retry): AsyncGenerator<ConsumeBatch> {
+  async *#stream(): AsyncGenerator<ConsumeBatch> {
+    const retry = this.#reconnect;
     const answers = answersOf({ ...this.#parts, retry }, {
       kind: "write",
       mayBeSilent: true,
@@ -246,8 +266,8 @@ export class Subscription
     try {
       for await (const answer of answers) {
         // Any answer counts: a reader may wait in line for hours.
-        retry.succeeded();
         const batch = decodeConsumeBatch(answer);
+        this.#noteResponse(batch.logId);
         if (batch.count > 0) yield batch;
         else this.#take(answer);
       }
@@ -256,6 +276,12 @@ export class Subscription
       this.#cancelSign?.();
       throw error;
     }
+  }
+
+  #noteResponse(logId: number | undefined): void {
+    this.#reconnect.succeeded();
+    this.#hasResponse = true;
+    this.#logId ??= logId;
   }
 
   #take(bytes: Uint8Array): void {
@@ -300,6 +326,8 @@ export class Subscription
         start: STARTS.indexOf(start),
         offset: BigInt(offset),
         allAppendTimes: appendTimes === "all",
+        logId: this.#logId ?? 0,
+        mustExist: this.#hasResponse,
       },
     });
     this.#signOfLife();

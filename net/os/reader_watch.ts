@@ -19,7 +19,12 @@ export function onReaderGone(listener: () => void): () => void {
   const polled = new Uint8Array(8);
   const view = new DataView(polled.buffer);
   view.setInt32(0, STDOUT, true);
-  const stop = () => clearInterval(timer);
+  let isWatching = true;
+  const stop = (): void => {
+    if (isWatching) libc.close();
+    isWatching = false;
+    clearInterval(timer);
+  };
   const timer = setInterval(() => {
     libc.symbols.poll(polled, 1n, 0);
     if ((view.getInt16(6, true) & GONE) === 0) return;

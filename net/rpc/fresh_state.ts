@@ -60,20 +60,31 @@ export async function findLogAfterBarrier(
 ): Promise<ServedLog> {
   const known = node.log(name);
   if (known !== undefined) return known;
-  const any = node.log(DEFAULT_LOG);
-  if (any !== undefined) {
-    const { forwarder } = node;
-    await untilFresh(any, "linearizable", { forwarder, signal })
-      .catch(notBegun);
-  }
+  await untilNamesAreFresh(node, signal);
   if (node.group.isHeld && node.log(name) === undefined) {
-    throw new ProglogError(
-      "unavailable",
-      `Cannot tell whether the log "${name}" exists: damaged entries on this node may hide it`,
-      { outcome: "not_done" },
-    );
+    throw mayBeHidden(name);
   }
   return findLog(node, name, peer);
+}
+
+/** Resolves when this node has applied every acknowledged change to a log's name. */
+export async function untilNamesAreFresh(
+  node: Node,
+  signal: AbortSignal,
+): Promise<void> {
+  const any = node.log(DEFAULT_LOG);
+  if (any === undefined) return;
+  const { forwarder } = node;
+  await untilFresh(any, "linearizable", { forwarder, signal }).catch(notBegun);
+}
+
+/** Returns the error of a node that has skipped commands because of damage. */
+export function mayBeHidden(name: string): ProglogError {
+  return new ProglogError(
+    "unavailable",
+    `Cannot tell whether the log "${name}" exists: damaged entries on this node may hide it`,
+    { outcome: "not_done" },
+  );
 }
 
 function notBegun(error: unknown): never {
@@ -117,7 +128,8 @@ export function noSuchLog(
   });
 }
 
-function isVisible(guard: Guard, name: string, caller: Caller): boolean {
+/** Reports whether the caller may read a log, and therefore learn its name. */
+export function isVisible(guard: Guard, name: string, caller: Caller): boolean {
   try {
     guard.authorize(caller, name, "consume");
     return true;

@@ -14,7 +14,7 @@ import type {
 } from "../../core/cluster/replicated_state.ts";
 import type { Restored } from "../../core/cluster/restored.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { type Offset, offset } from "../../core/ids.ts";
+import { type LogId, type Offset, offset } from "../../core/ids.ts";
 import type { LaterTime, RecordsRequest } from "../../core/log/record_run.ts";
 import type { Consistency } from "./log_messages.ts";
 
@@ -31,6 +31,8 @@ export interface RecordBatch {
 }
 
 export interface ServedLog {
+  /** The ID of the log. Absent for the default log, which always keeps its name. */
+  readonly id?: LogId;
   readonly lowestOffset: Offset;
   /** The offset after the last readable record. */
   readonly nextOffset: Offset;

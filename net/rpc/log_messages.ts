@@ -28,7 +28,7 @@ const TAG_PRODUCER_ID = 12 * 8 + WIRE_FIXED64;
 const TAG_EXPECT_NEXT_OFFSET = 15 * 8 + WIRE_VARINT;
 
 /** The most bytes that `prependConsumeHead` writes. */
-export const CONSUME_HEAD_SIZE_MAX = 4 * (1 + 8);
+export const CONSUME_HEAD_SIZE_MAX = 4 * (1 + 8) + (1 + 5);
 
 /** Enough for `logNameIn` to say what is wrong with a long one. */
 const LOG_TEXT_BYTES_MAX = 1_024;
@@ -87,6 +87,8 @@ export interface ConsumeRequest {
   readonly consistency: Consistency;
   /** Default "first". */
   readonly appendTimes?: AppendTimes;
+  /** The ID that the log must have; by default, any. */
+  readonly logId?: number | undefined;
 }
 
 /** Which records come with their append time: "all" ends a batch where it changes. */
@@ -103,6 +105,8 @@ export interface ConsumeBatch {
   readonly appendTimeMs: number;
   /** The offset after the last readable record, for a lag display. */
   readonly nextOffset: number;
+  /** The ID of the log. Absent for the log "default", and from agents before 0.3.0. */
+  readonly logId?: number | undefined;
   /** Fields number 11, one after another (core/log/record.ts). */
   readonly records: Uint8Array;
 }
@@ -227,6 +231,7 @@ export function decodeConsumeRequest(bytes: Uint8Array): ConsumeRequest {
   let start = 0;
   let consistency = 0;
   let allAppendTimes = 0;
+  let logId = 0;
   while (reader.position < bytes.length) {
     const tag = readVarint(reader);
     switch (tag) {
@@ -251,6 +256,9 @@ export function decodeConsumeRequest(bytes: Uint8Array): ConsumeRequest {
       case 15 * 8 + WIRE_VARINT:
         allAppendTimes = readVarint(reader);
         break;
+      case 16 * 8 + WIRE_VARINT:
+        logId = readVarint(reader);
+        break;
       default:
         skip(reader, tag);
     }
@@ -264,12 +272,13 @@ export function decodeConsumeRequest(bytes: Uint8Array): ConsumeRequest {
     // A level of a later version is at least as strict as the strictest one here.
     consistency: CONSISTENCIES[consistency] ?? "linearizable",
     appendTimes: allAppendTimes === 0 ? "first" : "all",
+    ...(logId !== 0 && { logId }),
   };
 }
 
 export function encodeConsumeRequest(request: ConsumeRequest): Uint8Array {
   const log = encodeText(request.log);
-  const bytes = new Uint8Array(48 + log.length);
+  const bytes = new Uint8Array(56 + log.length);
   let at = writeNumber(bytes, 0, { field: 1, value: request.offset });
   at = writeField(bytes, at, { tag: TAG_LOG, value: log });
   const start = STARTS.indexOf(request.start);
@@ -281,6 +290,7 @@ export function encodeConsumeRequest(request: ConsumeRequest): Uint8Array {
   at = writeNumber(bytes, at, { field: 13, value: start });
   at = writeNumber(bytes, at, { field: 14, value: consistency });
   at = writeNumber(bytes, at, { field: 15, value: allAppendTimes });
+  at = writeNumber(bytes, at, { field: 16, value: request.logId ?? 0 });
   return bytes.subarray(0, at);
 }
 
@@ -307,6 +317,7 @@ export function encodeConsumeHead(
   at = writeNumber(bytes, at, { field: 12, value: options.count });
   at = writeNumber(bytes, at, { field: 13, value: options.appendTimeMs });
   at = writeNumber(bytes, at, { field: 14, value: options.nextOffset });
+  at = writeNumber(bytes, at, { field: 15, value: options.logId ?? 0 });
   return bytes.subarray(0, at);
 }
 
@@ -337,6 +348,7 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
   let count = 0;
   let appendTimeMs = 0;
   let nextOffset = 0;
+  let logId = 0;
   while (reader.position < bytes.length) {
     const start = reader.position;
     const tag = readVarint(reader);
@@ -357,6 +369,9 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
       case 14 * 8 + WIRE_VARINT:
         nextOffset = readVarint(reader);
         break;
+      case 15 * 8 + WIRE_VARINT:
+        logId = readVarint(reader);
+        break;
       default:
         skip(reader, tag);
     }
@@ -367,6 +382,7 @@ export function decodeConsumeBatch(bytes: Uint8Array): ConsumeBatch {
     appendTimeMs,
     nextOffset,
     records: joinRecords(records),
+    ...(logId !== 0 && { logId }),
   };
 }
 
@@ -547,8 +563,8 @@ function writeNumber(
   { field, value }: { readonly field: number; readonly value: number },
 ): number {
   if (value === 0) return at;
-  bytes[at] = field * 8 + WIRE_VARINT;
-  return writeVarint(bytes, at + 1, value);
+  const valueAt = writeVarint(bytes, at, field * 8 + WIRE_VARINT);
+  return writeVarint(bytes, valueAt, value);
 }
 
 function encodeText(text: string): Uint8Array {

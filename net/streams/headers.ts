@@ -38,7 +38,12 @@ export function offsetIn(text: string, stream: StreamInfo): number {
   if (!/^\d{16}$/.test(text)) throw new Refusal(400, "The offset is no token");
   const offset = Number(text);
   if (offset < stream.lowestOffset) {
-    throw new Refusal(410, "The log begins behind this offset");
+    throw new Refusal(
+      410,
+      `Cannot read from offset ${text}: trim or retention deleted the messages before ${
+        offsetToken(stream.lowestOffset)
+      }`,
+    );
   }
   return Math.min(offset, stream.nextOffset);
 }
@@ -140,16 +145,6 @@ export function hasTag(head: HttpHead, etag: string): boolean {
     .map(([, value]) => value).join(",");
   const tags: readonly string[] = given.match(/"[^"]*"/g) ?? [];
   return given === "*" || tags.includes(etag);
-}
-
-const CURSOR_EPOCH_MS = Date.UTC(2024, 9, 9);
-const CURSOR_INTERVAL_MS = 20_000;
-
-/** Another one as time goes by, so that no cache answers for ever. */
-export function cursorAfter(given: string | undefined, nowMs: number): string {
-  const now = Math.floor((nowMs - CURSOR_EPOCH_MS) / CURSOR_INTERVAL_MS);
-  const last = /^\d{1,15}$/.test(given ?? "") ? Number(given) : -1;
-  return String(last < now ? now : last + 1);
 }
 
 export function refuse(answer: HttpAnswer, refusal: Refusal): void {

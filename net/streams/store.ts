@@ -54,6 +54,14 @@ export type AppendRefusal =
 
 export type AppendResult = Appended | AppendRefusal;
 
+/** The part of a stream to read. */
+export interface ReadRange {
+  readonly from: number;
+  readonly bytesMax: number;
+  /** The `id` of the stream. Reading another stream of the name throws `not_found`. */
+  readonly id?: string;
+}
+
 export interface StreamStore {
   /** Answers with the existing stream, if there is one. */
   create(
@@ -69,7 +77,7 @@ export interface StreamStore {
   /** About `bytesMax` bytes; at least one message where there is one. */
   read(
     name: string,
-    range: { readonly from: number; readonly bytesMax: number },
+    range: ReadRange,
   ): Promise<readonly Uint8Array[]>;
   /** Resolves when there is more than `nextOffset`, an end, or an abort. */
   changed(name: string, nextOffset: number, signal: AbortSignal): Promise<void>;

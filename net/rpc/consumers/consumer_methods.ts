@@ -1,7 +1,7 @@
 /** proglog.v1.Consumers as gRPC methods. */
 import { create, toBinary } from "@bufbuild/protobuf";
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
-import { ProglogError } from "../../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { type Offset, offset } from "../../../core/ids.ts";
 import type { MessageSink, Methods, ServerCall } from "../../grpc/types.ts";
 import {
@@ -20,7 +20,7 @@ import {
 } from "../gen/proglog/v1/consumers_pb.ts";
 import { atLeader, decodeRequest, pathOf } from "../method.ts";
 import type { Node } from "../node.ts";
-import { ReadAccess } from "../read_access.ts";
+import { checkLogId, ReadAccess } from "../read_access.ts";
 import { nameIn } from "../guard.ts";
 import {
   checkNoQueue,
@@ -28,7 +28,7 @@ import {
   cursorMethods,
   CursorWork,
 } from "./cursor_methods.ts";
-import type { LeaseWaiter } from "./leases.ts";
+import { type LeaseWaiter, noSuchCursor } from "./leases.ts";
 import {
   type OpenLog,
   openLog,
@@ -73,6 +73,7 @@ async function subscribe(
   }
   const name = readableName(node, open.log, call);
   if (!await atLeader(node, name, { first, rest, sink, call })) return;
+  checkLogId(node, { name, id: open.logId || undefined }, call.peer);
   const log = openLog(node, name, call);
   const cursor = await cursorFor(node, log, { open, call });
   const subscription = new Subscription({
@@ -98,6 +99,7 @@ async function cursorFor(
   const ref = refIn(log, open.cursor);
   checkNoQueue(node, ref);
   if (node.group.cursors.get(ref) === undefined) {
+    if (open.mustExist) throw noSuchCursor(ref);
     const at = placeIn(log, open);
     const createdBy = call.peer.subject;
     const put = { ...ref, offset: at, holdBytesMax: undefined, createdBy };
@@ -149,6 +151,10 @@ class Subscription {
         this.#sendRecords(),
         this.#waiter.lost,
       ]);
+    } catch (error) {
+      // Deleting a log also deletes its cursors: report the log as the cause.
+      if (isProglogError(error, "not_found")) this.#access.check();
+      throw error;
     } finally {
       this.#over.abort();
       node.consumers.leases.leave(this.#waiter);
@@ -235,6 +241,7 @@ class Subscription {
   #send(message: Parameters<typeof create<typeof SubscribeResponseSchema>>[1]) {
     if (this.#isOver) return;
     const answer = create(SubscribeResponseSchema, message);
+    answer.logId = this.#parts.log.log.id ?? 0;
     this.#parts.sink.send(toBinary(SubscribeResponseSchema, answer));
   }
 

@@ -188,7 +188,7 @@ export class Leases {
     const state = this.#options.group.cursors.get(line.cursor);
     this.#dropFenced(line, state);
     if (state === undefined) {
-      for (const waiter of line.waiting) waiter.end(notThere(line.cursor));
+      for (const waiter of line.waiting) waiter.end(noSuchCursor(line.cursor));
       this.#lines.delete(keyOf(line.cursor));
       return;
     }
@@ -209,7 +209,9 @@ export class Leases {
     const { holder } = line;
     if (holder === undefined || holder.epoch === state?.epoch) return;
     this.#vacate(line, holder);
-    holder.end(state === undefined ? notThere(line.cursor) : wasReset(state));
+    holder.end(
+      state === undefined ? noSuchCursor(line.cursor) : wasReset(state),
+    );
   }
 
   /** A reader that comes again has lost its earlier call. */
@@ -335,7 +337,8 @@ function keyOf({ logId, name }: CursorRef): string {
   return `${logId} ${name}`;
 }
 
-function notThere({ name }: CursorRef): ProglogError {
+/** Returns the error for a cursor that does not exist. */
+export function noSuchCursor({ name }: CursorRef): ProglogError {
   return new ProglogError("not_found", `There is no cursor "${name}"`, {
     details: { cursor: name },
   });

@@ -28,6 +28,10 @@ export class ReplicaLog {
     this.#id = id;
   }
 
+  get id(): LogId {
+    return this.#id;
+  }
+
   get lowestOffset(): Offset {
     return this.#reader.lowestOffset(this.#id);
   }

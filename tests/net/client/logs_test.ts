@@ -262,9 +262,8 @@ Deno.test("who reads a log gets nothing more of it under another name", async ()
     assert.equal((await reader.next()).done, false);
     await client.logs.rename("a", "secret/a");
     await client.logs.create("a");
-    const next = reader.next();
     await client.produce("two", { log: "secret/a" });
-    await assert.rejects(next, { code: "not_found" });
+    await assert.rejects(reader.next(), { code: "not_found" });
   });
 });
 

@@ -67,3 +67,28 @@ Deno.test("dataEvent() keeps the spaces at the start of each line", () => {
     .map((line) => line.slice("data:".length).replace(/^ /, ""));
   assert.equal(lines.join("\n"), text);
 });
+
+Deno.test("events end if a trim overtakes a slow reader", async () => {
+  const said: string[] = [];
+  let lowestOffset = 0;
+  const answer = {
+    isOver: false,
+    signal: new AbortController().signal,
+    start: (status) => void said.push(`head ${status}`),
+    write: () => assert.ok(said.push("event") < 10, "The response never ends"),
+    drained: () => Promise.resolve(lowestOffset = 50),
+  };
+  const store = {
+    find: () => Promise.resolve({ ...STREAM, lowestOffset, nextOffset: 100 }),
+    read: () => Promise.resolve(lowestOffset > 0 ? [] : [Uint8Array.of(97)]),
+  };
+  const time = new VirtualTime();
+  await streamsRoute(HEAD, {
+    storeFor: () => store,
+    refusalOf: () => undefined,
+    clock: time,
+    scheduler: time,
+    eventsMs: 1_000,
+  })?.handle(new Uint8Array(0), answer);
+  assert.deepEqual(said, ["head 200", "event", "event"]);
+});

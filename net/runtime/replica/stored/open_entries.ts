@@ -13,7 +13,7 @@
 import { assert, broken } from "../../../../core/assert.ts";
 import type { AppliedState } from "../../../../core/cluster/applied_state.ts";
 import type { CommandResult } from "../../../../core/cluster/replicated_state.ts";
-import { deletedLog, LOGS } from "../../../../core/cluster/logs.ts";
+import { logLosingItsName, LOGS } from "../../../../core/cluster/logs.ts";
 import { logWithChangedLimits } from "../../../../core/cluster/retention.ts";
 import type { Sections } from "../../../../core/cluster/sections.ts";
 import type { ProglogError } from "../../../../core/errors.ts";
@@ -169,8 +169,8 @@ export class OpenEntries {
       this.#tail[this.#head] = undefined;
       this.#head += 1;
       if (entry.recordCount > 0 && !entry.isCarried) changed.add(entry.logId);
-      const deleted = entry.command && deletedLog(entry.command);
-      if (deleted !== undefined) changed.add(deleted);
+      const gone = entry.command && logLosingItsName(entry.command);
+      if (gone !== undefined) changed.add(gone);
       const result = this.#apply(entry);
       // From here on a batch may become another entry.
       entry.waiter?.committed(result);

@@ -1,0 +1,44 @@
+/**
+ * The cursor of live reads. Clients send the last one with each request, and it grows so
+ * that no cache serves a response forever. It also identifies the stream: an offset
+ * alone would be valid in another stream that has taken the same name.
+ *
+ *     8 | tag of the stream's ID, 6 digits | counter, 8 digits
+ *
+ * The protocol requires a number, and clients compare it as a double: hence 15 digits.
+ * A cursor of another form, such as one from 0.2.0, identifies no stream.
+ */
+import type { StreamInfo } from "./store.ts";
+
+const EPOCH_MS = Date.UTC(2024, 9, 9);
+const INTERVAL_MS = 20_000;
+const COUNTER_LIMIT = 10 ** 8;
+const CURSOR = /^(8\d{6})(\d{8})$/;
+
+/** Returns the cursor for the response to a request that had the cursor `given`. */
+export function nextCursor(
+  stream: StreamInfo,
+  { given = "", nowMs }: {
+    readonly given: string | undefined;
+    readonly nowMs: number;
+  },
+): string {
+  const interval = Math.max(0, Math.floor((nowMs - EPOCH_MS) / INTERVAL_MS));
+  const last = Number(CURSOR.exec(given)?.[2] ?? -1);
+  const counter = Math.max(interval, last + 1) % COUNTER_LIMIT;
+  return `${prefixOf(stream)}${String(counter).padStart(8, "0")}`;
+}
+
+/** Reports whether a cursor was issued for a stream other than `stream`. */
+export function isForOtherStream(
+  cursor: string | undefined,
+  stream: StreamInfo | undefined,
+): boolean {
+  const prefix = CURSOR.exec(cursor ?? "")?.[1];
+  if (prefix === undefined) return false;
+  return stream === undefined || prefix !== prefixOf(stream);
+}
+
+function prefixOf({ id }: StreamInfo): string {
+  return `8${id.padStart(6, "0").slice(-6)}`;
+}

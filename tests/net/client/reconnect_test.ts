@@ -1,0 +1,197 @@
+/** The retry rule of followers and cursor readers, on a simulated clock. */
+import assert from "node:assert/strict";
+import { ProglogError } from "../../../core/errors.ts";
+import { ProglogClient } from "../../../net/client/client.ts";
+import { statusOf } from "../../../net/rpc/error_status.ts";
+import { logMethods } from "../../../net/rpc/service.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
+import { makeGrpcPair } from "../../support/grpc_pair.ts";
+import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
+
+const TIMEOUT_MS = 10_000;
+const OUTAGE_MS = 600_000;
+
+const READERS = {
+  "a follower": (client, options) =>
+    client.consume({ follow: true, ...options }),
+  "a cursor reader": (client, options) =>
+    client.subscribe({ cursor: "billing", ...options }).batches(),
+};
+
+/** One agent that responds once to each stream. `agent.state` makes it fail. */
+function setUp(reconnectTimeoutMs = Infinity) {
+  const cluster = new MemoryCluster(["a"]);
+  const { time } = cluster;
+  const node = cluster.node("a");
+  const connections = [];
+  const agent = {
+    state: "up" as "up" | "down" | "silent" | "throttling",
+    streamCount: 0,
+    become(state) {
+      agent.state = state;
+      for (const close of connections.splice(0)) close();
+    },
+  };
+  const stream = (kind) => ({
+    kind,
+    handle(_request, sink) {
+      if (agent.state === "throttling") {
+        const details = { retry_after_ms: 3 * TIMEOUT_MS };
+        agent.streamCount += 1;
+        throw new ProglogError("overloaded", "throttled", { details });
+      }
+      if (agent.state === "up") {
+        agent.streamCount += 1;
+        sink.send(new Uint8Array(0));
+      }
+      return new Promise(() => {});
+    },
+  });
+  const client = new ProglogClient({
+    addresses: ["a"],
+    dial() {
+      if (agent.state === "down") {
+        return Promise.reject(new ProglogError("unavailable", "refused"));
+      }
+      const methods = new Map([
+        ...logMethods(node.backend),
+        ["/log.v1.Log/ConsumeStream", stream("server_stream")],
+        ["/proglog.v1.Consumers/Subscribe", stream("bidi")],
+      ]);
+      const pair = makeGrpcPair({
+        methods,
+        statusOf,
+        peer: CLIENT,
+        world: time,
+      });
+      const close = () =>
+        pair.clientWire.close(new ProglogError("unavailable", "reset"));
+      connections.push(close);
+      return Promise.resolve({ client: pair.client, close });
+    },
+    clock: time,
+    scheduler: time,
+    random: new SeededRandom(1),
+    timeoutMs: TIMEOUT_MS,
+    reconnectTimeoutMs,
+  });
+  const sleep = (ms) => new Promise<void>((done) => time.after(ms, done));
+  /** Starts a reader, and returns how and when it ends. */
+  const watch = (reader) => {
+    const seen = { result: "running", atMs: NaN };
+    const end = (result) =>
+      Object.assign(seen, { result, atMs: time.monotonicMs() });
+    reader.next().then(() => end("stopped"), (error) => end(error.code));
+    return seen;
+  };
+  return { time, node, agent, client, sleep, watch };
+}
+
+for (const [name, read] of Object.entries(READERS)) {
+  for (const state of ["down", "silent"]) {
+    Deno.test(`${name} reconnects to an agent that was ${state} for ten minutes`, async () => {
+      const { agent, client, sleep, watch } = setUp();
+      await using _ = client;
+      const seen = watch(read(client, {}));
+      await sleep(100);
+      agent.become(state);
+      await sleep(OUTAGE_MS);
+      agent.state = "up";
+      await sleep(2 * TIMEOUT_MS);
+      assert.equal(seen.result, "running");
+      assert.equal(agent.streamCount, 2);
+    });
+  }
+
+  Deno.test(`${name} fails at the timeout if it never reaches an agent`, async () => {
+    const { agent, client, sleep, watch } = setUp();
+    await using _ = client;
+    agent.become("down");
+    const seen = watch(read(client, {}));
+    await sleep(2 * TIMEOUT_MS);
+    assert.deepEqual(seen, { result: "unavailable", atMs: TIMEOUT_MS });
+  });
+
+  Deno.test(`${name} gives up after reconnectTimeoutMs, its own or the client's`, async () => {
+    for (const [own, expectedMs] of [[undefined, 30_000], [2_000, 2_000]]) {
+      const { time, agent, client, sleep, watch } = setUp(30_000);
+      await using _ = client;
+      const seen = watch(read(client, { reconnectTimeoutMs: own }));
+      await sleep(100);
+      const atMs = time.monotonicMs() + expectedMs;
+      agent.become("down");
+      await sleep(60_000);
+      assert.equal(seen.result, "unavailable");
+      assert.ok(Math.abs(seen.atMs - atMs) < 1, `${seen.atMs}`);
+    }
+  });
+
+  Deno.test(`${name} respects a retry delay that exceeds the timeout`, async () => {
+    const { agent, client, sleep, watch } = setUp();
+    await using _ = client;
+    const seen = watch(read(client, {}));
+    await sleep(100);
+    agent.become("throttling");
+    await sleep(7 * TIMEOUT_MS);
+    assert.equal(seen.result, "running");
+    assert.equal(agent.streamCount, 1 + 3);
+  });
+
+  Deno.test(`${name} stops at once if its signal aborts during an outage`, async () => {
+    for (const state of ["down", "silent", "throttling"]) {
+      const { time, agent, client, sleep, watch } = setUp();
+      await using _ = client;
+      const stop = new AbortController();
+      const seen = watch(read(client, { signal: stop.signal }));
+      await sleep(100);
+      agent.become(state);
+      await sleep(25_000);
+      const atMs = time.monotonicMs();
+      stop.abort();
+      await sleep(TIMEOUT_MS);
+      assert.deepEqual(seen, { result: "stopped", atMs }, state);
+    }
+  });
+
+  Deno.test(`${name} ends if its client is closed`, async () => {
+    for (const state of ["up", "down"]) {
+      const { agent, client, sleep, watch } = setUp();
+      const seen = watch(read(client, {}));
+      await sleep(100);
+      agent.become(state);
+      await sleep(5_000);
+      await client.close();
+      await sleep(2_000);
+      assert.equal(seen.result, "unavailable", state);
+    }
+  });
+
+  Deno.test(`${name} ends if another cluster takes the address`, async () => {
+    const { node, agent, client, sleep, watch } = setUp();
+    await using _ = client;
+    node.belongTo("red");
+    const seen = watch(read(client, {}));
+    await sleep(100);
+    agent.become("down");
+    await sleep(25_000);
+    node.belongTo("blue");
+    agent.become("up");
+    await sleep(2 * TIMEOUT_MS);
+    assert.equal(seen.result, "wrong_cluster");
+  });
+}
+
+Deno.test("a subscription that is disposed during an outage does not subscribe again", async () => {
+  const { agent, client, sleep, watch } = setUp();
+  await using _ = client;
+  const subscription = client.subscribe({ cursor: "billing" });
+  const seen = watch(subscription.batches());
+  await sleep(100);
+  agent.become("down");
+  await sleep(5_000);
+  await subscription[Symbol.asyncDispose]();
+  agent.become("up");
+  await sleep(TIMEOUT_MS);
+  assert.equal(seen.result, "stopped");
+  assert.equal(agent.streamCount, 1);
+});

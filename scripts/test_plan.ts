@@ -13,7 +13,7 @@ const SUITES = {
   /** The tests of `deno task ok`. */
   unit: "tests/{bench,cli,core,net,scripts,sim}/**/*_test.ts",
   /** Tests with real processes and other programs. */
-  integration: "tests/{compat,e2e,formats,interop}/**/*_test.ts",
+  integration: "tests/{combinations,compat,e2e,formats,interop}/**/*_test.ts",
   /** Quick hostile-client tests that check what a client must never be able to do. */
   security:
     "tests/attacks/{identities,planted_cache,raft_frames,smuggled_requests,tls_resumption,weak_tls}_test.ts",

@@ -57,8 +57,12 @@ function writeTo(pieces: Uint8Array<ArrayBuffer>[]) {
   };
 }
 
-/** Answers how to undo it. */
-function replace(target: object, name: string, value: unknown): () => void {
+/** Replaces a property of an object, and returns a function that restores it. */
+export function replace(
+  target: object,
+  name: string,
+  value: unknown,
+): () => void {
   const before = Object.getOwnPropertyDescriptor(target, name);
   Object.defineProperty(target, name, { value, configurable: true });
   return () => {

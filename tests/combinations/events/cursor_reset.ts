@@ -1,0 +1,15 @@
+/** A cursor is moved to the start of the log: the activity's own, if it has one. */
+import { forEach } from "../support/cell.ts";
+import { CURSOR, type Event } from "../support/types.ts";
+
+export const event: Event = {
+  apply: ({ admin }, cells) =>
+    forEach(cells, async ({ log, model, activity }) => {
+      const name = { log, cursor: CURSOR };
+      if (!activity.usesCursor) {
+        await admin.cursors.put({ ...name, start: "latest" });
+      }
+      model.cursorRewound();
+      await admin.cursors.reset({ ...name, start: "earliest" });
+    }),
+};

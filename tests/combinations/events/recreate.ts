@@ -1,0 +1,21 @@
+/** The log is deleted, and a longer log with the same name and type is created. */
+import { forEach } from "../support/cell.ts";
+import type { Event } from "../support/types.ts";
+
+/** More records than the old log has, so that every old offset is valid. */
+const FOREIGN = Array.from({ length: 20 }, (_, index) => `foreign-${index}`);
+
+export const event: Event = {
+  apply: ({ admin }, cells) =>
+    forEach(cells, async (cell) => {
+      const { log } = cell;
+      const { labels } = await admin.logs.describe(log);
+      const type = labels["stream.type"];
+      await admin.logs.delete(log);
+      await admin.logs.create(log, {
+        labels: type === undefined ? {} : { "stream.type": type },
+      });
+      await admin.produce(FOREIGN, { log });
+      cell.replacedBy(FOREIGN);
+    }),
+};

@@ -1,0 +1,8 @@
+/** The log gets another name. */
+import { forEach } from "../support/cell.ts";
+import type { Event } from "../support/types.ts";
+
+export const event: Event = {
+  apply: ({ admin }, cells) =>
+    forEach(cells, ({ log }) => admin.logs.rename(log, `${log}-moved`)),
+};

@@ -1,0 +1,99 @@
+/** Agents in the test's process that the cells of one event share. */
+import { join } from "node:path";
+import { Agent } from "../../../net/agent/agent.ts";
+import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
+import { createLogger } from "../../../net/telemetry/logger.ts";
+import { agentOptions } from "../../support/agent_in_process.ts";
+import { freePort } from "../../support/free_port.ts";
+import { Proxy } from "./proxy.ts";
+import { waitFor } from "./wait.ts";
+
+const HOST = "127.0.0.1";
+const ADMIN_TIMEOUT_MS = 30_000;
+
+interface Node {
+  readonly name: string;
+  readonly rpcPort: number;
+  readonly gossipPort: number;
+  agent?: Agent;
+}
+
+export class Cluster {
+  readonly directory = Deno.makeTempDirSync({ prefix: "proglog-table-" });
+  /** The test's own client. It bypasses the proxy. */
+  admin!: ProglogClient;
+  /** In front of a single agent. Clients of several agents connect to each directly. */
+  proxy: Proxy | undefined;
+  readonly #nodes: Node[] = [];
+
+  /** Starts a cluster, and waits until all its agents are members. */
+  async open(size: number): Promise<void> {
+    for (let index = 0; index < size; index++) {
+      const [rpcPort, gossipPort] = [await freePort(), await freePort()];
+      this.#nodes.push({ name: `node-${index}`, rpcPort, gossipPort });
+    }
+    if (size === 1) this.proxy = await Proxy.start(this.#nodes[0].rpcPort);
+    await this.start();
+  }
+
+  /** The addresses for activities. */
+  get addrs(): string[] {
+    return this.proxy ? [this.proxy.address] : this.directAddrs;
+  }
+
+  get directAddrs(): string[] {
+    return this.#nodes.map(({ rpcPort }) => `${HOST}:${rpcPort}`);
+  }
+
+  /** Starts the agents that are not running, with a new `admin` client. */
+  async start(): Promise<void> {
+    for (const node of this.#nodes) node.agent ??= await this.#startAgent(node);
+    await this.admin?.close();
+    const addrs = this.directAddrs;
+    this.admin = createClient({ addrs, timeoutMs: ADMIN_TIMEOUT_MS });
+    await waitFor(() => "the cluster to form", async () => {
+      const servers = await this.admin.servers();
+      return servers.length === addrs.length &&
+        servers.some(({ isLeader }) => isLeader);
+    });
+  }
+
+  /** Stops the agent at an address; by default, all agents. */
+  async stop(address?: string): Promise<void> {
+    await Promise.all(this.#nodes.map(async (node) => {
+      if (address !== undefined && address !== node.agent?.address) return;
+      await node.agent?.stop();
+      node.agent = undefined;
+    }));
+  }
+
+  /** Deletes the data of stopped agents, so that `start` founds another cluster. */
+  async wipe(): Promise<void> {
+    for (const { name } of this.#nodes) {
+      await Deno.remove(join(this.directory, name), { recursive: true });
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.admin?.close();
+    await this.proxy?.close();
+    await this.stop();
+    await Deno.remove(this.directory, { recursive: true });
+  }
+
+  #startAgent({ name, rpcPort, gossipPort }: Node): Promise<Agent> {
+    const nodes = this.#nodes;
+    const isAlone = nodes.length === 1;
+    return Agent.start({
+      ...agentOptions(join(this.directory, name), { kind: "insecure" }),
+      nodeName: name,
+      rpcAddress: { host: HOST, port: rpcPort },
+      bindAddress: { host: HOST, port: gossipPort },
+      bootstrap: isAlone,
+      bootstrapExpect: isAlone ? undefined : nodes.length,
+      joinSeeds: name === nodes[0].name
+        ? []
+        : [`${HOST}:${nodes[0].gossipPort}`],
+    }, createLogger({ level: "error", format: "text", write: () => {} }));
+  }
+}

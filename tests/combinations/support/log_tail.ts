@@ -1,0 +1,37 @@
+/** Reads what an activity has written to a log. */
+import { isProglogError } from "../../../core/errors.ts";
+import type { ConsumeRange, ProglogClient } from "../../../net/client/mod.ts";
+import type { Context } from "./types.ts";
+
+/** Returns the values that a log has now. */
+export async function readValues(
+  client: ProglogClient,
+  range: ConsumeRange,
+): Promise<string[]> {
+  const records = client.records({ ...range, consistency: "linearizable" });
+  return await Array.fromAsync(
+    records,
+    ({ value }) => new TextDecoder().decode(value),
+  );
+}
+
+/**
+ * Returns a `Driver.poll` that delivers each new record of a log once. If another log
+ * takes the name, it continues at the start of that log.
+ */
+export function tailLog(context: Context, log: string): () => Promise<void> {
+  let position = { id: 0, offset: 0 };
+  return async () => {
+    const admin = context.admin();
+    try {
+      const { id } = await admin.logs.describe(log);
+      if (id !== position.id) position = { id, offset: 0 };
+    } catch (error) {
+      if (isProglogError(error, "not_found")) return;
+      throw error;
+    }
+    const values = await readValues(admin, { log, offset: position.offset });
+    position.offset += values.length;
+    for (const value of values) context.deliver(value);
+  };
+}

@@ -1,0 +1,61 @@
+/**
+ * The model of one cell: the values that its activity must deliver, in order. It is
+ * computed from what the test sent and did, never from what the system reports.
+ */
+import type { Activity } from "./types.ts";
+
+export class Model {
+  readonly #activity: Activity;
+  /** Every value that was sent, in order. */
+  readonly #sent: string[] = [];
+  #expected: string[] = [];
+  /** The number of values that were processed before the event. */
+  #processed = 0;
+
+  constructor(activity: Activity) {
+    this.#activity = activity;
+  }
+
+  get expected(): readonly string[] {
+    return this.#expected;
+  }
+
+  /** The number of values that were sent. */
+  get sentCount(): number {
+    return this.#sent.length;
+  }
+
+  /** The number of values that were processed before the event. */
+  get processedCount(): number {
+    return this.#processed;
+  }
+
+  /** Returns new, distinct values, which the caller must send. */
+  next(label: string, count: number): string[] {
+    const first = this.#sent.length;
+    const values = Array.from(
+      { length: count },
+      (_, index) => `${label}-${first + index}`,
+    );
+    this.#sent.push(...values);
+    this.#expected.push(...values);
+    return values;
+  }
+
+  /** Notes that the activity has processed everything that was sent. */
+  caughtUp(): void {
+    this.#processed = this.#sent.length;
+  }
+
+  /** Notes that all records of the log were deleted. */
+  recordsDeleted(): void {
+    if (this.#activity.role === "writer") return;
+    this.#expected = this.#sent.slice(0, this.#processed);
+  }
+
+  /** Notes that the cursor was moved to the start of the log. */
+  cursorRewound(): void {
+    if (!this.#activity.usesCursor) return;
+    this.#expected = [...this.#sent.slice(0, this.#processed), ...this.#sent];
+  }
+}

@@ -1,0 +1,48 @@
+/** A TCP proxy on loopback whose connections a test can cut. */
+import net, { type AddressInfo, type Socket } from "node:net";
+
+export class Proxy {
+  readonly #server: net.Server;
+  readonly #sockets = new Set<Socket>();
+  #isCut = false;
+
+  static async start(targetPort: number): Promise<Proxy> {
+    const proxy = new Proxy(targetPort);
+    await new Promise<void>((resolve) =>
+      proxy.#server.listen(0, "127.0.0.1", resolve)
+    );
+    return proxy;
+  }
+
+  private constructor(port: number) {
+    this.#server = net.createServer({ noDelay: true }, (client) => {
+      if (this.#isCut) return void client.destroy();
+      const target = net.connect({ host: "127.0.0.1", port, noDelay: true });
+      for (const [from, to] of [[client, target], [target, client]]) {
+        this.#sockets.add(from);
+        from.on("error", () => to.destroy());
+        from.on("close", () => this.#sockets.delete(from));
+        from.pipe(to);
+      }
+    });
+  }
+
+  get address(): string {
+    return `127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+  }
+
+  /** Closes all connections, and every new one until `resume`. */
+  cut(): void {
+    this.#isCut = true;
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  resume(): void {
+    this.#isCut = false;
+  }
+
+  async close(): Promise<void> {
+    this.cut();
+    await new Promise((resolve) => this.#server.close(resolve));
+  }
+}

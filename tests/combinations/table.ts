@@ -98,4 +98,20 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     long_outage: continues,
     client_restart: continues,
   },
+  mirror: {
+    rename: ends(/source.*renamed/),
+    delete: ends(/source.*deleted/),
+    recreate: ends(/source.*deleted/),
+    trim: { connected: continues, disconnected: warns(/deleted 2 records/) },
+    retention: {
+      connected: continues,
+      disconnected: warns(/deleted 2 records/),
+    },
+    cursor_reset: continues,
+    cursor_delete: continues,
+    restore: ends(/was restored/),
+    leader_change: continues,
+    long_outage: continues,
+    client_restart: continues,
+  },
 };

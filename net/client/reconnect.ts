@@ -8,14 +8,11 @@
  *    timeout if the agents now belong to another cluster.
  */
 import { deferred } from "../../core/deferred.ts";
-import { isProglogError, ProglogError } from "../../core/errors.ts";
-import { isRetriable } from "../rpc/outcomes.ts";
+import { ProglogError } from "../../core/errors.ts";
 import { Retry, type RetryEnvironment } from "./retry.ts";
-import type { ConnectionPool } from "./routing.ts";
 
 /** The timeouts of a reader, and what cancels it. */
 export interface ReconnectOptions extends RetryEnvironment {
-  readonly pool: Pick<ConnectionPool, "isClosed">;
   /** The time limit for the first response. */
   readonly timeoutMs: number;
   /** The time limit for each later outage. */
@@ -64,35 +61,21 @@ export class Reconnect {
 
   /** Waits before the next attempt, or until cancellation. Throws `failure` to give up. */
   async pause(failure: ProglogError): Promise<void> {
-    if (this.#options.pool.isClosed) throw failure;
+    if (failure.details["kind"] === "client_closed") throw failure;
     try {
-      await this.#unlessCancelled(this.#retry.pause(failure));
+      await this.#unlessCancelled(
+        this.#isUnlimited
+          ? this.#retry.pauseWithoutDeadline(failure)
+          : this.#retry.pause(failure),
+      );
     } catch (error) {
       this.#retry.interrupt();
-      if (this.isCancelled) return;
-      if (this.#hasResponse && failure.code === "wrong_cluster") {
-        throw clusterReplaced(failure);
-      }
-      if (!this.#isUnlimited || !isOutage(failure)) throw error;
-      this.#retry.succeeded();
-      await this.#sleep(Number(failure.details.retry_after_ms ?? 0));
+      if (!this.isCancelled) throw error;
     }
   }
 
   get #isUnlimited(): boolean {
     return this.#hasResponse && this.#options.reconnectTimeoutMs === Infinity;
-  }
-
-  async #sleep(delayMs: number): Promise<void> {
-    const elapsed = deferred<void>();
-    const cancel = this.#options.scheduler.after(delayMs, elapsed.resolve);
-    try {
-      await this.#unlessCancelled(elapsed.promise);
-    } catch (error) {
-      if (!isProglogError(error, "cancelled")) throw error;
-    } finally {
-      cancel();
-    }
   }
 
   async #unlessCancelled<T>(work: Promise<T>): Promise<T> {
@@ -110,19 +93,6 @@ export class Reconnect {
       signal?.removeEventListener("abort", interrupt);
     }
   }
-}
-
-function clusterReplaced(cause: ProglogError): ProglogError {
-  return new ProglogError(
-    cause.code,
-    `Cannot continue reading: the agent now belongs to another cluster, as after a restore. ${cause.message}`,
-    { details: { ...cause.details, kind: "cluster_replaced" }, cause },
-  );
-}
-
-/** Reports whether an error can end without any action on the client's side. */
-function isOutage(error: ProglogError): boolean {
-  return error.code === "deadline_exceeded" || isRetriable(error, "client");
 }
 
 /** Names the cause if `error` means that a reader's next records were deleted. */

@@ -83,10 +83,6 @@ export class ConnectionPool {
     return this.#connections.pin.id;
   }
 
-  get isClosed(): boolean {
-    return this.#isClosed;
-  }
-
   /** Rejects when no server can be reached. */
   async route(kind: CallKind): Promise<Route> {
     this.#isUsed = true;

@@ -89,6 +89,8 @@ export class WorkSession {
   /** Whether the leader has accepted the current call. */
   #isJoined = false;
   #hasEverJoined = false;
+  /** The ID of the log, so that a reconnect cannot reach another log of its name. */
+  #logId = 0;
   #capacity: number;
   #isClosing = false;
   #isOver = false;
@@ -245,17 +247,19 @@ export class WorkSession {
         capacity,
         holding,
         isResuming,
+        logId: this.#logId,
         leaseMs: Math.ceil(leaseMs),
       },
     });
   }
 
   #receive(bytes: Uint8Array): void {
-    const { jobs, settled, lost, ready, leaseMs } = decodeAnswer(
+    const { jobs, settled, lost, ready, leaseMs, logId } = decodeAnswer(
       WorkResponseSchema,
       bytes,
     );
     this.#retry.succeeded();
+    this.#logId ||= logId;
     for (const offset of settled) this.#confirm(Number(offset));
     for (const offset of lost) {
       this.#lose(Number(offset), lostJob(Number(offset)));

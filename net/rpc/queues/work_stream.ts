@@ -13,7 +13,7 @@ import { nameIn } from "../guard.ts";
 import { atLeader, decodeRequest } from "../method.ts";
 import type { Node } from "../node.ts";
 import { create, type MessageInitShape, toBinary } from "../protobuf.ts";
-import { ReadAccess } from "../read_access.ts";
+import { checkLogId, ReadAccess } from "../read_access.ts";
 import {
   capacityIn,
   heldIn,
@@ -44,6 +44,7 @@ export async function work(
   const name = readableName(node, options.log, call);
   const isHere = await atLeader(node, name, { first, rest, sink, call });
   if (!isHere || open === undefined) return;
+  checkLogId(node, { name, id: open.logId || undefined }, call.peer);
   const log = openLog(node, name, call);
   const ref = refIn(log, options.queue);
   if (open.isResuming && node.group.cursors.get(ref) === undefined) {
@@ -124,6 +125,7 @@ class WorkerCall implements WorkerLink {
     try {
       this.#send({
         ready: true,
+        logId: queue.state.logId,
         leaseMs,
         lost: lost.map(BigInt),
         settled: settled.map(BigInt),

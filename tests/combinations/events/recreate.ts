@@ -1,6 +1,6 @@
-/** The log is deleted, and a longer log with the same name and type is created. */
+/** The log is deleted, and a longer log with the same name, type and cursor is created. */
 import { forEach } from "../support/cell.ts";
-import type { Event } from "../support/types.ts";
+import { CURSOR, type Event } from "../support/types.ts";
 
 /** More records than the old log has, so that every old offset is valid. */
 const FOREIGN = Array.from({ length: 20 }, (_, index) => `foreign-${index}`);
@@ -16,6 +16,7 @@ export const event: Event = {
         labels: type === undefined ? {} : { "stream.type": type },
       });
       await admin.produce(FOREIGN, { log });
+      await admin.cursors.put({ log, cursor: CURSOR });
       cell.replacedBy(FOREIGN);
     }),
 };

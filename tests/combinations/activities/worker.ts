@@ -1,0 +1,20 @@
+/** `client.work().run()`, one job at a time. */
+import { createClient } from "../../../net/client/mod.ts";
+import { type Activity, CURSOR } from "../support/types.ts";
+
+export const activity: Activity = {
+  role: "reader",
+  usesCursor: true,
+  holdsRetention: true,
+  async setUp({ log, addrs, admin, deliver }) {
+    await admin().logs.create(log);
+    return {
+      async run(signal) {
+        await using client = createClient({ addrs });
+        await client.work({ log, queue: CURSOR, signal }).run((job) =>
+          deliver(new TextDecoder().decode(job.value))
+        );
+      },
+    };
+  },
+};

@@ -102,6 +102,15 @@ export function findLog(
   throw noSuchLog(node, name, caller);
 }
 
+/** Returns the error for a request whose `expect_log_id` does not match. */
+export function wrongLogId(name: string, id: number): ProglogError {
+  return new ProglogError(
+    "not_found",
+    `There is no log "${name}" with the id ${id}: it was deleted or renamed`,
+    { details: { kind: "unknown_log", log: name }, outcome: "not_done" },
+  );
+}
+
 /** Names that a misspelt one is compared with, letter by letter. */
 const COMPARED_NAMES_MAX = 500;
 const COMPARED_CHARS_MAX = 40;

@@ -26,6 +26,8 @@ export const TAG_RECORDS = 11 * 8 + WIRE_BYTES;
 const TAG_LOG = 10 * 8 + WIRE_BYTES;
 const TAG_PRODUCER_ID = 12 * 8 + WIRE_FIXED64;
 const TAG_EXPECT_NEXT_OFFSET = 15 * 8 + WIRE_VARINT;
+/** Unlike the other tags, this one takes two bytes. */
+const TAG_EXPECT_LOG_ID = 16 * 8 + WIRE_VARINT;
 
 /** The most bytes that `prependConsumeHead` writes. */
 export const CONSUME_HEAD_SIZE_MAX = 4 * (1 + 8) + (1 + 5);
@@ -70,6 +72,8 @@ export interface ProduceRequest {
   readonly producerEpoch?: number;
   readonly sequence: number;
   readonly expectNextOffset?: number | undefined;
+  /** The id that the log must have. Undefined or 0 accepts any log. */
+  readonly expectLogId?: number | undefined;
 }
 
 export interface ProduceResponse {
@@ -123,6 +127,7 @@ export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
   let producerEpoch = 0;
   let sequence = 0;
   let expectNextOffset: number | undefined;
+  let expectLogId = 0;
   let fieldCount = 0;
   let recordCount = 0;
   while (reader.position < bytes.length) {
@@ -151,6 +156,9 @@ export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
       case TAG_EXPECT_NEXT_OFFSET:
         expectNextOffset = readVarint(reader);
         break;
+      case TAG_EXPECT_LOG_ID:
+        expectLogId = readVarint(reader);
+        break;
       default:
         skip(reader, tag);
     }
@@ -162,6 +170,7 @@ export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
     producerEpoch,
     sequence,
     expectNextOffset,
+    ...(expectLogId !== 0 && { expectLogId }),
   };
 }
 
@@ -181,7 +190,7 @@ function tooManyRecords(): ProglogError {
 
 export function encodeProduceRequest(request: ProduceRequest): Uint8Array {
   const log = encodeText(request.log);
-  const bytes = new Uint8Array(request.records.length + log.length + 48);
+  const bytes = new Uint8Array(request.records.length + log.length + 56);
   let at = writeField(bytes, 0, { tag: TAG_LOG, value: log });
   if (request.producerId !== 0n) {
     bytes[at] = TAG_PRODUCER_ID;
@@ -194,6 +203,10 @@ export function encodeProduceRequest(request: ProduceRequest): Uint8Array {
   if (request.expectNextOffset !== undefined) {
     bytes[at] = TAG_EXPECT_NEXT_OFFSET;
     at = writeVarint(bytes, at + 1, request.expectNextOffset);
+  }
+  if (request.expectLogId) {
+    at = writeVarint(bytes, at, TAG_EXPECT_LOG_ID);
+    at = writeVarint(bytes, at, request.expectLogId);
   }
   bytes.set(request.records, at);
   return bytes.subarray(0, at + request.records.length);

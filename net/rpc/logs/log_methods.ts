@@ -26,10 +26,11 @@ import type { LogId } from "../../../core/ids.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
 import type { Methods, ServerCall } from "../../grpc/types.ts";
 import { executed } from "../group.ts";
-import { noSuchLog } from "../fresh_state.ts";
+import { noSuchLog, wrongLogId } from "../fresh_state.ts";
 import type { Node } from "../node.ts";
 import {
   type AlterLogRequest,
+  type DeleteLogRequest,
   type ListLogsRequest,
   LogOrder,
   Logs as LogsService,
@@ -93,8 +94,8 @@ export function logsMethods(node: Node): Methods {
       },
       isRepeatable: "yes",
       doHere: async (request, call) => {
-        const { name, settings, defaultBytes, defaultMs, dryRun } = request;
-        const log = work.find(name, call);
+        const { settings, defaultBytes, defaultMs, dryRun } = request;
+        const log = work.findExpected(request, call);
         const change: LogChange = {
           ...changeOf(settings),
           ...(defaultBytes && { retentionBytes: "default" }),
@@ -177,6 +178,16 @@ class LogWork {
       throw noSuchLog(this.#node, name, call.peer);
     }
     return log;
+  }
+
+  /** Like `find`, but also throws `not_found` if the log has an unexpected id. */
+  findExpected(
+    { name, expectLogId }: Pick<DeleteLogRequest, "name" | "expectLogId">,
+    call: ServerCall,
+  ): LogState {
+    const log = this.find(name, call);
+    if (expectLogId === 0 || expectLogId === log.id) return log;
+    throw wrongLogId(log.name, expectLogId);
   }
 
   get #nowMs(): number {
@@ -309,11 +320,9 @@ class LogWork {
     }
   }
 
-  async delete(
-    { name, dryRun }: { readonly name: string; readonly dryRun: boolean },
-    call: ServerCall,
-  ) {
-    const log = this.find(name, call);
+  async delete(request: DeleteLogRequest, call: ServerCall) {
+    const { dryRun } = request;
+    const log = this.findExpected(request, call);
     const view = viewOf(this.#node, log);
     const plan = planDeletion(view);
     const answer = {

@@ -69,6 +69,25 @@ Deno.test("decodeProduceRequest() agrees with the generated code on any request"
   ));
 });
 
+Deno.test("the codecs of ProduceRequest agree with the generated code on expect_log_id", () => {
+  for (const expectLogId of [1, 128, 2 ** 32 - 1]) {
+    const largest = Number.MAX_SAFE_INTEGER;
+    const bytes = encodeProduceRequest({
+      log: "a",
+      records: recordsOf([Uint8Array.of(1)]),
+      producerId: 1n,
+      producerEpoch: largest,
+      sequence: largest,
+      expectNextOffset: largest,
+      expectLogId,
+    });
+    const message = fromBinary(ProduceRequestSchema, bytes);
+    assert.equal(message.expectLogId, expectLogId);
+    const generated = toBinary(ProduceRequestSchema, message);
+    assert.equal(decodeProduceRequest(generated).expectLogId, expectLogId);
+  }
+});
+
 Deno.test("decodeProduceRequest() joins records that other fields separate", () => {
   const first = recordsOf([Uint8Array.of(1)]);
   const second = recordsOf([Uint8Array.of(2)]);

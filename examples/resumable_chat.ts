@@ -1,25 +1,26 @@
 // deno-lint-ignore-file no-console
 /**
- * A chat answer that survives its readers. A model writes word by word; the first
- * reader loses its connection in the middle and continues where it was, and a second
- * tab has the whole answer. No Redis: the agent keeps the stream.
+ * A chat answer that outlives its readers. A model writes word by word. The first
+ * reader disconnects in the middle and resumes from its cursor, and a second tab reads
+ * the whole answer.
  *
  *   proglog agent --insecure
  *   deno run -A examples/resumable_chat.ts http://127.0.0.1:8400
  *
- * With a second argument, a token, for agents with --tokens-file.
+ * For a cluster, separate the URLs with commas. For agents with --tokens-file, pass a
+ * token as the second argument.
  */
 import process from "node:process";
 import { setTimeout as pause } from "node:timers/promises";
 import { createResumableStreamContext } from "npm:assistant-stream@0.3.58/resumable";
 import { createResumableStore } from "../net/client/resumable.ts";
 
-const [url = "http://127.0.0.1:8400", token] = process.argv.slice(2);
-const store = createResumableStore({ url, token });
+const [urls = "http://127.0.0.1:8400", token] = process.argv.slice(2);
+const store = createResumableStore({ url: urls.split(","), token });
 const context = createResumableStreamContext({ store });
 const id = `chat-${crypto.randomUUID()}`;
 
-/** Stands for the model: any stream of bytes will do. */
+/** Simulates a model. Any stream of bytes works. */
 function writeAnswer(): ReadableStream<Uint8Array> {
   const words = ["The", " answer", " goes", " on", " without", " readers."];
   return ReadableStream.from(words)

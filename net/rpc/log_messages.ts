@@ -26,8 +26,6 @@ export const TAG_RECORDS = 11 * 8 + WIRE_BYTES;
 const TAG_LOG = 10 * 8 + WIRE_BYTES;
 const TAG_PRODUCER_ID = 12 * 8 + WIRE_FIXED64;
 const TAG_EXPECT_NEXT_OFFSET = 15 * 8 + WIRE_VARINT;
-/** Unlike the other tags, this one takes two bytes. */
-const TAG_EXPECT_LOG_ID = 16 * 8 + WIRE_VARINT;
 
 /** The most bytes that `prependConsumeHead` writes. */
 export const CONSUME_HEAD_SIZE_MAX = 4 * (1 + 8) + (1 + 5);
@@ -156,7 +154,7 @@ export function decodeProduceRequest(bytes: Uint8Array): ProduceRequest {
       case TAG_EXPECT_NEXT_OFFSET:
         expectNextOffset = readVarint(reader);
         break;
-      case TAG_EXPECT_LOG_ID:
+      case 16 * 8 + WIRE_VARINT:
         expectLogId = readVarint(reader);
         break;
       default:
@@ -204,10 +202,7 @@ export function encodeProduceRequest(request: ProduceRequest): Uint8Array {
     bytes[at] = TAG_EXPECT_NEXT_OFFSET;
     at = writeVarint(bytes, at + 1, request.expectNextOffset);
   }
-  if (request.expectLogId) {
-    at = writeVarint(bytes, at, TAG_EXPECT_LOG_ID);
-    at = writeVarint(bytes, at, request.expectLogId);
-  }
+  at = writeNumber(bytes, at, { field: 16, value: request.expectLogId ?? 0 });
   bytes.set(request.records, at);
   return bytes.subarray(0, at + request.records.length);
 }

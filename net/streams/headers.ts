@@ -118,6 +118,11 @@ export function closesIn(head: HttpHead): boolean {
   return headerOf(head, "stream-closed")?.toLowerCase() === "true";
 }
 
+/** Reports whether `text` is a valid generation token of a resumable answer. */
+export function isGeneration(text: string): boolean {
+  return /^[0-9a-z]{1,64}$/.test(text);
+}
+
 /** All three headers or none. */
 export function producerIn(head: HttpHead): ProducerMark | undefined {
   const id = headerOf(head, "producer-id");

@@ -1,9 +1,12 @@
 /**
  * Durable Streams 1.0 under /v1/stream/NAME (github.com/durable-streams, PROTOCOL.md):
  * a stream is a log, its messages are records. Forks and subscriptions are refused.
+ * Paths that end in ":answer" belong to resumable answers (answers.ts).
  */
 import { isLogName } from "../../core/names.ts";
 import type { HttpAnswer, HttpHead, HttpRoute } from "../http/types.ts";
+import { serveErrorStream } from "./answer_outcome.ts";
+import { ANSWER_SUFFIX, parseAnswerName, serveAnswer } from "./answers.ts";
 import { type LiveOptions, lookAtStream, readStream } from "./read.ts";
 import { STREAMS_PATH } from "../rpc/gate.ts";
 import type { StreamStore } from "./store.ts";
@@ -35,9 +38,14 @@ export function streamsRoute(
     bodyBytesMax: options.bodyBytesMax,
     handle: async (body, answer) => {
       try {
-        const name = nameIn(head.path);
+        const isAnswer = head.path.endsWith(ANSWER_SUFFIX);
+        const name = isAnswer
+          ? parseAnswerName(head.path.slice(STREAMS_PATH.length))
+          : nameIn(head.path);
         const store = options.storeFor(answer);
-        await run({ store, name, head, body, answer }, options);
+        const request = { store, name, head, body, answer };
+        if (isAnswer) await serveAnswer(request, options);
+        else if (!await serveErrorStream(request)) await run(request, options);
       } catch (error) {
         const refusal = error instanceof Refusal
           ? error

@@ -5,13 +5,20 @@
  */
 import { decodeRecords } from "../../core/log/record_walk.ts";
 import { encodeRecords, type RecordHeader } from "../../core/log/record.ts";
-import type { Append, AppendRefusal, ProducerMark } from "./store.ts";
+import type {
+  Append,
+  AppendRefusal,
+  ProducerMark,
+  StreamOutcome,
+} from "./store.ts";
 
 export interface StreamMarks {
   /** Identifies an append, for a client that did not get its answer. */
   readonly token?: string | undefined;
   /** The offset behind the last message; nothing follows it. */
   readonly closedAt?: number | undefined;
+  /** How a resumable answer ended; set only together with `closedAt`. */
+  readonly outcome?: StreamOutcome | undefined;
   readonly writerSequence?: string | undefined;
   /** The last ones, those that were used longest ago first. */
   readonly producers: readonly ProducerMark[];
@@ -36,12 +43,13 @@ export function lastMarksIn(records: Uint8Array): StreamMarks | undefined {
 /** Anybody may write headers: what cannot be read says nothing. */
 function parse(value: Uint8Array): StreamMarks | undefined {
   try {
-    const { token, closed, seq, producers = [] } = JSON.parse(
+    const { token, closed, outcome, seq, producers = [] } = JSON.parse(
       new TextDecoder().decode(value),
     );
     return {
       token: typeof token === "string" ? token : undefined,
       closedAt: Number.isSafeInteger(closed) ? closed : undefined,
+      outcome: parseOutcome(outcome),
       writerSequence: typeof seq === "string" ? seq : undefined,
       producers: producers.map((one: [string, number, number]) => ({
         id: String(one[0]),
@@ -54,11 +62,20 @@ function parse(value: Uint8Array): StreamMarks | undefined {
   }
 }
 
+function parseOutcome(
+  value: { readonly status?: unknown; readonly message?: unknown } | undefined,
+): StreamOutcome | undefined {
+  if (value?.status === "done") return { status: "done" };
+  if (value?.status !== "error") return undefined;
+  return { status: "error", message: String(value.message) };
+}
+
 function headerOf(marks: StreamMarks): RecordHeader {
-  const { token, closedAt, writerSequence, producers } = marks;
+  const { token, closedAt, outcome, writerSequence, producers } = marks;
   const text = JSON.stringify({
     token,
     closed: closedAt,
+    outcome,
     seq: writerSequence,
     producers: producers.length === 0
       ? undefined
@@ -102,9 +119,13 @@ export function decide(
   const refusal = producer && ofProducer(marks, producer, isClosed);
   if (refusal !== undefined) return refusal;
   if (isClosed) {
-    return closes && messages.length === 0
+    // Closing twice is harmless, unless it would replace an outcome.
+    return closes && messages.length === 0 && append.outcome === undefined
       ? { kind: "before", producerSequence: undefined }
       : { kind: "closed" };
+  }
+  if ((append.expectNextOffset ?? nextOffset) !== nextOffset) {
+    return { kind: "wrong_offset" };
   }
   const last = marks.writerSequence ?? "";
   if (writerSequence !== undefined && writerSequence <= last) {
@@ -115,6 +136,7 @@ export function decide(
     kind: "append",
     marks: {
       closedAt: closes ? nextOffset + messages.length : undefined,
+      outcome: closes ? append.outcome : undefined,
       writerSequence: writerSequence ?? marks.writerSequence,
       producers: [...others, ...(producer === undefined ? [] : [producer])]
         .slice(-PRODUCERS_MAX),

@@ -119,7 +119,8 @@ export async function appendToStream(
   ]);
 }
 
-function refusalOf(result: AppendRefusal, received: number): Refusal {
+/** Returns the response to a rejected append whose Producer-Seq was `received`. */
+export function refusalOf(result: AppendRefusal, received: number): Refusal {
   switch (result.kind) {
     case "not_found":
       return notFound();
@@ -129,6 +130,13 @@ function refusalOf(result: AppendRefusal, received: number): Refusal {
         "The stream is closed",
         placeHeaders(result.stream),
       );
+    case "wrong_generation":
+      return new Refusal(
+        409,
+        "The stream is a resumable answer: only its writer can append to it",
+      );
+    case "wrong_offset":
+      return new Refusal(409, "The stream does not end at the expected offset");
     case "old_writer_sequence":
       return new Refusal(409, "Stream-Seq is not above the last one");
     case "old_epoch":

@@ -8,7 +8,9 @@ import {
   createResumableStore,
   type ResumableStore,
 } from "../../net/client/resumable.ts";
+import { Cluster } from "./support/cluster.ts";
 import { Workspace } from "./support/process.ts";
+import { readTestCertificates } from "../support/test_certificates.ts";
 import { captureWarnings } from "../support/warnings.ts";
 
 const EXAMPLE = join(
@@ -31,7 +33,11 @@ Deno.test("createResumableStore() keeps answers that readers join, leave and con
   Workspace.use(async (workspace) => {
     const { rpcPort } = await workspace.agent({ args: ["--insecure"] });
     const url = `http://127.0.0.1:${rpcPort}`;
-    const store = createResumableStore({ url, prefix: "chat" });
+    const store = createResumableStore({
+      url,
+      prefix: "chat",
+      writerTimeoutMs: 0,
+    });
 
     await t.step("one producer of twenty callers, for each id", async () => {
       for (const id of ["a:b", "a.3Ab", "a.b", "..."]) {
@@ -82,19 +88,22 @@ Deno.test("createResumableStore() keeps answers that readers join, leave and con
       await assert.rejects(read.next(), { message: "the model is away" });
       assert.equal(await store.status(id), "error");
     });
-    await t.step("deletion ends readers, and frees the id", async () => {
-      const id = "deleted";
-      await store.acquire(id);
-      await store.append(id, utf8.encode("x"));
-      const read = store.read(id, "", new AbortController().signal);
-      await read.next();
-      const end = read.next();
-      await store.delete(id);
-      assert.equal((await end).done, true);
-      await store.delete(id);
-      await assert.rejects(textOf(store, id), /There is no answer deleted/);
-      assert.equal(await store.acquire(id), "producer");
-    });
+    await t.step(
+      "deletion ends readers with an error, and frees the id",
+      async () => {
+        const id = "deleted";
+        await store.acquire(id);
+        await store.append(id, utf8.encode("x"));
+        const read = store.read(id, "", new AbortController().signal);
+        await read.next();
+        const ended = assert.rejects(read.next(), { code: "missing" });
+        await store.delete(id);
+        await ended;
+        await store.delete(id);
+        await assert.rejects(textOf(store, id), /There is no answer deleted/);
+        assert.equal(await store.acquire(id), "producer");
+      },
+    );
     await t.step("an unknown option causes a warning", async () => {
       const options = { url, tokn: "x", prefix: null as never };
       const warnings = await captureWarnings(() =>
@@ -108,6 +117,48 @@ Deno.test("createResumableStore() keeps answers that readers join, leave and con
       await store.acquire("null-ttl", { ttlMs: null as never });
       assert.equal(await store.status("null-ttl"), "streaming");
     });
+  }));
+
+Deno.test("an answer survives a leader transfer, a killed agent and a lost majority", () =>
+  Workspace.use(async (workspace) => {
+    const cluster = await Cluster.start(workspace);
+    const { root } = readTestCertificates(workspace.path("config"));
+    using client = Deno.createHttpClient({
+      cert: root.cert,
+      key: root.key,
+      caCerts: [root.ca],
+    });
+    const [first, second] = cluster.names;
+    const store = createResumableStore({
+      url: cluster.names.map((name) =>
+        `https://127.0.0.1:${cluster.agent(name).rpcPort}`
+      ),
+      fetch: (url, init) => fetch(url, { ...init, client }),
+      retryTimeoutMs: 120_000,
+    });
+    const { lease } = await store.acquireLease("a");
+    const reading = textOf(store, "a");
+    let written = "";
+    /** Appends words while `event` runs, and a few more after it. */
+    const writeDuring = async (event: Promise<unknown>) => {
+      let left = Infinity;
+      const write = async () => {
+        while (left-- > 0) {
+          const word = `${written.length} `;
+          await store.append("a", word, lease);
+          written += word;
+        }
+      };
+      await Promise.all([write(), event.finally(() => left = 3)]);
+    };
+    await writeDuring(cluster.run("transfer-leader", "--to", second));
+    // The store has used the first agent so far; the second one leads.
+    await writeDuring(cluster.agent(first).end("SIGKILL"));
+    await writeDuring(
+      cluster.agent(second).end("SIGKILL").then(() => cluster.launch(second)),
+    );
+    assert.equal(await store.finalize("a", "done", undefined, lease), true);
+    assert.equal(await reading, written);
   }));
 
 Deno.test("examples/resumable_chat.ts: a reader of assistant-stream's answer continues in its middle, with a token", () =>

@@ -272,6 +272,21 @@ export function grpcWeb() {
   };
 }
 
+const WORKERD = "workerd@1.20261211.1";
+
+/** The runtime of Cloudflare Workers. */
+export function workerd() {
+  const arch = Deno.build.arch === "x86_64" ? "64" : "arm64";
+  const platform = `@cloudflare/workerd-${Deno.build.os}-${arch}`;
+  return {
+    name: "workerd",
+    // The binary itself: the package's launcher would not pass signals on.
+    path: join(directoryOf("workerd"), "node_modules", platform, "bin/workerd"),
+    isMet: installed("workerd", [WORKERD]),
+    remedy: `nodejs, npm, and its registry with ${WORKERD}`,
+  };
+}
+
 function directoryOf(name: string): string {
   const cache = Deno.env.get("PROGLOG_INTEROP_CACHE") ??
     join(Deno.env.get("HOME") ?? ".", ".cache", "proglog-interop");

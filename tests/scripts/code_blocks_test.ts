@@ -21,6 +21,7 @@ const PAGES = [
 const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "CONTRIBUTING.md": ["e2e/pages_test.ts"],
   "README.md": ["e2e/pages_test.ts"],
+  "docs/answers.md": ["net/client/resumable/store_test.ts"],
   "docs/clients.md": [
     "interop/clients_page_test.ts",
     "interop/npm_package_test.ts",

@@ -119,3 +119,71 @@ Deno.test("a log of gRPC is read as it is, and takes appends once it is a stream
     await streams.append("default", message("x"));
     assert.deepEqual(await textsIn(streams, "default"), ["x"]);
   }));
+
+Deno.test("a request does not change a stream that replaces its own at the last moment", (t) =>
+  withCalls(async (calls) => {
+    const other = new LogStreams(calls, new KnownStreams());
+    const owner = (generation: string) => ({ generation, timeoutMs: 0 });
+    const close = { messages: [], closes: true, generation: "old" };
+    const cases = {
+      "an append": [
+        PRODUCE,
+        (streams) =>
+          streams.append("s", { ...message("x"), generation: "old" }),
+      ],
+      "a close": [PRODUCE, (streams) => streams.append("s", close)],
+      "the label of a close": [
+        "/proglog.v1.Logs/Alter",
+        (streams) => streams.append("s", close),
+      ],
+      "a deletion": [
+        "/proglog.v1.Logs/Delete",
+        (streams) => streams.delete("s"),
+      ],
+    };
+    for (const [name, [lastCall, request]] of Object.entries(cases)) {
+      await t.step(name, async () => {
+        await other.acquire("s", TEXT, owner("old"));
+        const replacing: LogCalls = {
+          ...calls,
+          unary: async (path, body) => {
+            if (path === lastCall) {
+              await other.delete("s");
+              await other.acquire("s", TEXT, owner("new"));
+            }
+            return await calls.unary(path, body);
+          },
+        };
+        await request(new LogStreams(replacing, new KnownStreams()));
+        const stream = await other.find("s", "look");
+        await other.delete("s");
+        assert.deepEqual(
+          [stream?.generation, stream?.nextOffset, stream?.isClosed],
+          ["new", 0, false],
+        );
+      });
+    }
+  }));
+
+Deno.test("find() returns if the stream is replaced while its last record is read", () =>
+  withCalls(async (calls) => {
+    const other = new LogStreams(calls, new KnownStreams());
+    await other.create("s", TEXT, message("x"));
+    let readCount = 0;
+    const replacing: LogCalls = {
+      ...calls,
+      unary: async (path, body) => {
+        if (path === "/log.v1.Log/Consume" && readCount++ === 0) {
+          await other.delete("s");
+          await other.create("s", TEXT, NOTHING);
+        }
+        assert.ok(readCount < 10, "the same offset is read again and again");
+        return await calls.unary(path, body);
+      },
+    };
+    const stream = await new LogStreams(replacing, new KnownStreams()).find(
+      "s",
+      "look",
+    );
+    assert.equal(await other.exists("s", stream.id), false);
+  }));

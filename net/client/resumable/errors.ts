@@ -1,0 +1,77 @@
+/** The errors of the resumable store. */
+
+/**
+ * The reason of a `ResumableStoreError`. The first three have the same meaning as in
+ * assistant-stream.
+ *
+ * - `missing`: the answer does not exist, or was deleted and acquired again.
+ * - `finalized`: the answer has already ended.
+ * - `invalid-id`: the id is empty or is not valid text.
+ * - `truncated`: a trim, retention or a restore removed a part of the answer.
+ * - `unavailable`: no agent served the request within `retryTimeoutMs`.
+ * - `unsupported`: the agents are older than version 0.3.0.
+ * - `rejected`: an agent rejected the request, for example for a missing permission.
+ */
+export type ResumableErrorCode =
+  | "missing"
+  | "finalized"
+  | "invalid-id"
+  | "truncated"
+  | "unavailable"
+  | "unsupported"
+  | "rejected";
+
+/** A failed call of the store. A failed answer throws a plain `Error` instead. */
+export class ResumableStoreError extends Error {
+  override readonly name: string = "ResumableStoreError";
+  readonly code: ResumableErrorCode;
+
+  constructor(
+    code: ResumableErrorCode,
+    message: string,
+    options?: ErrorOptions,
+  ) {
+    super(message, options);
+    this.code = code;
+  }
+}
+
+/** The reasons for which an agent rejects a valid request (net/streams/answers.ts). */
+export const REJECTIONS = [
+  "missing",
+  "superseded",
+  "finalized",
+  "truncated",
+] as const;
+
+/** One of `REJECTIONS`. */
+export type Rejection = typeof REJECTIONS[number];
+
+/** Returns the error for a rejected request about the answer `id`. */
+export function rejectionError(
+  id: string,
+  rejection: Rejection,
+): ResumableStoreError {
+  switch (rejection) {
+    case "missing":
+      return new ResumableStoreError(
+        "missing",
+        `There is no answer ${id}: it was never acquired, has expired, or was deleted or renamed`,
+      );
+    case "superseded":
+      return new ResumableStoreError(
+        "missing",
+        `The answer ${id} was superseded by a new acquisition`,
+      );
+    case "finalized":
+      return new ResumableStoreError(
+        "finalized",
+        `The answer ${id} is closed: it was already finalized`,
+      );
+    case "truncated":
+      return new ResumableStoreError(
+        "truncated",
+        `The answer ${id} is incomplete: a trim, retention or a restore removed a part of it`,
+      );
+  }
+}

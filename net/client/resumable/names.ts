@@ -1,0 +1,34 @@
+/** Maps the ids of answers to log names. The mapping is permanent. */
+import { LOG_NAME_BYTES_MAX } from "../../../core/names.ts";
+import { ResumableStoreError } from "./errors.ts";
+
+/** Returns `id` as a string. Throws `invalid-id`. */
+export function checkId(id: unknown): string {
+  // An id from a database or from JSON is often a number.
+  if (typeof id === "number" || typeof id === "bigint") return String(id);
+  if (typeof id === "string" && /^\P{Surrogate}+$/u.test(id)) return id;
+  throw new ResumableStoreError(
+    "invalid-id",
+    "Invalid answer id: expected a non-empty, well-formed string",
+  );
+}
+
+/**
+ * Returns the name of an answer's log. The id is percent-encoded with "." in place
+ * of "%", so "a:b" becomes "a.3Ab". If that is too long, its SHA-256 hash is used.
+ */
+export async function toLogName(prefix: string, id: string): Promise<string> {
+  const encoded = encodeURIComponent(id)
+    .replace(/[.!'()*~]/g, (char) => `%${toHex(char.charCodeAt(0))}`)
+    .replaceAll("%", ".");
+  const name = `${prefix}/${encoded}`;
+  if (name.length <= LOG_NAME_BYTES_MAX) return name;
+  const bytes = new TextEncoder().encode(id);
+  const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", bytes));
+  // No encoded id ends like this: each of its dots precedes two hex digits.
+  return `${prefix}/${Array.from(hash, toHex).join("")}.sha256`;
+}
+
+function toHex(byte: number): string {
+  return byte.toString(16).toUpperCase().padStart(2, "0");
+}

@@ -1,0 +1,237 @@
+/** The implementation of the resumable store. ../resumable.ts documents its API. */
+import {
+  milliseconds,
+  optional,
+  refusal,
+  text,
+} from "../../../core/arguments.ts";
+import type { Scheduler } from "../../../core/env.ts";
+import { shownName } from "../../../core/names.ts";
+import { rejectionError, ResumableStoreError } from "./errors.ts";
+import { checkId } from "./names.ts";
+import type { AnswerResponse, Sender } from "./transport.ts";
+import type {
+  LeasedResumableStore,
+  ResumableAcquisition,
+  ResumableEntry,
+  ResumableLease,
+  ResumableStatus,
+} from "./types.ts";
+import { randomToken, toBytes, Writer } from "./writer.ts";
+
+/** The settings and the environment of an `AnswerStore`. */
+export interface AnswerStoreOptions {
+  readonly sender: Sender;
+  /** Runs the heartbeats. Its timers must not keep the process alive. */
+  readonly scheduler: Scheduler;
+  readonly ttlMs: number;
+  readonly writerTimeoutMs: number;
+}
+
+/** A position in an answer, as the query of a read. */
+type Position = { readonly offset: string; readonly generation?: string };
+
+/** The state of an answer in a response to a GET. */
+interface AnswerState {
+  readonly status: Exclude<ResumableStatus, "missing">;
+  readonly generation: string;
+  readonly offset: string;
+}
+
+const STATUSES = ["streaming", "done", "error"] as const;
+const ERROR_DEFAULT = "The answer failed";
+
+/** A resumable store on the agents behind a `Sender`. */
+export class AnswerStore implements LeasedResumableStore {
+  readonly #options: AnswerStoreOptions;
+  readonly #sender: Sender;
+  /** The writers of the open answers that this store has acquired, by id. */
+  readonly #writers = new Map<string, Writer>();
+
+  constructor(options: AnswerStoreOptions) {
+    this.#options = options;
+    this.#sender = options.sender;
+  }
+
+  async acquire(
+    id: string,
+    options?: { readonly ttlMs?: number },
+  ): Promise<"producer" | "consumer"> {
+    return (await this.acquireLease(id, options)).role;
+  }
+
+  async acquireLease(
+    givenId: string,
+    options?: { readonly ttlMs?: number },
+  ): Promise<ResumableAcquisition> {
+    const id = checkId(givenId);
+    const { scheduler, writerTimeoutMs } = this.#options;
+    const ttlMs = parseTtl(options?.ttlMs) ?? this.#options.ttlMs;
+    const generation = randomToken();
+    const { status, rejection } = await this.#sender.send({
+      method: "PUT",
+      id,
+      query: { generation, "writer-timeout-ms": String(writerTimeoutMs) },
+      headers: { "stream-ttl": String(Math.ceil(ttlMs / 1000)) },
+    });
+    if (rejection !== undefined) throw rejectionError(id, rejection);
+    if (status !== 201) return { role: "consumer" };
+    const writer = new Writer(this.#sender, { id, generation });
+    this.#writers.get(id)?.stopHeartbeats();
+    this.#writers.set(id, writer);
+    writer.startHeartbeats({
+      scheduler,
+      writerTimeoutMs,
+      idleMsMax: ttlMs,
+      onEnd: () => this.#release(id, writer),
+    });
+    return { role: "producer", lease: { token: generation } };
+  }
+
+  async append(
+    givenId: string,
+    chunk: Uint8Array | string,
+    lease?: ResumableLease,
+  ): Promise<void> {
+    const id = checkId(givenId);
+    const own = this.#ownWriter(id, lease);
+    if (own !== undefined) return await own.append(chunk);
+    const copy = new Uint8Array(toBytes(chunk));
+    if (copy.length === 0) return;
+    await (await this.#temporaryWriter(id, lease)).append(copy);
+  }
+
+  async finalize(
+    givenId: string,
+    status: "done" | "error",
+    error?: string,
+    lease?: ResumableLease,
+  ): Promise<boolean> {
+    const id = checkId(givenId);
+    const writer = this.#ownWriter(id, lease) ??
+      await this.#temporaryWriter(id, lease);
+    try {
+      return await (status === "error"
+        ? writer.fail(String(error || ERROR_DEFAULT))
+        : writer.complete());
+    } finally {
+      this.#release(id, writer);
+    }
+  }
+
+  async *read(
+    givenId: string,
+    cursor: string,
+    signal: AbortSignal,
+  ): AsyncGenerator<ResumableEntry> {
+    const id = checkId(givenId);
+    let query = parseCursor(cursor);
+    while (!signal.aborted) {
+      let response: AnswerResponse;
+      try {
+        response = await this.#sender.send({
+          method: "GET",
+          id,
+          query,
+          signal,
+        });
+      } catch (error) {
+        if (signal.aborted) return;
+        throw error;
+      }
+      if (signal.aborted) return;
+      const { status, generation, offset } = parseState(id, response);
+      const { body } = response;
+      if (status === "error") throw new Error(new TextDecoder().decode(body));
+      if (body.length > 0) {
+        yield { cursor: `${offset}-${generation}`, chunk: body };
+      }
+      if (status === "done") return;
+      query = { generation, offset };
+    }
+  }
+
+  async status(givenId: string): Promise<ResumableStatus> {
+    const id = checkId(givenId);
+    const response = await this.#sender.send({ method: "GET", id });
+    if (response.rejection === "missing") return "missing";
+    return parseState(id, response).status;
+  }
+
+  async delete(givenId: string): Promise<void> {
+    const id = checkId(givenId);
+    // A retry must not delete an answer that was acquired after the first attempt.
+    const generation = await this.#findGeneration(id);
+    if (generation === undefined) return;
+    await this.#sender.send({ method: "DELETE", id, query: { generation } });
+  }
+
+  /** Returns this store's writer of the answer, unless `lease` is for another one. */
+  #ownWriter(
+    id: string,
+    lease: ResumableLease | undefined,
+  ): Writer | undefined {
+    const writer = this.#writers.get(id);
+    return !lease || lease.token === writer?.generation ? writer : undefined;
+  }
+
+  /** Returns a writer for one call on an answer that another store has acquired. */
+  async #temporaryWriter(
+    id: string,
+    lease: ResumableLease | undefined,
+  ): Promise<Writer> {
+    const generation = lease
+      ? text(lease.token, "lease.token")
+      : await this.#findGeneration(id);
+    if (generation === undefined) throw rejectionError(id, "missing");
+    return new Writer(this.#sender, { id, generation });
+  }
+
+  async #findGeneration(id: string): Promise<string | undefined> {
+    const query = { wait: "false" };
+    const response = await this.#sender.send({ method: "GET", id, query });
+    if (response.rejection === "missing") return undefined;
+    return parseState(id, response).generation;
+  }
+
+  #release(id: string, writer: Writer): void {
+    writer.stopHeartbeats();
+    if (this.#writers.get(id) === writer) this.#writers.delete(id);
+  }
+}
+
+/** Checks the `ttlMs` of one answer. Digits, as from an environment variable, are accepted. */
+function parseTtl(value: unknown): number | undefined {
+  const isDigits = typeof value === "string" && /^\d+$/.test(value);
+  return optional(milliseconds)(isDigits ? Number(value) : value, "ttlMs");
+}
+
+/** Parses "OFFSET-GENERATION". The cursors of version 0.2.0 have no generation. */
+function parseCursor(cursor: string): Position {
+  if (!cursor || cursor === "-1") return { offset: "0" };
+  const [, offset, generation] =
+    /^(\d{16})(?:-([0-9a-z]{1,64}))?$/.exec(cursor) ?? [];
+  if (offset !== undefined) {
+    return { offset, ...(generation && { generation }) };
+  }
+  throw refusal("cursor", {
+    came: shownName(String(cursor)),
+    expected: '"" or a cursor that read() returned',
+  });
+}
+
+/** Returns the state in a response. Throws for a rejection or a foreign response. */
+function parseState(
+  id: string,
+  { rejection, headers }: AnswerResponse,
+): AnswerState {
+  if (rejection !== undefined) throw rejectionError(id, rejection);
+  const status = STATUSES.find((one) => one === headers.get("answer-status"));
+  const generation = headers.get("answer-generation");
+  const offset = headers.get("stream-next-offset");
+  if (status && generation && offset) return { status, generation, offset };
+  throw new ResumableStoreError(
+    "rejected",
+    `Cannot read the answer ${id}: the response lacks the agent's headers; check the URL and any proxy`,
+  );
+}

@@ -1,0 +1,197 @@
+/**
+ * Sends the requests of the resumable store, with retries and failover between
+ * agents. Every request of the protocol (net/streams/answers.ts) is idempotent.
+ */
+import { type Backoff, backoffMs } from "../../../core/backoff.ts";
+import type { Random, Scheduler } from "../../../core/env.ts";
+import { type Rejection, REJECTIONS, ResumableStoreError } from "./errors.ts";
+import { toLogName } from "./names.ts";
+
+/** The settings and the environment of a `Transport`. */
+export interface TransportOptions {
+  readonly urls: readonly URL[];
+  readonly prefix: string;
+  readonly token: string | undefined;
+  readonly retryTimeoutMs: number;
+  readonly fetch: (url: string, init: RequestInit) => Promise<Response>;
+  readonly scheduler: Scheduler;
+  readonly random: Random;
+}
+
+/** A request about one answer. */
+export interface AnswerRequest {
+  readonly method: "GET" | "PUT" | "POST" | "DELETE";
+  readonly id: string;
+  readonly query?: Readonly<Record<string, string>>;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: Uint8Array<ArrayBuffer>;
+  readonly signal?: AbortSignal;
+}
+
+/** A successful response, or a rejection that the protocol defines. */
+export interface AnswerResponse {
+  readonly status: number;
+  readonly headers: Headers;
+  readonly body: Uint8Array;
+  readonly rejection: Rejection | undefined;
+}
+
+/** The part of `Transport` that its users depend on. */
+export type Sender = Pick<Transport, "send">;
+
+const BACKOFF: Backoff = { firstMs: 50, maxMs: 1_000, jitterShare: 0.5 };
+/** The time after which an attempt is abandoned for the next agent. */
+const ATTEMPT_TIMEOUT_MS = 10_000;
+/** The time for which an agent may hold a GET in addition. */
+const POLL_MS = 10_000;
+const RETRIED_STATUSES: readonly number[] = [408, 429, 499, 500, 502, 503, 504];
+/** The response of agents before 0.3.0 to every request of this protocol. */
+const OLD_AGENT_RESPONSE = "This is no name of a stream";
+/** A load balancer may have both old and new agents behind one URL. */
+const OLD_AGENT_ATTEMPTS_PER_URL = 3;
+const REASON_CHARS_MAX = 500;
+
+/** An HTTP client for a list of agents. It uses one agent until that one fails. */
+export class Transport {
+  readonly #options: TransportOptions;
+  #current = 0;
+
+  constructor(options: TransportOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Sends a request until an agent serves it. Throws `unavailable`, `unsupported`,
+   * `rejected`, or the reason of the request's signal.
+   */
+  async send(request: AnswerRequest): Promise<AnswerResponse> {
+    const { urls, prefix, retryTimeoutMs, scheduler, random } = this.#options;
+    const name = await toLogName(prefix, request.id);
+    const query = String(new URLSearchParams(request.query));
+    const path = `/v1/stream/${name}:answer${query && `?${query}`}`;
+    let isExpired = retryTimeoutMs === 0;
+    let cancelTimeout: (() => void) | undefined;
+    let oldAgentAttempts = 0;
+    try {
+      for (let attempt = 0;; attempt++) {
+        request.signal?.throwIfAborted();
+        const index = this.#current;
+        const result = await this.#attempt(new URL(path, urls[index]), request);
+        if (!(result instanceof ResumableStoreError)) return result;
+        if (result.code === "rejected") throw result;
+        request.signal?.throwIfAborted();
+        if (this.#current === index) this.#current = (index + 1) % urls.length;
+        oldAgentAttempts = result.code === "unsupported"
+          ? oldAgentAttempts + 1
+          : 0;
+        if (oldAgentAttempts === OLD_AGENT_ATTEMPTS_PER_URL * urls.length) {
+          throw result;
+        }
+        // Each agent gets one attempt at once, however short the timeout is.
+        if (attempt + 1 < urls.length) continue;
+        if (isExpired) throw result;
+        cancelTimeout ??= scheduler.after(
+          retryTimeoutMs,
+          () => isExpired = true,
+        );
+        const delayMs = backoffMs(attempt + 1 - urls.length, random, BACKOFF);
+        await sleep(scheduler, delayMs, request.signal);
+      }
+    } finally {
+      cancelTimeout?.();
+    }
+  }
+
+  /** Sends a request once. A failure is returned, not thrown. */
+  async #attempt(
+    url: URL,
+    { method, headers, body, signal }: AnswerRequest,
+  ): Promise<AnswerResponse | ResumableStoreError> {
+    // Browsers and workerd require that `fetch` is called without a receiver.
+    const { fetch, token, scheduler } = this.#options;
+    const action = `Cannot ${method} ${url.origin}${url.pathname}`;
+    const timeoutMs = ATTEMPT_TIMEOUT_MS + (method === "GET" ? POLL_MS : 0);
+    const attempt = new AbortController();
+    const abort = (): void => attempt.abort();
+    const cancelTimeout = scheduler.after(timeoutMs, abort);
+    signal?.addEventListener("abort", abort);
+    try {
+      const response = await fetch(url.href, {
+        method,
+        headers: {
+          ...(token !== undefined && { authorization: `Bearer ${token}` }),
+          ...(body !== undefined &&
+            { "content-type": "application/octet-stream" }),
+          ...headers,
+        },
+        ...(body !== undefined && { body }),
+        signal: attempt.signal,
+      });
+      const bytes = new Uint8Array(await response.arrayBuffer());
+      return classify(action, response, bytes);
+    } catch (cause) {
+      const reason = attempt.signal.aborted
+        ? `no response within ${timeoutMs} ms`
+        : formatFailure(cause);
+      return new ResumableStoreError("unavailable", `${action}: ${reason}`, {
+        cause,
+      });
+    } finally {
+      cancelTimeout();
+      signal?.removeEventListener("abort", abort);
+    }
+  }
+}
+
+function classify(
+  action: string,
+  { ok, status, headers }: Response,
+  body: Uint8Array,
+): AnswerResponse | ResumableStoreError {
+  const rejection = REJECTIONS.find((one) =>
+    one === headers.get("answer-rejection")
+  );
+  if (ok || rejection !== undefined) {
+    return { status, headers, body, rejection };
+  }
+  const reason = new TextDecoder().decode(body).trim().slice(
+    0,
+    REASON_CHARS_MAX,
+  );
+  if (status === 400 && reason === OLD_AGENT_RESPONSE) {
+    return new ResumableStoreError(
+      "unsupported",
+      `${action}: this version of the resumable store needs agents of version 0.3.0 or later; upgrade the agents`,
+    );
+  }
+  // Proxies such as Cloudflare report an unreachable server with 520 and above.
+  const isTransient = RETRIED_STATUSES.includes(status) || status >= 520;
+  return new ResumableStoreError(
+    isTransient ? "unavailable" : "rejected",
+    `${action}: ${status} ${reason}`,
+  );
+}
+
+/** Formats an error of `fetch`. In Node, only its cause names the reason. */
+function formatFailure(error: unknown): string {
+  const { message, cause } = Object(error);
+  const detail = cause?.message || cause?.code;
+  return `${message ?? error}${detail ? ` (${detail})` : ""}`;
+}
+
+/** Resolves after `delayMs`, or as soon as `signal` aborts. */
+function sleep(
+  scheduler: Scheduler,
+  delayMs: number,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  return new Promise((resolve) => {
+    const wake = (): void => {
+      cancel();
+      signal?.removeEventListener("abort", wake);
+      resolve();
+    };
+    const cancel = scheduler.after(delayMs, wake);
+    signal?.addEventListener("abort", wake);
+  });
+}

@@ -1,0 +1,219 @@
+/** The write side of one answer: ordered, idempotent appends, and heartbeats. */
+import { bytes } from "../../../core/arguments.ts";
+import type { Scheduler } from "../../../core/env.ts";
+import { rejectionError } from "./errors.ts";
+import type { AnswerResponse, Sender } from "./transport.ts";
+
+/** A larger chunk is split, so that it fits the agents' limit on records. */
+const APPEND_BYTES_MAX = 256 * 1024;
+/** A longer error message is cut. At 3 bytes each, these fit the agents' limit. */
+const ERROR_CHARS_MAX = 4_096;
+/** Half of the agents' longest grace period (net/streams/answer_outcome.ts). */
+const HEARTBEAT_MS_MAX = 5_000;
+const HEARTBEATS_PER_TIMEOUT = 6;
+
+/** Returns 96 random bits as hex digits. */
+export function randomToken(): string {
+  const words = crypto.getRandomValues(new Uint32Array(3));
+  return Array.from(words, (word) => word.toString(16).padStart(8, "0")).join(
+    "",
+  );
+}
+
+/** The settings of `Writer.startHeartbeats`. */
+export interface HeartbeatOptions {
+  /** Its timers must not keep the process alive. */
+  readonly scheduler: Scheduler;
+  /** The agents' timeout for this writer. With 0, no heartbeats are sent. */
+  readonly writerTimeoutMs: number;
+  /** The writer gives up after this time without an append. */
+  readonly idleMsMax: number;
+  /** Called when the answer was closed by another caller, or the writer gives up. */
+  readonly onEnd: () => void;
+}
+
+/** Writes one generation of an answer. Calls take effect in the order they are made. */
+export class Writer {
+  readonly generation: string;
+  readonly #sender: Sender;
+  readonly #id: string;
+  readonly #producerId = randomToken();
+  readonly #stopped = new AbortController();
+  #epoch = 0;
+  #sequence = 0;
+  #queue: Promise<unknown> = Promise.resolve();
+  #lastFailure: { readonly cause: unknown } | undefined;
+  /** The first half of a surrogate pair that ended the previous text chunk. */
+  #highSurrogate = "";
+  #idleMs = 0;
+  #isFenced = false;
+  #cancelHeartbeat: (() => void) | undefined;
+
+  constructor(
+    sender: Sender,
+    { id, generation }: { readonly id: string; readonly generation: string },
+  ) {
+    this.#sender = sender;
+    this.#id = id;
+    this.generation = generation;
+  }
+
+  /** Appends bytes, or text as UTF-8. The chunk is copied before this returns. */
+  append(chunk: unknown): Promise<void> {
+    const body = this.#encode(chunk);
+    this.#idleMs = 0;
+    return this.#enqueueDependent(() => this.#appendBytes(body));
+  }
+
+  /** Ends the answer as complete. Returns false if it was closed or superseded. */
+  complete(): Promise<boolean> {
+    const rest = this.#encode(new Uint8Array(0));
+    return this.#enqueueDependent(async () => {
+      if (rest.length > 0) await this.#write({ body: rest });
+      return this.#isClosedBy(await this.#write({ outcome: "done" }));
+    });
+  }
+
+  /** Ends the answer with an error. Returns false if it was closed or superseded. */
+  fail(message: string): Promise<boolean> {
+    const body = new TextEncoder().encode(message.slice(0, ERROR_CHARS_MAX));
+    // An error is a valid outcome even if an earlier append has failed.
+    return this.#enqueue(async () => {
+      this.#startEpoch();
+      return this.#isClosedBy(await this.#write({ outcome: "error", body }));
+    });
+  }
+
+  /** Sends heartbeats until `stopHeartbeats` or `onEnd` is called. */
+  startHeartbeats(options: HeartbeatOptions): void {
+    const { scheduler, writerTimeoutMs, idleMsMax, onEnd } = options;
+    const intervalMs = Math.min(
+      HEARTBEAT_MS_MAX,
+      (writerTimeoutMs || Infinity) / HEARTBEATS_PER_TIMEOUT,
+    );
+    const tick = async (): Promise<void> => {
+      this.#idleMs += intervalMs;
+      if (this.#idleMs > idleMsMax) return onEnd();
+      if (writerTimeoutMs > 0 && !this.#isFenced) {
+        const rejection = await this.#sendHeartbeat();
+        if (rejection === "finalized") return onEnd();
+        // A fenced writer stays, so that calls without a lease are fenced too.
+        this.#isFenced = rejection !== undefined;
+      }
+      if (!this.#stopped.signal.aborted) schedule();
+    };
+    const schedule = (): void => {
+      this.#cancelHeartbeat = scheduler.after(intervalMs, tick);
+    };
+    schedule();
+  }
+
+  /** Stops the heartbeats, including one in flight. */
+  stopHeartbeats(): void {
+    this.#stopped.abort();
+    this.#cancelHeartbeat?.();
+  }
+
+  async #sendHeartbeat(): Promise<AnswerResponse["rejection"]> {
+    try {
+      const { rejection } = await this.#sender.send({
+        method: "POST",
+        id: this.#id,
+        query: { generation: this.generation },
+        signal: this.#stopped.signal,
+      });
+      return rejection;
+    } catch {
+      // The next heartbeat tries again, and the next append reports the failure.
+      return undefined;
+    }
+  }
+
+  #encode(chunk: unknown): Uint8Array<ArrayBuffer> {
+    const utf8 = new TextEncoder();
+    if (typeof chunk === "string") {
+      const text = this.#highSurrogate + chunk;
+      const isSplit = /[\ud800-\udbff]/.test(text.slice(-1));
+      this.#highSurrogate = isSplit ? text.slice(-1) : "";
+      return utf8.encode(isSplit ? text.slice(0, -1) : text);
+    }
+    const given = toBytes(chunk);
+    const before = utf8.encode(this.#highSurrogate);
+    this.#highSurrogate = "";
+    const copy = new Uint8Array(before.length + given.length);
+    copy.set(before);
+    copy.set(given, before.length);
+    return copy;
+  }
+
+  /**
+   * Runs `call` after all earlier calls. If one of those fails, `call` fails with the
+   * same error instead: it would leave a hole that its caller has not seen.
+   */
+  #enqueueDependent<T>(call: () => Promise<T>): Promise<T> {
+    const failureBefore = this.#lastFailure;
+    return this.#enqueue(() => {
+      if (this.#lastFailure !== failureBefore) throw this.#lastFailure?.cause;
+      return call();
+    });
+  }
+
+  /** Runs `call` after all earlier calls have settled. */
+  #enqueue<T>(call: () => Promise<T>): Promise<T> {
+    const result = this.#queue.then(async () => {
+      try {
+        return await call();
+      } catch (cause) {
+        if (this.#lastFailure?.cause !== cause) this.#lastFailure = { cause };
+        this.#startEpoch();
+        throw cause;
+      }
+    });
+    // The caller gets the failure through `result`.
+    this.#queue = result.catch(() => undefined);
+    return result;
+  }
+
+  /** Restarts the sequence, whether or not the last request was applied. */
+  #startEpoch(): void {
+    this.#epoch += 1;
+    this.#sequence = 0;
+  }
+
+  async #appendBytes(chunk: Uint8Array<ArrayBuffer>): Promise<void> {
+    for (let at = 0; at < chunk.length; at += APPEND_BYTES_MAX) {
+      const body = chunk.subarray(at, at + APPEND_BYTES_MAX);
+      const { rejection } = await this.#write({ body });
+      if (rejection !== undefined) throw rejectionError(this.#id, rejection);
+    }
+  }
+
+  #isClosedBy({ rejection }: AnswerResponse): boolean {
+    if (rejection === undefined) return true;
+    if (rejection === "finalized" || rejection === "superseded") return false;
+    throw rejectionError(this.#id, rejection);
+  }
+
+  #write({ outcome, body }: {
+    readonly outcome?: "done" | "error";
+    readonly body?: Uint8Array<ArrayBuffer>;
+  }): Promise<AnswerResponse> {
+    return this.#sender.send({
+      method: "POST",
+      id: this.#id,
+      query: { generation: this.generation, ...(outcome && { outcome }) },
+      headers: {
+        "producer-id": this.#producerId,
+        "producer-epoch": String(this.#epoch),
+        "producer-seq": String(this.#sequence++),
+      },
+      ...(body && { body }),
+    });
+  }
+}
+
+/** Returns the bytes of text, a buffer, a view or an array of numbers, without a copy. */
+export function toBytes(chunk: unknown): Uint8Array {
+  const isNumbers = Array.isArray(chunk) && chunk.every(Number.isInteger);
+  return isNumbers ? Uint8Array.from(chunk) : bytes(chunk, "chunk");
+}

@@ -55,6 +55,14 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "Start these nodes, or remove them with `proglog remove NODE`",
   feature_unsupported:
     "Upgrade these nodes, or remove them with `proglog remove NODE`",
+  "follow locked": "Stop the other process first",
+  follow_directory: "Name one file, and run one command for each file",
+  follow_pipe: "Read it without --follow: `proglog produce < FILE`",
+  "input permission_denied":
+    "Check the permissions of the file and its directories",
+  "input too_large": "Split the file: no agent accepts a larger record",
+  position:
+    "Repair the file, or delete it to append the followed file again from its beginning",
   foreign_file:
     "Move that file to another directory, and try again: the log is not damaged",
   directory: "Name a file, or pass several with `cat FILE... |`",

@@ -23,6 +23,7 @@ export class LineSplitter {
   #rest: Uint8Array[] = [];
   #restBytes = 0;
   #nulCount = 0;
+  #lastLineEnd = 0;
 
   /**
    * `delimiter` is what stands behind each record; all other bytes are kept. "text":
@@ -44,6 +45,11 @@ export class LineSplitter {
     return this.#nulCount;
   }
 
+  /** Index after the delimiter of the last line that `split` yielded, in its chunk. */
+  get lastLineEnd(): number {
+    return this.#lastLineEnd;
+  }
+
   /** The records that end in this chunk, which must not change afterwards. */
   *split(chunk: Uint8Array): Generator<Line, void, undefined> {
     let start = this.#begin(chunk, 0);
@@ -52,6 +58,7 @@ export class LineSplitter {
       end >= 0;
       end = this.#endIn(chunk, start)
     ) {
+      this.#lastLineEnd = end;
       yield this.#restBytes > 0
         ? this.#joined(chunk.subarray(start, end), this.#delimiter.length)
         : this.#line(chunk, start, end - this.#delimiter.length);

@@ -23,7 +23,7 @@ import {
 } from "./options.ts";
 import { printJson, printLine, printRemark } from "./output.ts";
 import { followFile } from "./produce_follow.ts";
-import { ProduceJob } from "./produce_job.ts";
+import { LINE_BYTES_MAX, ProduceJob } from "./produce_job.ts";
 import { commonFieldsOf, recordOptions } from "./produce_options.ts";
 import { Progress } from "./progress.ts";
 import { JsonRecords } from "./record_json.ts";
@@ -116,7 +116,7 @@ async function produce(
     await job.values(function* () {
       for (const value of values) yield utf8.encode(value);
       for (const path of files) {
-        yield readBytes(path, { what: "file", kind: "input" });
+        yield readBytes(path, { what: "file", kind: "input" }, LINE_BYTES_MAX);
       }
     }());
     await job.finish();

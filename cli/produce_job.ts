@@ -20,9 +20,13 @@ import type { Line, LineSplitter } from "./line_splitter.ts";
 import { printRemark } from "./output.ts";
 import { addLine, type LineForm } from "./produce_options.ts";
 import type { Progress } from "./progress.ts";
-import { openInput } from "./text_input.ts";
+import {
+  hasInnerReturn,
+  NO_NEWLINE_ADVICE,
+  NULS_WARNING,
+  openInput,
+} from "./text_input.ts";
 
-const RETURN = 13;
 /** A request is sent when its records have this many bytes. */
 const BATCH_BYTES = 256 * 1024;
 /** No agent takes a longer record: reading on would only fill the memory. */
@@ -117,9 +121,9 @@ export class ProduceJob {
     }
     const last = [...splitter.end()];
     const isAlone = this.#lineNumber === 0 && delimiter === undefined;
-    if (isAlone && last.some(hasReturn)) {
+    if (isAlone && last.some(hasInnerReturn)) {
       printRemark(
-        "the input has no newline, and is one record: --delimiter '\\r' divides it",
+        `the input has no newline, and is one record: ${NO_NEWLINE_ADVICE}`,
       );
     }
     await this.#addLines(last);
@@ -130,9 +134,7 @@ export class ProduceJob {
     const next = this.#lineNumber + 1;
     if (nulCount > 0 && !this.#saidNuls) {
       this.#saidNuls = true;
-      printRemark(
-        "left out NUL bytes before a line: a log file has them after it was truncated while a program wrote to it",
-      );
+      printRemark(NULS_WARNING);
     }
     if (pendingBytes <= LINE_BYTES_MAX) return;
     throw new ProglogError(
@@ -232,11 +234,6 @@ export class ProduceJob {
       }
     });
   }
-}
-
-/** Inside of it, as some programs still end their lines. */
-function hasReturn({ bytes, start, end }: Line): boolean {
-  return bytes.subarray(start, end - 1).includes(RETURN);
 }
 
 function whatIsOpen(doneLine: number): string {

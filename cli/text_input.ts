@@ -10,9 +10,16 @@ import {
   FORMAT_BYTES,
   isBinary,
 } from "../core/text_format.ts";
-import { LineSplitter } from "./line_splitter.ts";
+import { type Line, LineSplitter } from "./line_splitter.ts";
 
 const NEWLINE = 10;
+const RETURN = 13;
+
+/** Number of bytes at the start of a file that are enough for `layoutOf`. */
+export const LAYOUT_BYTES = 8 * 1024;
+export const NO_NEWLINE_ADVICE = "--delimiter '\\r' divides it";
+export const NULS_WARNING =
+  "left out NUL bytes before a line: a log file has them after it was truncated while a program wrote to it";
 
 /** An input, and what divides it into records. */
 export interface Input {
@@ -20,11 +27,14 @@ export interface Input {
   readonly splitter: LineSplitter;
 }
 
-/**
- * Lines of text, without a byte order mark. Bytes that are no text, or have a
- * delimiter, are kept as they are. Throws `invalid_argument` for compressed files and
- * UTF-16, which would become pieces that nobody can read.
- */
+/** How the bytes of an input become lines. */
+export interface Layout {
+  /** Length of the byte order mark, which is not part of the first line. */
+  readonly markBytes: number;
+  readonly newSplitter: () => LineSplitter;
+}
+
+/** Opens a stream for reading lines. Throws as `layoutOf`. */
 export async function openInput(
   input: AsyncIterable<Uint8Array>,
   delimiter: Uint8Array | undefined,
@@ -34,18 +44,39 @@ export async function openInput(
   }
   const chunks = input[Symbol.asyncIterator]();
   const start = await firstBytes(chunks);
-  refuseForeignFormat(start);
-  const text = start.subarray(byteOrderMarkLength(start));
+  const { markBytes, newSplitter } = layoutOf(start, delimiter);
   return {
-    chunks: joined(text, chunks),
-    splitter: new LineSplitter(
-      isBinary(text) ? Uint8Array.of(NEWLINE) : "text",
-    ),
+    chunks: joined(start.subarray(markBytes), chunks),
+    splitter: newSplitter(),
   };
 }
 
-/** By the first bytes of an input. */
-export function refuseForeignFormat(start: Uint8Array): void {
+/**
+ * Returns the layout of an input with these first bytes. Text loses its byte order mark
+ * and the CR of CRLF. Binary input, and input with a delimiter, keeps every byte. Throws
+ * `invalid_argument` for compressed files and UTF-16, which cannot be split into lines.
+ */
+export function layoutOf(
+  start: Uint8Array,
+  delimiter: Uint8Array | undefined,
+): Layout {
+  if (delimiter !== undefined) {
+    return { markBytes: 0, newSplitter: () => new LineSplitter(delimiter) };
+  }
+  rejectForeignFormat(start);
+  const markBytes = byteOrderMarkLength(start);
+  const end = isBinary(start.subarray(markBytes))
+    ? Uint8Array.of(NEWLINE)
+    : "text";
+  return { markBytes, newSplitter: () => new LineSplitter(end) };
+}
+
+/** Reports whether a line has a CR before its last byte, as a file with CR line ends does. */
+export function hasInnerReturn({ bytes, start, end }: Line): boolean {
+  return bytes.subarray(start, end - 1).includes(RETURN);
+}
+
+function rejectForeignFormat(start: Uint8Array): void {
   const format = foreignFormatOf(start);
   if (format === undefined) return;
   throw new ProglogError(

@@ -6,7 +6,8 @@
 import * as fs from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
-import { ProglogError } from "../../core/errors.ts";
+import { concatBytes } from "../../core/bytes.ts";
+import { type ErrorCode, ProglogError } from "../../core/errors.ts";
 import { readUtf8, tidyLines } from "../../core/text_format.ts";
 import {
   cannotWrite,
@@ -16,6 +17,10 @@ import {
   writing,
 } from "./replacement.ts";
 import { systemCodeOf } from "./system_error.ts";
+
+/** Default limit of `readBytes`. It stops a wrong path from filling the memory. */
+const FILE_BYTES_MAX = 256 * 1024 * 1024;
+const READ_BYTES = 4096;
 
 export interface TextFileWords {
   /** "certificate file": for the message. */
@@ -45,29 +50,82 @@ export function readText(path: string, words: TextFileWords): string {
   );
 }
 
-/** Throws as `readText`. */
-export function readBytes(path: string, words: TextFileWords): Uint8Array {
+/**
+ * Reads a whole file. Throws as `cannotRead`, or `too_large` if the file has more than
+ * `bytesMax` bytes. It stops reading at the limit, also for a pipe or a device.
+ */
+export function readBytes(
+  path: string,
+  words: TextFileWords,
+  bytesMax: number = FILE_BYTES_MAX,
+): Uint8Array {
+  let bytes: Uint8Array | undefined;
   try {
-    return fs.readFileSync(path);
+    bytes = readUpTo(path, bytesMax);
   } catch (cause) {
-    const { what, kind, why = "" } = words;
-    const [code, problem] = problemOf(cause);
-    throw new ProglogError(
-      code,
-      `Cannot read the ${what} ${path}${why}${problem}`,
-      { details: { path, kind }, cause },
-    );
+    throw cannotRead(path, words, cause);
+  }
+  if (bytes !== undefined) return bytes;
+  throw new ProglogError(
+    "too_large",
+    `Cannot read the ${words.what} ${path}: it is larger than ${bytesMax} bytes`,
+    { details: { path, kind: words.kind } },
+  );
+}
+
+/** Returns the content of a file, or undefined if it is larger than `bytesMax`. */
+function readUpTo(path: string, bytesMax: number): Uint8Array | undefined {
+  const file = fs.openSync(path, "r");
+  try {
+    const { size } = fs.fstatSync(file);
+    if (size > bytesMax) return undefined;
+    let bytes = new Uint8Array(size + READ_BYTES);
+    for (let length = 0; length <= bytesMax;) {
+      if (length === bytes.length) {
+        bytes = concatBytes([bytes, new Uint8Array(length)]);
+      }
+      const room = bytes.length - length;
+      const count = fs.readSync(file, bytes, length, room, null);
+      if (count === 0) return bytes.slice(0, length);
+      length += count;
+    }
+    return undefined;
+  } finally {
+    fs.closeSync(file);
   }
 }
 
-function problemOf(cause: unknown) {
-  switch (systemCodeOf(cause)) {
+/** Returns the error for a failed system call on a file, with the cause in its message. */
+export function cannotRead(
+  path: string,
+  { what, kind, why = "" }: TextFileWords,
+  cause: unknown,
+): ProglogError {
+  const [code, problem] = problemOf(systemCodeOf(cause));
+  return new ProglogError(
+    code,
+    `Cannot read the ${what} ${path}${why}: ${problem}`,
+    { details: { path, kind }, cause },
+  );
+}
+
+function problemOf(systemCode: string): readonly [ErrorCode, string] {
+  switch (systemCode) {
     case "ENOENT":
-      return ["not_found", ": it does not exist"] as const;
+      return ["not_found", "it does not exist"];
+    case "ENOTDIR":
+      return ["not_found", "a part of its path is not a directory"];
     case "EISDIR":
-      return ["invalid_argument", ": it is a directory"] as const;
+      return ["invalid_argument", "it is a directory"];
+    case "ENAMETOOLONG":
+      return ["invalid_argument", "its name is too long"];
+    case "ELOOP":
+      return ["invalid_argument", "its symbolic links form a loop"];
+    case "EACCES":
+    case "EPERM":
+      return ["permission_denied", "permission denied"];
     default:
-      return ["permission_denied", ""] as const;
+      return ["disk_failed", `the system reports ${systemCode || "an error"}`];
   }
 }
 

@@ -1,284 +1,491 @@
 /**
- * Reads a log file that others write and rotate: by renaming it (`access.log.1`,
- * `access-2026-01-31.log`), or by copying and truncating it. Its place outlives this
- * process: the next one continues there, also in the files that were rotated since.
+ * Reads a log file that other programs write and rotate. The reader keeps a position in
+ * each recent file, and its state lets another process continue, also after rotations
+ * that no process saw. rotation_match.ts decides which file is which.
  */
-import { Buffer } from "node:buffer";
 import * as fs from "node:fs";
-import { basename, dirname, extname, join } from "node:path";
-import { ProglogError } from "../../core/errors.ts";
+import { dirname, join } from "node:path";
+import type { Clock } from "../../core/env.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
+import {
+  BEFORE_BYTES,
+  bytesBefore,
+  type FileContent,
+  HEAD_BYTES,
+  headOf,
+  infoOf,
+  latin1Of,
+  openContent,
+} from "./file_content.ts";
+import { cannotRead } from "./files.ts";
+import {
+  Candidate,
+  ignoringSystemErrors,
+  listCandidates,
+  type Search,
+  subdirectoriesOf,
+} from "./rotation_candidates.ts";
+import {
+  type FileState,
+  type IgnoredFile,
+  isBlank,
+  isUnchanged,
+  RotationMatch,
+} from "./rotation_match.ts";
 import { systemCodeOf } from "./system_error.ts";
 
-/** How far a reader is. */
-export interface FilePlace {
-  /** Device and inode; "" before there was a file. */
-  readonly file: string;
-  readonly position: number;
-  /** The last bytes before the position, in Latin-1: a copy of the file has them too. */
-  readonly before: string;
-  /** When the file was last written, as the reader saw it. */
-  readonly modifiedMs: number;
+/** Interval between directory scans while the log file is not rotated. */
+const SCAN_INTERVAL_MS = 5_000;
+/** A rotated file stays open until it has been idle for this long. */
+const CLOSE_AFTER_MS = 60_000;
+/** How long the unterminated last line of a rotated file waits for its end. */
+const LAST_LINE_WAIT_MS = 2_000;
+const OPEN_FILES_MAX = 256;
+const CLOSED_FILES_MAX = 16;
+const DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024;
+const INPUT = { what: "file", kind: "input" };
+
+/** The state of a reader, as plain data. */
+export interface RotationState {
+  /** The tracked files, in the order in which they are read. */
+  readonly files: readonly FileState[];
+  readonly ignored: readonly IgnoredFile[];
+  /** The key of the next file. */
+  readonly nextKey: number;
+  /** No unseen rotation is older than this. Undefined before the first scan. */
+  readonly watermarkMs?: number | undefined;
+  /** The name pattern of the last rotation. */
+  readonly scheme?: string | undefined;
 }
 
-export const FILE_START: FilePlace = {
-  file: "",
-  position: 0,
-  before: "",
-  modifiedMs: 0,
+export const INITIAL_ROTATION_STATE: RotationState = {
+  files: [],
+  ignored: [],
+  nextKey: 1,
 };
 
-export interface Piece {
-  readonly bytes: Uint8Array;
-  /** Nothing will follow in this file: its last line may have no end. */
-  readonly isLast: boolean;
+/** A file with bytes after its position. It is valid until the next poll. */
+export interface UnreadFile {
+  readonly state: FileState;
+  /** No more bytes are expected, so an unterminated last line is complete. */
+  readonly isFinished: boolean;
+  /** It was just rotated: newer files should wait for the end of its last line. */
+  readonly isSettling: boolean;
+  /**
+   * Returns up to `length` bytes from `position`, but none that were written after the
+   * last poll. Returns undefined if the file was truncated since.
+   */
+  read(position: number, length: number): Uint8Array | undefined;
+  /** Moves the position past `bytes`, which must be the bytes at the position. */
+  advance(bytes: Uint8Array, partialLine?: FileState["partialLine"]): void;
 }
 
-const BEFORE_BYTES = 256;
-/** A program that was just told to open the new file may still write to the old one. */
-const QUIET_MS = 1_000;
-
-interface OpenFile {
-  readonly descriptor: number;
-  readonly id: string;
+export interface RotatingFileOptions {
+  readonly state: RotationState;
+  readonly clock: Clock;
+  /** Receives a message whenever lines may be lost or repeated. */
+  readonly warn: (message: string) => void;
 }
 
+type Tracked = { -readonly [K in keyof FileState]: FileState[K] } & {
+  content: FileContent | undefined;
+  isDeleted: boolean;
+  /** Monotonic time of the last change of the size or the status. */
+  changedAtMs: number;
+  /** Monotonic time of the rotation. */
+  rotatedAtMs: number;
+};
+
+/** Throws unless `path` is a readable regular file or does not exist. */
+export function checkFollowable(path: string): void {
+  openLive(path)?.close();
+}
+
+/** A log file and its rotations. Call `poll`, then read the `unread` files in order. */
 export class RotatingFile {
   readonly #path: string;
-  readonly #onGap: (problem: string) => void;
-  #place: FilePlace;
-  #file: OpenFile | undefined;
-  #last: Uint8Array = new Uint8Array(0);
+  readonly #clock: Clock;
+  readonly #warn: (message: string) => void;
+  #files: Tracked[];
+  #rest: Omit<RotationState, "files">;
+  /** Monotonic time of the last scan. */
+  #scannedAtMs: number | undefined;
+  /** The read error that was reported last. */
+  #problem: string | undefined;
 
-  /** `onGap` hears why lines may be missing. */
-  constructor(
-    path: string,
-    { place, onGap }: {
-      readonly place: FilePlace;
-      readonly onGap: (problem: string) => void;
-    },
-  ) {
+  constructor(path: string, { state, clock, warn }: RotatingFileOptions) {
     this.#path = path;
-    this.#place = place;
-    this.#onGap = onGap;
+    this.#clock = clock;
+    this.#warn = warn;
+    const { files, ...rest } = state;
+    this.#files = files.map((file) => this.#track(file));
+    this.#rest = rest;
   }
 
-  get place(): FilePlace {
-    return this.#place;
+  get state(): RotationState {
+    const files = this.#files.map((file) => {
+      const {
+        content: _,
+        changedAtMs: __,
+        rotatedAtMs: ___,
+        isDeleted,
+        ...state
+      } = file;
+      // The next process cannot open a deleted file, and must not miss it.
+      const isDone = isDeleted && file.status === "rotated" && !hasUnread(file);
+      return isDone ? { ...state, status: "closed" as const } : state;
+    });
+    return { ...this.#rest, files };
   }
 
-  /** What follows the place, up to `bytesMax` bytes; undefined: nothing now. */
-  read(bytesMax: number): Piece | undefined {
-    for (;;) {
-      this.#file ??= this.#open();
-      if (this.#file === undefined) return undefined;
-      if (!hasPlace(this.#file.descriptor, this.#place)) {
-        this.#truncated(this.#file);
-        continue;
-      }
-      // Before the read: what is written until then is part of it.
-      const next = this.#nextFile(this.#file);
-      const bytes = readAt(this.#file.descriptor, {
-        position: this.#place.position,
-        bytesMax,
-      });
-      this.#last = bytes;
-      const isLast = next !== undefined && bytes.length < bytesMax;
-      if (bytes.length > 0) return { bytes, isLast };
-      if (next === undefined) return undefined;
-      this.#moveTo(next);
+  /** Detects new bytes and rotations. It reports a read error once, and keeps trying. */
+  poll(): void {
+    try {
+      if (this.#needsScan() && !this.#scan()) return;
+      // Newest first: every line that precedes a visible line is then visible too.
+      for (const file of this.#files.toReversed()) this.#refresh(file);
+      this.#problem = undefined;
+    } catch (error) {
+      this.#report(error);
     }
   }
 
-  /** The first `count` bytes of the last piece are done. */
-  advance(count: number): void {
-    const { file, position, before } = this.#place;
-    const done = latin1Of(this.#last.subarray(0, count));
-    this.#last = this.#last.subarray(count);
-    this.#place = {
-      file,
-      position: position + count,
-      before: (before + done).slice(-BEFORE_BYTES),
-      modifiedMs: this.#file === undefined
-        ? 0
-        : fs.fstatSync(this.#file.descriptor).mtimeMs,
-    };
+  /** Returns the files that had unread bytes at the last poll, the oldest first. */
+  unread(): UnreadFile[] {
+    const nowMs = this.#clock.monotonicMs();
+    const newest = this.#files.findLastIndex(({ size }) => size > 0);
+    return this.#files.flatMap((file, index) => {
+      const { content, status } = file;
+      if (content === undefined || file.position >= file.size) return [];
+      const isRotated = status !== "current";
+      const waitMs = index < newest ? LAST_LINE_WAIT_MS : CLOSE_AFTER_MS;
+      return {
+        state: file,
+        isFinished: content.memoryBytes > 0 ||
+          (isRotated && nowMs - file.changedAtMs >= waitMs),
+        isSettling: isRotated && nowMs - file.rotatedAtMs < LAST_LINE_WAIT_MS,
+        read: (position, length) => this.#read(file, { position, length }),
+        advance: (bytes, partialLine) => {
+          const last = latin1Of(bytes.subarray(-BEFORE_BYTES));
+          file.before = (file.before + last).slice(-BEFORE_BYTES);
+          file.position += bytes.length;
+          file.partialLine = partialLine;
+        },
+      };
+    });
   }
 
   close(): void {
-    if (this.#file !== undefined) fs.closeSync(this.#file.descriptor);
-    this.#file = undefined;
+    for (const file of this.#files) release(file);
   }
 
-  /** The file that has the place, whatever its name is now. */
-  #open(): OpenFile | undefined {
-    const place = this.#place;
-    if (place.file === "") return this.#moveTo(this.#path);
-    const files = this.#rotated();
-    const isSame = (path: string) => idAt(path) === place.file;
-    const own = files.filter(isSame);
-    const others = files.filter((path) => !isSame(path));
-    for (const path of place.position > 0 ? [...own, ...others] : own) {
-      const file = openFile(path);
-      if (file === undefined) continue;
-      if (hasPlace(file.descriptor, place)) return this.#continueIn(file);
-      fs.closeSync(file.descriptor);
+  #track(state: FileState): Tracked {
+    const nowMs = this.#clock.monotonicMs();
+    const times = { changedAtMs: nowMs, rotatedAtMs: nowMs };
+    return { ...state, ...times, content: undefined, isDeleted: false };
+  }
+
+  #read(
+    file: Tracked,
+    range: { readonly position: number; readonly length: number },
+  ): Uint8Array | undefined {
+    const { position } = range;
+    const length = Math.min(range.length, file.size - position);
+    try {
+      const bytes = file.content?.read({ position, length });
+      // Checked after the read, so that the bytes cannot be from after a truncation.
+      return isUnchanged(file) ? bytes : undefined;
+    } catch (error) {
+      this.#report(error);
+      return undefined;
     }
-    const unread = files.find((path) => modifiedMs(path) > place.modifiedMs);
-    if (unread === undefined) return undefined;
-    this.#onGap(
-      `the file that was read up to byte ${place.position} is gone: going on with ${unread}`,
-    );
-    return this.#moveTo(unread);
   }
 
-  #continueIn(file: OpenFile): OpenFile {
-    this.#place = { ...this.#place, file: file.id };
-    return file;
+  #report(error: unknown): void {
+    const code = systemCodeOf(error);
+    if (code === "" && !isProglogError(error)) throw error;
+    // After ESTALE a descriptor is useless. The next scan finds the files again.
+    if (code === "ESTALE") this.close();
+    const { message } = isProglogError(error)
+      ? error
+      : cannotRead(this.#path, INPUT, error);
+    if (message !== this.#problem) this.#warn(`${message}. Trying again`);
+    this.#problem = message;
   }
 
-  /** The rest of what was in the file may be in a copy of it. */
-  #truncated(file: OpenFile): void {
-    const copy = this.#rotated().find((path) => {
-      const other = openFile(path);
-      if (other === undefined) return false;
-      const isCopy = other.id !== file.id &&
-        hasPlace(other.descriptor, this.#place);
-      fs.closeSync(other.descriptor);
-      return isCopy;
-    });
-    this.close();
-    if (copy !== undefined) {
-      this.#place = { ...this.#place, file: idAt(copy) ?? "" };
-      return;
+  #needsScan(): boolean {
+    const sinceMs = this.#clock.monotonicMs() -
+      (this.#scannedAtMs ?? -Infinity);
+    if (sinceMs >= SCAN_INTERVAL_MS || this.#problem !== undefined) return true;
+    const stats = ignoringSystemErrors(() => fs.statSync(this.#path));
+    const live = stats && infoOf(stats);
+    const current = this.#files.find(({ status }) => status === "current");
+    if (live?.id !== current?.id) return true;
+    // An empty file may have been filled, copied and truncated.
+    const isRewritten = current !== undefined && isBlank(current) &&
+      live?.modifiedMs !== current.modifiedMs;
+    return isRewritten ||
+      this.#files.some((file) => file.content && !isUnchanged(file));
+  }
+
+  /** Matches the tracked files with the disk. Returns false if a rotation interfered. */
+  #scan(): boolean {
+    // A deleted file can be recognized only by its content, which may be new.
+    for (const file of this.#files) {
+      if (file.content?.info().isDeleted) this.#refresh(file);
     }
-    this.#onGap(`${this.#path} was truncated: going on at its beginning`);
-    this.#moveTo(this.#path);
+    const live = this.#openLive();
+    const opened = live === undefined ? [] : [live];
+    const match = (search: Search) => {
+      const candidates = listCandidates(search);
+      opened.push(...candidates);
+      return { search, candidates, result: this.#match(live, candidates) };
+    };
+    try {
+      let scan = match(this.#searchFor(live));
+      if (this.#needsWiderSearch(scan.result, live)) {
+        const { directories } = scan.search;
+        const below = subdirectoriesOf(dirname(scan.search.target));
+        scan = match({
+          ...scan.search,
+          directories: [...directories, ...below],
+        });
+      }
+      const { search, candidates, result } = scan;
+      const evicted = this.#files.filter(({ status }) => status === "closed")
+        .slice(0, -CLOSED_FILES_MAX);
+      const kept = [...result.found].filter(([file]) =>
+        !evicted.includes(file)
+      );
+      const tracked = [...kept.map(([, found]) => found), ...result.missed];
+      const ignored = result.ignoredFiles(new Set(tracked));
+      const isStable = [...result.intact].every(isUnchanged) &&
+        signatureOf(listCandidates(search)) === signatureOf(candidates);
+      if (!isStable) return false;
+      this.#files = this.#files.filter((file) => !evicted.includes(file));
+      this.#apply(result, live);
+      const { scheme } = result;
+      const watermarkMs = live?.info.modifiedMs ?? this.#rest.watermarkMs ??
+        candidates.at(-1)?.info.modifiedMs ?? 0;
+      this.#rest = { ...this.#rest, ignored, scheme, watermarkMs };
+      this.#scannedAtMs = this.#clock.monotonicMs();
+      return true;
+    } finally {
+      for (const candidate of opened) candidate.close();
+    }
   }
 
-  /** The file that was written after this one, once that is complete. */
-  #nextFile({ id, descriptor }: OpenFile): string | undefined {
-    const current = statOf(this.#path);
-    if (current === undefined || idOf(current) === id) return undefined;
-    const { mtimeMs } = fs.fstatSync(descriptor);
-    if (current.size === 0 || Date.now() - mtimeMs < QUIET_MS) return undefined;
-    const files = this.#rotated();
-    const own = files.findIndex((path) => idAt(path) === id);
-    if (own >= 0) return files[own + 1];
-    // It was removed, or compressed, while it was open here.
-    return files.find((path) => modifiedMs(path) > mtimeMs) ?? this.#path;
+  #openLive(): Candidate | undefined {
+    const file = openLive(this.#path);
+    if (file === undefined) return undefined;
+    const path = realPathOf(this.#path);
+    return new Candidate({ path, info: file.info(), naming: "rotation", file });
   }
 
-  #moveTo(path: string): OpenFile | undefined {
-    this.close();
-    const file = openFile(path);
-    this.#file = file;
-    if (file !== undefined) this.#place = { ...FILE_START, file: file.id };
-    return file;
+  #searchFor(live: Candidate | undefined): Search {
+    const path = this.#realPath();
+    const knownPaths = this.#files.map((file) => file.path);
+    const target = live?.path ?? linkTargetOf(path);
+    const { scheme = path } = this.#rest;
+    const directories = [path, target, scheme, ...knownPaths].map(dirname);
+    return { path, target, knownPaths, directories };
   }
 
-  /** All files of this log, the oldest first, the current file last. */
-  #rotated(): string[] {
+  /** Returns the followed path with the links in its directory part resolved. */
+  #realPath(): string {
     const directory = dirname(this.#path);
-    const name = basename(this.#path);
-    const extension = extname(name);
-    const stem = name.slice(0, name.length - extension.length);
-    const names = namesIn(directory).filter((other) =>
-      isRotation(other, { stem: name, extension: "" }) ||
-      isRotation(other, { stem, extension })
+    return join(realPathOf(directory), this.#path.slice(directory.length));
+  }
+
+  #match(
+    live: Candidate | undefined,
+    candidates: readonly Candidate[],
+  ): RotationMatch<Tracked> {
+    const { ignored, watermarkMs, scheme } = this.#rest;
+    const usedBytes = this.#files
+      .reduce((sum, { content }) => sum + (content?.memoryBytes ?? 0), 0);
+    return new RotationMatch({
+      path: this.#realPath(),
+      files: this.#files,
+      ignored,
+      watermarkMs,
+      scheme,
+      live,
+      candidates: candidates.filter(({ info }) => info.id !== live?.info.id),
+      budget: { bytes: DECOMPRESSED_BYTES_MAX - usedBytes },
+      isRestart: this.#scannedAtMs === undefined,
+    });
+  }
+
+  /** Reports whether a rotation may have moved files to a directory that is not known. */
+  #needsWiderSearch(
+    match: RotationMatch<Tracked>,
+    live: Candidate | undefined,
+  ): boolean {
+    const current = this.#files.find(({ status }) => status === "current");
+    const isRestart = this.#scannedAtMs === undefined;
+    if (current !== undefined && !match.found.has(current)) return true;
+    if (isRestart && match.isIncomplete) return true;
+    const { watermarkMs } = this.#rest;
+    return match.scheme === undefined && match.mayHaveRotated &&
+      live !== undefined && live.info.modifiedMs !== watermarkMs;
+  }
+
+  #apply(match: RotationMatch<Tracked>, live: Candidate | undefined): void {
+    for (const warning of match.warnings) this.#warn(warning);
+    const kept = this.#files.filter((file) => this.#update(file, match, live));
+    const older = kept.filter(({ status }) => status !== "current");
+    const missed = match.missed.map((one) => this.#add(one, "rotated"));
+    const current = kept.find(({ status }) => status === "current") ??
+      (live && this.#add(live, "current"));
+    this.#files = [...older, ...missed, ...current ? [current] : []];
+    const open = this.#files.filter(({ content }) => content !== undefined);
+    for (const file of open.slice(0, -OPEN_FILES_MAX)) {
+      if (hasUnread(file)) {
+        this.#warn(
+          `lines are missing: skipped ${file.path} from byte ${file.position}, because ${OPEN_FILES_MAX} newer files are waiting`,
+        );
+      }
+      release(file);
+      this.#files.splice(this.#files.indexOf(file), 1);
+    }
+  }
+
+  /** Moves a tracked file to where the scan found it. Returns false if it is gone. */
+  #update(
+    file: Tracked,
+    match: RotationMatch<Tracked>,
+    live: Candidate | undefined,
+  ): boolean {
+    const found = match.found.get(file);
+    if (found === undefined && !match.intact.has(file)) {
+      this.#reportLoss(file, live);
+      release(file);
+      return false;
+    }
+    if (found !== undefined && !match.intact.has(file)) {
+      const isIdle = file.status === "closed" && !hasUnread(file) &&
+        found !== live && !found.isCompressed &&
+        found.info.size === file.position;
+      release(file);
+      file.id = found.info.id;
+      if (!isIdle) attach(file, found.take());
+    }
+    file.path = found?.path ?? file.path;
+    if (file.content === undefined) return true;
+    const status = found && found === live ? "current" : "rotated";
+    if (status !== file.status) {
+      file.changedAtMs = file.rotatedAtMs = this.#clock.monotonicMs();
+    }
+    file.status = status;
+    return this.#closeIfDone(file, found);
+  }
+
+  /** Closes a rotated file that is read and idle. Returns false if it can be forgotten. */
+  #closeIfDone(file: Tracked, found: Candidate | undefined): boolean {
+    const { content } = file;
+    if (content === undefined || file.status === "current") return true;
+    if (content.info().size > file.position) return true;
+    const idleMs = this.#clock.monotonicMs() - file.changedAtMs;
+    if (content.memoryBytes === 0 && idleMs < CLOSE_AFTER_MS) return true;
+    release(file);
+    file.status = "closed";
+    return found !== undefined && !found.isCompressed;
+  }
+
+  #reportLoss(file: Tracked, live: Candidate | undefined): void {
+    const wasWatched = file.status === "rotated" && file.content !== undefined;
+    const isDone = file.status === "closed" || wasWatched || isBlank(file);
+    if (isDone && !hasUnread(file)) return;
+    const event = live?.info.id === file.id
+      ? "was truncated or overwritten, and no copy was found"
+      : "is gone";
+    const position = file.rewindTo ?? file.position;
+    this.#warn(
+      `lines may be missing: ${file.path} ${event}; it was read up to byte ${position}`,
     );
-    const rotated = names.map((other) => join(directory, other))
-      .sort((a, b) => modifiedMs(a) - modifiedMs(b));
-    return statOf(this.#path) === undefined
-      ? rotated
-      : [...rotated, this.#path];
+  }
+
+  #add(candidate: Candidate, status: FileState["status"]): Tracked {
+    const { path, info: { id, modifiedMs } } = candidate;
+    const key = this.#rest.nextKey;
+    this.#rest = { ...this.#rest, nextKey: key + 1 };
+    const start = { head: "", position: 0, before: "", size: 0 };
+    const file = this.#track({ key, id, path, modifiedMs, status, ...start });
+    attach(file, candidate.take());
+    this.#refresh(file);
+    return file;
+  }
+
+  #refresh(file: Tracked): void {
+    const { content } = file;
+    if (content === undefined) return;
+    const { size, modifiedMs, isDeleted } = content.info();
+    const head = file.head.length < HEAD_BYTES ? headOf(content) : file.head;
+    if (!isUnchanged(file)) return;
+    if (size !== file.size) file.changedAtMs = this.#clock.monotonicMs();
+    Object.assign(file, { size, modifiedMs, isDeleted, head });
   }
 }
 
-/** "access.log.1", "access.log-20260131" and "access-2026-01-31.log". */
-function isRotation(
-  name: string,
-  { stem, extension }: { readonly stem: string; readonly extension: string },
-): boolean {
-  if (!name.startsWith(stem) || !name.endsWith(extension)) return false;
-  const middle = name.slice(stem.length, name.length - extension.length);
-  return /^[.-]\d[\d._-]*$/.test(middle);
-}
-
-function hasPlace(descriptor: number, place: FilePlace): boolean {
-  const { position, before } = place;
-  if (fs.fstatSync(descriptor).size < position) return false;
-  const start = position - before.length;
-  const bytes = readAt(descriptor, {
-    position: start,
-    bytesMax: before.length,
-  });
-  return latin1Of(bytes) === before;
-}
-
-function readAt(
-  descriptor: number,
-  { position, bytesMax }: {
-    readonly position: number;
-    readonly bytesMax: number;
-  },
-): Uint8Array {
-  const bytes = new Uint8Array(bytesMax);
-  let length = 0;
-  while (length < bytesMax) {
-    const left = bytesMax - length;
-    const count = fs.readSync(
-      descriptor,
-      bytes,
-      length,
-      left,
-      position + length,
-    );
-    if (count === 0) break;
-    length += count;
+/** Gives a file its content, and moves a position that lies beyond it or is rewound. */
+function attach(file: Tracked, content: FileContent | undefined): void {
+  file.content = content;
+  if (content === undefined) return;
+  const { size } = content.info();
+  const position = Math.min(file.rewindTo ?? file.position, size);
+  if (position !== file.position) {
+    file.position = position;
+    file.before = bytesBefore(content, position);
+    file.head = headOf(content);
+    file.partialLine = undefined;
   }
-  return bytes.subarray(0, length);
+  file.rewindTo = undefined;
 }
 
-function latin1Of(bytes: Uint8Array): string {
-  const { buffer, byteOffset, length } = bytes.subarray(-BEFORE_BYTES);
-  return Buffer.from(buffer, byteOffset, length).toString("latin1");
+function release(file: Tracked): void {
+  const { content } = file;
+  file.content = undefined;
+  ignoringSystemErrors(() => content?.close());
 }
 
-function openFile(path: string): OpenFile | undefined {
-  const descriptor = unlessGone(path, () => fs.openSync(path, "r"));
-  if (descriptor === undefined) return undefined;
-  return { descriptor, id: idOf(fs.fstatSync(descriptor)) };
+function hasUnread({ position, size, rewindTo }: FileState): boolean {
+  return (rewindTo ?? position) < size;
 }
 
-function namesIn(directory: string): string[] {
-  return unlessGone(directory, () => fs.readdirSync(directory)) ?? [];
-}
-
-function statOf(path: string): fs.Stats | undefined {
-  return unlessGone(path, () => fs.statSync(path));
-}
-
-function idAt(path: string): string | undefined {
-  const stats = statOf(path);
-  return stats && idOf(stats);
-}
-
-function idOf({ dev, ino }: fs.Stats): string {
-  return `${dev}:${ino}`;
-}
-
-function modifiedMs(path: string): number {
-  return statOf(path)?.mtimeMs ?? 0;
-}
-
-function unlessGone<T>(path: string, look: () => T): T | undefined {
+/** Opens the followed path. Returns undefined if it does not exist. */
+function openLive(path: string): FileContent | undefined {
+  let stats: fs.Stats;
   try {
-    return look();
+    stats = fs.statSync(path);
+    if (stats.isFile()) return openContent(path);
   } catch (cause) {
     if (systemCodeOf(cause) === "ENOENT") return undefined;
-    throw new ProglogError("permission_denied", `Cannot read ${path}`, {
-      details: { path, kind: "input" },
-      cause,
-    });
+    throw cannotRead(path, INPUT, cause);
   }
+  const isDirectory = stats.isDirectory();
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot follow ${path}: it is ${
+      isDirectory ? "a directory" : "a pipe, socket or device"
+    }, not a regular file`,
+    {
+      details: { path, kind: isDirectory ? "follow_directory" : "follow_pipe" },
+    },
+  );
+}
+
+function realPathOf(path: string): string {
+  return ignoringSystemErrors(() => fs.realpathSync(path)) ?? path;
+}
+
+/** Returns the target of a dangling link, or `path` if it is no link. */
+function linkTargetOf(path: string): string {
+  const target = ignoringSystemErrors(() => fs.readlinkSync(path));
+  if (target === undefined) return path;
+  return target.startsWith("/") ? target : join(dirname(path), target);
+}
+
+function signatureOf(candidates: readonly Candidate[]): string {
+  return candidates.map(({ path, info }) => `${info.id} ${path}`).sort().join();
 }

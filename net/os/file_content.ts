@@ -1,0 +1,149 @@
+/**
+ * Random access to the content of a log file, plain or compressed with gzip, and the
+ * comparisons that identify a file by its content.
+ */
+import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import * as fs from "node:fs";
+import { gunzipSync } from "node:zlib";
+
+/** Number of bytes at the start of a file that identify it. */
+export const HEAD_BYTES = 1024;
+/** Number of bytes before a position that identify it. */
+export const BEFORE_BYTES = 256;
+
+/** The metadata of a file. */
+export interface FileInfo {
+  /** Device and inode, as "DEVICE:INODE". */
+  readonly id: string;
+  readonly size: number;
+  readonly modifiedMs: number;
+  readonly isDeleted: boolean;
+}
+
+/** An open file, or the decompressed copy of one. */
+export interface FileContent {
+  /** Size of the decompressed copy in memory; 0 for an open file. */
+  readonly memoryBytes: number;
+  info(): FileInfo;
+  /** Returns up to `length` bytes; fewer only at the end of the file. */
+  read(range: ByteRange): Uint8Array;
+  close(): void;
+}
+
+export interface ByteRange {
+  readonly position: number;
+  readonly length: number;
+}
+
+/** The bytes that identify a file and a position in it, as Latin-1 strings. */
+export interface Fingerprint {
+  /** The first bytes of the file. */
+  readonly head: string;
+  readonly position: number;
+  /** The last bytes before the position. */
+  readonly before: string;
+}
+
+export function infoOf(stats: fs.Stats): FileInfo {
+  const { dev, ino, size, mtimeMs, nlink } = stats;
+  const id = `${dev}:${ino}`;
+  return { id, size, modifiedMs: mtimeMs, isDeleted: nlink === 0 };
+}
+
+/** Opens a file for reading. It does not block if the file has become a FIFO. */
+export function openContent(path: string): FileContent {
+  const flags = fs.constants.O_RDONLY | fs.constants.O_NONBLOCK;
+  const descriptor = fs.openSync(path, flags);
+  return {
+    memoryBytes: 0,
+    info: () => infoOf(fs.fstatSync(descriptor)),
+    read: (range) => readRange(descriptor, range),
+    close: () => fs.closeSync(descriptor),
+  };
+}
+
+function readRange(file: number, { position, length }: ByteRange): Uint8Array {
+  const bytes = new Uint8Array(length);
+  let done = 0;
+  while (done < length) {
+    const at = position + done;
+    const count = fs.readSync(file, bytes, done, length - done, at);
+    if (count === 0) break;
+    done += count;
+  }
+  return bytes.subarray(0, done);
+}
+
+/**
+ * Decompresses a gzip file into memory. Returns undefined if the file is damaged or
+ * incomplete, or if its content is larger than `bytesMax`.
+ */
+export function decompress(
+  file: FileContent,
+  bytesMax: number,
+): FileContent | undefined {
+  const info = file.info();
+  if (info.size > bytesMax) return undefined;
+  const compressed = file.read({ position: 0, length: info.size });
+  let bytes: Uint8Array;
+  try {
+    bytes = gunzipSync(compressed, { maxOutputLength: Math.max(1, bytesMax) });
+  } catch (_) {
+    // The caller reports the file as unreadable.
+    return undefined;
+  }
+  return {
+    memoryBytes: bytes.length,
+    info: () => ({ ...info, size: bytes.length }),
+    read: ({ position, length }) => bytes.subarray(position, position + length),
+    close: () => undefined,
+  };
+}
+
+/** Returns the first bytes, without trailing NULs: a writer may preallocate its file. */
+export function headOf(content: FileContent): string {
+  const bytes = content.read({ position: 0, length: HEAD_BYTES });
+  return latin1Of(bytes.subarray(0, bytes.findLastIndex(Boolean) + 1));
+}
+
+/** Returns the last bytes before `position`. */
+export function bytesBefore(content: FileContent, position: number): string {
+  const length = Math.min(position, BEFORE_BYTES);
+  return textAt(content, { position: position - length, length });
+}
+
+/** Reports whether `content` has the bytes of the fingerprint. */
+export function hasFingerprint(
+  content: FileContent,
+  { head, position, before }: Fingerprint,
+): boolean {
+  const { length } = before;
+  return textAt(content, { position: position - length, length }) === before &&
+    textAt(content, { position: 0, length: head.length }) === head;
+}
+
+/** Returns a hash of the first and last bytes of the first `size` bytes. */
+export function digestOf(content: FileContent, size: number): string {
+  const length = Math.min(size, HEAD_BYTES);
+  return createHash("sha256")
+    .update(content.read({ position: 0, length }))
+    .update(content.read({ position: size - length, length }))
+    .digest("base64url").slice(0, 22);
+}
+
+/** Reports whether `whole` starts with `part`, judged by the ends of `part`. */
+export function isPrefixOf(
+  { part, whole }: { readonly part: FileContent; readonly whole: FileContent },
+): boolean {
+  const { size } = part.info();
+  return digestOf(part, size) === digestOf(whole, size);
+}
+
+export function latin1Of({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString("latin1");
+}
+
+function textAt(content: FileContent, range: ByteRange): string {
+  return latin1Of(content.read(range));
+}

@@ -1,0 +1,205 @@
+/** Lists the files that may be rotations of a log file, judged by their names. */
+import * as fs from "node:fs";
+import { basename, dirname, extname, join } from "node:path";
+import {
+  decompress,
+  type FileContent,
+  type FileInfo,
+  infoOf,
+  openContent,
+} from "./file_content.ts";
+import { systemCodeOf } from "./system_error.ts";
+
+const COMPRESSED = /\.(gz|bz2|xz|zst|lz4|zip|Z)$/;
+const NUMBERED = /^[._-]\d[\d._:TZ+-]*$/;
+const DATED = /^[._-]\d{4}[._-]?\d\d[._-]?\d\d/;
+const YEAR_FIRST = /(^|\D)20\d\d[._-]?[01]\d[._-]?[0-3]\d/;
+const COUNTER = /[^\d][._-]\d{1,3}(\.[a-z]+)?$/;
+const SUBDIRECTORIES_MAX = 256;
+
+/**
+ * What a name says about a file, with `app.log` as the log file:
+ *
+ * - "rotation": `app.log.1`, `app.log-20260131`, `app-2026-01-31T08-30-00.000.log`.
+ * - "ambiguous": `app-2.log`, which may also be the file of another process.
+ * - "unrelated": `app.log.bak`, `app-error.log`.
+ */
+export type Naming = "rotation" | "ambiguous" | "unrelated";
+
+/** A regular file that a scan found. It is opened on first use. */
+export class Candidate {
+  readonly path: string;
+  readonly info: FileInfo;
+  readonly naming: Naming;
+  readonly isCompressed: boolean;
+  #file: { readonly value: FileContent | undefined } | undefined;
+  #decompressed: { readonly value: FileContent | undefined } | undefined;
+  #isTaken = false;
+
+  constructor(
+    { path, info, naming, file }:
+      & Pick<Candidate, "path" | "info" | "naming">
+      & {
+        /** The open file. Its bytes are used as they are, whatever its name. */
+        readonly file?: FileContent;
+      },
+  ) {
+    this.path = path;
+    this.info = info;
+    this.naming = naming;
+    this.isCompressed = file === undefined && COMPRESSED.test(path);
+    this.#file = file && { value: file };
+  }
+
+  /** Returns the open file, or undefined if it cannot be opened. */
+  file(): FileContent | undefined {
+    this.#file ??= {
+      value: ignoringSystemErrors(() => openContent(this.path)),
+    };
+    return this.#file.value;
+  }
+
+  /** Returns the uncompressed content, or undefined if it cannot be read. */
+  content(budget: MemoryBudget): FileContent | undefined {
+    const file = this.file();
+    if (file === undefined || !this.isCompressed) return file;
+    if (!this.path.endsWith(".gz")) return undefined;
+    if (this.#decompressed === undefined) {
+      this.#decompressed = { value: decompress(file, budget.bytes) };
+      budget.bytes -= this.#decompressed.value?.memoryBytes ?? 0;
+    }
+    return this.#decompressed.value;
+  }
+
+  /** Returns the content that `content` has loaded. The caller must close it. */
+  take(): FileContent | undefined {
+    this.#isTaken = !this.isCompressed;
+    return this.isCompressed ? this.#decompressed?.value : this.file();
+  }
+
+  close(): void {
+    if (!this.#isTaken) this.#file?.value?.close();
+    this.#file = { value: undefined };
+  }
+}
+
+/** The memory that is left for decompressed files. */
+export interface MemoryBudget {
+  bytes: number;
+}
+
+/** Where to look for the rotations of a log file. */
+export interface Search {
+  readonly path: string;
+  /** `path` with its symbolic links resolved. */
+  readonly target: string;
+  /** The last known paths of the tracked files. */
+  readonly knownPaths: readonly string[];
+  readonly directories: readonly string[];
+}
+
+/** Returns the candidates in the directories of `search`, the oldest first. */
+export function listCandidates(search: Search): Candidate[] {
+  const names = [basename(search.path), basename(search.target)];
+  const stems = names.map((name) => basename(name, extname(name)));
+  const linkScheme = names[0] === names[1]
+    ? undefined
+    : schemeOf(search.target);
+  const found: Candidate[] = [];
+  for (const directory of new Set(search.directories)) {
+    const listed = new Set(
+      ignoringSystemErrors(() => fs.readdirSync(directory)),
+    );
+    for (const name of listed) {
+      const path = join(directory, name);
+      const isLikeTarget = linkScheme !== undefined &&
+        schemeOf(path) === linkScheme;
+      const isRelevant = isLikeTarget || search.knownPaths.includes(path) ||
+        stems.some((stem) => name.startsWith(stem));
+      const plain = name.replace(COMPRESSED, "");
+      // A compressed file is incomplete until its original is removed.
+      if (!isRelevant || (plain !== name && listed.has(plain))) continue;
+      const stats = ignoringSystemErrors(() => fs.lstatSync(path));
+      if (!stats?.isFile()) continue;
+      const namings = names.map((original) => namingOf(plain, { original }));
+      if (isLikeTarget) namings.push("ambiguous");
+      const naming = (["rotation", "ambiguous"] as const)
+        .find((naming) => namings.includes(naming)) ?? "unrelated";
+      found.push(new Candidate({ path, info: infoOf(stats), naming }));
+    }
+  }
+  return found.sort(byAge);
+}
+
+/** Lists the subdirectories of `directory`, where `olddir` of logrotate may point. */
+export function subdirectoriesOf(directory: string): string[] {
+  const entries = ignoringSystemErrors(() =>
+    fs.readdirSync(directory, { withFileTypes: true })
+  );
+  return (entries ?? []).filter((entry) => entry.isDirectory())
+    .slice(0, SUBDIRECTORIES_MAX).map(({ name }) => join(directory, name));
+}
+
+/** Returns the pattern that all rotations by one program share: `/logs/app.log.#`. */
+export function schemeOf(path: string): string {
+  const name = basename(path).replace(COMPRESSED, "");
+  const pattern = name.replace(/\d+/g, (run) => run.length < 4 ? "#" : "####");
+  return join(dirname(path), pattern);
+}
+
+/**
+ * Sorts rotations with one scheme, the oldest first. Names are more reliable than times,
+ * which a late write changes. A counter may run in either direction, so it needs `older`,
+ * the earlier rotations, for comparison. If the names do not decide, the order stays.
+ */
+export function sortRotations(
+  rotations: Candidate[],
+  older: readonly Candidate[],
+): void {
+  const nameOf = ({ path }: Candidate) =>
+    basename(path).replace(COMPRESSED, "");
+  const byName = (a: Candidate, b: Candidate) =>
+    nameOf(a).localeCompare(nameOf(b), "en", { numeric: true });
+  if (rotations.every((one) => YEAR_FIRST.test(nameOf(one)))) {
+    rotations.sort(byName);
+  } else if (rotations.every((one) => COUNTER.test(nameOf(one)))) {
+    const signs = new Set(
+      rotations.flatMap((one) => older.map((old) => byName(one, old))),
+    );
+    const [sign = 0] = signs;
+    if (signs.size === 1) rotations.sort((a, b) => sign * byName(a, b));
+  }
+}
+
+/** Returns the result of `call`, or undefined if a system call fails. */
+export function ignoringSystemErrors<T>(call: () => T): T | undefined {
+  try {
+    return call();
+  } catch (error) {
+    if (systemCodeOf(error) === "") throw error;
+    return undefined;
+  }
+}
+
+function namingOf(
+  name: string,
+  { original }: { readonly original: string },
+): Naming {
+  if (name.startsWith(original) && NUMBERED.test(name.slice(original.length))) {
+    return "rotation";
+  }
+  const extension = extname(original);
+  const stem = basename(original, extension);
+  if (!name.startsWith(stem) || !name.endsWith(extension)) return "unrelated";
+  const infix = name.slice(stem.length, name.length - extension.length);
+  if (!NUMBERED.test(infix)) return "unrelated";
+  return DATED.test(infix) ? "rotation" : "ambiguous";
+}
+
+/** Orders by modification time, then by name: `app.log.2` is older than `app.log.1`. */
+function byAge(a: Candidate, b: Candidate): number {
+  const byName = a.path.localeCompare(b.path, "en", { numeric: true });
+  const isCounter = /\.\d{1,3}$/.test(a.path.replace(COMPRESSED, ""));
+  return a.info.modifiedMs - b.info.modifiedMs ||
+    (isCounter ? -byName : byName);
+}

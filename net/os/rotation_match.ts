@@ -1,0 +1,384 @@
+/**
+ * Matches the files that a reader tracks with the files on disk. Content decides: a
+ * name or an inode only selects the candidates. Matching does not change the reader.
+ */
+import { dirname } from "node:path";
+import {
+  digestOf,
+  type FileContent,
+  type Fingerprint,
+  hasFingerprint,
+  headOf,
+  isPrefixOf,
+} from "./file_content.ts";
+import {
+  type Candidate,
+  type MemoryBudget,
+  schemeOf,
+  sortRotations,
+} from "./rotation_candidates.ts";
+
+/** Number of untracked files that a reader remembers. */
+const IGNORED_MAX = 128;
+/** Some compressors round the modification time down to the second. */
+const TIME_SLACK_MS = 1_000;
+
+/** The stored state of a file that is or was the log file. */
+export interface FileState extends Fingerprint {
+  /** A serial number that stays the same when the file is renamed or copied. */
+  readonly key: number;
+  /** Device and inode. */
+  readonly id: string;
+  /** The last known path. */
+  readonly path: string;
+  /** The last known size. */
+  readonly size: number;
+  readonly modifiedMs: number;
+  /** "closed" is a rotated file that was read to its end and has been idle since. */
+  readonly status: "current" | "rotated" | "closed";
+  /** Set if the position is inside a line: what happened to the start of that line. */
+  readonly partialLine?: "skipped" | "appended" | undefined;
+  /** An earlier position to return to once the file is found. */
+  readonly rewindTo?: number | undefined;
+}
+
+/** A tracked file and, while it is open, its content. */
+export interface OpenFileState extends FileState {
+  readonly content: FileContent | undefined;
+}
+
+/** A file with the name of a rotation that must not be read: an old one, or a neighbor. */
+export interface IgnoredFile {
+  readonly id: string;
+  readonly size: number;
+  /** `digestOf` the first `size` bytes. */
+  readonly digest: string;
+  /** It was a copy of the log file, which may be truncated next. */
+  readonly isCopy: boolean;
+}
+
+/** What a reader knows, and what a scan found. */
+export interface MatchInput<T extends OpenFileState> {
+  readonly path: string;
+  readonly files: readonly T[];
+  readonly ignored: readonly IgnoredFile[];
+  /** No unseen rotation is older than this. Undefined before the first scan. */
+  readonly watermarkMs: number | undefined;
+  /** The `schemeOf` the last rotation. */
+  readonly scheme: string | undefined;
+  /** The file at the followed path. */
+  readonly live: Candidate | undefined;
+  /** All other files, the oldest first. */
+  readonly candidates: readonly Candidate[];
+  readonly budget: MemoryBudget;
+  /** The reader was not running before this scan. */
+  readonly isRestart: boolean;
+}
+
+/** The result of one scan. */
+export class RotationMatch<T extends OpenFileState> {
+  /** Where each tracked file is now. A file that is missing here was not found. */
+  readonly found = new Map<T, Candidate>();
+  /** Tracked files that are open and unchanged, whether they were found or not. */
+  readonly intact = new Set<T>();
+  /** Files that were written and rotated since the last scan, the oldest first. */
+  readonly missed: Candidate[] = [];
+  readonly warnings: string[] = [];
+  scheme: string | undefined;
+  readonly #input: MatchInput<T>;
+  readonly #current: T | undefined;
+  /** Candidates that belong to a tracked file. */
+  readonly #claimed = new Set<Candidate>();
+  readonly #ignored = new Map<Candidate, IgnoredFile>();
+  /** Compressed forms of ignored files. */
+  readonly #archives = new Set<Candidate>();
+
+  constructor(input: MatchInput<T>) {
+    this.#input = input;
+    this.scheme = input.scheme;
+    this.#current = input.files.find(({ status }) => status === "current");
+    // The current file comes first: the others depend on whether it was rotated.
+    for (const file of input.files.toReversed()) this.#matchByInode(file);
+    this.#matchIgnoredByInode();
+    this.#checkForHiddenTruncation();
+    for (const file of input.files) {
+      if (!this.found.has(file)) this.#matchByContent(file);
+    }
+    this.#learnScheme();
+    if (this.mayHaveRotated) this.#findMissed();
+  }
+
+  /** Reports whether a file that was in use was not found. */
+  get isIncomplete(): boolean {
+    return this.#input.files.some((file) =>
+      file.status !== "closed" && !this.found.has(file)
+    );
+  }
+
+  /** Returns the files to ignore from now on: all but `tracked`, and all archives. */
+  ignoredFiles(tracked: ReadonlySet<Candidate>): IgnoredFile[] {
+    return this.#input.candidates
+      .filter((one) => one.naming !== "unrelated" && one.info.size > 0)
+      .filter((one) => one.isCompressed || !tracked.has(one))
+      .slice(-IGNORED_MAX)
+      .flatMap((one) => this.#ignored.get(one) ?? this.#describe(one) ?? []);
+  }
+
+  #describe(candidate: Candidate): IgnoredFile | undefined {
+    const file = candidate.file();
+    if (file === undefined) return undefined;
+    const { id, size } = candidate.info;
+    const isCopy = this.#isCopyOfLive(candidate);
+    return { id, size, digest: digestOf(file, size), isCopy };
+  }
+
+  #claim(file: T, candidate: Candidate): void {
+    this.found.set(file, candidate);
+    this.#claimed.add(candidate);
+  }
+
+  #contentOf(candidate: Candidate): FileContent | undefined {
+    return candidate.content(this.#input.budget);
+  }
+
+  #holds(candidate: Candidate, file: T): boolean {
+    const content = this.#contentOf(candidate);
+    return content !== undefined && hasFingerprint(content, file);
+  }
+
+  #matchByInode(file: T): void {
+    const { live, candidates } = this.#input;
+    const isIntact = file.content !== undefined && isUnchanged(file);
+    if (isIntact) this.intact.add(file);
+    else if (file.content !== undefined) return;
+    const same = [live, ...candidates].find((one) => one?.info.id === file.id);
+    if (same === undefined || this.#claimed.has(same)) return;
+    if (isIntact) return this.#claim(file, same);
+    // An empty file has no content that would expose a reused inode. After a rotation
+    // it is found again as a missed file.
+    const isPlausible = !isBlank(file) ||
+      (file === this.#current
+        ? same === live
+        : this.#isOurs(same) && (same.info.size === 0 || !this.mayHaveRotated));
+    if (isPlausible && this.#holds(same, file)) this.#claim(file, same);
+  }
+
+  #matchIgnoredByInode(): void {
+    const byId = new Map(this.#input.ignored.map((one) => [one.id, one]));
+    for (const candidate of this.#input.candidates) {
+      const known = byId.get(candidate.info.id);
+      const file = known && candidate.file();
+      if (known === undefined || file === undefined) continue;
+      if (digestOf(file, known.size) === known.digest) {
+        this.#ignored.set(candidate, known);
+      }
+    }
+  }
+
+  /**
+   * Detects a copy and truncation after which the log file has the fingerprint again,
+   * because the program writes the same lines. The new copy is the only evidence.
+   */
+  #checkForHiddenTruncation(): void {
+    const { live, path, isRestart } = this.#input;
+    const current = this.#current;
+    if (current === undefined || current.position === 0) return;
+    const whole = live?.file();
+    if (whole === undefined || this.found.get(current) !== live) return;
+    const copy = this.#newFiles().find((one) =>
+      this.#isOurs(one) && this.#holds(one, current)
+    );
+    const part = copy && this.#contentOf(copy);
+    if (copy === undefined || part === undefined) return;
+    if (isPrefixOf({ part, whole })) {
+      const mayBeTruncated = isRepetitive(current.head);
+      if (!isRestart && !mayBeTruncated) return;
+      const isAssumed = isRestart && mayBeTruncated;
+      this.warnings.push(
+        `lines may be ${
+          isAssumed ? "repeated" : "missing"
+        }: ${path} starts with the same bytes as its new copy ${copy.path}; assuming that it was ${
+          isAssumed ? "" : "not "
+        }truncated`,
+      );
+      if (!isAssumed) return;
+    }
+    this.intact.delete(current);
+    this.#claimed.delete(live as Candidate);
+    this.#claim(current, copy);
+  }
+
+  /** Finds the copy, the compressed form or the replacement of a file. */
+  #matchByContent(file: T): void {
+    const isOpen = this.intact.has(file);
+    if (isBlank(file) || (isOpen && !file.content?.info().isDeleted)) return;
+    const isRecent = ({ info }: Candidate) =>
+      info.modifiedMs >= file.modifiedMs - TIME_SLACK_MS;
+    const eligible = this.#input.candidates.filter((one) =>
+      !this.#claimed.has(one) && one.naming !== "unrelated" &&
+      (one.isCompressed
+        ? isRecent(one)
+        : this.#ignored.get(one)?.isCopy ?? true)
+    );
+    // An open file needs no copy. Its archive only has to be recognized once.
+    const usable = eligible.filter((one) => !isOpen || !this.#ignored.has(one));
+    const recent = usable.filter(isRecent);
+    const copy = [...recent, ...usable.filter((one) => !isRecent(one))]
+      .find((one) => this.#holds(one, file)) ??
+      recent.find((one) => isOpen && this.#contentOf(one) === undefined);
+    if (copy !== undefined) {
+      if (isOpen && this.#supersedes(copy, file)) this.intact.delete(file);
+      return this.#claim(file, copy);
+    }
+    if (file !== this.#current || this.#matchReplacement(file)) return;
+    const short = recent.find((one) => !isOpen && this.#isShortCopy(one, file));
+    if (short === undefined) return;
+    this.#claim(file, short);
+    this.warnings.push(
+      `lines may be missing: ${this.#input.path} was written between its copy to ${short.path} and its truncation`,
+    );
+  }
+
+  /** Reports whether a copy of an open, deleted file has more lines or may get more. */
+  #supersedes(copy: Candidate, { content: part }: T): boolean {
+    const whole = this.#contentOf(copy);
+    if (part === undefined || whole === undefined) return false;
+    return isPrefixOf({ part, whole }) &&
+      (!copy.isCompressed || whole.info().size > part.info().size);
+  }
+
+  /** Continues in a file that has replaced `file` and starts with the same bytes. */
+  #matchReplacement(file: T): boolean {
+    const { live, path } = this.#input;
+    const whole = live?.file();
+    if (live === undefined || whole === undefined) return false;
+    if (this.#claimed.has(live) || !hasFingerprint(whole, file)) return false;
+    const part = this.intact.has(file) ? file.content : undefined;
+    if (part !== undefined && !isPrefixOf({ part, whole })) return false;
+    this.intact.delete(file);
+    this.#claim(file, live);
+    // Device numbers can change at a reboot.
+    if (inodeOf(live.info.id) !== inodeOf(file.id)) {
+      this.warnings.push(
+        `${path} was replaced by a file that starts with the same bytes; continuing at byte ${file.position}`,
+      );
+    }
+    return true;
+  }
+
+  /** Reports whether `candidate` is a copy of `file` that ends before the position. */
+  #isShortCopy(candidate: Candidate, file: T): boolean {
+    const content = this.#contentOf(candidate);
+    if (content === undefined) return false;
+    const head = headOf(content);
+    return head !== "" && file.head.startsWith(head) &&
+      content.info().size < file.position;
+  }
+
+  #learnScheme(): void {
+    const moved = this.#current && this.found.get(this.#current);
+    if (moved === undefined || moved === this.#input.live) return;
+    this.scheme = schemeOf(moved.path);
+  }
+
+  /** Reports whether the log file may have been rotated since the last scan. */
+  get mayHaveRotated(): boolean {
+    const { watermarkMs, live } = this.#input;
+    const current = this.#current;
+    if (watermarkMs === undefined) return false;
+    if (current === undefined || isBlank(current)) return true;
+    return live === undefined || this.found.get(current) !== live;
+  }
+
+  #findMissed(): void {
+    const { path } = this.#input;
+    for (const candidate of this.#newFiles()) {
+      if (this.#isArchiveOfIgnored(candidate)) continue;
+      if (this.#isCopyOfLive(candidate)) continue;
+      if (!this.#isOurs(candidate)) {
+        const isSuspect = this.scheme === undefined
+          ? candidate.naming === "rotation"
+          : this.#hasRotationName(candidate);
+        if (!isSuspect || candidate.info.size === 0) continue;
+        this.warnings.push(
+          `lines may be missing: skipped ${candidate.path}, because it cannot be identified as a rotation of ${path}`,
+        );
+      } else if (this.#contentOf(candidate) === undefined) {
+        this.warnings.push(
+          `lines may be missing: cannot read ${candidate.path}, a rotation of ${path}`,
+        );
+      } else this.missed.push(candidate);
+    }
+    const older = this.#input.candidates.filter((one) =>
+      this.#isOurs(one) && (this.#claimed.has(one) || this.#ignored.has(one))
+    );
+    sortRotations(this.missed, older);
+  }
+
+  /** Returns the files that have appeared since the last scan and are not explained. */
+  #newFiles(): Candidate[] {
+    const { candidates, watermarkMs = Infinity } = this.#input;
+    return candidates.filter((one) =>
+      one.naming !== "unrelated" && !this.#claimed.has(one) &&
+      !this.#ignored.has(one) &&
+      one.info.modifiedMs >=
+        watermarkMs - (one.isCompressed ? TIME_SLACK_MS : 0)
+    );
+  }
+
+  /** Reports whether `candidate` has the content of an ignored file that is gone. */
+  #isArchiveOfIgnored(candidate: Candidate): boolean {
+    const present = new Set(this.#ignored.values());
+    const gone = this.#input.ignored.filter((one) => !present.has(one));
+    if (this.#archives.size >= gone.length) return false;
+    const content = this.#contentOf(candidate);
+    const isKnown = content !== undefined &&
+      gone.some(({ size, digest }) => digestOf(content, size) === digest);
+    if (isKnown) this.#archives.add(candidate);
+    return isKnown;
+  }
+
+  /** Reports whether `candidate` is a copy of the log file that awaits the truncation. */
+  #isCopyOfLive(candidate: Candidate): boolean {
+    const { live, watermarkMs } = this.#input;
+    if (candidate.isCompressed || this.#claimed.has(candidate)) return false;
+    const isFirstScan = watermarkMs === undefined;
+    if (!isFirstScan && this.#current?.id !== live?.info.id) return false;
+    const [part, whole] = [candidate.file(), live?.file()];
+    return part !== undefined && whole !== undefined &&
+      isPrefixOf({ part, whole });
+  }
+
+  /** Reports whether the name of `candidate` marks it as a rotation of the log file. */
+  #isOurs(candidate: Candidate): boolean {
+    if (this.scheme === undefined) return this.#hasRotationName(candidate);
+    return candidate.naming !== "unrelated" &&
+      schemeOf(candidate.path) === this.scheme;
+  }
+
+  #hasRotationName({ naming, path }: Candidate): boolean {
+    const { live, path: followed } = this.#input;
+    return naming === "rotation" &&
+      [followed, live?.path ?? followed].map(dirname).includes(dirname(path));
+  }
+}
+
+/** Reports whether an open file still has its fingerprint. */
+export function isUnchanged(file: OpenFileState): boolean {
+  return file.content !== undefined && hasFingerprint(file.content, file);
+}
+
+/** Reports whether no byte of a file is known. */
+export function isBlank({ head, position }: Fingerprint): boolean {
+  return head === "" && position === 0;
+}
+
+/** Reports whether the first line of a file occurs again in its first bytes. */
+function isRepetitive(head: string): boolean {
+  const line = head.slice(0, head.indexOf("\n") + 1);
+  return line.trim() !== "" && head.includes(`\n${line}`);
+}
+
+function inodeOf(id: string): string {
+  return id.slice(id.indexOf(":") + 1);
+}

@@ -22,6 +22,12 @@ const JQ = {
   remedy: "apt-get install jq",
 };
 
+/** Wrong results of a release that today's client corrects. CHANGELOG.md lists each. */
+const CORRECTED = {
+  // PROGLOG_LOG narrowed the backup to one log.
+  "0.1.0/commands.sh": { was: "exit 1\n[1,1]\n", is: "exit 1\n[2,3]\n" },
+};
+
 testWithEachRelease(
   "programs written for a release print what they printed then",
   (release, test) =>
@@ -41,10 +47,13 @@ testWithEachRelease(
             const output = await runProgram(workspace, { ...client, agent }, {
               path,
             });
-            assert.equal(
-              output,
-              await Deno.readTextFile(outputFile(release.version, file)),
+            const recorded = await Deno.readTextFile(
+              outputFile(release.version, file),
             );
+            const { was = "", is = "" } =
+              name === "today" && CORRECTED[`${release.version}/${file}`] || {};
+            assert.ok(recorded.includes(was));
+            assert.equal(output, recorded.replace(was, is));
             await agent.end("SIGTERM");
           };
           await (file.endsWith(".sh")

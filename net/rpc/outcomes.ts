@@ -40,7 +40,14 @@ const RETRIED_BY: Readonly<Partial<Record<ErrorCode, readonly Sender[]>>> = {
 };
 
 /** Another server, or the same one a little later, may do it. */
-export function isRetriable({ code }: ProglogError, by: Sender): boolean {
+export function isRetriable(
+  { code, details }: ProglogError,
+  by: Sender,
+): boolean {
+  // An upgrade takes long, and the caller must learn of it well before its deadline.
+  if (by === "node" && `${details["kind"]}`.startsWith("feature_")) {
+    return false;
+  }
   return RETRIED_BY[code]?.includes(by) ?? false;
 }
 

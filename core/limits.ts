@@ -85,6 +85,8 @@ export const QUEUE_LEASE_MAX_MS = 12 * 3_600_000;
  * wait for a retry or are blocked by their key. Later jobs wait.
  */
 export const QUEUE_WAITING_JOBS_MAX = 250_000;
+/** Maximum size of the records that a log keeps beyond its age limit for open jobs. */
+export const QUEUE_EXPIRED_BYTES_MAX = 1024 * 1024 * 1024;
 /** Maximum number of failed jobs of one queue whose reason is stored. */
 export const QUEUE_REASONS_MAX = 10_000;
 /** What a backup says of logs, cursors and producers; as many as may be are 40 MB. */

@@ -9,6 +9,7 @@ import { decodeCursorCommand } from "./cursor_commands.ts";
 import { CURSORS, type CursorState } from "./cursors.ts";
 import type { LogSettings } from "./log_settings.ts";
 import { logCommandIn, type LogState } from "./logs.ts";
+import { QUEUE_EXPIRED_BYTES_MAX } from "../limits.ts";
 import { logOfOpenedQueue } from "./queue_commands.ts";
 import { QUEUES, type QueueState } from "./queues.ts";
 import type { Command } from "./replicated_state.ts";
@@ -65,10 +66,9 @@ export async function keptFrom(
     readonly records: RecordSearch;
   },
 ): Promise<number> {
-  const byAge = ageMaxMs === Infinity ? log.startOffset : Math.min(
-    records.offsetAtTime(nowMs - ageMaxMs),
-    ...queues.map(({ finished }) => finished.firstOpenFrom(log.startOffset)),
-  );
+  const byAge = ageMaxMs === Infinity
+    ? log.startOffset
+    : spareOpenJobs(log, records.offsetAtTime(nowMs - ageMaxMs), queues);
   // The size in the state is an estimate: it only says whether to look.
   const bySize = log.sizeBytes <= bytesMax
     ? log.startOffset
@@ -80,6 +80,22 @@ export async function keptFrom(
     start = Math.min(start, Math.max(offset, held));
   }
   return start;
+}
+
+/**
+ * Moves the start that the age limit asks for back to the first open job. The distance
+ * is bounded, because any reader can create a queue and abandon it.
+ */
+function spareOpenJobs(
+  log: LogState,
+  byAge: number,
+  queues: readonly QueueState[],
+): number {
+  const firstOpen = queues.map(({ finished }) =>
+    finished.firstOpenFrom(log.startOffset)
+  );
+  const sparedMax = Math.floor(QUEUE_EXPIRED_BYTES_MAX / recordBytes(log));
+  return Math.max(Math.min(byAge, ...firstOpen), byAge - sparedMax);
 }
 
 /**

@@ -8,6 +8,7 @@ import { limitsOf, recordBytes } from "../../../core/cluster/retention.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { offset } from "../../../core/ids.ts";
+import { QUEUE_EXPIRED_BYTES_MAX } from "../../../core/limits.ts";
 import { type Group, readOne, type ServedLog } from "../group.ts";
 
 /** The rate of a log is that of so long a time. */
@@ -65,8 +66,9 @@ function timeToLoss(
   unread: { readonly appendedMs: number; readonly bytes: number },
 ): number | undefined {
   const { ageMaxMs, bytesMax } = limitsOf(state, retention);
-  // The age limit spares open jobs.
-  const byAgeMs = queue ? Infinity : unread.appendedMs + ageMaxMs - nowMs;
+  const isSpared = queue !== undefined &&
+    unread.bytes < QUEUE_EXPIRED_BYTES_MAX;
+  const byAgeMs = isSpared ? Infinity : unread.appendedMs + ageMaxMs - nowMs;
   const bytesLeft = Math.max(0, bytesMax - unread.bytes);
   const byBytesMs = bytesMax === Infinity
     ? Infinity

@@ -1,0 +1,35 @@
+import assert from "node:assert/strict";
+import { OffsetRuns } from "../../../core/cluster/offset_runs.ts";
+import { keptFrom } from "../../../core/cluster/retention.ts";
+
+const MIB = 1024 * 1024;
+
+/** A log of 10,000 records of 1 MiB from offset 100 on. Those below 5,000 have expired. */
+function startWith(finished, bytesMax = Infinity) {
+  return keptFrom({
+    startOffset: 100,
+    nextOffset: 10_100,
+    sizeBytes: 10_000 * MIB,
+  }, {
+    limits: { bytesMax, ageMaxMs: 1 },
+    nowMs: 0,
+    cursors: [],
+    queues: finished.map((runs) => ({ finished: runs })),
+    records: {
+      offsetAtTime: () => 5_000,
+      newest: (bytes) => Promise.resolve({ offset: 10_100 - bytes / MIB }),
+    },
+  });
+}
+
+Deno.test("keptFrom() spares open jobs from the age limit, up to 1 GiB, but not from the size limit", async () => {
+  const behindTrim = new OffsetRuns(0);
+  behindTrim.add({ start: 50, end: 4_900 });
+  assert.deepEqual([
+    await startWith([]),
+    await startWith([new OffsetRuns(7_000), new OffsetRuns(4_500)]),
+    await startWith([behindTrim]),
+    await startWith([new OffsetRuns(200)]),
+    await startWith([new OffsetRuns(4_500)], 5_400 * MIB),
+  ], [5_000, 4_500, 4_900, 5_000 - 1_024, 4_700]);
+});

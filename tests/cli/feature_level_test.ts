@@ -56,7 +56,7 @@ Deno.test("feature-level shows, pins and unpins, and status shows the result", (
   withNode(async ({ run, client, lines }) => {
     assert.match(
       (await run("feature-level")).out,
-      /^feature level 1 \(needs 0\.1\.0 or later\), not pinned\n\nNODE +VERSION +SUPPORTS\nonly +[\d.]+ +2\n$/,
+      /^feature level 1 \(needs 0\.1\.0 or later\), not pinned\n\nNODE +VERSION +SUPPORTS\nonly +[\d.]+ +3\n$/,
     );
     assert.equal(
       (await run("feature-level", "pin")).out,
@@ -88,7 +88,7 @@ Deno.test("feature-level shows, pins and unpins, and status shows the result", (
       min_version: "0.2.0",
       pinned_level: null,
     });
-    assert.equal(status.nodes[0].supported_feature_level, 2);
+    assert.equal(status.nodes[0].supported_feature_level, 3);
   }));
 
 Deno.test("an invalid pin is an error, and leaves the pin as it was", () =>
@@ -105,8 +105,8 @@ Deno.test("an invalid pin is an error, and leaves the pin as it was", () =>
       /already at level 2/,
     );
     assert.match(
-      (await run("feature-level", "pin", "3")).err,
-      /levels up to 2/,
+      (await run("feature-level", "pin", "4")).err,
+      /levels up to 3/,
     );
     for (const level of [0, 2 ** 32, 1.5, {}]) {
       await assert.rejects(client.pinFeatureLevel(level), /Cannot take level/);
@@ -159,9 +159,12 @@ Deno.test("a backup has the level of its contents, and a restore keeps the targe
         );
       }
       assert.equal((await node.run("restore", plain)).code, 0);
-      assert.equal(
-        (await node.run("restore", all, "--log", "default=copy,jobs")).code,
-        0,
+      const restoreLog = (log: string) =>
+        node.run("restore", all, "--log", log);
+      assert.equal((await restoreLog("default=copy")).code, 0);
+      assert.match(
+        (await restoreLog("jobs")).err,
+        /work queues.*pinned at level 1/,
       );
       assert.deepEqual((await node.client.logs.describe("copy")).labels, {});
       assert.deepEqual(await levelAndPin(node), [1, 1]);

@@ -54,8 +54,9 @@ class Group {
   /** Starts a node. Level 1 is only announced: no replica of today lacks queues. */
   open(id: string, supportedLevel: number) {
     this.announced.set(id, { supportedLevel, isUp: true });
+    const features = [FEATURES.logs, FEATURES.queues];
     const future = {
-      features: [...Object.values(FEATURES), FUTURE],
+      features: [...features, FUTURE],
       sections: [{
         tag: FUTURE.section,
         name: "future",
@@ -63,7 +64,7 @@ class Group {
       }],
     };
     return this.world.open(id, {
-      ...(supportedLevel === 3 && future),
+      ...(supportedLevel === 3 ? future : { features }),
       featureGate: {
         announced: (id) => this.announced.get(id),
         onRaised: ({ level }) => this.raised.push(level),

@@ -54,6 +54,8 @@ export class JobPump {
   #isUnreadable = false;
   /** Jobs below this offset have been reported as deleted. */
   #deletedEnd = 0;
+  /** The start of the log in the last turn. */
+  #seenStart = 0;
 
   constructor(parts: JobPumpParts) {
     this.#parts = parts;
@@ -73,6 +75,11 @@ export class JobPump {
   /** Runs a turn soon. */
   wake(): void {
     this.#runAfter(0);
+  }
+
+  /** Runs a turn soon if the log's start has moved, which nothing else signals. */
+  wakeIfTrimmed(): void {
+    if (this.#parts.log.lowestOffset !== this.#seenStart) this.wake();
   }
 
   /** Resolves when a job is ready, or when there is nothing more to read. */
@@ -202,7 +209,7 @@ export class JobPump {
    */
   #dropDeleted({ mayReport }: { readonly mayReport: boolean }): boolean {
     const { log, state, dispatch, leases, writer } = this.#parts;
-    const end: number = log.lowestOffset;
+    const end = this.#seenStart = log.lowestOffset;
     const { floor } = state.finished;
     if (end <= Math.max(floor, this.#deletedEnd)) return true;
     let [droppedCount, isInUse] = [0, false];

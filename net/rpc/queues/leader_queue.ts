@@ -201,6 +201,7 @@ export class LeaderQueue {
   /** Renews the lease of a worker with a stream. */
   heard(name: string): void {
     this.#leases.heard(name);
+    this.#pump.wakeIfTrimmed();
   }
 
   /** Extends the leases of all jobs of a worker, whether it knows of them or not. */

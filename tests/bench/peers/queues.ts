@@ -7,6 +7,8 @@
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClient } from "../../../net/client/mod.ts";
 import { freePort } from "../../support/free_port.ts";
+import { Cluster } from "../../e2e/support/cluster.ts";
+import { clusterClient } from "../../e2e/support/cluster_client.ts";
 import { Workspace } from "../../e2e/support/process.ts";
 import { machine, median } from "../results.ts";
 import { ServerProcess, versionOf } from "./server_process.ts";
@@ -121,12 +123,15 @@ await Workspace.use(async (workspace) => {
     tls: undefined,
     timeoutMs: 30_000,
   });
+  const cluster = await Cluster.start(workspace);
+  await using ofCluster = clusterClient(cluster);
   const synced = await startRedis("always");
   const usual = await startRedis("everysec");
   const redis = `${BULLMQ} on Redis ${versionOf("redis-server")}`;
   try {
     await compare({
       "proglog, synced": (jobs) => ofProglog(client, jobs),
+      "proglog, three nodes with TLS": (jobs) => ofProglog(ofCluster, jobs),
       [`${redis}, synced`]: (jobs) => ofBullMq(bullMq, synced.port, jobs),
       [`${redis}, synced each second`]: (jobs) =>
         ofBullMq(bullMq, usual.port, jobs),

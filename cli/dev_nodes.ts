@@ -144,36 +144,51 @@ export async function playWith(
   }
 }
 
-/** The leader, as the nodes report it. */
-class Leaders {
-  readonly #client: ProglogClient;
+/** Prints each change of the leader, as the nodes report it. */
+export class Leaders {
+  readonly #client: Pick<ProglogClient, "status">;
   readonly #nodes: readonly DevNode[];
   leader: DevNode | undefined;
-  #sinceMs = performance.now();
+  /** The last time at which `leader` was known to lead. */
+  #ledMs = 0;
+  readonly #nowMs: () => number;
 
-  constructor(client: ProglogClient, nodes: readonly DevNode[]) {
+  constructor(
+    client: Pick<ProglogClient, "status">,
+    nodes: readonly DevNode[],
+    nowMs: () => number = () => performance.now(),
+  ) {
     this.#client = client;
     this.#nodes = nodes;
+    this.#nowMs = nowMs;
   }
 
+  /** Restarts the election timer, because a key has killed or started a node. */
   expectChange(): void {
-    this.#sinceMs = performance.now();
+    this.#ledMs = this.#nowMs();
   }
 
   async tell(isOver: () => boolean): Promise<void> {
     while (!isOver()) {
-      const name = await this.#ask();
-      const leader = this.#nodes.find((node) => node.name === name);
-      if (leader !== undefined && leader !== this.leader) {
-        const tookMs = performance.now() - this.#sinceMs;
-        const after = this.leader === undefined
-          ? ""
-          : `, after ${(tookMs / 1000).toFixed(1)} s`;
-        printRemark(`${leader.name} leads${after}`);
-        this.leader = leader;
-      }
+      const change = await this.poll();
+      if (change !== undefined) printRemark(change);
       await pause(LOOK_MS);
     }
+  }
+
+  /** Returns a message if another node leads than at the previous call. */
+  async poll(): Promise<string | undefined> {
+    const name = await this.#ask();
+    const leader = this.#nodes.find((node) => node.name === name);
+    // The others report a killed leader until they notice its loss.
+    if (!leader?.isRunning) return undefined;
+    const previous = this.leader;
+    const seconds = (this.#nowMs() - this.#ledMs) / 1000;
+    this.leader = leader;
+    this.#ledMs = this.#nowMs();
+    if (leader === previous) return undefined;
+    const after = previous ? `, after ${seconds.toFixed(1)} s` : "";
+    return `${leader.name} leads${after}`;
   }
 
   async #ask(): Promise<string | undefined> {

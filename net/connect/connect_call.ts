@@ -17,6 +17,7 @@ export class ConnectCall implements InterceptedCall {
   readonly signal: AbortSignal;
   readonly trailers = new Metadata();
   readonly answerRoom?: (bytes: number) => Promise<AnswerGrant>;
+  readonly showsUnsetFields?: boolean;
   readonly recordsMax?: number;
   readonly batchBytesMax?: number;
   readonly streamPlaces = STREAM_PLACES;
@@ -38,6 +39,7 @@ export class ConnectCall implements InterceptedCall {
     this.deadlineMs = about.deadlineMs;
     this.signal = about.signal;
     if (about.codec === "json") {
+      this.showsUnsetFields = true;
       this.recordsMax = RECORDS_MAX;
       this.batchBytesMax = BATCH_BYTES_MAX;
     }

@@ -9,6 +9,7 @@ import {
   type StatusError,
   statusName,
 } from "../grpc/status.ts";
+import { fromStatusError } from "../rpc/error_status.ts";
 import type { JsonCodec, JsonDetail } from "../rpc/json_codec.ts";
 
 const HTTP_STATUS: Readonly<Record<StatusCode, number>> = {
@@ -31,7 +32,14 @@ const HTTP_STATUS: Readonly<Record<StatusCode, number>> = {
   [STATUS.UNAUTHENTICATED]: 401,
 };
 
+/**
+ * Returns the HTTP status of an error. gRPC has one code for overload and for an
+ * oversized request, but clients retry 429, so the latter gets 413.
+ */
 export function httpStatusOf(error: StatusError): number {
+  const isTooLarge = error.code === STATUS.RESOURCE_EXHAUSTED &&
+    fromStatusError(error).code === "too_large";
+  if (isTooLarge) return 413;
   return HTTP_STATUS[error.code];
 }
 

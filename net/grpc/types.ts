@@ -49,6 +49,8 @@ export interface ServerCall {
   readonly answerRoom?: (bytes: number) => Promise<AnswerGrant>;
   /** For large answers; the connection gives back what has left. */
   readonly buffers?: BufferPool | undefined;
+  /** Whether the response encoding shows unset fields as zeros, as JSON does. */
+  readonly showsUnsetFields?: boolean;
   /** Of one message of the answer; undefined for any number. */
   readonly recordsMax?: number;
   /** Of the records in one message of a stream; undefined for any size. */

@@ -11,8 +11,11 @@ export class TestCluster {
   #agent: Agent | undefined;
   #port = 0;
 
-  static async start() {
+  #options = {};
+
+  static async start(options = {}) {
     const cluster = new TestCluster();
+    cluster.#options = options;
     await cluster.resume();
     cluster.client = cluster.connect();
     return cluster;
@@ -32,6 +35,7 @@ export class TestCluster {
       ...agentOptions(this.directory, { kind: "insecure" }),
       rpcAddress: { host: "127.0.0.1", port: this.#port },
       fsync: { kind: "never" },
+      ...this.#options,
     }, createLogger({ level: "error", format: "text", write: () => {} }));
     this.#port = this.#agent.rpcPort;
   }

@@ -102,7 +102,15 @@ const ROOT = join(import.meta.dirname ?? ".", "..");
 const PAGE = join(ROOT, "docs/calls.md");
 const PROTOS = "net/rpc/proto";
 /** For most readers first. */
-const FILES = ["log/v1/log", "logs", "consumers", "admin", "plan", "backups"];
+const FILES = [
+  "log/v1/log",
+  "logs",
+  "consumers",
+  "queues",
+  "admin",
+  "plan",
+  "backups",
+];
 
 const HEAD = `# Calls and errors
 

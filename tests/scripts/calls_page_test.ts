@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { JsonCodec } from "../../net/rpc/json_codec.ts";
 import {
   callsPage,
   parseProto,
@@ -7,6 +8,17 @@ import {
 
 Deno.test("docs/calls.md says what the protos say (else: deno task gen)", async () => {
   assert.equal(readCallsPage(), await callsPage());
+});
+
+Deno.test("docs/calls.md has every service and call that an agent serves", () => {
+  const sections = readCallsPage().split(/^## /m);
+  const methods = new JsonCodec().methods();
+  assert.ok(methods.some(({ path }) => path.includes("Queues")));
+  for (const { path } of methods) {
+    const [, service, call] = path.split("/");
+    const section = sections.find((text) => text.startsWith(`${service}\n`));
+    assert.ok(section?.includes(`- \`${call}\``), `${path} is missing`);
+  }
 });
 
 Deno.test("parseProto() keeps comments with what they are about, also through a oneof", () => {

@@ -13,9 +13,9 @@ export type Record = Message<"log.v1.Record"> & {
   value: Uint8Array;
   /** Set by the server; ignored in requests. */
   offset: bigint;
-  /** Raft term in the reference; not set here. */
+  /** Unused; kept for clients of the book's service. */
   term: bigint;
-  /** Entry type of the reference's Raft log; 0 for all records of clients. */
+  /** Stored as given, normally 0; kept for clients of the book's service. */
   type: number;
   /** Optional key; empty means none. */
   key: Uint8Array;

@@ -28,7 +28,7 @@ import {
 import { withAddresses, withStartHint } from "./agent_start.ts";
 import { zeroRetentionWarnings } from "./limit_options.ts";
 import { findData } from "./data_directory.ts";
-import { recordAgent } from "./local_agent.ts";
+import { recordAgent } from "../net/settings/local_agent.ts";
 import { rootOf, verb } from "./options.ts";
 import { isProglogError } from "../core/errors.ts";
 import {

@@ -10,7 +10,7 @@ import { systemCodeOf } from "../net/os/system_error.ts";
 import type { Logger } from "../net/telemetry/logger.ts";
 import { dnsResolver } from "../net/transport/gossip/dns_resolver.ts";
 import type { AgentCommand } from "./agent_options.ts";
-import { unreachableAt } from "./reach.ts";
+import { unreachableAt } from "../net/settings/reach.ts";
 
 /** The suggested ports of a second agent are this much higher. */
 const PORT_STEP = 10;

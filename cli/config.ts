@@ -5,7 +5,7 @@
 import type { AnyCommand, Option } from "./commander.ts";
 import { environment } from "../net/os/process.ts";
 import { ProglogError } from "../core/errors.ts";
-import { readConfigFile } from "./config_file.ts";
+import { readConfigFile } from "../net/settings/config_file.ts";
 import { isRepeatable, rootOf, verb } from "./options.ts";
 import { printJson, printLine } from "./output.ts";
 import {

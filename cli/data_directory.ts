@@ -2,13 +2,14 @@
  * Where an agent keeps its data when nobody says where, and where it finds what an
  * earlier version left at the default of its time.
  */
-import { isAbsolute, join } from "node:path";
+import { join } from "node:path";
 import { isProglogError } from "../core/errors.ts";
 import { createDisk } from "../net/os/disk.ts";
 import { isThere } from "../net/os/files.ts";
 import { readIdentity } from "../net/runtime/node_file.ts";
+import { type Environment, stateDirectory } from "../net/settings/sources.ts";
 
-type Environment = (name: string) => string | undefined;
+export { stateDirectory };
 
 /** What a data directory has, of any version. */
 const TRACES = ["node", "groups", "logs"];
@@ -19,13 +20,6 @@ const TRACES = ["node", "groups", "logs"];
  */
 export function defaultDataDirectory(env: Environment): string {
   return join(stateDirectory(env), "proglog");
-}
-
-/** Where programs keep what must outlive them. */
-export function stateDirectory(env: Environment): string {
-  const state = env("XDG_STATE_HOME");
-  if (state !== undefined && isAbsolute(state)) return state;
-  return join(env("HOME") || "/", ".local", "state");
 }
 
 export interface FoundData {

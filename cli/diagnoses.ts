@@ -15,7 +15,7 @@ import { openFilesMax } from "../net/os/file_limit.ts";
 import { askNode, type ClusterLook, versionsInWords } from "./cluster_look.ts";
 import { withClient } from "./connection.ts";
 import type { ClientOptions } from "./options.ts";
-import { unreachableAt } from "./reach.ts";
+import { unreachableAt } from "../net/settings/reach.ts";
 import { duration } from "./units.ts";
 
 export interface Diagnosis {

@@ -15,17 +15,16 @@ import {
   optionSource,
   type OptionValues,
 } from "./commander.ts";
-import { dirname, join } from "node:path";
 import { type Endpoint, formatEndpoint } from "../core/address.ts";
-import { isProglogError, ProglogError } from "../core/errors.ts";
 import type { CertificateFiles } from "../net/auth/certificate_files.ts";
-import { isLoopback } from "../net/auth/insecure.ts";
+import { configDirectory } from "../net/auth/security_files.ts";
 import {
-  clientFiles,
-  configDirectory,
-  SECURITY_FILES,
-} from "../net/auth/security_files.ts";
-import { isThere, readText } from "../net/os/files.ts";
+  certificateFilesIn,
+  DEFAULT_ADDRESS,
+  findRemote,
+  parseAgentAddress,
+  selectCertificate,
+} from "../net/settings/connection.ts";
 import { CONNECTION } from "./help_pages.ts";
 import { type Parsed, parseDurationMs, parseHostPort } from "./units.ts";
 
@@ -139,20 +138,12 @@ export interface ClientOptions {
   readonly trace?: Trace | undefined;
 }
 
-const ADDR_DEFAULT = { host: "127.0.0.1", port: 8400 };
 const TIMEOUT_DEFAULT = "10s";
 
-/**
- * As clients name it: without a port it is the one where agents serve by default. A URL
- * needs its port: browsers would take another one.
- */
+/** Parses the address of an agent in any form that clients accept. */
 export function parseAgent(text: string): Parsed<Endpoint> {
-  const host = /^https?:\/\/([^/]+)\/?$/.exec(text)?.[1];
-  if (host !== undefined) return parseHostPort(host);
-  const parsed = parseHostPort(text);
-  if (parsed.ok) return parsed;
-  const full = parseHostPort(`${text}:${ADDR_DEFAULT.port}`);
-  return full.ok ? full : parsed;
+  const value = parseAgentAddress(text);
+  return value === undefined ? parseHostPort(text) : { ok: true, value };
 }
 
 /** Adds --addr, --tls-*, --insecure, --timeout, --json and --config-file. */
@@ -164,12 +155,11 @@ export function addClientOptions<
 }
 
 function connectionOptions() {
-  const directory = configDirectory(environment);
-  const { rootClient, authority } = SECURITY_FILES;
+  const defaults = certificateFilesIn(configDirectory(environment));
   const group = new Command()
     .addOption(
       listOption("--addr <host:port>", "an agent of the cluster", parseAgent)
-        .default([ADDR_DEFAULT], formatEndpoint(ADDR_DEFAULT)),
+        .default([DEFAULT_ADDRESS], formatEndpoint(DEFAULT_ADDRESS)),
     )
     .option(
       "--as <name>",
@@ -182,17 +172,17 @@ function connectionOptions() {
     .option(
       "--tls-cert-file <path>",
       "client certificate",
-      join(directory, rootClient.certificate),
+      defaults.certFile,
     )
     .option(
       "--tls-key-file <path>",
       "its private key",
-      join(directory, rootClient.key),
+      defaults.keyFile,
     )
     .option(
       "--tls-ca-file <path>",
       "authority of the agents' certificates",
-      join(directory, authority.certificate),
+      defaults.caFile,
     )
     .option(
       "--insecure",
@@ -245,10 +235,7 @@ export function clientOptionsOf(command: ClientCommand): ClientOptions {
   if (values.insecure) refuseRemote(command, values.addr);
   return {
     addrs: values.addr.map(formatEndpoint),
-    tls: values.insecure ? undefined : {
-      ...certificateOf(command),
-      caFile: values.tlsCaFile,
-    },
+    tls: values.insecure ? undefined : certificateOf(command),
     timeoutMs: values.timeout,
     clusterId: values.clusterId,
     json: values.json,
@@ -265,44 +252,19 @@ export function reconnectTimeoutMsOf(command: ClientCommand): number {
   return isDefault ? Infinity : command.opts().timeout;
 }
 
-/** --as is short for two files; a path that is given counts more. */
-function certificateOf(command: ClientCommand) {
-  const { as: name, tlsCertFile, tlsKeyFile } = command.opts();
-  const isOwn = optionSource(command, "tlsCertFile") === "default";
-  if (name === undefined || !isOwn) {
-    if (isOwn) refuseAgentsFiles(tlsCertFile);
-    return { certFile: tlsCertFile, keyFile: tlsKeyFile };
-  }
-  const files = clientFiles(name);
-  const directory = configDirectory(environment);
-  return {
-    certFile: join(directory, files.certificate),
-    keyFile: join(directory, files.key),
-  };
-}
-
-/** The directory of an agent's machine (`certs bundle`) has no client certificate. */
-function refuseAgentsFiles(certFile: string): void {
-  const directory = dirname(certFile);
-  const { authority: { certificate } } = SECURITY_FILES;
-  try {
-    readText(certFile, { what: "certificate file", kind: "certificate" });
-    return;
-  } catch (error) {
-    // What is wrong with a file that is there, the client says.
-    if (!isProglogError(error, "not_found")) return;
-  }
-  if (!isThere(join(directory, certificate))) return;
-  throw new ProglogError(
-    "not_found",
-    `Cannot find a client certificate: ${directory} has those of an agent only`,
-    { details: { path: certFile, kind: "client_certificate" } },
-  );
+function certificateOf(command: ClientCommand): CertificateFiles {
+  const { as: name, tlsCertFile, tlsKeyFile, tlsCaFile } = command.opts();
+  return selectCertificate({
+    files: { certFile: tlsCertFile, keyFile: tlsKeyFile, caFile: tlsCaFile },
+    isDefault: optionSource(command, "tlsCertFile") === "default",
+    name,
+    configDirectory: configDirectory(environment),
+  });
 }
 
 /** What is sent without TLS must not leave this machine. */
 function refuseRemote(command: AnyCommand, addrs: readonly Endpoint[]): void {
-  const remote = addrs.find(({ host }) => !isLoopback(host));
+  const remote = findRemote(addrs);
   if (remote === undefined) return;
   command.error(
     `--insecure is for loopback addresses only, and --addr is ${remote.host}`,

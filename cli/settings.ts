@@ -9,8 +9,8 @@ import {
   type CommandWith,
   type Option,
 } from "./commander.ts";
-import { join, resolve } from "node:path";
-import { configDirectory } from "../net/auth/security_files.ts";
+import { resolve } from "node:path";
+import { isProglogError } from "../core/errors.ts";
 import { isThere } from "../net/os/files.ts";
 import {
   AmbiguousScalar,
@@ -18,13 +18,17 @@ import {
   type ConfigValue,
   type ConfigValues,
   readConfigFile,
-} from "./config_file.ts";
+} from "../net/settings/config_file.ts";
+import {
+  defaultConfigFile,
+  type Environment,
+  parseSwitch,
+  selectContext,
+} from "../net/settings/sources.ts";
 import { nearest } from "../core/nearest.ts";
 import { type ShellText, shellTextIn } from "../core/shell_text.ts";
 import { type ClientValues, isRepeatable, isTypedOption } from "./options.ts";
 import { environmentNameOf, isOfService } from "./variables.ts";
-
-type Environment = (name: string) => string | undefined;
 
 export interface SettingsSources {
   readonly env: Environment;
@@ -50,8 +54,6 @@ export interface Setting {
   readonly problem?: string | undefined;
 }
 
-/** In the config directory; read where no other file is named. */
-const CONFIG_FILE_DEFAULT = "config.yaml";
 /** Options that make no sense in an environment or a file. */
 const NOT_SETTINGS = ["help", "version"];
 
@@ -102,10 +104,6 @@ export function hasDefaultConfigFile(env: Environment): boolean {
   return isThere(defaultConfigFile(env));
 }
 
-function defaultConfigFile(env: Environment): string {
-  return join(configDirectory(env), CONFIG_FILE_DEFAULT);
-}
-
 /** Of client verbs; empty where none is chosen. */
 function contextOf(
   command: ConfigurableCommand,
@@ -114,14 +112,12 @@ function contextOf(
   if (!settingsOf(command).some((option) => option.name() === "context")) {
     return new Map();
   }
-  const name = command.opts().context ?? file.values.get("context");
-  if (name === undefined) return new Map();
-  const context = file.contexts.get(`${name}`);
-  if (context !== undefined) return context;
-  const known = [...file.contexts.keys()].join(", ") || "none";
-  return command.error(
-    `there is no context "${name}" in ${file.path}, which has ${known}`,
-  );
+  try {
+    return selectContext(file, command.opts().context);
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return command.error(error.message);
+  }
 }
 
 /** Names of all options in a tree of commands. */
@@ -308,7 +304,7 @@ function valueIn(
 
 function parseText(option: Option, text: string, env: Environment): Read {
   if (option.isBoolean() || option.negate) {
-    const value = BOOLEANS.get(text.toLowerCase());
+    const value = parseSwitch(text);
     return value === undefined
       ? { ok: false, problem: `is "${text}", which is not true or false` }
       : { ok: true, value: option.negate ? !value : value };
@@ -327,15 +323,6 @@ function parseText(option: Option, text: string, env: Environment): Read {
     return { ok: false, problem: `cannot be used: ${error.message}` };
   }
 }
-
-const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
-  ["true", true],
-  ["yes", true],
-  ["1", true],
-  ["false", false],
-  ["no", false],
-  ["0", false],
-]);
 
 function refuseUnknownKeys(
   command: AnyCommand,

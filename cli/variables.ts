@@ -4,8 +4,10 @@
  */
 import type { Option } from "./commander.ts";
 import { nearest } from "../core/nearest.ts";
-
-const PREFIX = "PROGLOG_";
+import {
+  VARIABLE_PREFIX as PREFIX,
+  variableOf,
+} from "../net/settings/sources.ts";
 
 /** Not of an option: directories, and what `consume --exec` gives its command. */
 const OTHERS: readonly string[] = [
@@ -23,10 +25,6 @@ const DIRECTORIES = ["PROGLOG_CACHE_DIR", "PROGLOG_RUNTIME_DIR"];
 /** "--tls-cert-file" is PROGLOG_TLS_CERT_FILE. */
 export function environmentNameOf(option: Pick<Option, "name">): string {
   return variableOf(option.name());
-}
-
-function variableOf(optionName: string): string {
-  return `${PREFIX}${optionName.toUpperCase().replaceAll("-", "_")}`;
 }
 
 /**

@@ -47,7 +47,19 @@ export interface RecordWithHeaderMap extends Omit<RecordFields, "headers"> {
 }
 
 /** A record: its value alone, or with key, headers and time. */
-export type RecordInput = Bytes | RecordFields | RecordWithHeaderMap;
+export type RecordInput =
+  | Bytes
+  | RecordFields
+  | RecordWithHeaderMap
+  | JsonRecord;
+
+/** A record whose value is the JSON text of `json`. */
+export interface JsonRecord extends Omit<RecordFields, "value" | "headers"> {
+  /** Any value that `JSON.stringify` accepts. */
+  readonly json: unknown;
+  /** The headers, as a list or as an object. */
+  readonly headers?: readonly HeaderFields[] | HeaderMap;
+}
 
 /**
  * Converts one record. Other fields of the object are ignored, and a null field
@@ -58,6 +70,9 @@ export function recordOf(input: unknown, place = ""): NewRecord {
   const alone = bytesOf(input);
   if (alone !== undefined) return { value: alone };
   if (typeof input !== "object" || input === null || !("value" in input)) {
+    if (typeof input === "object" && input !== null && "json" in input) {
+      return recordOf({ ...input, value: jsonText(input.json, place) }, place);
+    }
     throw wrongBytes(input, `${place}value`);
   }
   const fields: Partial<Record<keyof RecordFields, unknown>> = input;
@@ -76,6 +91,18 @@ export function recordOf(input: unknown, place = ""): NewRecord {
       : { timestampMs: wholeNumber(timestampMs, `${place}timestampMs`) }),
     ...(type === undefined ? {} : { type: wholeNumber(type, `${place}type`) }),
   };
+}
+
+function jsonText(value: unknown, place: string): string {
+  let came = kindOf(value);
+  try {
+    const json: string | undefined = JSON.stringify(value);
+    if (json !== undefined) return json;
+  } catch (error) {
+    if (!(error instanceof TypeError)) throw error;
+    came += ` (${error.message.split("\n")[0]})`;
+  }
+  throw refusal(`${place}json`, { came, expected: "serializable as JSON" });
 }
 
 /** Names are joined for refusals only: this runs for each record. */

@@ -3,7 +3,6 @@
  */
 import { readEndpoint } from "../../core/address.ts";
 import {
-  bytes,
   callback,
   type Checks,
   limit,
@@ -14,13 +13,9 @@ import {
   text,
 } from "../../core/arguments.ts";
 import { readOptions } from "../os/options.ts";
-import {
-  type CertificateFiles,
-  type CertificateTexts,
-  readOwnCertificate,
-} from "../auth/certificate_files.ts";
+import type { CertificateFiles } from "../auth/certificate_files.ts";
 import type { Trace } from "../../core/trace.ts";
-import { isProglogError, type ProglogError } from "../../core/errors.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { dialGrpc } from "../grpc/dial.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
 import { createRandom } from "../os/random.ts";
@@ -28,21 +23,40 @@ import {
   CLIENT_PUMP_LIMITS,
   type PumpLimits,
 } from "../transport/socket_pump.ts";
-import type { TlsMaterial } from "../transport/types.ts";
+import { discoverCluster } from "../settings/discover.ts";
 import { ProglogClient } from "./client.ts";
-import type { ClientDial } from "./routing.ts";
-
-/** As files have them: text, or its bytes. */
-export type CertificatePems = {
-  readonly [Name in keyof CertificateTexts]: string | Uint8Array;
-};
+import {
+  type AuthorityOnly,
+  type CertificatePems,
+  type CheckedTls,
+  checkTls,
+  type Credentials,
+  loadCredentials,
+} from "./credentials.ts";
+import type { ClientDial, Locate } from "./routing.ts";
 
 /** The servers of a client, its identity and its timeouts. */
-export interface ConnectOptions {
+export interface ConnectOptions extends ClientOptions {
   /** "host:port" of one or more agents. */
   readonly addrs: readonly string[];
   /** Paths of PEM files, or their texts; undefined: without TLS. */
   readonly tls?: CertificateFiles | CertificatePems | undefined;
+}
+
+/** The options of {@link createClient}. */
+export interface ClientOptions {
+  /**
+   * "host:port" of one or more agents. Without this property the client finds the
+   * address and the certificates as the command line does.
+   */
+  readonly addrs?: readonly string[];
+  /**
+   * The certificates, as paths or as PEM data; only the CA for a client with a
+   * token. If `addrs` is set and this is not, the client does not use TLS.
+   */
+  readonly tls?: CertificateFiles | CertificatePems | AuthorityOnly | undefined;
+  /** A token from `proglog tokens issue`, in place of a client certificate. */
+  readonly token?: string | undefined;
   /** How long any call may take, tries included; default 10 s. */
   readonly timeoutMs?: number;
   /** A longer message of a server is refused; default 64 MiB. */
@@ -63,8 +77,10 @@ export interface ConnectOptions {
 }
 
 const CONNECT = {
-  addrs: addresses,
-  tls: optional(certificates),
+  addrs: optional(addresses),
+  tls: optional(checkTls),
+  // Validated only if it is used: 0.1.0 ignored a property of this name.
+  token: optional((value) => value as string),
   timeoutMs: optional(milliseconds),
   messageBytesMax: optional(limit),
   clusterId: optional(text),
@@ -72,7 +88,7 @@ const CONNECT = {
   traceparent: optional(callback<() => string | undefined>()),
   onDial: optional(callback<() => void>()),
   trace: optional((value) => value as Trace),
-} satisfies Checks<ConnectOptions>;
+} satisfies Checks<ClientOptions>;
 
 function addresses(value: unknown, name: string): string[] {
   const list = listOf(text)(value, name);
@@ -81,35 +97,6 @@ function addresses(value: unknown, name: string): string[] {
     came: "an empty array",
     expected: `a list of agents, such as ["127.0.0.1:8400"]`,
   });
-}
-
-const FILES = {
-  certFile: text,
-  keyFile: text,
-  caFile: text,
-} satisfies Checks<CertificateFiles>;
-const TEXTS = {
-  cert: pem,
-  key: pem,
-  ca: pem,
-} satisfies Checks<CertificateTexts>;
-
-function certificates(
-  value: unknown,
-  name: string,
-): CertificateFiles | CertificateTexts {
-  const { cert, certFile, key, ca } = Object(value);
-  const isText = Boolean(cert || (!certFile && (key || ca)));
-  const rule = { call: "createClient()", name };
-  return isText
-    ? readOptions(value, TEXTS, rule)
-    : readOptions(value, FILES, rule);
-}
-
-function pem(value: unknown, name: string): string {
-  return typeof value === "string"
-    ? value
-    : new TextDecoder().decode(bytes(value, name));
 }
 
 const TIMEOUT_DEFAULT_MS = 10_000;
@@ -123,16 +110,33 @@ const PUMP_LIMITS: PumpLimits = {
   keepaliveTimeoutMs: 10_000,
 };
 
-/** Nothing is dialled before the first call. Throws for unreadable certificates. */
-export function createClient(connect: ConnectOptions): ProglogClient {
+/**
+ * Returns a client, which connects on its first call. With `addrs`, it throws at once
+ * for unreadable certificates. Without `addrs`, the first call reads the environment
+ * and the config file, and fails with `invalid_argument` if they are unusable.
+ */
+export function createClient(connect: ClientOptions = {}): ProglogClient {
   const options = readOptions(connect, CONNECT, {
     call: "createClient()",
-    critical: ["tls", "clusterId"],
+    critical: ["addrs", "tls", "clusterId"],
   });
-  const { tls, timeoutMs = TIMEOUT_DEFAULT_MS } = options;
+  // An unset or misnamed address must not select whichever cluster is the default.
+  const mayNameAddress = Object.keys(connect ?? {}).some((name) =>
+    name === "addrs" || !(name in CONNECT)
+  );
+  const addrs = mayNameAddress ? addresses(options.addrs, "addrs") : [];
+  const { timeoutMs = TIMEOUT_DEFAULT_MS } = options;
   const clock = createClock();
+  const isExplicit = addrs.length > 0 || options.tls !== undefined;
+  let credentials = loadCredentials(isExplicit ? options : {}, clock.wallMs());
+  const locate: Locate = async () => {
+    const found = await discover(options, clock.wallMs());
+    credentials = found.credentials ?? credentials;
+    return found;
+  };
   return new ProglogClient({
-    addresses: options.addrs,
+    addresses: addrs,
+    locate: addrs.length === 0 ? locate : undefined,
     timeoutMs,
     reconnectTimeoutMs: options.timeoutMs ?? Infinity,
     clusterId: options.clusterId,
@@ -140,9 +144,7 @@ export function createClient(connect: ConnectOptions): ProglogClient {
     scheduler: createScheduler(),
     random: createRandom(),
     dial: createDial({
-      tls: tls === undefined
-        ? undefined
-        : readOwnCertificate(tls, { use: "client", nowMs: clock.wallMs() }),
+      credentials: () => credentials,
       timeoutMs,
       messageBytesMax: options.messageBytesMax ?? MESSAGE_BYTES_DEFAULT,
       onUnreachable: options.onUnreachable,
@@ -151,6 +153,32 @@ export function createClient(connect: ConnectOptions): ProglogClient {
         (options.traceparent && foreignTrace(options.traceparent)),
     }),
   });
+}
+
+/** Finds the cluster, and the credentials unless `tls` is given. */
+async function discover(
+  { tls, token }: { tls: CheckedTls | undefined; token: string | undefined },
+  nowMs: number,
+): Promise<Awaited<ReturnType<Locate>> & { credentials?: Credentials }> {
+  const needs = token === undefined ? "certificate" : "authority";
+  try {
+    const found = await discoverCluster({ needs: tls ? "none" : needs });
+    const cluster = { addresses: found.addrs, clusterId: found.clusterId };
+    if (tls !== undefined) return cluster;
+    const credentials = loadCredentials({ tls: found.tls, token }, nowMs);
+    return { ...cluster, credentials };
+  } catch (cause) {
+    if (!isProglogError(cause)) throw cause;
+    const advice = cause.details["kind"] === "certificate"
+      ? ". Set PROGLOG_CONFIG_DIR to the directory with the certificates, or PROGLOG_INSECURE=true for a local agent without TLS"
+      : "";
+    // The caller would take `not_found` for a missing log.
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot configure the client: ${cause.message}${advice}`,
+      { details: cause.details, cause },
+    );
+  }
 }
 
 /** The spans are the caller's: only its context is handed on. */
@@ -165,7 +193,7 @@ function foreignTrace(traceparent: () => string | undefined): Trace {
 }
 
 function createDial(options: {
-  tls: TlsMaterial | undefined;
+  credentials: () => Credentials;
   timeoutMs: number;
   messageBytesMax: number;
   onUnreachable: ConnectOptions["onUnreachable"];
@@ -177,7 +205,7 @@ function createDial(options: {
     try {
       return await dialGrpc({
         ...readEndpoint(address),
-        tls: options.tls,
+        ...options.credentials(),
         clock: createClock(),
         scheduler: createScheduler(),
         connectTimeoutMs: Math.min(

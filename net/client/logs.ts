@@ -8,6 +8,7 @@ import {
   type OptionsRule,
   text,
 } from "../../core/arguments.ts";
+import { isProglogError } from "../../core/errors.ts";
 import { readOptions } from "../os/options.ts";
 import {
   type LogInfo as WireLog,
@@ -101,6 +102,25 @@ export class Logs {
       settings: wireSettings(changesOf(changes, { call: "logs.create()" })),
     };
     return infoOf(await this.#ask(Service.method.create, request));
+  }
+
+  /**
+   * Returns a log, and first creates it with `changes` if it does not exist. An
+   * existing log keeps its settings, and needs no permission to create.
+   */
+  async ensure(name: string, changes: LogChanges = {}): Promise<LogInfo> {
+    changesOf(changes, { call: "logs.ensure()" });
+    try {
+      return await this.describe(name);
+    } catch (error) {
+      if (!isProglogError(error, "not_found")) throw error;
+    }
+    try {
+      return await this.create(name, changes);
+    } catch (error) {
+      if (!isProglogError(error, "already_exists")) throw error;
+      return await this.describe(name);
+    }
   }
 
   /** Those that the caller may use and that begin with `prefix`, by name. */

@@ -2,7 +2,7 @@
  * The TypeScript client of proglog.
  *
  * ```ts
- * await using client = createClient({ addrs: ["127.0.0.1:8400"], tls });
+ * await using client = createClient();
  * for await (const { offset, value } of client.records({ start: "earliest" })) {
  *   console.log(offset, new TextDecoder().decode(value));
  * }
@@ -37,16 +37,18 @@ export { Work } from "./work.ts";
 export type { Job, RetryChoice } from "./job.ts";
 export type { CloseOptions, WorkOptions } from "./work.ts";
 export { createClient } from "./connect.ts";
-export type { CertificatePems, ConnectOptions } from "./connect.ts";
+export type { ClientOptions, ConnectOptions } from "./connect.ts";
+export type { AuthorityOnly, CertificatePems } from "./credentials.ts";
 export { Producer } from "./producer.ts";
 export type { ProducerIdentity } from "./producer.ts";
-export { decodeRecords, RecordBuilder } from "./records.ts";
+export { decodeJson, decodeRecords, RecordBuilder } from "./records.ts";
 export type { BatchInput, EncodedRecords, LogRecord } from "./records.ts";
 export type { RecordOptions } from "./record_options.ts";
 export type { Bytes, WholeNumber } from "../../core/arguments.ts";
 export type {
   HeaderFields,
   HeaderMap,
+  JsonRecord,
   RecordFields,
   RecordInput,
   RecordWithHeaderMap,

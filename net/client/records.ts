@@ -2,7 +2,8 @@
  * Records as programs give and take them: texts, bytes, records with keys, or batches
  * that a program encodes itself, and each record that the log sends.
  */
-import { bytesOf, kindOf, refusal } from "../../core/arguments.ts";
+import { bytes, bytesOf, kindOf, refusal } from "../../core/arguments.ts";
+import { ProglogError } from "../../core/errors.ts";
 import { varintLength, writeVarint } from "../../core/bytes.ts";
 import {
   checkNotBefore,
@@ -193,6 +194,26 @@ export function decodeRecords(records: Uint8Array): DecodedRecord[] {
     came: kindOf(records),
     expected: "the records of a batch, a Uint8Array",
   });
+}
+
+/**
+ * Parses the value of a record or a job as JSON. It does not check the type `T`.
+ * Throws `invalid_argument` if the value is not valid JSON.
+ */
+export function decodeJson<T = unknown>(
+  record: { readonly value: Uint8Array; readonly offset?: number },
+): T {
+  const value = bytes(record?.value, "record.value");
+  try {
+    return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(value));
+  } catch (cause) {
+    const at = record.offset === undefined ? "" : ` at offset ${record.offset}`;
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot decode the record${at}: its value is not valid JSON`,
+      { cause },
+    );
+  }
 }
 
 export async function* recordsOf(

@@ -36,9 +36,16 @@ export type ClientDial = (
 
 type PartitionedListener = (address: string, why: PartitionedState) => void;
 
+/** Finds the seed addresses of a cluster, and the ID that it must have. */
+export type Locate = () => Promise<
+  Pick<PoolOptions, "addresses" | "clusterId">
+>;
+
 export interface PoolOptions {
   /** "host:port" of one or more agents. */
   readonly addresses: readonly string[];
+  /** Replaces `addresses` before each survey, until a server has responded. */
+  readonly locate?: Locate | undefined;
   readonly dial: ClientDial;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -53,6 +60,7 @@ export class ConnectionPool {
   readonly #scheduler: Scheduler;
   readonly #connections: Connections;
   readonly #survey: ServerSurvey;
+  readonly #locate: Locate | undefined;
   readonly #picker = new Picker();
   readonly #onLeader = new Set<(leader: string) => void>();
   readonly #onPartitioned = new Set<PartitionedListener>();
@@ -69,6 +77,7 @@ export class ConnectionPool {
 
   constructor(options: PoolOptions) {
     this.#scheduler = options.scheduler;
+    this.#locate = options.locate;
     this.#connections = new Connections(options);
     const connections = this.#connections;
     this.#survey = new ServerSurvey({ ...options, connections });
@@ -138,10 +147,21 @@ export class ConnectionPool {
 
   /** All who need it share one question. */
   #ask(): Promise<void> {
-    this.#asking ??= this.#survey.ask(this.#askOrder())
+    this.#asking ??= this.#runSurvey()
       .then((answer) => this.#adopt(answer))
       .finally(() => this.#asking = undefined);
     return this.#asking;
+  }
+
+  #runSurvey(): Promise<Answer> {
+    if (this.#locate === undefined || this.#lastAnswer !== undefined) {
+      return this.#survey.ask(this.#askOrder());
+    }
+    return this.#locate().then(({ addresses, clusterId = "" }) => {
+      this.#endpoints = initialEndpoints(addresses);
+      this.#connections.pin.set(clusterId);
+      return this.#survey.ask(this.#askOrder());
+    });
   }
 
   /** The servers that answered last time come first, then those that the user named. */

@@ -35,6 +35,8 @@ export interface DialOptions {
   readonly port: number;
   /** Undefined: without TLS. */
   readonly tls: DialMaterial | undefined;
+  /** A bearer token to send with every request. */
+  readonly token?: string | undefined;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** For everything until the server is ready; default 10 s. */
@@ -99,6 +101,7 @@ export class GrpcLink {
       authority: formatEndpoint(options),
       scheme: options.tls === undefined ? "http" : "https",
       trace: options.trace,
+      token: options.token,
     });
     this.#pump = new SocketPump({
       socket,

@@ -59,6 +59,7 @@ export class GrpcClient {
   readonly #scheme: "http" | "https";
   readonly #trace: Trace | undefined;
   readonly #heads = new Map<string, HeaderList>();
+  readonly #credentials: HeaderList;
   #common: HeaderList = [];
 
   constructor(options: {
@@ -68,7 +69,12 @@ export class GrpcClient {
     scheme: "http" | "https";
     /** Of which all calls are steps. */
     trace?: Trace | undefined;
+    /** A bearer token to send with every request. */
+    token?: string | undefined;
   }) {
+    this.#credentials = options.token === undefined
+      ? []
+      : [["authorization", `Bearer ${options.token}`]];
     this.#connection = options.connection;
     this.#clock = options.clock;
     this.#authority = options.authority;
@@ -221,6 +227,7 @@ export class GrpcClient {
       ["te", "trailers"],
       ["grpc-accept-encoding", ACCEPT_ENCODING],
       ["user-agent", "proglog"],
+      ...this.#credentials,
       ...this.#common,
     ];
     return this.#keep(path, head);

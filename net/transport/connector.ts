@@ -19,7 +19,9 @@ import type { TlsMaterial } from "./types.ts";
 const NAME_FOR_ADDRESSES = "proglog";
 
 /** What we show, and what the other side must show. */
-export interface DialMaterial extends TlsMaterial {
+export interface DialMaterial extends Partial<TlsMaterial> {
+  /** The CA of the server. A client with a token has no `cert` and `key`. */
+  readonly ca: string;
   /** Ends the connection when the other side's certificate is not trusted any more. */
   readonly trusted?: TrustedConnections;
 }
@@ -96,7 +98,10 @@ function open(options: ConnectOptions): Socket {
   }
 }
 
-function connectTls(options: ConnectOptions, material: TlsMaterial): TLSSocket {
+function connectTls(
+  options: ConnectOptions,
+  material: DialMaterial,
+): TLSSocket {
   const isAddress = isIP(options.host) !== 0;
   return tls.connect({
     host: options.host,
@@ -208,7 +213,7 @@ export function socketFailure(
 
 /** The server hung up before it said anything. */
 export function closedInHandshake(
-  options: { host: string; port: number; tls: TlsMaterial | undefined },
+  options: { host: string; port: number; tls: DialMaterial | undefined },
 ): ProglogError {
   return options.tls === undefined
     ? failure(
@@ -220,7 +225,11 @@ export function closedInHandshake(
     : failure(
       options,
       "unavailable",
-      "the server closed the connection within the handshake; it may not trust our certificate",
+      `the server closed the connection within the handshake; ${
+        options.tls.cert === undefined
+          ? "it requires a client certificate unless it runs with --tokens-file"
+          : "it may not trust our certificate"
+      }`,
     );
 }
 

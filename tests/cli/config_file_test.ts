@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { isProglogError } from "../../core/errors.ts";
-import { parseConfig, readConfigFile } from "../../cli/config_file.ts";
+import { parseConfig, readConfigFile } from "../../net/settings/config_file.ts";
 
 Deno.test("parseConfig() reads YAML and JSON", () => {
   const expected = new Map<string, unknown>([["a", 1], ["b", true], ["c", [

@@ -6,7 +6,7 @@ import { schemaOf } from "../../cli/config.ts";
 import { namedEndOf } from "../../cli/copy.ts";
 import { clientOptionsOf } from "../../cli/options.ts";
 import { applySettings, faultsOf, optionNamesOf } from "../../cli/settings.ts";
-import { parseConfig } from "../../cli/config_file.ts";
+import { parseConfig } from "../../net/settings/config_file.ts";
 
 const FILE = `
 context: prod

@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Command } from "commander";
 import type { Endpoint } from "../../core/address.ts";
-import { recordAgent, useLocalAgent } from "../../cli/local_agent.ts";
+import { useLocalAgent } from "../../cli/local_agent.ts";
+import { recordAgent } from "../../net/settings/local_agent.ts";
 import { addClientOptions, clientOptionsOf, verb } from "../../cli/options.ts";
 
 /** A machine with directories of its own, and addresses where something listens. */

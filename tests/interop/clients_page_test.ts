@@ -70,6 +70,15 @@ testWith(python(), "docs/clients.md: Python with its own library", async () => {
   assert.equal(text, "0 hello\n");
 });
 
+testWith(python(), "docs/clients.md: retried writes and a cursor", async () => {
+  const program = { language: "python cursor.py", file: "cursor.py" };
+  const twice = (
+    file: string,
+  ) => ["sh", "-ec", '"$0" "$1"; "$0" "$1"', PYTHON, file];
+  const text = await printed(program, twice);
+  assert.equal(text, "0 debit\n1 credit\n2 debit\n3 credit\n");
+});
+
 testWith(golang(), "docs/clients.md: Go with Debian's packages", async () => {
   const gopath = await Deno.makeTempDir({ prefix: "proglog_go_" });
   await Deno.mkdir(`${gopath}/src`);

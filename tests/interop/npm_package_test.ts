@@ -114,6 +114,14 @@ await nobody.close();
 await client.close();
 `;
 
+const TOKEN = `
+import { createClient } from "@proglog/client";
+process.env.PROGLOG_CONFIG_FILE = "config.yaml";
+const client = createClient({ token: process.argv[2] });
+console.log((await client.produce("x")).offset);
+await client.close();
+`;
+
 /** Gossip is UDP: a socket of IPv6 has to reach a peer that has IPv4 alone. */
 const BOTH_FAMILIES = `
 import { createMemberlist } from "@proglog/client/memberlist";
@@ -137,7 +145,9 @@ import { Log } from "@proglog/client/log";
 import { createMemberlist, type MemberView } from "@proglog/client/memberlist";
 import { Raft } from "@proglog/client/raft";
 import { createResumableStore, type ResumableStore } from "@proglog/client/resumable";
-await using client = createClient({ addrs: ["127.0.0.1:1"] });
+import { startTestAgent } from "@proglog/client/testing";
+await using agent = await startTestAgent();
+await using client = createClient({ addrs: [agent.addr] });
 const records: AsyncGenerator<LogRecord> = client.records();
 const views: MemberView[] = (await createMemberlist({ name: "a", bindAddr: "h:1" })).members();
 const wrong: string = new ProglogError("locked", "x").code === "locked" ? "a" : "b";
@@ -165,7 +175,8 @@ testWith(
     withProject(async (project) => {
       const agent = await project.workspace.agent();
       const address = `127.0.0.1:${agent.rpcPort}`;
-      const [first = "", memberlist = ""] = await programsOf(README);
+      const programs = await programsOf(README);
+      const [first = "", memberlist = ""] = [programs[0], programs.at(-1)];
 
       await t.step("the first program of the README", async () => {
         await project.write("first.mjs", first);
@@ -195,6 +206,18 @@ testWith(
         const sum = 3 * 104 + 255 * 128 + (43 * 44) / 2;
         const words = `303 ${sum}\nreader 5\ntrue permission_denied not_done\n`;
         assert.equal(printed, words);
+      });
+      await t.step("a config file and a token", async () => {
+        const { workspace } = project;
+        const issued = await workspace.run(["tokens", "issue", "root"]);
+        const { rpcPort } = await workspace.agent({
+          name: "tokens",
+          args: ["--tokens-file", workspace.path("config/tokens")],
+        });
+        await project.write("config.yaml", `addr: 127.0.0.1:${rpcPort}`);
+        await project.write("token.mjs", TOKEN);
+        const args = ["token.mjs", issued.stdout];
+        assert.equal(await project.run(node.path, args), "0\n");
       });
       await t.step("the memberlist of the README", async () => {
         await project.write("list.mjs", memberlist);

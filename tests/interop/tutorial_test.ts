@@ -24,7 +24,16 @@ import {
 
 const node = nodeOfNpm();
 /** What the page, npm and the package call besides Node. */
-const PROGRAMS = ["npm", "npx", "sh", "env", "readlink", "uname", "curl"];
+const PROGRAMS = [
+  "npm",
+  "npx",
+  "sh",
+  "env",
+  "readlink",
+  "uname",
+  "curl",
+  "cat",
+];
 const NAMESPACE = `tutorial-${THREAD_ID}`;
 
 testWith(
@@ -42,6 +51,16 @@ testWith(
       // What a terminal remembers.
       const [exports = ""] = (status ?? "").split("\n");
       await t.step("install", () => reader.install(named("install")));
+      const readme = await blocksOf("net/client/README.md");
+      const example = readme.find(({ code }) => code.includes("/testing"));
+      await reader.write("app.test.mjs", example?.code ?? assert.fail());
+      const deno = `${Deno.execPath()} test -A --no-config`;
+      for (const [name, runner] of [["Node", "node --test"], ["Deno", deno]]) {
+        await t.step(`the test helper of the client on ${name}`, async () => {
+          const output = await reader.run(`${runner} app.test.mjs`);
+          assert.match(output, /a signup is stored/);
+        });
+      }
       const nodes = reader.start(named("dev"));
       try {
         await t.step("dev", () => nodes.untilSaid("Three agents run"));
@@ -62,6 +81,15 @@ testWith(
           await reader.write(file!, named(file!));
           await step(file!, `${program} ${file}`, all);
         }
+        await t.step("jobs", async () => {
+          const worker = reader.start(`${exports}\n${named("jobs")}`);
+          try {
+            await worker.untilSaid("sending reminder");
+            assert.match(worker.text, /sending welcome/);
+          } finally {
+            await worker.interrupt();
+          }
+        });
       } finally {
         await t.step("Ctrl-C", async () => void await nodes.interrupt());
       }

@@ -138,7 +138,8 @@ const ROWS: readonly Row[] = [
   ],
   [
     "certificates by other names",
-    (_, wrong) => createClient({ addrs: ["a:1"], tls: wrong({ ca: "x" }) }),
+    (_, wrong) =>
+      createClient({ addrs: ["a:1"], tls: wrong({ ca: "x", key: "x" }) }),
     /^Cannot take cert: undefined/,
   ],
   [

@@ -1,6 +1,6 @@
 /** Whether anything listens at an address. */
 import { connect } from "node:net";
-import type { Endpoint } from "../core/address.ts";
+import type { Endpoint } from "../../core/address.ts";
 
 const CONNECT_MS_MAX = 2_000;
 

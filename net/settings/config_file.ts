@@ -2,9 +2,9 @@
  * Reads a config file, YAML or JSON (which is YAML), as option names with plain
  * values. The one door to the yaml package.
  */
-import { readText } from "../net/os/files.ts";
+import { readText } from "../os/files.ts";
 import { parseDocument, visit } from "yaml";
-import { ProglogError } from "../core/errors.ts";
+import { ProglogError } from "../../core/errors.ts";
 
 /**
  * An unquoted value whose text differs from its YAML value, such as 1e3 or True. Only

@@ -1,0 +1,117 @@
+/** The options by which a client verifies agents and identifies itself. */
+import {
+  bytes,
+  type Checks,
+  kindOf,
+  refusal,
+  text,
+} from "../../core/arguments.ts";
+import {
+  type CertificateFiles,
+  type CertificateTexts,
+  readOwnCertificate,
+} from "../auth/certificate_files.ts";
+import { certificatesIn, pemOf, readPem } from "../auth/pem.ts";
+import { readOptions, warnOnce } from "../os/options.ts";
+import type { DialMaterial } from "../transport/connector.ts";
+
+/** PEM data, as text or as its bytes. */
+export type CertificatePems = {
+  readonly [Name in keyof CertificateTexts]: string | Uint8Array;
+};
+
+/** TLS without a client certificate: only the CA, as a path or as PEM data. */
+export type AuthorityOnly =
+  | Pick<CertificateFiles, "caFile">
+  | Pick<CertificatePems, "ca">;
+
+/** The option `tls` after validation. */
+export type CheckedTls =
+  | CertificateFiles
+  | CertificateTexts
+  | Pick<CertificateFiles, "caFile">
+  | Pick<CertificateTexts, "ca">;
+
+/** What a connection is authenticated with. */
+export interface Credentials {
+  readonly tls: DialMaterial | undefined;
+  readonly token: string | undefined;
+}
+
+const FILES = {
+  certFile: text,
+  keyFile: text,
+  caFile: text,
+} satisfies Checks<CertificateFiles>;
+const TEXTS = {
+  cert: pem,
+  key: pem,
+  ca: pem,
+} satisfies Checks<CertificateTexts>;
+
+/** Validates the option `tls`. Throws `invalid_argument`. */
+export function checkTls(value: unknown, name: string): CheckedTls {
+  const { cert, certFile, key, keyFile, ca } = Object(value);
+  const isText = Boolean(cert || (!certFile && (key || ca)));
+  const rule = { call: "createClient()", name };
+  if ((cert ?? certFile ?? key ?? keyFile ?? undefined) === undefined) {
+    return isText
+      ? readOptions(value, { ca: pem }, rule)
+      : readOptions(value, { caFile: text }, rule);
+  }
+  return isText
+    ? readOptions(value, TEXTS, rule)
+    : readOptions(value, FILES, rule);
+}
+
+function pem(value: unknown, name: string): string {
+  return typeof value === "string"
+    ? value
+    : new TextDecoder().decode(bytes(value, name));
+}
+
+/**
+ * Reads and validates the certificates. The token is used only over TLS without a
+ * client certificate: it must not travel in plain text, and an agent ignores it
+ * if a certificate identifies the caller.
+ */
+export function loadCredentials(
+  { tls, token }: {
+    readonly tls?: CheckedTls | undefined;
+    readonly token?: unknown;
+  },
+  nowMs: number,
+): Credentials {
+  if (tls !== undefined && !("cert" in tls || "certFile" in tls)) {
+    const authority = "ca" in tls
+      ? { path: "tls.ca", text: tls.ca }
+      : readPem(tls.caFile, { what: "certificate file", kind: "certificate" });
+    return {
+      tls: { ca: pemOf(certificatesIn(authority)) },
+      token: token === undefined ? undefined : checkToken(token),
+    };
+  }
+  if (token !== undefined) {
+    const reason = tls === undefined
+      ? "it is sent only over TLS; set tls: { caFile }"
+      : "the client certificate identifies the caller; set only the CA in tls";
+    warnOnce(`createClient() ignores the token: ${reason}`, {
+      code: "PROGLOG_UNUSED_TOKEN",
+    });
+  }
+  return {
+    tls: tls && readOwnCertificate(tls, { use: "client", nowMs }),
+    token: undefined,
+  };
+}
+
+/** Trims a token, which often comes from a file. Errors do not include it. */
+function checkToken(value: unknown): string {
+  const token = typeof value === "string" ? value.trim() : undefined;
+  if (token !== undefined && /^[\x21-\x7e]+$/.test(token)) return token;
+  throw refusal("token", {
+    came: token === undefined ? kindOf(value) : "the string",
+    expected:
+      "one word of printable ASCII, as `proglog tokens issue` prints it",
+  });
+}

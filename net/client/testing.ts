@@ -1,0 +1,228 @@
+/**
+ * Starts a throwaway agent for the tests of an application.
+ *
+ * ```ts
+ * await using agent = await startTestAgent();
+ * await agent.client.produce("hello");
+ * ```
+ * @module
+ */
+import { type ChildProcess, spawn } from "node:child_process";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, dirname, join } from "node:path";
+import process from "node:process";
+import {
+  type Checks,
+  listOf,
+  milliseconds,
+  optional,
+  text,
+} from "../../core/arguments.ts";
+import { ProglogError } from "../../core/errors.ts";
+import { readOptions } from "../os/options.ts";
+import type { ProglogClient } from "./client.ts";
+import { createClient } from "./connect.ts";
+
+/** The options of {@link startTestAgent}. */
+export interface TestAgentOptions {
+  /**
+   * The path of the `proglog` executable. By default it is searched for in
+   * `node_modules/.bin` of the working directory and its parents, then in PATH.
+   */
+  readonly executable?: string;
+  /** Additional flags of `proglog agent`. */
+  readonly args?: readonly string[];
+  /** How long the agent may take to become ready; default 60 s. */
+  readonly startTimeoutMs?: number;
+}
+
+/** An empty single-node cluster on loopback, without TLS. */
+export interface TestAgent extends AsyncDisposable {
+  /** "host:port", for `createClient({ addrs: [agent.addr] })`. */
+  readonly addr: string;
+  /** The base URL for HTTP clients and for the resumable store. */
+  readonly url: string;
+  /** The variables that point `createClient()` and commands at this agent. */
+  readonly env: Readonly<Record<string, string>>;
+  /** A client of this agent. `stop` closes it. */
+  readonly client: ProglogClient;
+  /** Ends the agent and deletes its data. It may be called more than once. */
+  stop(): Promise<void>;
+}
+
+const OPTIONS = {
+  executable: optional(text),
+  args: optional(listOf(text)),
+  startTimeoutMs: optional(milliseconds),
+} satisfies Checks<TestAgentOptions>;
+
+const START_TIMEOUT_DEFAULT_MS = 60_000;
+/** How much of the agent's log a startup error includes. */
+const LOG_CHARS_MAX = 4_000;
+
+/**
+ * A shell script that runs the agent until its own stdin closes, and then removes
+ * the directory. The system closes that pipe however the test process ends.
+ */
+const SUPERVISOR = `
+directory=$1
+shift
+exec 3<&0 4>&2 2>/dev/null
+"$@" </dev/null 2>&4 3<&- 4>&- &
+agent=$!
+exec 4>&-
+{ read -r _ <&3; kill -KILL "$agent"; } &
+watcher=$!
+wait "$agent"
+kill "$watcher"
+wait "$watcher"
+command -p rm -rf -- "$directory"
+`;
+
+/**
+ * Starts an agent with free ports and a temporary directory, and resolves when it
+ * accepts writes. The user's proglog settings do not affect it. If `stop` is never
+ * called, the agent ends with this process. Requires Linux or macOS.
+ */
+export async function startTestAgent(
+  options: TestAgentOptions = {},
+): Promise<TestAgent> {
+  const {
+    executable = findExecutable(),
+    args = [],
+    startTimeoutMs = START_TIMEOUT_DEFAULT_MS,
+  } = readOptions(options, OPTIONS, { call: "startTestAgent()" });
+  const agent = new AgentProcess(executable, args);
+  let addr: string;
+  try {
+    addr = await agent.waitForAddress(startTimeoutMs);
+    const probe = createClient({ addrs: [addr], timeoutMs: startTimeoutMs });
+    // Only a leader responds to this call.
+    await probe.logs.describe("default").finally(() => probe.close());
+  } catch (error) {
+    await agent.stop();
+    throw error;
+  }
+  agent.setKeepAlive("unref");
+  const client = createClient({ addrs: [addr] });
+  const stop = (): Promise<void> => client.close().then(() => agent.stop());
+  const env = {
+    PROGLOG_ADDR: addr,
+    PROGLOG_INSECURE: "true",
+    PROGLOG_CONFIG_DIR: agent.directory,
+  };
+  const url = `http://${addr}`;
+  return { addr, url, env, client, stop, [Symbol.asyncDispose]: stop };
+}
+
+function findExecutable(): string {
+  const directories: string[] = [];
+  for (let at = process.cwd();; at = dirname(at)) {
+    directories.push(join(at, "node_modules", ".bin"));
+    if (at === dirname(at)) break;
+  }
+  directories.push(...(process.env["PATH"] ?? "").split(delimiter));
+  const found = directories.filter((directory) => directory !== "")
+    .map((directory) => join(directory, "proglog"))
+    .find((path) => existsSync(path));
+  if (found !== undefined) return found;
+  throw new ProglogError(
+    "not_found",
+    'Cannot start a test agent: proglog is not in node_modules/.bin or PATH. Install the package "proglog", or set the option executable',
+  );
+}
+
+/** An agent under its supervisor script. */
+class AgentProcess {
+  readonly directory: string = mkdtempSync(join(tmpdir(), "proglog-test-"));
+  readonly #child: ChildProcess;
+  readonly #closed: Promise<void>;
+  #log = "";
+
+  constructor(executable: string, args: readonly string[]) {
+    const { directory } = this;
+    const command = [
+      ...[executable, "agent", "--insecure", "--bootstrap"],
+      ...["--data-dir", join(directory, "data"), "--fsync", "never"],
+      ...["--rpc-port", "0", "--bind-addr", "127.0.0.1:0"],
+      ...["--http-addr", "none", ...args],
+      ...["--log-format", "json", "--log-level", "info"],
+    ];
+    // In its own process group, the supervisor survives Ctrl-C and cleans up.
+    this.#child = spawn("/bin/sh", [
+      "-c",
+      SUPERVISOR,
+      "sh",
+      directory,
+      ...command,
+    ], {
+      env: isolatedEnvironment(directory),
+      stdio: ["pipe", "ignore", "pipe"],
+      detached: true,
+    });
+    this.#closed = new Promise((resolve) => {
+      this.#child.on("close", () => resolve()).on("error", ({ message }) => {
+        this.#log += message;
+        resolve();
+      });
+    });
+    this.#child.stderr?.setEncoding("utf8");
+  }
+
+  /** Returns the address that the agent logs when it listens. */
+  waitForAddress(timeoutMs: number): Promise<string> {
+    let timer: ReturnType<typeof setTimeout>;
+    return new Promise<string>((resolve, reject) => {
+      const fail = (reason: string): void => {
+        const message = `Cannot start a test agent: ${reason}\n${this.#log}`;
+        reject(new ProglogError("unavailable", message.trimEnd()));
+      };
+      timer = setTimeout(
+        fail,
+        timeoutMs,
+        `it was not ready in ${timeoutMs} ms`,
+      );
+      void this.#closed.then(() => fail("it exited"));
+      // The listener stays, because a full pipe would block the agent.
+      this.#child.stderr?.on("data", (chunk: string) => {
+        const log = this.#log + chunk;
+        this.#log = log.slice(-LOG_CHARS_MAX);
+        const address = /"rpc_addr":"([^"]+)"/.exec(log)?.[1];
+        if (address !== undefined) resolve(address);
+      });
+    }).finally(() => clearTimeout(timer));
+  }
+
+  /** Sets whether the agent keeps this process from exiting. */
+  setKeepAlive(method: "ref" | "unref"): void {
+    const child = this.#child;
+    for (const handle of [child, child.stdin, child.stderr]) {
+      (handle as Partial<Pick<ChildProcess, "ref" | "unref">>)?.[method]?.();
+    }
+  }
+
+  async stop(): Promise<void> {
+    this.setKeepAlive("ref");
+    this.#child.stdin?.destroy();
+    await this.#closed;
+    // The directory remains if the supervisor could not start.
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+}
+
+/** Returns this process's environment without the user's proglog settings. */
+function isolatedEnvironment(
+  directory: string,
+): Record<string, string | undefined> {
+  const kept = Object.entries(process.env).filter(([name]) =>
+    !name.startsWith("PROGLOG_") || name === "PROGLOG_CACHE_DIR"
+  );
+  return {
+    ...Object.fromEntries(kept),
+    PROGLOG_CONFIG_DIR: directory,
+    // Other commands must not find this agent as the local one.
+    PROGLOG_RUNTIME_DIR: directory,
+    RUNTIME_DIRECTORY: directory,
+  };
+}

@@ -1,0 +1,184 @@
+/**
+ * Finds a cluster for a program that names no address. It applies the connection
+ * settings of the command line, with the same precedence.
+ */
+import { homedir } from "node:os";
+import process from "node:process";
+import { type Endpoint, formatEndpoint } from "../../core/address.ts";
+import { ProglogError } from "../../core/errors.ts";
+import { shellTextIn } from "../../core/shell_text.ts";
+import type { CertificateFiles } from "../auth/certificate_files.ts";
+import { configDirectory } from "../auth/security_files.ts";
+import { isThere } from "../os/files.ts";
+import type { ConfigFile } from "./config_file.ts";
+import {
+  certificateFilesIn,
+  DEFAULT_ADDRESS,
+  findRemote,
+  parseAgentAddress,
+  selectCertificate,
+} from "./connection.ts";
+import {
+  agentCertificates,
+  findLocalAgent,
+  type LocalAgent,
+} from "./local_agent.ts";
+import {
+  defaultConfigFile,
+  type Environment,
+  parseSwitch,
+  selectContext,
+  variableOf,
+} from "./sources.ts";
+
+/** The cluster that the settings select. */
+export interface DiscoveredCluster {
+  readonly addrs: readonly string[];
+  readonly clusterId: string | undefined;
+  /** Undefined if the setting `insecure` is on, or if the caller has its own. */
+  readonly tls: CertificateFiles | Pick<CertificateFiles, "caFile"> | undefined;
+}
+
+/** The arguments of {@link discoverCluster}. */
+export interface DiscoverOptions {
+  /** Which TLS files the caller needs. */
+  readonly needs: "certificate" | "authority" | "none";
+  readonly env?: Environment;
+  readonly defaultAddress?: Endpoint;
+}
+
+interface Setting {
+  readonly texts: readonly string[];
+  /** Where it is set, for errors. */
+  readonly origin: string;
+}
+
+type Settings = (name: string) => Setting | undefined;
+
+/** Returns the addresses and TLS files to use. Throws a `ProglogError`. */
+export async function discoverCluster(
+  { needs, env = processEnvironment, defaultAddress = DEFAULT_ADDRESS }:
+    DiscoverOptions,
+): Promise<DiscoveredCluster> {
+  const settings = await readSettings(env);
+  const named = readAddresses(settings("addr"));
+  const local = named === undefined
+    ? await findLocalAgent(defaultAddress, env, variableOf("addr"))
+    : undefined;
+  const endpoints = named ?? [local?.address ?? defaultAddress];
+  const cluster = {
+    addrs: endpoints.map(formatEndpoint),
+    clusterId: singleText(settings("cluster-id")),
+  };
+  if (needs === "none" || isInsecure(settings("insecure"), endpoints)) {
+    return { ...cluster, tls: undefined };
+  }
+  const tls = findFiles(settings, { needs, env, agent: local?.agent });
+  return { ...cluster, tls };
+}
+
+function processEnvironment(name: string): string | undefined {
+  return process.env[name] || (name === "HOME" ? homedir() : undefined);
+}
+
+async function readSettings(env: Environment): Promise<Settings> {
+  const variable: Settings = (name) => readVariable(variableOf(name), env);
+  const file = await readFile(singleText(variable("config-file")), env);
+  if (file === undefined) return variable;
+  const context = selectContext(file, singleText(variable("context")));
+  return (name) => {
+    const value = context.get(name) ?? file.values.get(name) ?? [];
+    const texts = [value].flat().map(String);
+    const origin = `key ${name} in ${file.path}`;
+    return variable(name) ?? (texts.length > 0 ? { texts, origin } : undefined);
+  };
+}
+
+function readVariable(name: string, env: Environment): Setting | undefined {
+  const text = env(name) ?? "";
+  if (text === "") return undefined;
+  const setting = { texts: [text], origin: `environment variable ${name}` };
+  const found = shellTextIn(text, { env, remarks: "possible" });
+  if (found === undefined || isThere(text)) return setting;
+  throw invalid(setting, found.problem);
+}
+
+async function readFile(
+  named: string | undefined,
+  env: Environment,
+): Promise<ConfigFile | undefined> {
+  const path = named ?? defaultConfigFile(env);
+  if (named === undefined && !isThere(path)) return undefined;
+  // Programs without a config file do not load the YAML parser.
+  const { readConfigFile } = await import("./config_file.ts");
+  return readConfigFile(path);
+}
+
+function readAddresses(setting: Setting | undefined): Endpoint[] | undefined {
+  return setting?.texts.flatMap((text) => text.split(",")).map((text) => {
+    const address = parseAgentAddress(text.trim());
+    if (address !== undefined) return address;
+    throw invalid(setting, `has "${text}", which is not a valid address`);
+  });
+}
+
+function isInsecure(
+  setting: Setting | undefined,
+  addrs: readonly Endpoint[],
+): boolean {
+  if (setting === undefined) return false;
+  const text = singleText(setting) ?? "";
+  const isOn = parseSwitch(text);
+  if (isOn === undefined) {
+    throw invalid(setting, `is "${text}", which is not true or false`);
+  }
+  const remote = isOn ? findRemote(addrs) : undefined;
+  if (remote === undefined) return isOn;
+  throw invalid(setting, `is for loopback addresses only, not ${remote.host}`);
+}
+
+function findFiles(
+  settings: Settings,
+  { needs, env, agent }: {
+    readonly needs: DiscoverOptions["needs"];
+    readonly env: Environment;
+    readonly agent: LocalAgent | undefined;
+  },
+): DiscoveredCluster["tls"] {
+  const [name, certFile, keyFile, caFile] = [
+    "as",
+    "tls-cert-file",
+    "tls-key-file",
+    "tls-ca-file",
+  ].map((key) => singleText(settings(key)));
+  const isNamed = (certFile ?? keyFile ?? caFile) !== undefined;
+  const local = isNamed
+    ? undefined
+    : agent && agentCertificates(agent, name, env);
+  const directory = configDirectory(env);
+  const defaults = local?.files ?? certificateFilesIn(directory);
+  const files = {
+    certFile: certFile ?? defaults.certFile,
+    keyFile: keyFile ?? defaults.keyFile,
+    caFile: caFile ?? defaults.caFile,
+  };
+  if (needs === "authority") return { caFile: files.caFile };
+  const isDefault = certFile === undefined && !local?.isComplete;
+  return selectCertificate({
+    files,
+    isDefault,
+    name,
+    configDirectory: directory,
+  });
+}
+
+function singleText(setting: Setting | undefined): string | undefined {
+  if (setting === undefined || setting.texts.length === 1) {
+    return setting?.texts[0];
+  }
+  throw invalid(setting, "is a list, and takes one value");
+}
+
+function invalid({ origin }: Setting, problem: string): ProglogError {
+  return new ProglogError("invalid_argument", `The ${origin} ${problem}`);
+}

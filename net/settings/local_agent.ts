@@ -1,0 +1,222 @@
+/**
+ * Finds the agent of this machine for clients whose settings name none. Each agent
+ * records its address and its config directory in a runtime directory. Whatever
+ * listens at the default address takes precedence, with or without a record.
+ */
+import { networkInterfaces } from "node:os";
+import { join } from "node:path";
+import {
+  type Endpoint,
+  formatEndpoint,
+  parseEndpoint,
+} from "../../core/address.ts";
+import { crc32 } from "../../core/crc32.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
+import type { CertificateFiles } from "../auth/certificate_files.ts";
+import { isLoopback } from "../auth/insecure.ts";
+import { configDirectory } from "../auth/security_files.ts";
+import {
+  makeDirectory,
+  namesIn,
+  readText,
+  removeFile,
+  writeAtomically,
+} from "../os/files.ts";
+import { systemCodeOf } from "../os/system_error.ts";
+import { certificateFilesIn } from "./connection.ts";
+import { unreachableAt } from "./reach.ts";
+import { type Environment, stateDirectory } from "./sources.ts";
+
+/** The record of an agent on this machine. */
+export interface LocalAgent {
+  readonly name: string;
+  /** Where it listens; 0.0.0.0 and :: are all addresses of the machine. */
+  readonly listensAt: Endpoint;
+  /** Where others reach it: its certificate has this host. */
+  readonly address: Endpoint;
+  /** Of certificates and keys. */
+  readonly configDirectory: string;
+}
+
+/** Of systems with systemd, and with its units. */
+const SYSTEM_DIRECTORY = "/run/proglog";
+
+/** Throws where no directory can be written. Answers how to remove the record. */
+export function recordAgent(
+  agent: Omit<LocalAgent, "configDirectory"> & {
+    readonly dataDirectory: string;
+  },
+  env: Environment,
+): () => void {
+  const { name, dataDirectory } = agent;
+  const ofService = env("RUNTIME_DIRECTORY");
+  const directories = ofService ? [ofService] : directoriesOf(env);
+  const id = crc32(new TextEncoder().encode(dataDirectory)).toString(16);
+  const text = JSON.stringify({
+    name,
+    listens_at: formatEndpoint(agent.listensAt),
+    address: formatEndpoint(agent.address),
+    config_dir: configDirectory(env),
+  });
+  let failure: unknown;
+  for (const directory of directories) {
+    const path = join(directory, `agent-${id}.json`);
+    try {
+      makeDirectory(directory);
+      writeAtomically({ path, text, mode: 0o644 });
+      return () => removeFile(path);
+    } catch (error) {
+      failure = error;
+    }
+  }
+  throw failure;
+}
+
+/**
+ * Returns the directories for agent records, in order of preference. The last one is
+ * for a user without a runtime directory, as after `su` or on macOS.
+ */
+function directoriesOf(env: Environment): string[] {
+  const named = env("PROGLOG_RUNTIME_DIR") ?? "";
+  if (named !== "") return [named];
+  const own = env("XDG_RUNTIME_DIR") ?? "";
+  const others = [
+    SYSTEM_DIRECTORY,
+    join(stateDirectory(env), "proglog-agents"),
+  ];
+  return own === "" ? others : [join(own, "proglog"), ...others];
+}
+
+/**
+ * Returns the recorded agent to use and its address, which is `usual` itself if that
+ * is reachable. Throws `invalid_argument` if several agents run and none is at
+ * `usual`; the message tells the user to choose one with `setting`.
+ */
+export async function findLocalAgent(
+  usual: Endpoint,
+  env: Environment,
+  setting: string,
+): Promise<{ agent: LocalAgent; address: Endpoint } | undefined> {
+  const recorded = recordedAgents(env);
+  if (recorded.length === 0) return undefined;
+  if (await unreachableAt(usual) === undefined) {
+    const agent = recorded.find(({ listensAt }) => covers(listensAt, usual));
+    return agent && { agent, address: usual };
+  }
+  const running = await whichRun(recorded);
+  const [agent, ...others] = running;
+  if (others.length === 0) return agent && { agent, address: agent.address };
+  const addresses = running.map(({ address }) => formatEndpoint(address));
+  throw new ProglogError(
+    "invalid_argument",
+    `${running.length} agents run on this machine: name one with ${setting}, of ${
+      addresses.join(", ")
+    }`,
+  );
+}
+
+function recordedAgents(env: Environment): LocalAgent[] {
+  const agents = directoriesOf(env).flatMap((directory) =>
+    (readableNamesIn(directory) ?? [])
+      .filter((name) => /^agent-\w+\.json$/.test(name))
+      .flatMap((name) => agentIn(textOf(join(directory, name)) ?? "") ?? [])
+  );
+  // A killed agent may have left a record of the same address in another directory.
+  const addresses = agents.map(({ listensAt }) => formatEndpoint(listensAt));
+  return agents.filter((_, n) => addresses.indexOf(addresses[n]!) === n);
+}
+
+/** An agent of another user may have made the directory for itself alone. */
+function readableNamesIn(directory: string): string[] | undefined {
+  try {
+    return namesIn(directory);
+  } catch (error) {
+    if (systemCodeOf(error) !== "EACCES") throw error;
+    return undefined;
+  }
+}
+
+function agentIn(text: string): LocalAgent | undefined {
+  const { name, listens_at, address, config_dir } = objectIn(text);
+  const listensAt = parseEndpoint(`${listens_at}`);
+  const reachedAt = parseEndpoint(`${address}`);
+  return listensAt === undefined || reachedAt === undefined ? undefined : {
+    name: `${name}`,
+    listensAt,
+    address: reachedAt,
+    configDirectory: `${config_dir}`,
+  };
+}
+
+function objectIn(text: string): Record<string, unknown> {
+  try {
+    return JSON.parse(text) ?? {};
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    return {};
+  }
+}
+
+/** A record outlives an agent that was killed, and a machine may lose an address. */
+async function whichRun(agents: readonly LocalAgent[]): Promise<LocalAgent[]> {
+  const own = Object.values(networkInterfaces()).flat()
+    .map((one) => one?.address);
+  const here = agents.filter(({ listensAt: { host } }) =>
+    isAnyAddress(host) || isLoopback(host) || own.includes(host)
+  );
+  const failures = await Promise.all(
+    here.map(({ listensAt: { host, port } }) =>
+      unreachableAt({ host: isAnyAddress(host) ? "localhost" : host, port })
+    ),
+  );
+  return here.filter((_, n) => failures[n] === undefined);
+}
+
+function covers(listensAt: Endpoint, { host, port }: Endpoint): boolean {
+  return listensAt.port === port &&
+    (listensAt.host === host || isAnyAddress(listensAt.host));
+}
+
+function isAnyAddress(host: string): boolean {
+  return host === "0.0.0.0" || host === "::";
+}
+
+/** Client certificates in the config directory of a local agent. */
+export interface AgentCertificates {
+  readonly files: CertificateFiles;
+  /** Whether the user can read all three files. */
+  readonly isComplete: boolean;
+  /** Whether the user's own config directory has another CA. */
+  readonly overridesOwn: boolean;
+}
+
+/**
+ * Returns the files of the client `name` (default root) in the agent's directory, or
+ * undefined if the user's own files apply, as they do if they have the same CA.
+ */
+export function agentCertificates(
+  agent: LocalAgent,
+  name: string | undefined,
+  env: Environment,
+): AgentCertificates | undefined {
+  const ownAuthority = textOf(certificateFilesIn(configDirectory(env)).caFile);
+  const files = certificateFilesIn(agent.configDirectory, name);
+  const authority = textOf(files.caFile);
+  if (authority === undefined || authority === ownAuthority) return undefined;
+  const isComplete = [files.certFile, files.keyFile].every((path) =>
+    textOf(path) !== undefined
+  );
+  const overridesOwn = ownAuthority !== undefined;
+  if (!isComplete && overridesOwn) return undefined;
+  return { files, isComplete, overridesOwn };
+}
+
+/** Undefined where this user may not read it, or it is not there. */
+function textOf(path: string): string | undefined {
+  try {
+    return readText(path, { what: "file", kind: "file" });
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return undefined;
+  }
+}

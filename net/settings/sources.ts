@@ -1,0 +1,56 @@
+/**
+ * The sources of settings that the command line and the client library share:
+ * environment variables, and the config file with its contexts.
+ */
+import { isAbsolute, join } from "node:path";
+import { ProglogError } from "../../core/errors.ts";
+import { configDirectory } from "../auth/security_files.ts";
+import type { ConfigFile, ConfigValues } from "./config_file.ts";
+
+/** Returns the value of an environment variable. */
+export type Environment = (name: string) => string | undefined;
+
+/** The prefix of the environment variables that are settings. */
+export const VARIABLE_PREFIX = "PROGLOG_";
+
+/** Returns the variable of a setting: PROGLOG_TLS_CA_FILE for "tls-ca-file". */
+export function variableOf(setting: string): string {
+  return `${VARIABLE_PREFIX}${setting.toUpperCase().replaceAll("-", "_")}`;
+}
+
+/** Returns the path of the config file that is read if no other is named. */
+export function defaultConfigFile(env: Environment): string {
+  return join(configDirectory(env), "config.yaml");
+}
+
+/** Returns the user's XDG state directory. */
+export function stateDirectory(env: Environment): string {
+  const state = env("XDG_STATE_HOME");
+  if (state !== undefined && isAbsolute(state)) return state;
+  return join(env("HOME") || "/", ".local", "state");
+}
+
+/**
+ * Returns the settings of the context `chosen`, or else of the file's default
+ * context, if it has one. Throws `invalid_argument` for an unknown context.
+ */
+export function selectContext(
+  file: ConfigFile,
+  chosen: string | undefined,
+): ConfigValues {
+  const name = chosen ?? file.values.get("context");
+  if (name === undefined) return new Map();
+  const context = file.contexts.get(`${name}`);
+  if (context !== undefined) return context;
+  const known = [...file.contexts.keys()].join(", ") || "none";
+  throw new ProglogError(
+    "invalid_argument",
+    `there is no context "${name}" in ${file.path}, which has ${known}`,
+  );
+}
+
+/** Parses the value of a switch. Returns undefined if it is not valid. */
+export function parseSwitch(text: string): boolean | undefined {
+  if (/^(true|yes|1)$/i.test(text)) return true;
+  return /^(false|no|0)$/i.test(text) ? false : undefined;
+}

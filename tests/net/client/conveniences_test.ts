@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import { decodeJson } from "../../../net/client/mod.ts";
+import { TestCluster } from "../../cli/support/cluster.ts";
+
+Deno.test("the client", async (t) => {
+  await using cluster = await TestCluster.start();
+  const { client } = cluster;
+
+  await t.step("logs.ensure() creates a log once", async () => {
+    const ensure = (retentionMs: number) =>
+      client.logs.ensure("a", { retentionMs });
+    const [first, second] = await Promise.all([ensure(1e9), ensure(1e9)]);
+    assert.equal(first.id, second.id);
+    assert.equal((await ensure(1)).retentionMs, 1e9);
+  });
+
+  await t.step("writes and reads JSON values", async () => {
+    const values = [{ a: [1, "é"] }, null, "text", 0];
+    await client.produce(values.map((json) => ({ json, key: "k" })));
+    // `value` takes precedence, as it did when `json` was an ignored field.
+    await client.produce({ value: "plain", json: 1 });
+    const records = await Array.fromAsync(client.records());
+    assert.deepEqual(records.slice(0, 4).map(decodeJson), values);
+    assert.throws(() => decodeJson(records[4]), /offset 4.*not valid JSON/);
+    for (const json of [undefined, 1n]) {
+      await assert.rejects(client.produce({ json }), /serializable as JSON/);
+    }
+  });
+});

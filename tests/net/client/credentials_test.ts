@@ -1,0 +1,117 @@
+import assert from "node:assert/strict";
+import process from "node:process";
+import { initSecurityFiles } from "../../../net/auth/pki.ts";
+import { issueToken } from "../../../net/auth/tokens.ts";
+import { createClient } from "../../../net/client/mod.ts";
+import {
+  agentOptions,
+  certificateFiles,
+  tlsSecurity,
+  withAgent,
+} from "../../support/agent_in_process.ts";
+import { captureWarnings } from "../../support/warnings.ts";
+
+/** Replaces the variables that the client sees, without affecting other threads. */
+async function withEnvironment(env: object, test: () => Promise<unknown>) {
+  const before = process.env;
+  process.env = { ...env };
+  try {
+    await test();
+  } finally {
+    process.env = before;
+  }
+}
+
+async function produceWith(options?: object) {
+  await using client = createClient(options);
+  return await client.produce("x");
+}
+
+Deno.test("createClient()", async (t) => {
+  const directory = await Deno.makeTempDir({ prefix: "proglog_client_" });
+  initSecurityFiles({ directory });
+  const tokensFile = `${directory}/tokens`;
+  await Deno.writeTextFile(tokensFile, "");
+  const [root, nobody] = ["root", "nobody"].map((subject) =>
+    issueToken(tokensFile, { subject, untilMs: Date.now() + 3_600_000 })
+  );
+  const caFile = `${directory}/ca.pem`;
+  const security = { ...tlsSecurity(directory), tokensFile };
+  await withAgent(agentOptions(directory, security), async ({ address }) => {
+    const addrs = [address];
+    const env = { PROGLOG_ADDR: address, CONFIG_DIR: directory };
+
+    await t.step("authenticates with a token and only a CA", async () => {
+      const ca = await Deno.readFile(caFile);
+      await produceWith({ addrs, tls: { ca }, token: `${root}\n` });
+      await using client = createClient({
+        addrs,
+        tls: { caFile },
+        token: root,
+      });
+      await using producer = client.producer();
+      await producer.send("y");
+      assert.equal((await Array.fromAsync(client.records())).length, 2);
+      for (
+        const [token, code] of [
+          [nobody, "permission_denied"],
+          ["wrong", "unauthenticated"],
+          [undefined, "unauthenticated"],
+          ["a\r\nb", "invalid_argument"],
+          ["", "invalid_argument"],
+        ]
+      ) {
+        await assert.rejects(produceWith({ addrs, tls: { caFile }, token }), {
+          code,
+        });
+      }
+    });
+
+    await t.step("warns of a token that it does not send", async () => {
+      const warnings = await captureWarnings(async () => {
+        const tls = certificateFiles(directory, "root-client");
+        await createClient({ addrs, token: root }).close();
+        await createClient({ addrs, tls, token: root }).close();
+      });
+      assert.match(warnings[0], /sent only over TLS/);
+      assert.match(warnings[1], /certificate identifies the caller/);
+    });
+
+    await t.step("uses the environment without addrs", async () => {
+      await withEnvironment(env, async () => {
+        await produceWith();
+        await produceWith({ timeoutMs: 30_000 });
+        await assert.rejects(produceWith({ token: nobody }), {
+          code: "permission_denied",
+        });
+      });
+      await withEnvironment(
+        { ...env, PROGLOG_CLUSTER_ID: "other" },
+        () => assert.rejects(produceWith(), { code: "wrong_cluster" }),
+      );
+      await withEnvironment(
+        { ...env, CONFIG_DIR: `${directory}/none` },
+        () =>
+          assert.rejects(produceWith(), {
+            code: "invalid_argument",
+            message: /root-client.pem: it does not exist.*PROGLOG_CONFIG_DIR/,
+          }),
+      );
+    });
+
+    await t.step(
+      "ignores the environment if it may have an address",
+      () =>
+        withEnvironment({ ...env, PROGLOG_CLUSTER_ID: "other" }, async () => {
+          await produceWith({ addrs, tls: { caFile }, token: root });
+          for (
+            const options of [{ addrs: undefined }, { addr: "a" }, { url: 1 }]
+          ) {
+            await captureWarnings(() =>
+              assert.throws(() => createClient(options), /addrs/)
+            );
+          }
+        }),
+    );
+  }).finally(() => Deno.remove(directory, { recursive: true }));
+});

@@ -1,0 +1,113 @@
+/** The client library and the command line read connection settings alike. */
+import assert from "node:assert/strict";
+import { Command } from "commander";
+import { useLocalAgent } from "../../../cli/local_agent.ts";
+import { addClientOptions, clientOptionsOf } from "../../../cli/options.ts";
+import { applySettings, optionNamesOf } from "../../../cli/settings.ts";
+import { discoverCluster } from "../../../net/settings/discover.ts";
+import { recordAgent } from "../../../net/settings/local_agent.ts";
+
+const CONFIG = `
+context: prod
+cluster-id: c1
+contexts:
+  prod: { addr: [log1, "https://log2:9400"], as: alice }
+  test: { addr: ":9400", insecure: yes }
+`;
+
+async function fromCommandLine(env, defaultAddress) {
+  const command = addClientOptions(new Command()).exitOverride()
+    .configureOutput({ writeErr: () => {} });
+  command.setOptionValueWithSource("addr", [defaultAddress], "default");
+  applySettings(command, { env, knownKeys: optionNamesOf(command) });
+  await useLocalAgent(command, env);
+  const { addrs, clusterId, tls } = clientOptionsOf(command);
+  return { addrs, clusterId, tls };
+}
+
+Deno.test("discoverCluster() agrees with the command line", async (t) => {
+  const root = await Deno.makeTempDir({ prefix: "proglog_discover_" });
+  using agent = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const address = { host: "127.0.0.1", port: agent.addr.port };
+  // Port 0 is never reachable.
+  const defaultAddress = { host: "127.0.0.1", port: 0 };
+  const files = (directory: string, name = "root") => ({
+    certFile: `${root}/${directory}/${name}-client.pem`,
+    keyFile: `${root}/${directory}/${name}-client-key.pem`,
+    caFile: `${root}/${directory}/ca.pem`,
+  });
+  await Deno.writeTextFile(`${root}/config.yaml`, CONFIG);
+  await Deno.mkdir(`${root}/agent`);
+  for (const path of Object.values(files("agent"))) {
+    await Deno.writeTextFile(path, "pem");
+  }
+  const variables = { CONFIG_DIR: `${root}/agent`, PROGLOG_RUNTIME_DIR: root };
+  recordAgent(
+    { name: "a", listensAt: address, address, dataDirectory: "a" },
+    (name) => variables[name],
+  );
+  const file = { PROGLOG_CONFIG_FILE: `${root}/config.yaml` };
+  const rows = {
+    "the default": [{}, { addrs: ["127.0.0.1:0"], tls: files("own") }],
+    "a local agent": [{ PROGLOG_RUNTIME_DIR: root }, {
+      addrs: [`127.0.0.1:${address.port}`],
+      tls: files("agent"),
+    }],
+    "variables": [{ PROGLOG_ADDR: "a, b:1", PROGLOG_TLS_CA_FILE: "/ca" }, {
+      addrs: ["a:8400", "b:1"],
+      tls: { ...files("own"), caFile: "/ca" },
+    }],
+    "the default context": [file, {
+      addrs: ["log1:8400", "log2:9400"],
+      clusterId: "c1",
+      tls: files("own", "alice"),
+    }],
+    "another context": [{ ...file, PROGLOG_CONTEXT: "test" }, {
+      addrs: ["127.0.0.1:9400"],
+      clusterId: "c1",
+      tls: undefined,
+    }],
+    "variables over the file": [
+      { ...file, PROGLOG_ADDR: "c", PROGLOG_AS: "bob" },
+      { addrs: ["c:8400"], clusterId: "c1", tls: files("own", "bob") },
+    ],
+    "an unknown context": [{ ...file, PROGLOG_CONTEXT: "x" }, /no context "x"/],
+    "a remote agent without TLS": [
+      { PROGLOG_ADDR: "log1", PROGLOG_INSECURE: "1" },
+      /for loopback addresses only/,
+    ],
+    "an invalid address": [{ PROGLOG_ADDR: "a b" }, /PROGLOG_ADDR/],
+    "a quoted value": [{ PROGLOG_AS: '"bob"' }, /PROGLOG_AS/],
+    "an invalid switch": [{ PROGLOG_INSECURE: "x" }, /not true or false/],
+  };
+  // The command line takes its default paths from the environment of the process.
+  const get = Deno.env.get;
+  try {
+    for (const [name, [given, expected]] of Object.entries(rows)) {
+      const all = {
+        CONFIG_DIR: `${root}/own`,
+        PROGLOG_RUNTIME_DIR: `${root}/none`,
+        ...given,
+      };
+      const env = Deno.env.get = (name) => all[name];
+      await t.step(name, async () => {
+        for (
+          const find of [
+            () =>
+              discoverCluster({ needs: "certificate", env, defaultAddress }),
+            () => fromCommandLine(env, defaultAddress),
+          ]
+        ) {
+          if (expected instanceof RegExp) await assert.rejects(find, expected);
+          else {
+            const found = await find();
+            assert.deepEqual(found, { clusterId: undefined, ...expected });
+          }
+        }
+      });
+    }
+  } finally {
+    Deno.env.get = get;
+    await Deno.remove(root, { recursive: true });
+  }
+});

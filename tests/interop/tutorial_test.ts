@@ -54,7 +54,7 @@ testWith(
       const readme = await blocksOf("net/client/README.md");
       const example = readme.find(({ code }) => code.includes("/testing"));
       await reader.write("app.test.mjs", example?.code ?? assert.fail());
-      const deno = `${Deno.execPath()} test -A --no-config`;
+      const deno = `${Deno.execPath()} test -A`;
       for (const [name, runner] of [["Node", "node --test"], ["Deno", deno]]) {
         await t.step(`the test helper of the client on ${name}`, async () => {
           const output = await reader.run(`${runner} app.test.mjs`);

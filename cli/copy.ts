@@ -28,6 +28,7 @@ import {
   type ClientCommand,
   type ClientOptions,
   clientOptionsOf,
+  reconnectTimeoutMsOf,
   rootOf,
   valueOption,
   verb,
@@ -142,6 +143,7 @@ async function copyBetween(command: CopyCommand, ends: Ends): Promise<Report> {
   const common: CommonOptions = {
     start: startOf(command),
     follow,
+    failsOnOutage: reconnectTimeoutMsOf(command) !== Infinity,
     signal,
     clock,
     scheduler: createScheduler(),

@@ -10,6 +10,8 @@ import {
 export interface OutageOptions {
   /** Whether to retry. If false, the first error is final. */
   readonly follow: boolean;
+  /** Makes the first error final for a mirror too; default false. */
+  readonly failsOnOutage?: boolean;
   /** Stops the copy without an error. */
   readonly signal: AbortSignal;
   readonly scheduler: Scheduler;
@@ -45,7 +47,8 @@ export async function retryOutages<T>(
     try {
       return await attempt();
     } catch (error) {
-      if (!options.follow || !isTransient(error)) throw error;
+      const mayRetry = options.follow && !options.failsOnOutage;
+      if (!mayRetry || !isTransient(error)) throw error;
       if (!options.signal.aborted) options.onRetry?.(error);
     }
     await sleep(RETRY_DELAY_MS, options);

@@ -107,6 +107,19 @@ Deno.test("a mirror", async (t) => {
     await mirror.warned(/deleted 1 record of outage\/a/);
   });
 
+  await t.step("with failsOnOutage ends during an outage", async () => {
+    await source.create("limit", "1");
+    await using mirror = startMirror(source, target, "limit", {
+      failsOnOutage: true,
+      source: { client: source.client, log: "limit", clusterId: () => "a" },
+      target: { client: target.client, log: "limit" },
+    });
+    await hasValues(target, "limit", ["1"]);
+    await target.stop();
+    await assert.rejects(mirror.done, { code: "unavailable" });
+    await target.resume();
+  });
+
   await t.step("continues after a trim of the target", async () => {
     await source.create("trim", "1");
     await using _ = startMirror(source, target, "trim");

@@ -442,3 +442,16 @@ testQueue(
     ]);
   },
 );
+
+testQueue(
+  "a trim of a job that waits for a retry unblocks its key",
+  async (rig) => {
+    await rig.add(2, { key: "k" });
+    const worker = await rig.join("w");
+    await rig.settle("w", worker.jobs, "retry", { retryAfterMs: DAY_MS });
+    await rig.time.settled(rig.log.trim(offsetOf(1)));
+    await rig.time.run(LEASE_MS);
+    assert.deepEqual(shown(worker), ["0/1", "1/1"]);
+  },
+  { isByKey: true },
+);

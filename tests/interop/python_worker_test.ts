@@ -1,43 +1,205 @@
 /** examples/worker.py: a worker without a library, by JSON over HTTP. */
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { join } from "node:path";
-import { agentOptions, withAgent } from "../support/agent_in_process.ts";
+import { initSecurityFiles } from "../../net/auth/pki.ts";
+import { issueToken } from "../../net/auth/tokens.ts";
+import { until } from "../e2e/support/process.ts";
+import {
+  agentOptions,
+  certificateFiles,
+  tlsSecurity,
+  withAgent,
+} from "../support/agent_in_process.ts";
+import { freePort } from "../support/free_port.ts";
+import { Relay } from "../support/relay.ts";
 import { testWith } from "../support/requirements.ts";
 import { here, PYTHON, python } from "./programs.ts";
 
-const WORKER = join(here, "../../examples/worker.py");
+const EXAMPLES = join(here, "../../examples");
+const QUEUE = { log: "jobs", cursor: "mail" };
+
+/** The example with a short lease and poll, and with `body` as its handler. */
+function withHandler(body, leaseMs = 1000) {
+  return [
+    "-c",
+    `import time, worker
+def handle(value, lost):
+    print("start", value.decode(), flush=True)
+    ${body}
+worker.handle, worker.LEASE_MS, worker.POLL_MS = handle, ${leaseMs}, 200
+worker.main()`,
+  ];
+}
+
+class PythonWorker {
+  stdout = "";
+  stderr = "";
+
+  constructor(args, env) {
+    this.child = new Deno.Command(PYTHON, {
+      ...{ args: ["-B", ...args], env, cwd: EXAMPLES },
+      ...{ stdout: "piped", stderr: "piped" },
+    }).spawn();
+    const reading = ["stdout", "stderr"].map(async (name) => {
+      for await (const chunk of this.child[name]) {
+        this[name] += Buffer.from(chunk);
+      }
+    });
+    this.ended = Promise.all(reading).then(() => this.child.status);
+  }
+
+  untilPrinted(pattern) {
+    const hasPrinted = () => pattern.test(this.stdout + this.stderr);
+    return until(`the worker prints ${pattern}`, hasPrinted).catch((cause) => {
+      throw new Error(this.stdout + this.stderr, { cause });
+    });
+  }
+
+  async stop() {
+    this.child.kill("SIGTERM");
+    assert.equal((await this.ended).code, 0, this.stderr);
+  }
+
+  async [Symbol.asyncDispose]() {
+    try {
+      this.child.kill("SIGKILL");
+    } catch (error) {
+      if (!(error instanceof TypeError)) throw error;
+    }
+    await this.ended;
+  }
+}
+
+/** Runs `test` with an agent that has TLS and tokens, and `jobs` in its log "jobs". */
+async function withJobs(jobs, test) {
+  const directory = await Deno.makeTempDir({ prefix: "proglog_python_" });
+  try {
+    initSecurityFiles({ directory });
+    const tokensFile = join(directory, "tokens");
+    Deno.writeTextFileSync(tokensFile, "");
+    const untilMs = Date.now() + 3_600_000;
+    const token = issueToken(tokensFile, { subject: "root", untilMs });
+    const security = { ...tlsSecurity(directory), tokensFile };
+    await withAgent(agentOptions(directory, security), async (running) => {
+      const client = running.client(certificateFiles(directory, "root-client"));
+      await client.logs.create(QUEUE.log);
+      await client.produce(jobs, { log: QUEUE.log });
+      await test({
+        ...{ client, token, directory, port: running.agent.rpcPort },
+        url: `https://${running.address}`,
+        start: (args, env) =>
+          new PythonWorker(args, { CONFIG_DIR: directory, ...env }),
+        async queue() {
+          const [{ open, failed }] = await Array.fromAsync(
+            client.queues.list(),
+          );
+          return { open, failed };
+        },
+      });
+    });
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
 
 testWith(
   python(),
-  "examples/worker.py does jobs, and tries a bad one again",
-  async () => {
-    const directory = await Deno.makeTempDir({ prefix: "proglog_python_" });
-    const options = agentOptions(directory, { kind: "insecure" });
-    await withAgent(options, async ({ client: open, address }) => {
-      const client = open();
-      const place = { log: "jobs", cursor: "mail" };
-      await client.logs.create(place.log);
-      await client.produce(["one", new Uint8Array([0xff]), "two"], place);
-      const child = new Deno.Command(PYTHON, {
-        args: [WORKER, `http://${address}`],
-        stdout: "piped",
-      }).spawn();
-      const lines = child.stdout.pipeThrough(new TextDecoderStream());
-      let printed = "";
-      for await (const text of lines) {
-        printed += text;
-        if (printed === "one\ntwo\n") break;
-      }
-      let failed = 0;
-      while (failed === 0) {
-        const [queue] = await Array.fromAsync(client.queues.list());
-        failed = queue?.failed ?? 0;
-      }
-      child.kill("SIGKILL");
-      await child.status;
-      const { nextOffset } = await client.cursors.get(place);
-      assert.equal(nextOffset, 1);
-    });
-    await Deno.remove(directory, { recursive: true });
-  },
+  "examples/worker.py skips an agent that is down, runs jobs, and retries a bad one",
+  () =>
+    withJobs(
+      ["one", Uint8Array.of(0xff), "", "two"],
+      async ({ start, url, queue }) => {
+        await using worker = start([
+          "worker.py",
+          `https://127.0.0.1:${await freePort()}`,
+          url,
+        ]);
+        await worker.untilPrinted(/two/);
+        await worker.stop();
+        assert.equal(worker.stdout, "one\n\ntwo\n");
+        assert.match(
+          worker.stderr,
+          /retrying\n.*connected to.*\n.*job 1 failed/,
+        );
+        assert.deepEqual(await queue(), { open: 1, failed: 1 });
+      },
+    ),
+);
+
+testWith(
+  python(),
+  "examples/worker.py with a token keeps a job beyond its lease, and finishes it after SIGTERM",
+  () =>
+    withJobs(
+      ["long", "next"],
+      async ({ start, url, token, directory, client }) => {
+        Deno.removeSync(join(directory, "root-client-key.pem"));
+        const handler = withHandler("assert not lost.wait(4.5)", 2000);
+        await using worker = start([...handler, url], { PROGLOG_TOKEN: token });
+        await worker.untilPrinted(/start long/);
+        // Without extensions, this worker would get job 0 when its lease ends.
+        await using other = client.work({
+          log: "jobs",
+          queue: "mail",
+          retryMs: 0,
+        });
+        const seen = [];
+        const running = other.run((job) => seen.push(job.offset));
+        await worker.stop();
+        await other.close();
+        await running;
+        assert.deepEqual([worker.stdout, worker.stderr], ["start long\n", ""]);
+        assert.deepEqual(seen, [1]);
+        assert.equal((await client.cursors.get(QUEUE)).nextOffset, 2);
+      },
+    ),
+);
+
+testWith(
+  python(),
+  "examples/worker.py reports a job that it lost in an outage",
+  () =>
+    withJobs(["a"], async ({ start, port }) => {
+      const relay = await Relay.start(port);
+      relay.release();
+      const handler = withHandler("assert not lost.wait(600)");
+      await using worker = start([
+        ...handler,
+        `https://127.0.0.1:${relay.port}`,
+      ]);
+      await worker.untilPrinted(/start a/);
+      await relay.close();
+      await worker.untilPrinted(/retrying\n.*lost job 0: its lease expired/);
+      assert.doesNotMatch(worker.stderr, /failed in attempt/);
+    }),
+);
+
+testWith(
+  python(),
+  "examples/worker.py exits with the cause of a permanent error",
+  () =>
+    withJobs(["a"], async ({ start, url, client, directory }) => {
+      const failsWith = async (worker, pattern) => {
+        assert.equal((await worker.ended).code, 1);
+        assert.match(worker.stderr, pattern);
+        assert.doesNotMatch(worker.stderr, /Traceback/);
+      };
+      const args = ["worker.py", url];
+      const other = join(directory, "other");
+      await failsWith(
+        start(args, { CONFIG_DIR: other }),
+        /cannot load the certificates/,
+      );
+      initSecurityFiles({ directory: other });
+      await failsWith(
+        start(args, { CONFIG_DIR: other }),
+        /certificate verify failed/,
+      );
+      await failsWith(start(args, { PROGLOG_TOKEN: "wrong" }), /HTTP 401/);
+      await using worker = start(args);
+      await worker.untilPrinted(/^a\n/);
+      await client.logs.delete(QUEUE.log);
+      await failsWith(worker, /HTTP 404/);
+    }),
 );

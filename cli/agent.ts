@@ -127,7 +127,7 @@ function listenForSignals(
   const unlisten = onSignal(["SIGINT", "SIGTERM", "SIGHUP"], (signal) => {
     if (signal === "SIGHUP" && !isTerminal("stderr")) readAgain();
     else resolve(signal);
-  });
+  }, { handlesIgnoredHangup: !isTerminal("stderr") });
   return { stopSignal: promise, [Symbol.dispose]: unlisten };
 }
 

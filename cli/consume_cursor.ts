@@ -9,12 +9,13 @@ import type {
   SubscribeOptions,
   Subscription,
 } from "../net/client/mod.ts";
-import { hostName, onSignal } from "../net/os/process.ts";
+import { hostName } from "../net/os/process.ts";
 import { withClient } from "./connection.ts";
 import { type Execution, runFor } from "./consume_exec.ts";
 import type { ClientOptions } from "./options.ts";
 import { printRemark } from "./output.ts";
 import type { Printer } from "./record_printer.ts";
+import { listenForShutdown } from "./shutdown.ts";
 import {
   type Parsed,
   parseDurationMs,
@@ -58,8 +59,10 @@ export async function consumeFromCursor(
   printer: Printer,
 ): Promise<void> {
   const { cursor } = options;
-  const stop = new AbortController();
-  const unlisten = onSignal(["SIGINT", "SIGTERM"], () => stop.abort());
+  using shutdown = listenForShutdown({
+    signals: ["SIGINT", "SIGTERM"],
+    runsCommands: options.exec !== undefined,
+  });
   const work: Work = {
     printer,
     countMax: options.count ?? Infinity,
@@ -67,9 +70,10 @@ export async function consumeFromCursor(
       command: options.exec,
       batchCountMax: options.execBatch,
       printer,
+      shutdown,
     },
     ackEvery: options.ackEvery ?? { records: 1 },
-    stop: stop.signal,
+    stop: shutdown.stop,
   };
   const subscribe: SubscribeOptions = {
     ...options.from,
@@ -87,14 +91,10 @@ export async function consumeFromCursor(
       );
     },
   };
-  try {
-    await withClient(
-      connection,
-      (client) => untilStopped(client, subscribe, work),
-    );
-  } finally {
-    unlisten();
-  }
+  await withClient(
+    connection,
+    (client) => untilStopped(client, subscribe, work),
+  );
 }
 
 interface Work {

@@ -5,14 +5,22 @@
 import { ProglogError } from "../core/errors.ts";
 import { RecordCursor } from "../core/log/record_walk.ts";
 import type { ConsumeBatch } from "../net/client/mod.ts";
-import { runShell } from "../net/os/process.ts";
+import {
+  describeExit,
+  isStartFailure,
+  runShell,
+  type ShellResult,
+} from "../net/os/shell.ts";
 import type { Printer } from "./record_printer.ts";
+import { recordVariables } from "./record_variables.ts";
+import type { Shutdown } from "./shutdown.ts";
 
 export interface Execution {
   readonly command: string;
   /** Undefined: a run for each record, whose value alone is the input. */
   readonly batchCountMax: number | undefined;
   readonly printer: Printer;
+  readonly shutdown?: Shutdown;
 }
 
 export interface Run {
@@ -24,13 +32,10 @@ export interface Run {
   readonly failure: ProglogError | undefined;
 }
 
-/** Linux takes variables of 128 KiB, and a byte that is no text becomes three. */
-const KEY_BYTES_MAX = 32 * 1024;
-
 /** One run after another; ends with the first that fails. */
 export async function* runFor(
   batch: ConsumeBatch,
-  { command, batchCountMax, printer }: Execution,
+  { command, batchCountMax, printer, shutdown }: Execution,
 ): AsyncGenerator<Run, void, undefined> {
   for (const piece of piecesOf(batch, batchCountMax ?? 1)) {
     const { baseOffset, count, records } = piece;
@@ -38,40 +43,23 @@ export async function* runFor(
     first.next();
     const partOf = (start: number, end: number) => records.subarray(start, end);
     const nextOffset = baseOffset + count;
-    const code = await runShell(command, {
+    // Not detached: the command may prompt on the terminal, as psql does.
+    const result = await runShell(command, {
+      ...(shutdown && { terminate: shutdown.terminate, kill: shutdown.kill }),
       input: batchCountMax === undefined
         ? partOf(first.valueStart, first.valueEnd)
         : printer.formatted(piece),
-      env: variablesOf({
+      env: recordVariables({
         offset: baseOffset,
         count,
         key: partOf(first.keyStart, first.keyEnd),
       }),
     });
-    const failure = code === 0 ? undefined : failed(code, piece);
+    const isDone = result.code === 0 && !result.wasTerminated;
+    const failure = isDone ? undefined : failed(result, piece);
     yield { nextOffset, done: count, failure };
     if (failure !== undefined) return;
   }
-}
-
-/** What a command reads of its record from the environment. */
-export function variablesOf({ offset, count, key }: {
-  readonly offset: number;
-  readonly count: number;
-  readonly key: Uint8Array;
-}) {
-  return {
-    // Not PROGLOG_OFFSET: that is an option of a `proglog` in the command.
-    PROGLOG_RECORD_OFFSET: `${offset}`,
-    PROGLOG_RECORD_COUNT: `${count}`,
-    PROGLOG_RECORD_KEY: inEnvironment(key),
-  };
-}
-
-/** Empty where no variable can hold it: one such key must not stop all behind it. */
-function inEnvironment(key: Uint8Array): string {
-  const isFit = key.length <= KEY_BYTES_MAX && !key.includes(0);
-  return isFit ? new TextDecoder().decode(key) : "";
 }
 
 /** The first `count` records, up to `countMax` in each piece. */
@@ -91,14 +79,16 @@ function* piecesOf(
 }
 
 function failed(
-  code: number,
+  result: ShellResult,
   { baseOffset, count }: ConsumeBatch,
 ): ProglogError {
-  const what = count === 1
-    ? `offset ${baseOffset}, which stays`
-    : `offsets ${baseOffset} to ${baseOffset + count - 1}, which stay`;
+  const records = count === 1
+    ? `offset ${baseOffset}`
+    : `offsets ${baseOffset} to ${baseOffset + count - 1}`;
+  const exit = result.wasTerminated ? "was terminated" : describeExit(result);
   return new ProglogError(
     "cancelled",
-    `The command ended with ${code} for ${what} to be done`,
+    `The command ${exit} at ${records}; the cursor stays at offset ${baseOffset}`,
+    { details: isStartFailure(result) ? { kind: "exec" } : {} },
   );
 }

@@ -45,6 +45,8 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
   deleted_cursor: "List them with `proglog logs` and `proglog cursors`",
   dev:
     "Stop the process that uses these ports or this directory, or choose others with --base-port and --dir",
+  exec:
+    "Check the path, permissions and #! line of the program in --exec, and of the programs that it runs",
   feature_label:
     "Use `proglog feature-level pin` or `proglog feature-level unpin`",
   feature_pin_range:
@@ -122,6 +124,8 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "Run this command again when the agents have loaded the files: it continues where it stopped",
   silent:
     "Check that the agent runs and that no firewall blocks its port, or raise --timeout",
+  spawn: "Check that sh is in PATH, and the limits on processes and open files",
+  stdout_closed: "Keep the reader running, or redirect stdout to a file",
   state_missing:
     "Put the file back, or move the directory away and start with an empty one and --join",
   temporary_file:

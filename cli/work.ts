@@ -8,19 +8,21 @@ import {
   Option,
   type OptionsOf,
 } from "./commander.ts";
-import type { Job, ProglogClient, WorkOptions } from "../net/client/mod.ts";
-import { hostName, onSignal, runShell } from "../net/os/process.ts";
+import { QUEUE_LEASE_MAX_MS, QUEUE_LEASE_MIN_MS } from "../core/limits.ts";
+import type { WorkOptions } from "../net/client/mod.ts";
+import { hostName } from "../net/os/process.ts";
 import { withClient } from "./connection.ts";
-import { variablesOf } from "./consume_exec.ts";
+import { JobRunner } from "./job_runner.ts";
 import {
   addClientOptions,
   clientOptionsOf,
   valueOption,
   verb,
 } from "./options.ts";
-import { printError, printJson, printLine, printRemark } from "./output.ts";
+import { printJson, printLine, printRemark } from "./output.ts";
 import { requeue } from "./requeue.ts";
-import { parseDurationMs, parseWholeNumber } from "./units.ts";
+import { listenForShutdown } from "./shutdown.ts";
+import { type Parsed, parseDurationMs, parseWholeNumber } from "./units.ts";
 
 export function workCommand(): AnyCommand {
   return declareWork().action((log: string, _, own) => work(log, own));
@@ -34,7 +36,7 @@ function declareWork() {
     summary: "run a command for each job of a log: many workers share them",
     examples: [
       "proglog work jobs --exec ./job.sh --workers 8 --by-key",
-      "proglog work jobs --queue mail --exec ./mail.sh --max-attempts 10",
+      "proglog work jobs --queue mail --exec ./mail.sh --job-timeout 5m",
       "proglog work jobs.dead --requeue",
     ],
   }).argument("<log>", "its records are the jobs");
@@ -59,20 +61,34 @@ function declareWork() {
     )
     .option(
       "--by-key",
-      "jobs with the same record key run one after another (default: as the queue has it, at first not)",
+      "jobs with the same record key run one after another (default: the queue's setting; off for a new queue)",
     )
     .addOption(
       valueOption(
         "--max-attempts <n>",
-        "a job that has failed this often goes to the log LOG.dead (default: as the queue has it, at first 5)",
+        "a job that has failed this often goes to the log LOG.dead (default: the queue's setting; 5 for a new queue)",
         (text) => parseWholeNumber(text, { min: 1, max: 1_000_000 }),
       ),
     )
     .addOption(
       valueOption(
         "--retry-after <duration>",
-        "delay before the second attempt, doubled for each further one (default: as the queue has it, at first 1s)",
+        "delay before the second attempt, doubled for each further one (default: the queue's setting; 1s for a new queue)",
         parseDurationMs,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--job-timeout <duration>",
+        "terminate a command that runs longer, and fail its attempt (default: no limit)",
+        parseDurationMs,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--lease <duration>",
+        "time until other workers get the jobs of an unreachable worker, from 1s to 12h; it does not limit a job's run time (default: 10s)",
+        parseLease,
       ),
     )
     .option(
@@ -89,33 +105,43 @@ async function work(log: string, command: WorkCommand): Promise<void> {
   if (exec === undefined) {
     command.error("--exec is missing: the command that does a job");
   }
-  const stop = new AbortController();
-  const kill = new AbortController();
-  const unlisten = onSignal(["SIGHUP", "SIGINT", "SIGTERM"], () => {
-    if (stop.signal.aborted) return kill.abort();
-    stop.abort();
-    printRemark("waiting for the jobs under way; a second signal ends them");
+  using shutdown = listenForShutdown({
+    signals: ["SIGHUP", "SIGINT", "SIGTERM"],
+    runsCommands: true,
+  });
+  const runner = new JobRunner({
+    command: exec,
+    timeoutMs: options.jobTimeout,
+    shutdown,
   });
   try {
-    await withClient(
-      clientOptionsOf(command),
-      (client) =>
-        runJobs(client, {
-          command: exec,
-          work: { ...workOptionsOf(log, options), signal: stop.signal },
-          kill: kill.signal,
-        }),
-    );
+    await withClient(clientOptionsOf(command), (client) =>
+      client.work({
+        ...workOptionsOf(log, options),
+        signal: AbortSignal.any([shutdown.stop, runner.failure]),
+        onWarning: ({ message }) => printRemark(message),
+      }).run((job) => runner.run(job)));
   } finally {
-    unlisten();
+    await runner.idle();
   }
+  runner.failure.throwIfAborted();
+}
+
+function parseLease(text: string): Parsed<number> {
+  const parsed = parseDurationMs(text);
+  if (!parsed.ok) return parsed;
+  const isValid = parsed.value >= QUEUE_LEASE_MIN_MS &&
+    parsed.value <= QUEUE_LEASE_MAX_MS;
+  return isValid
+    ? parsed
+    : { ok: false, message: `"${text}" is not between 1s and 12h` };
 }
 
 function workOptionsOf(
   log: string,
   options: WorkValues,
 ): WorkOptions {
-  const { queue, workers, byKey, maxAttempts, retryAfter } = options;
+  const { queue, workers, byKey, maxAttempts, retryAfter, lease } = options;
   return {
     log,
     queue,
@@ -124,51 +150,8 @@ function workOptionsOf(
     ...(byKey !== undefined && { byKey }),
     ...(maxAttempts !== undefined && { attemptsMax: maxAttempts }),
     ...(retryAfter !== undefined && { retryMs: retryAfter }),
+    ...(lease !== undefined && { leaseMs: lease }),
   };
-}
-
-interface Running {
-  readonly command: string;
-  readonly work: WorkOptions;
-  /** Ends the commands; their jobs return to the queue untried. */
-  readonly kill: AbortSignal;
-}
-
-async function runJobs(
-  client: ProglogClient,
-  { command, work, kill }: Running,
-): Promise<void> {
-  const jobs = client.work(work);
-  const giveBack = () => void jobs.close();
-  kill.addEventListener("abort", giveBack, { once: true });
-  await jobs.run((job) => runJob(job, { command, kill }));
-}
-
-/** Throws where the command fails; the last line of its stderr is the reason. */
-async function runJob(
-  job: Job,
-  { command, kill }: Pick<Running, "command" | "kill">,
-): Promise<void> {
-  const { offset, key, value, attempt } = job;
-  let lastLine = "";
-  const code = await runShell(command, {
-    input: value,
-    env: {
-      ...variablesOf({ offset, count: 1, key }),
-      PROGLOG_RECORD_ATTEMPT: `${attempt}`,
-    },
-    onErrorLine: (line) => {
-      printError(line);
-      if (line.trim() !== "") lastLine = line.trim();
-    },
-    signal: AbortSignal.any([job.signal, kill]),
-  });
-  if (code === 0) return;
-  const ending = `the command ended with ${code}`;
-  if (job.signal.aborted) {
-    printRemark(`job ${offset} was lost to another worker, and ${ending}`);
-  } else printRemark(`job ${offset} failed in attempt ${attempt}: ${ending}`);
-  throw new Error(lastLine || ending);
 }
 
 async function returnLetters(log: string, command: WorkCommand): Promise<void> {

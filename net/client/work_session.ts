@@ -283,6 +283,14 @@ export class WorkSession {
   #joined(leaseMs: number): void {
     this.#leaseMs = leaseMs;
     this.#isJoined = this.#hasEverJoined = true;
+    if (this.#warnAtMs === Infinity) {
+      const details = { kind: "queue_reconnected" };
+      this.#options.onWarning(
+        new ProglogError("unavailable", "Reconnected to the queue", {
+          details,
+        }),
+      );
+    }
     this.#warnAtMs = undefined;
     this.#unsent = [...this.#held.values()].filter(({ result }) => result);
     this.#flush();

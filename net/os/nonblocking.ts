@@ -13,6 +13,8 @@ const O_NONBLOCK = IS_MACOS ? 0x4 : 0x800;
 const EINTR = 4;
 const EAGAIN = IS_MACOS ? 35 : 11;
 const POLLOUT = 4;
+const POLLERR = 8;
+const POLLHUP = 16;
 const NO_TIMEOUT = -1;
 
 const libc = openSystemLibrary({
@@ -49,3 +51,14 @@ export const nonBlocking = {
     return rest;
   },
 };
+
+/**
+ * Reports whether a small write to a descriptor would succeed, block, or fail because
+ * the reader has closed it. Returns "ready" if the system cannot tell.
+ */
+export function pollOutput(descriptor: number): "ready" | "full" | "closed" {
+  const pollfd = Int32Array.of(descriptor, POLLOUT);
+  if (libc?.poll(pollfd, 1n, 0) === 0) return "full";
+  const events = pollfd[1]! >>> 16;
+  return (events & (POLLERR | POLLHUP)) === 0 ? "ready" : "closed";
+}

@@ -4,6 +4,7 @@
  */
 import { homedir } from "node:os";
 import { fileURLToPath } from "node:url";
+import { openSystemLibrary } from "./libc.ts";
 
 export type Signal = "SIGHUP" | "SIGINT" | "SIGTERM" | "SIGWINCH";
 
@@ -30,19 +31,53 @@ export function exitProcess(code: number): never {
   Deno.exit(code);
 }
 
-/** Answers how to stop listening. */
+/**
+ * Calls `listener` for each of `signals`, and returns a function that removes it.
+ *
+ * If SIGHUP is ignored, as under nohup, it stays ignored for this process and its
+ * children. A process for which SIGHUP means "reload" overrides that with
+ * `handlesIgnoredHangup`.
+ */
 export function onSignal(
   signals: readonly Signal[],
   listener: (signal: Signal) => void,
+  { handlesIgnoredHangup = false } = {},
 ): () => void {
-  const removals = signals.map((signal) => {
+  const keepsIgnoring = !handlesIgnoredHangup && isHangupIgnored();
+  const handled = signals.filter((one) => one !== "SIGHUP" || !keepsIgnoring);
+  const removals = handled.map((signal) => {
     const handle = () => listener(signal);
     Deno.addSignalListener(signal, handle);
     return () => Deno.removeSignalListener(signal, handle);
   });
+  // With the first listener for any signal, the runtime makes SIGHUP fatal again.
+  if (keepsIgnoring) ignoreHangup();
   return () => {
     for (const remove of removals) remove();
   };
+}
+
+const SIGHUP = 1;
+const SIG_IGN = 1n;
+/** At least the size of struct sigaction, whose first field is the handler. */
+const SIGACTION_WORDS = 32;
+
+function isHangupIgnored(): boolean {
+  const libc = openSystemLibrary({
+    sigaction: { parameters: ["i32", "pointer", "buffer"], result: "i32" },
+  });
+  const action = new BigUint64Array(SIGACTION_WORDS);
+  libc?.symbols.sigaction(SIGHUP, null, action);
+  libc?.close();
+  return action[0] === SIG_IGN;
+}
+
+function ignoreHangup(): void {
+  const libc = openSystemLibrary({
+    signal: { parameters: ["i32", "usize"], result: "usize" },
+  });
+  libc?.symbols.signal(SIGHUP, SIG_IGN);
+  libc?.close();
 }
 
 /** How to start this program again: the executable, or Deno with the source. */
@@ -100,48 +135,6 @@ async function readLines(
   if (rest !== "") onLine(rest);
 }
 
-export interface ShellOptions {
-  readonly input: Uint8Array;
-  readonly env: Readonly<Record<string, string>>;
-  /** Gets each line of its stderr, which otherwise goes where ours goes. */
-  readonly onErrorLine?: (line: string) => void;
-  /**
-   * Ends the command with all that it has started. A command with a signal does not
-   * get the Ctrl-C of the terminal.
-   */
-  readonly signal?: AbortSignal;
-}
-
-/**
- * Has the shell run a command line with this input, and answers with its exit
- * code; its output goes where ours goes. It may end without reading its input.
- */
-export async function runShell(
-  command: string,
-  { input, env, onErrorLine, signal }: ShellOptions,
-): Promise<number> {
-  restoreCallerVariables();
-  const child = new Deno.Command("sh", {
-    args: ["-c", command],
-    env: { ...env },
-    stdin: "piped",
-    stderr: onErrorLine === undefined ? "inherit" : "piped",
-    detached: signal !== undefined,
-  }).spawn();
-  const end = () => endGroup(child.pid);
-  signal?.addEventListener("abort", end, { once: true });
-  if (signal?.aborted) end();
-  try {
-    const reading = onErrorLine && readLines(child.stderr, onErrorLine);
-    await writeInput(child.stdin, input);
-    const { code } = await child.status;
-    await reading;
-    return code;
-  } finally {
-    signal?.removeEventListener("abort", end);
-  }
-}
-
 /**
  * The variables that the self-extracting executable sets for the runtime, and where it
  * saves the caller's values: as "=VALUE", or as "" if the variable was not set.
@@ -152,34 +145,12 @@ export const SAVED_VARIABLES = {
 } as const;
 
 /** Undoes the launcher's changes to the environment. The runtime has read them by now. */
-function restoreCallerVariables(): void {
+export function restoreCallerVariables(): void {
   for (const [name, savedName] of Object.entries(SAVED_VARIABLES)) {
     const saved = Deno.env.get(savedName);
     if (saved === undefined) continue;
     if (saved === "") Deno.env.delete(name);
     else Deno.env.set(name, saved.slice(1));
     Deno.env.delete(savedName);
-  }
-}
-
-async function writeInput(
-  stdin: WritableStream<Uint8Array<ArrayBufferLike>>,
-  input: Uint8Array,
-): Promise<void> {
-  const writer = stdin.getWriter();
-  try {
-    await writer.write(input);
-    await writer.close();
-  } catch (error) {
-    if (!(error instanceof Deno.errors.BrokenPipe)) throw error;
-  }
-}
-
-/** The process that leads the group and all others in it; no error without any. */
-function endGroup(leader: number): void {
-  try {
-    Deno.kill(-leader, "SIGTERM");
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
   }
 }

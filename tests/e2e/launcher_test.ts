@@ -12,7 +12,7 @@ import {
   tmpfsMounts,
 } from "../support/requirements.ts";
 
-const PROCESS = new URL("../../net/os/process.ts", import.meta.url);
+const SHELL = new URL("../../net/os/shell.ts", import.meta.url);
 const DOCKERFILE = new URL("../../deploy/docker/Dockerfile", import.meta.url);
 const AS_OTHER_USER = "setpriv --reuid 4242 --regid 4242 --clear-groups";
 /** Prints its own path. It is too large for a file system of one page. */
@@ -58,7 +58,7 @@ testWith(LINUX, "a command gets the environment of proglog's caller", () => {
   const runtime =
     `#!/bin/sh\n[ "$1" = --version ] && exit\nfor main; do :; done\n` +
     `exec ${Deno.execPath()} run -A --no-config "$main"`;
-  const program = `import { runShell } from "${PROCESS}";
+  const program = `import { runShell } from "${SHELL}";
     await runShell("env", { input: new Uint8Array(0), env: {} });`;
   const names = "key dir mode file cache real me part owner rest top";
   const variables = names.split(" ").map((name) => `${name}=mine`).join(" ");

@@ -65,7 +65,7 @@ Deno.test("proglog work: a command for each job; its failure, its reason, and it
     assert.equal(code, 0);
     assert.match(
       new TextDecoder().decode(stderr),
-      /no such user\n.*job 1 failed in attempt 1: the command ended with 3/,
+      /no such user\n.*job 1 failed in attempt 1: the command exited with status 3/,
     );
     const requeue = ["work", "jobs.dead", "--requeue"];
     assert.equal(await cluster.run(...requeue), "1 to jobs\n");

@@ -140,7 +140,7 @@ testWith(
       await loading.produce(count - 1, count);
       const { code, stderr } = await cut.output();
       assert.equal(code, 1);
-      assert.match(new TextDecoder().decode(stderr), /to be done/);
+      assert.match(new TextDecoder().decode(stderr), /the cursor stays/);
 
       await server.launch();
       await loading.untilRows(count);

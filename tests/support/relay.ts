@@ -11,10 +11,10 @@ export class Relay {
   readonly #released = Promise.withResolvers<void>();
 
   /** Holds everything up until `release`. */
-  static async start(toPort: number): Promise<Relay> {
+  static async start(toPort: number, port = 0): Promise<Relay> {
     const relay = new Relay(toPort);
     await new Promise<void>((done) =>
-      relay.#server.listen(0, "127.0.0.1", done)
+      relay.#server.listen(port, "127.0.0.1", done)
     );
     return relay;
   }

@@ -1,0 +1,145 @@
+/**
+ * Runs a user's shell command, by the conventions of Unix:
+ *
+ * 1. The shell's exit ends the command, even if a background process keeps its pipes.
+ * 2. Its output passes through unchanged.
+ * 3. Termination is SIGTERM to all of its processes, then SIGKILL after a grace period.
+ * 4. It gets the environment of proglog's caller.
+ */
+import { ProglogError } from "../../core/errors.ts";
+import { restoreCallerVariables } from "./process.ts";
+import { StderrRelay } from "./stderr_relay.ts";
+import {
+  processGroup,
+  processTree,
+  terminateAll,
+  type TerminationOptions,
+} from "./termination.ts";
+
+/** The exit status of a shell that cannot execute, or cannot find, a program. */
+const CANNOT_EXECUTE = 126;
+const NOT_FOUND = 127;
+
+/** Configures `runShell`. */
+export interface ShellOptions extends TerminationOptions {
+  /** The command's stdin. It need not read all of it. */
+  readonly input: Uint8Array;
+  /** Variables to add to its environment. */
+  readonly env: Readonly<Record<string, string>>;
+  /**
+   * Runs it in its own session and process group, where Ctrl-C does not reach it,
+   * and records the last line of its stderr. By default it shares this process's
+   * group, terminal and stderr.
+   */
+  readonly isDetached?: boolean;
+  /** Terminates the command and the processes that it has started. */
+  readonly terminate?: AbortSignal;
+}
+
+/** How a command ended. */
+export interface ShellResult {
+  /** The exit status; 128 plus the signal's number if a signal killed the shell. */
+  readonly code: number;
+  /** The signal that killed the shell, if any. */
+  readonly signal: string | undefined;
+  /** `terminate` was aborted before the shell exited. */
+  readonly wasTerminated: boolean;
+  /** The last non-blank line of a detached command's stderr, or "". */
+  readonly lastErrorLine: string;
+}
+
+/**
+ * Runs `command` with sh and waits for its exit. After a termination it also waits
+ * for the command's other processes. Throws `unavailable` if sh cannot be started.
+ */
+export async function runShell(
+  command: string,
+  options: ShellOptions,
+): Promise<ShellResult> {
+  const { input, isDetached = false, terminate } = options;
+  const child = spawnShell(command, options);
+  const stderr = isDetached ? new StderrRelay(child.stderr) : undefined;
+  void writeInput(child.stdin, input);
+  let termination: Promise<void> | undefined;
+  const onAbort = () => {
+    const processes = (isDetached ? processGroup : processTree)(child.pid);
+    termination = terminateAll(processes, options);
+  };
+  if (terminate?.aborted) onAbort();
+  else terminate?.addEventListener("abort", onAbort, { once: true });
+  const { code, signal } = await child.status;
+  terminate?.removeEventListener("abort", onAbort);
+  await termination;
+  await stderr?.drain();
+  return {
+    code,
+    signal: signal ?? undefined,
+    wasTerminated: termination !== undefined,
+    lastErrorLine: stderr?.lastLine() ?? "",
+  };
+}
+
+/** Describes an exit, as in "exited with status 3" or "was killed by SIGSEGV". */
+export function describeExit({ code, signal }: ShellResult): string {
+  if (signal !== undefined) return `was killed by ${signal}`;
+  if (code === NOT_FOUND) return `exited with status ${code} (not found)`;
+  if (code === CANNOT_EXECUTE) {
+    return `exited with status ${code} (not executable)`;
+  }
+  return `exited with status ${code}`;
+}
+
+/** Reports whether the exit status means that the shell could not start a program. */
+export function isStartFailure({ code }: ShellResult): boolean {
+  return code === NOT_FOUND || code === CANNOT_EXECUTE;
+}
+
+/**
+ * Reports whether `command` begins with a program that is missing or not executable.
+ * Returns false if its first word needs the shell's expansion.
+ */
+export async function isProgramMissing(command: string): Promise<boolean> {
+  const program = /^\s*([\w./+-]+)(\s|$)/.exec(command)?.[1];
+  if (program === undefined) return false;
+  const check = program.includes("/")
+    ? `test -f ${program} && test -x ${program}`
+    : `command -v ${program} >/dev/null`;
+  const { code } = await runShell(check, { input: new Uint8Array(0), env: {} });
+  return code !== 0;
+}
+
+function spawnShell(
+  command: string,
+  { env, isDetached = false }: ShellOptions,
+): Deno.ChildProcess {
+  restoreCallerVariables();
+  try {
+    return new Deno.Command("sh", {
+      args: ["-c", command],
+      env: { ...env },
+      stdin: "piped",
+      stderr: isDetached ? "piped" : "inherit",
+      detached: isDetached,
+    }).spawn();
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : String(cause);
+    throw new ProglogError(
+      "unavailable",
+      `Cannot start a shell for the command: ${reason}`,
+      { details: { kind: "spawn" }, cause },
+    );
+  }
+}
+
+async function writeInput(
+  stdin: WritableStream<Uint8Array<ArrayBufferLike>>,
+  input: Uint8Array,
+): Promise<void> {
+  const writer = stdin.getWriter();
+  try {
+    await writer.write(input);
+    await writer.close();
+  } catch (error) {
+    if (!(error instanceof Deno.errors.BrokenPipe)) throw error;
+  }
+}

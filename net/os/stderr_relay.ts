@@ -1,0 +1,75 @@
+/**
+ * Copies a child's stderr to this process's stderr, and keeps its tail. A slow reader
+ * applies back-pressure to the child and does not block the event loop. If the reader
+ * has closed the pipe, the bytes are dropped.
+ */
+import { concatBytes } from "../../core/bytes.ts";
+import { pollOutput } from "./nonblocking.ts";
+import { tryWriteStderr } from "./terminal.ts";
+
+const STDERR = 2;
+const TAIL_BYTES = 4096;
+/** PIPE_BUF on Linux: a pipe that is ready takes this much without blocking. */
+const WRITE_BYTES_MAX = 4096;
+const POLL_MS = 10;
+/** How many polls `drain` waits for a pipe that a background process keeps open. */
+const DRAIN_POLLS = 5;
+/** The largest pipe buffer. Anything beyond it was written after the child's exit. */
+const DRAIN_BYTES_MAX = 1024 * 1024;
+
+/** Relays one child's stderr until every process has closed it. */
+export class StderrRelay {
+  #tail: Uint8Array = new Uint8Array(0);
+  #readBytes = 0;
+  #isWriting = false;
+  readonly #finished: Promise<void>;
+
+  constructor(stream: ReadableStream<Uint8Array>) {
+    this.#finished = this.#relay(stream);
+  }
+
+  /**
+   * Waits until the output of a child that has exited is relayed. The relay continues
+   * afterwards for the child's background processes.
+   */
+  async drain(): Promise<void> {
+    const limit = this.#readBytes + DRAIN_BYTES_MAX;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    let polls = 0;
+    // Counts turns of the event loop, not time, so that a busy machine loses no output.
+    const timer = setInterval(() => {
+      if (!this.#isWriting) polls += 1;
+      if (polls >= DRAIN_POLLS || this.#readBytes > limit) resolve();
+    }, POLL_MS);
+    await Promise.race([this.#finished, promise]);
+    clearInterval(timer);
+  }
+
+  /** Returns the last non-blank line. A carriage return also ends a line. */
+  lastLine(): string {
+    const lines = new TextDecoder().decode(this.#tail).split(/[\r\n]/);
+    return lines.findLast((line) => line.trim() !== "")?.trim() ?? "";
+  }
+
+  async #relay(stream: ReadableStream<Uint8Array>): Promise<void> {
+    for await (const chunk of stream) {
+      this.#readBytes += chunk.length;
+      this.#tail = concatBytes([this.#tail, chunk.subarray(-TAIL_BYTES)])
+        .subarray(-TAIL_BYTES);
+      this.#isWriting = true;
+      for (let at = 0; at < chunk.length; at += WRITE_BYTES_MAX) {
+        const piece = chunk.subarray(at, at + WRITE_BYTES_MAX);
+        await whenStderrIsReady(() => tryWriteStderr(piece));
+      }
+      this.#isWriting = false;
+    }
+  }
+}
+
+/** Calls `write` as soon as a small write to stderr would not block. */
+export async function whenStderrIsReady(write: () => void): Promise<void> {
+  while (pollOutput(STDERR) === "full") {
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+  write();
+}

@@ -1,0 +1,244 @@
+/** The commands of `work --exec` and `consume --exec`: exits, signals and pipes. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { existsSync } from "node:fs";
+import { agentOptions, withAgent } from "../support/agent_in_process.ts";
+import { Relay } from "../support/relay.ts";
+import { program, until } from "./support/process.ts";
+
+/** A CLI process, and what it has written to stderr. */
+class Cli {
+  stderr = "";
+
+  constructor(args, { cwd, wrapper = [] }) {
+    const [first, ...rest] = [...wrapper, ...program(), ...args];
+    this.child = new Deno.Command(first, {
+      ...{ args: rest, cwd, env: { CONFIG_DIR: cwd } },
+      ...{ stdin: "null", stdout: "piped", stderr: "piped" },
+    }).spawn();
+    this.reader = this.child.stderr.getReader();
+    this.ended = this.#read().then(() => this.child.status);
+  }
+
+  async #read() {
+    for (let next; !(next = await this.reader.read()).done;) {
+      this.stderr += Buffer.from(next.value);
+    }
+  }
+
+  untilPrinted(pattern) {
+    return until(`stderr matches ${pattern}`, () => pattern.test(this.stderr));
+  }
+
+  /** Repeats SIGTERM, because one that closely follows another is ignored. */
+  signalUntil(pattern) {
+    return until(`stderr matches ${pattern}`, () => {
+      if (pattern.test(this.stderr)) return true;
+      this.child.kill("SIGTERM");
+      return new Promise((resolve) => setTimeout(resolve, 100, false));
+    });
+  }
+
+  async stop() {
+    this.child.kill("SIGTERM");
+    assert.equal((await this.ended).code, 0, this.stderr);
+  }
+
+  async [Symbol.asyncDispose]() {
+    try {
+      this.child.kill("SIGKILL");
+    } catch (error) {
+      if (!(error instanceof TypeError)) throw error;
+    }
+    await this.child.stdout.cancel();
+    await this.ended;
+  }
+}
+
+/** Runs `test` with an agent whose log "jobs" has `jobs`. */
+async function withJobs(jobs, test) {
+  const cwd = await Deno.makeTempDir({ prefix: "proglog_exec_" });
+  const read = (name) =>
+    existsSync(`${cwd}/${name}`) ? Deno.readTextFileSync(`${cwd}/${name}`) : "";
+  try {
+    await withAgent(
+      agentOptions(cwd, { kind: "insecure" }),
+      async (running) => {
+        const client = running.client();
+        await client.logs.create("jobs");
+        await client.produce(jobs, { log: "jobs" });
+        const cli = (args, { addr = running.address, wrapper } = {}) =>
+          new Cli([...args, "--insecure", "--addr", addr], { cwd, wrapper });
+        await test({
+          ...{ client, cli, cwd, read, port: running.agent.rpcPort },
+          work: (command, args = [], options) =>
+            cli(["work", "jobs", "--exec", command, ...args], options),
+          untilFile: (name, text) =>
+            until(
+              `${name} is ${JSON.stringify(text)}`,
+              () => read(name) === text,
+            ),
+          async queue() {
+            const [{ open, failed, dead }] = await Array.fromAsync(
+              client.queues.list(),
+            );
+            return { open, failed, dead };
+          },
+        });
+      },
+    );
+  } finally {
+    await Deno.remove(cwd, { recursive: true });
+  }
+}
+
+Deno.test("work: a command that cannot start stops the worker and uses no attempt", () =>
+  withJobs(["a", "b", "c"], async ({ work, queue }) => {
+    await using worker = work("./misspelt.sh", [
+      "--workers",
+      "2",
+      "--max-attempts",
+      "1",
+    ]);
+    assert.equal((await worker.ended).code, 1);
+    assert.match(
+      worker.stderr,
+      /Cannot start the command: .* 127 \(not found\)/,
+    );
+    assert.deepEqual(await queue(), { open: 3, failed: 0, dead: 0 });
+  }));
+
+Deno.test("work: after a success, status 127 fails the job unless the program itself is gone", () =>
+  withJobs(
+    ["true", "exit 127", "rm job.sh", "true"],
+    async ({ work, queue, cwd }) => {
+      Deno.writeTextFileSync(`${cwd}/job.sh`, `#!/bin/sh\neval "$(cat)"`, {
+        mode: 0o755,
+      });
+      await using worker = work("./job.sh", ["--retry-after", "1h"]);
+      assert.equal((await worker.ended).code, 1);
+      assert.match(worker.stderr, /job 1 failed in attempt 1/);
+      assert.match(worker.stderr, /Cannot start the command: .* for job 3/);
+      assert.deepEqual(await queue(), { open: 2, failed: 1, dead: 0 });
+    },
+  ));
+
+Deno.test("work --job-timeout: the attempt fails with the timeout as its reason, even if the command exits with 0", () =>
+  withJobs(["a"], async ({ work, queue, client }) => {
+    const command = "trap 'echo bye >&2; exit 0' TERM; sleep 600 & wait";
+    await using worker = work(command, [
+      "--job-timeout",
+      "300ms",
+      "--max-attempts",
+      "1",
+    ]);
+    await worker.untilPrinted(
+      /job 0 failed in attempt 1: the command timed out/,
+    );
+    await until("the job is dead", async () => (await queue()).dead === 1);
+    await worker.stop();
+    const [{ headers }] = await Array.fromAsync(
+      client.records({ log: "jobs.dead" }),
+    );
+    const { value } = headers.find(({ name }) =>
+      name === "proglog-dead-reason"
+    );
+    assert.equal(`${Buffer.from(value)}`, "the command timed out after 0.3 s");
+  }));
+
+const IGNORES_SIGTERM =
+  "trap '' TERM; echo $$ >pid; echo started >>seen; exec sleep 600";
+
+Deno.test("work: a job returns to the queue only after its stubborn command is killed", () =>
+  withJobs(["a"], async ({ work, client, untilFile, read }) => {
+    await using worker = work(IGNORES_SIGTERM);
+    await untilFile("seen", "started\n");
+    await using other = client.work({ log: "jobs", queue: "workers" });
+    const taken = other[Symbol.asyncIterator]().next().then(
+      ({ value: job }) => {
+        assert.throws(
+          () => Deno.kill(Number(read("pid")), 0),
+          Deno.errors.NotFound,
+        );
+        return job;
+      },
+    );
+    await worker.signalUntil(/killing running commands/);
+    const job = await taken;
+    assert.equal(job.attempt, 1);
+    await job.done();
+    assert.equal((await worker.ended).code, 0);
+  }));
+
+Deno.test("consume --exec: further signals kill a stubborn command, and the cursor stays", () =>
+  withJobs(["a"], async ({ cli, client, untilFile, read }) => {
+    await using reader = cli([
+      "consume",
+      "--log",
+      "jobs",
+      "--cursor",
+      "c",
+      "--exec",
+      IGNORES_SIGTERM,
+    ]);
+    await untilFile("seen", "started\n");
+    await reader.signalUntil(/killing running commands/);
+    assert.equal((await reader.ended).code, 0);
+    assert.throws(
+      () => Deno.kill(Number(read("pid")), 0),
+      Deno.errors.NotFound,
+    );
+    const { nextOffset } = await client.cursors.get({
+      log: "jobs",
+      cursor: "c",
+    });
+    assert.equal(nextOffset, 0);
+  }));
+
+Deno.test("work: under nohup SIGHUP is ignored, and a supervisor's SIGTERM to the command uses no attempt", () =>
+  withJobs(["first", "second"], async ({ work, queue, untilFile, read }) => {
+    const command = `if [ $(cat) = first ]; then kill -HUP $PPID; sleep 0.1; ` +
+      `else echo $$ >pid; echo started >seen; exec sleep 600; fi`;
+    await using worker = work(command, [], { wrapper: ["nohup"] });
+    await untilFile("seen", "started\n");
+    worker.child.kill("SIGTERM");
+    await worker.untilPrinted(/waiting for running commands/);
+    Deno.kill(Number(read("pid")), "SIGTERM");
+    assert.equal((await worker.ended).code, 0);
+    assert.deepEqual(await queue(), { open: 1, failed: 0, dead: 0 });
+  }));
+
+Deno.test("work: a closed stderr is harmless, and a closed stdout stops the worker without using an attempt", () =>
+  withJobs(["echo x >&2", "echo x"], async ({ work, queue }) => {
+    await using worker = work("sh", ["--max-attempts", "1"]);
+    await worker.child.stdout.cancel();
+    await worker.reader.cancel();
+    assert.equal((await worker.ended).code, 1);
+    assert.deepEqual(await queue(), { open: 1, failed: 0, dead: 0 });
+  }));
+
+Deno.test("work: an outage, the lost job and the reconnection are reported, and the job runs again", () =>
+  withJobs(["a"], async ({ work, port, untilFile }) => {
+    let relay = await Relay.start(port);
+    relay.release();
+    const relayPort = relay.port;
+    const command = `test -e seen && { echo again >>seen; exit; }; ` +
+      `trap 'echo ended >>seen; exit' TERM; ` +
+      `echo started >>seen; sleep 600 & wait`;
+    await using worker = work(command, ["--lease", "1s"], {
+      addr: `127.0.0.1:${relayPort}`,
+    });
+    await untilFile("seen", "started\n");
+    await relay.close();
+    await worker.untilPrinted(/lease of 1000 ms has ended/);
+    await worker.untilPrinted(/Cannot reach the queue/);
+    relay = await Relay.start(port, relayPort);
+    relay.release();
+    try {
+      await worker.untilPrinted(/Reconnected to the queue/);
+      await untilFile("seen", "started\nended\nagain\n");
+      await worker.stop();
+    } finally {
+      await relay.close();
+    }
+  }));

@@ -7,6 +7,7 @@ from $CONFIG_DIR or ~/.proglog. The worker authenticates with $PROGLOG_TOKEN if 
 set, and otherwise with the client certificate in that directory.
 
 Copy this file and replace handle(). SIGTERM stops the worker after its current job.
+It needs agents of version 0.3.0 or later.
 """
 
 import base64

@@ -7,6 +7,7 @@ import { isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
 import { decodeCursorCommand } from "./cursor_commands.ts";
 import { CURSORS, type CursorState } from "./cursors.ts";
+import { isInternal } from "./dead_log.ts";
 import type { LogSettings } from "./log_settings.ts";
 import { logCommandIn, type LogState } from "./logs.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../limits.ts";
@@ -91,9 +92,9 @@ function spareOpenJobs(
   byAge: number,
   queues: readonly QueueState[],
 ): number {
-  const firstOpen = queues.map(({ finished }) =>
-    finished.firstOpenFrom(log.startOffset)
-  );
+  const firstOpen = queues.filter((queue) => !isInternal(queue)).map((
+    { finished },
+  ) => finished.firstOpenFrom(log.startOffset));
   const sparedMax = Math.floor(QUEUE_EXPIRED_BYTES_MAX / recordBytes(log));
   return Math.max(Math.min(byAge, ...firstOpen), byAge - sparedMax);
 }

@@ -10,6 +10,7 @@ import { Admin, KeyOperation } from "../rpc/gen/proglog/v1/admin_pb.ts";
 import { Backups } from "../rpc/gen/proglog/v1/backups_pb.ts";
 import { Consumers } from "../rpc/gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "../rpc/gen/proglog/v1/logs_pb.ts";
+import { Queues } from "../rpc/gen/proglog/v1/queues_pb.ts";
 import { pathOf } from "../rpc/method.ts";
 import { type DescMethod, fromBinary, toJson } from "../rpc/protobuf.ts";
 import type { LogFields } from "../telemetry/logger.ts";
@@ -79,11 +80,12 @@ class LinesOfSubjects<Line extends SubjectLine> {
   }
 }
 
-const [admin, logs, backups, consumers] = [
+const [admin, logs, backups, consumers, queues] = [
   Admin.method,
   Logs.method,
   Backups.method,
   Consumers.method,
+  Queues.method,
 ];
 /** What changes something; the rest only looks. */
 const ACTS = new Map(
@@ -94,6 +96,7 @@ const ACTS = new Map(
     ...[logs.create, logs.alter, logs.rename, logs.delete],
     ...[backups.beginRestore, backups.endRestore],
     ...[consumers.reset, consumers.deleteCursor],
+    ...[queues.retryJobs, queues.discardJobs, queues.requeueLetters],
   ].map((method) => [pathOf(method), method]),
 );
 

@@ -33,6 +33,19 @@ export { Subscription } from "./subscription.ts";
 export type { SubscribedRecord, SubscribeOptions } from "./subscription.ts";
 export { Queues } from "./queues.ts";
 export type { JobName, OldestJob, QueueInfo, QueueSettings } from "./queues.ts";
+export type {
+  ChangedJob,
+  JobChanges,
+  JobDiscard,
+  JobFilter,
+  JobInfo,
+  JobLookup,
+  JobSelection,
+  JobState,
+  RequeuedLetters,
+  SkippedJob,
+  UnfinishedJobState,
+} from "./jobs.ts";
 export { Work } from "./work.ts";
 export type { Job, RetryChoice } from "./job.ts";
 export type { CloseOptions, WorkOptions } from "./work.ts";

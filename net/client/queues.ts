@@ -1,5 +1,6 @@
 /** Work queues as an operator sees them. Part of ProglogClient. */
 import {
+  type CheckedOptions,
   type Checks,
   flag,
   optional,
@@ -17,6 +18,24 @@ import {
 } from "../rpc/gen/proglog/v1/queues_pb.ts";
 import type { MessageInitShape } from "../rpc/protobuf.ts";
 import type { Ask } from "./ask.ts";
+import {
+  type ChangedJob,
+  decodeJobInfo,
+  encodeJobState,
+  JOB_DISCARD,
+  JOB_FILTER,
+  JOB_LOOKUP,
+  JOB_SELECTION,
+  type JobChanges,
+  type JobDiscard,
+  type JobFilter,
+  type JobInfo,
+  type JobLookup,
+  type JobSelection,
+  type RequeuedLetters,
+  type SkippedJob,
+} from "./jobs.ts";
+import { isDryRun, type Mode } from "./plan.ts";
 
 /** A work queue as the leader sees it. */
 export interface QueueInfo {
@@ -40,7 +59,19 @@ export interface QueueInfo {
   readonly failed: number;
   /** Dead letters since the queue was created. */
   readonly dead: number;
-  /** The first open job; undefined if there is none. */
+  /** Open jobs that are not due yet, as far as the leader has read the log. */
+  readonly delayed: number;
+  /** Jobs that a trim or retention deleted before they were done. */
+  readonly deleted: number;
+  /** Dead letters that were neither retried nor discarded; undefined before 0.3.0. */
+  readonly deadLetters: number | undefined;
+  /** The name of the dead-letter log; undefined until that log exists. */
+  readonly deadLog: string | undefined;
+  /** Whether so many jobs are delayed, failed or blocked that later ones wait. */
+  readonly isAtLimit: boolean;
+  /** How long the first open job has been kept beyond the log's age limit; else 0. */
+  readonly retentionHeldMs: number;
+  /** The oldest job that is due or has failed, else the first open one, if any. */
   readonly oldest: OldestJob | undefined;
 }
 
@@ -56,7 +87,7 @@ export interface OldestJob {
   readonly worker: string | undefined;
 }
 
-/** Names a job of a queue that no worker has now. */
+/** Names an open job of a queue. */
 export interface JobName {
   /** Log name; default the log "default". */
   readonly log?: string;
@@ -87,6 +118,9 @@ const SETTINGS = {
   retryMs: optional(wholeNumber),
   byKey: optional(flag),
 } satisfies Checks<QueueSettings>;
+/** The number of jobs that one request lists or changes. */
+const JOBS_PER_REQUEST = 500;
+
 const LISTING = { log: optional(text) };
 const JOB = {
   log: optional(text),
@@ -97,10 +131,12 @@ const JOB = {
 /** The work queues of a cluster; `ProglogClient.queues`. */
 export class Queues {
   readonly #ask: Ask;
+  readonly #askOnce: Ask;
 
-  /** @internal */
-  constructor(ask: Ask) {
+  /** @internal `askOnce` does not repeat a request whose outcome is unknown. */
+  constructor(ask: Ask, askOnce: Ask = ask) {
     this.#ask = ask;
+    this.#askOnce = askOnce;
   }
 
   /** Of one log, or of all that the caller may read; by log and name. */
@@ -141,15 +177,121 @@ export class Queues {
     await this.#ask(QueueService.method.putQueue, request);
   }
 
-  /** The next free worker gets it, also before its time. Throws `conflict`. */
+  /** Makes an open job due now. Throws `conflict` for any other job. */
   async retry(job: JobName): Promise<void> {
     await this.#settle(job, { outcome: Outcome.RELEASED });
   }
 
-  /** It goes into the log of dead letters, with this reason. Throws `conflict`. */
+  /** Turns an open job into a dead letter. Throws `conflict` for any other job. */
   async discard(job: JobName, reason: string): Promise<void> {
     const result = { outcome: Outcome.DEAD, reason: text(reason, "reason") };
     await this.#settle(job, result);
+  }
+
+  /** Lists the open jobs of a queue, or those in one state, oldest first. */
+  async *jobs(filter: JobFilter): AsyncGenerator<JobInfo, void, undefined> {
+    const { log = "", queue, state } = readOptions(filter, JOB_FILTER, {
+      call: "queues.jobs()",
+    });
+    const request = { log, queue, state: encodeJobState(state) };
+    let page = "";
+    do {
+      const { jobs, nextPage } = await this.#ask(QueueService.method.listJobs, {
+        ...request,
+        page,
+        limit: JOBS_PER_REQUEST,
+      });
+      yield* jobs.map(decodeJobInfo);
+      page = nextPage;
+    } while (page !== "");
+  }
+
+  /** Returns one job with its whole record. Throws `not_found`. */
+  async job(lookup: JobLookup): Promise<JobInfo> {
+    const { log = "", queue, offset, isLetter = false } = readOptions(
+      lookup,
+      JOB_LOOKUP,
+      { call: "queues.job()" },
+    );
+    const request = { log, queue, offset: BigInt(offset), isLetter };
+    return decodeJobInfo(await this.#ask(QueueService.method.getJob, request));
+  }
+
+  /**
+   * Makes open jobs due now, and appends dead jobs to their log again. A running job
+   * is taken from its worker.
+   */
+  async retryJobs(selection: JobSelection, mode?: Mode): Promise<JobChanges> {
+    const checked = readOptions(selection, JOB_SELECTION, {
+      call: "queues.retryJobs()",
+      isDestructive: !isDryRun(mode),
+    });
+    return await this.#change(QueueService.method.retryJobs, checked, mode);
+  }
+
+  /** Turns open jobs into dead letters, and resolves dead jobs without running them. */
+  async discardJobs(selection: JobDiscard, mode?: Mode): Promise<JobChanges> {
+    const checked = readOptions(selection, JOB_DISCARD, {
+      call: "queues.discardJobs()",
+      isDestructive: !isDryRun(mode),
+    });
+    return await this.#change(QueueService.method.discardJobs, checked, mode);
+  }
+
+  /**
+   * Appends all unresolved dead letters to their logs again. `log` is a dead-letter
+   * log or the log that it belongs to. Jobs that die meanwhile are not returned.
+   */
+  async requeue(log: string): Promise<RequeuedLetters> {
+    const requeued = new Map<string, number>();
+    let skipped = 0;
+    let page = "";
+    do {
+      const response = await this.#askOnce(QueueService.method.requeueLetters, {
+        log: text(log, "log"),
+        page,
+      });
+      for (const [name, count] of Object.entries(response.requeued)) {
+        requeued.set(name, (requeued.get(name) ?? 0) + count);
+      }
+      skipped += response.skipped;
+      page = response.nextPage;
+    } while (page !== "");
+    return { requeued: Object.fromEntries(requeued), skipped };
+  }
+
+  async #change(
+    method: typeof QueueService.method.retryJobs,
+    selection:
+      & CheckedOptions<typeof JOB_SELECTION>
+      & Partial<CheckedOptions<typeof JOB_DISCARD>>,
+    mode: Mode | undefined,
+  ): Promise<JobChanges> {
+    const { log = "", queue, isLetter = false } = selection;
+    const { reason = "", drop = false } = selection;
+    const dryRun = isDryRun(mode);
+    const state = encodeJobState(selection.state);
+    const request = { log, queue, isLetter, state, reason, drop, dryRun };
+    // A job that is discarded twice would lose its dead letter.
+    const offsets = [...new Set(selection.offsets)].map(BigInt);
+    const changed: ChangedJob[] = [];
+    const skipped: SkippedJob[] = [];
+    let otherQueues: readonly string[] = [];
+    for (let at = 0; at < offsets.length; at += JOBS_PER_REQUEST) {
+      const response = await (dryRun ? this.#ask : this.#askOnce)(method, {
+        ...request,
+        offsets: offsets.slice(at, at + JOBS_PER_REQUEST),
+      });
+      for (const job of response.changed) {
+        const { offset, state, worker, letter } = decodeJobInfo(job);
+        changed.push({ offset, state, worker, letter });
+      }
+      for (const { offset, reason } of response.skipped) {
+        skipped.push({ offset: Number(offset), reason });
+      }
+      otherQueues = response.otherQueues;
+    }
+    return { changed, skipped, otherQueues };
   }
 
   async #settle(
@@ -182,6 +324,14 @@ function infoOf(queue: Queue): QueueInfo {
     ...{ workers, running, failed },
     open: Number(queue.open),
     dead: Number(queue.dead),
+    delayed: queue.delayed,
+    deleted: Number(queue.deleted),
+    deadLetters: queue.deadLetters === undefined
+      ? undefined
+      : Number(queue.deadLetters),
+    deadLog: queue.deadLog || undefined,
+    isAtLimit: queue.isAtLimit,
+    retentionHeldMs: Number(queue.retentionHeldMs),
     oldest: oldestOffset === undefined ? undefined : {
       offset: Number(oldestOffset),
       attempts: queue.oldestAttempts,

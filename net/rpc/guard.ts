@@ -3,6 +3,7 @@
  * the ACL, with the name of a log as object.
  */
 import type { Action } from "../../core/actions.ts";
+import { isOverlongDeadLog } from "../../core/cluster/dead_log.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import {
   DEFAULT_LOG,
@@ -128,6 +129,11 @@ export function openGuard(): Guard {
 
 /** The log that a request names; an empty name is the default log. */
 export function logNameIn(name: string): string {
+  return isOverlongDeadLog(name) ? name : newLogNameIn(name);
+}
+
+/** Like `logNameIn`, for a name that a log is about to get. */
+export function newLogNameIn(name: string): string {
   if (name === "") return DEFAULT_LOG;
   if (isLogName(name)) return name;
   throw new ProglogError(

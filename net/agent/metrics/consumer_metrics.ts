@@ -3,11 +3,13 @@
  * deletes records that are not done. Only the leader exports them, so that a sum over
  * all nodes is right.
  */
+import { isInternal } from "../../../core/cluster/dead_log.ts";
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { type LagFacts, lagOf } from "../../rpc/consumers/cursor_facts.ts";
 import type { LeaderQueues } from "../../rpc/queues/leader_queues.ts";
 import { type QueueFacts, queueFactsOf } from "../../rpc/queues/queue_facts.ts";
+import { retentionHeldMs } from "../../rpc/queues/retention_hold.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import type { GroupPart } from "../group_part.ts";
 
@@ -93,7 +95,7 @@ function lagsOf({ clock, groups }: ConsumerSources): CursorLag[] {
   const nowMs = clock.wallMs();
   return [...cursors.values()].slice(0, CURSORS_MAX).flatMap((cursor) => {
     const state = logs.get(cursor.logId);
-    if (state === undefined) return [];
+    if (state === undefined || isInternal(cursor)) return [];
     try {
       const log = zero.log(cursor.logId);
       const queue = queues.get(cursor);
@@ -114,6 +116,7 @@ const QUEUES_MAX = 200;
 interface NamedFacts extends QueueFacts {
   readonly log: string;
   readonly queue: string;
+  readonly retentionHeldMs: number;
 }
 
 export interface QueueSources {
@@ -141,7 +144,7 @@ export function queueMetrics(sources: QueueSources): readonly Metric[] {
 }
 
 const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
-  readonly read: (queue: QueueFacts) => number;
+  readonly read: (queue: NamedFacts) => number;
 })[] = [
   {
     name: "proglog_queue_open_jobs",
@@ -192,6 +195,19 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
     type: "gauge",
     read: ({ isAtLimit }) => Number(isAtLimit),
   },
+  {
+    name: "proglog_queue_workers",
+    help: "Workers that are connected or hold a lease.",
+    type: "gauge",
+    read: ({ workers }) => workers,
+  },
+  {
+    name: "proglog_queue_retention_held_seconds",
+    help:
+      "How long the first open job has been kept beyond the age limit of its log.",
+    type: "gauge",
+    read: ({ retentionHeldMs }) => retentionHeldMs / 1_000,
+  },
 ];
 
 function factsOf({ clock, groups, queues }: QueueSources): NamedFacts[] {
@@ -204,12 +220,18 @@ function factsOf({ clock, groups, queues }: QueueSources): NamedFacts[] {
   const shown = [...group.queues.values()].slice(0, QUEUES_MAX);
   return shown.flatMap((state) => {
     const name = group.logs.get(state.logId)?.name;
-    if (name === undefined) return [];
+    if (name === undefined || isInternal(state)) return [];
     try {
       const log = zero.log(state.logId);
       const queue = queues()?.get(state);
       const facts = queueFactsOf({ state, log, queue, nowMs });
-      return [{ ...facts, log: name, queue: state.name }];
+      const heldMs = retentionHeldMs(group, { state, log, nowMs });
+      return [{
+        ...facts,
+        log: name,
+        queue: state.name,
+        retentionHeldMs: heldMs,
+      }];
     } catch (error) {
       // The oldest job is damaged: `status` says so.
       if (!isProglogError(error)) throw error;

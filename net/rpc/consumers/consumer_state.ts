@@ -22,6 +22,7 @@ export class ConsumerState {
     readonly log: (name: string) => ServedLog | undefined;
     readonly clock: Clock;
     readonly scheduler: Scheduler;
+    readonly recordBytesMax?: number | undefined;
   }) {
     this.clock = options.clock;
     this.scheduler = options.scheduler;

@@ -8,6 +8,7 @@ import {
   encodeCursorCommand,
 } from "../../../core/cluster/cursor_commands.ts";
 import { CURSORS, type CursorState } from "../../../core/cluster/cursors.ts";
+import { isInternal } from "../../../core/cluster/dead_log.ts";
 import {
   planForgetting,
   planMove,
@@ -340,6 +341,7 @@ async function firstOf(
   for (const cursor of cursors.values()) {
     await restAfter(node, seen++, call);
     if (onlyId !== undefined && cursor.logId !== onlyId) continue;
+    if (isInternal(cursor)) continue;
     const log = nameOf(cursor.logId);
     const key = `${log} ${cursor.name}`;
     if (log === "" || key <= page) continue;

@@ -5,6 +5,7 @@
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import { isProglogError, withOutcome } from "../../../core/errors.ts";
+import { isLogName } from "../../../core/names.ts";
 import { executed, type Group } from "../group.ts";
 import type { Guard } from "../guard.ts";
 import type { Caller } from "../guard.ts";
@@ -23,7 +24,8 @@ export class LogMaker {
     const known = this.#making.get(name);
     if (known !== undefined) return known;
     const isThere = this.#parts.group.logs.idOf(name) !== undefined;
-    if (isThere || !this.#mayCreate(name, caller)) return undefined;
+    if (isThere || !isLogName(name)) return undefined;
+    if (!this.#mayCreate(name, caller)) return undefined;
     const made = this.#make(name, caller.subject ?? "");
     this.#making.set(name, made);
     // The first to be told: who comes after finds the log, behind all who wait.

@@ -38,8 +38,9 @@ import {
 } from "../gen/proglog/v1/logs_pb.ts";
 import { unaryAtLeader } from "../method.ts";
 import { planMessage } from "../plan_message.ts";
-import { logNameIn } from "../guard.ts";
+import { logNameIn, newLogNameIn } from "../guard.ts";
 import { planAlteration, viewOf } from "./log_plans.ts";
+import { renameLog, renameMovedDeadLog } from "./rename_log.ts";
 
 const PAGE_MAX = 1_000;
 /** Of all logs of a page, so that it fits a message. */
@@ -120,8 +121,15 @@ export function logsMethods(node: Node): Methods {
         return admit("admin")(request, call);
       },
       doHere: async ({ name, newName }, call) => {
+        const renaming = {
+          name: logNameIn(name),
+          newName: newLogNameIn(newName),
+          caller: call.peer,
+        };
+        const moved = await renameMovedDeadLog(node, renaming);
+        if (moved !== undefined) return work.describe(moved);
         const { id } = work.find(name, call);
-        await work.change({ kind: "rename", id, name: logNameIn(newName) });
+        await renameLog(node, id, renaming);
         return work.describe(id);
       },
     }),
@@ -214,7 +222,7 @@ class LogWork {
       readonly change: LogChange;
     },
   ): Promise<LogId> {
-    const command = { name: logNameIn(name), createdBy, change };
+    const command = { name: newLogNameIn(name), createdBy, change };
     const former = this.#named(command.name);
     if (former !== undefined && isOver(former, this.#nowMs)) {
       await this.change({ kind: "delete", id: former.id });
@@ -227,7 +235,7 @@ class LogWork {
     const { group, consumers } = this.#node;
     const bytes = encodeLogCommand(command);
     const answer = await executed(group, { section: LOGS, bytes });
-    if (command.kind === "rename" || command.kind === "delete") {
+    if (command.kind === "delete") {
       consumers.queues.logChanged(command.id);
     }
     return answer;

@@ -14,11 +14,12 @@ import {
   planDeletion,
   planStart,
 } from "../../../core/cluster/plan_records.ts";
+import { isInternal } from "../../../core/cluster/dead_log.ts";
 import type { Node } from "../node.ts";
 
 export function viewOf(node: Node, log: LogState): LogView {
   const cursors = [...node.group.cursors.values()]
-    .filter(({ logId }) => logId === log.id);
+    .filter((cursor) => cursor.logId === log.id && !isInternal(cursor));
   return { log, cursors };
 }
 

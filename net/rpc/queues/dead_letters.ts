@@ -1,27 +1,24 @@
 /**
- * Copies jobs that failed for good into the log of dead letters, "NAME.dead", each
- * exactly once: its number is the epoch of a producer that the queue has of its own,
- * so a letter that an earlier leader appended is not appended again.
+ * Appends the letters of dead jobs to the dead-letter log, each exactly once. Every
+ * queue has a producer id, and uses the number of a letter as the producer's epoch,
+ * so a letter that an earlier leader appended is recognized as a duplicate.
  */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
+import { deadLogOf, findDeadLog } from "../../../core/cluster/dead_log.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
 import { type DeadJob, QUEUES } from "../../../core/cluster/queues.ts";
 import type { Scheduler } from "../../../core/env.ts";
-import { isProglogError } from "../../../core/errors.ts";
-import { DEAD_HEADERS } from "../../../core/log/job_headers.ts";
-import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
-import { decodeRecord } from "../../../core/log/record_walk.ts";
-import { executed, type Group, readOne, type ServedLog } from "../group.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
+import { encodeLetter } from "../../../core/log/dead_letter.ts";
+import { executed, type Group, type ServedLog } from "../group.ts";
+import { readRecord } from "./record_scan.ts";
 
-/** Ids of clients are random: that one of them is the same is as good as impossible. */
+/** The prefix of the queues' producer ids. The ids of clients are random. */
 const PRODUCER_IDS = 0xdead_0000_0000_0000n;
 const RETRY_MS = 1_000;
-
-export function deadLogOf(logName: string): string {
-  return `${logName}.dead`;
-}
 
 export interface DeadLettersParts {
   readonly ref: CursorRef;
@@ -32,8 +29,9 @@ export interface DeadLettersParts {
   readonly logOf: (name: string) => ServedLog | undefined;
   readonly group: Group;
   readonly scheduler: Scheduler;
+  readonly recordBytesMax?: number | undefined;
   readonly letters: () => readonly DeadJob[];
-  /** The letter of the job at this offset is written. */
+  /** Called when the letter of the job at this offset is written. */
   readonly onBuried: (offset: number) => void;
 }
 
@@ -47,7 +45,7 @@ export class DeadLetters {
     this.#parts = parts;
   }
 
-  /** Writes all that there are, one after another; goes on by itself after a failure. */
+  /** Writes all pending letters in order, and schedules a retry after a failure. */
   async bury(): Promise<void> {
     if (this.#isBusy || this.#isStopped) return;
     this.#isBusy = true;
@@ -81,8 +79,7 @@ export class DeadLetters {
     const id = PRODUCER_IDS | BigInt(this.#parts.epoch);
     try {
       await log.propose({
-        records: encodeRecords([this.#recordOf(letter)]),
-        count: 1,
+        ...this.#encode(letter),
         producer: { id, epoch: letter.letter, sequence: 1 },
       });
     } catch (error) {
@@ -98,44 +95,35 @@ export class DeadLetters {
     await executed(group, { section: QUEUES, bytes });
   }
 
+  /** Returns the dead-letter log, and creates it if necessary. */
   async #deadLog(): Promise<ServedLog> {
     const { group, logName, logOf, ref } = this.#parts;
-    const name = deadLogOf(logName());
-    const known = logOf(name);
-    if (known !== undefined) return known;
-    const createdBy = group.cursors.get(ref)?.createdBy ?? "";
-    const bytes = encodeLogCommand({
-      ...{ kind: "create", name, createdBy, change: {} },
-    });
-    await executed(group, { section: LOGS, bytes }).catch((error) => {
-      if (!isProglogError(error, "already_exists")) throw error;
-    });
-    const made = logOf(name);
-    if (made === undefined) throw new Error(`Log ${name} was not created`);
-    return made;
+    // The queue's log may be renamed or deleted while the command is in flight.
+    while (group.logs.get(ref.logId) !== undefined) {
+      const existing = findDeadLog(group.logs, logName());
+      const log = existing && logOf(existing.name);
+      if (log !== undefined) return log;
+      if (existing !== undefined) break;
+      const createdBy = group.cursors.get(ref)?.createdBy ?? "";
+      const name = deadLogOf(logName());
+      const command = { kind: "create", name, createdBy, change: {} } as const;
+      const bytes = encodeLogCommand(command);
+      await executed(group, { section: LOGS, bytes }).catch((error) => {
+        if (!isProglogError(error, "already_exists")) throw error;
+      });
+    }
+    throw new ProglogError(
+      "not_found",
+      `Cannot write a dead letter of queue "${ref.name}": its log was deleted`,
+    );
   }
 
-  /** The job itself, unless retention has taken it, and why it is dead. */
-  #recordOf({ offset, attempts, reason }: DeadJob): NewRecord {
-    const { log, logName, ref } = this.#parts;
-    const batch = readOne(log, offset);
-    const job: NewRecord = batch === undefined
-      ? { value: new Uint8Array(0) }
-      : decodeRecord(batch.buffer, batch.recordsStart);
-    const header = (name: string, value: string | number) => ({
-      name,
-      value: new TextEncoder().encode(`${value}`),
-    });
-    return {
-      ...job,
-      headers: [
-        ...(job.headers ?? []),
-        header(DEAD_HEADERS.log, logName()),
-        header(DEAD_HEADERS.queue, ref.name),
-        header(DEAD_HEADERS.offset, offset),
-        header(DEAD_HEADERS.attempts, attempts),
-        header(DEAD_HEADERS.reason, reason),
-      ],
-    };
+  #encode({ offset, attempts, reason }: DeadJob) {
+    const { log, logName, ref, recordBytesMax } = this.#parts;
+    return encodeLetter(
+      readRecord(log, offset)?.record,
+      { log: logName(), queue: ref.name, offset, attempts, reason },
+      recordBytesMax ?? RECORD_BYTES_DEFAULT,
+    );
   }
 }

@@ -43,6 +43,8 @@ export interface LeaderQueueParts {
   readonly scheduler: Scheduler;
   /** The latest time, on the monotonic clock, at which a predecessor renewed a lease. */
   readonly sinceMs: number;
+  /** The size of the largest record; default RECORD_BYTES_DEFAULT. */
+  readonly recordBytesMax?: number | undefined;
   readonly onEnd: () => void;
 }
 

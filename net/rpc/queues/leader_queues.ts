@@ -1,5 +1,6 @@
 /** The work queues that this node serves while it leads, each from its first use on. */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
+import { isInternal } from "../../../core/cluster/dead_log.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -13,6 +14,8 @@ export interface LeaderQueuesOptions {
   readonly log: (name: string) => ServedLog | undefined;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
+  /** The size of the largest record; default RECORD_BYTES_DEFAULT. */
+  readonly recordBytesMax?: number | undefined;
 }
 
 export class LeaderQueues {
@@ -60,6 +63,7 @@ export class LeaderQueues {
     if (log === undefined) throw logDeleted(state);
     const queue = new LeaderQueue({
       ...{ state, group, log, logOf, logName, clock, scheduler },
+      recordBytesMax: this.#options.recordBytesMax,
       sinceMs: this.#leading ? this.#sinceMs : clock.monotonicMs(),
       onEnd: () => {
         if (queue.state.workers.size > 0) this.#sinceMs = clock.monotonicMs();
@@ -78,7 +82,7 @@ export class LeaderQueues {
     const { group, log } = this.#options;
     const signal = this.#leading?.signal;
     const closed = [...group.queues.values()].filter((state) =>
-      !this.get(state)
+      !this.get(state) && !isInternal(state)
     );
     if (signal === undefined || closed.length === 0) return;
     try {

@@ -6,14 +6,12 @@ import {
 } from "../../../core/cluster/queue_commands.ts";
 import { QUEUES, type QueueState } from "../../../core/cluster/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { isLogName, shownName } from "../../../core/names.ts";
 import type { ServerCall } from "../../grpc/types.ts";
 import { type OpenLog, placeIn, refIn } from "../consumers/open_cursor.ts";
 import type { QueueOptions } from "../gen/proglog/v1/queues_pb.ts";
 import { executed } from "../group.ts";
 import { authorizeOwner } from "../guard.ts";
 import type { Node } from "../node.ts";
-import { deadLogOf } from "./dead_letters.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
 
 /** Returns the state of an existing queue. Throws `not_found`. */
@@ -115,18 +113,9 @@ function differences(
 
 function checkNew(
   node: Node,
-  { name: log, state }: OpenLog,
+  { state }: OpenLog,
   name: string,
 ): void {
-  const dead = deadLogOf(log);
-  if (!isLogName(dead)) {
-    throw new ProglogError(
-      "invalid_argument",
-      `Cannot create a queue on log "${log}": its dead letters cannot have the log ${
-        shownName(dead)
-      }`,
-    );
-  }
   const { holder = "" } = node.group.cursors.get({ logId: state.id, name }) ??
     {};
   if (holder !== "") {

@@ -1,4 +1,5 @@
 /** The methods of proglog.v1.Queues. */
+import { isInternal } from "../../../core/cluster/dead_log.ts";
 import type { Outcome } from "../../../core/cluster/queue_commands.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -13,15 +14,20 @@ import { type PutQueueRequest, Queues } from "../gen/proglog/v1/queues_pb.ts";
 import { pathOf, unaryAtLeader } from "../method.ts";
 import type { Node } from "../node.ts";
 import { RESULTS_BYTES_MAX } from "./job_messages.ts";
+import { jobMethods } from "./job_methods.ts";
+import { LetterCounts } from "./letter_counts.ts";
 import { authorizeQueue, openQueue, optionsIn } from "./open_queue.ts";
 import { cutReason } from "./outcome_writer.ts";
 import { settleJobs, takeJobs } from "./poll_methods.ts";
 import { queueFactsOf } from "./queue_facts.ts";
+import { retentionHeldMs } from "./retention_hold.ts";
 import { work } from "./work_stream.ts";
 
 export function queueMethods(node: Node): Methods {
   const { method } = Queues;
+  const letterCounts = new LetterCounts(node);
   return new Map<string, MethodHandler>([
+    ...jobMethods(node),
     [pathOf(method.work), {
       kind: "bidi",
       handle: (messages, sink, call) => work(node, { messages, sink, call }),
@@ -57,7 +63,7 @@ export function queueMethods(node: Node): Methods {
         queues.sort((a, b) =>
           `${a.log} ${a.name}` < `${b.log} ${b.name}` ? -1 : 1
         );
-        return { queues };
+        return { queues: await letterCounts.addTo(queues, call.signal) };
       },
     }),
   ]);
@@ -122,6 +128,7 @@ async function describeQueue(
   },
 ) {
   const { group, consumers: { queues, clock, shifts } } = node;
+  if (isInternal(state)) return [];
   await shifts.rest();
   const name = group.logs.get(state.logId)?.name;
   if (name === undefined || group.queues.get(state) !== state) return [];
@@ -147,6 +154,11 @@ async function describeQueue(
     ...facts,
     log: name,
     byKey: state.isByKey,
+    retentionHeldMs: retentionHeldMs(group, {
+      state,
+      log: open.log,
+      nowMs: clock.wallMs(),
+    }),
     oldestOffset: oldest?.offset,
     oldestAttempts: oldest?.attempts,
     oldestMs: oldest?.ageMs,

@@ -1,0 +1,52 @@
+/**
+ * Names the dead-letter log of a log, and the two cursors on it that record which
+ * letters are resolved. All names are permanent.
+ */
+import { crc32 } from "../crc32.ts";
+import { isLogName, LOG_NAME_BYTES_MAX } from "../names.ts";
+import type { CursorRef } from "./cursor_commands.ts";
+import type { Logs, LogState } from "./logs.ts";
+
+export const DEAD_LOG_SUFFIX = ".dead";
+
+/** The cursor below which all letters were returned by `proglog work --requeue`. */
+export const REQUEUE_CURSOR = "requeue";
+
+/**
+ * The internal queue whose finished offsets are the letters that were retried or
+ * discarded individually. It has no workers, and lists and metrics omit it.
+ */
+export const RESOLVED_QUEUE = "proglog.resolved";
+
+/** Reports whether a cursor or queue is internal. */
+export function isInternal({ name }: Pick<CursorRef, "name">): boolean {
+  return name === RESOLVED_QUEUE;
+}
+
+/**
+ * Returns the name of a log's dead-letter log: "NAME.dead". If that is too long, the
+ * end of NAME is replaced with a checksum of the whole name.
+ */
+export function deadLogOf(logName: string): string {
+  const name = `${logName}${DEAD_LOG_SUFFIX}`;
+  if (name.length <= LOG_NAME_BYTES_MAX) return name;
+  const checksum = crc32(logName).toString(16).padStart(8, "0");
+  const suffix = `-${checksum}${DEAD_LOG_SUFFIX}`;
+  return `${logName.slice(0, LOG_NAME_BYTES_MAX - suffix.length)}${suffix}`;
+}
+
+/** Reports whether a name is an overlong "NAME.dead", which version 0.2.0 could create. */
+export function isOverlongDeadLog(name: string): boolean {
+  return name.length > LOG_NAME_BYTES_MAX && name.endsWith(DEAD_LOG_SUFFIX) &&
+    isLogName(name.slice(0, -DEAD_LOG_SUFFIX.length));
+}
+
+/** Returns the dead-letter log of a log, if it exists. */
+export function findDeadLog(
+  logs: Pick<Logs, "idOf" | "get">,
+  logName: string,
+): LogState | undefined {
+  const id = logs.idOf(deadLogOf(logName)) ??
+    logs.idOf(`${logName}${DEAD_LOG_SUFFIX}`);
+  return id === undefined ? undefined : logs.get(id);
+}

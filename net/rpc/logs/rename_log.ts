@@ -1,0 +1,162 @@
+/**
+ * Renames a log together with its dead-letter log.
+ *
+ * Version 0.2.0 left the dead-letter log behind, so scripts rename it themselves.
+ * The label `FORMER_NAME_LABEL` lets such a request find the log that has moved.
+ */
+import {
+  DEAD_LOG_SUFFIX,
+  deadLogOf,
+  findDeadLog,
+} from "../../../core/cluster/dead_log.ts";
+import {
+  encodeLogCommand,
+  type LogCommand,
+} from "../../../core/cluster/log_commands.ts";
+import { LOGS, type LogState } from "../../../core/cluster/logs.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { decodeLetterHead } from "../../../core/log/dead_letter.ts";
+import { decodeRecord } from "../../../core/log/record_walk.ts";
+import { DEFAULT_LOG } from "../../../core/names.ts";
+import { executed, readOne } from "../group.ts";
+import type { Caller } from "../guard.ts";
+import type { Node } from "../node.ts";
+
+/** Holds the name that a dead-letter log had before it followed its log. Permanent. */
+const FORMER_NAME_LABEL = "dead.former-name";
+
+/** A request to rename a log. */
+export interface Renaming {
+  readonly name: string;
+  readonly newName: string;
+  readonly caller: Caller;
+}
+
+/**
+ * Renames a log. Its dead-letter log follows, unless the new name for it is taken or
+ * the caller may not rename it. Throws like the command.
+ */
+export async function renameLog(
+  node: Node,
+  id: LogId,
+  renaming: Renaming,
+): Promise<void> {
+  const rename = { kind: "rename", id, name: renaming.newName } as const;
+  const isValid = renaming.name !== DEFAULT_LOG &&
+    node.group.logs.idOf(renaming.newName) === undefined;
+  const deadLog = isValid ? findFollower(node, id, renaming) : undefined;
+  if (deadLog === undefined) {
+    await execute(node, rename);
+    // The first letter may have created the log while the command was in flight.
+    const created = findFollower(node, id, renaming);
+    if (created !== undefined) await follow(node, created, renaming);
+    return;
+  }
+  // Both are proposed in one turn, so that no letter can create the new log in between.
+  const [renamed, followed] = await Promise.allSettled([
+    execute(node, rename),
+    follow(node, deadLog, renaming),
+  ]);
+  if (renamed.status === "rejected") {
+    if (isProglogError(renamed.reason, "already_exists")) {
+      await moveAndLabel(node, deadLog.id, { name: deadLog.name, label: "" });
+    }
+    throw renamed.reason;
+  }
+  if (followed.status === "rejected") throw followed.reason;
+}
+
+/**
+ * Completes a request to rename a dead-letter log that has already followed its log,
+ * and returns its id. It returns undefined for any other request.
+ */
+export async function renameMovedDeadLog(
+  node: Node,
+  { name, newName, caller }: Renaming,
+): Promise<LogId | undefined> {
+  if (!name.endsWith(DEAD_LOG_SUFFIX)) return undefined;
+  const { logs } = node.group;
+  const hasMoved = (log: LogState | undefined) =>
+    log?.labels.get(FORMER_NAME_LABEL) === name;
+  const targetId = logs.idOf(newName);
+  if (targetId !== undefined && hasMoved(logs.get(targetId))) {
+    await execute(node, labelCommand(targetId, ""));
+    return targetId;
+  }
+  if (logs.idOf(name) !== undefined || targetId !== undefined) return undefined;
+  for (const log of logs.withLabels()) {
+    if (hasMoved(log)) {
+      node.guard.authorize(caller, log.name, "admin");
+      await moveAndLabel(node, log.id, { name: newName, label: "" });
+      return log.id;
+    }
+    await node.consumers.shifts.rest();
+  }
+  return undefined;
+}
+
+/** Returns the dead-letter log that is to follow a log, if there is one. */
+function findFollower(
+  node: Node,
+  id: LogId,
+  { name, newName, caller }: Renaming,
+): LogState | undefined {
+  const { logs, queues } = node.group;
+  const deadLog = findDeadLog(logs, name);
+  if (deadLog === undefined || deadLog.id === id) return undefined;
+  if (findDeadLog(logs, newName) !== undefined) return undefined;
+  const hasQueue = [...queues.values()].some(({ logId }) => logId === id);
+  if (!hasQueue && !beginsWithLetter(node, deadLog)) return undefined;
+  try {
+    node.guard.authorize(caller, deadLog.name, "admin");
+    node.guard.authorize(caller, deadLogOf(newName), "create");
+    return deadLog;
+  } catch (error) {
+    if (isProglogError(error, "permission_denied")) return undefined;
+    throw error;
+  }
+}
+
+/** Reports whether the first record of a log is a dead letter. */
+export function beginsWithLetter(node: Node, { name }: LogState): boolean {
+  const log = node.log(name);
+  const batch = log && readOne(log, log.lowestOffset);
+  if (batch === undefined) return false;
+  const record = decodeRecord(batch.buffer, batch.recordsStart);
+  return decodeLetterHead(record) !== undefined;
+}
+
+function follow(
+  node: Node,
+  deadLog: LogState,
+  { newName }: Renaming,
+): Promise<void> {
+  const name = deadLogOf(newName);
+  return moveAndLabel(node, deadLog.id, { name, label: deadLog.name });
+}
+
+async function moveAndLabel(
+  node: Node,
+  id: LogId,
+  { name, label }: { readonly name: string; readonly label: string },
+): Promise<void> {
+  await execute(node, { kind: "rename", id, name });
+  try {
+    await execute(node, labelCommand(id, label));
+  } catch (error) {
+    // The log has no capacity for another label. The rename itself has succeeded.
+    if (!isProglogError(error, "too_large")) throw error;
+  }
+}
+
+function labelCommand(id: LogId, formerName: string): LogCommand {
+  const labels = new Map([[FORMER_NAME_LABEL, formerName]]);
+  return { kind: "alter", id, change: { labels } };
+}
+
+async function execute(node: Node, command: LogCommand): Promise<void> {
+  const bytes = encodeLogCommand(command);
+  await executed(node.group, { section: LOGS, bytes });
+  if (command.kind === "rename") node.consumers.queues.logChanged(command.id);
+}

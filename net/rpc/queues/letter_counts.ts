@@ -1,0 +1,101 @@
+/**
+ * Counts the unresolved dead letters of each queue. The queues of a log share one
+ * dead-letter log, so the leader reads the letters and caches the result.
+ */
+import { findDeadLog } from "../../../core/cluster/dead_log.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { QUEUE_COUNT_MAX } from "../../../core/limits.ts";
+import { isLogName } from "../../../core/names.ts";
+import type { Node } from "../node.ts";
+import { LetterLog } from "./letter_log.ts";
+
+/** How much one request reads of all dead-letter logs, besides one record of each. */
+const READ_BYTES_MAX = 4 * 1024 * 1024;
+
+/** The letters of one dead-letter log, counted up to an offset. */
+interface Tally {
+  /** Changes whenever a letter is resolved or deleted, which invalidates the counts. */
+  readonly version: string;
+  readonly end: number;
+  readonly counts: ReadonlyMap<string, number>;
+  /** The queue of the last letter that was counted. */
+  readonly lastQueue: string | undefined;
+}
+
+interface QueueName {
+  readonly log: string;
+  readonly name: string;
+}
+
+export class LetterCounts {
+  readonly #node: Node;
+  readonly #tallies = new Map<LogId, Tally>();
+
+  constructor(node: Node) {
+    this.#node = node;
+  }
+
+  /**
+   * Returns the queues with the name of their dead-letter log and their count. Records
+   * beyond the read limit are attributed to the queue of the last letter read, until
+   * later requests have read them.
+   */
+  async addTo<Queue extends QueueName>(
+    queues: readonly Queue[],
+    signal: AbortSignal,
+  ): Promise<(Queue & { deadLog: string; deadLetters: number })[]> {
+    const { logs } = this.#node.group;
+    for (const id of this.#tallies.keys()) {
+      if (logs.get(id) === undefined) this.#tallies.delete(id);
+    }
+    const budget = { bytes: READ_BYTES_MAX };
+    const counted = [];
+    for (const [log, siblings] of Map.groupBy(queues, ({ log }) => log)) {
+      const state = findDeadLog(logs, log);
+      const letters = state && new LetterLog(this.#node, state, signal);
+      const tally = letters && await this.#update(letters, budget);
+      const unread = letters?.countUnresolvedFrom(tally?.end ?? 0) ?? 0;
+      const unreadOwner = siblings.find(({ name }) =>
+        name === tally?.lastQueue
+      ) ?? siblings[0];
+      for (const queue of siblings) {
+        const deadLetters = (tally?.counts.get(queue.name) ?? 0) +
+          (queue === unreadOwner ? unread : 0);
+        counted.push({ ...queue, deadLog: state?.name ?? "", deadLetters });
+      }
+    }
+    return counted;
+  }
+
+  async #update(letters: LetterLog, budget: { bytes: number }): Promise<Tally> {
+    const from = letters.unresolvedFrom;
+    const version = `${from} ${letters.resolved?.finishedAbove}`;
+    const cached = this.#tallies.get(letters.id);
+    const known = cached?.version === version ? cached : undefined;
+    const counts = new Map(known?.counts);
+    let end = known?.end ?? from;
+    let lastQueue = known?.lastQueue;
+    try {
+      for await (const entry of letters.unresolved(end)) {
+        end = entry.offset + 1;
+        if (entry.letter !== undefined && isLogName(entry.letter.queue)) {
+          lastQueue = entry.letter.queue;
+          const count = counts.get(lastQueue) ?? 0;
+          // Producers can forge letters, so the number of names needs a bound.
+          if (count > 0 || counts.size < QUEUE_COUNT_MAX) {
+            counts.set(lastQueue, count + 1);
+          }
+        }
+        budget.bytes -= entry.sizeBytes;
+        if (budget.bytes <= 0) break;
+      }
+    } catch (error) {
+      // A letter that cannot be read now must not hide the queues. It counts as unread.
+      if (!isProglogError(error)) throw error;
+    }
+    const tally = { version, end, counts, lastQueue };
+    this.#tallies.set(letters.id, tally);
+    return tally;
+  }
+}

@@ -1,0 +1,178 @@
+/**
+ * A dead-letter log at the leader: its letters, and which of them are resolved.
+ *
+ * A letter is resolved once it was retried or discarded. That is the case below the
+ * cursor `REQUEUE_CURSOR`, and at the finished offsets of `RESOLVED_QUEUE`.
+ */
+import {
+  REQUEUE_CURSOR,
+  RESOLVED_QUEUE,
+} from "../../../core/cluster/dead_log.ts";
+import type { LogState } from "../../../core/cluster/logs.ts";
+import type { OffsetRuns } from "../../../core/cluster/offset_runs.ts";
+import {
+  encodeQueueCommand,
+  type QueueCommand,
+} from "../../../core/cluster/queue_commands.ts";
+import { QUEUES } from "../../../core/cluster/queues.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
+import {
+  decodeLetterHead,
+  isLetterPart,
+  joinLetterParts,
+  type LetterHead,
+} from "../../../core/log/dead_letter.ts";
+import type { NewRecord } from "../../../core/log/record.ts";
+import { executed, type Group, type ServedLog } from "../group.ts";
+import type { Node } from "../node.ts";
+import {
+  type ScanContext,
+  type ScanRange,
+  scanRecords,
+} from "./record_scan.ts";
+
+/** A dead letter and its position. */
+export interface Letter extends LetterHead {
+  /** The offset of its first record in the dead-letter log. */
+  readonly letterOffset: number;
+  readonly appendTimeMs: number;
+}
+
+/** One record of a dead-letter log. */
+export interface LetterEntry {
+  readonly offset: number;
+  readonly sizeBytes: number;
+  /** Undefined unless the record begins a letter. */
+  readonly letter: Letter | undefined;
+  /** Whether the record is neither a letter nor a part of one. */
+  readonly isForeign: boolean;
+}
+
+export class LetterLog {
+  readonly id: LogId;
+  readonly name: string;
+  readonly log: ServedLog;
+  readonly #group: Group;
+  readonly #createdBy: string;
+  readonly #context: ScanContext;
+
+  constructor(node: Node, state: LogState, signal: AbortSignal) {
+    const log = node.log(state.name);
+    if (log === undefined) {
+      throw new ProglogError("not_found", `Log "${state.name}" was deleted`);
+    }
+    this.id = state.id;
+    this.name = state.name;
+    this.log = log;
+    this.#group = node.group;
+    this.#createdBy = state.createdBy;
+    this.#context = { shifts: node.consumers.shifts, signal };
+  }
+
+  get #resolvedQueue() {
+    return this.#group.queues.get({ logId: this.id, name: RESOLVED_QUEUE });
+  }
+
+  /** The offsets that were resolved individually. */
+  get resolved(): OffsetRuns | undefined {
+    return this.#resolvedQueue?.finished;
+  }
+
+  /** The offset below which every letter is resolved or deleted. */
+  get unresolvedFrom(): number {
+    const ref = { logId: this.id, name: REQUEUE_CURSOR };
+    const requeued = this.#group.cursors.get(ref)?.offset ?? 0;
+    const from = Math.max(this.log.lowestOffset, requeued);
+    return this.resolved?.firstOpenFrom(from) ?? from;
+  }
+
+  isResolved(letterOffset: number): boolean {
+    return letterOffset < this.unresolvedFrom ||
+      this.resolved?.has(letterOffset) === true;
+  }
+
+  /** Returns the number of unresolved records from an offset on. */
+  countUnresolvedFrom(from: number): number {
+    const { resolved, log: { nextOffset } } = this;
+    if (from >= nextOffset) return 0;
+    if (resolved === undefined) return nextOffset - from;
+    return resolved.countOpenBelow(nextOffset) - resolved.countOpenBelow(from);
+  }
+
+  /** Yields the unresolved records of a range. */
+  unresolved(from = 0, end: number = this.log.nextOffset) {
+    from = Math.max(from, this.unresolvedFrom);
+    return this.entries({ from, end, skip: this.resolved });
+  }
+
+  /** Yields the records of a range, resolved or not. */
+  async *entries(
+    range: ScanRange,
+  ): AsyncGenerator<LetterEntry, void, undefined> {
+    for await (const scanned of scanRecords(this.log, range, this.#context)) {
+      const { offset, record, appendTimeMs, sizeBytes } = scanned;
+      const head = decodeLetterHead(record);
+      const letter = head && { ...head, letterOffset: offset, appendTimeMs };
+      const isForeign = head === undefined && !isLetterPart(record);
+      yield { offset, sizeBytes, letter, isForeign };
+    }
+  }
+
+  /** Returns the letter that begins at an offset, if there is one. */
+  async letterAt(offset: number): Promise<Letter | undefined> {
+    const range = { from: offset, end: offset + 1 };
+    if (offset >= this.log.nextOffset) return undefined;
+    const [entry] = await Array.fromAsync(this.entries(range));
+    return entry?.letter;
+  }
+
+  /** Returns the job of a letter, or undefined if its record was deleted. */
+  async jobOf(letter: Letter): Promise<NewRecord | undefined> {
+    if (letter.job !== undefined) return letter.job;
+    const parts = await this.#partsOf(letter);
+    return joinLetterParts(parts);
+  }
+
+  /** Returns the parts that follow a head. It does not trust the head's count. */
+  async #partsOf({ letterOffset, partCount }: Letter): Promise<NewRecord[]> {
+    const from = letterOffset + 1;
+    const end = Math.min(from + partCount, this.log.nextOffset);
+    const parts: NewRecord[] = [];
+    let sizeBytes = 0;
+    const records = scanRecords(this.log, { from, end }, this.#context);
+    for await (const { record } of records) {
+      sizeBytes += record.value.length;
+      if (!isLetterPart(record) || sizeBytes > PROPOSAL_BYTES_MAX) break;
+      parts.push(record);
+    }
+    return parts;
+  }
+
+  /** Records that letters were retried or discarded. All must fit in one command. */
+  async resolve(letters: readonly Letter[]): Promise<void> {
+    if (letters.length === 0) return;
+    const ref = { logId: this.id, name: RESOLVED_QUEUE };
+    if (this.#resolvedQueue === undefined) {
+      const createdBy = this.#createdBy;
+      await this.#execute({ kind: "open", ...ref, offset: 0, createdBy });
+    }
+    const runs = [{ offset: 0, count: this.log.lowestOffset as number }];
+    for (const letter of letters) {
+      const count = 1 + (await this.#partsOf(letter)).length;
+      runs.push({ offset: letter.letterOffset, count });
+    }
+    await this.#execute({
+      kind: "settle",
+      ...ref,
+      epoch: this.#resolvedQueue?.epoch ?? 0,
+      outcomes: runs.map((run) => ({ kind: "done", ...run })),
+    });
+  }
+
+  async #execute(command: QueueCommand): Promise<void> {
+    const bytes = encodeQueueCommand(command);
+    await executed(this.#group, { section: QUEUES, bytes });
+  }
+}

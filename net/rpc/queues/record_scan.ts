@@ -1,0 +1,88 @@
+/** Reads the records of a log for inspection, without holding up the event loop. */
+import type { OffsetRuns } from "../../../core/cluster/offset_runs.ts";
+import { offset as offsetOf } from "../../../core/ids.ts";
+import {
+  type DecodedRecord,
+  decodeRecord,
+  RecordCursor,
+} from "../../../core/log/record_walk.ts";
+import type { Shifts } from "../../../core/shifts.ts";
+import { readOne, type ServedLog } from "../group.ts";
+
+/** The size of one read. A larger record is read alone. */
+const READ_BYTES = 64 * 1024;
+
+/** A record and its position in its log. */
+export interface ScannedRecord {
+  readonly offset: number;
+  readonly record: DecodedRecord;
+  readonly appendTimeMs: number;
+  /** The size of the encoded record. */
+  readonly sizeBytes: number;
+}
+
+/** Throttles and cancels a scan. */
+export interface ScanContext {
+  readonly shifts: Pick<Shifts, "rest">;
+  readonly signal: AbortSignal;
+}
+
+/** The offsets that a scan visits: from `from` up to `end`, except those in `skip`. */
+export interface ScanRange {
+  readonly from: number;
+  readonly end: number;
+  readonly skip?: OffsetRuns | undefined;
+}
+
+/** Returns one record, or undefined if the log does not have it. */
+export function readRecord(
+  log: ServedLog,
+  offset: number,
+): ScannedRecord | undefined {
+  const batch = readOne(log, offset);
+  if (batch === undefined) return undefined;
+  const { buffer, recordsStart, appendTimeMs } = batch;
+  const record = decodeRecord(buffer, recordsStart);
+  const sizeBytes = buffer.length - recordsStart;
+  return { offset, record, appendTimeMs, sizeBytes };
+}
+
+/**
+ * Yields the records of a range in order, and pauses between reads. Records that are
+ * deleted meanwhile are skipped. Throws like `ServedLog.read`.
+ */
+export async function* scanRecords(
+  log: ServedLog,
+  { from, end, skip }: ScanRange,
+  { shifts, signal }: ScanContext,
+): AsyncGenerator<ScannedRecord, void, undefined> {
+  for (let offset = from;;) {
+    offset = Math.max(offset, log.lowestOffset);
+    offset = skip?.firstOpenFrom(offset) ?? offset;
+    if (offset >= end) return;
+    const batch = log.read({
+      offset: offsetOf(offset),
+      offsetEnd: offsetOf(end),
+      bytesMax: READ_BYTES,
+      headroomBytes: 0,
+      appendTimes: "all",
+    });
+    if (batch === undefined) return;
+    const { buffer, recordsStart } = batch;
+    const range = { from: recordsStart, end: buffer.length };
+    const cursor = new RecordCursor(buffer, range);
+    const times = new Map(
+      batch.laterTimes?.map(({ first, appendTimeMs }) => [first, appendTimeMs]),
+    );
+    let { appendTimeMs } = batch;
+    for (let index = 0; cursor.next(); index++, offset++) {
+      appendTimeMs = times.get(index) ?? appendTimeMs;
+      if (skip?.has(offset)) continue;
+      const record = decodeRecord(buffer, cursor.start);
+      const sizeBytes = cursor.end - cursor.start;
+      yield { offset, record, appendTimeMs, sizeBytes };
+    }
+    await shifts.rest();
+    signal.throwIfAborted();
+  }
+}

@@ -1,0 +1,19 @@
+/** Measures how far a queue holds back the age limit of its log. */
+import { limitsOf } from "../../../core/cluster/retention.ts";
+import { type Group, readOne } from "../group.ts";
+import type { QueueView } from "./queue_facts.ts";
+
+/**
+ * Returns how long the first open job has been kept beyond the age limit, or 0. Throws
+ * if that job is unreadable.
+ */
+export function retentionHeldMs(
+  { logs, retention }: Pick<Group, "logs" | "retention">,
+  { state, log, nowMs }: Omit<QueueView, "queue">,
+): number {
+  const settings = logs.get(state.logId);
+  const ageMaxMs = settings ? limitsOf(settings, retention).ageMaxMs : Infinity;
+  if (ageMaxMs === Infinity) return 0;
+  const first = readOne(log, state.finished.firstOpenFrom(log.lowestOffset));
+  return Math.max(0, nowMs - (first?.appendTimeMs ?? nowMs) - ageMaxMs);
+}

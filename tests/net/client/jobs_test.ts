@@ -1,0 +1,198 @@
+/** Inspecting, retrying and discarding jobs with `client.queues`, through a real agent. */
+import assert from "node:assert/strict";
+import { JobState } from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
+import { until } from "../../e2e/support/process.ts";
+import {
+  agentOptions,
+  certificateFiles,
+  tlsSecurity,
+  withAgent,
+} from "../../support/agent_in_process.ts";
+import {
+  call,
+  fillQueue,
+  HOUR_MS,
+  MAIL,
+  produce,
+  TestWorker,
+  text,
+  valuesOf,
+  withJobsLog,
+} from "../../support/queue_fixture.ts";
+import { makeTestCertificates } from "../../support/test_certificates.ts";
+
+const offsetsIn = (client, state?: string) =>
+  Array.fromAsync(
+    client.queues.jobs({ ...MAIL, state }),
+    ({ offset }) => offset,
+  );
+const stateOf = async (client, offset: number) =>
+  (await client.queues.job({ ...MAIL, offset })).state;
+
+Deno.test("job() and jobs() report each state with its details", () =>
+  withJobsLog(async ({ client }) => {
+    const beforeMs = Date.now();
+    await fillQueue(client);
+    const expected = [
+      { state: "done" },
+      { state: "dead", attempts: 1, reason: "SMTP 550", letter: 0 },
+      { state: "retrying", attempts: 1, reason: "SMTP 421" },
+      { state: "running", attempts: 0, worker: "w1", dueMs: undefined },
+      { state: "delayed", attempts: 0, worker: undefined },
+      { state: "ready", reason: undefined, dueMs: undefined },
+    ];
+    for (const [offset, fields] of expected.entries()) {
+      const job = await client.queues.job({ ...MAIL, offset });
+      assert.partialDeepStrictEqual(job, { offset, ...fields });
+      assert.equal(text(job.record.value), fields.state);
+      if (["retrying", "delayed"].includes(job.state)) {
+        assert.ok(job.dueMs >= beforeMs + HOUR_MS);
+      }
+      if (job.state === "done") continue;
+      assert.deepEqual(await offsetsIn(client, job.state), [offset]);
+    }
+    assert.deepEqual(await offsetsIn(client), [2, 3, 4, 5]);
+    const letter = { ...MAIL, offset: 0, isLetter: true };
+    assert.equal((await client.queues.job(letter)).offset, 1);
+    await assert.rejects(client.queues.job({ ...MAIL, offset: 6 }), {
+      code: "not_found",
+      message: 'Cannot find job 6: the next offset of log "jobs" is 6',
+    });
+  }));
+
+Deno.test("job() reports a job that waits for its key as blocked", () =>
+  withJobsLog(async ({ client }) => {
+    await produce(client, ["a", "b"].map((value) => ({ key: "k", value })));
+    const worker = new TestWorker(client, MAIL, { byKey: true });
+    await worker.take();
+    assert.equal(await stateOf(client, 1), "blocked");
+    assert.deepEqual(await offsetsIn(client, "blocked"), [1]);
+  }));
+
+Deno.test("retryJobs() runs a job in any unfinished state once more", () =>
+  withJobsLog(async ({ client }) => {
+    const { worker, running } = await fillQueue(client);
+    const selection = { ...MAIL, offsets: [0, 1, 2, 3, 4, 5, 99] };
+    const planned = await client.queues.retryJobs(selection, "dry_run");
+    assert.equal(await stateOf(client, 1), "dead");
+    assert.equal(await stateOf(client, 3), "running");
+    const changes = await client.queues.retryJobs(selection);
+    assert.deepEqual(changes.changed, planned.changed);
+    assert.deepEqual(changes.skipped.map(({ offset }) => offset), [0, 99]);
+    assert.deepEqual(await worker.settle(running, "RETRY"), [3]);
+    const jobs = await worker.take(5);
+    assert.deepEqual(
+      jobs.map(({ record, attempt }) => `${text(record.value)} ${attempt}`)
+        .sort(),
+      ["dead 1", "delayed 1", "ready 1", "retrying 2", "running 1"],
+    );
+    assert.equal(await stateOf(client, 1), "resolved");
+    const again = await client.queues.retryJobs({ ...MAIL, offsets: [1] });
+    assert.deepEqual(again.changed, []);
+    assert.equal((await valuesOf(client)).length, 7);
+  }));
+
+Deno.test("discardJobs() makes open jobs dead or drops them, and resolves dead ones", () =>
+  withJobsLog(async ({ client }) => {
+    const { worker, running } = await fillQueue(client);
+    const reason = "cancelled";
+    await client.queues.discardJobs({ ...MAIL, offsets: [1, 2, 3, 3], reason });
+    await client.queues.discardJobs({ ...MAIL, offsets: [4, 5], drop: true });
+    assert.deepEqual(await worker.settle(running, "RETRY"), [3]);
+    await until("none is open", async () => (await worker.info()).open === 0);
+    const states = [1, 2, 3, 4, 5].map((offset) => stateOf(client, offset));
+    assert.deepEqual(await Promise.all(states), [
+      "resolved",
+      "dead",
+      "dead",
+      "done",
+      "done",
+    ]);
+    assert.equal(
+      (await client.queues.job({ ...MAIL, offset: 3 })).reason,
+      reason,
+    );
+  }));
+
+Deno.test("discardJobs() skips a job that has left the selected state", () =>
+  withJobsLog(async ({ client }) => {
+    await fillQueue(client);
+    const selection = { ...MAIL, offsets: [1, 3], state: "retrying" } as const;
+    assert.partialDeepStrictEqual(await client.queues.discardJobs(selection), {
+      changed: [],
+      skipped: [
+        { offset: 1, reason: "it is dead now" },
+        { offset: 3, reason: "it is running now" },
+      ],
+    });
+    await assert.rejects(
+      client.queues.discardJobs({ ...MAIL, offsets: [5], dryRun: true }),
+      { code: "invalid_argument" },
+    );
+  }));
+
+Deno.test("ListJobs bounds a page by count and by bytes, and ends at the jobs that existed", () =>
+  withJobsLog(async ({ client }) => {
+    await client.queues.put(MAIL);
+    await produce(client, Array.from({ length: 1_500 }, (_, n) => `${n}`));
+    for (let n = 0; n < 8; n++) await produce(client, ["x".repeat(900_000)]);
+    const first = await call(client, "listJobs", { ...MAIL, limit: 5_000 });
+    assert.equal(first.jobs.length, 1_000);
+    await produce(client, ["later"]);
+    const pages = [first];
+    for (let page = first.nextPage; page !== ""; page = pages.at(-1).nextPage) {
+      pages.push(
+        await call(client, "listJobs", { ...MAIL, limit: 1_000, page }),
+      );
+    }
+    assert.ok(pages.length > 2, "large records end a page");
+    const jobs = pages.flatMap(({ jobs }) => jobs);
+    assert.deepEqual(jobs.map(({ offset }) => Number(offset)), [
+      ...Array(1_508).keys(),
+    ]);
+    assert.equal(jobs.at(-1).valueBytes, 900_000n);
+    assert.equal(jobs.at(-1).record.value.length, 256);
+    const whole = await client.queues.job({ ...MAIL, offset: 1_507 });
+    assert.equal(whole.record.value.length, 900_000);
+    for (const bad of [{ page: "7" }, { state: JobState.DONE }]) {
+      await assert.rejects(call(client, "listJobs", { ...MAIL, ...bad }), {
+        code: "invalid_argument",
+      });
+    }
+    const offsets = [...Array(1_500).keys()];
+    await client.queues.discardJobs({ ...MAIL, offsets, drop: true });
+    assert.equal((await offsetsIn(client)).length, 9);
+  }));
+
+Deno.test("the calls for jobs check the permissions of both logs and the queue's owner", async () => {
+  const { directory, remove } = makeTestCertificates();
+  const rules = ["jobs, consume", "mine, *", "mine.dead, consume", "yours, *"];
+  Deno.writeTextFileSync(
+    `${directory}/policy.csv`,
+    rules.map((rule) => `\np, nobody, ${rule}\n`).join(""),
+    { append: true },
+  );
+  const denied = { code: "permission_denied" };
+  const options = agentOptions(directory, tlsSecurity(directory));
+  await withAgent(options, async ({ client }) => {
+    const root = client(certificateFiles(directory, "root-client"));
+    const { queues, logs } = client(
+      certificateFiles(directory, "nobody-client"),
+    );
+    await root.logs.create("jobs");
+    await fillQueue(root);
+    assert.equal((await queues.job({ ...MAIL, offset: 2 })).state, "retrying");
+    await assert.rejects(queues.job({ ...MAIL, offset: 1 }), denied);
+    await assert.rejects(offsetsIn({ queues }, "dead"), denied);
+    await assert.rejects(queues.requeue("jobs"), denied);
+    for (const offsets of [[1], [2]]) {
+      await assert.rejects(queues.retryJobs({ ...MAIL, offsets }), denied);
+      await assert.rejects(queues.discardJobs({ ...MAIL, offsets }), denied);
+    }
+    await root.logs.create("mine");
+    await produce(root, ["a"], "mine");
+    await new TestWorker(root, { log: "mine", queue: "mail" }).kill();
+    await logs.rename("mine", "yours");
+    assert.deepEqual(await valuesOf(root, "mine.dead"), ["a"]);
+  }).finally(remove);
+});

@@ -15,7 +15,7 @@ import {
 import { outputWidth } from "../net/os/terminal.ts";
 import { printJson, printNames } from "./output.ts";
 import { addPlanOptions, askFirst, modeOf, printPlan } from "./plan.ts";
-import { listQueues, queueJson, queueTable } from "./queues.ts";
+import { listQueues, queueJson, queueTable } from "./queue_table.ts";
 import { table } from "./table.ts";
 import { duration, sizeText } from "./units.ts";
 

@@ -22,6 +22,8 @@ export interface Diagnosis {
   readonly what: string;
   /** Undefined: it is as it should be. */
   readonly remedy?: string | undefined;
+  /** Whether it reports a past event, which does not affect the exit code. */
+  readonly isHistorical?: boolean;
 }
 
 const OPEN_FILES_MIN = 4_096;

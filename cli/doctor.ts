@@ -25,6 +25,7 @@ import {
   verb,
 } from "./options.ts";
 import { EXIT, printJson, Verdict } from "./output.ts";
+import { checkQueues } from "./queue_findings.ts";
 import { type Line, printLines } from "./lines.ts";
 
 export function doctorCommand(): AnyCommand {
@@ -49,16 +50,15 @@ export function doctorCommand(): AnyCommand {
       const all = [...here, ...found];
       if (options.json) {
         printJson({
-          diagnoses: all.map(({ what, remedy }) => ({
-            ok: remedy === undefined,
-            what,
-            ...(remedy !== undefined && { remedy }),
+          diagnoses: all.map((diagnosis) => ({
+            ok: isOk(diagnosis),
+            what: diagnosis.what,
+            ...(diagnosis.remedy !== undefined && { remedy: diagnosis.remedy }),
           })),
         });
       } else printLines(all.flatMap(linesOf));
       if (!isReached) throw new Verdict(EXIT.failed);
-      const isWell = all.every(({ remedy }) => remedy === undefined);
-      if (!isWell) throw new Verdict(EXIT.care);
+      if (!all.every(isOk)) throw new Verdict(EXIT.care);
     });
 }
 
@@ -76,7 +76,12 @@ async function ofCluster(
       what: `${one.node === "" ? "the cluster" : one.node}: ${one.problem}`,
       remedy: one.remedy,
     }));
-    return { isReached: true, found: [...nodes, ...findings] };
+    const queues = (await checkQueues(look, options)).map((one) => ({
+      what: `${one.subject}: ${one.problem}`,
+      remedy: one.remedy,
+      isHistorical: one.kind === "deleted_jobs",
+    }));
+    return { isReached: true, found: [...nodes, ...findings, ...queues] };
   } catch (error) {
     if (!isProglogError(error)) throw error;
     const found = [{ what: error.message, remedy: hintFor(error, "doctor") }];
@@ -84,8 +89,14 @@ async function ofCluster(
   }
 }
 
-function linesOf({ what, remedy }: Diagnosis): Line[] {
-  return remedy === undefined
-    ? [{ text: `ok  ${what}` }]
-    : [{ text: `!!  ${what}`, colour: "yellow" }, { text: `    ${remedy}` }];
+function isOk({ remedy, isHistorical = false }: Diagnosis): boolean {
+  return remedy === undefined || isHistorical;
+}
+
+function linesOf({ what, remedy, isHistorical }: Diagnosis): Line[] {
+  if (remedy === undefined) return [{ text: `ok  ${what}` }];
+  return [
+    { text: `${isHistorical ? "--" : "!!"}  ${what}`, colour: "yellow" },
+    { text: `    ${remedy}` },
+  ];
 }

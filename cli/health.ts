@@ -21,11 +21,13 @@ import {
   verb,
 } from "./options.ts";
 import { EXIT, jsonText, Verdict } from "./output.ts";
+import { checkQueues, type QueueFinding } from "./queue_findings.ts";
 import { parseHostPort } from "./units.ts";
 import { type Line, pause, printLines } from "./lines.ts";
 import { watch } from "./watch.ts";
 
 const POLL_MS = 250;
+const QUEUE_FINDINGS_MAX = 10;
 const HTTP_DEFAULT = { host: "127.0.0.1", port: 8402 };
 
 interface Health {
@@ -33,6 +35,8 @@ interface Health {
   /** For the last line. */
   readonly summary: string;
   readonly findings: readonly Finding[];
+  /** Problems of work queues. They do not affect the status of the cluster. */
+  readonly queues?: readonly QueueFinding[];
   /** Undefined where nobody answers. */
   readonly look: ClusterLook | undefined;
 }
@@ -118,7 +122,8 @@ async function untilHealthy(command: ClientCommand): Promise<Health> {
 }
 
 async function ask(options: ClientOptions): Promise<Health> {
-  return judge(await lookAtCluster(options));
+  const look = await lookAtCluster(options);
+  return { ...judge(look), queues: await checkQueues(look, options) };
 }
 
 /** Where nobody answers, that is what there is to say. */
@@ -149,14 +154,20 @@ function judge(look: ClusterLook): Health {
 const COLOURS = { healthy: "green", care: "yellow", down: "red" } as const;
 
 function linesOf(
-  { status, summary, findings }: Health,
+  { status, summary, findings, queues = [] }: Health,
   { json }: { readonly json: boolean },
 ): Line[] {
-  if (json) return [{ text: jsonText({ status, summary, findings }) }];
+  if (json) return [{ text: jsonText({ status, summary, findings, queues }) }];
   return [
     { text: `${status}: ${summary}`, colour: COLOURS[status] },
     ...findings.map(({ node, problem, remedy }) => ({
       text: `  ${node === "" ? "" : `${node}: `}${problem}. ${remedy}`,
     })),
+    ...queues.slice(0, QUEUE_FINDINGS_MAX).map((
+      { subject, problem, remedy },
+    ) => ({ text: `  ${subject}: ${problem}. ${remedy}` })),
+    ...(queues.length > QUEUE_FINDINGS_MAX
+      ? [{ text: "  and more: proglog doctor" }]
+      : []),
   ];
 }

@@ -147,6 +147,7 @@ const BY_VERB: Readonly<Record<string, string>> = {
     "Check addresses, ports and the network, and start again",
   "gossip unavailable":
     "Run it again when all nodes answer; running it twice is safe",
+  "queues conflict": "See the state of a job with `proglog queues show`",
   "recover locked": "Stop the agent of this directory first",
   "trim offset_out_of_range":
     "Write a time as 7d or 2026-01-31, or see the offsets with `proglog logs describe`",

@@ -80,7 +80,7 @@ const TERMINAL: Questioner = {
  */
 export async function askFirst(
   command: CommandWith<ClientValues & PlanValues>,
-  planOf: (client: ProglogClient) => Promise<Plan>,
+  planOf: (client: ProglogClient) => Promise<QuestionedPlan>,
   questioner: Questioner = TERMINAL,
 ): Promise<void> {
   const options = clientOptionsOf(command);
@@ -99,8 +99,13 @@ export async function askFirst(
   });
 }
 
-function losesSomething({ records, voters, cursors }: Plan): boolean {
-  return records > 0 || voters !== undefined ||
+/** A plan, and whether it needs confirmation although it deletes no records. */
+export type QuestionedPlan = Plan & { readonly isDestructive?: boolean };
+
+function losesSomething(
+  { records, voters, cursors, isDestructive = false }: QuestionedPlan,
+): boolean {
+  return isDestructive || records > 0 || voters !== undefined ||
     cursors.some(({ repeated }) => repeated === 0);
 }
 
@@ -155,7 +160,7 @@ export function planLines(plan: Plan): string[] {
 function past(change: string): string {
   return change.replace(
     /^\w+/,
-    (verb) => `${verb}${/e$/.test(verb) ? "d" : "ed"}`,
+    (verb) => `${verb.replace(/e$/, "").replace(/ry$/, "ri")}ed`,
   );
 }
 

@@ -1,93 +1,203 @@
-/** Work queues in the views of a cluster. */
-import { isProglogError } from "../core/errors.ts";
-import type { ProglogClient, QueueInfo } from "../net/client/mod.ts";
-import { table } from "./table.ts";
-import { duration } from "./units.ts";
+/**
+ * `proglog queues`: lists work queues and their jobs, and shows one job. The
+ * subcommands that change jobs are in queue_changes.ts.
+ */
+import { type AnyCommand, Option } from "./commander.ts";
+import { UNFINISHED_JOB_STATES } from "../net/client/jobs.ts";
+import type {
+  JobInfo,
+  ProglogClient,
+  UnfinishedJobState,
+} from "../net/client/mod.ts";
+import { outputWidth } from "../net/os/terminal.ts";
+import { withClient } from "./connection.ts";
+import { printLines, wrappedLine } from "./lines.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+  typedOption,
+  valueOption,
+  verb,
+} from "./options.ts";
+import { printJson, printNames, printRemark } from "./output.ts";
+import { discardCommand, retryCommand } from "./queue_changes.ts";
+import { findQueueProblems } from "./queue_findings.ts";
+import {
+  chooseQueue,
+  jobCommand,
+  jobJson,
+  jobLines,
+  jobTable,
+  letterOption,
+  parseOffset,
+} from "./queue_jobs.ts";
+import { queueJson, queueTable } from "./queue_table.ts";
+import { parseWholeNumber } from "./units.ts";
 
-/** Of one log, or of all; none where the agents run a version without queues. */
-export async function listQueues(
-  client: ProglogClient,
-  only: { readonly log?: string } = {},
-): Promise<QueueInfo[]> {
-  try {
-    return await Array.fromAsync(client.queues.list(only));
-  } catch (error) {
-    const isOlder = isProglogError(error) &&
-      error.details["kind"] === "older_agent";
-    if (isOlder) return [];
-    throw error;
-  }
+const LIMIT_DEFAULT = 100;
+
+export function queuesCommand(): AnyCommand {
+  return verb("queues", {
+    summary: "list work queues; inspect, retry and discard their jobs",
+    examples: [
+      "proglog queues",
+      "proglog queues failures jobs",
+      "proglog queues retry jobs 42",
+    ],
+  })
+    .addCommand(listCommand(), { isDefault: true })
+    .addCommand(jobsCommand())
+    .addCommand(failuresCommand())
+    .addCommand(showCommand())
+    .addCommand(retryCommand())
+    .addCommand(discardCommand());
 }
 
-const HEAD = [
-  "QUEUE",
-  "LOG",
-  "OPEN",
-  "RUNNING",
-  "FAILED",
-  "DEAD",
-  "WORKERS",
-  "OLDEST JOB",
-];
-
-/** Left out where a line has no room for them, the first one first. */
-const SPARE = ["WORKERS", "RUNNING", "LOG", "OLDEST JOB"];
-
-/** The queue with the oldest job first. */
-export function queueTable(
-  queues: readonly QueueInfo[],
-  width: number,
-): string[] {
-  const ageOf = ({ oldest }: QueueInfo) => oldest?.ageMs ?? -1;
-  const sorted = queues.toSorted((a, b) => ageOf(b) - ageOf(a));
-  return table([HEAD, ...sorted.map(rowOf)], {
-    right: [2, 3, 4, 5, 6],
-    width,
-    spare: SPARE,
+function listCommand(): AnyCommand {
+  const command = verb("list", {
+    summary: "list the work queues of one log, or of all",
+    examples: ["proglog queues list --log jobs"],
   });
+  return addClientOptions(command)
+    .option("--log <name>", "only queues of this log")
+    .action(async (_, own) => {
+      const options = clientOptionsOf(own);
+      const { log } = own.opts();
+      const queues = await withClient(
+        options,
+        ({ queues }) =>
+          Array.fromAsync(queues.list(log === undefined ? {} : { log })),
+      );
+      if (options.json) return printJson({ queues: queues.map(queueJson) });
+      if (queues.length === 0) {
+        return printNames(`no queues${log ? ` on log ${log}` : ""}`);
+      }
+      const width = outputWidth();
+      for (const line of queueTable(queues, width)) printNames(line);
+      const notices = queues.flatMap(findQueueProblems)
+        .filter(({ kind }) => kind !== "dead_letters" && kind !== "old_job")
+        .map(({ subject, problem }) => ({ text: `${subject}: ${problem}` }));
+      printLines(notices.flatMap((line) => wrappedLine(line, width)));
+    });
 }
 
-function rowOf(info: QueueInfo): string[] {
-  const { queue, log, open, running, failed, dead, workers } = info;
-  const counts = [open, running, failed, dead, workers].map(String);
-  return [queue, log, ...counts, oldestText(info)];
+function jobsCommand(): AnyCommand {
+  const state = new Option(
+    "--state <state>",
+    "only jobs in this state (default: all open jobs)",
+  ).choices(UNFINISHED_JOB_STATES);
+  return jobCommand("jobs", {
+    summary: "list the jobs of a queue, oldest first",
+    examples: [
+      "proglog queues jobs jobs",
+      "proglog queues jobs jobs --queue mail --state running",
+    ],
+  })
+    .addOption(typedOption(state))
+    .addOption(limitOption("maximum number of jobs"))
+    .action(async (log: string, { queue, state, limit }, own) => {
+      const options = clientOptionsOf(own);
+      const states = [state as UnfinishedJobState | undefined];
+      const listing = await withClient(
+        options,
+        (client) => listJobs(client, { log, queue, states, limit }),
+      );
+      printJobs(listing, { ...options, none: `no ${state ?? "open"} jobs` });
+    });
 }
 
-function oldestText({ oldest }: QueueInfo): string {
-  if (oldest === undefined) return "-";
-  const { offset, ageMs, attempts, worker } = oldest;
-  const failures = attempts === 0 ? "" : `, failed ${attempts} times`;
-  const where = worker === undefined ? "" : `, at ${worker}`;
-  return `${offset}, ${duration(ageMs)} old${failures}${where}`;
+function failuresCommand(): AnyCommand {
+  return jobCommand("failures", {
+    summary: "list the jobs that wait for a retry or are dead, with reasons",
+    examples: ["proglog queues failures jobs --queue mail"],
+  })
+    .addOption(limitOption("maximum number of jobs in each of the two states"))
+    .action(async (log: string, { queue, limit }, own) => {
+      const options = clientOptionsOf(own);
+      const states = ["retrying", "dead"] as const;
+      const listing = await withClient(
+        options,
+        (client) => listJobs(client, { log, queue, states, limit }),
+      );
+      printJobs(listing, { ...options, none: "no failed jobs" });
+    });
 }
 
-/** For the column of readers: a queue has workers. */
-export function workersText(
-  queues: readonly QueueInfo[],
-  { log, cursor }: { readonly log: string; readonly cursor: string },
-): string | undefined {
-  const found = queues.find((one) => one.log === log && one.queue === cursor);
-  if (found === undefined) return undefined;
-  return found.workers === 1 ? "1 worker" : `${found.workers} workers`;
+function showCommand(): AnyCommand {
+  return jobCommand("show", {
+    summary: "show the state and the record of one job",
+    examples: ["proglog queues show jobs 42"],
+  })
+    .argument("<offset>", "the offset of the job in the log", parseOffset)
+    .addOption(letterOption())
+    .action(async (log: string, offset: number, values, own) => {
+      const options = clientOptionsOf(own);
+      await withClient(options, async (client) => {
+        const info = await chooseQueue(client, log, values.queue);
+        const name = { log: info.log, queue: info.queue };
+        const isLetter = values.letter;
+        const job = await client.queues.job({ ...name, offset, isLetter });
+        if (options.json) return printJson({ ...name, ...jobJson(job) });
+        for (const line of jobLines(job, info, Date.now())) printNames(line);
+      });
+    });
 }
 
-export function queueJson({ oldest, ...info }: QueueInfo) {
-  return {
-    log: info.log,
-    queue: info.queue,
-    attempts_max: info.attemptsMax,
-    retry_ms: info.retryMs,
-    by_key: info.byKey,
-    workers: info.workers,
-    open: info.open,
-    running: info.running,
-    failed: info.failed,
-    dead: info.dead,
-    oldest: oldest === undefined ? null : {
-      offset: oldest.offset,
-      attempts: oldest.attempts,
-      age_ms: oldest.ageMs,
-      worker: oldest.worker ?? null,
-    },
-  };
+function limitOption(description: string) {
+  const parse = (text: string) =>
+    parseWholeNumber(text, { min: 1, max: Number.MAX_SAFE_INTEGER });
+  return typedOption(
+    valueOption("--limit <n>", description, parse).default(LIMIT_DEFAULT),
+  );
+}
+
+interface Listing {
+  readonly log: string;
+  readonly queue: string;
+  readonly jobs: readonly JobInfo[];
+  readonly isTruncated: boolean;
+}
+
+async function listJobs(
+  client: ProglogClient,
+  { states, limit, ...name }: {
+    readonly log: string;
+    readonly queue: string | undefined;
+    /** Undefined stands for all open jobs. */
+    readonly states: readonly (UnfinishedJobState | undefined)[];
+    readonly limit: number;
+  },
+): Promise<Listing> {
+  const { log, queue } = await chooseQueue(client, name.log, name.queue);
+  const jobs: JobInfo[] = [];
+  let isTruncated = false;
+  for (const state of states) {
+    let count = 0;
+    const filter = { log, queue, ...(state && { state }) };
+    for await (const job of client.queues.jobs(filter)) {
+      if (count++ === limit) {
+        isTruncated = true;
+        break;
+      }
+      jobs.push(job);
+    }
+  }
+  return { log, queue, jobs, isTruncated };
+}
+
+function printJobs(
+  { log, queue, jobs, isTruncated }: Listing,
+  { json, none }: { readonly json: boolean; readonly none: string },
+): void {
+  if (json) {
+    const listed = jobs.map(jobJson);
+    return printJson({ log, queue, jobs: listed, truncated: isTruncated });
+  }
+  if (jobs.length === 0) return printNames(none);
+  for (const line of jobTable(jobs, Date.now(), outputWidth())) {
+    printNames(line);
+  }
+  if (isTruncated) {
+    printRemark("there are more jobs; raise --limit to see them");
+  }
 }

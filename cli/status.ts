@@ -26,7 +26,7 @@ import {
 } from "./options.ts";
 import { jsonText, plainJson } from "./output.ts";
 import type { QueueInfo } from "../net/client/mod.ts";
-import { listQueues, queueJson, queueTable } from "./queues.ts";
+import { listQueues, queueJson, queueTable } from "./queue_table.ts";
 import { table } from "./table.ts";
 import { outputWidth } from "../net/os/terminal.ts";
 import { duration, moreFailures, sizeText } from "./units.ts";
@@ -196,7 +196,7 @@ function queueLines(queues: readonly QueueInfo[], width: number): Line[] {
     { text: "" },
     { text: head, colour: "dim" },
     ...shown.map((text) => ({ text })),
-    ...(isMore ? [{ text: "and more: proglog cursors" }] : []),
+    ...(isMore ? [{ text: "and more: proglog queues" }] : []),
   ];
 }
 

@@ -14,7 +14,7 @@ import {
   verb,
 } from "./options.ts";
 import { printJson } from "./output.ts";
-import { queueJson } from "./queues.ts";
+import { queueJson } from "./queue_table.ts";
 import { ratesOf, type Sample, takeSample, workOf } from "./top_sample.ts";
 import { type Order, ORDERS, topLines, type View } from "./top_view.ts";
 import { parseDurationMs } from "./units.ts";

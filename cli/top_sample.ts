@@ -11,7 +11,7 @@ import {
 } from "./cluster_look.ts";
 import { withClient } from "./connection.ts";
 import type { ClientOptions } from "./options.ts";
-import { listQueues } from "./queues.ts";
+import { listQueues } from "./queue_table.ts";
 
 export interface Sample {
   readonly atMs: number;

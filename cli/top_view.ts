@@ -5,7 +5,7 @@
 import type { TerminalSize } from "../net/os/terminal.ts";
 import { type Finding, findingsOf, quorumInWords } from "./cluster_findings.ts";
 import type { NodeLook } from "./cluster_look.ts";
-import { workersText } from "./queues.ts";
+import { workersText } from "./queue_table.ts";
 import { table, type TableOptions, wrapped } from "./table.ts";
 import { ratesOf, type Sample, workOf } from "./top_sample.ts";
 import { duration, sizeText } from "./units.ts";

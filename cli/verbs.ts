@@ -12,6 +12,7 @@ const VERBS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
   ["produce", async () => (await import("./produce.ts")).produceCommand()],
   ["consume", async () => (await import("./consume.ts")).consumeCommand()],
   ["work", async () => (await import("./work.ts")).workCommand()],
+  ["queues", async () => (await import("./queues.ts")).queuesCommand()],
   ["copy", async () => (await import("./copy.ts")).copyCommand()],
   ["cursors", async () => (await import("./cursors.ts")).cursorsCommand()],
   ["servers", async () => (await import("./servers.ts")).serversCommand()],

@@ -37,7 +37,7 @@ function declareWork() {
     examples: [
       "proglog work jobs --exec ./job.sh --workers 8 --by-key",
       "proglog work jobs --queue mail --exec ./mail.sh --job-timeout 5m",
-      "proglog work jobs.dead --requeue",
+      "proglog work jobs --requeue",
     ],
   }).argument("<log>", "its records are the jobs");
   return addClientOptions(command)
@@ -93,7 +93,7 @@ function declareWork() {
     )
     .option(
       "--requeue",
-      "return the dead letters in this log to the logs that they are from, and end",
+      "append the unresolved dead letters of the log to it again, and exit",
       false,
     );
 }

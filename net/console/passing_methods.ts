@@ -12,6 +12,7 @@ import {
   DescribeLogRequestSchema,
   Logs,
 } from "../rpc/gen/proglog/v1/logs_pb.ts";
+import { Queues } from "../rpc/gen/proglog/v1/queues_pb.ts";
 import { JsonCodec } from "../rpc/json_codec.ts";
 import { pathOf } from "../rpc/method.ts";
 import { create, fromBinary, toBinary } from "../rpc/protobuf.ts";
@@ -30,6 +31,9 @@ const VIEWED: ReadonlySet<string> = new Set([
   pathOf(Logs.method.list),
   DESCRIBE,
   pathOf(Consumers.method.listCursors),
+  pathOf(Queues.method.listQueues),
+  pathOf(Queues.method.listJobs),
+  pathOf(Queues.method.getJob),
 ]);
 
 export interface Cluster {

@@ -20,6 +20,7 @@ import {
   shoot,
   withConsole,
 } from "./support/console_page.ts";
+import { until } from "./support/process.ts";
 
 /** `PROGLOG_LOGS=100000` makes as many as there may be, and says how the page took it. */
 const LOG_COUNT_DEFAULT = 2_000;
@@ -34,7 +35,7 @@ const STEPS: readonly [string, (running: Running) => Promise<void>][] = [
   ["numbers as they were written, and the time of each record", seeExactly],
   ["a record is written, seen live, and shown as bytes", writeRecord],
   ["a cursor is deleted and moved, once it is read what follows", moveCursor],
-  ["the oldest job of a queue is discarded", discardJob],
+  ["jobs are inspected, retried and discarded", repairJobs],
   ["a node is drained, and taken back", drainNode],
   ["a log is trimmed, limited and deleted", changeLogs],
   ["everything by keyboard", useKeys],
@@ -196,20 +197,51 @@ async function moveCursor({ page }: Running): Promise<void> {
   await page.getByRole("cell", { name: "nothing" }).waitFor();
 }
 
-async function discardJob({ page }: Running): Promise<void> {
+async function repairJobs({ page }: Running): Promise<void> {
+  const name = { log: "shop/jobs", queue: "mail/eu" };
   const worker = { worker: "me" };
-  const options = { queue: "mail" };
-  await call(page, "Queues/TakeJobs", { options, ...worker, waitMs: 5_000 });
-  const outcome = { outcome: "OUTCOME_RETRY", retryAfterMs: "3600000" };
-  const results = [{ offset: "0", attempt: 1, ...outcome }];
-  await call(page, "Queues/SettleJobs", { ...options, ...worker, results });
-  await page.getByRole("row", { name: /^mail default 51 .*failed 1 time/ })
+  await call(page, "Logs/Create", { name: name.log });
+  await page.request.post(new URL("/log.v1.Log/Produce", page.url()).href, {
+    headers: { origin: new URL(page.url()).origin },
+    data: {
+      log: name.log,
+      records: ["<b>a</b>", "b", "c"].map((value) => ({ value: btoa(value) })),
+    },
+  });
+  const take = { options: name, count: 3, waitMs: 5_000, leaseMs: 300_000 };
+  await call(page, "Queues/TakeJobs", { ...take, ...worker });
+  const results = [
+    { offset: "0", outcome: "OUTCOME_DEAD", reason: "<i>550</i>" },
+    { offset: "1", outcome: "OUTCOME_RETRY", retryAfterMs: "3600000" },
+  ].map((result) => ({ ...result, attempt: 1 }));
+  await call(page, "Queues/SettleJobs", { ...name, ...worker, results });
+  await page.getByText("Work queues are on the").waitFor();
+  assert.equal(await page.getByRole("row", { name: /^mail/ }).count(), 0);
+
+  await page.getByRole("link", { name: "Cluster" }).click();
+  await page.getByRole("link", { name: "has 1 dead letter" }).click();
+  await page.getByText("<i>550</i>").waitFor();
+  await page.getByRole("button", { name: "<b>a</b>" }).click();
+  await page.locator("pre", { hasText: "<b>a</b>" }).waitFor();
+  await judge(page, "dead-jobs");
+  const confirm = async (button: string, act: string, says: string) => {
+    await page.getByRole("button", { name: button }).click();
+    await page.getByRole("dialog").getByRole("button", { name: act }).click();
+    await page.getByText(says).waitFor();
+  };
+  await confirm("Retry job 0", "Retry", "Retried job 0.");
+  await page.getByText("No dead jobs.").waitFor();
+  await page.getByRole("link", { name: "1 Running" }).click();
+  await confirm("Discard job 2", "Discard", "Discarded job 2.");
+  await page.getByRole("link", { name: "1 Failed" }).click();
+  await confirm("Discard all", "Discard", "Discarded 1 job.");
+
+  await page.getByRole("link", { name: "Queues" }).first().click();
+  await page.getByRole("row", { name: /^mail\/eu shop\/jobs 1 1 0 0 0 2 #3/ })
     .waitFor();
   await judge(page, "queues");
-  await act(page, "the oldest job of mail", "Discard it");
-  await page.getByRole("row", { name: /^mail default 50 0 0 1 1,/ }).waitFor();
-  await call(page, "Consumers/DeleteCursor", { name: "mail" });
-  await call(page, "Logs/Delete", { name: "default.dead" });
+  await call(page, "Logs/Delete", { name: name.log });
+  await call(page, "Logs/Delete", { name: `${name.log}.dead` });
 }
 
 async function call(page: Page, name: string, request: object): Promise<void> {
@@ -285,6 +317,12 @@ async function changeLogs({ page, workspace, cluster }: Running) {
     fill: ["Records below offset", "4"],
   });
   await page.getByText("6 records, offsets 4 to 9").waitFor();
+  // The dialog asks for its plan once, so the records must be old enough by then.
+  const preview = ["logs", "set", of, "--retention-age", "1s", "--dry-run"];
+  await until("the records are older than 1 s", async () => {
+    const { stdout } = await workspace.run([...preview, ...cluster.addresses]);
+    return stdout.includes("6 records");
+  });
   await change(page, {
     ...{ of, act: limit, says: /^6 records/ },
     fill: ["no older than", "1s"],

@@ -5,6 +5,8 @@ import { Chart } from "./chart.ts";
 import type { Cluster, Node } from "./cluster_state.ts";
 import { Explained } from "./explained.ts";
 import { BusyLogs, Facts, LaggingReaders } from "./overview.ts";
+import { useQueues } from "./queue_list.ts";
+import { QueueNotices, QueueTable } from "./queues_view.ts";
 import type { Sample } from "./rates.ts";
 import { type Finding, useStory } from "./story.ts";
 import { html, recordsOf, withCode } from "./view.ts";
@@ -13,9 +15,12 @@ import type { ComponentChild } from "preact";
 import { type Change, ChangeDialog } from "./change_dialog.ts";
 import { Menu } from "./menu.ts";
 
+const QUEUES_MAX = 6;
+
 export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
   const [failure, setFailure] = useState("");
   const { answer: story } = useStory();
+  const { answer: queues = [] } = useQueues();
   const act = ({ method, request, node }: Action) => {
     setFailure("");
     ask(method, request, node === undefined ? {} : { node })
@@ -30,6 +35,9 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
   return html`
     <h2 class="unseen">Cluster</h2>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
+    <div class="notices">
+      <${QueueNotices} queues=${queues} except="deleted" />
+    </div>
     <section class="charts" aria-label="Past hour">
       <${Chart} title="Appended" times=${times} show=${shortCount}
         lines=${[line("records/s", "recordsPerS")]} />
@@ -46,8 +54,10 @@ export function ClusterView({ cluster }: { readonly cluster: Cluster }) {
     <${Facts} cluster=${cluster} />
     <div class="pair">
       <${BusyLogs} cluster=${cluster} />
-      <${LaggingReaders} />
+      <${LaggingReaders} queues=${queues} />
     </div>
+    ${queues.length > 0 &&
+      html`<${QueueTable} queues=${queues.slice(0, QUEUES_MAX)} />`}
     ${story?.findings.map(findingInWords)}
     ${story !== undefined && story.explanations.length > 0 && html`
       <section class="card lately" aria-label="Lately">

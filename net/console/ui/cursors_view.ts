@@ -4,7 +4,7 @@ import { ChangeDialog } from "./change_dialog.ts";
 import { lossOf, useCursors } from "./cursor_list.ts";
 import { Menu } from "./menu.ts";
 import type { Cursor } from "./messages.ts";
-import { Queues } from "./queues.ts";
+import { isQueueCursor, useQueues } from "./queue_list.ts";
 import { ResetDialog } from "./reset_dialog.ts";
 import { html, recordsOf, valueOf } from "./view.ts";
 import { bytes, count, duration } from "./words.ts";
@@ -19,7 +19,10 @@ interface Open {
 export function CursorsView() {
   const [words, setWords] = useState("");
   const [open, setOpen] = useState<Open>();
-  const { answer: cursors, failure } = useCursors(open);
+  const { answer: all, failure } = useCursors(open);
+  const { answer: queues } = useQueues();
+  const isQueue = isQueueCursor(queues);
+  const cursors = all?.filter((cursor) => !isQueue(cursor));
   const fitting =
     cursors?.filter(({ name, log }) => `${name} ${log}`.includes(words)) ?? [];
   return html`
@@ -38,7 +41,8 @@ export function CursorsView() {
             fitting.length,
           )}: those that lose records first are shown.</p>
       `}
-    <${Queues} />
+    ${queues !== undefined && queues.length > 0 &&
+      html`<p class="after">Work queues are on the <a href="#queues">Queues</a> page.</p>`}
     ${open !== undefined && dialogOf(open, () => setOpen(undefined))}
   `;
 }

@@ -5,7 +5,7 @@ import { html } from "./view.ts";
 const SETTING = "proglog-keys";
 
 const KEYS = [
-  ["1 to 4", "the views"],
+  ["1 to 5", "the views"],
   ["/", "the search field"],
   ["↑ ↓", "through records"],
   ["Enter", "opens a record"],

@@ -6,6 +6,7 @@ import { type Defaults, retentionInWords } from "./facts.ts";
 import { Menu } from "./menu.ts";
 import type { LogInfo } from "./messages.ts";
 import { usePolled } from "./polling.ts";
+import { deadCount, queueLink, useQueues } from "./queue_list.ts";
 import { Records } from "./records.ts";
 import { RetentionDialog } from "./retention.ts";
 import { html, isReadOnly, valueOf } from "./view.ts";
@@ -46,12 +47,26 @@ export function LogView({ name, defaults }: ViewProps) {
       ]} />
     </div>
     ${failure !== "" && html`<p class="notice bad" role="alert">${failure}</p>`}
+    ${name.endsWith(".dead") && html`<${DeadLetterLinks} log=${name} />`}
     <${Records} key=${name} log=${name} />
     ${open !== undefined && log !== undefined && html`
       <${LogDialog} open=${open} log=${log} onClose=${() =>
         setOpen(undefined)} />
     `}
   `;
+}
+
+/** Links a dead-letter log to the queues whose letters can be retried. */
+function DeadLetterLinks({ log }: { readonly log: string }) {
+  const { answer: queues = [] } = useQueues();
+  return queues.filter((queue) => queue.deadLog === log && deadCount(queue) > 0)
+    .map((queue) =>
+      html`
+        <p class="notice"><a href=${queueLink(queue, "dead")}>Retry or discard
+          ${" "}${counted(deadCount(queue), "dead letter")}</a> of queue ${queue
+            .name}.</p>
+      `
+    );
 }
 
 function inWords(log: LogInfo, defaults: Defaults | undefined): string {

@@ -1,4 +1,4 @@
-/** The page of `proglog console`: a head with how things are, and four views. */
+/** The page of `proglog console`: a head with how things are, and five views. */
 import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { type Cluster, useCluster } from "./cluster_state.ts";
@@ -9,12 +9,15 @@ import { HistoryView } from "./history_view.ts";
 import { KeysDialog, useKeys } from "./keys.ts";
 import { LogView } from "./log_view.ts";
 import { LogsView } from "./logs_view.ts";
+import { QueueView } from "./queue_view.ts";
+import { QueuesView } from "./queues_view.ts";
 import { html, isReadOnly } from "./view.ts";
 
 const VIEWS = [
   ["#cluster", "Cluster"],
   ["#logs", "Logs"],
   ["#cursors", "Cursors"],
+  ["#queues", "Queues"],
   ["#history", "History"],
 ] as const;
 
@@ -56,7 +59,7 @@ interface Place {
   readonly log: string;
 }
 
-/** "#logs/orders": a view, and the log that it shows. */
+/** "#logs/orders": a view, and the log or queue that it shows. */
 function placeOf(hash: string): Place {
   const [view = "", ...log] = decodeURIComponent(hash).split("/");
   return { view: view || "#cluster", log: log.join("/") };
@@ -71,6 +74,10 @@ function viewOf({ view, log }: Place, cluster: Cluster) {
         : html`<${LogView} key=${log} name=${log} defaults=${defaults} />`;
     case "#cursors":
       return html`<${CursorsView} />`;
+    case "#queues":
+      return log === ""
+        ? html`<${QueuesView} />`
+        : html`<${QueueView} path=${log} />`;
     case "#history":
       return html`<${HistoryView} />`;
     default:

@@ -19,7 +19,11 @@ import type {
   Plan as PlanMessage,
   VoterSet as VoterSetMessage,
 } from "../../rpc/gen/proglog/v1/plan_pb.ts";
-import type { Queue as QueueMessage } from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import type {
+  ChangeJobsResponse,
+  JobInfo,
+  Queue as QueueMessage,
+} from "../../rpc/gen/proglog/v1/queues_pb.ts";
 
 /** A message in JSON: integers of 64 bits and bytes are strings. */
 type Json<T> = T extends bigint | Uint8Array ? string
@@ -39,6 +43,9 @@ export type Durations = Json<DurationsMessage>;
 export type LogInfo = Json<LogInfoMessage>;
 export type Cursor = Json<CursorMessage>;
 export type Queue = Json<QueueMessage>;
+/** An enum is its name in JSON. */
+export type Job = Omit<Json<JobInfo>, "state"> & { readonly state: string };
+export type JobChanges = Json<ChangeJobsResponse>;
 export type Plan = Json<PlanMessage>;
 export type VoterSet = Json<VoterSetMessage>;
 export type AffectedCursor = Json<AffectedCursorMessage>;

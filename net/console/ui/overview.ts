@@ -5,7 +5,8 @@ import { lossOf, useCursors } from "./cursor_list.ts";
 import { factsOf } from "./facts.ts";
 import type { Order } from "./log_rates.ts";
 import { LogTable, useLogs } from "./log_table.ts";
-import type { Cursor } from "./messages.ts";
+import type { Cursor, Queue } from "./messages.ts";
+import { isQueueCursor } from "./queue_list.ts";
 import { html, recordsOf } from "./view.ts";
 import { counted, duration } from "./words.ts";
 
@@ -47,9 +48,14 @@ export function BusyLogs({ cluster }: Props) {
   `;
 }
 
-export function LaggingReaders() {
-  const { answer: cursors, failure } = useCursors();
-  if (cursors === undefined) return html`<p class="card empty">${failure}</p>`;
+/** Shows the cursors that are behind, except those of `queues`. */
+export function LaggingReaders(
+  { queues }: { readonly queues: readonly Queue[] },
+) {
+  const { answer: all, failure } = useCursors();
+  if (all === undefined) return html`<p class="card empty">${failure}</p>`;
+  const isQueue = isQueueCursor(queues);
+  const cursors = all.filter((cursor) => !isQueue(cursor));
   const behind = cursors.filter(({ lagRecords }) => lagRecords !== "0");
   if (behind.length === 0) {
     return html`

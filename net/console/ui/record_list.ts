@@ -83,7 +83,8 @@ function RecordRow(props: RowProps) {
   );
 }
 
-function Whole({ row, shape }: Pick<RowProps, "row" | "shape">) {
+/** Shows the metadata and the whole value of a record. */
+export function Whole({ row, shape }: Pick<RowProps, "row" | "shape">) {
   const value = row.whole(shape);
   const facts: [string, string][] = [
     ["Appended", moment(row.appendTimeMs)],

@@ -6,7 +6,7 @@ import { html, valueOf } from "./view.ts";
 import { momentForInput } from "./words.ts";
 
 interface Props {
-  readonly cursor: Cursor;
+  readonly cursor: Pick<Cursor, "log" | "name" | "nextOffset">;
   readonly onClose: () => void;
 }
 

@@ -1,0 +1,125 @@
+/** The calls with which the page lists and changes the jobs of a queue. */
+import { ask } from "./api.ts";
+import type { Job, JobChanges, Queue } from "./messages.ts";
+import type { Tab } from "./queue_list.ts";
+
+export type QueueName = Pick<Queue, "log" | "name">;
+
+export const PAGE_JOBS = 50;
+/** Bounds the search for the jobs of one page, since a response may be empty. */
+const REQUESTS_PER_PAGE_MAX = 8;
+const JOBS_PER_REQUEST = 500;
+
+const STATES: Readonly<Record<Tab, string>> = {
+  open: "JOB_STATE_UNSPECIFIED",
+  running: "JOB_STATE_RUNNING",
+  delayed: "JOB_STATE_DELAYED",
+  failed: "JOB_STATE_RETRYING",
+  dead: "JOB_STATE_DEAD",
+};
+
+export interface JobPage {
+  readonly jobs: readonly Job[];
+  readonly nextPage: string;
+}
+
+/** Jobs in one state that are to be retried or discarded. */
+export interface Selection {
+  readonly offsets: readonly string[];
+  readonly isLetter: boolean;
+  /** The leader skips a job that has left this state since the page showed it. */
+  readonly state: string;
+}
+
+export type Action = "retry" | "discard";
+
+export function isTab(text: string): text is Tab {
+  return Object.hasOwn(STATES, text);
+}
+
+/** Returns a job's state as a lower-case word. */
+export function stateOf({ state }: Job): string {
+  return state.replace("JOB_STATE_", "").toLowerCase();
+}
+
+export async function listJobs(
+  { log, name: queue }: QueueName,
+  { tab, page, limit = PAGE_JOBS }: {
+    readonly tab: Tab;
+    readonly page: string;
+    readonly limit?: number;
+  },
+): Promise<JobPage> {
+  const jobs: Job[] = [];
+  let nextPage = page;
+  for (let left = REQUESTS_PER_PAGE_MAX; left > 0; left--) {
+    const response = await ask<JobPage>("proglog.v1.Queues/ListJobs", {
+      log,
+      queue,
+      state: STATES[tab],
+      page: nextPage,
+      limit: limit - jobs.length,
+    });
+    jobs.push(...response.jobs);
+    nextPage = response.nextPage;
+    if (nextPage === "" || jobs.length >= limit) break;
+  }
+  return { jobs, nextPage };
+}
+
+export function getJob(
+  { log, name: queue }: QueueName,
+  { offset, letter }: Pick<Job, "offset" | "letter">,
+): Promise<Job> {
+  return ask<Job>("proglog.v1.Queues/GetJob", {
+    log,
+    queue,
+    offset: letter ?? offset,
+    isLetter: letter !== undefined,
+  });
+}
+
+export function selectOne({ offset, letter, state }: Job): Selection {
+  return { offsets: [letter ?? offset], isLetter: letter !== undefined, state };
+}
+
+/** Selects all jobs of a tab. */
+export async function selectAll(
+  queue: QueueName,
+  tab: Tab,
+): Promise<Selection> {
+  const offsets: string[] = [];
+  let page = "";
+  do {
+    const found = await listJobs(queue, { tab, page, limit: JOBS_PER_REQUEST });
+    offsets.push(...found.jobs.map(({ letter, offset }) => letter ?? offset));
+    page = found.nextPage;
+  } while (page !== "");
+  return { offsets, isLetter: tab === "dead", state: STATES[tab] };
+}
+
+/** Retries or discards jobs. It returns how many changed, and why others did not. */
+export async function changeJobs(
+  { log, name: queue }: QueueName,
+  { action, selection, drop }: {
+    readonly action: Action;
+    readonly selection: Selection;
+    readonly drop: boolean;
+  },
+): Promise<{ changed: number; skipped: string[] }> {
+  const method = action === "retry" ? "RetryJobs" : "DiscardJobs";
+  const request = { log, queue, drop, reason: "discarded in the console" };
+  const { offsets } = selection;
+  let changed = 0;
+  const skipped: string[] = [];
+  for (let at = 0; at < offsets.length; at += JOBS_PER_REQUEST) {
+    const response = await ask<JobChanges>(`proglog.v1.Queues/${method}`, {
+      ...request,
+      ...selection,
+      offsets: offsets.slice(at, at + JOBS_PER_REQUEST),
+    });
+    changed += response.changed.length;
+    skipped.push(...response.skipped.map(({ reason }) => reason));
+  }
+  return { changed, skipped };
+}

@@ -1,0 +1,144 @@
+/** Asks for confirmation before jobs are retried or discarded. */
+import { useEffect, useRef, useState } from "preact/hooks";
+import {
+  type Action,
+  changeJobs,
+  type QueueName,
+  selectAll,
+  type Selection,
+  selectOne,
+  stateOf,
+} from "./job_api.ts";
+import type { Job } from "./messages.ts";
+import type { Tab } from "./queue_list.ts";
+import { html } from "./view.ts";
+import { counted, messageOf } from "./words.ts";
+
+/** An action on one job, or on all jobs of a tab. */
+export interface JobRequest {
+  readonly action: Action;
+  readonly target: Job | Tab;
+}
+
+/** The message that the page shows after an action. */
+export interface Result {
+  readonly kind: "good" | "bad";
+  readonly text: string;
+}
+
+interface Props extends JobRequest {
+  readonly queue: QueueName;
+  /** The other queues of the same log. */
+  readonly siblings: readonly string[];
+  readonly onClose: (result: Result | undefined) => void;
+}
+
+export function JobDialog(props: Props) {
+  const { action, target, queue, siblings, onClose } = props;
+  const dialog = useRef<HTMLDialogElement>(null);
+  const result = useRef<Result | undefined>(undefined);
+  const isAll = typeof target === "string";
+  const state = isAll ? target : stateOf(target);
+  const [selection, setSelection] = useState<Selection | undefined>(
+    isAll ? undefined : selectOne(target),
+  );
+  const [drop, setDrop] = useState(false);
+  const [failure, setFailure] = useState("");
+  const [isBusy, setBusy] = useState(false);
+  useEffect(() => {
+    dialog.current?.showModal();
+    if (!isAll) return;
+    selectAll(queue, target)
+      .then(setSelection, (error) => setFailure(messageOf(error)));
+  }, []);
+  const subject = !isAll
+    ? `job ${target.offset}`
+    : selection === undefined
+    ? `all ${state} jobs`
+    : counted(selection.offsets.length, `${state} job`);
+  const verb = action === "retry" ? "Retry" : "Discard";
+  const confirm = async (event: Event) => {
+    event.preventDefault();
+    if (selection === undefined) return;
+    setBusy(true);
+    try {
+      const counts = await changeJobs(queue, { action, selection, drop });
+      result.current = summarize(props, counts);
+      dialog.current?.close();
+    } catch (error) {
+      setFailure(messageOf(error));
+    }
+    setBusy(false);
+  };
+  return html`
+    <dialog ref=${dialog} aria-labelledby="job-title"
+      onClose=${() => onClose(result.current)}>
+      <form onSubmit=${confirm}>
+        <h2 id="job-title">${verb} ${subject}</h2>
+        <p>${describeEffect({ action, state, drop, log: queue.log })}</p>
+        ${action === "retry" && state === "dead" && siblings.length > 0 &&
+          html`
+            <p
+              class="warn">The log's other queues also run an appended job: ${siblings
+                .join(", ")}.</p>
+          `}
+        ${action === "discard" && state !== "dead" && html`
+          <label class="choice"><input type="checkbox" checked=${drop}
+            onChange=${() =>
+              setDrop(!drop)} /> Do not keep a dead letter</label>
+        `}
+        ${failure !== "" && html`<p class="bad" role="alert">${failure}</p>`}
+        <p class="actions">
+          <button type="button" onClick=${() => dialog.current?.close()}>
+            Cancel</button>
+          <button class=${action === "retry" ? "main" : "danger"}
+            disabled=${isBusy || selection === undefined}>${verb}</button>
+        </p>
+      </form>
+    </dialog>
+  `;
+}
+
+function describeEffect({ action, state, drop, log }: {
+  readonly action: Action;
+  readonly state: string;
+  readonly drop: boolean;
+  readonly log: string;
+}): string {
+  if (state === "dead") {
+    return action === "retry"
+      ? `A dead job is appended to ${log} at a new offset, and starts with no failed attempts.`
+      : "A discarded letter leaves this list, and no retry returns it. It stays readable in the dead-letter log.";
+  }
+  const abort = state === "running" ? "The worker aborts the job. " : "";
+  if (action === "retry") {
+    return `${abort}A retried job is due at once, and keeps its remaining attempts.`;
+  }
+  return drop
+    ? `${abort}A dropped job counts as done and cannot be retried.`
+    : `${abort}A discarded job becomes a dead letter, which you can still retry.`;
+}
+
+function summarize(
+  { action, target }: JobRequest,
+  { changed, skipped }: { changed: number; skipped: readonly string[] },
+): Result {
+  const past = action === "retry" ? "Retried" : "Discarded";
+  if (typeof target !== "string") {
+    return changed > 0
+      ? { kind: "good", text: `${past} job ${target.offset}.` }
+      : {
+        kind: "bad",
+        text: `Cannot ${action} job ${target.offset}: ${skipped[0]}.`,
+      };
+  }
+  const rest = skipped.length === 0
+    ? ""
+    : ` Skipped ${counted(skipped.length, "job")}; the first because ${
+      skipped[0]
+    }.`;
+  return {
+    kind: skipped.length === 0 ? "good" : "bad",
+    text: `${past} ${counted(changed, "job")}.${rest}`,
+  };
+}

@@ -1,0 +1,110 @@
+/** Jobs as a list. Each shows its state and reason, and expands to its record. */
+import { useEffect, useState } from "preact/hooks";
+import { getJob, type QueueName, stateOf } from "./job_api.ts";
+import type { JobRequest } from "./job_dialog.ts";
+import type { Job } from "./messages.ts";
+import { Whole } from "./record_list.ts";
+import { Row } from "./rows.ts";
+import { html, isReadOnly } from "./view.ts";
+import { counted, duration, messageOf } from "./words.ts";
+
+const STATE_CLASSES: Readonly<Record<string, string>> = {
+  running: "leader",
+  retrying: "drained",
+  dead: "silent",
+};
+
+interface Props {
+  readonly queue: QueueName;
+  readonly jobs: readonly Job[];
+  /** Whether the jobs have their whole records, which are then shown at once. */
+  readonly isExpanded: boolean;
+  readonly onRequest: (request: JobRequest) => void;
+}
+
+export function JobList({ jobs, ...props }: Props) {
+  return html`
+    <ol class="card jobs" aria-label="Jobs">${jobs.map((job) =>
+      html`<${JobItem} key=${`${job.offset} ${job.letter}`} job=${job} ...${props} />`
+    )}</ol>
+  `;
+}
+
+function JobItem(
+  { job, queue, isExpanded, onRequest }: Omit<Props, "jobs"> & {
+    readonly job: Job;
+  },
+) {
+  const [isOpen, setOpen] = useState(isExpanded);
+  const state = stateOf(job);
+  const row = rowOf(job);
+  const isFinished = state === "done" || state === "resolved";
+  const button = (action: JobRequest["action"], label: string) =>
+    html`
+      <button aria-label="${label} job ${job.offset}"
+        onClick=${() => onRequest({ action, target: job })}>${label}</button>
+    `;
+  return html`
+    <li>
+      <div class="job">
+        <p class="job-state"><strong>#${job.offset}</strong>
+          <span class="role ${STATE_CLASSES[state] ?? ""}">${state}</span>
+          <span class="quiet">${describe(job, Date.now())}</span></p>
+        ${job.reason !== "" && html`<p class="job-reason">${job.reason}</p>`}
+        ${row === undefined
+          ? html`<p class="job-value quiet">The record was deleted.</p>`
+          : html`
+            <button class="job-value text" aria-expanded=${isOpen}
+              onClick=${() => setOpen(!isOpen)}>${row.hasKey &&
+                html`<span class="key">${row.key} </span>`}${row.line("auto") ||
+                "(empty)"}</button>
+          `}
+        ${!isFinished && !isReadOnly() &&
+          html`<p class="job-actions">${button("retry", "Retry")}${
+            button("discard", "Discard")
+          }</p>`}
+      </div>
+      ${isOpen && row !== undefined &&
+        (isExpanded
+          ? html`<${Whole} row=${row} shape="auto" />`
+          : html`<${JobRecord} queue=${queue} job=${job} />`)}
+    </li>
+  `;
+}
+
+/** Fetches and shows the whole record of a job that a list has abbreviated. */
+function JobRecord(
+  { queue, job }: { readonly queue: QueueName; readonly job: Job },
+) {
+  const [row, setRow] = useState<Row>();
+  const [message, setMessage] = useState("Loading…");
+  useEffect(() => {
+    getJob(queue, job).then((whole) => {
+      setRow(rowOf(whole));
+      setMessage("The record was deleted.");
+    }, (error) => setMessage(messageOf(error)));
+  }, []);
+  return row === undefined
+    ? html`<p class="whole quiet">${message}</p>`
+    : html`<${Whole} row=${row} shape="auto" />`;
+}
+
+function rowOf({ record, offset, appendTimeMs }: Job): Row | undefined {
+  const place = { offset: Number(offset), appendTimeMs: Number(appendTimeMs) };
+  return record && new Row(record, place);
+}
+
+function describe(job: Job, nowMs: number): string {
+  const { attempts, worker, letter } = job;
+  const dueMs = Number(job.dueMs);
+  const sinceMs = Math.max(dueMs, Number(job.appendTimeMs));
+  const age = duration(Math.max(0, nowMs - sinceMs));
+  let time = `${letter === undefined ? "added" : "died"} ${age} ago`;
+  if (dueMs > nowMs) time = `due in ${duration(dueMs - nowMs)}`;
+  else if (dueMs > 0) time = `due for ${age}`;
+  return [
+    time,
+    attempts > 0 && `failed ${counted(attempts, "time")}`,
+    worker !== "" && `at ${worker}`,
+  ].filter(Boolean).join(", ");
+}

@@ -172,7 +172,7 @@ groups:
           severity: warning
         annotations:
           summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} has a job that has waited for {{ $value | humanizeDuration }}"
-          description: "`proglog cursors` names the job, its failures and its worker. Add workers, or repair what makes the job fail."
+          description: "`proglog queues` names the job, its failures and its worker. Add workers, or repair what makes the job fail."
 
       - alert: ProglogDeadLetters
         expr: |
@@ -182,4 +182,34 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} jobs of queue {{ $labels.queue }} of log {{ $labels.log }} failed for good"
-          description: "`proglog consume --log {{ $labels.log }}.dead --json` has the jobs and the reasons. Return them with `proglog work {{ $labels.log }}.dead --requeue`."
+          description: "`proglog queues failures {{ $labels.log }} --queue {{ $labels.queue }}` lists the jobs and the reasons. Run them again with `proglog queues retry {{ $labels.log }} --queue {{ $labels.queue }} --all dead`."
+
+      - alert: ProglogQueueAtLimit
+        expr: max by (job, log, queue) (proglog_queue_at_limit) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} is at its limit of waiting jobs"
+          description: "So many jobs are delayed, failed or blocked by their key that later jobs wait. `proglog queues jobs {{ $labels.log }} --queue {{ $labels.queue }}` lists them."
+
+      - alert: ProglogQueueJobsDeleted
+        expr: |
+          max by (job, log, queue) (proglog_queue_deleted_jobs_total)
+            - max by (job, log, queue) (proglog_queue_deleted_jobs_total offset 15m) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} jobs of queue {{ $labels.queue }} of log {{ $labels.log }} were deleted before they were done"
+          description: "A trim or retention deleted them. Produce them again, and raise the limit with `proglog logs set`."
+
+      - alert: ProglogQueueHoldsRetention
+        expr: |
+          max by (job, log, queue) (proglog_queue_retention_held_seconds) > 0
+            and max by (job, log, queue) (proglog_queue_workers) == 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} has no workers and holds back retention"
+          description: "The age limit keeps its open jobs and all later records. Start a worker, or delete the queue with `proglog cursors delete {{ $labels.queue }} --log {{ $labels.log }}`."

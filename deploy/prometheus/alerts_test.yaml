@@ -96,6 +96,63 @@ tests:
               summary: "Cursor mail of log default is 20m 0s behind"
               description: "Its reader is down or too slow. Delete a cursor that is no longer used with `proglog cursors delete`, and give cursors that are read once a day a rule of their own."
 
+  - name: a queue reaches its limit, loses jobs and holds back retention
+    interval: 1m
+    input_series:
+      - series: 'proglog_queue_at_limit{job="proglog", instance="a", log="jobs", queue="mail"}'
+        values: "0x9 1x80"
+      - series: 'proglog_queue_at_limit{job="proglog", instance="a", log="jobs", queue="audit"}'
+        values: "0x90"
+      - series: 'proglog_queue_deleted_jobs_total{job="proglog", instance="a", log="jobs", queue="mail"}'
+        values: "1x59 4x30"
+      - series: 'proglog_queue_deleted_jobs_total{job="proglog", instance="a", log="jobs", queue="audit"}'
+        values: "7x90"
+      - series: 'proglog_queue_retention_held_seconds{job="proglog", instance="a", log="jobs", queue="mail"}'
+        values: "60x90"
+      - series: 'proglog_queue_workers{job="proglog", instance="a", log="jobs", queue="mail"}'
+        values: "0x90"
+      - series: 'proglog_queue_retention_held_seconds{job="proglog", instance="a", log="jobs", queue="audit"}'
+        values: "60x90"
+      - series: 'proglog_queue_workers{job="proglog", instance="a", log="jobs", queue="audit"}'
+        values: "2x90"
+    alert_rule_test:
+      - alertname: ProglogQueueAtLimit
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {
+              job: proglog,
+              log: jobs,
+              queue: mail,
+              severity: warning,
+            }
+            exp_annotations:
+              summary: "Queue mail of log jobs is at its limit of waiting jobs"
+              description: "So many jobs are delayed, failed or blocked by their key that later jobs wait. `proglog queues jobs jobs --queue mail` lists them."
+      - alertname: ProglogQueueJobsDeleted
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {
+              job: proglog,
+              log: jobs,
+              queue: mail,
+              severity: critical,
+            }
+            exp_annotations:
+              summary: "3 jobs of queue mail of log jobs were deleted before they were done"
+              description: "A trim or retention deleted them. Produce them again, and raise the limit with `proglog logs set`."
+      - alertname: ProglogQueueHoldsRetention
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {
+              job: proglog,
+              log: jobs,
+              queue: mail,
+              severity: warning,
+            }
+            exp_annotations:
+              summary: "Queue mail of log jobs has no workers and holds back retention"
+              description: "The age limit keeps its open jobs and all later records. Start a worker, or delete the queue with `proglog cursors delete mail --log jobs`."
+
   - name: jobs of a queue wait and fail, also when another agent leads
     interval: 1m
     input_series:
@@ -126,7 +183,7 @@ tests:
             }
             exp_annotations:
               summary: "Queue mail of log jobs has a job that has waited for 20m 0s"
-              description: "`proglog cursors` names the job, its failures and its worker. Add workers, or repair what makes the job fail."
+              description: "`proglog queues` names the job, its failures and its worker. Add workers, or repair what makes the job fail."
       - alertname: ProglogDeadLetters
         eval_time: 20m
         exp_alerts:
@@ -138,7 +195,7 @@ tests:
             }
             exp_annotations:
               summary: "2 jobs of queue mail of log jobs failed for good"
-              description: "`proglog consume --log jobs.dead --json` has the jobs and the reasons. Return them with `proglog work jobs.dead --requeue`."
+              description: "`proglog queues failures jobs --queue mail` lists the jobs and the reasons. Run them again with `proglog queues retry jobs --queue mail --all dead`."
       - alertname: ProglogDeadLetters
         eval_time: 35m
         exp_alerts: []

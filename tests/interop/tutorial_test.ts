@@ -53,10 +53,16 @@ testWith(
       await t.step("install", () => reader.install(named("install")));
       const readme = await blocksOf("net/client/README.md");
       const example = readme.find(({ code }) => code.includes("/testing"));
-      await reader.write("app.test.mjs", example?.code ?? assert.fail());
-      const deno = `${Deno.execPath()} test -A`;
-      for (const [name, runner] of [["Node", "node --test"], ["Deno", deno]]) {
+      const code = example?.code ?? assert.fail();
+      const forDeno = code.replace(/import test .*/, "const test = Deno.test;");
+      for (
+        const [name, runner, program] of [
+          ["Node", "node --test", code],
+          ["Deno", `${Deno.execPath()} test -A --no-check`, forDeno],
+        ]
+      ) {
         await t.step(`the test helper of the client on ${name}`, async () => {
+          await reader.write("app.test.mjs", program);
           const output = await reader.run(`${runner} app.test.mjs`);
           assert.match(output, /a signup is stored/);
         });

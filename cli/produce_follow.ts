@@ -4,13 +4,14 @@
  */
 import { resolve } from "node:path";
 import type { Clock, Scheduler } from "../core/env.ts";
-import { isProglogError, outcomeOf } from "../core/errors.ts";
+import { isProglogError, outcomeOf, ProglogError } from "../core/errors.ts";
 import {
   type Accepted,
   decodeRecords,
   type EncodedRecords,
   type ProglogClient,
 } from "../net/client/mod.ts";
+import { clusterReplaced } from "../net/client/retry.ts";
 import { createClock, createScheduler } from "../net/os/clock.ts";
 import { isThere } from "../net/os/files.ts";
 import { environment } from "../net/os/process.ts";
@@ -97,6 +98,7 @@ class Follower {
   readonly #position: PositionFile;
   readonly #source: RotatingFile;
   readonly #lines: LineReader;
+  #hasAppended = false;
 
   constructor(context: Context, position: PositionFile) {
     const { file, clock, warn } = context;
@@ -154,15 +156,29 @@ class Follower {
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (error.code === "too_large") return this.#shrink(batch, error.message);
-      if (error.code !== "fenced") throw error;
+      if (error.code !== "fenced") throw this.#explain(error);
       warn(
         `lines may be repeated: log "${log}" has later lines than the position file, which may be an old copy`,
       );
       return position.restartFrom(position.state);
     }
     if (accepted === undefined) return;
+    this.#hasAppended = true;
     position.acknowledge(batch, accepted);
     report(accepted);
+  }
+
+  /** Names the cause of an error if the cluster or the log has changed since the start. */
+  #explain(error: ProglogError): ProglogError {
+    const { code, details } = error;
+    if (code === "wrong_cluster") return clusterReplaced(error);
+    if (!this.#hasAppended || details["kind"] !== "unknown_log") return error;
+    const { file, log } = this.#context;
+    return new ProglogError(
+      code,
+      `Cannot continue appending ${file}: the log "${log}" was deleted or renamed`,
+      { details, cause: error },
+    );
   }
 
   /** Splits a batch that the agent rejected as too large, or skips its only line. */

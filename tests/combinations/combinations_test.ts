@@ -62,7 +62,7 @@ async function runEvent(
   );
   try {
     await cluster.open(event.agents ?? 1);
-    await forEach(cells, (cell) => cell.begin());
+    await forEach(cells, (cell) => cell.begin(eventName));
     onStarted();
     if (timing === "disconnected") {
       cluster.proxy!.cut();

@@ -3,6 +3,7 @@
  * with the last offset and cursor, retries network errors and 5xx, and ends on 4xx.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { splitValues } from "../support/model.ts";
 import type { Activity } from "../support/types.ts";
 
 const RETRY_MS = 200;
@@ -24,8 +25,7 @@ export const activity: Activity = {
         const { streamNextOffset, streamCursor } = JSON.parse(event.data);
         query.set("offset", streamNextOffset);
         query.set("cursor", streamCursor);
-        // A text stream has no message boundaries, but every value ends in a number.
-        for (const [value] of data.matchAll(/\D+\d+/g)) deliver(value);
+        splitValues(data).forEach(deliver);
         data = "";
       }
     }

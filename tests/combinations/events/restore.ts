@@ -8,10 +8,10 @@ export const event: Event = {
   async apply(cluster) {
     const { directory, directAddrs: addrs } = cluster;
     const file = join(directory, "backup");
+    // No client writes after the backup, or while the restore is incomplete.
+    cluster.proxy!.cut();
     await runCommand(["backup", "take", file], { addrs, directory });
     await cluster.stop();
-    // As in the runbook, clients are kept away until the restore is complete.
-    cluster.proxy!.cut();
     await cluster.wipe();
     await cluster.start();
     await runCommand(["restore", file], { addrs, directory });

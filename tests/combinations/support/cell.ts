@@ -46,11 +46,12 @@ export class Cell {
   }
 
   /** Starts the activity, and waits until it has processed its first input. */
-  async begin(): Promise<void> {
+  async begin(event: string): Promise<void> {
     const cluster = this.#cluster;
     this.#driver = await this.activity.setUp({
       log: this.log,
       addrs: cluster.addrs,
+      event,
       directory: await Deno.makeTempDir({ dir: cluster.directory }),
       admin: () => cluster.admin,
       deliver: (value) => void this.#delivered.push(value),

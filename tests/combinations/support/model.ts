@@ -59,3 +59,8 @@ export class Model {
     this.#expected = [...this.#sent.slice(0, this.#processed), ...this.#sent];
   }
 }
+
+/** Splits concatenated values, for transports without message boundaries. */
+export function splitValues(text: string): string[] {
+  return text.match(/\D+\d+|.+/gs) ?? [];
+}

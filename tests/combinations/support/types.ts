@@ -27,6 +27,8 @@ export interface Context {
   readonly log: string;
   /** The agents, as "host:port". The runner can cut these connections. */
   readonly addrs: readonly string[];
+  /** The name of the event, for an activity that needs other settings for it. */
+  readonly event: string;
   /** An empty directory. */
   readonly directory: string;
   /** Returns the test's own client, which the runner never disconnects. */

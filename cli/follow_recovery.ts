@@ -45,7 +45,7 @@ export async function recoverPosition(
   }
   if (isNew && states.some((one) => (one.target?.log ?? log) === log)) {
     warn(
-      `lines may be repeated: the saved position of ${file} belongs to another cluster; starting at the beginning`,
+      `lines may be repeated: the saved position of ${file} belongs to another cluster or log; starting at the beginning`,
     );
   }
 }

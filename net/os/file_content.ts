@@ -119,8 +119,12 @@ export function hasFingerprint(
   { head, position, before }: Fingerprint,
 ): boolean {
   const { length } = before;
-  return textAt(content, { position: position - length, length }) === before &&
-    textAt(content, { position: 0, length: head.length }) === head;
+  if (textAt(content, { position: position - length, length }) !== before) {
+    return false;
+  }
+  const start = textAt(content, { position: 0, length: head.length });
+  // `fallocate --punch-hole` frees the start of a file and keeps the positions.
+  return start === head || (hasOnlyNuls(start) && !hasOnlyNuls(before));
 }
 
 /** Returns a hash of the first and last bytes of the first `size` bytes. */
@@ -142,6 +146,10 @@ export function isPrefixOf(
 
 export function latin1Of({ buffer, byteOffset, length }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, length).toString("latin1");
+}
+
+function hasOnlyNuls(text: string): boolean {
+  return text.replaceAll("\0", "") === "";
 }
 
 function textAt(content: FileContent, range: ByteRange): string {

@@ -397,12 +397,12 @@ export class RotatingFile {
     const wasWatched = file.status === "rotated" && file.content !== undefined;
     const isDone = file.status === "closed" || wasWatched || isBlank(file);
     if (isDone && !hasUnread(file)) return;
-    const event = live?.info.id === file.id
-      ? "was truncated or overwritten, and no copy was found"
-      : "is gone";
+    const problem = live?.info.id === file.id
+      ? `missing or repeated: ${file.path} was truncated or overwritten, and no copy was found`
+      : `missing: ${file.path} is gone`;
     const position = file.rewindTo ?? file.position;
     this.#warn(
-      `lines may be missing: ${file.path} ${event}; it was read up to byte ${position}`,
+      `lines may be ${problem}; it was read up to byte ${position}`,
     );
   }
 

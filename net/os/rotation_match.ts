@@ -10,6 +10,7 @@ import {
   hasFingerprint,
   headOf,
   isPrefixOf,
+  latin1Of,
 } from "./file_content.ts";
 import {
   type Candidate,
@@ -22,6 +23,8 @@ import {
 const IGNORED_MAX = 128;
 /** Some compressors round the modification time down to the second. */
 const TIME_SLACK_MS = 1_000;
+/** How much of a replaced file is searched for the first line of its replacement. */
+const OVERLAP_BYTES = 4 * 1024 * 1024;
 
 /** The stored state of a file that is or was the log file. */
 export interface FileState extends Fingerprint {
@@ -97,14 +100,20 @@ export class RotationMatch<T extends OpenFileState> {
     this.#input = input;
     this.scheme = input.scheme;
     this.#current = input.files.find(({ status }) => status === "current");
-    // The current file comes first: the others depend on whether it was rotated.
-    for (const file of input.files.toReversed()) this.#matchByInode(file);
+    // Empty rotations come last: they depend on whether the log file was rotated.
+    const empty = input.files.filter((file) =>
+      isBlank(file) && file.content === undefined && file !== this.#current
+    );
+    for (const file of input.files.toReversed()) {
+      if (!empty.includes(file)) this.#matchByInode(file);
+    }
     this.#matchIgnoredByInode();
     this.#checkForHiddenTruncation();
     for (const file of input.files) {
       if (!this.found.has(file)) this.#matchByContent(file);
     }
     this.#learnScheme();
+    for (const file of empty) this.#matchByInode(file);
     if (this.mayHaveRotated) this.#findMissed();
   }
 
@@ -231,7 +240,8 @@ export class RotationMatch<T extends OpenFileState> {
       return this.#claim(file, copy);
     }
     if (file !== this.#current || this.#matchReplacement(file)) return;
-    const short = recent.find((one) => !isOpen && this.#isShortCopy(one, file));
+    if (isOpen) return this.#checkForOverlap(file);
+    const short = recent.find((one) => this.#isShortCopy(one, file));
     if (short === undefined) return;
     this.#claim(file, short);
     this.warnings.push(
@@ -264,6 +274,20 @@ export class RotationMatch<T extends OpenFileState> {
       );
     }
     return true;
+  }
+
+  /** Warns if a deleted file was replaced by its own end, as `tail` and `mv` do it. */
+  #checkForOverlap({ content, position }: T): void {
+    const { live, path } = this.#input;
+    const replacement = live?.file();
+    if (content === undefined || replacement === undefined) return;
+    const line = firstLineOf(headOf(replacement));
+    const length = Math.min(position, OVERLAP_BYTES);
+    const end = latin1Of(content.read({ position: position - length, length }));
+    if (line === "" || !end.includes(`\n${line}`)) return;
+    this.warnings.push(
+      `lines may be repeated: ${path} was replaced by a file that starts with one of its lines; starting at the beginning`,
+    );
   }
 
   /** Reports whether `candidate` is a copy of `file` that ends before the position. */
@@ -375,8 +399,14 @@ export function isBlank({ head, position }: Fingerprint): boolean {
 
 /** Reports whether the first line of a file occurs again in its first bytes. */
 function isRepetitive(head: string): boolean {
+  const line = firstLineOf(head);
+  return line !== "" && head.includes(`\n${line}`);
+}
+
+/** Returns the first line with its newline, or "" if it is blank or incomplete. */
+function firstLineOf(head: string): string {
   const line = head.slice(0, head.indexOf("\n") + 1);
-  return line.trim() !== "" && head.includes(`\n${line}`);
+  return line.trim() === "" ? "" : line;
 }
 
 function inodeOf(id: string): string {

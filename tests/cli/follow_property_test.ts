@@ -187,6 +187,7 @@ class World {
     if (!this.#current.isSeen) return;
     this.scene.copy("saved");
     this.scene.rename("app.log", "saved");
+    this.#current.isSeen = false;
     this.#editCount += 1;
   }
 
@@ -241,7 +242,9 @@ class World {
       .filter((text) => !text.includes("does not exist yet"));
     const count = (pattern: RegExp) =>
       warnings.filter((text) => pattern.test(text)).length;
-    const losses = count(/^lines may be missing: \S+ (is gone|was truncated)/);
+    const losses = count(
+      /^lines may be missing.*: \S+ (is gone|was truncated)/,
+    );
     const edits = count(/^app.log was replaced/);
     const destroyed = this.#destroyed;
     const damaged = destroyed.filter((lines) =>

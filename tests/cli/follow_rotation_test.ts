@@ -145,7 +145,8 @@ const ROWS: Record<string, Row> = {
       scene.write("2\n3\n");
     },
     records: "1 2 3",
-    warning: /^lines may be missing: app.log was truncated .* up to byte 2$/,
+    warning:
+      /^lines may be missing or repeated: app.log was truncated .* up to byte 2$/,
   },
   "a copy that lacks the last lines that were read": {
     before: (scene) => scene.write("1\n2\n"),
@@ -173,7 +174,7 @@ const ROWS: Record<string, Row> = {
       scene.write("3\n");
     },
     records: "1 3",
-    warning: /^lines may be missing: app.log (is gone|was truncated)/,
+    warning: /^lines may be missing.*: app.log (is gone|was truncated)/,
     modes: ["stopped"],
   },
   "a file that an editor saves with a new inode": {
@@ -183,6 +184,24 @@ const ROWS: Record<string, Row> = {
     },
     records: "1 2",
     warning: /^app.log was replaced .* continuing at byte 2$/,
+  },
+  "a file that is replaced by its own end": {
+    before: (scene) => scene.write("1\n2\n"),
+    change(scene) {
+      scene.write("2\n", "tail");
+      scene.rename("app.log", "tail");
+    },
+    records: "1 2 2",
+    warning: /^lines may be repeated: app.log was replaced/,
+    modes: ["running"],
+  },
+  "a hole that is punched into lines that were read": {
+    before: (scene) => scene.write(`${"#".repeat(5000)}\n1\n`),
+    change(scene) {
+      fs.writeFileSync(scene.path(), new Uint8Array(4096), { flag: "r+" });
+      scene.write("2\n");
+    },
+    records: "# 1 2",
   },
   "files that start with the same long header": {
     before: (scene) => scene.write(`${"#".repeat(2000)}\n1\n`),

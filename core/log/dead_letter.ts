@@ -96,7 +96,7 @@ export function decodeLetterHead(record: NewRecord): LetterHead | undefined {
     if (index === -1) return undefined;
     return new TextDecoder().decode(headers.splice(index, 1)[0]?.value);
   };
-  const isSplit = headers.at(-1)?.name === SPLIT_HEADERS.parts;
+  const isSplit = findMarker(record) === SPLIT_HEADERS.parts;
   const log = take(isSplit ? SPLIT_HEADERS.log : DEAD_HEADERS.log);
   if (log === undefined) return undefined;
   return {
@@ -111,8 +111,19 @@ export function decodeLetterHead(record: NewRecord): LetterHead | undefined {
 }
 
 /** Reports whether a record is a part of a split letter. */
-export function isLetterPart({ headers }: NewRecord): boolean {
-  return headers?.at(-1)?.name === SPLIT_HEADERS.part;
+export function isLetterPart(record: NewRecord): boolean {
+  return findMarker(record) === SPLIT_HEADERS.part;
+}
+
+/**
+ * Returns the name of the header that identifies the kind of a record. Earlier headers
+ * may be the job's own, and a copy or a restore appends later ones.
+ */
+function findMarker({ headers }: NewRecord): string | undefined {
+  return headers?.findLast(({ name }) =>
+    name === DEAD_HEADERS.log || name === SPLIT_HEADERS.parts ||
+    name === SPLIT_HEADERS.part
+  )?.name;
 }
 
 /** Reassembles the job of a split letter. It returns undefined if parts are missing. */

@@ -54,6 +54,18 @@ Deno.test("encodeLetter() stays within the record limit and preserves the job", 
   }));
 });
 
+Deno.test("a split letter is still decoded after a copy has appended a header to its records", () => {
+  const job = { value: new Uint8Array(3_000).fill(7) };
+  const mark = { name: "proglog-copied", value: new Uint8Array(1) };
+  const [head, ...parts] = decodeRecords(
+    encodeLetter(job, FAILURE, 2_000).records,
+  )
+    .map((record) => ({ ...record, headers: [...record.headers, mark] }));
+  assert.partialDeepStrictEqual(decodeLetterHead(head), { partCount: 2 });
+  assert.deepEqual(parts.map((part) => isLetterPart(part)), [true, true]);
+  assert.deepEqual(joinLetterParts(parts).value, job.value);
+});
+
 Deno.test("encodeLetter() distinguishes a deleted job from an empty one", () => {
   const headOf = (job) =>
     decodeLetterHead(

@@ -120,14 +120,11 @@ function contextOf(
   }
 }
 
-/** Names of all options in a tree of commands. */
+/** Returns the names of all options in a tree of commands that a file may set. */
 export function optionNamesOf(command: AnyCommand): Set<string> {
-  const own = command.options.map((option) => option.name());
+  const own = settingsOf(command).map((option) => option.name());
   const below = command.commands.flatMap((child) => [...optionNamesOf(child)]);
-  const names = [...own, ...below].filter((name) =>
-    !NOT_SETTINGS.includes(name)
-  );
-  return new Set(names);
+  return new Set([...own, ...below]);
 }
 
 /** Ends with a usage error for a value in the quotes or with the remark of an env file. */

@@ -175,7 +175,7 @@ Deno.test("newRecordsOf() takes text and bytes everywhere, and names what is nei
       [Promise.resolve("x"), /value: a Promise is not/],
       [{ value: new Blob([]) }, /value: a Blob is not/],
       [{ value: "x", key: 7 }, /key: a number is not/],
-      [{ value: "x", headers: { a: "b" } }, /headers: an object is not an arr/],
+      [{ value: "x", headers: { a: 1 } }, /headers.*a number is not/],
       [
         ["x", { value: "x", headers: [{ name: "a", value: 1 }] }],
         /take records\[1\]\.headers\[0\]\.value: a number/,

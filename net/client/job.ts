@@ -163,11 +163,26 @@ export class OpenJob implements HeldJob {
   }
 }
 
+const OPEN_JOB = Symbol("job");
+
+interface JobView {
+  readonly [OPEN_JOB]: OpenJob;
+}
+
+/** The property `signal`. With one getter for all jobs, they share a hidden class. */
+const SIGNAL = {
+  enumerable: true,
+  get(this: JobView): AbortSignal {
+    return this[OPEN_JOB].signal;
+  },
+};
+
 function viewOf(
   { record, redelivered, appendTimeMs }: WireJob,
   job: OpenJob,
 ): Job {
-  return {
+  const view: Omit<Job, "signal"> & JobView = {
+    [OPEN_JOB]: job,
     value: record?.value ?? new Uint8Array(0),
     key: record?.key ?? new Uint8Array(0),
     headers: record?.headers ?? [],
@@ -177,9 +192,6 @@ function viewOf(
     appendTimeMs: Number(appendTimeMs),
     attempt: job.attempt,
     redelivered,
-    get signal(): AbortSignal {
-      return job.signal;
-    },
     done: () => job.settle({ outcome: Outcome.DONE }),
     retry: (choice = {}) => {
       const { afterMs, reason = "" } = readOptions(choice, RETRY_CHOICE, {
@@ -196,4 +208,5 @@ function viewOf(
       job.fail({ outcome: Outcome.DEAD, reason: text(reason, "reason") }),
     release: () => job.settle({ outcome: Outcome.RELEASED }),
   };
+  return Object.defineProperty(view, "signal", SIGNAL) as typeof view & Job;
 }

@@ -14,7 +14,9 @@ import {
 import type { BidiCall } from "../grpc/grpc_client.ts";
 import {
   type Job as WireJob,
+  type JobResult,
   JobResult_Outcome as Outcome,
+  JobResultSchema,
   type QueueOptionsSchema,
   Queues,
   WorkRequestSchema,
@@ -60,6 +62,8 @@ export interface HeldJob {
   readonly epoch: bigint;
   /** Undefined while it runs. */
   readonly result: Result | undefined;
+  /** Whether its lease has ended, or it was aborted for another reason. */
+  readonly isAborted: boolean;
   /** Called when its result is committed. */
   confirmed(): void;
   /** Called when it is no longer this worker's. */
@@ -266,9 +270,10 @@ export class WorkSession {
     }
     for (const job of jobs) {
       const offset = Number(job.offset);
+      const earlier = this.#held.get(offset);
       // A late success is in flight, and settles this delivery too.
-      if (this.#held.get(offset)?.result?.outcome === Outcome.DONE) continue;
-      this.#lose(offset, lostJob(offset));
+      if (earlier?.result?.outcome === Outcome.DONE) continue;
+      earlier?.lost(lostJob(offset));
       this.#held.set(offset, this.#options.onJob(job));
     }
     if (ready) {
@@ -307,7 +312,7 @@ export class WorkSession {
     for (let at = 0; at < unsent.length; at += RESULTS_PER_REQUEST) {
       const jobs = unsent.slice(at, at + RESULTS_PER_REQUEST);
       this.#send({
-        results: jobs.map((job) => ({ ...nameOf(job), ...job.result })),
+        results: jobs.map(resultMessage),
       });
     }
   }
@@ -388,6 +393,16 @@ function nameOf(
   { offset, attempt, epoch }: HeldJob,
 ): { offset: bigint; attempt: number; epoch: bigint } {
   return { offset: BigInt(offset), attempt, epoch };
+}
+
+/** Only a result that may be late needs the epoch, which is slow to encode. */
+function resultMessage(job: HeldJob): JobResult {
+  const { offset, attempt, epoch, result, isAborted } = job;
+  const message = create(JobResultSchema);
+  message.offset = BigInt(offset);
+  message.attempt = attempt;
+  if (isAborted) message.epoch = epoch;
+  return Object.assign(message, result);
 }
 
 function displaced(cause: ProglogError): ProglogError {

@@ -7,6 +7,7 @@ import {
   QUEUE_LEASE_MIN_MS,
 } from "../../../core/limits.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
+import { HeaderSchema, RecordSchema } from "../gen/log/v1/log_pb.ts";
 import {
   type Job,
   type JobResult as WireResult,
@@ -42,18 +43,22 @@ export function jobMessage(job: HandedJob): Job {
     job.record,
     0,
   );
-  return create(JobSchema, {
-    offset: BigInt(job.offset),
-    attempt: job.attempt,
-    epoch: BigInt(job.epoch),
-    redelivered: job.isRepeated,
-    appendTimeMs: BigInt(job.appendTimeMs),
-    record: {
-      ...{ value, key, headers: [...headers], type },
-      offset: BigInt(job.offset),
-      timestampMs: BigInt(timestampMs),
-    },
-  });
+  // Assigning fields is much faster than passing them to `create`.
+  const record = create(RecordSchema);
+  record.value = value;
+  record.key = key;
+  record.headers = headers.map((header) => create(HeaderSchema, header));
+  record.type = type;
+  record.offset = BigInt(job.offset);
+  record.timestampMs = BigInt(timestampMs);
+  const message = create(JobSchema);
+  message.offset = record.offset;
+  message.attempt = job.attempt;
+  message.epoch = BigInt(job.epoch);
+  message.redelivered = job.isRepeated;
+  message.appendTimeMs = BigInt(job.appendTimeMs);
+  message.record = record;
+  return message;
 }
 
 export function heldIn(jobs: readonly WireResult[]): HeldJob[] {

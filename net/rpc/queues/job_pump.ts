@@ -19,7 +19,7 @@ import type { WorkerLeases } from "./worker_leases.ts";
 import type { HandedJob } from "./worker_link.ts";
 
 /** Bounds of one turn. A job that is larger than the limit goes alone. */
-const SCAN_STEPS_MAX = 2;
+const SCAN_STEPS_MAX = 1;
 const MOVED_JOBS_MAX = 4_096;
 const HANDED_JOBS_MAX = 1_000;
 const HANDED_BYTES_MAX = 1024 * 1024;

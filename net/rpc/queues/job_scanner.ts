@@ -5,12 +5,12 @@ import { crc32 } from "../../../core/crc32.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { offset as offsetOf } from "../../../core/ids.ts";
 import { notBeforeIn } from "../../../core/log/job_headers.ts";
-import { decodeRecord, RecordCursor } from "../../../core/log/record_walk.ts";
+import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { RecordBatch, ServedLog } from "../group.ts";
 
 /** Maximum size of one step. */
 const STEP_BYTES_MAX = 256 * 1024;
-const STEP_RECORDS_MAX = 2_048;
+const STEP_RECORDS_MAX = 1_024;
 /** Steps start small, because most queues need only their first due job. */
 const STEP_RECORDS_FIRST = 64;
 /** Longer keys are abbreviated. Keys that collide only run one after another. */
@@ -102,8 +102,6 @@ function latin1(bytes: Uint8Array): string {
   return Reflect.apply(String.fromCharCode, undefined, bytes);
 }
 
-function delayIn({ headerCount, bytes, start }: RecordCursor): number {
-  return headerCount === 0
-    ? 0
-    : notBeforeIn(decodeRecord(bytes, start).headers);
+function delayIn(cursor: RecordCursor): number {
+  return cursor.headerCount === 0 ? 0 : notBeforeIn(cursor.headers());
 }

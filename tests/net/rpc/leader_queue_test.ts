@@ -390,7 +390,7 @@ for (
       rig.lead();
       const again = await rig.join("w", { capacity: 2, holding: worker.jobs });
       assert.deepEqual([again.claims.lost, shown(again)], [[], []]);
-      assert.ok(most <= 10_000, `${most} records in one turn`);
+      assert.ok(most <= 5_000, `${most} records in one turn`);
       assert.equal(rig.facts.isAtLimit, false);
     },
     { isByKey: true },

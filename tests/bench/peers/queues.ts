@@ -2,7 +2,7 @@
 /**
  * Work queues of proglog beside BullMQ on Redis: the same jobs, short bursts by turns,
  * each with 64 workers in this process. Needs `redis-server` on PATH:
- * `deno run -A tests/bench/peers/queues.ts [JOBS] [ROUNDS]`.
+ * `deno run -A --no-lock tests/bench/peers/queues.ts [JOBS] [ROUNDS]`.
  */
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClient } from "../../../net/client/mod.ts";

@@ -17,7 +17,7 @@ import {
   CommanderError,
   type CommandWith,
   setOption,
-} from "./commander.ts";
+} from "./options/commander.ts";
 import { VERSION } from "../net/version.ts";
 import {
   describeFailure,
@@ -25,19 +25,22 @@ import {
   printError,
   printRemark,
   Verdict,
-} from "./output.ts";
+} from "./terminal/output.ts";
 import {
   applySettings,
   hasDefaultConfigFile,
   optionNamesOf,
-} from "./settings.ts";
-import { groupOf, HELP_PAGES } from "./help_pages.ts";
-import { TOPICS } from "./topics.ts";
-import { useLocalAgent } from "./local_agent.ts";
-import { type ClientCommand, isClientCommand } from "./options.ts";
-import { misspeltVariables, type StartupWarnings } from "./variables.ts";
-import type { VerbTrace } from "./verb_trace.ts";
-import { isVerb, loadVerbs } from "./verbs.ts";
+} from "./options/settings.ts";
+import { groupOf, HELP_PAGES } from "./options/help_format.ts";
+import { TOPICS } from "./commands/help/topics.ts";
+import { useLocalAgent } from "./shared/local_agent.ts";
+import { type ClientCommand, isClientCommand } from "./options/options.ts";
+import {
+  misspeltVariables,
+  type StartupWarnings,
+} from "./options/environment.ts";
+import type { VerbTrace } from "./shared/command_trace.ts";
+import { isVerb, loadVerbs } from "./commands.ts";
 
 const ABOUT_ALL_VERBS = ["completion", "config"];
 /** Its agents are where --from and --to say. */
@@ -95,7 +98,7 @@ export async function run(args: readonly string[]): Promise<number> {
 async function traceOf(command: ClientCommand): Promise<VerbTrace | undefined> {
   const { otlpEndpoint: endpoint } = command.opts();
   if (endpoint === undefined) return undefined;
-  const { VerbTrace } = await import("./verb_trace.ts");
+  const { VerbTrace } = await import("./shared/command_trace.ts");
   return new VerbTrace({ endpoint, name: fullName(command) });
 }
 

@@ -24,7 +24,7 @@ export const LARGE_ENTRIES_REMEMBERED_MAX = 64;
 /** Places where sequential readers stopped, remembered for their next read. */
 export const READ_CURSORS_MAX = 256;
 
-// Proposals (net/runtime/replica).
+// Proposals (core/replica).
 
 /** Records of one proposal: less than an entry by room for header and meta. */
 export const PROPOSAL_BYTES_MAX = 32 * 1024 * 1024;

@@ -5,11 +5,11 @@
  * packages of all tests and tools, 180 MB, where they are not there yet.
  */
 import { join } from "node:path";
-import { importsOf } from "./source_text.ts";
+import { importsOf } from "./check/source_text.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..");
 /** Its packages are built into the page already. */
-const CONSOLE_PAGE = join(ROOT, "net/console/ui");
+const CONSOLE_PAGE = join(ROOT, "cli/console/ui");
 
 console.log(
   "Three agents on this machine, in a directory that is removed at the end.",
@@ -44,7 +44,7 @@ async function usedImports(): Promise<Record<string, string>> {
   const config = await Deno.readTextFile(join(ROOT, "deno.json"));
   const imports: Record<string, string> = JSON.parse(config).imports;
   const used = new Set<string>();
-  for (const layer of ["cli", "core", "net"]) {
+  for (const layer of ["certs", "cli", "core", "net"]) {
     for await (const path of sourcesIn(join(ROOT, layer))) {
       for (const { specifier } of importsOf(await Deno.readTextFile(path))) {
         used.add(specifier);

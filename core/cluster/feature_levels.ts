@@ -2,7 +2,7 @@
  * The feature levels, and the rules for changing the level of a cluster. A level
  * names what a node must be able to apply. It rises on the first use of a feature
  * and never falls. feature_state.ts stores it, and the leader enforces these
- * rules in net/runtime/replica/feature_gate.ts.
+ * rules in core/replica/feature_gate.ts.
  */
 import { ProglogError } from "../errors.ts";
 import { QUEUES } from "./queues.ts";

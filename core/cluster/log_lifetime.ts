@@ -13,7 +13,7 @@ export const LIFETIME_LABELS = {
   used: "stream.used-ms",
 } as const;
 
-/** Labels with these beginnings belong to streams of HTTP (net/streams), and to copies (net/copy). */
+/** Labels with these beginnings belong to streams of HTTP (net/gateway/streams), and to copies (cli/commands/copy). */
 const OF_WRITERS: readonly string[] = ["stream.", "copy."];
 const OF_LIFETIME: readonly string[] = Object.values(LIFETIME_LABELS);
 

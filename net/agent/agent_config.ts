@@ -1,12 +1,12 @@
 /**
  * What an agent can be told: the typed form of its flags, checked and complete.
- * The command line makes it (cli/agent_options.ts), tests write it by hand.
+ * The command line makes it (cli/commands/agent/agent_options.ts), tests write it by hand.
  */
 import type { Endpoint } from "../../core/address.ts";
 import type { AclFiles } from "../auth/authorizer_reload.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
-import type { LimitRule } from "../rpc/limits/limit_rules.ts";
-import type { FsyncPolicy } from "../runtime/fsync.ts";
+import type { LimitRule } from "../service/limits/limit_rules.ts";
+import type { FsyncPolicy } from "../../core/replica/fsync.ts";
 import type { LogFormat, LogLevel } from "../telemetry/logger.ts";
 
 export type AgentSecurity =

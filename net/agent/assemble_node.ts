@@ -5,8 +5,8 @@
 import type { Clock } from "../../core/env.ts";
 import { encodeMessage } from "../../core/raft/codec.ts";
 import type { Outgoing } from "../../core/raft/messages.ts";
-import type { GossipEnvironment } from "../runtime/gossip_options.ts";
-import type { ReplicaNetwork } from "../runtime/replica/types.ts";
+import type { GossipEnvironment } from "../gossip/options.ts";
+import type { ReplicaNetwork } from "../../core/replica/types.ts";
 import type { Lane } from "../transport/peer/link_limits.ts";
 import type { PeerLinks } from "../transport/peer/peer_links.ts";
 import { leadershipTransferPart } from "./cluster/leadership_transfer.ts";

@@ -5,7 +5,11 @@
  */
 import { appendFileSync } from "node:fs";
 import { isProglogError, type ProglogError } from "../../core/errors.ts";
-import type { MethodHandler, Methods, ServerCall } from "../grpc/types.ts";
+import type {
+  MethodHandler,
+  Methods,
+  ServerCall,
+} from "../protocol/grpc/types.ts";
 import { Admin, KeyOperation } from "../rpc/gen/proglog/v1/admin_pb.ts";
 import { Backups } from "../rpc/gen/proglog/v1/backups_pb.ts";
 import { Consumers } from "../rpc/gen/proglog/v1/consumers_pb.ts";

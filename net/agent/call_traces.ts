@@ -3,9 +3,9 @@
  * with --otlp-endpoint.
  */
 import { readTraceContext, serverFields } from "../../core/trace.ts";
-import type { StatusCode } from "../grpc/status.ts";
-import { STATUS, statusName } from "../grpc/status.ts";
-import type { InterceptedCall, ServerCall } from "../grpc/types.ts";
+import type { StatusCode } from "../protocol/grpc/status.ts";
+import { STATUS, statusName } from "../protocol/grpc/status.ts";
+import type { InterceptedCall, ServerCall } from "../protocol/grpc/types.ts";
 import { FORWARDED } from "../rpc/gate.ts";
 import { OtlpExporter } from "../telemetry/otlp.ts";
 import { Tracer } from "../telemetry/tracer.ts";

@@ -16,7 +16,7 @@ import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
 import { toWholeSecond } from "../../core/whole_second.ts";
 import { storageIfKnown } from "../os/storage.ts";
-import type { Replica } from "../runtime/replica/replica.ts";
+import type { Replica } from "../../core/replica/replica.ts";
 import { WORDS } from "../telemetry/log_words.ts";
 import type { Metric } from "../telemetry/metrics.ts";
 import type { Host } from "./host.ts";

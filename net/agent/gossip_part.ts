@@ -19,9 +19,9 @@ import type {
 } from "../../core/swim/wire/serf_keys.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
 import { toWholeSecond } from "../../core/whole_second.ts";
-import { type GossipEnvironment, GossipNode } from "../runtime/gossip_loop.ts";
-import type { SeedRound } from "../runtime/gossip_join.ts";
-import { type Keyring, openKeyring } from "../transport/gossip/keyring.ts";
+import { type GossipEnvironment, GossipNode } from "../gossip/node.ts";
+import type { SeedRound } from "../gossip/join.ts";
+import { type Keyring, openKeyring } from "../gossip/keyring.ts";
 import { JoinProgress } from "./addresses/join_progress.ts";
 import { KnownPeers } from "./cluster/known_peers.ts";
 import type { AgentOptions } from "./agent_config.ts";

@@ -2,8 +2,8 @@
  * `GET /` on the port for clients: what answers here, and commands that work as
  * they are printed. Text for a terminal, HTML for a browser; nothing about the node.
  */
-import { answerWhole, headerOf } from "../http/answer.ts";
-import type { HttpHead, HttpRoute } from "../http/types.ts";
+import { answerWhole, headerOf } from "../protocol/http/answer.ts";
+import type { HttpHead, HttpRoute } from "../protocol/http/types.ts";
 
 export interface HomePageOptions {
   /** "host:port" where clients reach this agent. */

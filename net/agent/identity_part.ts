@@ -2,7 +2,7 @@
  * The identity of this node, before it has a log: opens `DATA/node` first of all parts,
  * and gives its lock up last.
  */
-import { NodeFile } from "../runtime/node_file.ts";
+import { NodeFile } from "../../core/node/node_file.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";

@@ -5,13 +5,13 @@ import process from "node:process";
 import { isProglogError } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import type { NodeStatus } from "../rpc/admin.ts";
-import { readOne } from "../rpc/group.ts";
-import { formatFsync } from "../runtime/fsync.ts";
+import { readOne } from "../service/group.ts";
+import { formatFsync } from "../../core/replica/fsync.ts";
 import { VERSION } from "../version.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { Host } from "./host.ts";
 import type { GroupPart } from "./group_part.ts";
-import type { Replica } from "../runtime/replica/replica.ts";
+import type { Replica } from "../../core/replica/replica.ts";
 import type { Check } from "./readiness.ts";
 
 export interface StatusSources {

@@ -25,7 +25,7 @@ import { TrustedConnections } from "../transport/trusted_connections.ts";
 import { formatEndpoint } from "../../core/address.ts";
 import { atWholeSeconds } from "../../core/whole_second.ts";
 import type { AgentOptions } from "./agent_config.ts";
-import { AclGuard, type Guard, openGuard } from "../rpc/guard.ts";
+import { AclGuard, type Guard, openGuard } from "../service/guard.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 import { X509Certificate } from "node:crypto";

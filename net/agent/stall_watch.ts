@@ -6,7 +6,7 @@ import type { Scheduler } from "../../core/env.ts";
 import { lateMaxMs } from "../../core/joined_timers.ts";
 import { Histogram } from "../../core/histogram.ts";
 import { toWholeSecond } from "../../core/whole_second.ts";
-import type { Replica } from "../runtime/replica/replica.ts";
+import type { Replica } from "../../core/replica/replica.ts";
 import { WORDS } from "../telemetry/log_words.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";

@@ -12,7 +12,7 @@ import {
   privateKeysIn,
   readPem,
 } from "./pem.ts";
-import { identityOf, PEER_URI } from "./subject.ts";
+import { identityOf, PEER_URI } from "../../certs/subject.ts";
 
 /** What the owner of a certificate is to the other side. */
 export type CertificateUse = "server" | "peer" | "client";

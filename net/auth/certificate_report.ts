@@ -8,7 +8,7 @@ import { ProglogError } from "../../core/errors.ts";
 import { isSystemName } from "../../core/foreign_names.ts";
 import { endsFirstOf, oneLine } from "./certificate_files.ts";
 import { certificatesIn, hasNoCertificate, readPem } from "./pem.ts";
-import { identityOf } from "./subject.ts";
+import { identityOf } from "../../certs/subject.ts";
 
 const DAY_MS = 86_400_000;
 /** Below this a certificate should be exchanged. */

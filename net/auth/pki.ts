@@ -24,13 +24,13 @@ import {
   withoutText,
   type WrittenFile,
 } from "./security_files.ts";
-import { PEER_URI } from "./subject.ts";
+import { PEER_URI } from "../../certs/subject.ts";
 import {
   type CertificateUse,
   type Issuer,
   type KeyedCertificate,
   makeCertificate,
-} from "./x509/make.ts";
+} from "../../certs/x509.ts";
 
 /** memberlist takes 16, 24 or 32 bytes; 32 is AES-256. */
 const GOSSIP_KEY_BYTES = 32;

@@ -16,7 +16,7 @@ import { readOptions } from "../os/options.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import type { Trace } from "../../core/trace.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
-import { dialGrpc } from "../grpc/dial.ts";
+import { dialGrpc } from "../protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
 import { createRandom } from "../os/random.ts";
 import {
@@ -72,7 +72,7 @@ export interface ClientOptions {
   readonly traceparent?: () => string | undefined;
   /** @internal Called before each try to reach a server: the first call began. */
   readonly onDial?: () => void;
-  /** @internal Of which all calls are steps; see cli/verb_trace.ts. */
+  /** @internal Of which all calls are steps; see cli/shared/command_trace.ts. */
   readonly trace?: Trace | undefined;
 }
 

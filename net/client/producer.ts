@@ -21,8 +21,8 @@ import type { Accepted } from "../../core/cluster/proposal.ts";
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import { outcomeOf, ProglogError, withOutcome } from "../../core/errors.ts";
 import { PRODUCER_RECENT_COUNT } from "../../core/limits.ts";
-import type { BidiCall } from "../grpc/grpc_client.ts";
-import { StatusError } from "../grpc/status.ts";
+import type { BidiCall } from "../protocol/grpc/grpc_client.ts";
+import { StatusError } from "../protocol/grpc/status.ts";
 import {
   decodeProduceResponse,
   encodeProduceRequest,

@@ -11,8 +11,8 @@ import {
   type DialledConnection,
   DialledPool,
   isUsable,
-} from "../grpc/dialled_pool.ts";
-import type { GrpcClient } from "../grpc/grpc_client.ts";
+} from "../protocol/grpc/dialled_pool.ts";
+import type { GrpcClient } from "../protocol/grpc/grpc_client.ts";
 import { clusterMetadata } from "../rpc/gate.ts";
 import { GetServersResponseSchema } from "../rpc/gen/log/v1/log_pb.ts";
 import { asProglogError } from "../rpc/outcomes.ts";

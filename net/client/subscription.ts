@@ -20,7 +20,7 @@ import {
 import { readOptions } from "../os/options.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { RecordCursor } from "../../core/log/record_walk.ts";
-import type { BidiCall, GrpcClient } from "../grpc/grpc_client.ts";
+import type { BidiCall, GrpcClient } from "../protocol/grpc/grpc_client.ts";
 import {
   Consumers,
   SubscribeRequestSchema,

@@ -11,7 +11,7 @@ import {
   QUEUE_LEASE_DEFAULT_MS,
   QUEUE_LEASE_MIN_MS,
 } from "../../core/limits.ts";
-import type { BidiCall } from "../grpc/grpc_client.ts";
+import type { BidiCall } from "../protocol/grpc/grpc_client.ts";
 import {
   type Job as WireJob,
   type JobResult,

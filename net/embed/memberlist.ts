@@ -26,10 +26,10 @@ import type { GossipEvent } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
 import { createRandom } from "../os/random.ts";
-import { GossipNode } from "../runtime/gossip_loop.ts";
-import { dnsResolver } from "../transport/gossip/dns_resolver.ts";
-import { Keyring } from "../transport/gossip/keyring.ts";
-import { gossipListener } from "../transport/gossip/socket_transport.ts";
+import { GossipNode } from "../gossip/node.ts";
+import { dnsResolver } from "../gossip/dns_resolver.ts";
+import { Keyring } from "../gossip/keyring.ts";
+import { gossipListener } from "../gossip/socket_transport.ts";
 
 export type {
   GossipEvent,
@@ -38,7 +38,7 @@ export type {
   MemberView,
   ReceivedQuery,
 } from "../../core/swim/serf/events.ts";
-export { GossipNode } from "../runtime/gossip_loop.ts";
+export { GossipNode } from "../gossip/node.ts";
 export { isProglogError, ProglogError } from "../../core/errors.ts";
 
 /** Identity and addresses of a node. */

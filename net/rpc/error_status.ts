@@ -20,7 +20,7 @@ import {
   STATUS,
   StatusError,
   type StatusName,
-} from "../grpc/status.ts";
+} from "../protocol/grpc/status.ts";
 import { type Status, StatusSchema } from "./gen/google/rpc/status_pb.ts";
 
 /** `ErrorInfo.domain` of every error of ours. */
@@ -137,7 +137,7 @@ export function fromStatusError(status: StatusError): ProglogError {
   });
 }
 
-/** Of every agent since 0.1.0 (net/grpc/server_connection.ts). */
+/** Of every agent since 0.1.0 (net/protocol/grpc/server_connection.ts). */
 const UNKNOWN_METHOD = /^Unknown method \/(\S+)$/;
 
 /** Another try, there or at an agent of the same version, does no better. */

@@ -5,10 +5,14 @@
  */
 import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
-import type { Dial, DialledConnection } from "../grpc/dialled_pool.ts";
-import { Metadata } from "../grpc/metadata.ts";
-import { StatusError } from "../grpc/status.ts";
-import type { InterceptedCall, Peer, ServerCall } from "../grpc/types.ts";
+import type { Dial, DialledConnection } from "../protocol/grpc/dialled_pool.ts";
+import { Metadata } from "../protocol/grpc/metadata.ts";
+import { StatusError } from "../protocol/grpc/status.ts";
+import type {
+  InterceptedCall,
+  Peer,
+  ServerCall,
+} from "../protocol/grpc/types.ts";
 import { asProglogError } from "./outcomes.ts";
 
 /** In the metadata of requests and of answers. */

@@ -4,14 +4,18 @@
  */
 import { create, toBinary } from "@bufbuild/protobuf";
 import { decodeRequest, SMALL_REQUEST_BYTES_MAX } from "./method.ts";
-import { STATUS, StatusError } from "../grpc/status.ts";
-import type { MessageSink, MethodHandler, ServerCall } from "../grpc/types.ts";
+import { STATUS, StatusError } from "../protocol/grpc/status.ts";
+import type {
+  MessageSink,
+  MethodHandler,
+  ServerCall,
+} from "../protocol/grpc/types.ts";
 import {
   HealthCheckRequestSchema,
   HealthCheckResponse_ServingStatus as Wire,
   HealthCheckResponseSchema,
 } from "./gen/grpc/health/v1/health_pb.ts";
-import { nameIn } from "./guard.ts";
+import { nameIn } from "../service/guard.ts";
 
 export type ServingStatus = "serving" | "not_serving";
 

@@ -19,7 +19,7 @@ import {
   outcomeUnknown,
   ProglogError,
 } from "../../core/errors.ts";
-import { StatusError } from "../grpc/status.ts";
+import { StatusError } from "../protocol/grpc/status.ts";
 import { fromStatusError } from "./error_status.ts";
 
 /** "yes": twice is the same as once, so a call with an unknown outcome is repeated. */

@@ -9,8 +9,8 @@ import {
   toBinary,
 } from "@bufbuild/protobuf";
 import { shownName } from "../../core/names.ts";
-import { STATUS } from "../grpc/status.ts";
-import type { MessageSink, MethodHandler } from "../grpc/types.ts";
+import { STATUS } from "../protocol/grpc/status.ts";
+import type { MessageSink, MethodHandler } from "../protocol/grpc/types.ts";
 import { decodeRequest, SMALL_REQUEST_BYTES_MAX } from "./method.ts";
 import {
   type ServerReflectionRequest,

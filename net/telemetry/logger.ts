@@ -193,7 +193,7 @@ interface RecentLine {
 
 /**
  * The flight recorder: the last log lines of a process, in memory, so that what
- * happened can be told when somebody asks (cli/explain.ts).
+ * happened can be told when somebody asks (cli/commands/monitor/explain.ts).
  */
 class RecentLines {
   readonly #wallMs: () => number;

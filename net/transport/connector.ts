@@ -10,7 +10,7 @@ import { connect as connectTcp, isIP, type Socket } from "node:net";
 import tls, { type PeerCertificate, type TLSSocket } from "node:tls";
 import type { Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { readHosts } from "../auth/certificate_identity.ts";
+import { readHosts } from "../../certs/certificate_identity.ts";
 import { explainServerFailure, isHangUp, isRefusal } from "./tls_errors.ts";
 import type { TrustedConnections } from "./trusted_connections.ts";
 import type { TlsMaterial } from "./types.ts";

@@ -4,7 +4,7 @@
  */
 import type { Socket } from "node:net";
 import type { ProglogError } from "../../core/errors.ts";
-import type { Identity } from "../auth/subject.ts";
+import type { Identity } from "../../certs/subject.ts";
 import { formatEndpoint } from "../../core/address.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import type { AdmissionLimits } from "./admission.ts";
@@ -17,7 +17,7 @@ export interface Backlog {
   readonly isDone: boolean;
 }
 
-/** A protocol as bytes in and bytes out; implemented by `net/grpc`, both roles. */
+/** A protocol as bytes in and bytes out; implemented by `net/protocol/grpc`, both roles. */
 export interface Wire {
   /** That of the wire's HTTP machine, or its own. */
   readonly machine: Backlog;

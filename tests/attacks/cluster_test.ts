@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { createClient, RecordBuilder } from "../../net/client/mod.ts";
-import { dialGrpc } from "../../net/grpc/dial.ts";
+import { dialGrpc } from "../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import net, { type Socket } from "node:net";
 import { TIMINGS_LAN } from "../../core/swim/swim_timings.ts";
-import { gossipListener } from "../../net/transport/gossip/socket_transport.ts";
+import { gossipListener } from "../../net/gossip/socket_transport.ts";
 import { until } from "../e2e/support/process.ts";
 import { realEnvironment, TestNode } from "../support/gossip_env.ts";
 import { VirtualTime } from "../support/virtual_time.ts";

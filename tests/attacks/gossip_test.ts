@@ -24,7 +24,7 @@ import {
   encodeUserEvent,
 } from "../../core/swim/wire/serf_messages.ts";
 import { encodeTags } from "../../core/swim/wire/tags.ts";
-import { Keyring } from "../../net/transport/gossip/keyring.ts";
+import { Keyring } from "../../net/gossip/keyring.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 import { freePort } from "../support/free_port.ts";
 import { SEED, seededBytes } from "../support/seed.ts";

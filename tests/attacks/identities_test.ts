@@ -5,10 +5,14 @@
 import assert from "node:assert/strict";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { AlterLogRequestSchema } from "../../net/rpc/gen/proglog/v1/logs_pb.ts";
-import { STATUS, StatusError, type StatusName } from "../../net/grpc/status.ts";
-import { Metadata } from "../../net/grpc/metadata.ts";
-import type { GrpcLink } from "../../net/grpc/dial.ts";
-import { makeCertificate } from "../../net/auth/x509/make.ts";
+import {
+  STATUS,
+  StatusError,
+  type StatusName,
+} from "../../net/protocol/grpc/status.ts";
+import { Metadata } from "../../net/protocol/grpc/metadata.ts";
+import type { GrpcLink } from "../../net/protocol/grpc/dial.ts";
+import { makeCertificate } from "../../certs/x509.ts";
 import type { TlsMaterial } from "../../net/transport/types.ts";
 import { bytesField, numberField } from "./support/raw_h2.ts";
 import { type Target, withTarget } from "./support/target.ts";

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import net, { type Socket } from "node:net";
-import { dialGrpc } from "../../net/grpc/dial.ts";
+import { dialGrpc } from "../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 
 const SERVER = join(import.meta.dirname ?? ".", "../support/echo_main.ts");

@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { selfExtracting } from "../../scripts/self_extracting.ts";
+import { selfExtracting } from "../../scripts/release/self_extracting.ts";
 import { allOf, LINUX, ROOT_USER, testWith } from "../support/requirements.ts";
 
 const ATTACKER = 4242;

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { fromBinary } from "@bufbuild/protobuf";
-import { dialGrpc } from "../../net/grpc/dial.ts";
+import { dialGrpc } from "../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { GetServersResponseSchema } from "../../net/rpc/gen/log/v1/log_pb.ts";
 import { Workspace } from "../e2e/support/process.ts";

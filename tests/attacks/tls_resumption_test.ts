@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { identityOf } from "../../net/auth/subject.ts";
+import { identityOf } from "../../certs/subject.ts";
 import { createScheduler } from "../../net/os/clock.ts";
 import { listen, listenerLimits } from "../../net/transport/listener.ts";
 import {

@@ -9,7 +9,7 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { compile } from "../../scripts/compile.ts";
+import { compile } from "../../scripts/release/compile.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
 import { parseLoad } from "./load_json.ts";
@@ -160,7 +160,7 @@ function asked(args: readonly string[]) {
 async function builtAt(commit: string, directory: string): Promise<string> {
   const sources = join(directory, "sources");
   const script = `mkdir "$1" && git archive "$0" | tar -x -C "$1" &&
-    cd "$1" && "$2" run -A scripts/compile.ts --output "$1/proglog"`;
+    cd "$1" && "$2" run -A scripts/release/compile.ts --output "$1/proglog"`;
   const { success } = await new Deno.Command("sh", {
     args: ["-ec", script, commit, sources, Deno.execPath()],
     cwd: ROOT,

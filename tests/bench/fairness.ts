@@ -5,7 +5,7 @@
  */
 import { encodeRecords } from "../../core/log/record.ts";
 import type { LogId } from "../../core/ids.ts";
-import type { Replica } from "../../net/runtime/replica/replica.ts";
+import type { Replica } from "../../core/replica/replica.ts";
 
 const MIB = 1024 ** 2;
 const VALUE = new Uint8Array(128).fill(0x61);

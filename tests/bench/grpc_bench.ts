@@ -4,7 +4,7 @@
  * calls/s: deno run -A tests/bench/grpc_bench.ts
  */
 import { join } from "node:path";
-import { dialGrpc, type GrpcLink } from "../../net/grpc/dial.ts";
+import { dialGrpc, type GrpcLink } from "../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { grpcJsEnvironment, here, nodeGrpcJs } from "../interop/programs.ts";
 import { type Child, startChild } from "../support/child.ts";

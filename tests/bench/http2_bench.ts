@@ -10,13 +10,13 @@ import {
   defaultHttp2Limits,
   type HeaderList,
   type Http2Connection,
-} from "../../net/http2/mod.ts";
+} from "../../net/protocol/http2/mod.ts";
 import {
   makeOpenPair,
   REQUEST_HEAD,
   RESPONSE_HEAD,
   TRAILERS,
-} from "../net/http2/support/pair.ts";
+} from "../net/protocol/http2/support/pair.ts";
 import { moveStreams, windowUpdate } from "./recorded_calls.ts";
 
 const BATCH = 64;

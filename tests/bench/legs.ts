@@ -7,7 +7,7 @@
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { V8_FLAGS } from "../../cli/v8_flags.ts";
+import { V8_FLAGS } from "../../cli/shared/v8_flags.ts";
 import { createClient } from "../../net/client/mod.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";

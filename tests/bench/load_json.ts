@@ -1,4 +1,4 @@
-/** What `proglog bench --json` prints, under the names of `net/load/load.ts`. */
+/** What `proglog bench --json` prints, under the names of `cli/commands/bench/load.ts`. */
 export function parseLoad<T>(text: string): T {
   return JSON.parse(
     text,

@@ -29,13 +29,13 @@ import { encodeRecords } from "../../core/log/record.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { createDisk } from "../../net/os/disk.ts";
 import { createRandom } from "../../net/os/random.ts";
-import { Replica } from "../../net/runtime/replica/replica.ts";
+import { Replica } from "../../core/replica/replica.ts";
 import { benchAgents } from "./logs_of_agents.ts";
 import { benchFairness } from "./fairness.ts";
 import { encodeCursorCommand } from "../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../core/cluster/cursors.ts";
 import { groupOf } from "../../net/agent/group_part.ts";
-import { CommitQueue } from "../../net/rpc/consumers/commit_queue.ts";
+import { CommitQueue } from "../../net/service/consumers/commit_queue.ts";
 
 const CURSOR_COUNT = 1_000;
 const PACES = [

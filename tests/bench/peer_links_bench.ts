@@ -4,7 +4,7 @@
  *
  *   deno run -A tests/bench/peer_links_bench.ts
  */
-import { identityOf } from "../../net/auth/subject.ts";
+import { identityOf } from "../../certs/subject.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { createRandom } from "../../net/os/random.ts";
 import { listen, listenerLimits } from "../../net/transport/listener.ts";

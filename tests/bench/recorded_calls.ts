@@ -1,13 +1,13 @@
 /** Calls that were recorded once and are sent again and again, as new ones. */
 import { concatBytes } from "../../core/bytes.ts";
 import { encodeRecords } from "../../core/log/record.ts";
-import { frameMessage } from "../../net/grpc/framing.ts";
+import { frameMessage } from "../../net/protocol/grpc/framing.ts";
 import {
   createClientConnection,
   createServerConnection,
   defaultHttp2Limits,
   type HeaderList,
-} from "../../net/http2/mod.ts";
+} from "../../net/protocol/http2/mod.ts";
 import { encodeProduceRequest } from "../../net/rpc/log_messages.ts";
 
 export const PRODUCE = "/log.v1.Log/Produce";

@@ -14,8 +14,8 @@ import { decodeMessage, encodeMessage } from "../../core/raft/codec.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { createDisk } from "../../net/os/disk.ts";
 import { createRandom } from "../../net/os/random.ts";
-import { parseEntries } from "../../net/runtime/replica/stored/entries.ts";
-import { Replica } from "../../net/runtime/replica/replica.ts";
+import { parseEntries } from "../../core/replica/stored/entries.ts";
+import { Replica } from "../../core/replica/replica.ts";
 
 const VALUE_BYTES = 128;
 const directory = argument("--dir") ?? "/tmp";

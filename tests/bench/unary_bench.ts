@@ -8,16 +8,16 @@
  */
 import { parseArgs } from "node:util";
 import process from "node:process";
-import { GrpcServer } from "../../net/grpc/server.ts";
-import type { MethodHandler } from "../../net/grpc/types.ts";
+import { GrpcServer } from "../../net/protocol/grpc/server.ts";
+import type { MethodHandler } from "../../net/protocol/grpc/types.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { createDisk } from "../../net/os/disk.ts";
 import { createRandom } from "../../net/os/random.ts";
-import { ConsumerState } from "../../net/rpc/consumers/consumer_state.ts";
-import { Forwarder } from "../../net/rpc/forward.ts";
-import { openGuard } from "../../net/rpc/guard.ts";
+import { ConsumerState } from "../../net/service/consumers/consumer_state.ts";
+import { Forwarder } from "../../net/service/forward.ts";
+import { openGuard } from "../../net/service/guard.ts";
 import { logMethods } from "../../net/rpc/service.ts";
-import { Replica } from "../../net/runtime/replica/replica.ts";
+import { Replica } from "../../core/replica/replica.ts";
 import { fakeCluster, fakeGroup } from "../support/fake_cluster.ts";
 import {
   moveStreams,

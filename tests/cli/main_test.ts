@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { Command } from "commander";
 import { buildProgram, run } from "../../cli/main.ts";
-import { TOPICS } from "../../cli/topics.ts";
+import { TOPICS } from "../../cli/commands/help/topics.ts";
 import { VERSION } from "../../net/version.ts";
 
 function verbsBelow(command: Command): Command[] {

@@ -1,7 +1,7 @@
 /** A node on which version 0.2.0 has deleted live records on its own is upgraded. */
 import assert from "node:assert/strict";
 import { create, toBinary } from "@bufbuild/protobuf";
-import { STATUS, StatusError } from "../../net/grpc/status.ts";
+import { STATUS, StatusError } from "../../net/protocol/grpc/status.ts";
 import { TrimRequestSchema } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { clusterClient } from "../e2e/support/cluster_client.ts";

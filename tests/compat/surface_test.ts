@@ -3,7 +3,7 @@
  * allowed. This test does not run the releases, so it needs no git history.
  */
 import assert from "node:assert/strict";
-import { RELEASES } from "../../scripts/released.ts";
+import { RELEASES } from "../../scripts/check/released.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import {

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import * as today from "../../net/client/mod.ts";
 import { VERSION } from "../../net/version.ts";
-import { RELEASES } from "../../scripts/released.ts";
+import { RELEASES } from "../../scripts/check/released.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { clusterClient } from "../e2e/support/cluster_client.ts";
 import { program, until, Workspace } from "../e2e/support/process.ts";

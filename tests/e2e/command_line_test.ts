@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import type { FailoverResult, LoadResult } from "../../net/load/load.ts";
+import type {
+  FailoverResult,
+  LoadResult,
+} from "../../cli/commands/bench/load.ts";
 import { parseLoad } from "../bench/load_json.ts";
 import { LINUX, testWith } from "../support/requirements.ts";
 import { until, Workspace } from "./support/process.ts";

@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { compile } from "../../scripts/compile.ts";
-import { selfExtracting } from "../../scripts/self_extracting.ts";
+import { compile } from "../../scripts/release/compile.ts";
+import { selfExtracting } from "../../scripts/release/self_extracting.ts";
 import { VERSION } from "../../net/version.ts";
 
 interface Place {

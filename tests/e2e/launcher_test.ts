@@ -3,7 +3,7 @@
  * the commands that proglog runs. The runtime is a shell script, to keep this fast.
  */
 import assert from "node:assert/strict";
-import { selfExtracting } from "../../scripts/self_extracting.ts";
+import { selfExtracting } from "../../scripts/release/self_extracting.ts";
 import {
   allOf,
   LINUX,

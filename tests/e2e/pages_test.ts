@@ -109,7 +109,7 @@ const PAGES: readonly Page[] = [
     said: FIRST_STEPS,
   },
   {
-    page: "scripts/npm_readme.md",
+    page: "scripts/release/npm_readme.md",
     blocks: [0, 1],
     said: [/Three agents run/, /^0\n$/, /^hello\n$/, /Open http/],
   },

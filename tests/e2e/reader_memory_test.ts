@@ -7,7 +7,7 @@ import { readFileSync } from "node:fs";
 import { encodeRecords } from "../../core/log/record.ts";
 import { readCertificateFiles } from "../../net/auth/certificate_files.ts";
 import { createClient } from "../../net/client/connect.ts";
-import { dialGrpc } from "../../net/grpc/dial.ts";
+import { dialGrpc } from "../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { encodeConsumeRequest } from "../../net/rpc/log_messages.ts";
 import { Workspace } from "./support/process.ts";

@@ -6,7 +6,7 @@
  */
 import assert from "node:assert/strict";
 import type { ProglogClient } from "../../net/client/mod.ts";
-import { tarball } from "../../scripts/tarball.ts";
+import { tarball } from "../../scripts/release/tarball.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import { Archive, contentsOf, produce, type Repeated } from "./archive.ts";
 import { HttpApi } from "./http_api.ts";

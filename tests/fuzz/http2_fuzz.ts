@@ -3,8 +3,8 @@
  *
  *   deno run -A tests/fuzz/http2_fuzz.ts [seed, default 1] [count, default 1,000,000]
  */
-import { Chance } from "../net/http2/support/chance.ts";
-import { makeCorpus, runCase } from "../net/http2/support/fuzz.ts";
+import { Chance } from "../net/protocol/http2/support/chance.ts";
+import { makeCorpus, runCase } from "../net/protocol/http2/support/fuzz.ts";
 import { threadCpuMs } from "../support/thread_cpu.ts";
 
 /** Processor time, so that other work on the machine does not count. */

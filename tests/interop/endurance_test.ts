@@ -5,12 +5,12 @@
  */
 import assert from "node:assert/strict";
 import tls, { type TLSSocket } from "node:tls";
-import { dialGrpc, type GrpcLink } from "../../net/grpc/dial.ts";
-import { frameMessage } from "../../net/grpc/framing.ts";
+import { dialGrpc, type GrpcLink } from "../../net/protocol/grpc/dial.ts";
+import { frameMessage } from "../../net/protocol/grpc/framing.ts";
 import {
   createClientConnection,
   defaultHttp2Limits,
-} from "../../net/http2/mod.ts";
+} from "../../net/protocol/http2/mod.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { type Child, startChild } from "../support/child.ts";
 import { LINUX, testWith } from "../support/requirements.ts";

@@ -1,10 +1,10 @@
 /** Our client against a grpc-js server on Node, over mutual TLS. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import type { GrpcClient } from "../../net/grpc/grpc_client.ts";
-import { dialGrpc } from "../../net/grpc/dial.ts";
-import { Metadata } from "../../net/grpc/metadata.ts";
-import { STATUS, StatusError } from "../../net/grpc/status.ts";
+import type { GrpcClient } from "../../net/protocol/grpc/grpc_client.ts";
+import { dialGrpc } from "../../net/protocol/grpc/dial.ts";
+import { Metadata } from "../../net/protocol/grpc/metadata.ts";
+import { STATUS, StatusError } from "../../net/protocol/grpc/status.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { startChild } from "../support/child.ts";
 import { testWith } from "../support/requirements.ts";

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { makeCertificate } from "../../net/auth/x509/make.ts";
+import { makeCertificate } from "../../certs/x509.ts";
 import { VERSION } from "../../net/version.ts";
 import { program, until, Workspace } from "../e2e/support/process.ts";
 import {

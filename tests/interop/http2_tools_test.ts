@@ -1,7 +1,7 @@
 /** h2load and curl: plain HTTP/2 programs against our server. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { frameMessage } from "../../net/grpc/framing.ts";
+import { frameMessage } from "../../net/protocol/grpc/framing.ts";
 import { startChild } from "../support/child.ts";
 import { testWith } from "../support/requirements.ts";
 import { makeTestCertificates } from "../support/test_certificates.ts";

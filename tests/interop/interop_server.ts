@@ -1,8 +1,8 @@
 /** The echo server with health and reflection, as outside clients find it. */
 import { HealthService } from "../../net/rpc/health_service.ts";
 import { reflectionMethods } from "../../net/rpc/reflection.ts";
-import type { MethodHandler } from "../../net/grpc/types.ts";
-import type { Compression } from "../../net/grpc/compression.ts";
+import type { MethodHandler } from "../../net/protocol/grpc/types.ts";
+import type { Compression } from "../../net/protocol/grpc/compression.ts";
 import type { TlsMaterial } from "../../net/transport/types.ts";
 import { type EchoServer, startEchoServer } from "../support/echo_server.ts";
 

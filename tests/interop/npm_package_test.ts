@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { packClient } from "../../scripts/pack.ts";
+import { packClient } from "../../scripts/release/pack.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import { testWith } from "../support/requirements.ts";
 import { here, nodeOfNpm } from "./programs.ts";

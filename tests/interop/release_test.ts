@@ -1,9 +1,9 @@
 /** What `deno task release` makes, with a small file in place of the runtime. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { manPages } from "../../scripts/man_pages.ts";
-import { release, type Target } from "../../scripts/release.ts";
-import { runProgram } from "../../scripts/tarball.ts";
+import { manPages } from "../../scripts/gen/man_pages.ts";
+import { release, type Target } from "../../scripts/release/release.ts";
+import { runProgram } from "../../scripts/release/tarball.ts";
 import { testWith } from "../support/requirements.ts";
 import { groff } from "./programs.ts";
 

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { TIMINGS_LOCAL } from "../../core/swim/swim_timings.ts";
 import { SERF_TIMINGS } from "../../core/swim/serf/context.ts";
-import { Keyring } from "../../net/transport/gossip/keyring.ts";
+import { Keyring } from "../../net/gossip/keyring.ts";
 import { TestNode } from "../support/gossip_env.ts";
 import { testWith } from "../support/requirements.ts";
 import { SerfAgent, until } from "../support/serf_agent.ts";

@@ -6,9 +6,9 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { chromium as playwright } from "playwright-core";
-import { packClient } from "../../scripts/pack.ts";
-import { packProgram } from "../../scripts/pack_program.ts";
-import { runProgram } from "../../scripts/tarball.ts";
+import { packClient } from "../../scripts/release/pack.ts";
+import { packProgram } from "../../scripts/release/pack_program.ts";
+import { runProgram } from "../../scripts/release/tarball.ts";
 import { blocksOf } from "../support/code_blocks.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { Terminal } from "../support/terminal.ts";

@@ -4,7 +4,7 @@ import {
   callsPage,
   parseProto,
   readCallsPage,
-} from "../../scripts/calls_page.ts";
+} from "../../scripts/gen/calls_page.ts";
 
 Deno.test("docs/calls.md says what the protos say (else: deno task gen)", async () => {
   assert.equal(readCallsPage(), await callsPage());

@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
-import { checkTree, formatViolation } from "../../scripts/check_imports.ts";
+import {
+  checkTree,
+  formatViolation,
+} from "../../scripts/check/check_imports.ts";
 
 /** Violations in a tree with these files. */
 function violationsOf(files: Record<string, string>): string[] {
@@ -75,15 +78,15 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "a part of net meets another in its interfaces",
-    path: "net/runtime/a.ts",
-    text: 'import type { X } from "../transport/gossip/types.ts";',
+    path: "net/auth/a.ts",
+    text: 'import type { X } from "../gossip/types.ts";',
   },
   {
     name: "and takes nothing but types from there",
-    path: "net/runtime/a.ts",
-    text: 'import { x } from "../transport/gossip/types.ts";',
+    path: "net/auth/a.ts",
+    text: 'import { x } from "../gossip/types.ts";',
     violation:
-      "net/runtime/a.ts:1 imports ../transport/gossip/types.ts, which net/runtime may not",
+      "net/auth/a.ts:1 imports ../gossip/types.ts, which net/auth may not",
   },
   {
     name: "the agent joins all parts of net",
@@ -128,8 +131,8 @@ const ROWS: readonly Row[] = [
   },
   {
     name: "a folder as a door",
-    path: "net/auth/x509/a.ts",
-    text: 'import forge from "node-forge";',
+    path: "cli/console/ui/a.ts",
+    text: 'import { h } from "preact";',
   },
   {
     name: "a path inside a package, beside its folder",

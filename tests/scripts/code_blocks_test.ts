@@ -14,7 +14,7 @@ const PAGES = [
   ...readdirSync(join(ROOT, "docs")).filter((name) => name.endsWith(".md"))
     .map((name) => `docs/${name}`),
   "net/client/README.md",
-  "scripts/npm_readme.md",
+  "scripts/release/npm_readme.md",
 ];
 
 /** Which tests run the programs and commands of a page. */
@@ -38,7 +38,7 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "docs/tutorial.md": ["interop/tutorial_test.ts"],
   "docs/work_queues.md": ["e2e/pages_test.ts"],
   "net/client/README.md": ["e2e/pages_test.ts", "interop/npm_package_test.ts"],
-  "scripts/npm_readme.md": ["e2e/pages_test.ts"],
+  "scripts/release/npm_readme.md": ["e2e/pages_test.ts"],
 };
 
 /** What no test runs, and why. */

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { gunzipSync } from "node:zlib";
-import { PAGE_GZIP_BASE64 } from "../../net/console/gen/page.ts";
-import { buildPage } from "../../scripts/gen_console.ts";
+import { PAGE_GZIP_BASE64 } from "../../cli/console/gen/page.ts";
+import { buildPage } from "../../scripts/gen/console.ts";
 
 Deno.test("the console's page is what its sources make, and small", async () => {
   const compressed = Buffer.from(PAGE_GZIP_BASE64, "base64");
   const isSame = gunzipSync(compressed).toString() === await buildPage();
-  assert.ok(isSame, "Run: deno run -A scripts/gen_console.ts");
+  assert.ok(isSame, "Run: deno run -A scripts/gen/console.ts");
   assert.ok(compressed.length < 60_000, `${compressed.length} bytes`);
 });

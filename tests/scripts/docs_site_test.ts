@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { anchorOf, sitePages } from "../../scripts/docs_site.ts";
+import { anchorOf, sitePages } from "../../scripts/gen/docs_site.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const SITE = join(ROOT, "dist/site");

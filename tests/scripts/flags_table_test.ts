@@ -1,7 +1,10 @@
 import assert from "node:assert/strict";
-import { readOptionsPage, withFlagsTables } from "../../scripts/flags_table.ts";
+import {
+  readOptionsPage,
+  withFlagsTables,
+} from "../../scripts/gen/flags_table.ts";
 
-Deno.test("docs/options.md lists every option there is (else: deno run -A scripts/flags_table.ts)", async () => {
+Deno.test("docs/options.md lists every option there is (else: deno run -A scripts/gen/flags_table.ts)", async () => {
   const page = readOptionsPage();
   assert.equal(page, await withFlagsTables(page));
 });

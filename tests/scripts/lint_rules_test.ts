@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import plugin from "../../scripts/lint_rules.ts";
+import plugin from "../../scripts/check/lint_rules.ts";
 
 const ROWS: readonly [code: string, message: RegExp | undefined][] = [
   ['Deno.test({ name: "a", fn() {} });', undefined],

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { packClient } from "../../scripts/pack.ts";
+import { packClient } from "../../scripts/release/pack.ts";
 
 Deno.test("package.json exports the client with the dependency version of deno.json", () => {
   const read = (name: string) =>

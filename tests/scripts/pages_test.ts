@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import configuration from "../../deno.json" with { type: "json" };
-import { anchorOf } from "../../scripts/docs_site.ts";
+import { anchorOf } from "../../scripts/gen/docs_site.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
@@ -33,7 +33,7 @@ for (const page of PAGES_WITH_PLACES) {
   });
 }
 
-const PATH = /`((?:cli|core|net|scripts|tests)\/[\w/.]+)`/g;
+const PATH = /`((?:certs|cli|core|net|scripts|tests)\/[\w/.]+)`/g;
 
 for (
   const page of [

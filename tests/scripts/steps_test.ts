@@ -1,7 +1,11 @@
 /** The test runner reports every failure, leak and skip. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { runStep, type StepResult, summarize } from "../../scripts/steps.ts";
+import {
+  runStep,
+  type StepResult,
+  summarize,
+} from "../../scripts/check/steps.ts";
 
 const CONFIG = join(import.meta.dirname!, "..", "..", "deno.json");
 const SUPPORT = new URL("../support", import.meta.url).href;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { listTests, takeShard } from "../../scripts/test_plan.ts";
+import { listTests, takeShard } from "../../scripts/check/test_plan.ts";
 
 const ROOT = join(import.meta.dirname!, "..", "..");
 

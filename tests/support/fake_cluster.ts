@@ -1,8 +1,8 @@
 /** What the handlers are told of a cluster where a test concerns something else. */
 import { ProglogError } from "../../core/errors.ts";
 import { Sections } from "../../core/cluster/sections.ts";
-import type { Group } from "../../net/rpc/group.ts";
-import type { Node } from "../../net/rpc/node.ts";
+import type { Group } from "../../net/service/group.ts";
+import type { Node } from "../../net/service/node.ts";
 
 /** What a node is asked about its cluster. */
 export type ClusterCalls = Pick<

@@ -9,9 +9,9 @@ import {
   type GossipEnvironment,
   GossipNode,
   type GossipOptions,
-} from "../../net/runtime/gossip_loop.ts";
-import { dnsResolver } from "../../net/transport/gossip/dns_resolver.ts";
-import { gossipListener } from "../../net/transport/gossip/socket_transport.ts";
+} from "../../net/gossip/node.ts";
+import { dnsResolver } from "../../net/gossip/dns_resolver.ts";
+import { gossipListener } from "../../net/gossip/socket_transport.ts";
 
 export const realEnvironment: GossipEnvironment = {
   clock: createClock(),

@@ -5,7 +5,7 @@
  */
 import { TIMINGS_LAN, TIMINGS_LOCAL } from "../../core/swim/swim_timings.ts";
 import { SERF_TIMINGS } from "../../core/swim/serf/context.ts";
-import { GossipNode } from "../../net/runtime/gossip_loop.ts";
+import { GossipNode } from "../../net/gossip/node.ts";
 import { realEnvironment } from "./gossip_env.ts";
 
 const [name, bindAddr, profile, ...seeds] = Deno.args;

@@ -3,15 +3,18 @@
  * real time or TLS. The clock stands still until a test moves it.
  */
 import type { Clock, Scheduler } from "../../core/env.ts";
-import { GrpcClient } from "../../net/grpc/grpc_client.ts";
-import { ClientConnection } from "../../net/grpc/client_connection.ts";
-import { DeadlineQueue } from "../../net/grpc/call_times.ts";
-import { GrpcServer, type GrpcServerOptions } from "../../net/grpc/server.ts";
+import { GrpcClient } from "../../net/protocol/grpc/grpc_client.ts";
+import { ClientConnection } from "../../net/protocol/grpc/client_connection.ts";
+import { DeadlineQueue } from "../../net/protocol/grpc/call_times.ts";
+import {
+  GrpcServer,
+  type GrpcServerOptions,
+} from "../../net/protocol/grpc/server.ts";
 import {
   createClientConnection,
   defaultHttp2Limits,
-} from "../../net/http2/mod.ts";
-import type { Peer } from "../../net/grpc/types.ts";
+} from "../../net/protocol/http2/mod.ts";
+import type { Peer } from "../../net/protocol/grpc/types.ts";
 import type { Wire } from "../../net/transport/types.ts";
 import { VirtualTime } from "./virtual_time.ts";
 

@@ -10,8 +10,8 @@ import { Log } from "../../core/log/log.ts";
 import {
   BASE_NAME,
   loadState,
-} from "../../net/runtime/replica/stored/applied_state_file.ts";
-import { Replay } from "../../net/runtime/replica/stored/replay.ts";
+} from "../../core/replica/stored/applied_state_file.ts";
+import { Replay } from "../../core/replica/stored/replay.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 import type { MemoryDisk } from "./memory_disk.ts";
 

@@ -4,13 +4,13 @@
  */
 import { ProglogError } from "../../core/errors.ts";
 import type { Action } from "../../core/actions.ts";
-import type { Node } from "../../net/rpc/node.ts";
+import type { Node } from "../../net/service/node.ts";
 import { groupOf } from "../../net/agent/group_part.ts";
-import { ConsumerState } from "../../net/rpc/consumers/consumer_state.ts";
-import { Forwarder } from "../../net/rpc/forward.ts";
+import { ConsumerState } from "../../net/service/consumers/consumer_state.ts";
+import { Forwarder } from "../../net/service/forward.ts";
 import { logMethods } from "../../net/rpc/service.ts";
 import { statusOf } from "../../net/rpc/error_status.ts";
-import { Replica } from "../../net/runtime/replica/replica.ts";
+import { Replica } from "../../core/replica/replica.ts";
 import { fakeCluster } from "./fake_cluster.ts";
 import { type GrpcPair, makeGrpcPair } from "./grpc_pair.ts";
 import { VirtualTime } from "./virtual_time.ts";

@@ -9,18 +9,22 @@ import { ProglogError } from "../../core/errors.ts";
 import { Histogram } from "../../core/histogram.ts";
 import { type Offset, offset } from "../../core/ids.ts";
 import { recordEnd } from "../../core/log/record_walk.ts";
-import type { GrpcClient } from "../../net/grpc/grpc_client.ts";
-import type { MethodHandler, Methods, Peer } from "../../net/grpc/types.ts";
+import type { GrpcClient } from "../../net/protocol/grpc/grpc_client.ts";
+import type {
+  MethodHandler,
+  Methods,
+  Peer,
+} from "../../net/protocol/grpc/types.ts";
 import { adminMethods } from "../../net/rpc/admin.ts";
-import type { RecordBatch, ServedLog } from "../../net/rpc/group.ts";
+import type { RecordBatch, ServedLog } from "../../net/service/group.ts";
 import type { RecordsRequest } from "../../core/log/record_run.ts";
-import type { Node } from "../../net/rpc/node.ts";
+import type { Node } from "../../net/service/node.ts";
 import { Gate } from "../../net/rpc/gate.ts";
-import { ConsumerState } from "../../net/rpc/consumers/consumer_state.ts";
-import { Forwarder } from "../../net/rpc/forward.ts";
+import { ConsumerState } from "../../net/service/consumers/consumer_state.ts";
+import { Forwarder } from "../../net/service/forward.ts";
 import { logMethods } from "../../net/rpc/service.ts";
 import { statusOf } from "../../net/rpc/error_status.ts";
-import { Waiters } from "../../net/runtime/replica/reader.ts";
+import { Waiters } from "../../core/replica/reader.ts";
 import { type ClusterCalls, fakeCluster, fakeGroup } from "./fake_cluster.ts";
 import { makeGrpcPair } from "./grpc_pair.ts";
 import { InstantTime } from "./instant_time.ts";

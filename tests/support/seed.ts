@@ -2,7 +2,7 @@
  * The seed of all randomized tests. It is a constant, so a commit always runs the
  * same inputs. The environment variable `TEST_SEED` overrides it.
  */
-import { seedOfRun } from "../../scripts/test_plan.ts";
+import { seedOfRun } from "../../scripts/check/test_plan.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 
 /** The seed of this run, an integer from 0 to 2^31 - 1. */

@@ -4,7 +4,7 @@
  * peer has also connected to the address that it advertises.
  */
 import { formatEndpoint } from "../../../core/address.ts";
-import type { SeedRound } from "../../runtime/gossip_join.ts";
+import type { SeedRound } from "../../gossip/join.ts";
 import type { Host } from "../host.ts";
 
 /** Peers connect within a second or two of learning an address. */

@@ -1,8 +1,8 @@
 /** Resolves seeds, and finds the local address from which each one is reached. */
 import type { Endpoint } from "../../../core/address.ts";
 import { isLoopback } from "../../auth/insecure.ts";
-import { resolveSeed } from "../../runtime/gossip_join.ts";
-import type { Resolver } from "../../transport/gossip/types.ts";
+import { resolveSeed } from "../../gossip/join.ts";
+import type { Resolver } from "../../gossip/types.ts";
 
 /** The machine's view of the network. */
 export interface Network {

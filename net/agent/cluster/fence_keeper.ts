@@ -2,8 +2,8 @@
  * Gathers why this node must not act, from every part that sees it, and keeps the fence
  * of its logs up as long as any reason lasts. Told once a reason, in the log.
  */
-import type { FenceReason } from "../../runtime/replica/fence.ts";
-import type { Replica } from "../../runtime/replica/replica.ts";
+import type { FenceReason } from "../../../core/replica/fence.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
 import type { Host } from "../host.ts";
 
 export interface FenceKeeperOptions {

@@ -5,7 +5,7 @@
 import { nodesOf } from "../../../core/cluster/node_view.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
-import type { Replica } from "../../runtime/replica/replica.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
 import type { Host } from "../host.ts";
 import type { Part } from "../parts.ts";
 

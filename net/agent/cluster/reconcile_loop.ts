@@ -24,7 +24,7 @@ import {
 import { nodesOf } from "../../../core/cluster/node_view.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
 import { toWholeSecond } from "../../../core/whole_second.ts";
-import type { Replica } from "../../runtime/replica/replica.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
 import type { Host } from "../host.ts";
 
 /** A node that starts has a link by then. */

@@ -2,13 +2,13 @@
  * Calls as go-grpc-middleware counts them, under its names: dashboards for any
  * gRPC server fit.
  */
-import type { CallCounts } from "../../grpc/call_times.ts";
-import type { GrpcServer } from "../../grpc/server.ts";
-import { STATUS } from "../../grpc/status.ts";
+import type { CallCounts } from "../../protocol/grpc/call_times.ts";
+import type { GrpcServer } from "../../protocol/grpc/server.ts";
+import { STATUS } from "../../protocol/grpc/status.ts";
 import type {
   LimitCounts,
   SubjectLimits,
-} from "../../rpc/limits/subject_limits.ts";
+} from "../../service/limits/subject_limits.ts";
 import type { Labels, Metric, Sample } from "../../telemetry/metrics.ts";
 
 /** Of all methods that there are not: callers must not make series. */

@@ -6,10 +6,13 @@
 import { isInternal } from "../../../core/cluster/dead_log.ts";
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { type LagFacts, lagOf } from "../../rpc/consumers/cursor_facts.ts";
-import type { LeaderQueues } from "../../rpc/queues/leader_queues.ts";
-import { type QueueFacts, queueFactsOf } from "../../rpc/queues/queue_facts.ts";
-import { retentionHeldMs } from "../../rpc/queues/retention_hold.ts";
+import { type LagFacts, lagOf } from "../../service/consumers/cursor_facts.ts";
+import type { LeaderQueues } from "../../service/queues/leader_queues.ts";
+import {
+  type QueueFacts,
+  queueFactsOf,
+} from "../../service/queues/queue_facts.ts";
+import { retentionHeldMs } from "../../service/queues/retention_hold.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import type { GroupPart } from "../group_part.ts";
 

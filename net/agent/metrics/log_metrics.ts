@@ -5,8 +5,8 @@
  */
 import type { LogId } from "../../../core/ids.ts";
 import type { Logs, LogState } from "../../../core/cluster/logs.ts";
-import type { BytesOfLogs } from "../../runtime/replica/bytes_of_logs.ts";
-import type { Replica } from "../../runtime/replica/replica.ts";
+import type { BytesOfLogs } from "../../../core/replica/bytes_of_logs.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
 
 const LOGS_MAX = 100;

@@ -3,10 +3,10 @@
  * are read when they are scraped.
  */
 import type { MemberView } from "../../../core/swim/serf/events.ts";
-import type { GrpcServer } from "../../grpc/server.ts";
+import type { GrpcServer } from "../../protocol/grpc/server.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
-import type { SubjectLimits } from "../../rpc/limits/subject_limits.ts";
-import { GROUP_ZERO } from "../../runtime/group_set.ts";
+import type { SubjectLimits } from "../../service/limits/subject_limits.ts";
+import { GROUP_ZERO } from "../../../core/node/group_set.ts";
 import type { DiskWatch } from "../disk_watch.ts";
 import { callMetrics, limitMetrics } from "./call_metrics.ts";
 import {

@@ -2,7 +2,7 @@
  * Raft and the disk of each group, read from its replica, and what its leader
  * knows of the followers.
  */
-import type { Replica } from "../../runtime/replica/replica.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
 import type { FollowerStatus } from "../../../core/cluster/replica_status.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
 

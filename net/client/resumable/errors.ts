@@ -36,7 +36,7 @@ export class ResumableStoreError extends Error {
   }
 }
 
-/** The reasons for which an agent rejects a valid request (net/streams/answers.ts). */
+/** The reasons for which an agent rejects a valid request (net/gateway/streams/answers.ts). */
 export const REJECTIONS = [
   "missing",
   "superseded",

@@ -1,6 +1,6 @@
 /**
  * Sends the requests of the resumable store, with retries and failover between
- * agents. Every request of the protocol (net/streams/answers.ts) is idempotent.
+ * agents. Every request of the protocol (net/gateway/streams/answers.ts) is idempotent.
  */
 import { type Backoff, backoffMs } from "../../../core/backoff.ts";
 import type { Random, Scheduler } from "../../../core/env.ts";

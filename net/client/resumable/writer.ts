@@ -8,7 +8,7 @@ import type { AnswerResponse, Sender } from "./transport.ts";
 const APPEND_BYTES_MAX = 256 * 1024;
 /** A longer error message is cut. At 3 bytes each, these fit the agents' limit. */
 const ERROR_CHARS_MAX = 4_096;
-/** Half of the agents' longest grace period (net/streams/answer_outcome.ts). */
+/** Half of the agents' longest grace period (net/gateway/streams/answer_outcome.ts). */
 const HEARTBEAT_MS_MAX = 5_000;
 const HEARTBEATS_PER_TIMEOUT = 6;
 

@@ -1,4 +1,4 @@
-// Written by scripts/gen_protos.ts; do not edit.
+// Written by scripts/gen/protos.ts; do not edit.
 
 /** google.protobuf.FileDescriptorSet of net/rpc/proto, serialized, as base64. */
 export const DESCRIPTOR_SET_BASE64: string =

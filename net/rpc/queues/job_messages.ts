@@ -15,7 +15,11 @@ import {
   JobSchema,
 } from "../gen/proglog/v1/queues_pb.ts";
 import { create } from "../protobuf.ts";
-import type { HandedJob, HeldJob, JobResult } from "./worker_link.ts";
+import type {
+  HandedJob,
+  HeldJob,
+  JobResult,
+} from "../../service/queues/worker_link.ts";
 
 /** Maximum size of a request with results. Released workers do not cut their reasons. */
 export const RESULTS_BYTES_MAX = 1024 * 1024;

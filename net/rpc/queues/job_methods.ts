@@ -2,22 +2,25 @@
 import { ProglogError } from "../../../core/errors.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
 import { shownName } from "../../../core/names.ts";
-import type { Methods, ServerCall } from "../../grpc/types.ts";
-import { readableName } from "../consumers/open_cursor.ts";
+import type { Methods, ServerCall } from "../../protocol/grpc/types.ts";
+import { readableName } from "../../service/consumers/open_cursor.ts";
 import {
   JobState,
   type ListJobsRequest,
   Queues,
 } from "../gen/proglog/v1/queues_pb.ts";
 import { unaryAtLeader } from "../method.ts";
-import type { Node } from "../node.ts";
-import { JobChange } from "./job_changes.ts";
+import type { Node } from "../../service/node.ts";
+import { JobChange } from "../../service/queues/job_changes.ts";
 import {
   type InspectedJob,
   JobInspector,
   type PageRange,
-} from "./job_inspector.ts";
-import { LetterLocks, requeueLetters } from "./letter_requeue.ts";
+} from "../../service/queues/job_inspector.ts";
+import {
+  LetterLocks,
+  requeueLetters,
+} from "../../service/queues/letter_requeue.ts";
 
 const PAGE_DEFAULT = 100;
 const PAGE_MAX = 1_000;

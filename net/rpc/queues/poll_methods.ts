@@ -1,14 +1,14 @@
 /** Queues.TakeJobs and Queues.SettleJobs: work by unary calls, at the leader. */
 import { deferred } from "../../../core/deferred.ts";
-import type { ServerCall } from "../../grpc/types.ts";
-import { openLog } from "../consumers/open_cursor.ts";
+import type { ServerCall } from "../../protocol/grpc/types.ts";
+import { openLog } from "../../service/consumers/open_cursor.ts";
 import type {
   Job,
   SettleJobsRequest,
   TakeJobsRequest,
 } from "../gen/proglog/v1/queues_pb.ts";
-import { nameIn } from "../guard.ts";
-import type { Node } from "../node.ts";
+import { nameIn } from "../../service/guard.ts";
+import type { Node } from "../../service/node.ts";
 import {
   capacityIn,
   heldIn,
@@ -21,9 +21,12 @@ import {
   findQueue,
   openQueue,
   optionsIn,
-} from "./open_queue.ts";
+} from "../../service/queues/open_queue.ts";
 import { accessCheck } from "./work_stream.ts";
-import type { HandedJob, WorkerLink } from "./worker_link.ts";
+import type {
+  HandedJob,
+  WorkerLink,
+} from "../../service/queues/worker_link.ts";
 
 const WAIT_MAX_MS = 60_000;
 

@@ -3,24 +3,32 @@ import { isInternal } from "../../../core/cluster/dead_log.ts";
 import type { Outcome } from "../../../core/cluster/queue_commands.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import type { MethodHandler, Methods, ServerCall } from "../../grpc/types.ts";
+import type {
+  MethodHandler,
+  Methods,
+  ServerCall,
+} from "../../protocol/grpc/types.ts";
 import {
   type OpenLog,
   openLog,
   readableName,
   refIn,
-} from "../consumers/open_cursor.ts";
+} from "../../service/consumers/open_cursor.ts";
 import { type PutQueueRequest, Queues } from "../gen/proglog/v1/queues_pb.ts";
 import { pathOf, unaryAtLeader } from "../method.ts";
-import type { Node } from "../node.ts";
+import type { Node } from "../../service/node.ts";
 import { RESULTS_BYTES_MAX } from "./job_messages.ts";
 import { jobMethods } from "./job_methods.ts";
-import { LetterCounts } from "./letter_counts.ts";
-import { authorizeQueue, openQueue, optionsIn } from "./open_queue.ts";
-import { cutReason } from "./outcome_writer.ts";
+import { LetterCounts } from "../../service/queues/letter_counts.ts";
+import {
+  authorizeQueue,
+  openQueue,
+  optionsIn,
+} from "../../service/queues/open_queue.ts";
+import { cutReason } from "../../service/queues/outcome_writer.ts";
 import { settleJobs, takeJobs } from "./poll_methods.ts";
-import { queueFactsOf } from "./queue_facts.ts";
-import { retentionHeldMs } from "./retention_hold.ts";
+import { queueFactsOf } from "../../service/queues/queue_facts.ts";
+import { retentionHeldMs } from "../../service/queues/retention_hold.ts";
 import { work } from "./work_stream.ts";
 
 export function queueMethods(node: Node): Methods {

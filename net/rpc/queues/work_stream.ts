@@ -1,19 +1,23 @@
 /** Queues.Work: the stream on which one worker receives jobs and sends results. */
 import { deferred } from "../../../core/deferred.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import type { MessageSink, ServerCall } from "../../grpc/types.ts";
-import { openLog, readableName, refIn } from "../consumers/open_cursor.ts";
+import type { MessageSink, ServerCall } from "../../protocol/grpc/types.ts";
+import {
+  openLog,
+  readableName,
+  refIn,
+} from "../../service/consumers/open_cursor.ts";
 import {
   type WorkRequest,
   type WorkRequest_Open,
   WorkRequestSchema,
   WorkResponseSchema,
 } from "../gen/proglog/v1/queues_pb.ts";
-import { nameIn } from "../guard.ts";
+import { nameIn } from "../../service/guard.ts";
 import { atLeader, decodeRequest } from "../method.ts";
-import type { Node } from "../node.ts";
+import type { Node } from "../../service/node.ts";
 import { create, type MessageInitShape, toBinary } from "../protobuf.ts";
-import { checkLogId, ReadAccess } from "../read_access.ts";
+import { checkLogId, ReadAccess } from "../../service/read_access.ts";
 import {
   capacityIn,
   heldIn,
@@ -22,10 +26,13 @@ import {
   RESULTS_BYTES_MAX,
   resultsIn,
 } from "./job_messages.ts";
-import type { LeaderQueue } from "./leader_queue.ts";
-import { wasDeleted } from "./leader_queues.ts";
-import { openQueue, optionsIn } from "./open_queue.ts";
-import type { HandedJob, WorkerLink } from "./worker_link.ts";
+import type { LeaderQueue } from "../../service/queues/leader_queue.ts";
+import { wasDeleted } from "../../service/queues/leader_queues.ts";
+import { openQueue, optionsIn } from "../../service/queues/open_queue.ts";
+import type {
+  HandedJob,
+  WorkerLink,
+} from "../../service/queues/worker_link.ts";
 
 /** Serves a worker at the leader, or relays its stream there. */
 export async function work(

@@ -5,7 +5,7 @@
 import type { Buffer } from "node:buffer";
 import tls from "node:tls";
 import { gzipSync } from "node:zlib";
-import { PREFACE } from "../../../net/http2/frame.ts";
+import { PREFACE } from "../../../net/protocol/http2/frame.ts";
 import type { TlsMaterial } from "../../../net/transport/types.ts";
 import { PROTOCOL_GRPC } from "../../../net/transport/types.ts";
 

@@ -9,8 +9,8 @@ import {
   type CertificateRequest,
   type Issuer,
   makeCertificate,
-} from "../../../net/auth/x509/make.ts";
-import { dialGrpc, type GrpcLink } from "../../../net/grpc/dial.ts";
+} from "../../../certs/x509.ts";
+import { dialGrpc, type GrpcLink } from "../../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { GetStatusResponseSchema } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import type { TlsMaterial } from "../../../net/transport/types.ts";

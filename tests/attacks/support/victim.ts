@@ -3,7 +3,7 @@
  * waiting who asks for its health all the time, and whether it still lives.
  */
 import assert from "node:assert/strict";
-import { dialGrpc, GrpcLink } from "../../../net/grpc/dial.ts";
+import { dialGrpc, GrpcLink } from "../../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import type { TlsMaterial } from "../../../net/transport/types.ts";
 import { type AgentProcess, Workspace } from "../../e2e/support/process.ts";

@@ -3,7 +3,10 @@ import { Buffer } from "node:buffer";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { followFile, type FollowOptions } from "../../../cli/produce_follow.ts";
+import {
+  followFile,
+  type FollowOptions,
+} from "../../../cli/commands/records/produce_follow.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { decodeRecords } from "../../../net/client/mod.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";

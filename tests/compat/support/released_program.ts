@@ -18,7 +18,7 @@ import {
   type Release,
   releasedSources,
   RELEASES,
-} from "../../../scripts/released.ts";
+} from "../../../scripts/check/released.ts";
 import { programIn } from "../../e2e/support/process.ts";
 import { type Requirement, testWith } from "../../support/requirements.ts";
 
@@ -84,5 +84,5 @@ export function testWithEachRelease(name: string, run: ReleaseTest): void {
 
 function findRelease(version: string): Release {
   return RELEASES.find((release) => release.version === version) ??
-    assert.fail(`Version ${version} is not in scripts/released.ts`);
+    assert.fail(`Version ${version} is not in scripts/check/released.ts`);
 }

@@ -1,6 +1,6 @@
 /** Many verbs of either version at the price of one process. */
 import { join } from "node:path";
-import { V8_FLAGS } from "../../../cli/v8_flags.ts";
+import { V8_FLAGS } from "../../../cli/shared/v8_flags.ts";
 import type { Finished } from "../../e2e/support/process.ts";
 
 const MAIN = join(import.meta.dirname ?? ".", "run_verbs_main.ts");

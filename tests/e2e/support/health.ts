@@ -2,7 +2,7 @@
  * Asks a running agent whether it serves, through our own gRPC client.
  */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { dialGrpc } from "../../../net/grpc/dial.ts";
+import { dialGrpc } from "../../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import {
   HealthCheckRequestSchema,

@@ -3,8 +3,8 @@
  * as /usr/local/bin.
  */
 import { join } from "node:path";
-import { V8_FLAGS } from "../../../cli/v8_flags.ts";
-import { bundle } from "../../../scripts/compile.ts";
+import { V8_FLAGS } from "../../../cli/shared/v8_flags.ts";
+import { bundle } from "../../../scripts/release/compile.ts";
 import { program } from "./process.ts";
 
 /** The executable under test; from source, the runtime and the bundled program. */

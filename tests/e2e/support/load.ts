@@ -265,7 +265,7 @@ async function* linesOf(stream: ReadableStream<Uint8Array>) {
   }
 }
 
-/** Who waits says for whom (cli/connection.ts): that is no failure. */
+/** Who waits says for whom (cli/shared/connection.ts): that is no failure. */
 function withoutRemarks(stderr: string): string {
   return stderr.replaceAll(/^proglog: .*\. Trying again\n/gm, "");
 }

@@ -4,9 +4,9 @@
  */
 import { ProglogError } from "../../../core/errors.ts";
 import { readCertificateFiles } from "../../../net/auth/certificate_files.ts";
-import type { GrpcClient } from "../../../net/grpc/grpc_client.ts";
-import { dialGrpc } from "../../../net/grpc/dial.ts";
-import { StatusError } from "../../../net/grpc/status.ts";
+import type { GrpcClient } from "../../../net/protocol/grpc/grpc_client.ts";
+import { dialGrpc } from "../../../net/protocol/grpc/dial.ts";
+import { StatusError } from "../../../net/protocol/grpc/status.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;

@@ -4,7 +4,7 @@
  * (the executable), else the program from source.
  */
 import { join } from "node:path";
-import { V8_FLAGS } from "../../../cli/v8_flags.ts";
+import { V8_FLAGS } from "../../../cli/shared/v8_flags.ts";
 import { freePort } from "../../support/free_port.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..", "..");

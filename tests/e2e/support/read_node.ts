@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
-import type { GrpcClient } from "../../../net/grpc/grpc_client.ts";
+import type { GrpcClient } from "../../../net/protocol/grpc/grpc_client.ts";
 import {
   type Consistency,
   decodeConsumeBatch,

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
-import { dialGrpc } from "../../../net/grpc/dial.ts";
-import { Metadata } from "../../../net/grpc/metadata.ts";
+import { dialGrpc } from "../../../net/protocol/grpc/dial.ts";
+import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { readCertificateFiles } from "../../../net/auth/certificate_files.ts";
 import { createClient, RecordBuilder } from "../../../net/client/mod.ts";

@@ -4,8 +4,8 @@ import type { AgentOptions } from "../../../net/agent/agent_config.ts";
 import { GossipPart } from "../../../net/agent/gossip_part.ts";
 import { createScheduler } from "../../../net/os/clock.ts";
 import { createHost } from "../../../net/agent/host.ts";
-import { dnsResolver } from "../../../net/transport/gossip/dns_resolver.ts";
-import { gossipListener } from "../../../net/transport/gossip/socket_transport.ts";
+import { dnsResolver } from "../../../net/gossip/dns_resolver.ts";
+import { gossipListener } from "../../../net/gossip/socket_transport.ts";
 import { simLogger } from "../../sim/node/sim_logger.ts";
 
 Deno.test("members() of a GossipPart that has stopped are those it knew: open calls need them", async () => {

@@ -6,9 +6,9 @@ import {
   CallCounts,
   type CountedMethod,
   TurnClock,
-} from "../../../net/grpc/call_times.ts";
-import { STATUS } from "../../../net/grpc/status.ts";
-import type { HttpAnswer } from "../../../net/http/types.ts";
+} from "../../../net/protocol/grpc/call_times.ts";
+import { STATUS } from "../../../net/protocol/grpc/status.ts";
+import type { HttpAnswer } from "../../../net/protocol/http/types.ts";
 import { statusOf } from "../../../net/rpc/error_status.ts";
 import { LogInfoSchema } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";

@@ -4,7 +4,7 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { readCertificateFiles } from "../../../net/auth/certificate_files.ts";
 import { describeCertificates } from "../../../net/auth/certificate_report.ts";
-import { type Issuer, makeCertificate } from "../../../net/auth/x509/make.ts";
+import { type Issuer, makeCertificate } from "../../../certs/x509.ts";
 
 const NOW_MS = Date.UTC(2030, 0, 15);
 const DAY_MS = 86_400_000;

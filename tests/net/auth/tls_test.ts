@@ -8,7 +8,7 @@ import {
   readCertificateFiles,
 } from "../../../net/auth/certificate_files.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
-import { type Identity, identityOf } from "../../../net/auth/subject.ts";
+import { type Identity, identityOf } from "../../../certs/subject.ts";
 
 function material(directory: string, name: string): CertificateMaterial {
   return readCertificateFiles({

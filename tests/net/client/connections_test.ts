@@ -1,7 +1,7 @@
 /** Connections of one client: when there is more than one to an address. */
 import assert from "node:assert/strict";
 import { Connections } from "../../../net/client/routing.ts";
-import type { DialledConnection } from "../../../net/grpc/dialled_pool.ts";
+import type { DialledConnection } from "../../../net/protocol/grpc/dialled_pool.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 

@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
-import type { MessageSink, MethodHandler } from "../../../net/grpc/types.ts";
+import type {
+  MessageSink,
+  MethodHandler,
+} from "../../../net/protocol/grpc/types.ts";
 import { statusOf } from "../../../net/rpc/error_status.ts";
 import {
   Consumers,

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
-import type { DialledConnection } from "../../../net/grpc/dialled_pool.ts";
+import type { DialledConnection } from "../../../net/protocol/grpc/dialled_pool.ts";
 import { RecordBuilder } from "../../../net/client/records.ts";
-import type { MethodHandler } from "../../../net/grpc/types.ts";
+import type { MethodHandler } from "../../../net/protocol/grpc/types.ts";
 import { KeyOperation } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";

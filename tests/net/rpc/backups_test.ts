@@ -1,10 +1,13 @@
 /** Who may take a backup, and restore one. */
 import assert from "node:assert/strict";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
-import type { RoomySink, ServerCall } from "../../../net/grpc/types.ts";
-import type { Node } from "../../../net/rpc/node.ts";
-import { backupsMethods } from "../../../net/rpc/backups/backup_methods.ts";
-import { Metadata } from "../../../net/grpc/metadata.ts";
+import type {
+  RoomySink,
+  ServerCall,
+} from "../../../net/protocol/grpc/types.ts";
+import type { Node } from "../../../net/service/node.ts";
+import { backupsMethods } from "../../../net/rpc/backup_methods.ts";
+import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
 import { fakeCluster, fakeGroup } from "../../support/fake_cluster.ts";
 
 Deno.test("each call of Backups needs admin on all logs", async () => {

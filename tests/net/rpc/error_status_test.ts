@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { outcomeUnknown, ProglogError } from "../../../core/errors.ts";
-import { STATUS, StatusError } from "../../../net/grpc/status.ts";
+import { STATUS, StatusError } from "../../../net/protocol/grpc/status.ts";
 import { errorForCaller, isRetriable } from "../../../net/rpc/outcomes.ts";
 import { StatusSchema } from "../../../net/rpc/gen/google/rpc/status_pb.ts";
 import { decodeAnswer } from "../../../net/rpc/protobuf.ts";

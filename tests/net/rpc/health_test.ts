@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { STATUS, StatusError } from "../../../net/grpc/status.ts";
+import { STATUS, StatusError } from "../../../net/protocol/grpc/status.ts";
 import {
   HealthCheckRequestSchema,
   HealthCheckResponse_ServingStatus as Status,

@@ -4,12 +4,12 @@ import {
   StatusError,
   type StatusName,
   statusName,
-} from "../../../net/grpc/status.ts";
+} from "../../../net/protocol/grpc/status.ts";
 import { writeField } from "../../../core/log/record.ts";
 import { HealthService } from "../../../net/rpc/health_service.ts";
 import { reflectionMethods } from "../../../net/rpc/reflection.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
-import type { GrpcClient } from "../../../net/grpc/grpc_client.ts";
+import type { GrpcClient } from "../../../net/protocol/grpc/grpc_client.ts";
 import {
   encodeConsumeRequest,
   REQUEST_RECORDS_MAX,

@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
-import { Metadata } from "../../../net/grpc/metadata.ts";
-import type { InterceptedCall, Peer } from "../../../net/grpc/types.ts";
+import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
+import type {
+  InterceptedCall,
+  Peer,
+} from "../../../net/protocol/grpc/types.ts";
 import {
   comparingClocks,
   Gate,

@@ -5,8 +5,8 @@ import { ProglogError } from "../../../core/errors.ts";
 import { RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
-import { LOOK_MS } from "../../../net/grpc/connection_host.ts";
-import { StatusError } from "../../../net/grpc/status.ts";
+import { LOOK_MS } from "../../../net/protocol/grpc/connection_host.ts";
+import { StatusError } from "../../../net/protocol/grpc/status.ts";
 import {
   ConsumeRequestSchema,
   ConsumeResponseSchema,

@@ -1,9 +1,12 @@
 /** The client library and the command line read connection settings alike. */
 import assert from "node:assert/strict";
 import { Command } from "commander";
-import { useLocalAgent } from "../../../cli/local_agent.ts";
-import { addClientOptions, clientOptionsOf } from "../../../cli/options.ts";
-import { applySettings, optionNamesOf } from "../../../cli/settings.ts";
+import { useLocalAgent } from "../../../cli/shared/local_agent.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+} from "../../../cli/options/options.ts";
+import { applySettings, optionNamesOf } from "../../../cli/options/settings.ts";
 import { discoverCluster } from "../../../net/settings/discover.ts";
 import { recordAgent } from "../../../net/settings/local_agent.ts";
 

@@ -1,7 +1,7 @@
 /** Which chains are trusted, by whom and when. */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { makeCertificate } from "../../../net/auth/x509/make.ts";
+import { makeCertificate } from "../../../certs/x509.ts";
 import { Authority } from "../../../net/transport/trusted_connections.ts";
 
 const NOW = Date.parse("2026-01-01T00:00:00Z");

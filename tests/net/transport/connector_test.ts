@@ -4,8 +4,8 @@ import type { TLSSocket } from "node:tls";
 import net, { type AddressInfo } from "node:net";
 import { ProglogError } from "../../../core/errors.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
-import { makeCertificate } from "../../../net/auth/x509/make.ts";
-import { dialGrpc } from "../../../net/grpc/dial.ts";
+import { makeCertificate } from "../../../certs/x509.ts";
+import { dialGrpc } from "../../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import {
   PROTOCOL_RAFT,

@@ -5,7 +5,7 @@ function test(file: string): TestHunter {
   return { kind: "test", file };
 }
 
-const FORWARD = test("tests/net/rpc/forward_test.ts");
+const FORWARD = test("tests/net/service/forward_test.ts");
 const LARGE_ENTRY = test("tests/core/log/large_entry_test.ts");
 
 export const CLIENT_MUTANTS: readonly Mutant[] = [
@@ -24,7 +24,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: "keep_where_a_consumer_begins",
     edits: [{
-      file: "net/rpc/consume.ts",
+      file: "net/service/consume.ts",
       find: "      if (!hasBegun) sink.send(emptyBatch(log, from));\n",
       replace: "",
     }],
@@ -34,23 +34,23 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     name: "take_a_later_refusal_for_the_first",
     edits: [
       {
-        file: "net/rpc/produce.ts",
+        file: "net/service/produce.ts",
         find: "    this.#refusal = { cause };\n",
         replace:
           "    this.#refusal = { cause };\n    this.#requests.length = 0;\n",
       },
       {
-        file: "net/rpc/produce.ts",
+        file: "net/service/produce.ts",
         find: "    if (first === undefined || !isNamed) return;",
         replace: "    if (first === undefined) return;",
       },
     ],
-    hunters: [FORWARD, test("tests/net/rpc/leader_stream_test.ts")],
+    hunters: [FORWARD, test("tests/net/service/leader_stream_test.ts")],
   },
   {
     name: "put_off_a_lost_leader_at_each_vote",
     edits: [{
-      file: "net/rpc/forward.ts",
+      file: "net/service/forward.ts",
       find: "    if (known !== undefined && known.atMs <= atMs) return;\n",
       replace: "",
     }],

@@ -2,7 +2,7 @@
 import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
 
 const CURSORS = "core/cluster/cursors.ts";
-const LEASES_FILE = "net/rpc/consumers/leases.ts";
+const LEASES_FILE = "net/service/consumers/leases.ts";
 
 const HISTORY: TestHunter = {
   kind: "test",
@@ -10,7 +10,7 @@ const HISTORY: TestHunter = {
 };
 const LEASES: TestHunter = {
   kind: "test",
-  file: "tests/net/rpc/leases_test.ts",
+  file: "tests/net/service/leases_test.ts",
 };
 const MENDING: TestHunter = {
   kind: "test",
@@ -20,7 +20,7 @@ const NODES: SeedHunter = { kind: "seeds", simulator: "node", seedsMax: 60 };
 
 const EPOCHS: TestHunter = {
   kind: "test",
-  file: "tests/net/runtime/replica/proposals/producer_epochs_test.ts",
+  file: "tests/core/replica/proposals/producer_epochs_test.ts",
 };
 
 export const CONSUMER_MUTANTS: readonly Mutant[] = [
@@ -106,7 +106,7 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
   {
     name: "tell_a_commit_before_it_is_written",
     edits: [{
-      file: "net/rpc/consumers/cursor_methods.ts",
+      file: "net/rpc/cursor_methods.ts",
       find: "    await written;\n",
       replace: "",
     }],

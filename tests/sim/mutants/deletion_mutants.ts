@@ -1,8 +1,8 @@
 /** Planted bugs that delete records which no request and no limit has deleted. */
 import type { Mutant, SeedHunter, TestHunter } from "./mutant.ts";
 
-const RETENTION = "net/runtime/replica/retention.ts";
-const RECLAIMER = "net/runtime/replica/segment_reclaimer.ts";
+const RETENTION = "core/replica/retention.ts";
+const RECLAIMER = "core/replica/segment_reclaimer.ts";
 
 const REPLICA: SeedHunter = {
   kind: "seeds",
@@ -16,7 +16,7 @@ const LOCAL_DELETIONS: SeedHunter = {
 };
 
 function test(name: string): TestHunter {
-  return { kind: "test", file: `tests/net/runtime/replica/${name}_test.ts` };
+  return { kind: "test", file: `tests/core/replica/${name}_test.ts` };
 }
 
 export const DELETION_MUTANTS: readonly Mutant[] = [
@@ -65,7 +65,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
   {
     name: "log_starts_where_the_records_on_disk_do",
     edits: [{
-      file: "net/runtime/replica/reader.ts",
+      file: "core/replica/reader.ts",
       find:
         "    return offset(this.#parts.sections.logs.startOffset(logId) ?? 0);",
       replace:
@@ -97,7 +97,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
   {
     name: "incomplete_leader_sends_its_snapshot",
     edits: [{
-      file: "net/runtime/replica/loop/ready_worker.ts",
+      file: "core/replica/loop/ready_worker.ts",
       find: "return isIncomplete ? undefined : snapshots.current;",
       replace: "return snapshots.current;",
     }],

@@ -1,10 +1,10 @@
 /** Mutants of the feature level. */
 import type { Mutant, TestHunter } from "./mutant.ts";
 
-const GATE = "net/runtime/replica/feature_gate.ts";
+const GATE = "core/replica/feature_gate.ts";
 const GATE_TEST: TestHunter = {
   kind: "test",
-  file: "tests/net/runtime/replica/feature_gate_test.ts",
+  file: "tests/core/replica/feature_gate_test.ts",
 };
 
 export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [

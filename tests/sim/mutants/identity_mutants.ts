@@ -77,24 +77,24 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
   {
     name: "start_without_the_log_that_was_there",
     edits: [{
-      file: "net/runtime/replica/stored/recover.ts",
+      file: "core/replica/stored/recover.ts",
       find: `  if (history !== "kept") return;`,
       replace: `  if (history !== undefined) return;`,
     }],
     hunters: [
-      test("tests/net/runtime/replica/bootstrap_test.ts"),
+      test("tests/core/replica/bootstrap_test.ts"),
       { kind: "seeds", simulator: "node", seedsMax: 20 },
     ],
   },
   {
     name: "acknowledge_behind_the_fence",
     edits: [{
-      file: "net/runtime/replica/fence.ts",
+      file: "core/replica/fence.ts",
       find: "requests.refuseAll(this.refusal, reason.text);",
       replace: `requests.queue.refuseAll(this.refusal);
     requests.barriers.refuseAll(this.refusal);`,
     }],
-    hunters: [test("tests/net/runtime/replica/fence_test.ts")],
+    hunters: [test("tests/core/replica/fence_test.ts")],
   },
   {
     name: "adopt_a_foreign_heir",

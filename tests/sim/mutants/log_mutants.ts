@@ -15,7 +15,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
       replace: "",
     }],
     hunters: [
-      { kind: "test", file: "tests/net/runtime/replica/crash_test.ts" },
+      { kind: "test", file: "tests/core/replica/crash_test.ts" },
       { kind: "seeds", simulator: "replica", seedsMax: 50 },
     ],
   },

@@ -5,7 +5,7 @@
  */
 // deno-lint-ignore-file no-console
 import { parseArgs } from "node:util";
-import { takeShard } from "../../../scripts/test_plan.ts";
+import { takeShard } from "../../../scripts/check/test_plan.ts";
 import { MUTANTS } from "./all.ts";
 import { type CleanRuns, huntMutant } from "./hunt.ts";
 import type { Mutant } from "./mutant.ts";

@@ -9,17 +9,17 @@ const REPLICA: SeedHunter = {
 
 const START_OFFSETS: TestHunter = {
   kind: "test",
-  file: "tests/net/runtime/replica/start_offsets_test.ts",
+  file: "tests/core/replica/start_offsets_test.ts",
 };
 
 const CARRY_FORWARD: TestHunter = {
   kind: "test",
-  file: "tests/net/runtime/replica/carry_forward_test.ts",
+  file: "tests/core/replica/carry_forward_test.ts",
 };
 
 const RETENTION: TestHunter = {
   kind: "test",
-  file: "tests/net/runtime/replica/retention_test.ts",
+  file: "tests/core/replica/retention_test.ts",
 };
 
 export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
@@ -44,7 +44,7 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
   {
     name: "carry_forward_skips_one",
     edits: [{
-      file: "net/runtime/replica/carry_forward.ts",
+      file: "core/replica/carry_forward.ts",
       find: "sections.logs.isLive(entry));",
       replace: "sections.logs.isLive(entry)).slice(1);",
     }],
@@ -53,7 +53,7 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
   {
     name: "carry_forward_doubles_one",
     edits: [{
-      file: "net/runtime/replica/proposals/proposals.ts",
+      file: "core/replica/proposals/proposals.ts",
       find: `if (!(first instanceof Batch)) return openEntries.append(first);`,
       replace: `if (!(first instanceof Batch)) {
       if (first.isCarried) first.baseOffset = openEntries.nextOffset(first.logId);

@@ -1,8 +1,8 @@
 /** Planted bugs of work queues. */
 import type { Mutant, TestHunter } from "./mutant.ts";
 
-const LEADER = "net/rpc/queues/leader_queue.ts";
-const LETTERS = "net/rpc/queues/dead_letters.ts";
+const LEADER = "net/service/queues/leader_queue.ts";
+const LETTERS = "net/service/queues/dead_letters.ts";
 
 const WORKERS: TestHunter = {
   kind: "test",
@@ -58,7 +58,7 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
       find: "    this.#leases.heard(name);",
       replace: "    this.#leases.leaseOf(name);",
     }],
-    hunters: [{ kind: "test", file: "tests/net/rpc/leader_queue_test.ts" }],
+    hunters: [{ kind: "test", file: "tests/net/service/leader_queue_test.ts" }],
   },
   {
     name: "keep_jobs_that_a_worker_never_received",

@@ -9,16 +9,16 @@ const REPLICA: Hunter = {
 const MEND: Hunter = { kind: "test", file: "tests/core/log/mend_test.ts" };
 const LOST_ENDS: Hunter = {
   kind: "test",
-  file: "tests/net/runtime/replica/repair/lost_ends_test.ts",
+  file: "tests/core/replica/repair/lost_ends_test.ts",
 };
 const DEAD: Hunter = {
   kind: "test",
-  file: "tests/net/runtime/replica/repair/dead_damage_test.ts",
+  file: "tests/core/replica/repair/dead_damage_test.ts",
 };
 
 const DAMAGE: Hunter = {
   kind: "test",
-  file: "tests/net/runtime/replica/repair/damage_test.ts",
+  file: "tests/core/replica/repair/damage_test.ts",
 };
 
 export const REPAIR_MUTANTS: readonly Mutant[] = [
@@ -45,20 +45,20 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "repair_of_another_history",
     edits: [{
-      file: "net/runtime/replica/repair/repair.ts",
+      file: "core/replica/repair/repair.ts",
       find:
         "    if (anchor.index < last || log.termAt(anchor.index) !== anchor.term) {",
       replace: "    if (anchor.index < last) {",
     }],
     hunters: [{
       kind: "test",
-      file: "tests/net/runtime/replica/repair/entry_answers_test.ts",
+      file: "tests/core/replica/repair/entry_answers_test.ts",
     }],
   },
   {
     name: "take_what_a_full_node_forgot_for_dead",
     edits: [{
-      file: "net/runtime/replica/repair/repair.ts",
+      file: "core/replica/repair/repair.ts",
       find: `    const isDead = !sections.isHeld &&
       sections.logs.liveFrom() > current.at.index;
 `,
@@ -69,19 +69,19 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "execute_commands_behind_damage",
     edits: [{
-      file: "net/runtime/replica/stored/open_entries.ts",
+      file: "core/replica/stored/open_entries.ts",
       find: "    if (index >= this.#missingFrom) this.#sections.hold();\n",
       replace: "",
     }],
     hunters: [{
       kind: "test",
-      file: "tests/net/runtime/replica/repair/held_sections_test.ts",
+      file: "tests/core/replica/repair/held_sections_test.ts",
     }],
   },
   {
     name: "give_offsets_of_damaged_records_again",
     edits: [{
-      file: "net/runtime/replica/stored/open_entries.ts",
+      file: "core/replica/stored/open_entries.ts",
       find: "    this.ends.missed(range, ends);\n",
       replace: "",
     }],
@@ -90,7 +90,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "forget_the_ends_of_logs_with_dropped_damage",
     edits: [{
-      file: "net/runtime/replica/stored/log_ends.ts",
+      file: "core/replica/stored/log_ends.ts",
       find:
         "      for (const [logId, end] of ends ?? []) logs.endAt(logId, end);\n",
       replace: "",
@@ -145,13 +145,13 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "scrub_skips",
     edits: [{
-      file: "net/runtime/replica/repair/scrubber.ts",
+      file: "core/replica/repair/scrubber.ts",
       find: "        this.#next = read.next ?? logIndex(0);\n",
       replace: "        this.#next = logIndex(0);\n",
     }],
     hunters: [{
       kind: "test",
-      file: "tests/net/runtime/replica/repair/damage_test.ts",
+      file: "tests/core/replica/repair/damage_test.ts",
     }],
   },
   {
@@ -166,7 +166,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "end_at_a_term_that_nobody_knows",
     edits: [{
-      file: "net/runtime/replica/stored/log_view.ts",
+      file: "core/replica/stored/log_view.ts",
       find: `    return readable(() => {
       const term = this.#log.termAt(index);
       assert(term !== undefined, \`Entry \${index} is not in the log\`);
@@ -178,7 +178,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     }],
     hunters: [{
       kind: "test",
-      file: "tests/net/runtime/replica/stored/log_view_test.ts",
+      file: "tests/core/replica/stored/log_view_test.ts",
     }],
   },
 ];

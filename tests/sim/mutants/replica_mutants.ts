@@ -9,20 +9,20 @@ const REPLICA: SeedHunter = {
 
 const FORGETTING: TestHunter = {
   kind: "test",
-  file: "tests/net/runtime/replica/forgetting_test.ts",
+  file: "tests/core/replica/forgetting_test.ts",
 };
 
 const CHECKPOINT = test("stored/checkpoint_test");
 
 function test(name: string): TestHunter {
-  return { kind: "test", file: `tests/net/runtime/replica/${name}.ts` };
+  return { kind: "test", file: `tests/core/replica/${name}.ts` };
 }
 
 export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "apply_twice",
     edits: [{
-      file: "net/runtime/replica/stored/open_entries.ts",
+      file: "core/replica/stored/open_entries.ts",
       find: "    const result = this.#sections.apply(entry);\n",
       replace:
         "    const result = this.#sections.apply(entry);\n    this.#sections.apply(entry);\n",
@@ -32,7 +32,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "checkpoint_newer_than_its_index",
     edits: [{
-      file: "net/runtime/replica/stored/checkpoints.ts",
+      file: "core/replica/stored/checkpoints.ts",
       find: "{ directory, name: CHECKPOINT_NAME }, state);",
       replace: `{ directory, name: CHECKPOINT_NAME }, {
       ...state,
@@ -44,7 +44,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "leave_a_section_out_of_the_snapshot",
     edits: [{
-      file: "net/runtime/replica/stored/snapshot_store.ts",
+      file: "core/replica/stored/snapshot_store.ts",
       find: "        sections: sections.encode(),",
       replace: "        sections: sections.encode().subarray(0, -13),",
     }],
@@ -53,7 +53,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "forget_appended_producers",
     edits: [{
-      file: "net/runtime/replica/stored/open_entries.ts",
+      file: "core/replica/stored/open_entries.ts",
       find: "    if (isNew) this.producers.appended(entry);\n",
       replace: "",
     }],
@@ -62,7 +62,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "lose_producers_on_reset",
     edits: [{
-      file: "net/runtime/replica/loop/snapshot_installer.ts",
+      file: "core/replica/loop/snapshot_installer.ts",
       find: "      sections: concatBytes(reset.state),",
       replace: "      sections: new Uint8Array(0),",
     }],
@@ -83,7 +83,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "retention_drops_what_is_not_durable",
     edits: [{
-      file: "net/runtime/replica/segment_reclaimer.ts",
+      file: "core/replica/segment_reclaimer.ts",
       find:
         `      if (log.durableIndex < openEntries.applied.index) await log.sync();
       if (log.durableIndex < index) return;`,
@@ -94,7 +94,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "truncated_members_are_kept",
     edits: [{
-      file: "net/runtime/replica/stored/open_entries.ts",
+      file: "core/replica/stored/open_entries.ts",
       find:
         "      if (last.configuration !== undefined) this.#configurations.pop();\n",
       replace: "",
@@ -104,7 +104,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "checkpoint_of_members_that_are_not_applied",
     edits: [{
-      file: "net/runtime/replica/stored/open_entries.ts",
+      file: "core/replica/stored/open_entries.ts",
       find: `      configurations: this.#configurations.filter((entry) =>
         entry.index <= this.applied.index
       ),`,
@@ -115,7 +115,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "checkpoint_of_what_is_not_durable",
     edits: [{
-      file: "net/runtime/replica/stored/checkpoints.ts",
+      file: "core/replica/stored/checkpoints.ts",
       find: `    await log.sync();
     if (log.durableIndex < state.at.index) return;
 `,
@@ -126,7 +126,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "forget_the_terms_of_the_log",
     edits: [{
-      file: "net/runtime/replica/stored/recover.ts",
+      file: "core/replica/stored/recover.ts",
       find: "  if (log.lastTerm <= stored.term) return stored;",
       replace: "  if (log.lastTerm >= 0) return stored;",
     }],
@@ -135,7 +135,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "send_orders_of_an_earlier_leadership",
     edits: [{
-      file: "net/runtime/replica/loop/outbox.ts",
+      file: "core/replica/loop/outbox.ts",
       find: "    if (isOrder && message.term !== term) return;",
       replace: "    if (isOrder && message.term > term) return;",
     }],
@@ -144,7 +144,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "let_a_new_reader_wait_for_a_heartbeat",
     edits: [{
-      file: "net/runtime/replica/loop/replica_loop.ts",
+      file: "core/replica/loop/replica_loop.ts",
       find: "    if (!this.raft.areCommitsAwaited) this.wake();\n",
       replace: "",
     }],
@@ -153,7 +153,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "take_a_pending_transfer_for_a_refusal",
     edits: [{
-      file: "net/runtime/replica/transfer_before_stop.ts",
+      file: "core/replica/transfer_before_stop.ts",
       find:
         `      if (result.ok || result.reason !== "transferring") failed.add(to);`,
       replace: "      failed.add(to);",
@@ -163,7 +163,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "keep_the_offsets_of_what_was_cut_off",
     edits: [{
-      file: "net/runtime/replica/stored/open_entries.ts",
+      file: "core/replica/stored/open_entries.ts",
       find: "      this.#nextOffsets.set(logId, baseOffset);\n",
       replace: "",
     }],
@@ -172,7 +172,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "let_a_loud_log_have_the_whole_sync",
     edits: [{
-      file: "net/runtime/replica/loop/replica_loop.ts",
+      file: "core/replica/loop/replica_loop.ts",
       find: "      if (isFull && proposals.isShared) return;\n",
       replace: "",
     }],
@@ -181,7 +181,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "count_records_in_another_log",
     edits: [{
-      file: "net/runtime/replica/proposals/proposals.ts",
+      file: "core/replica/proposals/proposals.ts",
       find: "openEntries.nextOffset(first.logId)",
       replace: "openEntries.nextOffset(1 as never)",
     }],
@@ -190,7 +190,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "drop_segments_that_another_log_lives_in",
     edits: [{
-      file: "net/runtime/replica/segment_reclaimer.ts",
+      file: "core/replica/segment_reclaimer.ts",
       find: "Math.min(liveFrom, this.#firstUnapplied);",
       replace: "this.#firstUnapplied;",
     }],

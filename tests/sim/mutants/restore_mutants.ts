@@ -3,11 +3,11 @@ import type { Mutant, TestHunter } from "./mutant.ts";
 
 const RESTORE: TestHunter = {
   kind: "test",
-  file: "tests/net/runtime/replica/restore_test.ts",
+  file: "tests/core/replica/restore_test.ts",
 };
 const SURVIVOR: TestHunter = {
   kind: "test",
-  file: "tests/net/runtime/survivor/survivor_test.ts",
+  file: "tests/core/node/force_new_cluster_test.ts",
 };
 
 export const RESTORE_MUTANTS: readonly Mutant[] = [
@@ -33,7 +33,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   {
     name: "anybody_writes_while_a_backup_is_restored",
     edits: [{
-      file: "net/runtime/replica/proposals/proposals.ts",
+      file: "core/replica/proposals/proposals.ts",
       find: "if (isRestoring !== (appendTimeMs !== undefined)) {",
       replace: "if (!isRestoring && appendTimeMs !== undefined) {",
     }],
@@ -42,7 +42,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   {
     name: "the_longest_log_is_the_furthest",
     edits: [{
-      file: "net/runtime/survivor/look.ts",
+      file: "core/node/inspect.ts",
       find: "    one.last.term > best.last.term ||\n",
       replace: "",
     }],

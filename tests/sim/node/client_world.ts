@@ -18,8 +18,8 @@ import {
   recordsOf,
 } from "./programs.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { StatusError } from "../../../net/grpc/status.ts";
-import type { BidiCall } from "../../../net/grpc/grpc_client.ts";
+import { StatusError } from "../../../net/protocol/grpc/status.ts";
+import type { BidiCall } from "../../../net/protocol/grpc/grpc_client.ts";
 import {
   decodeProduceResponse,
   encodeProduceRequest,

@@ -2,7 +2,7 @@
  * What a seed decides about a run of whole nodes. Times are virtual
  * milliseconds and as long as gossip's are: a failure is known after seconds.
  */
-import type { FsyncPolicy } from "../../../net/runtime/fsync.ts";
+import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
 import { SeededRandom } from "../world/random.ts";
 
 export interface NodeSimOptions {

@@ -4,7 +4,7 @@
  * and swallowed by machines that are off. Real gRPC machines run over it.
  */
 import { ProglogError } from "../../../core/errors.ts";
-import type { Identity } from "../../../net/auth/subject.ts";
+import type { Identity } from "../../../certs/subject.ts";
 import type { EventQueue } from "../world/event_queue.ts";
 import type { Network } from "../world/network.ts";
 import type { SeededRandom } from "../world/random.ts";

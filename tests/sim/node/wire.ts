@@ -9,7 +9,7 @@ import type {
   GossipTransport,
   StreamHandler,
   TransportHandler,
-} from "../../../net/transport/gossip/types.ts";
+} from "../../../net/gossip/types.ts";
 import type { EventQueue } from "../world/event_queue.ts";
 import type { Network } from "../world/network.ts";
 import type { SeededRandom } from "../world/random.ts";

@@ -1,11 +1,11 @@
 /** One worker of queue_sim.ts: follows the rules of a client, and has bad luck. */
 import { ProglogError } from "../../../core/errors.ts";
-import type { LeaderQueue } from "../../../net/rpc/queues/leader_queue.ts";
+import type { LeaderQueue } from "../../../net/service/queues/leader_queue.ts";
 import type {
   HandedJob,
   JobResult,
   WorkerLink,
-} from "../../../net/rpc/queues/worker_link.ts";
+} from "../../../net/service/queues/worker_link.ts";
 import type { QueueSim } from "./queue_sim.ts";
 
 const LEASE_MS = 1_000;

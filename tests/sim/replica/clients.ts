@@ -10,7 +10,7 @@ import { encodeRecords } from "../../../core/log/record.ts";
 import { fail } from "../world/fail.ts";
 import type { EventQueue } from "../world/event_queue.ts";
 import type { SeededRandom } from "../world/random.ts";
-import type { Replica } from "../../../net/runtime/replica/replica.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
 import type { Truth } from "../world/truth.ts";
 
 const PRODUCER_COUNT = 3;

@@ -1,7 +1,7 @@
 /**
  * Seeds that once broke a promise of the replica, and what it was. A change of
  * the simulator gives a seed another history: most faults also have a test of its
- * own in tests/net/runtime/replica.
+ * own in tests/core/replica.
  */
 export const REPLICA_REGRESSIONS: readonly {
   readonly seed: number;

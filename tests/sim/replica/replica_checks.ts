@@ -5,8 +5,8 @@
 import { isProglogError } from "../../../core/errors.ts";
 import { logIndex } from "../../../core/ids.ts";
 import { Log } from "../../../core/log/log.ts";
-import { loadState } from "../../../net/runtime/replica/stored/applied_state_file.ts";
-import type { Replica } from "../../../net/runtime/replica/replica.ts";
+import { loadState } from "../../../core/replica/stored/applied_state_file.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
 import { fail } from "../world/fail.ts";
 import { SeededRandom } from "../world/random.ts";

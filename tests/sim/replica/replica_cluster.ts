@@ -3,7 +3,7 @@
  */
 import type { Outgoing } from "../../../core/raft/messages.ts";
 import type { RaftEvent } from "../../../core/raft/ready.ts";
-import type { BootstrapMember } from "../../../net/runtime/replica/types.ts";
+import type { BootstrapMember } from "../../../core/replica/types.ts";
 import { renderEvent } from "../../core/raft/support/render.ts";
 import { ElectionChecker } from "../world/election_checker.ts";
 import { Network } from "../world/network.ts";

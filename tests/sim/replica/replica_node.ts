@@ -13,18 +13,18 @@ import { decodeRecords } from "../../../core/log/record_walk.ts";
 import { decodeMessage, encodeMessage } from "../../../core/raft/codec.ts";
 import type { Message, Outgoing } from "../../../core/raft/messages.ts";
 import type { RaftEvent } from "../../../core/raft/ready.ts";
-import { parseEntries } from "../../../net/runtime/replica/stored/entries.ts";
+import { parseEntries } from "../../../core/replica/stored/entries.ts";
 import {
   decodeEntryMessage,
   isEntryMessage,
-} from "../../../net/runtime/replica/repair/entry_messages.ts";
-import type { FsyncPolicy } from "../../../net/runtime/fsync.ts";
-import { isDamage } from "../../../net/runtime/replica/errors.ts";
-import { Replica } from "../../../net/runtime/replica/replica.ts";
+} from "../../../core/replica/repair/entry_messages.ts";
+import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
+import { isDamage } from "../../../core/replica/errors.ts";
+import { Replica } from "../../../core/replica/replica.ts";
 import type {
   BootstrapMember,
   ReplicaOptions,
-} from "../../../net/runtime/replica/types.ts";
+} from "../../../core/replica/types.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { fail } from "../world/fail.ts";
 import { SIM_RAFT_CONFIG } from "../world/options.ts";

@@ -14,13 +14,13 @@ import { type Endpoint, formatEndpoint } from "../../../core/address.ts";
 import {
   type GossipEnvironment,
   GossipNode,
-} from "../../../net/runtime/gossip_loop.ts";
+} from "../../../net/gossip/node.ts";
 import type {
   GossipStream,
   GossipTransport,
   StreamHandler,
   TransportHandler,
-} from "../../../net/transport/gossip/types.ts";
+} from "../../../net/gossip/types.ts";
 import { SeededRandom } from "../world/random.ts";
 import { EventQueue } from "../world/event_queue.ts";
 

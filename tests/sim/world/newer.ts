@@ -2,7 +2,7 @@
  * What a node of a later version sends: messages with more fields than this
  * version knows, and now and then one of a kind that it does not know at all.
  */
-import { isEntryMessage } from "../../../net/runtime/replica/repair/entry_messages.ts";
+import { isEntryMessage } from "../../../core/replica/repair/entry_messages.ts";
 import type { SimOptions } from "./options.ts";
 
 /** Append and snapshot: their last field goes on to the end. */

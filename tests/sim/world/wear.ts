@@ -3,8 +3,8 @@
  * faults that all simulators share. Drawn apart from those: they stay as they are
  * in seeds that have none of this.
  */
-import type { FsyncPolicy } from "../../../net/runtime/fsync.ts";
-import type { ReplicaOptions } from "../../../net/runtime/replica/types.ts";
+import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
+import type { ReplicaOptions } from "../../../core/replica/types.ts";
 import { drawOptions, type SimOptions } from "./options.ts";
 import { SeededRandom } from "./random.ts";
 

@@ -5,7 +5,7 @@
 import { offset } from "../../../core/ids.ts";
 import { settle } from "../../support/virtual_time.ts";
 import { fail } from "./fail.ts";
-import type { Replica } from "../../../net/runtime/replica/replica.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
 import { Machines } from "./machines.ts";
 import { SeededRandom } from "./random.ts";
 import { Truth } from "./truth.ts";

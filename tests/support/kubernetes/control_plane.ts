@@ -4,7 +4,7 @@
  * pending until somebody runs it (tests/e2e/support/kubernetes/kubelet.ts).
  */
 import { join } from "node:path";
-import { makeCertificate } from "../../../net/auth/x509/make.ts";
+import { makeCertificate } from "../../../certs/x509.ts";
 import { until } from "../../e2e/support/process.ts";
 import { freePort } from "../free_port.ts";
 import { KubernetesApi } from "./api.ts";

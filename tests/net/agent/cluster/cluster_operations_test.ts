@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { transferLeader } from "../../../../net/agent/node_service.ts";
 import type { Host } from "../../../../net/agent/host.ts";
-import type { Replica } from "../../../../net/runtime/replica/replica.ts";
+import type { Replica } from "../../../../core/replica/replica.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
 Deno.test("transferLeader() waits for a node that was just started before it stops the writes", async () => {

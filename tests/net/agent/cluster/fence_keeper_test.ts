@@ -1,7 +1,7 @@
 /** Who keeps a node from serving, for how long, and how often that is told. */
 import assert from "node:assert/strict";
 import { FenceKeeper } from "../../../../net/agent/cluster/fence_keeper.ts";
-import type { FenceReason } from "../../../../net/runtime/replica/fence.ts";
+import type { FenceReason } from "../../../../core/replica/fence.ts";
 import { simLogger } from "../../../sim/node/sim_logger.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 

@@ -7,8 +7,8 @@ import type {
   MemberView,
 } from "../../../../core/swim/serf/events.ts";
 import { leadershipTransferPart } from "../../../../net/agent/cluster/leadership_transfer.ts";
-import type { Replica } from "../../../../net/runtime/replica/replica.ts";
-import type { TransferBeforeStopOutcome } from "../../../../net/runtime/replica/types.ts";
+import type { Replica } from "../../../../core/replica/replica.ts";
+import type { TransferBeforeStopOutcome } from "../../../../core/replica/types.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 import { simLogger } from "../../../sim/node/sim_logger.ts";
 

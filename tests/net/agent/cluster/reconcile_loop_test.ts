@@ -5,7 +5,7 @@ import { ProglogError } from "../../../../core/errors.ts";
 import { ReconcileLoop } from "../../../../net/agent/cluster/reconcile_loop.ts";
 import type { MemberView } from "../../../../core/swim/serf/events.ts";
 import type { Host } from "../../../../net/agent/host.ts";
-import type { Replica } from "../../../../net/runtime/replica/replica.ts";
+import type { Replica } from "../../../../core/replica/replica.ts";
 import { simLogger } from "../../../sim/node/sim_logger.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 

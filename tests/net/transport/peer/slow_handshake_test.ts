@@ -1,6 +1,6 @@
 /** A peer that is short of time: its handshake may take longer than a connect. */
 import assert from "node:assert/strict";
-import { identityOf } from "../../../../net/auth/subject.ts";
+import { identityOf } from "../../../../certs/subject.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
 import { listen, listenerLimits } from "../../../../net/transport/listener.ts";
 import {

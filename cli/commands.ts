@@ -1,0 +1,150 @@
+/**
+ * The verbs, in the order of the help. Each is a module that is loaded when it
+ * is called: an agent starts without the code of clients, and a client without
+ * that of agents.
+ */
+import type { AnyCommand } from "./options/commander.ts";
+
+const VERBS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
+  [
+    "certs",
+    async () => (await import("./commands/security/certs.ts")).certsCommand(),
+  ],
+  [
+    "config",
+    async () => (await import("./commands/agent/config.ts")).configCommand(),
+  ],
+  [
+    "agent",
+    async () => (await import("./commands/agent/agent.ts")).agentCommand(),
+  ],
+  [
+    "produce",
+    async () =>
+      (await import("./commands/records/produce.ts")).produceCommand(),
+  ],
+  [
+    "consume",
+    async () =>
+      (await import("./commands/records/consume.ts")).consumeCommand(),
+  ],
+  [
+    "work",
+    async () => (await import("./commands/queues/work.ts")).workCommand(),
+  ],
+  [
+    "queues",
+    async () => (await import("./commands/queues/queues.ts")).queuesCommand(),
+  ],
+  ["copy", async () => (await import("./commands/copy/copy.ts")).copyCommand()],
+  [
+    "cursors",
+    async () => (await import("./commands/logs/cursors.ts")).cursorsCommand(),
+  ],
+  [
+    "servers",
+    async () =>
+      (await import("./commands/cluster/servers.ts")).serversCommand(),
+  ],
+  [
+    "status",
+    async () => (await import("./commands/monitor/status.ts")).statusCommand(),
+  ],
+  ["top", async () => (await import("./commands/monitor/top.ts")).topCommand()],
+  [
+    "health",
+    async () => (await import("./commands/monitor/health.ts")).healthCommand(),
+  ],
+  [
+    "explain",
+    async () =>
+      (await import("./commands/monitor/explain.ts")).explainCommand(),
+  ],
+  [
+    "doctor",
+    async () => (await import("./commands/monitor/doctor.ts")).doctorCommand(),
+  ],
+  [
+    "members",
+    async () =>
+      (await import("./commands/cluster/members.ts")).membersCommand(),
+  ],
+  [
+    "transfer-leader",
+    async () =>
+      (await import("./commands/cluster/transfer_leader.ts"))
+        .transferLeaderCommand(),
+  ],
+  [
+    "remove",
+    async () => (await import("./commands/cluster/remove.ts")).removeCommand(),
+  ],
+  [
+    "drain",
+    async () => (await import("./commands/cluster/drain.ts")).drainCommand(),
+  ],
+  [
+    "leave",
+    async () => (await import("./commands/cluster/leave.ts")).leaveCommand(),
+  ],
+  ["trim", async () => (await import("./commands/logs/trim.ts")).trimCommand()],
+  [
+    "backup",
+    async () => (await import("./commands/backup/backup.ts")).backupCommand(),
+  ],
+  [
+    "restore",
+    async () => (await import("./commands/backup/restore.ts")).restoreCommand(),
+  ],
+  [
+    "recover",
+    async () =>
+      (await import("./commands/offline/recover.ts")).recoverCommand(),
+  ],
+  [
+    "gossip",
+    async () => (await import("./commands/security/gossip.ts")).gossipCommand(),
+  ],
+  [
+    "feature-level",
+    async () =>
+      (await import("./commands/cluster/feature_level.ts"))
+        .featureLevelCommand(),
+  ],
+  ["dev", async () => (await import("./commands/agent/dev.ts")).devCommand()],
+  [
+    "bench",
+    async () => (await import("./commands/bench/bench.ts")).benchCommand(),
+  ],
+  ["logs", async () => (await import("./commands/logs/logs.ts")).logsCommand()],
+  ["log", async () => (await import("./commands/offline/log.ts")).logCommand()],
+  [
+    "console",
+    async () => (await import("./console/command.ts")).consoleCommand(),
+  ],
+  [
+    "log-level",
+    async () =>
+      (await import("./commands/cluster/log_level.ts")).logLevelCommand(),
+  ],
+  [
+    "tokens",
+    async () => (await import("./commands/security/tokens.ts")).tokensCommand(),
+  ],
+  ["help", async () => (await import("./commands/help/help.ts")).helpCommand()],
+  [
+    "completion",
+    async () =>
+      (await import("./commands/help/completion.ts")).completionCommand(),
+  ],
+]);
+
+export function isVerb(name: string | undefined): name is string {
+  return name !== undefined && VERBS.has(name);
+}
+
+/** All verbs, or the named one. */
+export async function loadVerbs(name?: string): Promise<AnyCommand[]> {
+  const loaders = name === undefined ? [...VERBS.values()] : [VERBS.get(name)];
+  return await Promise.all(loaders.flatMap((load) => load?.() ?? []));
+}

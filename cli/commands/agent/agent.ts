@@ -1,0 +1,198 @@
+/**
+ * `proglog agent`: runs a node until a signal or a failure ends it.
+ */
+import { environment, onSignal, type Signal } from "../../../net/os/process.ts";
+import { isTerminal } from "../../../net/os/terminal.ts";
+import {
+  type AnyCommand,
+  Command,
+  CommanderError,
+  type CommandWith,
+  optionSource,
+} from "../../options/commander.ts";
+import { readEndpoint } from "../../../core/address.ts";
+import { Agent } from "../../../net/agent/agent.ts";
+import type {
+  AgentOptions,
+  LiveOptions,
+} from "../../../net/agent/agent_config.ts";
+import {
+  createLogger,
+  type Logger,
+  type RootLogger,
+} from "../../../net/telemetry/logger.ts";
+import { WORDS } from "../../../net/telemetry/log_words.ts";
+import {
+  addAgentOptions,
+  type AgentCommand,
+  agentOptionsOf,
+  type AgentValues,
+} from "./agent_options.ts";
+import { withAddresses, withStartHint } from "./agent_start.ts";
+import { zeroRetentionWarnings } from "../../options/limit_options.ts";
+import { findData } from "../../options/data_directory.ts";
+import { recordAgent } from "../../../net/settings/local_agent.ts";
+import { rootOf, verb } from "../../options/options.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import {
+  applySettings,
+  literalPathWarnings,
+  optionNamesOf,
+  settingsOf,
+} from "../../options/settings.ts";
+import type { StartupWarnings } from "../../options/environment.ts";
+
+export function agentCommand(): AnyCommand {
+  const command = verb("agent", {
+    summary: "run a node",
+    examples: [
+      "proglog agent",
+      "proglog agent --join 10.0.0.1:8401",
+      "proglog agent --bind-addr 10.0.0.1:8401 --bootstrap-expect 3 --join 10.0.0.2:8401,10.0.0.3:8401",
+      "proglog agent --data-dir /var/lib/proglog --rpc-port 8400 --retention-age 7d",
+    ],
+  });
+  return addAgentOptions(command).action((_, own) => runAgent(own));
+}
+
+async function runAgent(
+  command: CommandWith<AgentValues & StartupWarnings>,
+): Promise<void> {
+  const asked = agentOptionsOf(command);
+  const logger = createLogger({
+    level: asked.logLevel,
+    format: asked.logFormat,
+  });
+  const isToldWhere = optionSource(command, "dataDir") !== "default";
+  const { directory: dataDirectory, remarks } = isToldWhere
+    ? { directory: asked.dataDirectory, remarks: [] }
+    : findData(environment);
+  const warnings = [
+    ...command.opts().remarks ?? [],
+    ...remarks,
+    ...zeroRetentionWarnings(command.opts()),
+    ...literalPathWarnings(command, environment),
+  ];
+  for (const warning of warnings) logger.warn(warning);
+  let reload = () => logger.warn("nothing is read again before the start");
+  using signals = listenForSignals(() => reload());
+  const { stopSignal } = signals;
+  const choosing = withAddresses({ ...asked, dataDirectory }, {
+    command,
+    logger,
+  });
+  const options = await Promise.race([choosing, stopSignal]);
+  if (typeof options === "string") {
+    return logger.info("stopped", { cause: options });
+  }
+  const agent = await Agent.start(options, logger).catch((error) => {
+    throw withStartHint(error, options);
+  });
+  reload = () => reloadSettings(command, { agent, logger });
+  const forget = record(options, agent, logger);
+  try {
+    const { failure, resigned } = agent;
+    // A failure ends the process as it is: a drain could acknowledge and lose more.
+    const cause = await Promise.race([stopSignal, failure, resigned]);
+    logger.info(WORDS.stopping, { cause });
+  } finally {
+    forget();
+  }
+  await agent.stop();
+  logger.info("stopped");
+}
+
+/** For verbs on this machine; an agent runs without it, too. */
+function record(
+  options: AgentOptions,
+  agent: Agent,
+  logger: Logger,
+): () => void {
+  const { nodeName: name, dataDirectory, rpcAddress: { host } } = options;
+  const address = readEndpoint(agent.address);
+  const listensAt = { host, port: agent.rpcPort };
+  try {
+    return recordAgent(
+      { name, dataDirectory, listensAt, address },
+      environment,
+    );
+  } catch (error) {
+    logger.debug("verbs on this machine need --addr", { error });
+    return () => undefined;
+  }
+}
+
+/** SIGHUP is the end where a terminal was closed, else the wish to read again. */
+function listenForSignals(
+  readAgain: () => void,
+): { stopSignal: Promise<Signal> } & Disposable {
+  const { promise, resolve } = Promise.withResolvers<Signal>();
+  const unlisten = onSignal(["SIGINT", "SIGTERM", "SIGHUP"], (signal) => {
+    if (signal === "SIGHUP" && !isTerminal("stderr")) readAgain();
+    else resolve(signal);
+  }, { handlesIgnoredHangup: !isTerminal("stderr") });
+  return { stopSignal: promise, [Symbol.dispose]: unlisten };
+}
+
+/** Options that take effect at once, by what they are in LiveOptions. */
+const LIVE: Readonly<Record<string, keyof LiveOptions>> = {
+  "log-level": "logLevel",
+  "limit": "limits",
+  "disk-free-min": "diskFreeMinBytes",
+};
+
+/**
+ * SIGHUP: the settings are read again as at the start, from the command line, the
+ * environment and the config file. An agent takes over what can change while it
+ * runs; what cannot is named.
+ */
+function reloadSettings(
+  command: AnyCommand,
+  { agent, logger }: {
+    readonly agent: Pick<Agent, "reload">;
+    readonly logger: RootLogger;
+  },
+): void {
+  try {
+    const fresh = readAgain(command);
+    agent.reload(agentOptionsOf(fresh));
+    const changed = settingsOf(fresh)
+      .filter((option) => {
+        const key = option.attributeName();
+        return textOf(command, key) !== textOf(fresh, key);
+      }).map((option) => option.name());
+    const needRestart = changed.filter((name) => !Object.hasOwn(LIVE, name));
+    if (needRestart.length > 0) {
+      logger.warn("some changed settings need a restart", {
+        settings: needRestart.join(", "),
+      });
+    }
+    logger.info("read the settings again", {
+      in_force: Object.keys(LIVE).join(", "),
+    });
+  } catch (error) {
+    if (!(error instanceof CommanderError) && !isProglogError(error)) {
+      throw error;
+    }
+    logger.error("kept all settings: the new ones cannot be read", { error });
+  }
+}
+
+/** The same options, with what the command line said and new values for the rest. */
+function readAgain(command: AnyCommand): AgentCommand {
+  const fresh = addAgentOptions(new Command("agent"))
+    .exitOverride()
+    .configureOutput({ writeErr: () => undefined });
+  for (const option of settingsOf(command)) {
+    const key = option.attributeName();
+    if (command.getOptionValueSource(key) !== "cli") continue;
+    fresh.setOptionValueWithSource(key, command.getOptionValue(key), "cli");
+  }
+  const knownKeys = optionNamesOf(rootOf(command));
+  applySettings(fresh, { env: environment, knownKeys });
+  return fresh;
+}
+
+function textOf(command: AnyCommand, key: string): string {
+  return JSON.stringify(command.getOptionValue(key)) ?? "";
+}

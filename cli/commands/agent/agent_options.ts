@@ -1,0 +1,481 @@
+/**
+ * The flags of `proglog agent`, names as in the book and ours besides, and their
+ * typed form.
+ */
+import { environment, hostName } from "../../../net/os/process.ts";
+import {
+  addOptions,
+  type AnyCommand,
+  Command,
+  type CommandWith,
+  Option,
+  type OptionsOf,
+  optionSource,
+} from "../../options/commander.ts";
+import { join, resolve } from "node:path";
+import {
+  RECORD_BYTES_DEFAULT,
+  SEGMENT_BYTES_DEFAULT,
+} from "../../../core/limits.ts";
+import { type Endpoint, formatEndpoint } from "../../../core/address.ts";
+import type {
+  AgentOptions,
+  AgentSecurity,
+  HttpAddress,
+} from "../../../net/agent/agent_config.ts";
+import { isLoopback } from "../../../net/auth/insecure.ts";
+import {
+  configDirectory,
+  SECURITY_FILES,
+} from "../../../net/auth/security_files.ts";
+import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
+import { logOptions, tracesOf } from "./agent_log_options.ts";
+import { defaultDataDirectory } from "../../options/data_directory.ts";
+import {
+  agentRetentionLimit,
+  agentRetentionOptions,
+  limitOptions,
+} from "../../options/limit_options.ts";
+import { listOption, valueOption } from "../../options/options.ts";
+import {
+  type Parsed,
+  parseDurationMs,
+  parseHostPort,
+  parseOrigin,
+  parseSizeBytes,
+  parseWholeNumber,
+} from "../../text/units.ts";
+import { SCRUB_DEFAULT } from "../../../core/replica/repair/scrubber.ts";
+
+type Environment = (name: string) => string | undefined;
+
+/** Batches of 8 MiB, and room for what is around them. */
+const MESSAGE_BYTES_DEFAULT = 9 * 1024 * 1024;
+/** In place of a path, or an address. */
+const NONE = "none";
+const GOSSIP_PORT_DEFAULT = 8401;
+const FSYNC_INTERVAL_MAX_MS = 3_600_000;
+
+/** Adds all flags of an agent. */
+export function addAgentOptions(
+  command: Command,
+  env: Environment = environment,
+) {
+  const withConfig = command.option(
+    "--config-file <path>",
+    "YAML or JSON file with options",
+  );
+  const withPlace = addOptions(withConfig, placeOptions(env));
+  const withMembership = addOptions(withPlace, membershipOptions());
+  const withSecurity = addOptions(withMembership, securityOptions(env));
+  const withStorage = addOptions(withSecurity, storageOptions());
+  const withLimits = addOptions(withStorage, limitOptions());
+  return addOptions(withLimits, logOptions());
+}
+
+/** The values of the options that addAgentOptions declares. */
+export type AgentValues = OptionsOf<typeof addAgentOptions>;
+
+/** A command with the options of an agent. */
+export type AgentCommand = CommandWith<AgentValues>;
+
+function placeOptions(env: Environment) {
+  return new Command()
+    .addOption(
+      new Option("--data-dir <path>", "directory for records and Raft state")
+        .default(defaultDataDirectory(env)),
+    )
+    .addOption(
+      new Option("--node-name <name>", "unique in the cluster").default(
+        hostName(),
+        "host name",
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--bind-addr <host:port>",
+        "gossip, TCP and UDP; with TLS and a seed on the network, the default host is the address that routes to the seed",
+        parseHostPort,
+      )
+        .default(
+          { host: "127.0.0.1", port: GOSSIP_PORT_DEFAULT },
+          "127.0.0.1:8401",
+        ),
+    )
+    .addOption(
+      valueOption(
+        "--rpc-port <port>",
+        "clients and peers, on the host of --bind-addr",
+        (text) => parseWholeNumber(text, { min: 0, max: 65_535 }),
+      ).default(8400),
+    )
+    .addOption(
+      valueOption(
+        "--rpc-addr <host:port>",
+        "instead of --rpc-port, for another host than that of --bind-addr",
+        parseHostPort,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--advertise-addr <host:port>",
+        "address for other nodes, if it is not --bind-addr; clients and peers use its host with the port of --rpc-port",
+        parseHostPort,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--advertise-rpc-addr <host:port>",
+        "address for clients and peers, if --advertise-addr does not give it",
+        parseHostPort,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--http-addr <host:port>",
+        "health and metrics over HTTP, without certificates; none: off",
+        parseHttpAddress,
+      ).default({ host: "127.0.0.1", port: 8402 }, "127.0.0.1:8402"),
+    );
+}
+
+function membershipOptions() {
+  return new Command()
+    .addOption(
+      listOption(
+        "--join <seed>",
+        "gossip address of an agent: host[:port], dns:name:port or srv:name",
+        parseSeed,
+      )
+        .default([], "none"),
+    )
+    .addOption(
+      listOption("--start-join-addrs <seed>", "the same as --join", parseSeed)
+        .default([], "none"),
+    )
+    .addOption(
+      valueOption(
+        "--join-timeout <duration>",
+        "stop trying to join after this time (default: never)",
+        parseDurationMs,
+      ),
+    )
+    .addOption(
+      new Option(
+        "--bootstrap",
+        "start a new cluster of one node at once, if there is no data; use it once, on the first node",
+      ).default(false),
+    )
+    .addOption(
+      valueOption(
+        "--bootstrap-expect <n>",
+        "start one new cluster when N nodes without data have met; give all of them the same N",
+        (text) => parseWholeNumber(text, { min: 1, max: 99 }),
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--left-grace <duration>",
+        "remove a member that was stopped this long ago (10m)",
+        parseDurationMs,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--failed-reap <duration>",
+        "remove a member that failed this long ago (72h)",
+        parseDurationMs,
+      ),
+    );
+}
+
+function securityOptions(env: Environment) {
+  const directory = configDirectory(env);
+  const path = (name: string) => join(directory, name);
+  const { authority, server, peer, aclModel, aclPolicy, gossipKey } =
+    SECURITY_FILES;
+  return new Command()
+    .addOption(
+      new Option("--acl-model-file <path>", "casbin model").default(
+        path(aclModel),
+      ),
+    )
+    .addOption(
+      new Option(
+        "--acl-policy-file <path>",
+        "casbin policy; changes apply without a restart",
+      ).default(path(aclPolicy)),
+    )
+    .addOption(
+      new Option("--server-tls-cert-file <path>", "certificate for clients")
+        .default(path(server.certificate)),
+    )
+    .addOption(
+      new Option("--server-tls-key-file <path>", "its private key").default(
+        path(server.key),
+      ),
+    )
+    .addOption(
+      new Option(
+        "--server-tls-ca-file <path>",
+        "authority of the clients' certificates",
+      ).default(path(authority.certificate)),
+    )
+    .addOption(
+      new Option(
+        "--peer-tls-cert-file <path>",
+        "certificate for connections to other agents",
+      ).default(path(peer.certificate)),
+    )
+    .addOption(
+      new Option("--peer-tls-key-file <path>", "its private key").default(
+        path(peer.key),
+      ),
+    )
+    .addOption(
+      new Option(
+        "--peer-tls-ca-file <path>",
+        "authority of the other agents' certificates",
+      ).default(path(authority.certificate)),
+    )
+    .addOption(
+      new Option(
+        "--gossip-key-file <path>",
+        "key that encrypts gossip, base64 of 32 bytes; none: no encryption",
+      ).default(path(gossipKey)),
+    )
+    .addOption(
+      new Option(
+        "--tokens-file <path>",
+        "accept clients without a certificate that send a token of this file (proglog tokens)",
+      ),
+    )
+    .addOption(
+      listOption(
+        "--cors-origin <origin>",
+        "accept calls from web pages of this origin, such as https://app.example.net",
+        parseOrigin,
+      ).default([], "none"),
+    )
+    .addOption(
+      new Option(
+        "--insecure",
+        "no TLS and no permissions; only on loopback addresses",
+      ).default(false),
+    );
+}
+
+function storageOptions() {
+  const withSegments = new Command()
+    .addOption(
+      valueOption(
+        "--fsync <policy>",
+        "always, interval:MS or never",
+        parseFsync,
+      )
+        .default({ kind: "always" }, "always"),
+    )
+    .addOption(
+      valueOption(
+        "--segment-bytes-max <size>",
+        "maximum size of a segment file; at most 1/80 of the disk is used",
+        parseSizeBytes,
+      )
+        .default(SEGMENT_BYTES_DEFAULT, "256MiB"),
+    )
+    .addOption(
+      valueOption(
+        "--segment-age-max <duration>",
+        "maximum age of a segment file",
+        parseDurationMs,
+      ),
+    );
+  return addOptions(withSegments, agentRetentionOptions())
+    .addOption(
+      valueOption(
+        "--scrub-rate <size>",
+        "bytes a second to read in search of damage; 0: off",
+        parseSizeBytes,
+      )
+        .default(SCRUB_DEFAULT.bytesPerSecond, "1MiB"),
+    )
+    .addOption(
+      new Option(
+        "--auto-create",
+        "create missing logs on produce, if the caller may create logs",
+      ).default(false),
+    )
+    .addOption(
+      valueOption(
+        "--message-bytes-max <size>",
+        "largest message of a client",
+        parseSizeBytes,
+      )
+        .default(MESSAGE_BYTES_DEFAULT, "9MiB"),
+    )
+    .addOption(
+      valueOption(
+        "--record-bytes-max <size>",
+        "largest record; for a higher value, consumers must raise their limit of 4 MiB",
+        parseSizeBytes,
+      )
+        .default(RECORD_BYTES_DEFAULT, "4MiB - 1KiB"),
+    );
+}
+
+/** DNS names are looked up when joining, not before. */
+function parseSeed(text: string): Parsed<string> {
+  if (/^(dns|srv):./.test(text)) return { ok: true, value: text };
+  // IPv6 always needs brackets: fd00::1:8401 could be an address with or without a port.
+  const hasPort = /:\d*$/.test(text);
+  const parsed = parseHostPort(
+    hasPort ? text : `${text}:${GOSSIP_PORT_DEFAULT}`,
+  );
+  if (parsed.ok && text !== "") {
+    return { ok: true, value: formatEndpoint(parsed.value) };
+  }
+  return {
+    ok: false,
+    message:
+      `"${text}" is not a valid seed: write one like 10.0.0.1:8401 or [fd00::1]:8401`,
+  };
+}
+
+/** An option whose value is undefined counts as not given. */
+function parseHttpAddress(text: string): Parsed<Endpoint | typeof NONE> {
+  return text === NONE ? { ok: true, value: NONE } : parseHostPort(text);
+}
+
+function parseFsync(text: string): Parsed<FsyncPolicy> {
+  if (text === "always" || text === "never") {
+    return { ok: true, value: { kind: text } };
+  }
+  const ms = /^interval:(\d+)(?:ms)?$/.exec(text)?.[1] ?? "";
+  const parsed = parseWholeNumber(ms, { min: 1, max: FSYNC_INTERVAL_MAX_MS });
+  if (parsed.ok) {
+    return { ok: true, value: { kind: "interval", intervalMs: parsed.value } };
+  }
+  return {
+    ok: false,
+    message:
+      `"${text}" is no policy: write always, never or interval:MS, such as interval:100`,
+  };
+}
+
+/** The values of addAgentOptions, once they have been read; ends with a usage error. */
+export function agentOptionsOf(command: AgentCommand): AgentOptions {
+  const values = command.opts();
+  const bindAddress: Endpoint = values.bindAddr;
+  const rpcAddress: Endpoint = values.rpcAddr ??
+    { host: bindAddress.host, port: values.rpcPort };
+  const advertiseAddress: Endpoint | undefined = values.advertiseAddr;
+  const advertiseRpcAddress: Endpoint | undefined = values.advertiseRpcAddr ??
+    advertisedRpc(advertiseAddress, rpcAddress);
+  const security = securityOf(values);
+  if (security.kind === "insecure") {
+    refuseReachable(command, {
+      "--bind-addr": bindAddress,
+      "--rpc-addr": rpcAddress,
+    });
+  }
+  refuseUnreachable(command, {
+    "--advertise-addr": advertiseAddress ?? bindAddress,
+    "--advertise-rpc-addr": advertiseRpcAddress ?? rpcAddress,
+  });
+  return {
+    dataDirectory: resolve(values.dataDir),
+    nodeName: values.nodeName,
+    bindAddress,
+    rpcAddress,
+    advertiseAddress,
+    advertiseRpcAddress,
+    httpAddress: httpAddressOf(command),
+    joinSeeds: [...values.join, ...values.startJoinAddrs],
+    joinTimeoutMs: values.joinTimeout,
+    bootstrap: values.bootstrap,
+    bootstrapExpect: values.bootstrapExpect,
+    failedReapMs: values.failedReap,
+    leftGraceMs: values.leftGrace,
+    security,
+    gossipKeyFile: security.kind === "insecure" ||
+        values.gossipKeyFile === NONE
+      ? undefined
+      : values.gossipKeyFile,
+    fsync: values.fsync,
+    segmentBytesMax: values.segmentBytesMax,
+    segmentAgeMaxMs: values.segmentAgeMax,
+    retentionBytes: agentRetentionLimit(values.retentionBytes),
+    retentionAgeMs: agentRetentionLimit(values.retentionAge),
+    scrubBytesPerSecond: values.scrubRate,
+    autoCreate: values.autoCreate,
+    corsOrigins: values.corsOrigin,
+    messageBytesMax: values.messageBytesMax,
+    recordBytesMax: values.recordBytesMax,
+    limits: values.limit,
+    diskFreeMinBytes: values.diskFreeMin,
+    auditFile: values.auditFile,
+    traces: tracesOf(values),
+    logLevel: values.logLevel,
+    logFormat: values.logFormat,
+  };
+}
+
+/** Several agents on one machine need not be told apart to start. */
+function httpAddressOf(command: AgentCommand): HttpAddress | undefined {
+  const address = command.opts().httpAddr;
+  if (address === NONE) return undefined;
+  const isDefault = optionSource(command, "httpAddr") === "default";
+  return { ...address, ifTaken: isDefault ? "go_without" : "fail" };
+}
+
+function securityOf(values: AgentValues): AgentSecurity {
+  if (values.insecure) return { kind: "insecure" };
+  return {
+    kind: "tls",
+    server: {
+      certFile: values.serverTlsCertFile,
+      keyFile: values.serverTlsKeyFile,
+      caFile: values.serverTlsCaFile,
+    },
+    peer: {
+      certFile: values.peerTlsCertFile,
+      keyFile: values.peerTlsKeyFile,
+      caFile: values.peerTlsCaFile,
+    },
+    acl: { modelFile: values.aclModelFile, policyFile: values.aclPolicyFile },
+    tokensFile: values.tokensFile,
+  };
+}
+
+/** A host that is advertised for gossip is the node's host for all. */
+function advertisedRpc(
+  advertised: Endpoint | undefined,
+  { port }: Endpoint,
+): Endpoint | undefined {
+  return advertised === undefined ? undefined : { host: advertised.host, port };
+}
+
+/** An address that stands for all of this machine's is none for others. */
+function refuseUnreachable(
+  command: AnyCommand,
+  addresses: Record<string, Endpoint>,
+): void {
+  for (const [flag, { host }] of Object.entries(addresses)) {
+    if (host !== "0.0.0.0" && host !== "::") continue;
+    command.error(
+      `Others cannot reach this node at ${host}: give it an address with ${flag}`,
+    );
+  }
+}
+
+function refuseReachable(
+  command: AnyCommand,
+  addresses: Record<string, Endpoint>,
+): void {
+  for (const [flag, { host }] of Object.entries(addresses)) {
+    if (isLoopback(host)) continue;
+    command.error(
+      `--insecure is for loopback addresses only, and ${flag} is ${host}. To use the network, run \`proglog certs init --host ADDRESS\` with the address of each machine, and omit --insecure`,
+    );
+  }
+}

@@ -1,0 +1,80 @@
+/** Chooses the addresses of `proglog agent`, and explains the usual failures of a start. */
+import { optionSource } from "../../options/commander.ts";
+import { formatEndpoint } from "../../../core/address.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { chooseAddresses } from "../../../net/agent/addresses/choose_addresses.ts";
+import type { AgentOptions } from "../../../net/agent/agent_config.ts";
+import { createHost } from "../../../net/agent/host.ts";
+import { sourceAddress } from "../../../net/os/routes.ts";
+import { systemCodeOf } from "../../../net/os/system_error.ts";
+import type { Logger } from "../../../net/telemetry/logger.ts";
+import { dnsResolver } from "../../../net/gossip/dns_resolver.ts";
+import type { AgentCommand } from "./agent_options.ts";
+import { unreachableAt } from "../../../net/settings/reach.ts";
+
+/** The suggested ports of a second agent are this much higher. */
+const PORT_STEP = 10;
+
+/** Returns the options with the addresses that the agent will use on this machine. */
+export function withAddresses(
+  options: AgentOptions,
+  { command, logger }: {
+    readonly command: AgentCommand;
+    readonly logger: Logger;
+  },
+): Promise<AgentOptions> {
+  const fail = (cause: unknown) => {
+    throw cause;
+  };
+  return chooseAddresses(options, {
+    host: createHost(logger, fail),
+    network: {
+      resolver: dnsResolver,
+      sourceAddress,
+      accepts: async (endpoint) => await unreachableAt(endpoint) === undefined,
+    },
+    isDefault: {
+      bind: optionSource(command, "bindAddr") === "default",
+      rpc: command.opts().rpcAddr === undefined,
+    },
+  }).catch((error) => {
+    throw withStartHint(error, options);
+  });
+}
+
+/** Returns the error of a failed start, with the details that select its hint. */
+export function withStartHint(error: unknown, options: AgentOptions): unknown {
+  if (!isProglogError(error)) return error;
+  const { code, message, details, cause } = error;
+  const retag = (more: Record<string, string>) =>
+    new ProglogError(code, message, {
+      details: { ...details, ...more },
+      cause,
+    });
+  const systemCode = details["kind"] === "listen" ? rootCodeOf(error) : "";
+  // The runtime reports EINVAL for an address that this machine does not have.
+  if (/^(EADDRNOTAVAIL|EINVAL)$/.test(systemCode)) {
+    return retag({ kind: "foreign_address" });
+  }
+  if (options.joinSeeds.length === 0) return error;
+  // New certificates from `certs init` would have a different CA than the cluster.
+  if (
+    code === "not_found" &&
+    /^(certificate|gossip_key)$/.test(`${details["kind"]}`)
+  ) {
+    return retag({ kind: "join_certificate" });
+  }
+  if (code !== "locked" && systemCode !== "EADDRINUSE") return error;
+  const { bindAddress: { host, port }, rpcAddress } = options;
+  const gossip = formatEndpoint({ host, port: port + PORT_STEP });
+  const flags = `--bind-addr ${gossip} --rpc-port ${
+    rpcAddress.port + PORT_STEP
+  }`;
+  return retag({ kind: "second_agent", flags });
+}
+
+function rootCodeOf(error: Error): string {
+  return error.cause instanceof Error
+    ? rootCodeOf(error.cause)
+    : systemCodeOf(error);
+}

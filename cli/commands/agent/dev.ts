@@ -1,0 +1,242 @@
+/**
+ * `proglog dev`: three agents with certificates on this machine, and the
+ * commands to try. Everything is in one directory; Ctrl-C ends all of it.
+ * What happens while they run is in dev_nodes.ts.
+ */
+import {
+  allVariables,
+  environment,
+  onSignal,
+  programCommand,
+} from "../../../net/os/process.ts";
+import { isTerminal } from "../../../net/os/terminal.ts";
+import { type AnyCommand, Option } from "../../options/commander.ts";
+import { existsSync, statSync } from "node:fs";
+import { join, resolve } from "node:path";
+import process from "node:process";
+import { ProglogError } from "../../../core/errors.ts";
+import { initSecurityFiles } from "../../../net/auth/pki.ts";
+import { SECURITY_FILES } from "../../../net/auth/security_files.ts";
+import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
+import { type AgentCommand, DevNode, playWith } from "./dev_nodes.ts";
+import { V8_FLAGS } from "../../shared/v8_flags.ts";
+import { valueOption, verb } from "../../options/options.ts";
+import { printLine } from "../../terminal/output.ts";
+import { parseWholeNumber } from "../../text/units.ts";
+import { pause } from "../../terminal/lines.ts";
+import { withoutSettings } from "../../options/environment.ts";
+
+const NODE_COUNT = 3;
+const READY_TIMEOUT_MS = 30_000;
+const POLL_MS = 100;
+/** Mode bit: all others may write. */
+const OTHERS_WRITE = 0o002;
+
+interface Plan {
+  readonly directory: string;
+  readonly basePort: number;
+  /** Undefined: what they log is shown where they do not start. */
+  readonly logLevel: string | undefined;
+}
+
+export function devCommand(): AnyCommand {
+  return verb("dev", {
+    summary: "run a cluster of three on this machine",
+    examples: ["proglog dev", "proglog dev --dir /tmp/try --base-port 9000"],
+  })
+    .option("--dir <path>", "data and certificates", ".proglog-dev")
+    .addOption(
+      valueOption(
+        "--base-port <port>",
+        "first port; each node uses three",
+        (text) => parseWholeNumber(text, { min: 1, max: 65_000 }),
+      ).default(8400),
+    )
+    .addOption(
+      new Option(
+        "--log-level <level>",
+        "show log lines of the agents from this level on",
+      )
+        .choices(["debug", "info", "warn", "error"]),
+    )
+    .action((_, own) => {
+      const { dir: directory, basePort, logLevel } = own.opts();
+      return runDev({ directory, basePort, logLevel });
+    });
+}
+
+async function runDev(plan: Plan): Promise<void> {
+  refuseForeign(plan.directory);
+  const config = join(plan.directory, "config");
+  if (!existsSync(join(config, SECURITY_FILES.authority.certificate))) {
+    initSecurityFiles({ directory: config });
+  }
+  const interrupted = untilInterrupted();
+  const startedMs = performance.now();
+  const nodes = Array.from(
+    { length: NODE_COUNT },
+    (_, at) => new DevNode(at + 1, () => startAgent(plan, at + 1)),
+  );
+  const client = clientOf(plan);
+  try {
+    const started = await Promise.race([
+      untilReady(client, startedMs),
+      ...nodes.map(({ number, ended }) => ended.then(() => number)),
+      interrupted,
+    ]);
+    if (started === "interrupted") return;
+    if (started !== "ready") throw notStarted(started, { ...plan, nodes });
+    showCommands(plan);
+    await playWith(nodes, { client, interrupted });
+  } finally {
+    await client.close();
+    await Promise.all(nodes.map((node) => node.stop()));
+  }
+}
+
+/** Another user could have chosen the certificates and records in it. */
+function refuseForeign(directory: string): void {
+  if (!existsSync(directory)) return;
+  const { uid, mode } = statSync(directory);
+  const isOurs = uid === process.getuid?.();
+  const isLoose = (mode & OTHERS_WRITE) !== 0;
+  if (isOurs && !isLoose) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot use ${directory}: ${
+      isOurs ? "others can write to it" : "it belongs to another user"
+    }`,
+    { details: { path: directory } },
+  );
+}
+
+function startAgent(
+  { directory, basePort, logLevel }: Plan,
+  n: number,
+): AgentCommand {
+  const port = basePort + 2 * (n - 1);
+  return {
+    command: [
+      ...programCommand([V8_FLAGS, "--quiet"]),
+      "agent",
+      "--node-name",
+      `node-${n}`,
+      "--data-dir",
+      join(directory, `node-${n}`),
+      "--rpc-port",
+      `${port}`,
+      "--bind-addr",
+      `127.0.0.1:${port + 1}`,
+      "--http-addr",
+      `127.0.0.1:${httpPortOf(basePort, n)}`,
+      "--bootstrap-expect",
+      `${NODE_COUNT}`,
+      ...seedsOf(basePort, n),
+      "--log-level",
+      logLevel ?? "warn",
+    ],
+    env: {
+      ...withoutSettings(allVariables()),
+      CONFIG_DIR: join(directory, "config"),
+    },
+    isShown: logLevel !== undefined,
+  };
+}
+
+/** Behind the ports of all nodes. */
+function httpPortOf(basePort: number, n: number): number {
+  return basePort + 2 * NODE_COUNT + n - 1;
+}
+
+/** The gossip addresses of the other agents. */
+function seedsOf(basePort: number, n: number): string[] {
+  return Array.from({ length: NODE_COUNT }, (_, at) => at + 1)
+    .filter((other) => other !== n)
+    .flatMap((other) => ["--join", `127.0.0.1:${basePort + 2 * other - 1}`]);
+}
+
+/** `which`: the agent that ended, or that none did in time. */
+function notStarted(
+  which: number | "late",
+  plan: Plan & { readonly nodes: readonly DevNode[] },
+): ProglogError {
+  for (const node of plan.nodes) {
+    if (which === "late" || node.number === which) node.tellLog();
+  }
+  const what = which === "late"
+    ? `no leader in ${READY_TIMEOUT_MS} ms`
+    : `node-${which} has ended, see above`;
+  return new ProglogError(
+    "unavailable",
+    `Cannot run three agents in ${plan.directory}: ${what}`,
+    { details: { kind: "dev" } },
+  );
+}
+
+/** Three voters of this plan, and a leader among them. */
+async function untilReady(
+  client: ProglogClient,
+  startedMs: number,
+): Promise<"ready" | "late"> {
+  while (performance.now() < startedMs + READY_TIMEOUT_MS) {
+    const servers = await client.servers().catch(() => []);
+    const hasLeader = servers.some(({ isLeader }) => isLeader);
+    if (servers.length === NODE_COUNT && hasLeader) {
+      const { uptimeMs } = await client.status();
+      // An older one is another `proglog dev`, and ours are about to end.
+      if (Number(uptimeMs) <= performance.now() - startedMs) return "ready";
+    }
+    await pause(POLL_MS);
+  }
+  return "late";
+}
+
+function clientOf(plan: Plan): ProglogClient {
+  const ports = [0, 2, 4].map((at) => plan.basePort + at);
+  return createClient({
+    addrs: ports.map((port) => `127.0.0.1:${port}`),
+    tls: clientFiles(plan),
+    timeoutMs: 1_000,
+  });
+}
+
+function clientFiles({ directory }: Plan) {
+  const path = (name: string) => join(directory, "config", name);
+  const { rootClient, authority } = SECURITY_FILES;
+  return {
+    certFile: path(rootClient.certificate),
+    keyFile: path(rootClient.key),
+    caFile: path(authority.certificate),
+  };
+}
+
+function showCommands({ directory, basePort }: Plan): void {
+  const addr = basePort === 8400 ? "" : ` --addr 127.0.0.1:${basePort}`;
+  const keys = isTerminal("stdin")
+    ? `
+Keys: 1 2 3 kill a node, or start it again   l kill the leader   q quit
+`
+    : `
+Kill one of them, and the others continue; Ctrl-C stops all.`;
+  // Where the first is set, the second has no effect.
+  const variable = environment("PROGLOG_CONFIG_DIR")
+    ? "PROGLOG_CONFIG_DIR"
+    : "CONFIG_DIR";
+  printLine(`Three agents run. In another terminal:
+
+  export ${variable}=${resolve(directory, "config")}
+  proglog produce hello world${addr}
+  proglog consume --follow${addr}
+  proglog top${addr}
+  proglog console${addr}
+  curl http://127.0.0.1:${httpPortOf(basePort, 1)}/metrics
+${keys}
+Data stays in ${directory}.`);
+}
+
+function untilInterrupted(): Promise<"interrupted"> {
+  return new Promise((resolve) => {
+    // Agents outlive a terminal that is closed, as for them its signal means "reload".
+    onSignal(["SIGHUP", "SIGINT", "SIGTERM"], () => resolve("interrupted"));
+  });
+}

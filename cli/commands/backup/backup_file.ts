@@ -1,0 +1,161 @@
+/**
+ * Writes and reads the file of a backup, block by block; core/cluster/
+ * backup_codec.ts has its bytes.
+ */
+import { ByteWriter } from "../../../core/byte_codec.ts";
+import {
+  BACKUP_MAGIC,
+  BLOCK_BYTES_MAX,
+  BLOCK_HEADER_BYTES,
+  type BlockHeader,
+  decodeBlockHeader,
+  encodeBlock,
+  isWholeBlock,
+  type RecordsOfLog,
+  writeRecords,
+} from "../../../core/cluster/backup_codec.ts";
+import type { DiskFile } from "../../../core/env.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { otherVersion, otherVersionIn } from "../../../core/format_version.ts";
+import { compress, decompress } from "../../../net/os/zstd.ts";
+
+/** About how many bytes of records a block has. */
+const CONTENT_BYTES_TARGET = 1024 * 1024;
+
+/** Written from its first byte to its last: a file, or a pipe. */
+export type BackupOutput = Pick<DiskFile, "writeAt">;
+
+/** The part of a `Disk` that reading a backup needs. */
+export interface BackupDisk {
+  open(
+    path: string,
+    mode: "existing",
+  ): Pick<DiskFile, "size" | "readAt" | "close">;
+}
+
+export class BackupWriter {
+  readonly #file: BackupOutput;
+  #position = 0;
+  #number = 0;
+  #records = new ByteWriter();
+
+  constructor(file: BackupOutput) {
+    this.#file = file;
+  }
+
+  get writtenBytes(): number {
+    return this.#position;
+  }
+
+  async records(batch: RecordsOfLog): Promise<void> {
+    writeRecords(this.#records, batch);
+    if (this.#records.length >= CONTENT_BYTES_TARGET) await this.flush();
+  }
+
+  /** Writes the records that gathered. */
+  async flush(): Promise<void> {
+    const records = this.#records;
+    if (records.length === 0) return;
+    this.#records = new ByteWriter();
+    await this.block("records", records.finish());
+  }
+
+  async block(kind: BlockHeader["kind"], content: Uint8Array): Promise<void> {
+    const packed = await compress(content);
+    const isSmaller = packed.length < content.length;
+    const header = {
+      number: this.#number,
+      kind,
+      codec: isSmaller ? "zstd" : "none",
+      contentBytes: content.length,
+    } as const;
+    const block = encodeBlock(header, isSmaller ? packed : content);
+    this.#file.writeAt(block, this.#position);
+    this.#position += block.length;
+    this.#number += 1;
+  }
+}
+
+export interface Block {
+  readonly kind: BlockHeader["kind"];
+  readonly content: Uint8Array;
+  /** Of its first byte in the file. */
+  readonly position: number;
+}
+
+/** Throws `corrupt` unless `prefix` is the start of a backup of any version. */
+export function checkBackupPrefix(prefix: Uint8Array, path: string): void {
+  // The last byte of the magic number is the version, which blocksIn checks.
+  const isBackup = [24, 16, 8].every((shift, index) =>
+    prefix[index] === ((BACKUP_MAGIC >>> shift) & 0xff)
+  );
+  if (isBackup) return;
+  const reason = prefix.length === 0
+    ? "it is empty"
+    : "it is not a proglog backup, or its first bytes are damaged";
+  throw new ProglogError(
+    "corrupt",
+    `Cannot use the backup ${path}: ${reason}`,
+    { details: { file: path, position: 0, kind: "not_a_backup" } },
+  );
+}
+
+/** All blocks in order, each checked. Throws `corrupt` with file and position. */
+export async function* blocksIn(
+  file: Pick<DiskFile, "size" | "readAt">,
+  path: string,
+): AsyncGenerator<Block, void, undefined> {
+  const sizeBytes = file.size();
+  let position = 0;
+  for (let number = 0; position < sizeBytes; number++) {
+    const fail = (reason: string) => damaged({ path, position, reason });
+    const head = new Uint8Array(BLOCK_HEADER_BYTES);
+    file.readAt(head, position);
+    const found = otherVersionIn(head, BACKUP_MAGIC);
+    if (found !== undefined && number === 0) {
+      throw otherVersion(path, { found, magic: BACKUP_MAGIC });
+    }
+    const header = decodeBlockHeader(head);
+    if (typeof header === "string") throw fail(header);
+    const { kind, lengthBytes } = header;
+    if (position + lengthBytes > sizeBytes) throw fail("it is cut short");
+    const block = new Uint8Array(lengthBytes);
+    file.readAt(block, position);
+    if (!isWholeBlock(block)) throw fail("its checksum does not match");
+    if (header.number !== number) throw fail(`block ${number} is missing`);
+    const content = await contentOf(header, block);
+    if (content === undefined) throw fail("it cannot be decompressed");
+    yield { kind, content, position };
+    position += lengthBytes;
+  }
+}
+
+async function contentOf(
+  { codec, contentBytes }: BlockHeader,
+  block: Uint8Array,
+): Promise<Uint8Array | undefined> {
+  const packed = block.subarray(BLOCK_HEADER_BYTES);
+  if (codec === "none") return packed;
+  try {
+    const content = await decompress(packed, { bytesMax: BLOCK_BYTES_MAX });
+    return content.length === contentBytes ? content : undefined;
+  } catch (error) {
+    // What the library says is no more than this.
+    if (error instanceof Error) return undefined;
+    throw error;
+  }
+}
+
+export function damaged(
+  { path, position, reason }: {
+    readonly path: string;
+    readonly position: number;
+    readonly reason: string;
+  },
+): ProglogError {
+  return new ProglogError(
+    "corrupt",
+    `Cannot use the backup ${path}: there is damage at byte ${position}: ${reason}`,
+    { details: { file: path, position, kind: "backup" } },
+  );
+}

@@ -1,0 +1,165 @@
+/**
+ * Reads a backup and checks all of it: every block, every record, and that each
+ * log has what the state of the cluster says.
+ */
+import { concatBytes } from "../../../core/bytes.ts";
+import {
+  type BackupHead,
+  decodeEnd,
+  decodeHead,
+  decodeRecordsOfLogs,
+  endOf,
+  type RecordsOfLog,
+} from "../../../core/cluster/backup_codec.ts";
+import type { LogState } from "../../../core/cluster/logs.ts";
+import { Sections } from "../../../core/cluster/sections.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { checkRecords } from "../../../core/log/record_walk.ts";
+import {
+  type BackupDisk,
+  type Block,
+  blocksIn,
+  damaged,
+} from "./backup_file.ts";
+
+/** A log as the backup has it. */
+export interface BackupLog extends LogState {
+  /** Retention may have taken more than `startOffset` says while the backup ran. */
+  readonly firstOffset: number;
+  readonly recordBytes: number;
+}
+
+export interface BackupContents {
+  readonly head: BackupHead;
+  readonly sections: Sections;
+  readonly logs: readonly BackupLog[];
+  readonly fileBytes: number;
+}
+
+interface Found {
+  readonly firstOffset: number;
+  nextOffset: number;
+  recordBytes: number;
+}
+
+/** All of it. Throws `corrupt` with the file and the position of the damage. */
+export async function inspectBackup(
+  disk: BackupDisk,
+  path: string,
+): Promise<BackupContents> {
+  const file = disk.open(path, "existing");
+  const inspection = new Inspection();
+  let position = 0;
+  try {
+    for await (const block of blocksIn(file, path)) {
+      position = block.position;
+      inspection.take(block);
+    }
+    position = file.size();
+    return { ...inspection.end(), fileBytes: position };
+  } catch (error) {
+    if (!isProglogError(error, "corrupt")) throw error;
+    if (error.details["file"] !== undefined) throw error;
+    throw damaged({ path, position, reason: error.message });
+  } finally {
+    file.close();
+  }
+}
+
+/** The records alone, of a backup that was inspected. */
+export async function* recordsIn(
+  disk: BackupDisk,
+  path: string,
+): AsyncGenerator<RecordsOfLog, void, undefined> {
+  const file = disk.open(path, "existing");
+  try {
+    for await (const { kind, content } of blocksIn(file, path)) {
+      if (kind === "records") yield* decodeRecordsOfLogs(content);
+    }
+  } finally {
+    file.close();
+  }
+}
+
+class Inspection {
+  #head: BackupHead | undefined;
+  readonly #parts: Uint8Array[] = [];
+  #sections: Sections | undefined;
+  readonly #found = new Map<LogId, Found>();
+  #recordCount = 0;
+  #isEnded = false;
+
+  take({ kind, content }: Block): void {
+    if (this.#isEnded) throw corrupt("something follows the end");
+    if (kind === "head") this.#head = decodeHead(content);
+    else if (this.#head === undefined) throw corrupt("it has no head");
+    else if (kind === "state") this.#parts.push(content);
+    else if (kind === "records") {
+      for (const batch of decodeRecordsOfLogs(content)) this.#records(batch);
+    } else this.#atEnd(content);
+  }
+
+  get #state(): Sections {
+    if (this.#sections === undefined) {
+      this.#sections = new Sections({});
+      this.#sections.reset(concatBytes(this.#parts));
+      // Earlier versions copy the reserved labels into a backup.
+      this.#sections.features.resetLabels({ pin: undefined });
+    }
+    return this.#sections;
+  }
+
+  #records(batch: RecordsOfLog): void {
+    const { logId, baseOffset, records } = batch;
+    const log = this.#state.logs.get(logId);
+    if (log === undefined) throw corrupt(`it has no log ${logId}`);
+    const next = endOf(batch);
+    const check = checkRecords(records);
+    if (!check.ok || check.count !== next - baseOffset) {
+      throw corrupt(`records of log "${log.name}" from ${baseOffset} on`);
+    }
+    const found = this.#found.get(logId) ??
+      { firstOffset: baseOffset, nextOffset: baseOffset, recordBytes: 0 };
+    const isInPlace = baseOffset === found.nextOffset &&
+      baseOffset >= log.startOffset && next <= log.nextOffset;
+    if (!isInPlace) throw corrupt(`log "${log.name}" has a gap`);
+    found.nextOffset = next;
+    found.recordBytes += records.length;
+    this.#found.set(logId, found);
+    this.#recordCount += check.count;
+  }
+
+  #atEnd(content: Uint8Array): void {
+    const { recordCount } = decodeEnd(content);
+    if (recordCount !== this.#recordCount) throw corrupt("records are missing");
+    this.#isEnded = true;
+  }
+
+  end(): Omit<BackupContents, "fileBytes"> {
+    const [head, sections] = [this.#head, this.#state];
+    if (head === undefined || !this.#isEnded) throw corrupt("it has no end");
+    const logs = [...sections.logs.ids()].flatMap((id) => {
+      const log = sections.logs.get(id);
+      return log === undefined ? [] : [this.#logOf(log)];
+    });
+    return { head, sections, logs };
+  }
+
+  /** One without records has lost them all to retention. */
+  #logOf(log: LogState): BackupLog {
+    const { nextOffset } = log;
+    const found = this.#found.get(log.id) ??
+      { firstOffset: nextOffset, nextOffset, recordBytes: 0 };
+    if (found.nextOffset < nextOffset) {
+      throw corrupt(`the end of log "${log.name}" is missing`);
+    }
+    const { firstOffset, recordBytes } = found;
+    return { ...log, firstOffset, recordBytes };
+  }
+}
+
+/** Where it is says who reads the file. */
+function corrupt(reason: string): ProglogError {
+  return new ProglogError("corrupt", reason);
+}

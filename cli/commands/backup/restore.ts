@@ -1,0 +1,196 @@
+/**
+ * `proglog restore FILE`: a backup into a new cluster, with the offsets and times
+ * that its records had; with --log some of its logs into a cluster that works.
+ */
+import type {
+  AnyCommand,
+  CommandWith,
+  OptionsOf,
+} from "../../options/commander.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { isLogName } from "../../../core/names.ts";
+import {
+  type BackupContents,
+  type BackupLog,
+  inspectBackup,
+} from "./read_backup.ts";
+import { checkTarget, restoreBackup } from "./restore_backup.ts";
+import { checkNames, restoreLogs } from "./restore_logs.ts";
+import { type BackupInput, contentsInWords, openBackup } from "./backup.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addClientOptions,
+  type ClientOptions,
+  clientOptionsOf,
+  listOption,
+  typedOption,
+  verb,
+} from "../../options/options.ts";
+import {
+  printJson,
+  printLine,
+  printNames,
+  printRemark,
+} from "../../terminal/output.ts";
+import { Progress } from "../../terminal/progress.ts";
+import type { Parsed } from "../../text/units.ts";
+import { recordsText } from "../../text/units.ts";
+
+export function restoreCommand(): AnyCommand {
+  return declareRestore().action(restore);
+}
+
+type RestoreCommand = CommandWith<OptionsOf<typeof declareRestore>>;
+
+function declareRestore() {
+  const command = verb("restore", {
+    summary:
+      "restore a backup into a new cluster, or single logs into any cluster",
+    examples: [
+      "proglog restore monday.backup --addr new1:8400 --dry-run",
+      "proglog restore monday.backup --addr new1:8400",
+      "proglog restore monday.backup --log orders,payments=payments-monday",
+    ],
+  }).argument("<file>", "a file of `proglog backup`; - is standard input");
+  return addClientOptions(command)
+    .addOption(
+      typedOption(
+        listOption(
+          "--log <name[=new-name]>",
+          "restore only these logs, as new logs, into a running cluster",
+          parseLogNames,
+        ),
+      ),
+    )
+    .option("--dry-run", "check the file and the cluster, and change nothing");
+}
+
+interface Restoring extends Pick<BackupInput, "disk" | "path"> {
+  readonly contents: BackupContents;
+  readonly isDry: boolean;
+}
+
+async function restore(
+  file: string,
+  _: unknown,
+  own: RestoreCommand,
+): Promise<void> {
+  const options = clientOptionsOf(own);
+  const { dryRun: isDry = false, log: names } = own.opts();
+  using backup = await openBackup(file);
+  const { disk, path } = backup;
+  const contents = await inspectBackup(disk, path);
+  const restoring = { disk, path, contents, isDry };
+  if (names === undefined) await restoreAll(options, restoring);
+  else await restoreSome(options, restoring, names);
+}
+
+async function restoreAll(
+  options: ClientOptions,
+  { disk, path, contents, isDry }: Restoring,
+): Promise<void> {
+  const { head, logs } = contents;
+  const recordCount = countOf(logs);
+  const words = [...contentsInWords(contents)];
+  await withClient(options, async (client) => {
+    const target = await checkTarget(client, contents);
+    if (target === "begun") printRemark("an earlier restore goes on");
+    if (isDry) return;
+    await withProgress(
+      recordCount,
+      (onRecords) => restoreBackup({ client, disk, path, contents, onRecords }),
+    );
+  });
+  if (options.json) {
+    const { backupId, index } = head;
+    const counts = { logs: logs.length, records: recordCount };
+    printJson({ restored: !isDry, backup_id: backupId, index, ...counts });
+    return;
+  }
+  for (const line of words) printNames(line);
+  printLine(
+    isDry
+      ? "can be restored there; nothing was changed"
+      : `restored ${recordsText(recordCount)}: the cluster is open for all`,
+  );
+}
+
+async function restoreSome(
+  options: ClientOptions,
+  { disk, path, contents, isDry }: Restoring,
+  names: readonly LogNames[],
+): Promise<void> {
+  const choices = names.map(({ from, to }) => {
+    const log = contents.logs.find(({ name }) => name === from);
+    if (log === undefined) throw notInBackup(from);
+    return { log, name: to };
+  });
+  const recordCount = countOf(choices.map(({ log }) => log));
+  await withClient(options, async (client) => {
+    await checkNames({ client, contents }, choices);
+    if (isDry) return;
+    await withProgress(
+      recordCount,
+      (onRecords) =>
+        restoreLogs({ client, disk, path, contents, choices, onRecords }),
+    );
+  });
+  if (options.json) {
+    const { backupId, index } = contents.head;
+    const counts = { logs: choices.length, records: recordCount };
+    printJson({ restored: !isDry, backup_id: backupId, index, ...counts });
+    return;
+  }
+  for (const { log, name } of choices) {
+    const { firstOffset } = log;
+    const count = countOf([log]);
+    const moved = firstOffset === 0
+      ? ""
+      : `; offset ${firstOffset} of the backup is 0 there`;
+    const verb = isDry ? "can be restored" : "restored";
+    printNames(`${name}: ${verb}, ${recordsText(count)}${moved}`);
+  }
+}
+
+async function withProgress(
+  recordCount: number,
+  work: (onRecords: (count: number) => void) => Promise<void>,
+): Promise<void> {
+  const progress = new Progress("records", recordCount);
+  try {
+    await work((count) => progress.add(count));
+  } catch (error) {
+    printRemark("not all is there: run the same command again, it goes on");
+    throw error;
+  } finally {
+    progress.stop();
+  }
+}
+
+function countOf(logs: readonly BackupLog[]): number {
+  return logs.reduce((sum, log) => sum + log.nextOffset - log.firstOffset, 0);
+}
+
+/** The name of a log in the backup, and its new name. */
+interface LogNames {
+  readonly from: string;
+  readonly to: string;
+}
+
+/** "orders" or "orders=orders-restored": names of logs have no "=". */
+function parseLogNames(text: string): Parsed<LogNames> {
+  const [from = "", to = from, ...more] = text.split("=");
+  const isGood = more.length === 0 && isLogName(from) && isLogName(to);
+  return isGood ? { ok: true, value: { from, to } } : {
+    ok: false,
+    message: `"${text}" is no log: write NAME, or NAME=NEW-NAME`,
+  };
+}
+
+function notInBackup(name: string): ProglogError {
+  return new ProglogError(
+    "not_found",
+    `Cannot restore log "${name}": the backup has no log of this name`,
+    { details: { kind: "backup_log" } },
+  );
+}

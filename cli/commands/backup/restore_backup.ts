@@ -1,0 +1,119 @@
+/**
+ * Brings a backup into a new cluster. The whole file is checked first. What is
+ * there from an earlier try is not sent again, so that a restore that broke is
+ * simply begun again.
+ */
+import { concatBytes } from "../../../core/bytes.ts";
+import {
+  endOf,
+  type RecordsOfLog,
+} from "../../../core/cluster/backup_codec.ts";
+import { checkRaise } from "../../../core/cluster/feature_levels.ts";
+import type { Restored } from "../../../core/cluster/restored.ts";
+import { Sections } from "../../../core/cluster/sections.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import type { BackupDisk } from "./backup_file.ts";
+import { type BackupContents, recordsIn } from "./read_backup.ts";
+
+/** Logs that are written to at once: many small ones share their syncs. */
+const LOGS_AT_ONCE_MAX = 32;
+
+export interface RestoreOptions {
+  readonly client: ProglogClient;
+  readonly disk: BackupDisk;
+  readonly path: string;
+  readonly contents: BackupContents;
+  readonly onRecords: (count: number) => void;
+}
+
+/**
+ * Throws `already_exists` if the cluster is in use, and `invalid_argument` if it is
+ * pinned below the feature level of the backup.
+ */
+export async function checkTarget(
+  client: ProglogClient,
+  { head, sections }: BackupContents,
+): Promise<"unused" | "begun"> {
+  const { restored, isUnused, features } = await readState(client);
+  if (restored.isOpen && restored.backup === head.backupId) return "begun";
+  if (!isUnused) {
+    throw new ProglogError(
+      "already_exists",
+      `Cannot restore the backup there: ${whyNot(restored, head.backupId)}`,
+      { details: { kind: "restore" } },
+    );
+  }
+  // The leader checks the members when the restore begins.
+  const error = checkRaise(sections.features.asBackup, {
+    pin: features.pin,
+    members: [],
+  });
+  if (error !== undefined) throw error;
+  return "unused";
+}
+
+async function readState(client: ProglogClient): Promise<Sections> {
+  const { parts } = await client.backups.state();
+  const sections = new Sections({});
+  sections.reset(concatBytes(parts));
+  return sections;
+}
+
+function whyNot({ isOpen, backup }: Restored, backupId: string): string {
+  if (isOpen) return `another one, ${backup}, is being restored`;
+  if (backup === backupId) return "it was restored there before";
+  return "that cluster has logs, records or cursors";
+}
+
+export async function restoreBackup(options: RestoreOptions): Promise<void> {
+  const { client, contents: { head, sections, logs } } = options;
+  const { backupId } = head;
+  const starts = new Map(logs.map((log) => [log.id, log.firstOffset]));
+  sections.logs.empty(({ id, nextOffset }) => starts.get(id) ?? nextOffset);
+  // The state replaces that of the target, including the label with its pin.
+  sections.features.resetLabels((await readState(client)).features);
+  await client.backups.begin({
+    backupId,
+    state: sections.encode(),
+    epochsBefore: head.index + sections.restored.epochsBefore,
+  });
+  await appendAll(options);
+  await client.backups.end(backupId);
+}
+
+/** Batches of one log one after another, different logs at once. */
+async function appendAll(
+  { client, disk, path, contents, onRecords }: RestoreOptions,
+): Promise<void> {
+  const { backupId } = contents.head;
+  const underWay = new Map<LogId, Promise<void>>();
+  const nextOffsets = new Map<LogId, number>();
+  const append = async (batch: RecordsOfLog) => {
+    const { logId } = batch;
+    if (endOf(batch) > (nextOffsets.get(logId) ?? 0)) {
+      nextOffsets.set(logId, await client.backups.restore(backupId, batch));
+    }
+    onRecords(endOf(batch) - batch.baseOffset);
+  };
+  try {
+    for await (const batch of recordsIn(disk, path)) {
+      const { logId } = batch;
+      await underWay.get(logId);
+      if (underWay.size >= LOGS_AT_ONCE_MAX) {
+        await Promise.race(underWay.values());
+      }
+      const appending = append(batch);
+      underWay.set(logId, appending);
+      const forget = () => {
+        if (underWay.get(logId) === appending) underWay.delete(logId);
+      };
+      // The failure stays in the promise for its waiter.
+      appending.then(forget, () => undefined);
+    }
+  } finally {
+    await Promise.allSettled(underWay.values());
+  }
+  await Promise.all(underWay.values());
+}

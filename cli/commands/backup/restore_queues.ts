@@ -1,0 +1,65 @@
+/** Recreates the work queues of one restored log, with their settings and progress. */
+import type { QueueState } from "../../../core/cluster/queues.ts";
+import type { Sections } from "../../../core/cluster/sections.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import type { BackupLog } from "./read_backup.ts";
+
+/** This many ranges and failures, with their reasons, fit one request. */
+const ITEMS_PER_REQUEST = 150;
+
+/**
+ * Must be called when the log has its records and cursors. Offsets shift with the
+ * records, which begin at 0. It can be repeated.
+ */
+export async function restoreQueues(
+  client: ProglogClient,
+  { log, name, sections }: {
+    readonly log: BackupLog;
+    /** Name of the restored log. */
+    readonly name: string;
+    readonly sections: Sections;
+  },
+): Promise<void> {
+  for (const queue of sections.queues.ofLog(log.id)) {
+    const { attemptsMax, retryMs, isByKey: byKey } = queue;
+    const options = {
+      log: name,
+      queue: queue.name,
+      attemptsMax,
+      retryMs,
+      byKey,
+    };
+    const { finished, failed } = progressOf(queue, log.firstOffset);
+    do {
+      await client.queues.import({
+        options,
+        finished: finished.splice(0, ITEMS_PER_REQUEST),
+        failed: failed.splice(0, ITEMS_PER_REQUEST),
+      });
+    } while (finished.length + failed.length > 0);
+  }
+}
+
+function progressOf(queue: QueueState, firstOffset: number) {
+  const finished = queue.finished.runs
+    .filter(({ end }) => end > firstOffset)
+    .map(({ start, end }) => {
+      const from = Math.max(start, firstOffset);
+      return { offset: BigInt(from - firstOffset), count: BigInt(end - from) };
+    });
+  const failed = [
+    ...[...queue.failed].map(([offset, job]) => ({
+      ...job,
+      offset,
+      isDead: false,
+    })),
+    ...queue.dead.map((job) => ({ ...job, dueMs: 0, isDead: true })),
+  ].filter(({ offset }) => offset >= firstOffset).map((job) => ({
+    offset: BigInt(job.offset - firstOffset),
+    attempts: job.attempts,
+    dueMs: BigInt(job.dueMs),
+    reason: job.reason,
+    isDead: job.isDead,
+  }));
+  return { finished, failed };
+}

@@ -1,0 +1,185 @@
+/**
+ * Takes a backup of a cluster that works: first its state as of one entry, then
+ * the records that the state speaks of, from whichever agent answers. The file
+ * has its name once it is whole and durable.
+ */
+import { dirname } from "node:path";
+import {
+  encodeEnd,
+  encodeHead,
+  endOf,
+} from "../../../core/cluster/backup_codec.ts";
+import type { LogState } from "../../../core/cluster/logs.ts";
+import { Sections } from "../../../core/cluster/sections.ts";
+import { concatBytes } from "../../../core/bytes.ts";
+import type { Disk } from "../../../core/env.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import type { ClusterState } from "../../../net/client/backups.ts";
+import { VERSION } from "../../../net/version.ts";
+import { type BackupOutput, BackupWriter } from "./backup_file.ts";
+import type { Pace } from "./throttle.ts";
+
+/** Of the encoded state in one block. */
+const PART_BYTES = 1024 * 1024;
+
+export interface BackupOptions {
+  readonly client: ProglogClient;
+  /** Selects logs by name; `*` matches any text. Each pattern must match a log. */
+  readonly patterns: readonly string[];
+  readonly pace: Pace;
+  readonly nowMs: number;
+  /** How many records there will be, before the first of them. */
+  readonly onBegin: (recordCount: number) => void;
+  readonly onRecords: (count: number) => void;
+}
+
+export interface BackupFile {
+  readonly disk: Disk;
+  readonly path: string;
+  /** What becomes of a file that has this name. Default: "refused". */
+  readonly existing?: "refused" | "replaced";
+  /** Called with the complete temporary file, before it is synced and renamed. */
+  readonly onWritten?: (temporaryPath: string) => void;
+}
+
+export interface BackupSummary {
+  readonly clusterId: string;
+  readonly index: number;
+  readonly logCount: number;
+  readonly recordCount: number;
+  /** Retention took them while the backup ran. */
+  readonly expiredCount: number;
+  readonly recordBytes: number;
+  readonly fileBytes: number;
+}
+
+export async function takeBackup(
+  options: BackupOptions & BackupFile,
+): Promise<BackupSummary> {
+  const { disk, path, existing = "refused" } = options;
+  if (existing === "refused" && disk.exists(path)) {
+    throw new ProglogError(
+      "already_exists",
+      `Cannot write the backup to ${path}: the file exists`,
+      { details: { kind: "backup" } },
+    );
+  }
+  const partial = `${path}.partial`;
+  const file = disk.open(partial, "create_or_existing");
+  let isWhole = false;
+  try {
+    file.truncate(0);
+    const summary = await writeBackup(options, file);
+    options.onWritten?.(partial);
+    await file.sync();
+    isWhole = true;
+    return summary;
+  } finally {
+    file.close();
+    if (isWhole) disk.rename(partial, path);
+    else disk.remove(partial);
+    await disk.syncDirectory(dirname(path));
+  }
+}
+
+/** Without an end, which a reader finds, where it throws. */
+export async function writeBackup(
+  options: BackupOptions,
+  output: BackupOutput,
+): Promise<BackupSummary> {
+  const writer = new BackupWriter(output);
+  const { client, nowMs: createdMs } = options;
+  const state = await client.backups.state();
+  const { clusterId, index } = state;
+  const { sections, logs } = wantedOf(state, options.patterns);
+  const backupId = `${clusterId}-${index}-${createdMs}`;
+  const head = { backupId, clusterId, index, createdMs, version: VERSION };
+  await writer.block("head", encodeHead(head));
+  const bytes = sections.encode();
+  for (let at = 0; at < bytes.length; at += PART_BYTES) {
+    await writer.block("state", bytes.subarray(at, at + PART_BYTES));
+  }
+  const counts = await writeRecords(options, writer, logs);
+  const end = { logCount: logs.length, ...counts };
+  await writer.block("end", encodeEnd(end));
+  const expected = recordsOf(logs);
+  return {
+    clusterId,
+    index,
+    ...end,
+    expiredCount: expected - counts.recordCount,
+    fileBytes: writer.writtenBytes,
+  };
+}
+
+function wantedOf(
+  { parts }: ClusterState,
+  patterns: readonly string[],
+): { readonly sections: Sections; readonly logs: readonly LogState[] } {
+  const sections = new Sections({});
+  sections.reset(concatBytes(parts));
+  if (sections.restored.isOpen) {
+    throw new ProglogError(
+      "unavailable",
+      "Cannot back this cluster up: a backup is being restored there",
+      { details: { kind: "restore" } },
+    );
+  }
+  const all = [...sections.logs.ids()].flatMap((id) =>
+    sections.logs.get(id) ?? []
+  );
+  const logs = selectLogs(all, patterns);
+  const ids = new Set<LogId>(logs.map(({ id }) => id));
+  sections.leave((id) => ids.has(id));
+  return { sections, logs };
+}
+
+/** Returns the logs that match a pattern. Throws `not_found` if a pattern matches none. */
+function selectLogs(
+  logs: readonly LogState[],
+  patterns: readonly string[],
+): LogState[] {
+  const selected = new Set(patterns.flatMap((pattern) => {
+    const source = pattern.split("*").map(RegExp.escape).join(".*");
+    const expression = new RegExp(`^${source}$`);
+    const matches = logs.filter(({ name }) => expression.test(name));
+    if (matches.length > 0) return matches;
+    throw new ProglogError(
+      "not_found",
+      `Cannot take the backup: no log matches "${pattern}"`,
+      { details: { kind: "no_match" } },
+    );
+  }));
+  return logs.filter((log) => selected.has(log));
+}
+
+async function writeRecords(
+  { client, pace, onBegin, onRecords }: BackupOptions,
+  writer: BackupWriter,
+  logs: readonly LogState[],
+): Promise<{ recordCount: number; recordBytes: number }> {
+  onBegin(recordsOf(logs));
+  const ranges = logs.map(({ id, startOffset, nextOffset }) => ({
+    logId: id,
+    from: startOffset,
+    end: nextOffset,
+  })).filter(({ from, end }) => from < end);
+  let recordCount = 0;
+  let recordBytes = 0;
+  for await (const batch of client.backups.records(ranges)) {
+    const count = endOf(batch) - batch.baseOffset;
+    await writer.records(batch);
+    recordCount += count;
+    recordBytes += batch.records.length;
+    onRecords(count);
+    await pace.passed(batch.records.length);
+  }
+  await writer.flush();
+  return { recordCount, recordBytes };
+}
+
+function recordsOf(logs: readonly LogState[]): number {
+  return logs.reduce((sum, log) => sum + log.nextOffset - log.startOffset, 0);
+}

@@ -1,0 +1,323 @@
+/**
+ * `proglog bench`: puts a bounded load on a running agent and prints a table. What
+ * it appends is in a log of its own, which goes at the end.
+ */
+import {
+  addOptions,
+  type AnyCommand,
+  Command,
+  type CommandWith,
+  type OptionsOf,
+} from "../../options/commander.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import {
+  loadConsume,
+  type LoadEnvironment,
+  loadFailover,
+  loadLatency,
+  loadProduce,
+  type LoadResult,
+  loadStream,
+} from "./load.ts";
+import { createClock, createScheduler } from "../../../net/os/clock.ts";
+import type { LatencySummary } from "./latencies.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+  type ClientValues,
+  valueOption,
+  verb,
+} from "../../options/options.ts";
+import {
+  EXIT,
+  plainJson,
+  printJson,
+  printLine,
+} from "../../terminal/output.ts";
+import { Progress } from "../../terminal/progress.ts";
+import {
+  parseDurationMs,
+  parseSizeBytes,
+  parseWholeNumber,
+} from "../../text/units.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { exitProcess, onSignal } from "../../../net/os/process.ts";
+
+/** A command with the client options, --log and, if it appends, --yes. */
+type BenchCommand = CommandWith<
+  ClientValues & Partial<OptionsOf<typeof logOptions>>
+>;
+
+interface Workload {
+  /** The number of records, if it is known in advance. */
+  readonly records?: number;
+  readonly run: (env: LoadEnvironment) => Promise<LoadResult>;
+}
+
+export function benchCommand(): AnyCommand {
+  return verb("bench", {
+    summary: "measure a running agent; uses a temporary log",
+    examples: [
+      "proglog bench produce --in-flight 64",
+      "proglog bench stream --size 1KiB --records 500000",
+      "proglog bench consume --log orders",
+    ],
+  })
+    .addCommand(produceCommand())
+    .addCommand(streamCommand())
+    .addCommand(consumeCommand())
+    .addCommand(latencyCommand())
+    .addCommand(failoverCommand());
+}
+
+function produceCommand(): AnyCommand {
+  const command = workloadVerb("produce", "one record in each request (unary)")
+    .addOption(sizeOption())
+    .addOption(countOption("--in-flight <n>", "requests at a time").default(64))
+    .addOption(durationOption());
+  return addOptions(command, logOptions()).action((
+    { size, inFlight, duration },
+    own,
+  ) =>
+    runWorkload(own, {
+      run: (env) =>
+        loadProduce(env, { sizeBytes: size, inFlight, durationMs: duration }),
+    })
+  );
+}
+
+function streamCommand(): AnyCommand {
+  const command = workloadVerb("stream", "pipelined batches")
+    .addOption(sizeOption())
+    .addOption(recordsOption())
+    .addOption(countOption("--batch <n>", "records a request").default(1_000));
+  return addOptions(command, logOptions()).action((
+    { size, records, batch },
+    own,
+  ) =>
+    runWorkload(own, {
+      records,
+      run: (env) =>
+        loadStream(env, { sizeBytes: size, records, batchCount: batch }),
+    })
+  );
+}
+
+function consumeCommand(): AnyCommand {
+  return workloadVerb("consume", "read records from an offset on")
+    .addOption(
+      valueOption(
+        "--offset <n>",
+        "first offset",
+        (text) => parseWholeNumber(text, { min: 0, max: 2 ** 53 - 1 }),
+      ).default(0),
+    )
+    .addOption(recordsOption())
+    .option("--log <name>", "log to read", "default")
+    .action(({ offset, records }, own) =>
+      runWorkload(own, {
+        records,
+        run: (env) => loadConsume(env, { offset, records }),
+      })
+    );
+}
+
+function latencyCommand(): AnyCommand {
+  const summary = "from a producer to a live consumer, at a fixed rate";
+  const command = workloadVerb("latency", summary)
+    .addOption(sizeOption())
+    .addOption(countOption("--rate <n>", "records a second").default(1_000))
+    .addOption(durationOption());
+  return addOptions(command, logOptions()).action((
+    { size, rate, duration },
+    own,
+  ) =>
+    runWorkload(own, {
+      run: (env) =>
+        loadLatency(env, {
+          sizeBytes: size,
+          ratePerSecond: rate,
+          durationMs: duration,
+        }),
+    })
+  );
+}
+
+function workloadVerb(name: string, summary: string) {
+  const examples = [`proglog bench ${name}`];
+  return addClientOptions(verb(name, { summary, examples }));
+}
+
+function countOption<Flags extends string>(flags: Flags, description: string) {
+  return valueOption(
+    flags,
+    description,
+    (text) => parseWholeNumber(text, { min: 1, max: 1e9 }),
+  );
+}
+
+function sizeOption() {
+  return valueOption("--size <bytes>", "bytes of a record", parseSizeBytes)
+    .default(128);
+}
+
+function recordsOption() {
+  return countOption("--records <n>", "how many records").default(1_000_000);
+}
+
+function durationOption() {
+  return valueOption("--duration <time>", "how long", parseDurationMs)
+    .default(5_000, "5s");
+}
+
+async function runWorkload(
+  command: BenchCommand,
+  workload: Workload,
+): Promise<void> {
+  const options = clientOptionsOf(command);
+  const [result, about] = await withClient(
+    options,
+    async (client) => [
+      await inLog(client, command, (log) => measure({ client, log }, workload)),
+      await measuredWith(client),
+    ],
+  );
+  if (options.json) {
+    return printJson(plainJson({ workload: command.name(), ...result }));
+  }
+  for (const line of [about, ...table(result)]) printLine(line);
+}
+
+/** "measured  3 agents of version 0.2.0, fsync always, TLS" */
+async function measuredWith(client: ProglogClient): Promise<string> {
+  const { version, fsync, tls } = await client.status();
+  const { length: count } = await client.servers();
+  const agents = count === 1 ? "1 agent" : `${count} agents`;
+  return `measured   ${agents} of version ${version}, fsync ${fsync}, ${
+    tls ? "TLS" : "no TLS"
+  }`;
+}
+
+function failoverCommand(): AnyCommand {
+  const command = verb("failover", {
+    summary: "the longest gap between acknowledgements while something fails",
+    examples: ["proglog bench failover --duration 10s"],
+  });
+  return addOptions(addClientOptions(command), logOptions())
+    .addOption(durationOption().default(6_000, "6s"))
+    .action(async (_, own) => {
+      const options = clientOptionsOf(own);
+      const result = await withClient(
+        options,
+        (client) =>
+          inLog(client, own, (log) =>
+            loadFailover({
+              client,
+              log,
+              clock: createClock(),
+              scheduler: createScheduler(),
+              onProgress: () => undefined,
+            }, { durationMs: own.opts().duration })),
+      );
+      if (options.json) {
+        return printJson(plainJson({ workload: "failover", ...result }));
+      }
+      printLine(`acknowledged  ${result.acknowledged}`);
+      printLine(`longest gap   ${result.gapMs.toFixed(0)} ms`);
+    });
+}
+
+async function measure(
+  place: Pick<LoadEnvironment, "client" | "log">,
+  workload: Workload,
+): Promise<LoadResult> {
+  const progress = new Progress("records", workload.records);
+  try {
+    return await workload.run({
+      ...place,
+      clock: createClock(),
+      scheduler: createScheduler(),
+      onProgress: (records) => progress.add(records),
+    });
+  } finally {
+    progress.stop();
+  }
+}
+
+function table(result: LoadResult): string[] {
+  const { latency, acknowledged } = result;
+  const lines = [
+    `records    ${result.records} in ${result.seconds.toFixed(2)} s`,
+    `rate       ${Math.round(result.recordsPerSecond)} records/s, ${
+      result.megabytesPerSecond.toFixed(1)
+    } MB/s`,
+  ];
+  if (latency === undefined) return lines;
+  lines.push("latency ms         p50       p99     p99.9       max");
+  if (acknowledged === undefined) return [...lines, latencyRow("", latency)];
+  return [
+    ...lines,
+    latencyRow("acknowledged", acknowledged),
+    latencyRow("consumed", latency),
+  ];
+}
+
+function latencyRow(name: string, latency: LatencySummary): string {
+  const { p50Ms, p99Ms, p999Ms, maxMs } = latency;
+  const cells = [p50Ms, p99Ms, p999Ms, maxMs].map((value) =>
+    value.toFixed(3).padStart(9)
+  );
+  return `${name.padEnd(12)} ${cells.join(" ")}`;
+}
+
+/**
+ * The log that a load of `proglog bench` is appended to: one of its own that goes
+ * at the end, whatever that is, or a named one.
+ */
+function logOptions() {
+  return new Command()
+    .option(
+      "--log <name>",
+      "append to this log and keep the records (default: a temporary log)",
+    )
+    .option("--yes", "with --log: also if the log has records", false);
+}
+
+/** Runs in a new log, or in the log that the command names. */
+async function inLog<T>(
+  client: ProglogClient,
+  command: BenchCommand,
+  use: (log: string) => Promise<T>,
+): Promise<T> {
+  const { log: named, yes } = command.opts();
+  if (named !== undefined) {
+    if (yes === false) await refuseRecords(client, named);
+    return await use(named);
+  }
+  const log = `bench-${crypto.randomUUID().slice(0, 8)}`;
+  await client.logs.create(log);
+  const unlisten = onSignal(["SIGINT", "SIGTERM"], async () => {
+    await client.logs.delete(log).finally(() => exitProcess(EXIT.failed));
+  });
+  try {
+    return await use(log);
+  } finally {
+    unlisten();
+    await client.logs.delete(log);
+  }
+}
+
+/** Consumers of the log would read what a load appends, for good. */
+async function refuseRecords(
+  client: ProglogClient,
+  log: string,
+): Promise<void> {
+  const { lowestOffset, nextOffset } = await client.logs.describe(log);
+  if (nextOffset === lowestOffset) return;
+  throw new ProglogError(
+    "already_exists",
+    `Cannot run a load that appends to ${log}: it has records from offset ${lowestOffset} on`,
+    { details: { kind: "bench" } },
+  );
+}

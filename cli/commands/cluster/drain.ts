@@ -1,0 +1,58 @@
+/**
+ * `proglog drain`: prepares a short stop of an agent. Another node takes the lead, and
+ * the readiness check fails, so that load balancers send no calls here.
+ */
+import type { AnyCommand } from "../../options/commander.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+  verb,
+} from "../../options/options.ts";
+import { printNames, printRemark } from "../../terminal/output.ts";
+import { addDryRun, modeOf, printPlan } from "../../shared/plan.ts";
+
+export function drainCommand(): AnyCommand {
+  const command = verb("drain", {
+    summary:
+      "prepare the agent at --addr for a stop that clients do not notice",
+    examples: [
+      "proglog drain --addr log2:8400",
+      "proglog drain --addr log2:8400 --end",
+    ],
+  });
+  return addDryRun(addClientOptions(command))
+    .option("--end", "end the drain", false)
+    .action(async (_, own) => {
+      const options = clientOptionsOf(own);
+      if (options.addrs.length > 1) {
+        throw new ProglogError(
+          "invalid_argument",
+          "Cannot drain: --addr names several agents; name one",
+        );
+      }
+      const end = own.opts().end;
+      const mode = modeOf(own);
+      const { nodeName, leadsStill, plan } = await withClient(
+        options,
+        (client) => client.drain({ end, mode }),
+      );
+      const isDone = mode === "do";
+      const more = {
+        node: nodeName,
+        drained: isDone && !end,
+        leads: leadsStill,
+      };
+      if (options.json || !isDone) {
+        return printPlan(plan, { ...options, more });
+      }
+      printNames(`${nodeName} is ${end ? "back in service" : "drained"}`);
+      for (const remark of plan.remarks) printRemark(remark);
+      if (leadsStill) {
+        printRemark(
+          "no other node can lead now: stopping this one interrupts writes",
+        );
+      }
+    });
+}

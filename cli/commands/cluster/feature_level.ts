@@ -1,0 +1,125 @@
+/** `proglog feature-level`: shows, pins and unpins the feature level of the cluster. */
+import type { AnyCommand } from "../../options/commander.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { FeatureLevel, ProglogClient } from "../../../net/client/mod.ts";
+import { lookAtCluster } from "../monitor/cluster_snapshot.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  featureLevelJson,
+  formatFeatureLevel,
+} from "../../shared/feature_level_text.ts";
+import {
+  accepted,
+  addClientOptions,
+  type ClientOptions,
+  clientOptionsOf,
+  verb,
+} from "../../options/options.ts";
+import {
+  printJson,
+  printLine,
+  printNames,
+  printRemark,
+} from "../../terminal/output.ts";
+import { table } from "../../text/table.ts";
+import { parseWholeNumber } from "../../text/units.ts";
+
+export function featureLevelCommand(): AnyCommand {
+  const show = verb("show", {
+    summary: "show the level, the pin, and the level that each node supports",
+    examples: ["proglog feature-level show --json"],
+  });
+  const pin = verb("pin", {
+    summary: "reject features above a level, so that rollback stays possible",
+    examples: ["proglog feature-level pin", "proglog feature-level pin 2"],
+  }).argument("[level]", "default: the current level", parseLevel);
+  const unpin = verb("unpin", {
+    summary: "allow the level to rise when a new feature is used",
+    examples: ["proglog feature-level unpin"],
+  });
+  addClientOptions(show).action((_, own) => showLevel(clientOptionsOf(own)));
+  addClientOptions(pin).action((
+    level: number | undefined,
+    _,
+    own,
+  ) =>
+    changePin(clientOptionsOf(own), (client) => client.pinFeatureLevel(level))
+  );
+  addClientOptions(unpin).action((_, own) =>
+    changePin(clientOptionsOf(own), (client) => client.unpinFeatureLevel())
+  );
+  return verb("feature-level", {
+    summary:
+      "show or pin the feature level; it limits how far you can roll back",
+    examples: [
+      "proglog feature-level",
+      "proglog feature-level pin",
+      "proglog feature-level unpin",
+    ],
+  }).addCommand(show, { isDefault: true }).addCommand(pin).addCommand(unpin);
+}
+
+async function showLevel(options: ClientOptions): Promise<void> {
+  const { featureLevel, nodes } = await lookAtCluster(options);
+  if (featureLevel === undefined) {
+    throw new ProglogError(
+      "not_found",
+      "Cannot show the feature level: the agents run a version before 0.3.0",
+      { details: { kind: "older_agent" } },
+    );
+  }
+  const rows = nodes.map(({ name, status, supportedLevel }) => ({
+    name,
+    version: status?.version ?? null,
+    supported_level: supportedLevel ?? null,
+  }));
+  if (options.json) {
+    return printJson({ ...featureLevelJson(featureLevel), nodes: rows });
+  }
+  printLine(`feature level ${formatFeatureLevel(featureLevel)}`);
+  printLine("");
+  const cells = rows.map((row) =>
+    Object.values(row).map((value) => `${value ?? "?"}`)
+  );
+  for (const line of table([["NODE", "VERSION", "SUPPORTS"], ...cells])) {
+    printNames(line);
+  }
+}
+
+async function changePin(
+  options: ClientOptions,
+  change: (client: ProglogClient) => Promise<FeatureLevel>,
+): Promise<void> {
+  await withClient(options, async (client) => {
+    const featureLevel = await change(client).catch(explainOldLeader);
+    if (options.json) printJson(featureLevelJson(featureLevel));
+    else printLine(`feature level ${formatFeatureLevel(featureLevel)}`);
+    if (featureLevel.pinnedLevel === 1) await warnIfUnenforced(client);
+  });
+}
+
+/** Version 0.2.0 has work queues and does not know the pin. */
+async function warnIfUnenforced(client: ProglogClient): Promise<void> {
+  const names = (await client.members())
+    .filter(({ tags }) => tags["version"] === "0.2.0")
+    .map(({ name }) => name).sort();
+  if (names.length === 0) return;
+  printRemark(
+    `version 0.2.0 ignores the pin while it leads: upgrade ${names.join(", ")}`,
+  );
+}
+
+function explainOldLeader(cause: unknown): never {
+  if (!isProglogError(cause) || cause.details["kind"] !== "older_agent") {
+    throw cause;
+  }
+  throw new ProglogError(
+    "not_found",
+    "Cannot change the pin: the leader runs a version before 0.3.0",
+    { details: { kind: "older_leader" }, cause },
+  );
+}
+
+function parseLevel(text: string): number {
+  return accepted(parseWholeNumber(text, { min: 1, max: 999 }));
+}

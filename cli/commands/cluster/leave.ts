@@ -1,0 +1,50 @@
+/**
+ * `proglog leave`: the agent at --addr resigns. It is a member no more, as a node
+ * that was removed, and ends by itself.
+ */
+import type { AnyCommand } from "../../options/commander.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+  verb,
+} from "../../options/options.ts";
+import { printLine } from "../../terminal/output.ts";
+import {
+  addPlanOptions,
+  askFirst,
+  modeOf,
+  printPlan,
+} from "../../shared/plan.ts";
+
+export function leaveCommand(): AnyCommand {
+  const command = verb("leave", {
+    summary: "remove the agent at --addr from the cluster and stop it",
+    examples: ["proglog leave --dry-run", "proglog leave --addr 10.0.0.7:8400"],
+  });
+  return addPlanOptions(addClientOptions(command)).action(
+    async (_, own) => {
+      const options = clientOptionsOf(own);
+      if (options.addrs.length > 1) {
+        throw new ProglogError(
+          "invalid_argument",
+          "Cannot leave: --addr names several agents; name the agent to remove",
+        );
+      }
+      await askFirst(own, async (client) => {
+        const { nodeId } = await client.status();
+        return await client.leave(nodeId, "dry_run");
+      });
+      const { plan, node } = await withClient(options, async (client) => {
+        const { nodeId, nodeName } = await client.status();
+        const plan = await client.leave(nodeId, modeOf(own));
+        return { plan, node: { id: nodeId, name: nodeName } };
+      });
+      if (options.json || !plan.done) {
+        return printPlan(plan, { ...options, more: { node } });
+      }
+      printLine(`${node.name} (${node.id}) has left, and stops`);
+    },
+  );
+}

@@ -1,0 +1,33 @@
+/**
+ * `proglog log-level`: how much the agent at --addr logs, from now to its end.
+ */
+import { type AnyCommand, Argument } from "../../options/commander.ts";
+import { LOG_LEVELS } from "../../../net/telemetry/logger.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+  verb,
+} from "../../options/options.ts";
+import { printJson, printLine } from "../../terminal/output.ts";
+
+export function logLevelCommand(): AnyCommand {
+  const command = verb("log-level", {
+    summary: "show or change the log level of the agent at --addr",
+    examples: ["proglog log-level", "proglog log-level debug"],
+  });
+  return addClientOptions(command)
+    .addArgument(
+      new Argument("[level]", "in force until it is changed or the agent ends")
+        .choices(LOG_LEVELS),
+    )
+    .action(async (asked: string | undefined, _, own) => {
+      const options = clientOptionsOf(own);
+      const { level } = await withClient(
+        options,
+        (client) => client.setLogLevel(asked ?? ""),
+      );
+      if (options.json) printJson({ level });
+      else printLine(level);
+    });
+}

@@ -1,0 +1,89 @@
+/**
+ * `proglog members`: everyone that gossip knows, the gone ones too.
+ */
+import type { AnyCommand } from "../../options/commander.ts";
+import { withoutUnseen } from "../../../core/names.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import { outputWidth } from "../../../net/os/terminal.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addClientOptions,
+  type ClientOptions,
+  clientOptionsOf,
+  verb,
+} from "../../options/options.ts";
+import { jsonText, writeOut } from "../../terminal/output.ts";
+import { table } from "../../text/table.ts";
+import { duration } from "../../text/units.ts";
+
+export function membersCommand(): AnyCommand {
+  const command = verb("members", {
+    summary: "list all nodes known by gossip, including stopped ones",
+    examples: ["proglog members", "proglog members --watch"],
+  });
+  return addClientOptions(command)
+    .option("--watch", "show every change until Ctrl-C", false)
+    .action((_, own) => showMembers(clientOptionsOf(own), own.opts()));
+}
+
+const WATCH_INTERVAL_MS = 500;
+
+async function showMembers(
+  options: ClientOptions,
+  { watch }: { readonly watch: boolean },
+): Promise<void> {
+  await withClient(options, async (client) => {
+    let shown = "";
+    do {
+      const members = await client.members();
+      const state = JSON.stringify(
+        members.map(({ name, address, status, tags }) => [
+          name,
+          address,
+          status,
+          tags,
+        ]),
+      );
+      if (state !== shown) {
+        const lines = options.json
+          ? [jsonText(membersJson(members))]
+          : membersTable(members).map(withoutUnseen);
+        if (watch && !options.json) lines.push("");
+        writeOut(lines.map((line) => `${line}\n`).join(""));
+      }
+      shown = state;
+      if (watch) await pause(WATCH_INTERVAL_MS);
+    } while (watch);
+  });
+}
+
+type Members = Awaited<ReturnType<ProglogClient["members"]>>;
+
+function membersJson(members: Members) {
+  return {
+    members: members.map(({ name, address, status, tags }) => ({
+      name,
+      addr: address,
+      status,
+      tags,
+    })),
+  };
+}
+
+function membersTable(members: Members): string[] {
+  const rows = members.map(({ name, address, status, sinceMs, tags }) => [
+    name,
+    address,
+    // A serf agent has none.
+    tags["rpc_addr"] ?? "-",
+    `${status} for ${duration(Number(sinceMs))}`,
+  ]);
+  return table([["NODE", "GOSSIP", "RPC", "STATE"], ...rows], {
+    width: outputWidth(),
+    spare: ["GOSSIP", "RPC"],
+  });
+}
+
+function pause(delayMs: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, delayMs));
+}

@@ -1,0 +1,40 @@
+/**
+ * `proglog remove NODE`: takes a node out of the cluster for good. Shows the
+ * voters before and after; with --dry-run that is all it does.
+ */
+import type { AnyCommand } from "../../options/commander.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+  verb,
+} from "../../options/options.ts";
+import {
+  addPlanOptions,
+  askFirst,
+  modeOf,
+  printPlan,
+} from "../../shared/plan.ts";
+
+export function removeCommand(): AnyCommand {
+  const command = verb("remove", {
+    summary: "remove a dead node from the cluster",
+    examples: ["proglog remove node-3 --dry-run", "proglog remove node-3"],
+  }).argument("<node>", "name or id of the node");
+  return addPlanOptions(addClientOptions(command))
+    .option("--force", "remove the node even if it is alive", false)
+    .action(async (node: string, _, own) => {
+      const options = clientOptionsOf(own);
+      const mode = modeOf(own);
+      const living = own.opts().force ? "removed" : "refused";
+      await askFirst(
+        own,
+        (client) => client.removeNode({ node, mode: "dry_run", living }),
+      );
+      const plan = await withClient(
+        options,
+        (client) => client.removeNode({ node, mode, living }),
+      );
+      printPlan(plan, options);
+    });
+}

@@ -1,0 +1,40 @@
+/**
+ * `proglog transfer-leader`: hands leadership of a log to another node.
+ */
+import type { AnyCommand } from "../../options/commander.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+  verb,
+} from "../../options/options.ts";
+import { printJson, printLine } from "../../terminal/output.ts";
+
+export function transferLeaderCommand(): AnyCommand {
+  const command = verb("transfer-leader", {
+    summary: "move leadership to another node",
+    examples: [
+      "proglog transfer-leader",
+      "proglog transfer-leader --to node-2",
+    ],
+  });
+  return addClientOptions(command)
+    .option(
+      "--to <node>",
+      "name or id; default: the voter with the most entries",
+    )
+    .option("--log <name>", "log whose leader moves", "default")
+    .action(async (_, own) => {
+      const options = clientOptionsOf(own);
+      const { to, log } = own.opts();
+      const leader = await withClient(
+        options,
+        (client) =>
+          client.transferLeader({ log, ...(to !== undefined && { to }) }),
+      );
+      if (options.json) {
+        const { leaderId: id, leaderName: name } = leader;
+        printJson({ leader: { id, name } });
+      } else printLine(`${leader.leaderName} leads now`);
+    });
+}

@@ -1,0 +1,292 @@
+/**
+ * `proglog copy`: the records of a log into another one, here or in another
+ * cluster. It goes on where it was, whatever ended it; with --follow it is a mirror.
+ */
+import {
+  type AnyCommand,
+  Command,
+  type CommandWith,
+  type OptionsOf,
+  optionSource,
+  setOption,
+} from "../../options/commander.ts";
+import { formatEndpoint } from "../../../core/address.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { nearest } from "../../../core/nearest.ts";
+import { copyLog, type CopyOptions } from "./copy_log.ts";
+import { copyMatching } from "./copy_matching.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import { createClock, createScheduler } from "../../../net/os/clock.ts";
+import { environment, onSignal } from "../../../net/os/process.ts";
+import { withClient } from "../../shared/connection.ts";
+import { parseFrom } from "../records/consume.ts";
+import { useLocalAgent } from "../../shared/local_agent.ts";
+import {
+  applySettings,
+  configFileOf,
+  optionNamesOf,
+} from "../../options/settings.ts";
+import { parseHostPort } from "../../text/units.ts";
+import {
+  addClientOptions,
+  type ClientCommand,
+  type ClientOptions,
+  clientOptionsOf,
+  reconnectTimeoutMsOf,
+  rootOf,
+  valueOption,
+  verb,
+} from "../../options/options.ts";
+import { printJson, printNames, printRemark } from "../../terminal/output.ts";
+import { Progress } from "../../terminal/progress.ts";
+
+export function copyCommand(): AnyCommand {
+  return declareCopy().action((_, own) => copy(own));
+}
+
+type CopyCommand = CommandWith<OptionsOf<typeof declareCopy>>;
+
+function declareCopy() {
+  const command = verb("copy", {
+    summary: "copy logs, also between clusters; continues where it stopped",
+    examples: [
+      "proglog copy --from orders --to orders-2026",
+      "proglog copy --from prod/orders --to backup/orders --follow",
+      "proglog copy --from 10.0.0.7:8400/orders --to orders",
+      "proglog copy --from 'prod/orders/*' --to 'backup/orders/*' --follow",
+    ],
+  });
+  return addClientOptions(command)
+    .requiredOption(
+      "--from <place>",
+      "LOG, or CONTEXT/LOG of the config file, or HOST:PORT/LOG; with one * in it, all logs that match",
+    )
+    .requiredOption(
+      "--to <place>",
+      "the same, made where it does not exist; the * is what it was in --from",
+    )
+    .addOption(
+      valueOption(
+        "-o, --offset <where>",
+        "where a new copy begins: as with `proglog consume`",
+        parseFrom,
+      ).default({ start: "earliest", offset: 0 }, "earliest"),
+    )
+    .option("-f, --follow", "continue with new records until Ctrl-C", false);
+}
+
+async function copy(command: CopyCommand): Promise<void> {
+  const { from, to } = command.opts();
+  const named = [from, to].map((text) => namedEndOf(command, text));
+  if (named.includes(undefined)) await useLocalAgent(command, environment);
+  const [source, target] = [
+    named[0] ?? { options: clientOptionsOf(command), log: from },
+    named[1] ?? { options: clientOptionsOf(command), log: to },
+  ];
+  const starCounts = [source, target].map(({ log }) =>
+    log.split("*").length - 1
+  );
+  const isOfMany = Math.max(...starCounts) > 0;
+  if (isOfMany && starCounts.some((count) => count !== 1)) {
+    command.error("to copy many logs, --from and --to have one * each");
+  }
+  [from, to].forEach((text, n) => {
+    if (named[n] === undefined) warnOfSimilarContext(command, text);
+  });
+  const stop = new AbortController();
+  const unlisten = onSignal(["SIGINT", "SIGTERM"], () => stop.abort());
+  try {
+    const report = await withClient(
+      source.options,
+      (reader) =>
+        withClient(target.options, (writer) => {
+          return copyBetween(command, {
+            source: { ...source, client: reader },
+            target: { ...target, client: writer },
+            signal: stop.signal,
+          });
+        }),
+    );
+    if (command.opts().json) printJson(report.json);
+    else printNames(report.text);
+  } finally {
+    unlisten();
+  }
+}
+
+interface Report {
+  readonly json: unknown;
+  readonly text: string;
+}
+
+type Connected = End & { readonly client: ProglogClient };
+
+interface Ends {
+  readonly source: Connected;
+  readonly target: Connected;
+  readonly signal: AbortSignal;
+}
+
+/** The options that a single copy and a copy by pattern share. */
+type CommonOptions = Omit<CopyOptions, "source" | "target" | "onBegin">;
+
+/** The minimum time between two messages about an outage. */
+const RETRY_MESSAGE_INTERVAL_MS = 60_000;
+
+async function copyBetween(command: CopyCommand, ends: Ends): Promise<Report> {
+  const { source, target, signal } = ends;
+  const { from, to, follow } = command.opts();
+  // This also makes a wrong address an error, which a mirror would retry forever.
+  await source.client.servers();
+  await target.client.servers();
+  refuseItself(source, target);
+  const clock = createClock();
+  let progress = new Progress("records");
+  let copied = 0;
+  let quietUntilMs = 0;
+  const common: CommonOptions = {
+    start: startOf(command),
+    follow,
+    failsOnOutage: reconnectTimeoutMsOf(command) !== Infinity,
+    signal,
+    clock,
+    scheduler: createScheduler(),
+    onWarning: printRemark,
+    onRetry: ({ message }) => {
+      if (clock.monotonicMs() < quietUntilMs) return;
+      quietUntilMs = clock.monotonicMs() + RETRY_MESSAGE_INTERVAL_MS;
+      printRemark(`${message}. Retrying until the cluster is available`);
+    },
+    onCopied: (records, bytes) => {
+      copied += records;
+      progress.add(records, bytes);
+    },
+  };
+  const where = `; the target is ${target.log} at ${
+    target.options.addrs.join(", ")
+  }`;
+  try {
+    if (source.log.includes("*")) {
+      const results = await copyMatching({ ...common, source, target });
+      const logs = results.map(({ next, ...names }) => ({
+        ...names,
+        next_offset: next,
+      }));
+      const text = copied > 0
+        ? `Copied ${progress.summary} of ${logs.length} logs`
+        : `Nothing new: ${to} has all of ${from}, ${logs.length} logs`;
+      return { json: { copied, logs }, text: text + where };
+    }
+    const next = await copyLog({
+      ...common,
+      source: { ...source, clusterId: () => source.client.clusterId },
+      target,
+      onBegin: ({ next, end }) => {
+        if (next > 0 && next < end) {
+          printRemark(`${to} gets ${from} from offset ${next} on`);
+        }
+        progress.stop();
+        progress = new Progress("records", follow ? undefined : end - next);
+      },
+    });
+    const text = copied > 0
+      ? `Copied ${progress.summary}, up to offset ${next - 1}`
+      : `Nothing new: ${to} has all of ${from}`;
+    return { json: { copied, next_offset: next }, text: text + where };
+  } finally {
+    progress.stop();
+  }
+}
+
+/** Returns the value of --offset, or undefined if it is not set. */
+function startOf(command: CopyCommand): CopyOptions["start"] {
+  const source = optionSource(command, "offset");
+  if (source === "default") return undefined;
+  if (source !== "cli") {
+    const origin = source === "env"
+      ? "PROGLOG_OFFSET"
+      : "the config key offset";
+    printRemark(`${origin} sets where a new copy begins`);
+  }
+  return command.opts().offset;
+}
+
+/** Warns if a local log name looks like a misspelled CONTEXT/LOG. */
+function warnOfSimilarContext(command: CopyCommand, log: string): void {
+  const [first = "", ...rest] = log.split("/");
+  const contexts = configFileOf(command, environment)?.contexts.keys() ?? [];
+  const similar = rest.length > 0 ? nearest(first, contexts) : undefined;
+  if (similar === undefined) return;
+  const addrs = command.opts().addr.map(formatEndpoint).join(", ");
+  printRemark(
+    `"${first}" is not a context (did you mean "${similar}"?), so ${log} is a log at ${addrs}`,
+  );
+}
+
+function refuseItself(from: Connected, to: Connected): void {
+  if (from.log !== to.log) return;
+  if (from.client.clusterId !== to.client.clusterId) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot copy ${from.log}: --from and --to are the same log`,
+  );
+}
+
+interface End {
+  readonly options: ClientOptions;
+  readonly log: string;
+}
+
+/**
+ * Where a copy begins or ends, if its text names the cluster: CONTEXT/LOG or
+ * HOST:PORT/LOG. Undefined for a LOG of the cluster that the options name.
+ *
+ * Names of logs have a "/" too: what is before the first is a context only if there is one.
+ */
+export function namedEndOf(
+  command: ClientCommand,
+  text: string,
+): End | undefined {
+  const place = text.replace(/^https?:\/\//, "");
+  const at = place.indexOf("/");
+  const [first, rest] = [place.slice(0, Math.max(at, 0)), place.slice(at + 1)];
+  if (first.includes(":")) {
+    const addr = parseHostPort(first);
+    if (!addr.ok) command.error(addr.message);
+    const addrs = [formatEndpoint(addr.value)];
+    const { clusterId, ...options } = clientOptionsOf(command);
+    // That of the settings is another cluster's: this one has an address of its own.
+    const isMeant = optionSource(command, "clusterId") === "cli";
+    return {
+      options: {
+        ...options,
+        addrs,
+        clusterId: isMeant ? clusterId : undefined,
+      },
+      log: rest,
+    };
+  }
+  const contexts = configFileOf(command, environment)?.contexts;
+  return contexts?.has(first)
+    ? { options: inContext(command, first), log: rest }
+    : undefined;
+}
+
+/** Neither the environment nor other options say anything of it: they name one cluster. */
+function inContext(command: ClientCommand, context: string): ClientOptions {
+  const end = addClientOptions(new Command(command.name()));
+  const { configFile, timeout } = command.opts();
+  setOption(end, "context", { value: context, source: "cli" });
+  setOption(end, "timeout", { value: timeout, source: "cli" });
+  if (configFile !== undefined) {
+    setOption(end, "configFile", { value: configFile, source: "cli" });
+  }
+  applySettings(end, {
+    env: (name) =>
+      name.endsWith("CONFIG_DIR") || name === "HOME"
+        ? environment(name)
+        : undefined,
+    knownKeys: optionNamesOf(rootOf(command)),
+  });
+  return clientOptionsOf(end);
+}

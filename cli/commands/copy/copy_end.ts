@@ -1,0 +1,46 @@
+/** The source or the target of a copy, and checks of its identity. */
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { LogInfo, ProglogClient } from "../../../net/client/mod.ts";
+
+/** The client methods that a copy uses. */
+export type CopyClient =
+  & Pick<ProglogClient, "consume" | "produce">
+  & {
+    readonly logs: Pick<ProglogClient["logs"], "alter" | "create" | "describe">;
+  };
+
+/** A log name and a client of its cluster. */
+export interface CopyEnd {
+  readonly client: CopyClient;
+  readonly log: string;
+}
+
+/** Describes a log, or returns undefined if it does not exist. */
+export async function findLog(
+  { client, log }: CopyEnd,
+): Promise<LogInfo | undefined> {
+  try {
+    return await client.logs.describe(log);
+  } catch (error) {
+    if (isProglogError(error, "not_found")) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Describes a log and verifies its ID. Requests address logs by name, and a rename
+ * or a deletion can give the name to another log. Throws `not_found`.
+ */
+export async function describeSameLog(
+  end: CopyEnd,
+  { role, id }: { readonly role: "source" | "target"; readonly id: number },
+): Promise<LogInfo> {
+  const info = await findLog(end);
+  if (info?.id === id) return info;
+  const replaced = info === undefined ? "" : ", and another log has its name";
+  throw new ProglogError(
+    "not_found",
+    `Cannot continue the copy: the ${role} log "${end.log}" was deleted or renamed${replaced}`,
+    { details: { kind: "copy_log_gone", log: end.log } },
+  );
+}

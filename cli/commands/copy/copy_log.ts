@@ -1,0 +1,257 @@
+/**
+ * Copies the records of one log to another log in any cluster, in order and exactly
+ * once (see copy_target.ts). Reading overlaps with writing.
+ */
+import type { Clock } from "../../../core/env.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type {
+  ConsumeBatch,
+  CursorPlace,
+  LogInfo,
+} from "../../../net/client/mod.ts";
+import { type CopyEnd, describeSameLog } from "./copy_end.ts";
+import type { CopyTarget } from "./copy_target.ts";
+import { openTarget } from "./open_target.ts";
+import { isTransient, type OutageOptions, retryOutages } from "./outages.ts";
+
+/** The arguments of {@link copyLog}. */
+export interface CopyOptions extends OutageOptions {
+  readonly source: CopyEnd & {
+    /** Returns the ID of the source cluster, once it has responded. */
+    readonly clusterId: () => string | undefined;
+  };
+  readonly target: CopyEnd;
+  /** Where a new copy begins; by default at the oldest record. */
+  readonly start?: CursorPlace | undefined;
+  /** Whether to wait for new records, and for clusters that are unavailable. */
+  readonly follow: boolean;
+  readonly clock: Clock;
+  /** Returns how often an idle mirror checks that both logs exist; default 5 s. */
+  readonly idleCheckMs?: () => number;
+  /** Called once, when the position is known. */
+  readonly onBegin: (place: CopyPlace) => void;
+  readonly onCopied: (count: number, bytes: number) => void;
+  /** Receives events that the user should know about, such as lost records. */
+  readonly onWarning?: (message: string) => void;
+}
+
+/** The range that a copy begins with, in offsets of the source. */
+export interface CopyPlace {
+  readonly next: number;
+  /** The end of the source when the copy began. */
+  readonly end: number;
+  /** The number of records that were deleted before they were copied. */
+  readonly lostCount: number;
+}
+
+/** The approximate size of one append. */
+const APPEND_BYTES = 512 * 1024;
+/** How long a batch waits for more batches to share its append. */
+const GATHER_MS = 2;
+/** How often a busy copy stores its position in the label. */
+const NOTE_INTERVAL_MS = 60_000;
+/** The default of `CopyOptions.idleCheckMs`. */
+export const IDLE_CHECK_MS = 5_000;
+
+/**
+ * Copies a log and returns the first source offset that is not copied. Throws
+ * `not_found` if either log is deleted or renamed meanwhile.
+ */
+export async function copyLog(options: CopyOptions): Promise<number> {
+  const copy = new LogCopy(options);
+  try {
+    await retryOutages(options, () => copy.run());
+  } catch (error) {
+    throw isProglogError(error, "wrong_cluster") ? replaced(error) : error;
+  }
+  return copy.next;
+}
+
+/** The state of a copy that outlasts failed attempts. */
+class LogCopy {
+  readonly #options: CopyOptions;
+  #sourceId: number | undefined;
+  #target: CopyTarget | undefined;
+  #hasBegun = false;
+
+  constructor(options: CopyOptions) {
+    this.#options = options;
+  }
+
+  get next(): number {
+    return this.#target?.next ?? 0;
+  }
+
+  /** Copies until the end of the source or the signal. May be called again after an error. */
+  async run(): Promise<void> {
+    // The last append of a failed attempt may have succeeded.
+    await this.#target?.refresh();
+    const target = this.#target ??= await this.#open();
+    do await this.#checkRange(target); while (
+      await this.#transfer(target) === "moved"
+    );
+    await target.note();
+  }
+
+  async #open(): Promise<CopyTarget> {
+    const { source, target, start, onWarning } = this.#options;
+    const info = await this.#describeSource();
+    return await openTarget({
+      source: { ...source, info, clusterId: source.clusterId() ?? "unnamed" },
+      target,
+      start,
+      warn: (message) => onWarning?.(message),
+    });
+  }
+
+  async #describeSource(): Promise<LogInfo> {
+    const { source } = this.#options;
+    const id = this.#sourceId;
+    const info = id === undefined
+      ? await source.client.logs.describe(source.log)
+      : await describeSameLog(source, { role: "source", id });
+    this.#sourceId = info.id;
+    return info;
+  }
+
+  /** Verifies that the position is inside the source, and skips deleted records. */
+  async #checkRange(target: CopyTarget): Promise<void> {
+    const { source: { log }, onBegin, onWarning } = this.#options;
+    const { lowestOffset, nextOffset } = await this.#describeSource();
+    if (target.next > nextOffset) throw shorter(log, target.next, nextOffset);
+    const lostCount = Math.max(lowestOffset - target.next, 0);
+    if (lostCount > 0) {
+      const records = lostCount === 1 ? "1 record" : `${lostCount} records`;
+      onWarning?.(
+        `retention or a trim deleted ${records} of ${log} before the copy reached offset ${lowestOffset}`,
+      );
+      await target.skipTo(lowestOffset);
+    }
+    if (this.#hasBegun) return;
+    this.#hasBegun = true;
+    onBegin({ next: target.next, end: nextOffset, lostCount });
+  }
+
+  /** Returns "moved" if the copy must continue from another offset. */
+  async #transfer(target: CopyTarget): Promise<"end" | "moved"> {
+    try {
+      return await this.#appendAll(target);
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      const { code } = error;
+      if (isTransient(error)) throw error;
+      // If a log is gone, report that and not its symptom.
+      const { lowestOffset } = await this.#checkLogs(target);
+      const isTrimmed = code === "offset_out_of_range" &&
+        lowestOffset > target.next;
+      if (isTrimmed) return "moved";
+      throw error;
+    }
+  }
+
+  async #appendAll(target: CopyTarget): Promise<"end" | "moved"> {
+    const options = this.#options;
+    const { source: { client, log }, follow, clock } = options;
+    const leaving = new AbortController();
+    const batches = client.consume({
+      log,
+      offset: target.next,
+      follow,
+      signal: AbortSignal.any([options.signal, leaving.signal]),
+      consistency: "linearizable",
+      appendTimes: "all",
+    });
+    let notedMs = clock.monotonicMs();
+    try {
+      for await (const group of gathered(batches, options)) {
+        // Checking after the read proves that the records are from the same log.
+        await this.#checkLogs(target);
+        if (group.length > 0) {
+          if (await target.append(group) === "moved") return "moved";
+          options.onCopied(countOf(group), bytesOf(group));
+          if (clock.monotonicMs() - notedMs < NOTE_INTERVAL_MS) continue;
+        }
+        notedMs = clock.monotonicMs();
+        await target.note();
+      }
+      return "end";
+    } finally {
+      leaving.abort();
+    }
+  }
+
+  /** Verifies that both names still refer to the same logs, and describes the source. */
+  async #checkLogs(target: CopyTarget): Promise<LogInfo> {
+    const checks = [this.#describeSource(), target.describe()] as const;
+    await Promise.allSettled(checks);
+    const [source] = await Promise.all(checks);
+    return source;
+  }
+}
+
+/** Groups batches that arrive close together. Yields an empty group while idle. */
+async function* gathered(
+  batches: AsyncGenerator<ConsumeBatch>,
+  { scheduler, idleCheckMs }: Pick<CopyOptions, "scheduler" | "idleCheckMs">,
+): AsyncGenerator<ConsumeBatch[], void, undefined> {
+  let wake = (): void => undefined;
+  let isReady = false;
+  // Promise.race with a pending read would leak a reaction at every idle check.
+  const read = (): Promise<IteratorResult<ConsumeBatch>> => {
+    isReady = false;
+    const result = batches.next();
+    const settled = (): void => {
+      isReady = true;
+      wake();
+    };
+    result.then(settled, settled);
+    return result;
+  };
+  const waitUntilReady = async (timeoutMs: number): Promise<boolean> => {
+    if (isReady) return true;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    wake = resolve;
+    const cancel = scheduler.after(timeoutMs, resolve);
+    await promise;
+    cancel();
+    return isReady;
+  };
+  for (let next = read();;) {
+    const group: ConsumeBatch[] = [];
+    let timeoutMs = idleCheckMs?.() ?? IDLE_CHECK_MS;
+    for (let bytes = 0; bytes < APPEND_BYTES; timeoutMs = GATHER_MS) {
+      if (!await waitUntilReady(timeoutMs)) break;
+      const { done, value } = await next;
+      if (done && group.length === 0) return;
+      if (done) break;
+      group.push(value);
+      bytes += value.records.length;
+      next = read();
+    }
+    yield group;
+  }
+}
+
+function countOf(group: readonly ConsumeBatch[]): number {
+  return group.reduce((sum, { count }) => sum + count, 0);
+}
+
+function bytesOf(group: readonly ConsumeBatch[]): number {
+  return group.reduce((sum, { records }) => sum + records.length, 0);
+}
+
+function shorter(log: string, next: number, end: number): ProglogError {
+  return new ProglogError(
+    "conflict",
+    `Cannot continue the copy of ${log} at offset ${next}: the log ends at ${end}`,
+    { details: { kind: "copy" } },
+  );
+}
+
+/** Explains a `wrong_cluster` error that ends a running copy. */
+export function replaced(cause: ProglogError): ProglogError {
+  return new ProglogError("wrong_cluster", cause.message, {
+    details: { ...cause.details, kind: "copy_cluster" },
+    cause,
+  });
+}

@@ -1,0 +1,197 @@
+/**
+ * Copies every log whose name matches a pattern into a log of its own, each with
+ * `copyLog`. A mirror also copies logs that are created later.
+ */
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import {
+  copyLog,
+  type CopyOptions,
+  IDLE_CHECK_MS,
+  replaced,
+} from "./copy_log.ts";
+import { retryOutages, sleep } from "./outages.ts";
+
+/** The arguments of {@link copyMatching}. */
+export interface CopyMatchingOptions
+  extends Omit<CopyOptions, "source" | "target" | "onBegin"> {
+  readonly source: PatternEnd;
+  readonly target: PatternEnd;
+  /** How often a mirror lists the logs of the source; default 5 s. */
+  readonly listIntervalMs?: number;
+}
+
+interface PatternEnd {
+  readonly client: ProglogClient;
+  /** A name with one "*", which stands for the same text at both ends. */
+  readonly log: string;
+}
+
+interface LogPair {
+  readonly from: string;
+  readonly to: string;
+}
+
+/** The result of copying one log. */
+export interface CopiedLog extends LogPair {
+  /** The first source offset that is not copied. */
+  readonly next: number;
+}
+
+const STAR = "*";
+/** The limit of copies that start at once, or that run at once without `follow`. */
+const CONCURRENCY = 16;
+const LIST_INTERVAL_MS = 5_000;
+/** Spreads the idle checks of many logs, to at most 20 per second. */
+const IDLE_CHECK_MS_PER_LOG = 50;
+
+/**
+ * Copies the matching logs and returns the results by name. If a log is deleted or
+ * renamed, only its copy ends; any other permanent error ends all copies. Without
+ * `follow`, throws `not_found` if no log matches.
+ */
+export async function copyMatching(
+  options: CopyMatchingOptions,
+): Promise<CopiedLog[]> {
+  const copies = new Copies(options);
+  try {
+    await copies.run();
+  } catch (error) {
+    copies.fail(
+      isProglogError(error, "wrong_cluster") ? replaced(error) : error,
+    );
+  }
+  return await copies.results();
+}
+
+/** The running copies of a pattern. */
+class Copies {
+  readonly #options: CopyMatchingOptions;
+  readonly #failed = new AbortController();
+  /** The running copies by source name. Their promises do not reject. */
+  readonly #running = new Map<string, Promise<void>>();
+  readonly #results: CopiedLog[] = [];
+
+  constructor(options: CopyMatchingOptions) {
+    const signal = AbortSignal.any([options.signal, this.#failed.signal]);
+    this.#options = { ...options, signal };
+  }
+
+  /** Starts a copy for each match, and with `follow` for each later match. */
+  async run(): Promise<void> {
+    const options = this.#options;
+    const { source, follow, signal, listIntervalMs, onWarning } = options;
+    for (let isFirst = true; !signal.aborted; isFirst = false) {
+      const pairs = await retryOutages(options, () => listMatches(options));
+      if (pairs === undefined) return;
+      if (isFirst && pairs.length === 0) {
+        if (!follow) throw noMatch(source.log);
+        onWarning?.(`no log matches "${source.log}" yet; waiting for one`);
+      }
+      // All records of a log that appears later are new, so none is skipped.
+      await this.#startAll(pairs, isFirst ? options.start : undefined);
+      if (!follow) return;
+      await sleep(listIntervalMs ?? LIST_INTERVAL_MS, options);
+    }
+  }
+
+  /** Ends all copies. `results` throws the first error. */
+  fail(error: unknown): void {
+    this.#failed.abort(error);
+  }
+
+  /** Waits for all copies to end. */
+  async results(): Promise<CopiedLog[]> {
+    await Promise.all(this.#running.values());
+    this.#failed.signal.throwIfAborted();
+    return this.#results.sort((a, b) => a.from < b.from ? -1 : 1);
+  }
+
+  async #startAll(
+    pairs: readonly LogPair[],
+    start: CopyOptions["start"],
+  ): Promise<void> {
+    const queue = pairs.filter(({ from }) => !this.#running.has(from)).values();
+    const drain = async (): Promise<void> => {
+      for (const pair of queue) {
+        if (this.#options.signal.aborted) return;
+        await this.#start(pair, start);
+      }
+    };
+    await Promise.all(Array.from({ length: CONCURRENCY }, drain));
+  }
+
+  /** Resolves when the copy has ended, or with `follow` when it has begun. */
+  #start({ from, to }: LogPair, start: CopyOptions["start"]): Promise<void> {
+    const { source: { client }, target, follow, onWarning } = this.#options;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const copy = copyLog({
+      idleCheckMs: () =>
+        Math.max(IDLE_CHECK_MS, this.#running.size * IDLE_CHECK_MS_PER_LOG),
+      ...this.#options,
+      start,
+      source: { client, log: from, clusterId: () => client.clusterId },
+      target: { client: target.client, log: to },
+      onBegin: () => follow && resolve(),
+    }).then(
+      (next) => void this.#results.push({ from, to, next }),
+      (error) => {
+        if (!isLogGone(error)) return this.fail(error);
+        onWarning?.(`the copy of ${from} to ${to} ended: ${error.message}`);
+      },
+    ).finally(() => {
+      this.#running.delete(from);
+      resolve();
+    });
+    this.#running.set(from, copy);
+    return promise;
+  }
+}
+
+function isLogGone(error: unknown): error is ProglogError {
+  return isProglogError(error, "not_found") &&
+    ["copy_log_gone", "unknown_log"].includes(`${error.details["kind"]}`);
+}
+
+async function listMatches(
+  { source, target }: CopyMatchingOptions,
+): Promise<LogPair[]> {
+  const [prefix = ""] = source.log.split(STAR);
+  const pairs: LogPair[] = [];
+  for await (const { name } of source.client.logs.list({ prefix })) {
+    const text = matchStar(source.log, name);
+    if (text === undefined) continue;
+    const to = target.log.replace(STAR, () => text);
+    const isSameCluster = source.client.clusterId === target.client.clusterId;
+    if (isSameCluster && matchStar(source.log, to) !== undefined) {
+      throw copiedAgain(source.log, to);
+    }
+    pairs.push({ from: name, to });
+  }
+  return pairs;
+}
+
+/** Returns the text that the star matches, or undefined if the name does not match. */
+function matchStar(pattern: string, name: string): string | undefined {
+  const [before = "", after = ""] = pattern.split(STAR);
+  const isMatch = name.length >= before.length + after.length &&
+    name.startsWith(before) && name.endsWith(after);
+  return isMatch
+    ? name.slice(before.length, name.length - after.length)
+    : undefined;
+}
+
+function noMatch(pattern: string): ProglogError {
+  return new ProglogError(
+    "not_found",
+    `Cannot copy: no log matches "${pattern}"`,
+    { details: { kind: "no_match" } },
+  );
+}
+
+function copiedAgain(pattern: string, to: string): ProglogError {
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot copy ${pattern} to ${to}: that name matches, too, and would be copied again`,
+  );
+}

@@ -1,0 +1,228 @@
+/**
+ * The target log of a copy, which also stores the copy's position: in a header of
+ * the last record of each batch, and from time to time in a label. Each append is
+ * conditional on the end offset. A killed copy therefore resumes exactly, and two
+ * concurrent copies append each record once.
+ *
+ * Invariant: the target below `#endOffset` has the source's records below `#next`,
+ * and no later ones.
+ */
+import {
+  isProglogError,
+  outcomeOf,
+  ProglogError,
+} from "../../../core/errors.ts";
+import type { ConsumeBatch, LogInfo } from "../../../net/client/mod.ts";
+import { copiedRecords, markIn, unchangedRecords } from "./copied_records.ts";
+import { type CopyEnd, describeSameLog } from "./copy_end.ts";
+import { CLOSED_LABEL } from "./stream_metadata.ts";
+
+export type { CopyClient, CopyEnd } from "./copy_end.ts";
+
+/** The position of a copy, as stored in a label of the target. */
+export interface CopyPosition {
+  /** Identifies the source log: "CLUSTER_ID.LOG_ID". */
+  readonly source: string;
+  /** The first source offset that is not copied. */
+  readonly next: number;
+  /** The end offset of the target at that time. */
+  readonly endOffset: number;
+  /** The creation time of the source log. Versions before 0.3.0 do not store it. */
+  readonly createdMs: number | undefined;
+}
+
+type DescribedTarget = CopyEnd & { readonly info: LogInfo };
+
+/** A search from the end reads 1 record, then in each step this many times more. */
+const STEP_GROWTH = 16;
+/** The limit of consecutive appends with an unknown outcome. */
+const UNKNOWN_MAX = 3;
+/** The prefix of position labels. The permission to produce is enough to set them. */
+const LABEL = "copy.";
+
+/** Returns the name of the label with the position of a source. */
+export function placeLabelOf(source: string): string {
+  return `${LABEL}${source}`;
+}
+
+/** Reports whether a label holds the position of a copy. */
+export function isPlaceLabel(label: string): boolean {
+  return label.startsWith(LABEL);
+}
+
+/** Returns the positions of all copies into a log. */
+export function positionsIn({ labels }: LogInfo): CopyPosition[] {
+  return Object.entries(labels).filter(([label]) => isPlaceLabel(label))
+    .map(([label, text]) => {
+      const [next = 0, endOffset = 0, createdMs] = text.split(" ").map(Number);
+      return { source: label.slice(LABEL.length), next, endOffset, createdMs };
+    });
+}
+
+/** Appends the records of one source to a log, each exactly once. */
+export class CopyTarget {
+  readonly #end: DescribedTarget;
+  readonly #source: string;
+  readonly #createdMs: number | undefined;
+  #endOffset: number;
+  #next: number;
+  /** The value of the position label, if this object wrote it. */
+  #stored: string | undefined;
+  /** The end offset of the stream in the target, once its last record is copied. */
+  #streamEnd: number | undefined;
+
+  private constructor(end: DescribedTarget, position: CopyPosition) {
+    this.#end = end;
+    this.#source = position.source;
+    this.#createdMs = position.createdMs;
+    this.#endOffset = position.endOffset;
+    this.#next = position.next;
+  }
+
+  /** Starts a new copy at the end of the target, and stores its position. */
+  static async start(
+    end: DescribedTarget,
+    position: Omit<CopyPosition, "endOffset">,
+  ): Promise<CopyTarget> {
+    const endOffset = end.info.nextOffset;
+    const target = new CopyTarget(end, { ...position, endOffset });
+    await target.note();
+    return target;
+  }
+
+  /** Resumes a copy from a stored position and the records appended since. */
+  static async resume(
+    end: DescribedTarget,
+    position: CopyPosition,
+  ): Promise<CopyTarget> {
+    const target = new CopyTarget(end, position);
+    await target.refresh();
+    return target;
+  }
+
+  /** The first source offset that is not copied. */
+  get next(): number {
+    return this.#next;
+  }
+
+  /** The last known end offset of the target. */
+  get endOffset(): number {
+    return this.#endOffset;
+  }
+
+  /** Describes the target. Throws `not_found` if it was deleted or renamed. */
+  describe(): Promise<LogInfo> {
+    const { id } = this.#end.info;
+    return describeSameLog(this.#end, { role: "target", id });
+  }
+
+  /**
+   * Reads the position from the target again. Throws `not_found` if records that
+   * may have contained it were deleted.
+   */
+  async refresh(): Promise<void> {
+    if (await this.#look() !== "lost") return;
+    throw lostPlace(this.#end.log, placeLabelOf(this.#source));
+  }
+
+  /** Moves the position past source records that no longer exist. */
+  async skipTo(next: number): Promise<void> {
+    this.#next = next;
+    await this.note();
+  }
+
+  /** Appends batches. Returns "moved" if a concurrent copy has advanced `next`. */
+  async append(batches: readonly ConsumeBatch[]): Promise<"done" | "moved"> {
+    const { client, log } = this.#end;
+    const before = this.#next;
+    const last = batches.at(-1);
+    const nextOffset = last === undefined
+      ? before
+      : last.baseOffset + last.count;
+    const mark = { source: this.#source, nextOffset };
+    let isMarked = true;
+    for (let unknownCount = 0;;) {
+      const expectNextOffset = this.#endOffset;
+      const copied = copiedRecords(batches, mark, expectNextOffset);
+      try {
+        const accepted = await client.produce(
+          isMarked ? copied : unchangedRecords(batches),
+          { log, expectNextOffset },
+        );
+        this.#endOffset = accepted.offset + accepted.count;
+        this.#next = nextOffset;
+        this.#streamEnd ??= copied.streamEnd;
+        break;
+      } catch (error) {
+        if (!isProglogError(error)) throw error;
+        if (isMarked && error.code === "too_large") {
+          isMarked = false;
+          continue;
+        }
+        const isUnknown = outcomeOf(error) === "unknown";
+        if (!isUnknown && error.code !== "conflict") throw error;
+        if (isUnknown && ++unknownCount === UNKNOWN_MAX) throw error;
+      }
+      await this.#look();
+      if (this.#next === nextOffset) return "done";
+      if (this.#next !== before) return "moved";
+    }
+    if (!isMarked || this.#streamEnd !== undefined) await this.note();
+    return "done";
+  }
+
+  /** Stores the position in its label, which outlives the records. */
+  async note(): Promise<void> {
+    const { client, log } = this.#end;
+    const position = [this.#next, this.#endOffset, this.#createdMs ?? []]
+      .flat().join(" ");
+    if (position === this.#stored) return;
+    // The position must not end up on another log that has taken the name.
+    await this.describe();
+    const streamEnd = this.#streamEnd;
+    await client.logs.alter(log, {
+      labels: {
+        [placeLabelOf(this.#source)]: position,
+        ...(streamEnd !== undefined && { [CLOSED_LABEL]: `${streamEnd}` }),
+      },
+    });
+    this.#stored = position;
+    this.#streamEnd = undefined;
+  }
+
+  /** Searches the records after `#endOffset` for the position, newest first. */
+  async #look(): Promise<"found" | "none" | "lost"> {
+    const { lowestOffset, nextOffset } = await this.describe();
+    const isTrimmed = lowestOffset > this.#endOffset;
+    const from = Math.max(this.#endOffset, lowestOffset);
+    for (let count = 1;; count *= STEP_GROWTH) {
+      const start = Math.max(from, nextOffset - count);
+      const { next, endOffset } = await this.#read(start);
+      if (next === undefined && start > from) continue;
+      this.#endOffset = endOffset;
+      this.#next = next ?? this.#next;
+      if (next !== undefined) return "found";
+      return isTrimmed ? "lost" : "none";
+    }
+  }
+
+  async #read(start: number) {
+    const { client, log } = this.#end;
+    let endOffset = start;
+    let next: number | undefined;
+    const range = { log, offset: start, consistency: "linearizable" } as const;
+    for await (const { baseOffset, count, records } of client.consume(range)) {
+      endOffset = baseOffset + count;
+      next = markIn(records, this.#source) ?? next;
+    }
+    return { endOffset, next };
+  }
+}
+
+function lostPlace(log: string, label: string): ProglogError {
+  return new ProglogError(
+    "not_found",
+    `Cannot find the position of the copy in ${log}: the records that were copied last have been deleted`,
+    { details: { kind: "copy", label } },
+  );
+}

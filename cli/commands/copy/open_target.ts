@@ -1,0 +1,82 @@
+/** Prepares the target of a copy: resumes an earlier copy, or starts a new one. */
+import { isProglogError } from "../../../core/errors.ts";
+import { LOG_LABELS_MAX } from "../../../core/limits.ts";
+import type { CursorPlace, LogInfo } from "../../../net/client/mod.ts";
+import { type CopyEnd, findLog } from "./copy_end.ts";
+import { CopyTarget, isPlaceLabel, positionsIn } from "./copy_target.ts";
+import { type DescribedEnd, findRestoredPosition } from "./restored_source.ts";
+import { streamLabels } from "./stream_metadata.ts";
+
+/** The arguments of {@link openTarget}. */
+export interface OpenOptions {
+  readonly source: DescribedEnd & { readonly clusterId: string };
+  readonly target: CopyEnd;
+  /** Where a new copy begins, if the user chose an offset. */
+  readonly start: CursorPlace | undefined;
+  readonly warn: (message: string) => void;
+}
+
+/** Leaves room for the labels of a stream and for the positions of copies. */
+const USER_LABELS_MAX = LOG_LABELS_MAX - 6;
+
+/** Opens the target log, and creates it if it does not exist. */
+export async function openTarget(options: OpenOptions): Promise<CopyTarget> {
+  const { source, start, warn } = options;
+  const { id, createdMs } = source.info;
+  const identity = { source: `${source.clusterId}.${id}`, createdMs };
+  const info = await findLog(options.target) ?? await createTarget(options);
+  const target = { ...options.target, info };
+  const positions = positionsIn(info);
+  const stored = positions.find(({ source }) => source === identity.source);
+  if (stored !== undefined) {
+    return await CopyTarget.resume(target, { ...stored, createdMs });
+  }
+  const restored = await findRestoredPosition(source, target).catch((error) => {
+    // An explicit start is how the user resolves this conflict.
+    if (start === undefined || !isProglogError(error, "conflict")) throw error;
+    return undefined;
+  });
+  if (restored === undefined && positions.length > 0) {
+    warn(
+      `${target.log} has records from another source log; those of ${source.log} follow them`,
+    );
+  }
+  const next = restored ?? await resolveStart(source, start);
+  const labels = streamLabels(source.info.labels, next);
+  if (info.nextOffset === 0 && Object.keys(labels).length > 0) {
+    await target.client.logs.alter(target.log, { labels });
+  }
+  return await CopyTarget.start(target, { ...identity, next });
+}
+
+/** Creates the target with the user's labels. Expiry and retention are not copied. */
+async function createTarget(
+  { source, target: { client, log }, warn }: OpenOptions,
+): Promise<LogInfo> {
+  const labels = Object.entries(source.info.labels).filter(([label]) =>
+    !isPlaceLabel(label) && !label.startsWith("stream.")
+  );
+  const omitted = labels.splice(USER_LABELS_MAX).map(([label]) => label);
+  if (omitted.length > 0) {
+    warn(`${log} has no room for the labels ${omitted.join(", ")}`);
+  }
+  try {
+    return await client.logs.create(log, {
+      labels: Object.fromEntries(labels),
+    });
+  } catch (error) {
+    if (!isProglogError(error, "already_exists")) throw error;
+    return await client.logs.describe(log);
+  }
+}
+
+async function resolveStart(
+  { client, log, info }: DescribedEnd,
+  start: CursorPlace | undefined,
+): Promise<number> {
+  if (start === undefined) return info.lowestOffset;
+  for await (const { baseOffset } of client.consume({ ...start, log })) {
+    return baseOffset;
+  }
+  return info.nextOffset;
+}

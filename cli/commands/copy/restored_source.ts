@@ -1,0 +1,77 @@
+/**
+ * Finds the position of a copy whose source cluster was restored from a backup.
+ * The new cluster has another ID, so the target does not know the source. Copying
+ * from the start would duplicate every record.
+ */
+import { equalBytes } from "../../../core/bytes.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import {
+  decodeRecords,
+  type LogInfo,
+  type LogRecord,
+} from "../../../net/client/mod.ts";
+import type { CopyEnd } from "./copy_end.ts";
+import { CopyTarget, positionsIn } from "./copy_target.ts";
+
+/** A log of a copy, and its current description. */
+export interface DescribedEnd extends CopyEnd {
+  readonly info: LogInfo;
+}
+
+/**
+ * Returns the source offset at which to continue, or undefined if the target has
+ * no records of this log from another cluster. Throws `conflict` if the target has
+ * records that the restored source lacks, because its offsets may have been reused.
+ */
+export async function findRestoredPosition(
+  source: DescribedEnd,
+  target: DescribedEnd,
+): Promise<number | undefined> {
+  const { id, createdMs, lowestOffset } = source.info;
+  // A restore keeps the ID and the creation time of a log.
+  const [latest] = positionsIn(target.info)
+    .filter((position) => position.source.endsWith(`.${id}`))
+    .filter((position) =>
+      position.createdMs === undefined || position.createdMs === createdMs
+    )
+    .sort((a, b) => b.endOffset - a.endOffset || b.next - a.next);
+  if (latest === undefined) return undefined;
+  const { next, endOffset } = await CopyTarget.resume(target, latest);
+  const isSameLog = latest.createdMs !== undefined;
+  if (isSameLog && next <= lowestOffset) return next;
+  const original = await readRecord(source, next - 1);
+  const copy = await readRecord(target, endOffset - 1);
+  if (original && copy && isCopyOf(copy, original)) return next;
+  // Without a creation time, the equal ID may be a coincidence.
+  if (!isSameLog) return undefined;
+  throw new ProglogError(
+    "conflict",
+    `Cannot continue the copy of "${source.log}": it was restored from a backup, and its record at offset ${
+      next - 1
+    } is missing or is not the last record of "${target.log}"`,
+    { details: { kind: "copy_diverged" } },
+  );
+}
+
+async function readRecord(
+  { client, log, info }: DescribedEnd,
+  offset: number,
+): Promise<LogRecord | undefined> {
+  if (offset < info.lowestOffset || offset >= info.nextOffset) return undefined;
+  const batches = client.consume({
+    log,
+    offset,
+    batchBytesMax: 1,
+    consistency: "linearizable",
+  });
+  for await (const { records, appendTimeMs } of batches) {
+    const [record] = decodeRecords(records);
+    return record && { ...record, offset, appendTimeMs };
+  }
+  return undefined;
+}
+
+function isCopyOf(copy: LogRecord, original: LogRecord): boolean {
+  return copy.timestampMs === (original.timestampMs || original.appendTimeMs) &&
+    equalBytes(copy.value, original.value);
+}

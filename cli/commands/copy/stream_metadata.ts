@@ -1,0 +1,63 @@
+/**
+ * Translates the metadata of an HTTP stream (net/gateway/streams) for a copy of its log.
+ * The metadata contains offsets, and a record may have another offset in the copy.
+ */
+import type { RecordHeader } from "../../../core/log/record.ts";
+
+type Labels = Readonly<Record<string, string>>;
+
+/** The header with the state of a stream, as JSON. `closed` is its end offset. */
+const STATE_HEADER = "durable-stream";
+const TYPE_LABEL = "stream.type";
+const FROM_LABEL = "stream.from";
+/** The label with the end offset of a closed stream. It outlives the records. */
+export const CLOSED_LABEL = "stream.closed";
+
+/**
+ * Returns the labels that make an empty log a stream of the source's type, if the
+ * source is a stream. `firstOffset` is the source offset that becomes offset 0.
+ */
+export function streamLabels(source: Labels, firstOffset: number): Labels {
+  const type = source[TYPE_LABEL];
+  if (type === undefined) return {};
+  const from = Number(source[FROM_LABEL]) - firstOffset;
+  const end = Number(source[CLOSED_LABEL]) - firstOffset;
+  return {
+    [TYPE_LABEL]: type,
+    ...(from > 0 && { [FROM_LABEL]: `${from}` }),
+    // Otherwise the stream closes when the copy reaches its last record.
+    ...(end <= 0 && { [CLOSED_LABEL]: "0" }),
+  };
+}
+
+/** Reports whether a label contains an offset of its log. */
+export function isOffsetLabel(label: string): boolean {
+  return label === FROM_LABEL || label === CLOSED_LABEL;
+}
+
+/**
+ * If `header` closes a stream, returns it with `shift` added to the end offset.
+ * Returns undefined for any other header.
+ */
+export function shiftStreamEnd(
+  { name, value }: RecordHeader,
+  shift: number,
+): { readonly header: RecordHeader; readonly end: number } | undefined {
+  if (name !== STATE_HEADER) return undefined;
+  const state = parseObject(new TextDecoder().decode(value));
+  const { closed } = state;
+  if (typeof closed !== "number") return undefined;
+  const end = Math.max(closed + shift, 0);
+  const text = JSON.stringify({ ...state, closed: end });
+  return { header: { name, value: new TextEncoder().encode(text) }, end };
+}
+
+/** Any producer can write the header, so it may not be JSON. */
+function parseObject(text: string): Record<string, unknown> {
+  try {
+    return Object(JSON.parse(text));
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    return {};
+  }
+}

@@ -1,0 +1,30 @@
+/**
+ * `proglog help TOPIC`: what several verbs have in common. `help VERB` is the same
+ * as `VERB --help` (main.ts).
+ */
+import { type AnyCommand, Argument } from "../../options/commander.ts";
+import { verb } from "../../options/options.ts";
+import { printLine } from "../../terminal/output.ts";
+import { table } from "../../text/table.ts";
+import { TOPICS } from "./topics.ts";
+
+export function helpCommand(): AnyCommand {
+  return verb("help", {
+    summary: "explain a command or a topic: offsets, times, formats and others",
+    examples: ["proglog help offsets", "proglog help consume"],
+  })
+    .addArgument(
+      new Argument("[topic]", "one of these").choices([...TOPICS.keys()]),
+    )
+    .action((name: string | undefined) => {
+      const topic = TOPICS.get(name ?? "");
+      if (topic !== undefined) return printLine(topic.text.replace(/^\n/, ""));
+      for (const line of topicLines()) printLine(line);
+    });
+}
+
+/** Each with what it is about. */
+function topicLines(): string[] {
+  const rows = [...TOPICS].map(([name, { summary }]) => [`  ${name}`, summary]);
+  return ["Topics, for `proglog help TOPIC`:", ...table(rows)];
+}

@@ -1,0 +1,200 @@
+/** What is wrong with a cluster, in words, worst first. Pure. */
+import { describeTooOld } from "../../../core/cluster/feature_levels.ts";
+import { majority } from "../../../core/raft/quorum.ts";
+import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import type { ClusterLook, NodeLook } from "./cluster_snapshot.ts";
+import { duration, sizeText } from "../../text/units.ts";
+
+export interface Finding {
+  /** "down": writes do not work. "care": they do, and somebody must see to it. */
+  readonly severity: "down" | "care";
+  /** The node's name; empty for the cluster. */
+  readonly node: string;
+  readonly problem: string;
+  readonly remedy: string;
+}
+
+const DAY_MS = 86_400_000;
+const CERTIFICATE_DAYS_MIN = 30;
+const FREE_BYTES_MIN = 1e9;
+const LAG_MS_MAX = 10_000;
+
+export function findingsOf(look: ClusterLook, nowMs: number): Finding[] {
+  const all = [
+    ...leadership(look),
+    ...checkPin(look),
+    ...look.nodes.flatMap((node) =>
+      checkVersion(node, look) ?? ofNode(node, look, nowMs)
+    ),
+  ];
+  return all.sort((a, b) =>
+    Number(a.severity !== "down") - Number(b.severity !== "down")
+  );
+}
+
+/** "1 of 3 voters answers, 2 are needed: log2 and log3 do not" */
+export function quorumInWords({ nodes }: ClusterLook): string {
+  const voters = nodes.filter(({ role }) =>
+    role !== "learner" && role !== "joining"
+  );
+  const silent = voters.filter(({ status }) => status === undefined);
+  const up = voters.length - silent.length;
+  const needed = majority(voters.length);
+  const missing = silent.length === 0
+    ? ""
+    : `: ${silent.map(({ name }) => name).join(", ")} ${
+      silent.length === 1 ? "does" : "do"
+    } not`;
+  const verb = up === 1 ? "answers" : "answer";
+  return `${up} of ${voters.length} voters ${verb}, ${needed} ${
+    needed === 1 ? "is" : "are"
+  } needed${missing}`;
+}
+
+function leadership(look: ClusterLook): Finding[] {
+  if (look.leader !== undefined) return [];
+  if (look.log?.raft?.replicas.length === 0) {
+    return [{
+      severity: "down",
+      node: "",
+      problem: "this agent is in no cluster yet",
+      remedy: "It is added to one when what is named below is there",
+    }];
+  }
+  return [{
+    severity: "down",
+    node: "",
+    problem: `no leader: ${quorumInWords(look)}`,
+    remedy:
+      "Start the agents that do not answer, and repair what is listed below",
+  }];
+}
+
+/** A leader of version 0.2.0 does not know the pin, and can exceed it. */
+function checkPin({ featureLevel }: ClusterLook): Finding[] {
+  const { level = 0, pinnedLevel = 0 } = featureLevel ?? {};
+  if (pinnedLevel === 0 || level <= pinnedLevel) return [];
+  return [{
+    severity: "care",
+    node: "",
+    problem:
+      `the feature level is ${level} despite the pin at ${pinnedLevel}: an older version ignored the pin`,
+    remedy: "Run `proglog feature-level pin` or `proglog feature-level unpin`",
+  }];
+}
+
+/** Reports a node that is too old, which explains all its other problems. */
+function checkVersion(
+  { name, supportedLevel }: NodeLook,
+  { featureLevel }: ClusterLook,
+): Finding | undefined {
+  if (featureLevel === undefined || supportedLevel === undefined) return;
+  const { level, minVersion: version } = featureLevel;
+  if (supportedLevel >= level) return;
+  return {
+    severity: "care",
+    node: name,
+    problem: describeTooOld(supportedLevel, { level, version }),
+    remedy: "Upgrade it and start it again",
+  };
+}
+
+function ofNode(
+  node: NodeLook,
+  { featureLevel }: ClusterLook,
+  nowMs: number,
+): Finding[] {
+  const { name, status, progress } = node;
+  const care = (problem: string, remedy: string): Finding => ({
+    severity: "care",
+    node: name,
+    problem,
+    remedy,
+  });
+  if (status === undefined) {
+    const since = node.state === "failed" || node.state === "left"
+      ? ` (${node.state} for ${duration(node.sinceMs)})`
+      : "";
+    // A node that was rolled back too far stops before it can announce its version.
+    const version = featureLevel !== undefined && featureLevel.level > 1
+      ? ` with version ${featureLevel.minVersion} or later`
+      : "";
+    return [care(
+      `does not answer at ${node.address}${since}`,
+      `Start it again${version}, or remove it with \`proglog remove ${name}\``,
+    )];
+  }
+  const found = [...ofStatus(status, nowMs)].map(([problem, remedy]) =>
+    care(problem, remedy)
+  );
+  if (progress !== undefined && Number(progress.lagMs) > LAG_MS_MAX) {
+    found.push(care(
+      `is ${progress.lagRecords} records (${
+        duration(Number(progress.lagMs))
+      }) behind`,
+      "Check its disk and network; it catches up by itself",
+    ));
+  }
+  return found;
+}
+
+function describeFailedCheck(
+  name: string,
+  problem: string,
+): [problem: string, remedy: string] {
+  switch (name) {
+    case "disk_writable":
+      return [
+        `appends are refused: ${problem}`,
+        "They resume by themselves when the cause is gone",
+      ];
+    case "records_complete":
+      return [
+        `lacks live records: ${problem}`,
+        "It fetches them from the leader. If every node lacks them, accept the loss with `proglog trim`",
+      ];
+    default:
+      return [
+        `fails the check ${name}: ${problem}`,
+        "The check passes by itself when its cause is gone",
+      ];
+  }
+}
+
+function* ofStatus(
+  status: GetStatusResponse,
+  nowMs: number,
+): Iterable<[problem: string, remedy: string]> {
+  for (const { name, problem } of status.failedChecks) {
+    yield describeFailedCheck(name, problem);
+  }
+  const daysLeft = Math.floor(
+    (Number(status.certificateEndsMs) - nowMs) / DAY_MS,
+  );
+  if (status.tls && daysLeft < CERTIFICATE_DAYS_MIN) {
+    yield [
+      `has a certificate that ends in ${daysLeft} days`,
+      "Make new ones with `proglog certs renew`: agents load them without a restart",
+    ];
+  }
+  if (Number(status.diskFreeBytes) < FREE_BYTES_MIN) {
+    yield [
+      `has ${sizeText(Number(status.diskFreeBytes))} left on its disk`,
+      "Free space, lower --retention-bytes, or drop old records with `proglog trim --before 7d`",
+    ];
+  }
+  for (const log of status.logs) {
+    if (log.damage.length > 0) {
+      yield [
+        `has ${log.damage.length} damaged ranges in log ${log.name}`,
+        `See them with \`proglog status ${status.nodeName}\`; the node repairs them from other nodes that have the entries`,
+      ];
+    }
+    if (log.atRisk !== "") {
+      yield [
+        `is at risk: ${log.atRisk}`,
+        "Let it finish its repair before you restart it",
+      ];
+    }
+  }
+}

@@ -1,0 +1,192 @@
+/**
+ * Asks every node of a cluster how it is: those that Raft counts as members, and
+ * those that gossip sees and that are not taken in yet.
+ */
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import type {
+  FeatureLevel,
+  GetStatusResponse,
+  LogStatus,
+  Member,
+  ReplicaStatus,
+} from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { parseSupportedLevel } from "../../../core/cluster/node_view.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { withClient } from "../../shared/connection.ts";
+import type { ClientOptions } from "../../options/options.ts";
+
+/** A node that needs longer counts as silent. */
+const ANSWER_MS_MAX = 2_000;
+
+export interface NodeLook {
+  readonly name: string;
+  readonly id: string;
+  /** "host:port" for clients. */
+  readonly address: string;
+  readonly role: "leader" | "voter" | "learner" | "joining";
+  /** What gossip says: "alive", "leaving", "left", "failed", or "unknown". */
+  readonly state: string;
+  /** How long it has said so. */
+  readonly sinceMs: number;
+  /** The highest feature level that it supports; undefined if gossip does not know it. */
+  readonly supportedLevel: number | undefined;
+  /** As the leader knows it; undefined for itself, and where nobody leads. */
+  readonly progress: ReplicaStatus | undefined;
+  /** Undefined where it does not answer. */
+  readonly status: GetStatusResponse | undefined;
+}
+
+export interface ClusterLook {
+  readonly clusterId: string;
+  /** The log as the leader has it, else as the node that was asked first. */
+  readonly log: LogStatus | undefined;
+  readonly logs: readonly LogStatus[];
+  /** Name of who leads; undefined for nobody. */
+  readonly leader: string | undefined;
+  readonly nodes: readonly NodeLook[];
+  /** Undefined if only agents before 0.3.0 respond. */
+  readonly featureLevel: FeatureLevel | undefined;
+}
+
+/** From now on any node may answer: the named one may stop. */
+export function withNodes(
+  options: ClientOptions,
+  { nodes }: ClusterLook,
+): ClientOptions {
+  const addrs = nodes.filter(({ status }) => status !== undefined)
+    .map(({ address }) => address);
+  return { ...options, addrs: [...new Set([...addrs, ...options.addrs])] };
+}
+
+/** "0.1.0 on log1, 0.2.0 on log2, log3"; undefined where all run the same. */
+export function versionsInWords({ nodes }: ClusterLook): string | undefined {
+  const answering = nodes.flatMap(({ name, status }) =>
+    status === undefined ? [] : [{ name, version: status.version }]
+  );
+  const versions = Map.groupBy(answering, ({ version }) => version);
+  if (versions.size < 2) return undefined;
+  return [...versions].sort(([one], [other]) => one < other ? -1 : 1)
+    .map(([version, nodes]) =>
+      `${version} on ${nodes.map(({ name }) => name).join(", ")}`
+    ).join(", ");
+}
+
+/** Throws when no agent of `options` answers. */
+export async function lookAtCluster(
+  options: ClientOptions,
+): Promise<ClusterLook> {
+  const { asked, members } = await withClient(options, async (client) => ({
+    asked: await client.status(),
+    members: await client.members(),
+  }));
+  const places = placesOf(asked, members);
+  const statuses = await Promise.all(
+    places.map(({ id, address }) =>
+      id === asked.nodeId ? asked : statusAt(options, { id, address })
+    ),
+  );
+  const leading = statuses.find((status) => status?.logs[0]?.raft?.isLeader);
+  const logs = (leading ?? asked).logs;
+  const replicas = logs[0]?.raft?.replicas ?? [];
+  return {
+    clusterId: asked.clusterId,
+    log: logs[0],
+    logs,
+    leader: leading?.nodeName,
+    featureLevel: leading?.featureLevel ?? latestFeatureLevel(statuses),
+    nodes: places.map((place, n) => {
+      const replica = replicas.find(({ id }) => id === place.id);
+      const isLeader = leading !== undefined && place.id === leading.nodeId;
+      return {
+        ...place,
+        role: isLeader ? "leader" : roleOf(replica),
+        progress: leading === undefined || isLeader ? undefined : replica,
+        status: statuses[n],
+      };
+    }),
+  };
+}
+
+/** Returns the level at the node that has applied the most entries. */
+function latestFeatureLevel(
+  statuses: readonly (GetStatusResponse | undefined)[],
+): FeatureLevel | undefined {
+  const applied = (status: GetStatusResponse | undefined) =>
+    Number(status?.logs[0]?.raft?.appliedIndex ?? 0);
+  return statuses.toSorted((a, b) => applied(b) - applied(a))
+    .find((status) => status?.featureLevel !== undefined)?.featureLevel;
+}
+
+/** Runs `ask` at this node and no other; undefined where it does not answer. */
+export async function askNode<T>(
+  options: ClientOptions,
+  { id, address }: Pick<NodeLook, "id" | "address">,
+  ask: (client: ProglogClient, status: GetStatusResponse) => Promise<T>,
+): Promise<T | undefined> {
+  const timeoutMs = Math.min(options.timeoutMs, ANSWER_MS_MAX);
+  try {
+    return await withClient(
+      { ...options, addrs: [address], timeoutMs },
+      async (client) => {
+        const status = await client.status();
+        // The client goes on to the others where this one is gone.
+        return status.nodeId === id ? await ask(client, status) : undefined;
+      },
+    );
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    if (error.code === "permission_denied") throw error;
+    return undefined;
+  }
+}
+
+function statusAt(
+  options: ClientOptions,
+  place: Pick<NodeLook, "id" | "address">,
+): Promise<GetStatusResponse | undefined> {
+  return askNode(options, place, (_, status) => Promise.resolve(status));
+}
+
+type Place = Pick<
+  NodeLook,
+  "name" | "id" | "address" | "state" | "sinceMs" | "supportedLevel"
+>;
+
+/** Sorted by name. Gossip knows newer addresses, Raft who is a member. */
+function placesOf(
+  { clusterId, nodeId, nodeName, logs }: GetStatusResponse,
+  members: readonly Member[],
+): Place[] {
+  const replicas = logs[0]?.raft?.replicas ?? [];
+  const seen = new Map(members.map((one) => [one.tags["node_id"] ?? "", one]));
+  const ofRaft = replicas.map(({ id, name, address }) => {
+    const member = seen.get(id);
+    return {
+      id,
+      name,
+      address: member?.tags["rpc_addr"] ?? address,
+      state: member?.status ?? "unknown",
+      sinceMs: Number(member?.sinceMs ?? 0),
+      supportedLevel: member && parseSupportedLevel(member.tags),
+    };
+  });
+  const known = new Set(replicas.map(({ id }) => id));
+  const others = [...seen].filter(([id, { status, tags }]) =>
+    id !== "" && !known.has(id) && status === "alive" &&
+    (id === nodeId || tags["cluster_id"] === clusterId ||
+      tags["cluster_id"] === "")
+  ).map(([id, { name, tags, status, sinceMs }]) => ({
+    id,
+    name: id === nodeId ? nodeName : name,
+    address: tags["rpc_addr"] ?? "",
+    state: status,
+    sinceMs: Number(sinceMs),
+    supportedLevel: parseSupportedLevel(tags),
+  }));
+  return [...ofRaft, ...others].sort((a, b) => a.name < b.name ? -1 : 1);
+}
+
+function roleOf(replica: ReplicaStatus | undefined) {
+  if (replica === undefined) return "joining";
+  return replica.role === "learner" ? "learner" : "voter";
+}

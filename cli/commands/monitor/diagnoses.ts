@@ -1,0 +1,191 @@
+/**
+ * What `proglog doctor` looks at besides the findings of `health`: this machine
+ * and its certificates, the clocks and versions of the nodes, and the way to each
+ * of their ports.
+ */
+import { join } from "node:path";
+import { parseEndpoint } from "../../../core/address.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import {
+  DAYS_LEFT_WARNING,
+  describeCertificates,
+} from "../../../net/auth/certificate_report.ts";
+import { createDisk } from "../../../net/os/disk.ts";
+import { openFilesMax } from "../../../net/os/file_limit.ts";
+import {
+  askNode,
+  type ClusterLook,
+  versionsInWords,
+} from "./cluster_snapshot.ts";
+import { withClient } from "../../shared/connection.ts";
+import type { ClientOptions } from "../../options/options.ts";
+import { unreachableAt } from "../../../net/settings/reach.ts";
+import { duration } from "../../text/units.ts";
+
+export interface Diagnosis {
+  readonly what: string;
+  /** Undefined: it is as it should be. */
+  readonly remedy?: string | undefined;
+  /** Whether it reports a past event, which does not affect the exit code. */
+  readonly isHistorical?: boolean;
+}
+
+const OPEN_FILES_MIN = 4_096;
+const SYNCS = 20;
+const SYNC_MS_MAX = 50;
+const SKEW_MS_MAX = 1_000;
+const CONNECT_MS_MAX = 2_000;
+
+export function ofCertificates(directory: string): Diagnosis[] {
+  try {
+    return describeCertificates(directory, Date.now()).map((one) => ({
+      what: `certificate ${one.file} ends in ${one.daysLeft} days`,
+      remedy: one.daysLeft < DAYS_LEFT_WARNING
+        ? "Make new ones with `proglog certs renew`"
+        : undefined,
+    }));
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return [{
+      what: error.message,
+      remedy: "Make them with `proglog certs init`, or set CONFIG_DIR",
+    }];
+  }
+}
+
+export function ofOpenFiles(): Diagnosis {
+  const max = openFilesMax();
+  return {
+    what: `${max} files may be open at once`,
+    remedy: max < OPEN_FILES_MIN
+      ? "Raise it with `ulimit -n` or LimitNOFILE: each connection is one"
+      : undefined,
+  };
+}
+
+/** Writes and syncs as a log does, in a file that is removed again. */
+export async function ofDisk(directory: string): Promise<Diagnosis> {
+  const disk = createDisk();
+  const path = join(directory, `proglog-doctor-${crypto.randomUUID()}`);
+  const tookMs: number[] = [];
+  const file = disk.open(path, "create");
+  try {
+    const block = new Uint8Array(4_096);
+    for (let n = 0; n < SYNCS; n++) {
+      const startedMs = performance.now();
+      file.writeAt(block, n * block.length);
+      await file.sync();
+      tookMs.push(performance.now() - startedMs);
+    }
+  } finally {
+    file.close();
+    disk.remove(path);
+  }
+  const [medianMs = 0, mostMs = 0, worstMs = 0] = ranked(tookMs);
+  return {
+    what: `a sync in ${directory} takes ${medianMs.toFixed(1)} ms, ${
+      worstMs.toFixed(1)
+    } ms at the most`,
+    // One hiccup among all is what any shared disk has.
+    remedy: mostMs > SYNC_MS_MAX
+      ? "Each write waits for it: use a separate disk with a power-protected cache"
+      : undefined,
+  };
+}
+
+/** The median, what nine of ten are below, and the worst. */
+function ranked(values: readonly number[]): (number | undefined)[] {
+  const sorted = values.toSorted((a, b) => a - b);
+  return [0.5, 0.9, 1].map((share) =>
+    sorted[Math.ceil(share * sorted.length) - 1]
+  );
+}
+
+/** Versions, clocks, and both ports of each node as seen from here. */
+export async function ofNodes(
+  look: ClusterLook,
+  options: ClientOptions & { readonly gossip: ReadonlyMap<string, string> },
+): Promise<Diagnosis[]> {
+  const versions = versionsInWords(look);
+  const version = look.nodes.find(({ status }) => status)?.status?.version;
+  const ofEach = await Promise.all(look.nodes.map(async (node) => [
+    await ofClock(node, options),
+    await ofPort(`gossip of ${node.name}`, options.gossip.get(node.id)),
+    await ofPort(`RPC of ${node.name}`, node.address),
+    node.status === undefined ? await ofHandshake(node, options) : undefined,
+  ]));
+  return [
+    {
+      what: `the nodes run version ${versions ?? version ?? "unknown"}`,
+      remedy: versions === undefined
+        ? undefined
+        : "Upgrade the others: two versions are for the time of an upgrade",
+    },
+    ...ofEach.flat().filter((one) => one !== undefined),
+  ];
+}
+
+async function ofClock(
+  node: ClusterLook["nodes"][number],
+  options: ClientOptions,
+): Promise<Diagnosis | undefined> {
+  const aheadMs = await askNode(options, node, async (client) => {
+    const askedMs = Date.now();
+    const { nowMs } = await client.events();
+    return Number(nowMs) - (askedMs + Date.now()) / 2;
+  });
+  if (aheadMs === undefined) return undefined;
+  const isOff = Math.abs(aheadMs) > SKEW_MS_MAX;
+  return {
+    what: `the clock of ${node.name} ${
+      isOff
+        ? `is ${duration(Math.abs(aheadMs))} ${
+          aheadMs > 0 ? "ahead of" : "behind"
+        }`
+        : "agrees with"
+    } ours`,
+    remedy: isOff
+      ? "Synchronize both clocks: retention by age and append times use them"
+      : undefined,
+  };
+}
+
+/** Of a silent agent: its port may be open and its certificate wrong. */
+async function ofHandshake(
+  { name, address }: ClusterLook["nodes"][number],
+  options: ClientOptions,
+): Promise<Diagnosis | undefined> {
+  const timeoutMs = Math.min(options.timeoutMs, CONNECT_MS_MAX);
+  try {
+    await withClient(
+      { ...options, addrs: [address], timeoutMs, isQuiet: true },
+      (client) => client.servers(),
+    );
+    return undefined;
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    if (error.code !== "unauthenticated") return undefined;
+    return {
+      what: `${name}: ${error.message}`,
+      remedy:
+        "Nodes need certificates of one authority with the names by which others reach them: `proglog certs renew --host NAME`",
+    };
+  }
+}
+
+async function ofPort(
+  what: string,
+  address: string | undefined,
+): Promise<Diagnosis> {
+  const endpoint = parseEndpoint(address ?? "");
+  const failure = endpoint === undefined
+    ? "its address is not known"
+    : await unreachableAt(endpoint);
+  return failure === undefined
+    ? { what: `${what} is reached at ${address}` }
+    : {
+      what: `${what} is not reached at ${address ?? "any address"}: ${failure}`,
+      remedy:
+        "Start it, or open the port in the firewalls: nodes need both ports, gossip also over UDP",
+    };
+}

@@ -1,0 +1,409 @@
+/**
+ * Why the leader changed, appends were refused, or a node stalled: the probable
+ * cause of each, from what all nodes have logged. Pure.
+ */
+import { majority } from "../../../core/raft/quorum.ts";
+import { WORDS } from "../../../net/telemetry/log_words.ts";
+import type { Timeline, TimelineEvent } from "./timeline.ts";
+import { duration } from "../../text/units.ts";
+
+export interface Explanation {
+  readonly timeMs: number;
+  readonly what: string;
+  /** The probable cause, in a sentence. */
+  readonly why: string;
+  /** The lines that say so. */
+  readonly evidence: readonly TimelineEvent[];
+}
+
+interface Reign {
+  readonly leader: string;
+  readonly term: number;
+  /** When the first node saw it. */
+  readonly timeMs: number;
+}
+
+/** What came so long before an election may have caused it. */
+const BEFORE_MS = 30_000;
+/** A process that stood still logs it afterwards. */
+const AFTER_MS = 30_000;
+const SLOW_SYNC_MS = 500;
+/** What follows a change directly belongs to it, by clocks that differ a little. */
+const SETTLED_MS = 5_000;
+/** Lines of gossip. */
+const MEMBER_FAILED = "member failed";
+const MEMBER_LEFT = "member leave";
+const GONE: ReadonlySet<string> = new Set([MEMBER_FAILED, MEMBER_LEFT]);
+const SIGNS_OF_LIFE: ReadonlySet<string> = new Set([
+  "member join",
+  "member update",
+  MEMBER_LEFT,
+]);
+const OF_CHECKS: ReadonlySet<string> = new Set([
+  WORDS.notReady,
+  WORDS.checksFail,
+  WORDS.ready,
+]);
+/** What comes again sooner is the same stall. */
+const STALL_OVER_MS = 60_000;
+
+/** Oldest first. */
+export function explain(timeline: Timeline): Explanation[] {
+  const reigns = reignsOf(timeline.events);
+  const changes = reigns.flatMap((reign, n) => {
+    const before = reigns[n - 1];
+    return before === undefined ? [] : [changeOf(before, reign, timeline)];
+  });
+  const told = new Set(changes.flatMap(({ evidence }) => evidence));
+  const stalls = stallsIn(timeline.events).filter(({ evidence }) =>
+    !evidence.some((event) => told.has(event))
+  );
+  return [...changes, ...refusals(timeline.events), ...stalls]
+    .sort((a, b) => a.timeMs - b.timeMs);
+}
+
+/** By term: two nodes tell of one leader. */
+function reignsOf(events: readonly TimelineEvent[]): Reign[] {
+  const byTerm = new Map<number, Reign>();
+  const names = namesOf(events);
+  for (const { message, fields, timeMs } of events) {
+    if (message !== WORDS.leaderChanged) continue;
+    const term = Number(fields["term"]);
+    if (byTerm.has(term)) continue;
+    const leader = names.get(fields["leader_id"]) ?? String(fields["leader"]);
+    byTerm.set(term, { term, timeMs, leader });
+  }
+  return [...byTerm.values()].sort((a, b) => a.term - b.term);
+}
+
+/** By id: who saw a leader before gossip had told its name wrote the id for it. */
+function namesOf(events: readonly TimelineEvent[]): Map<unknown, string> {
+  const names = new Map<unknown, string>();
+  for (const { message, node, fields } of events) {
+    const { leader, leader_id, node_id } = fields;
+    if (message === WORDS.openedLog) names.set(node_id, node);
+    else if (leader_id !== undefined && leader !== leader_id) {
+      names.set(leader_id, String(leader));
+    }
+  }
+  return names;
+}
+
+function changeOf(before: Reign, now: Reign, timeline: Timeline): Explanation {
+  const what = before.leader === now.leader
+    ? `${now.leader} was elected again (term ${now.term})`
+    : `${now.leader} took over from ${before.leader} (term ${now.term})`;
+  const around = timeline.events.filter(({ timeMs }) =>
+    timeMs >= Math.max(before.timeMs, now.timeMs - BEFORE_MS) &&
+    timeMs <= now.timeMs + AFTER_MS
+  );
+  const cause = causeOf({ before, now, around, timeline });
+  return { timeMs: now.timeMs, what, ...cause };
+}
+
+interface Case {
+  readonly before: Reign;
+  readonly now: Reign;
+  readonly around: readonly TimelineEvent[];
+  readonly timeline: Timeline;
+}
+
+type Cause = Pick<Explanation, "why" | "evidence">;
+
+/** The first that fits: what somebody wanted, then what broke, then the network. */
+function causeOf(one: Case): Cause {
+  return wanted(one) ?? ended(one) ?? forgotten(one) ?? majorityAway(one) ??
+    diskTrouble(one) ?? stoodStill(one) ?? cutOff(one);
+}
+
+function wanted({ before, now, around }: Case): Cause | undefined {
+  const old = before.leader;
+  const acts = around.filter(({ message, timeMs }) =>
+    message === WORDS.administered && timeMs <= now.timeMs + SETTLED_MS
+  );
+  // It is written down when it is done: what is nearer to the reign before made that.
+  const transfer = acts.find(({ fields, timeMs }) =>
+    fields["act"] === "TransferLeader" &&
+    Math.abs(timeMs - now.timeMs) <= Math.abs(timeMs - before.timeMs)
+  );
+  if (transfer !== undefined) {
+    const why = `${transfer.fields["subject"]} handed leadership over`;
+    return { why, evidence: [transfer] };
+  }
+  const drain = acts.find(({ node, fields }) =>
+    node === old && fields["act"] === "Drain" && !fields["end"]
+  );
+  if (drain !== undefined) {
+    const why = `${drain.fields["subject"]} drained ${old}`;
+    return { why, evidence: [drain] };
+  }
+  const removed = around.find(({ message, node, fields }) =>
+    node === old && message === WORDS.steppedDown &&
+    fields["reason"] === "removed"
+  );
+  if (removed !== undefined) {
+    return {
+      why: `${old} was removed from the cluster`,
+      evidence: [...acts, removed],
+    };
+  }
+  const leaving = around.find(({ message, fields, timeMs }) =>
+    timeMs <= now.timeMs + SETTLED_MS &&
+    message === MEMBER_LEFT && fields["member"] === old
+  );
+  return leaving === undefined
+    ? undefined
+    : { why: `${old} was stopped in order`, evidence: [leaving] };
+}
+
+/** Killed, crashed, without power: its own lines are lost with it. */
+function ended({ before, now, around, timeline }: Case): Cause | undefined {
+  const old = before.leader;
+  if (!hasEnded(old, { atMs: before.timeMs, now, timeline })) return undefined;
+  const evidence = around.filter(({ message, fields, timeMs }) =>
+    timeMs <= now.timeMs + SETTLED_MS &&
+    (message === WORDS.standing ||
+      message === MEMBER_FAILED && fields["member"] === old)
+  );
+  const startedMs = timeline.startedMs.get(old);
+  const after = startedMs === undefined
+    ? "it does not answer now, either"
+    : `it was started again ${
+      duration(Math.max(0, startedMs - now.timeMs))
+    } later`;
+  return {
+    why:
+      `the process of ${old} ended without a log line (killed, crashed, or its machine failed); ${after}`,
+    evidence,
+  };
+}
+
+/**
+ * Whether the process that a node had at `atMs` ended around the change `now`. One
+ * that was seen alive after it ended later, when nobody knows.
+ */
+function hasEnded(
+  node: string,
+  { atMs, now, timeline }: Pick<Case, "now" | "timeline"> & {
+    readonly atMs: number;
+  },
+): boolean {
+  const startedMs = timeline.startedMs.get(node) ?? Infinity;
+  if (startedMs <= atMs) return false;
+  return !timeline.events.some(({ message, fields, timeMs }) =>
+    timeMs > now.timeMs + SETTLED_MS && timeMs < startedMs &&
+    (message === WORDS.leaderChanged && fields["leader"] === node ||
+      SIGNS_OF_LIFE.has(message) && fields["member"] === node)
+  );
+}
+
+/** A node keeps its last lines only: what is not there is no ground for a guess. */
+function forgotten({ before, now, timeline }: Case): Cause | undefined {
+  const old = before.leader;
+  const oldest = timeline.events.find(({ node }) => node === old);
+  if (oldest !== undefined && oldest.timeMs <= now.timeMs) return undefined;
+  const startedMs = timeline.startedMs.get(old) ?? Infinity;
+  return {
+    why: startedMs <= now.timeMs
+      ? `${old} ran; what it logged then is not kept any more`
+      : `${old} was restarted since; what it logged then is lost`,
+    evidence: [],
+  };
+}
+
+/** Other nodes were down or stood still, and the rest was no majority. */
+function majorityAway(one: Case): Cause | undefined {
+  const old = one.before.leader;
+  const nodes = othersOf(one);
+  const { words, evidence, count } = awayOf(one, nodes);
+  const left = 1 + nodes.size - count;
+  return left >= majority(1 + nodes.size)
+    ? undefined
+    : { why: `${words}: ${old} had no majority`, evidence };
+}
+
+function awayOf(one: Case, nodes: ReadonlySet<string>) {
+  const { before, now, around, timeline } = one;
+  const lost = around.find(({ message, node, timeMs }) =>
+    message === WORDS.steppedDown && node === before.leader &&
+    timeMs <= now.timeMs
+  );
+  const atMs = lost?.timeMs ?? now.timeMs;
+  // What gossip misses later may have been there, and have voted.
+  const isGone = ({ message, fields, timeMs }: TimelineEvent, node: string) =>
+    GONE.has(message) && fields["member"] === node &&
+    timeMs <= now.timeMs + SETTLED_MS;
+  const down = [...nodes].filter((node) =>
+    hasEnded(node, { atMs, now, timeline }) &&
+    (around.some((event) => isGone(event, node)) ||
+      (timeline.startedMs.get(node) ?? Infinity) <= now.timeMs + SETTLED_MS)
+  );
+  const stalls = around.filter((event) =>
+    nodes.has(event.node) && !down.includes(event.node) && isDuring(event, atMs)
+  );
+  const still = [...new Set(stalls.map(({ node }) => node))];
+  const words = [
+    ...down.length === 0 ? [] : [`${listOf(down)} down`],
+    ...still.length === 0 ? [] : [`${still.join(" and ")} stood still`],
+  ].join(", and ");
+  const gone = around.filter((event) =>
+    down.some((node) => isGone(event, node))
+  );
+  const evidence = [...lost === undefined ? [] : [lost], ...gone, ...stalls];
+  return { words, evidence, count: down.length + still.length };
+}
+
+/** "b was", "b and c were" */
+function listOf(nodes: readonly string[]): string {
+  return `${nodes.join(" and ")} ${nodes.length === 1 ? "was" : "were"}`;
+}
+
+/** Beside the old leader: those that answer now, and those that went then. */
+function othersOf(one: Case): ReadonlySet<string> {
+  const gone = one.around.filter(({ message }) => GONE.has(message))
+    .map(({ fields }) => String(fields["member"]));
+  const all = [...one.timeline.startedMs.keys(), ...gone];
+  return new Set(
+    all.filter((node) => node !== one.before.leader && !joinedAfter(node, one)),
+  );
+}
+
+/** It began its life in this cluster later, and had no vote then. */
+function joinedAfter(node: string, { now, timeline }: Case): boolean {
+  return timeline.events.some((event) =>
+    event.node === node && event.message === WORDS.joinedCluster &&
+    event.timeMs > now.timeMs
+  );
+}
+
+/** A process that stood still tells it when that is over. */
+function isDuring({ message, fields, timeMs }: TimelineEvent, atMs: number) {
+  return message === WORDS.stoodStill &&
+    timeMs - Number(fields["took_ms"]) <= atMs + SETTLED_MS &&
+    timeMs >= atMs - SETTLED_MS;
+}
+
+function diskTrouble({ before, around }: Case): Cause | undefined {
+  const old = before.leader;
+  const own = around.filter(({ node }) => node === old);
+  const down = own.find(({ message }) =>
+    message === WORDS.steppedDown || message === WORDS.leftForDisk
+  );
+  const trouble = down?.fields["disk"];
+  const reason = down?.fields["reason"];
+  const evidence = down === undefined ? [] : [down];
+  const full = own.find(isDiskRefusal);
+  const isFull = reason === "write_failed" || trouble === "low";
+  const isOther = down === undefined || reason === "quorum_lost" ||
+    reason === "quorum_late";
+  if (isFull || full !== undefined && !isOther) {
+    const problem = full === undefined ? "" : `: ${problemOf(full)}`;
+    return {
+      why: `the disk of ${old} takes no more records${problem}`,
+      evidence: full === undefined ? evidence : [...evidence, full],
+    };
+  }
+  const slow = own.find(({ message, fields }) =>
+    message === WORDS.slowSyncs && Number(fields["last_ms"]) >= SLOW_SYNC_MS
+  );
+  const isSlow = reason === "disk_stalled" || trouble === "slow";
+  if (!isSlow && slow === undefined) return undefined;
+  const took = slow === undefined
+    ? ""
+    : `: a sync took ${Number(slow.fields["last_ms"]) / 1_000} s`;
+  return {
+    why: `the disk of ${old} is too slow${took}`,
+    evidence: slow === undefined ? evidence : [...evidence, slow],
+  };
+}
+
+function stoodStill({ before, now, around }: Case): Cause | undefined {
+  const still = around.find((event) =>
+    event.node === before.leader && isDuring(event, now.timeMs)
+  );
+  if (still === undefined) return undefined;
+  const seconds = Number(still.fields["took_ms"]) / 1_000;
+  return {
+    why:
+      `the process of ${before.leader} stood still for ${seconds} s (paused, or without CPU)`,
+    evidence: [still],
+  };
+}
+
+function cutOff(one: Case): Cause {
+  const { before, now, around } = one;
+  const old = before.leader;
+  const evidence = around.filter(({ message, node, timeMs }) =>
+    message === WORDS.steppedDown && node === old ||
+    message === WORDS.standing && timeMs <= now.timeMs
+  );
+  const { words } = awayOf(one, othersOf(one));
+  const away = words === "" ? "" : ` (${words})`;
+  return {
+    why:
+      `${old} ran, and a majority did not hear it${away}: the network between them was cut, slow or lost packets`,
+    evidence,
+  };
+}
+
+/** A node that refused appends, once for each time: other checks are logged with it. */
+function refusals(events: readonly TimelineEvent[]): Explanation[] {
+  const refusing = new Set<string>();
+  const begins = (event: TimelineEvent) => {
+    if (!OF_CHECKS.has(event.message)) return false;
+    const isNew = isDiskRefusal(event) && !refusing.has(event.node);
+    if (isDiskRefusal(event)) refusing.add(event.node);
+    else refusing.delete(event.node);
+    return isNew;
+  };
+  return events.filter(begins).map((event) => ({
+    timeMs: event.timeMs,
+    what: `${event.node} refused appends`,
+    why: problemOf(event),
+    evidence: [event],
+  }));
+}
+
+/** The first line of each; a stall that ended a leadership is explained there. */
+function stallsIn(events: readonly TimelineEvent[]): Explanation[] {
+  const lastMs = new Map<string, number>();
+  return events.flatMap((event) => {
+    const { node, message, timeMs } = event;
+    const stall = stallOf(event);
+    if (stall === undefined) return [];
+    const sinceMs = timeMs - (lastMs.get(node + message) ?? -Infinity);
+    lastMs.set(node + message, timeMs);
+    return sinceMs < STALL_OVER_MS
+      ? []
+      : [{ timeMs, ...stall, evidence: [event] }];
+  });
+}
+
+function stallOf(
+  { node, message, fields }: TimelineEvent,
+): Pick<Explanation, "what" | "why"> | undefined {
+  if (message === WORDS.stoodStill) {
+    const what = `${node} stood still for ${
+      Number(fields["took_ms"]) / 1_000
+    } s`;
+    return { what, why: "its process was paused, or had no CPU" };
+  }
+  const tookMs = Number(fields["last_ms"]);
+  return message === WORDS.slowSyncs && tookMs >= SLOW_SYNC_MS
+    ? {
+      what: `writes on ${node} waited`,
+      why: `its disk is too slow: a sync took ${tookMs / 1_000} s`,
+    }
+    : undefined;
+}
+
+function isDiskRefusal({ message, fields }: TimelineEvent): boolean {
+  return (message === WORDS.notReady || message === WORDS.checksFail) &&
+    String(fields["problem"]).includes("disk_writable: ");
+}
+
+function problemOf({ fields }: TimelineEvent): string {
+  const problems = String(fields["problem"]).split("; ");
+  const found = problems.find((one) => one.startsWith("disk_writable: "));
+  return found?.slice("disk_writable: ".length) ?? "";
+}

@@ -1,0 +1,104 @@
+/** All that one agent tells of itself and its logs, in lines. Pure. */
+import type {
+  DamagedEntries,
+  GetStatusResponse,
+  LogStatus,
+  RaftStatus,
+  ReplicaStatus,
+} from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { formatFeatureLevel } from "../../shared/feature_level_text.ts";
+import { duration, moreFailures, sizeText } from "../../text/units.ts";
+
+export function statusLines(status: GetStatusResponse): string[] {
+  return [
+    `node      ${status.nodeName}, proglog ${status.version}, up ${
+      duration(Number(status.uptimeMs))
+    }`,
+    ...featureLines(status),
+    `security  ${status.tls ? "mutual TLS" : "none (--insecure)"}`,
+    `fsync     ${fsyncInWords(status.fsync)}`,
+    `memory    ${sizeText(Number(status.memoryBytes))}`,
+    `data      ${status.dataDirectory}, ${
+      sizeText(Number(status.diskFreeBytes))
+    } free`,
+    ...status.logs.flatMap(logLines),
+  ];
+}
+
+function featureLines({ featureLevel }: GetStatusResponse): string[] {
+  if (featureLevel === undefined) return [];
+  return [
+    `features  level ${
+      formatFeatureLevel(featureLevel)
+    }; this node supports level ${featureLevel.supportedLevel}`,
+  ];
+}
+
+function logLines(log: LogStatus): string[] {
+  const count = log.nextOffset - log.lowestOffset;
+  const range = count === 0n
+    ? `empty, next offset ${log.nextOffset}`
+    : `offsets ${log.lowestOffset} to ${log.nextOffset - 1n}`;
+  const lines = [
+    `log       ${log.name}: ${range}, ${
+      sizeText(Number(log.sizeBytes))
+    } in ${log.segmentCount} segments, index ${log.lastIndex}, term ${log.lastTerm}`,
+  ];
+  if (log.appendBlocked !== "") {
+    lines.push(`          appends are refused: ${log.appendBlocked}`);
+  }
+  for (const damage of log.damage) lines.push(damageLine(damage));
+  if (log.atRisk !== "") lines.push(`          at risk: ${log.atRisk}`);
+  return log.raft === undefined ? lines : [...lines, ...raftLines(log.raft)];
+}
+
+function damageLine(damage: DamagedEntries): string {
+  const { firstIndex, lastIndex } = damage;
+  return `          damaged: entries ${firstIndex} to ${lastIndex} at position ${damage.position} of ${damage.file}: ${damage.reason}`;
+}
+
+function raftLines(raft: RaftStatus): string[] {
+  const leader = raft.leaderName === ""
+    ? "no leader is known"
+    : `${raft.leaderName} at ${raft.leaderAddress} leads`;
+  const lines = [
+    `raft      ${raft.role} in term ${raft.term}, ${leader}, committed ${raft.commitIndex}, applied ${raft.appliedIndex}`,
+  ];
+  if (raft.isLeader) lines.push(`          ${toleranceInWords(raft)}`);
+  if (raft.isDoubtful) {
+    lines.push(
+      "          may lack records that it acknowledged, and elects nobody before it has them again",
+    );
+  }
+  return [...lines, ...raft.replicas.map((one) => replicaLine(raft, one))];
+}
+
+function toleranceInWords({ faultToleranceLeft }: RaftStatus): string {
+  if (faultToleranceLeft < 0) return "no quorum: writes have stopped";
+  return `tolerates ${moreFailures(faultToleranceLeft)}`;
+}
+
+/** Lags are the leader's knowledge: others do not show any. */
+function replicaLine(raft: RaftStatus, replica: ReplicaStatus): string {
+  const { name, address, role, state, lagRecords, lagMs, silentMs } = replica;
+  const blocked = replica.blockedBy === ""
+    ? ""
+    : `, cannot be sent ${replica.blockedBy}`;
+  const head = `          ${name}  ${address}  `;
+  if (replica.isLeader) return `${head}leader`;
+  if (!raft.isLeader) return `${head}${role}`;
+  if (!replica.isHeard) return `${head}${role}, not heard yet`;
+  const lag = lagRecords === 0n
+    ? "up to date"
+    : `${lagRecords} records (${(Number(lagMs) / 1000).toFixed(1)} s) behind`;
+  const lost = replica.lostIndex === 0n
+    ? ""
+    : `, lost what it had acknowledged up to entry ${replica.lostIndex}`;
+  return `${head}${role}, ${state}, ${lag}, heard ${silentMs} ms ago${blocked}${lost}`;
+}
+
+function fsyncInWords(fsync: string): string {
+  return fsync === "always"
+    ? "always: an acknowledged record is on disk"
+    : `${fsync}: one loss of power can cost acknowledged records`;
+}

@@ -1,0 +1,109 @@
+/**
+ * What `proglog top` knows of a cluster at one moment, and what happened between
+ * two of them.
+ */
+import type {
+  CursorInfo,
+  LogInfo,
+  QueueInfo,
+} from "../../../net/client/mod.ts";
+import type { Durations } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import {
+  type ClusterLook,
+  lookAtCluster,
+  type NodeLook,
+} from "./cluster_snapshot.ts";
+import { withClient } from "../../shared/connection.ts";
+import type { ClientOptions } from "../../options/options.ts";
+import { listQueues } from "../../shared/queue_table.ts";
+
+export interface Sample {
+  readonly atMs: number;
+  readonly look: ClusterLook;
+  readonly logs: readonly LogInfo[];
+  readonly cursors: readonly CursorInfo[];
+  readonly queues: readonly QueueInfo[];
+}
+
+export async function takeSample(options: ClientOptions): Promise<Sample> {
+  const [look, lists] = await Promise.all([
+    lookAtCluster(options),
+    withClient(options, async (client) => ({
+      logs: await Array.fromAsync(client.logs.list()),
+      cursors: await Array.fromAsync(client.cursors.list()),
+      queues: await listQueues(client),
+    })),
+  ]);
+  return { atMs: performance.now(), look, ...lists };
+}
+
+/** What a node does now. */
+export interface NodeWork {
+  readonly writtenPerSecond: number;
+  readonly readPerSecond: number;
+  /** Of its disk. */
+  readonly syncs: Times;
+  /** Until a majority had what was written; of the leader. */
+  readonly commits: Times;
+}
+
+/** Undefined where there was none. */
+export interface Times {
+  /** Half took no longer. */
+  readonly usualMs: number | undefined;
+  /** 99 of 100 took no longer. */
+  readonly slowMs: number | undefined;
+}
+
+export function workOf(
+  node: NodeLook,
+  now: Sample,
+  before: Sample | undefined,
+): NodeWork | undefined {
+  const after = node.status?.logs[0]?.measures;
+  const former = before?.look.nodes.find(({ id }) => id === node.id)?.status;
+  const first = former?.logs[0]?.measures;
+  if (before === undefined || after === undefined || first === undefined) {
+    return undefined;
+  }
+  const perSecond = (bytes: bigint) =>
+    Math.max(Number(bytes), 0) * 1000 / (now.atMs - before.atMs);
+  return {
+    writtenPerSecond: perSecond(after.writtenBytes - first.writtenBytes),
+    readPerSecond: perSecond(after.readBytes - first.readBytes),
+    syncs: timesBetween(first.syncs, after.syncs),
+    commits: timesBetween(first.commits, after.commits),
+  };
+}
+
+function timesBetween(
+  before: Durations | undefined,
+  after: Durations | undefined,
+): Times {
+  const { boundsMs = [], counts = [] } = after ?? {};
+  const more = counts.map((count, n) =>
+    Number(count - (before?.counts[n] ?? 0n))
+  );
+  const quantile = (share: number) => {
+    const wanted = more.reduce((sum, count) => sum + count, 0) * share;
+    if (wanted <= 0) return undefined;
+    let seen = 0;
+    const at = more.findIndex((count) => (seen += count) >= wanted);
+    // Of what took longer than the last bound only that is known.
+    return boundsMs[at] ?? boundsMs.at(-1);
+  };
+  return { usualMs: quantile(0.5), slowMs: quantile(0.99) };
+}
+
+/** Records a second by name; a log that is new, or was made anew, has none yet. */
+export function ratesOf(
+  now: Sample,
+  before: Sample | undefined,
+): ReadonlyMap<string, number> {
+  const former = new Map(before?.logs.map((log) => [log.id, log.nextOffset]));
+  const seconds = (now.atMs - (before?.atMs ?? 0)) / 1000;
+  return new Map(now.logs.map(({ id, name, nextOffset }) => {
+    const more = nextOffset - (former.get(id) ?? nextOffset);
+    return [name, Math.max(more, 0) / seconds];
+  }));
+}

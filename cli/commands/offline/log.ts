@@ -1,0 +1,278 @@
+/**
+ * `proglog log verify DIR`, `repair DIR`, `dump DIR` and `upgrade DIR`: work on the
+ * files of an agent that does not run.
+ */
+import { isSystemName } from "../../../core/foreign_names.ts";
+import { namesIn } from "../../../net/os/files.ts";
+import type { AnyCommand, OptionsOf } from "../../options/commander.ts";
+import { basename, dirname, join, resolve } from "node:path";
+import { ProglogError } from "../../../core/errors.ts";
+import { FORMAT_1_LOG } from "../../../core/node/node_file.ts";
+import { verb } from "../../options/options.ts";
+import {
+  printJson,
+  printLine,
+  printNames,
+  writeOut,
+} from "../../terminal/output.ts";
+import { dumpLogFiles } from "../../../core/log/dump.ts";
+import {
+  repairLogFiles,
+  type RepairOptions,
+} from "../../../core/log/repair_files.ts";
+import { verifyLogFiles } from "../../../core/log/verify.ts";
+import { createDisk } from "../../../net/os/disk.ts";
+import { table } from "../../text/table.ts";
+import { createRandom } from "../../../net/os/random.ts";
+import { upgradeData, type UpgradeResult } from "../../../core/node/upgrade.ts";
+import { Progress } from "../../terminal/progress.ts";
+
+export function logCommand(): AnyCommand {
+  return verb("log", {
+    summary: "check, print, repair or upgrade the files of a stopped agent",
+    examples: [
+      "proglog log verify ~/.local/state/proglog",
+      "proglog log dump ~/.local/state/proglog/groups/0 | head",
+    ],
+  })
+    .addCommand(verifyCommand())
+    .addCommand(repairCommand())
+    .addCommand(dumpCommand())
+    .addCommand(upgradeCommand());
+}
+
+function verifyCommand(): AnyCommand {
+  return verb("verify", {
+    summary: "check every byte; print JSON; exit 1 if there is damage",
+    examples: ["proglog log verify ~/.local/state/proglog"],
+  })
+    .argument("<dir>", "a data directory, or the directory of one log in it")
+    .action((directory: string) => {
+      const damaged = logsIn(directory).filter((log) =>
+        !verifyLog(log, printLine)
+      );
+      if (damaged.length === 0) return;
+      throw new ProglogError(
+        "corrupt",
+        `There is damage in ${damaged.join(" and ")}`,
+        {
+          details: { kind: "log_files" },
+        },
+      );
+    });
+}
+
+function repairCommand(): AnyCommand {
+  return declareRepair().action(repair);
+}
+
+function declareRepair() {
+  return verb("repair", {
+    summary: "replace damaged entries by those of a copy of the log",
+    examples: [
+      "proglog log repair ~/.local/state/proglog",
+      "proglog log repair ~/.local/state/proglog --from /backup --dry-run",
+      "proglog log repair ~/.local/state/proglog --from /backup",
+    ],
+  })
+    .argument("<dir>", "a data directory, or the directory of one log in it")
+    .option(
+      "--from <dir>",
+      "a copy of this log or of another node's; without it, only list what is lost",
+    )
+    .option("--dry-run", "list what would be repaired and change nothing");
+}
+
+async function repair(
+  directory: string,
+  options: OptionsOf<typeof declareRepair>,
+): Promise<void> {
+  const { from, dryRun } = options;
+  const copies = from === undefined ? [] : logsIn(from);
+  const logs = logsIn(directory);
+  const damaged: string[] = [];
+  for (const log of logs) {
+    const copy = copies.length === 1
+      ? copies[0]
+      : copies.find((path) =>
+        basename(dirname(path)) === basename(dirname(log))
+      );
+    const isWhole = await repairLog({
+      directory: log,
+      from: copy,
+      mode: copy === undefined || dryRun ? "dry_run" : "repair",
+    }, printLine);
+    if (!isWhole) damaged.push(log);
+  }
+  if (damaged.length === 0) return;
+  throw new ProglogError(
+    "corrupt",
+    `There is damage in ${damaged.join(" and ")}`,
+    { details: { kind: "log_files" } },
+  );
+}
+
+function dumpCommand(): AnyCommand {
+  return verb("dump", {
+    summary: "print every segment, entry and record as a line of JSON",
+    examples: ["proglog log dump ~/.local/state/proglog | head"],
+  })
+    .argument("<dir>", "a data directory, or the directory of one log in it")
+    .action((directory: string) => {
+      const write = (line: string) => writeOut(`${line}\n`);
+      for (const log of logsIn(directory)) dumpLog(log, write);
+    });
+}
+
+/** Directories with segments: DIR/groups/NAME/log, DIR/log, or DIR itself. */
+function logsIn(directory: string): string[] {
+  const groups = join(directory, "groups");
+  const names = namesIn(groups)?.filter((name) =>
+    !isSystemName(name) && namesIn(join(groups, name)) !== undefined
+  );
+  if (names !== undefined) {
+    return names.map((name) => join(groups, name, "log"));
+  }
+  // Data of the first format: reading it fails with the command that helps.
+  const old = join(directory, FORMAT_1_LOG, "log");
+  const own = join(directory, "log");
+  return [[old, own].find((path) => namesIn(path) !== undefined) ?? directory];
+}
+
+/** Writes one line without its line break. */
+type WriteLine = (line: string) => void;
+
+/**
+ * Checks every byte of the log in `directory` and writes one JSON object.
+ * Returns whether it is undamaged. Throws `not_found` and `corrupt`.
+ */
+function verifyLog(directory: string, write: WriteLine): boolean {
+  const summary = verifyLogFiles(createDisk(), directory);
+  const ok = summary.damage.length === 0;
+  write(JSON.stringify({ ok, ...summary }));
+  return ok;
+}
+
+/**
+ * Repairs the log in `directory` from the copy in `from` and writes a table, a
+ * row for each damaged range. Returns whether nothing is lost.
+ */
+async function repairLog(
+  options: RepairOptions,
+  write: WriteLine,
+): Promise<boolean> {
+  const rows: string[][] = [];
+  let isWhole = true;
+  for await (const finding of repairLogFiles(createDisk(), options)) {
+    const { range, outcome, reason } = finding;
+    if (outcome === "lost") isWhole = false;
+    const { firstIndex, lastIndex } = range;
+    rows.push([
+      OUTCOMES[outcome],
+      `${firstIndex}..${lastIndex}`,
+      String(range.position),
+      range.file,
+      reason === "" ? range.reason : `${range.reason}; ${reason}`,
+    ]);
+  }
+  const head = ["OUTCOME", "ENTRIES", "POSITION", "FILE", "REASON"];
+  if (rows.length === 0) write(`${options.directory}: nothing is damaged`);
+  else for (const line of table([head, ...rows])) write(line);
+  return isWhole;
+}
+
+const OUTCOMES = {
+  repaired: "repaired",
+  repairable: "can be repaired",
+  lost: "lost",
+} as const;
+
+/** Writes one JSON object for each segment, entry, record and damage. */
+function dumpLog(directory: string, write: WriteLine): void {
+  for (const line of dumpLogFiles(createDisk(), directory)) {
+    write(JSON.stringify(line));
+  }
+}
+
+interface Upgraded extends UpgradeResult {
+  readonly from: string;
+  readonly to: string;
+}
+
+/**
+ * `proglog log upgrade DIR...`: data of the first format as files of today. The old
+ * files stay as they are: the older version can open them again.
+ */
+function upgradeCommand(): AnyCommand {
+  return declareUpgrade().action(upgrade);
+}
+
+function declareUpgrade() {
+  return verb("upgrade", {
+    summary: "convert the data of an older version; the old files stay",
+    examples: [
+      "proglog log upgrade ~/.proglog/data",
+      "proglog log upgrade /old/data --to /var/lib/proglog",
+    ],
+  })
+    .argument(
+      "<dir...>",
+      "data directories of stopped agents: convert every node of a cluster",
+    )
+    .option(
+      "--to <dir>",
+      "directory for the new files (default: beside the old ones)",
+    )
+    .option("--json", "print JSON", false);
+}
+
+async function upgrade(
+  directories: readonly string[],
+  { to, json }: OptionsOf<typeof declareUpgrade>,
+  command: AnyCommand,
+): Promise<void> {
+  if (to !== undefined && directories.length > 1) {
+    command.error("--to is for one directory: name them one by one");
+  }
+  for (const directory of directories) {
+    const from = resolve(directory);
+    const upgraded = await upgradeOne(from, resolve(to ?? directory));
+    if (json) printJson(asJson(upgraded));
+    else for (const line of inWords(upgraded)) printNames(line);
+  }
+}
+
+async function upgradeOne(from: string, to: string): Promise<Upgraded> {
+  let progress: Progress | undefined;
+  try {
+    const result = await upgradeData({
+      disk: createDisk(),
+      random: createRandom(),
+      from,
+      to,
+      onBegin: (inputBytes) => {
+        progress = new Progress("records", { inputBytes });
+      },
+      onRead: ({ sizeBytes, recordCount }) => {
+        progress?.add(recordCount, sizeBytes);
+        progress?.read(sizeBytes);
+      },
+    });
+    return { ...result, from, to };
+  } finally {
+    progress?.stop();
+  }
+}
+
+function* inWords({ from, to, outcome, recordCount }: Upgraded) {
+  if (outcome === "done_before") {
+    yield `${to}: this version reads it already`;
+    return;
+  }
+  yield `${to}: ${recordCount} records, which this version reads`;
+  yield `start its agent with --data-dir ${to}; the old files in ${from}/logs can go when all is well`;
+}
+
+function asJson({ from, to, outcome, entryCount, recordCount }: Upgraded) {
+  return { from, to, outcome, entries: entryCount, records: recordCount };
+}

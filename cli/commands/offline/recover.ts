@@ -1,0 +1,184 @@
+/**
+ * `proglog recover DIR...`: for a cluster that has lost its majority for ever.
+ * Shows what the data directories that are left hold, and which is furthest; with
+ * --yes that one becomes a cluster of its own. No agent may run on them.
+ */
+import type { AnyCommand } from "../../options/commander.ts";
+import type { Configuration } from "../../../core/raft/configuration.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { createClock, createScheduler } from "../../../net/os/clock.ts";
+import { createDisk } from "../../../net/os/disk.ts";
+import { createRandom } from "../../../net/os/random.ts";
+import {
+  type AloneResult,
+  goOnAlone,
+} from "../../../core/node/force_new_cluster.ts";
+import {
+  areMajority,
+  furthestOf,
+  lookAt,
+  type Survivor,
+} from "../../../core/node/inspect.ts";
+import { verb } from "../../options/options.ts";
+import { printJson, printNames } from "../../terminal/output.ts";
+import { table } from "../../text/table.ts";
+
+export function recoverCommand(): AnyCommand {
+  return verb("recover", {
+    summary: "start a new cluster from one node after most nodes are lost",
+    examples: [
+      "proglog recover /mnt/log1 /mnt/log2",
+      "proglog recover /mnt/log1 /mnt/log2 --yes",
+    ],
+  })
+    .argument(
+      "<dir...>",
+      "data directories of all remaining agents, stopped",
+    )
+    .option(
+      "--yes",
+      "make the node with the most entries a cluster of one, with a new identity",
+      false,
+    )
+    .option("--json", "print JSON", false)
+    .action(recover);
+}
+
+async function recover(
+  directories: readonly string[],
+  { yes, json }: { readonly yes: boolean; readonly json: boolean },
+): Promise<void> {
+  const disk = createDisk();
+  const survivors = directories.map((directory) => lookAt(disk, directory));
+  checkOneCluster(survivors);
+  const furthest = furthestOf(survivors);
+  const isMajority = areMajority(survivors);
+  if (json) printJson(foundJson(survivors, furthest, isMajority));
+  else for (const line of foundInWords(survivors, furthest)) printNames(line);
+  if (isMajority) throw notLost(survivors, furthest);
+  if (!yes) return;
+  const clock = createClock();
+  const env = {
+    disk,
+    clock,
+    scheduler: createScheduler(),
+    random: createRandom(),
+  };
+  const result = await goOnAlone(env, furthest);
+  if (json) printJson(resultJson(furthest, result));
+  else for (const line of resultInWords(furthest, result)) printNames(line);
+}
+
+function notLost(
+  survivors: readonly Survivor[],
+  { configuration }: Survivor,
+): ProglogError {
+  const count = `${survivors.length} of ${votersIn(configuration).length}`;
+  return new ProglogError(
+    "already_exists",
+    `Cannot recover what is not lost: ${count} voters are here, which is a majority`,
+    { details: { kind: "majority" } },
+  );
+}
+
+function checkOneCluster(survivors: readonly Survivor[]): void {
+  const [first, ...others] = survivors;
+  const other = others.find(({ clusterId }) => clusterId !== first?.clusterId);
+  if (first === undefined || other === undefined) return;
+  throw new ProglogError(
+    "wrong_cluster",
+    `Cannot compare ${first.directory} of cluster ${first.clusterId} with ${other.directory} of cluster ${other.clusterId}`,
+    { details: { kind: "recover" } },
+  );
+}
+
+function votersIn({ members }: Configuration): string[] {
+  return members.filter(({ role }) => role === "voter").map(({ name }) => name)
+    .sort();
+}
+
+function nameOf({ nodeId, configuration }: Survivor): string {
+  return configuration.members.find(({ id }) => id === nodeId)?.name ?? nodeId;
+}
+
+function* foundInWords(survivors: readonly Survivor[], furthest: Survivor) {
+  const voters = votersIn(furthest.configuration);
+  yield `cluster ${furthest.clusterId}, voters ${voters.join(", ")}`;
+  yield* table([
+    ["NODE", "TERM", "LAST ENTRY", "COMMITTED", "DIRECTORY"],
+    ...survivors.map((one) => [
+      nameOf(one),
+      `${one.term}`,
+      `${one.last.index} of term ${one.last.term}`,
+      `${one.committedIndex} at least`,
+      one.directory,
+    ]),
+  ]);
+  for (const { directory, damage } of survivors) {
+    if (damage !== undefined) {
+      yield `${directory}: read up to damage in ${damage}`;
+    }
+  }
+  yield `${nameOf(furthest)} has the most entries, with these logs:`;
+  yield* table([
+    ["LOG", "OFFSETS", "RECORDS"],
+    ...logsOf(furthest).map(
+      ({ name, startOffset, nextOffset }) => [
+        name,
+        startOffset === nextOffset
+          ? "-"
+          : `${startOffset} .. ${nextOffset - 1}`,
+        `${nextOffset - startOffset}`,
+      ],
+    ),
+  ]);
+  yield `records that other nodes acknowledged after entry ${furthest.last.index} are missing`;
+}
+
+function logsOf({ sections: { logs } }: Survivor) {
+  return [...logs.ids()].flatMap((id) => logs.get(id) ?? []);
+}
+
+function* resultInWords(
+  { directory }: Survivor,
+  { clusterId, copies }: AloneResult,
+) {
+  yield `${directory} is cluster ${clusterId} now, with one node`;
+  yield `copies of the changed files: ${copies}`;
+  yield "start its agent as before; then others, with empty data directories and --join";
+}
+
+function foundJson(
+  survivors: readonly Survivor[],
+  furthest: Survivor,
+  isMajority: boolean,
+) {
+  return {
+    cluster_id: furthest.clusterId,
+    voters: votersIn(furthest.configuration),
+    is_majority: isMajority,
+    furthest: furthest.directory,
+    nodes: survivors.map((one) => ({
+      name: nameOf(one),
+      node_id: one.nodeId,
+      directory: one.directory,
+      term: one.term,
+      last_index: one.last.index,
+      last_term: one.last.term,
+      committed_index: one.committedIndex,
+      damage: one.damage ?? "",
+      logs: logsOf(one).map(({ name, startOffset, nextOffset }) => ({
+        name,
+        lowest_offset: startOffset,
+        next_offset: nextOffset,
+      })),
+    })),
+  };
+}
+
+function resultJson(
+  { directory }: Survivor,
+  { nodeId, clusterId, copies }: AloneResult,
+) {
+  return { directory, node_id: nodeId, cluster_id: clusterId, copies };
+}

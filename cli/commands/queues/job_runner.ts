@@ -1,0 +1,200 @@
+/**
+ * Runs the command of `proglog work --exec` for each job, and turns its exit into the
+ * job's result. Only the job's own failure uses an attempt: if the worker is at fault,
+ * the job is released and the worker stops.
+ */
+import { setImmediate } from "node:timers/promises";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { checkNotBefore } from "../../../core/log/job_headers.ts";
+import type { Job } from "../../../net/client/mod.ts";
+import { createScheduler } from "../../../net/os/clock.ts";
+import { pollOutput } from "../../../net/os/nonblocking.ts";
+import { warnOnce } from "../../../net/os/options.ts";
+import {
+  describeExit,
+  isProgramMissing,
+  isStartFailure,
+  runShell,
+  type ShellResult,
+} from "../../../net/os/shell.ts";
+import { whenStderrIsReady } from "../../../net/os/stderr_relay.ts";
+import { printRemark } from "../../terminal/output.ts";
+import { recordVariables } from "../records/record_variables.ts";
+import type { Shutdown } from "../../shared/shutdown.ts";
+
+const STDOUT = 1;
+/** The exit statuses after SIGHUP, SIGINT and SIGTERM. */
+const STOP_SIGNAL_CODES = [129, 130, 143];
+
+/** Configures a `JobRunner`. */
+export interface JobRunnerOptions {
+  readonly command: string;
+  /** The longest time that a command may run; undefined or 0 for no limit. */
+  readonly timeoutMs: number | undefined;
+  readonly shutdown: Shutdown;
+}
+
+/** How the command of one job ended. */
+interface CommandResult extends ShellResult {
+  readonly hasTimedOut: boolean;
+}
+
+/** The job handler of one worker. */
+export class JobRunner {
+  readonly #options: JobRunnerOptions;
+  readonly #failure = new AbortController();
+  readonly #running = new Map<Job, Promise<void>>();
+  #lastTurn: Promise<void> = Promise.resolve();
+  #hasSucceeded = false;
+
+  constructor(options: JobRunnerOptions) {
+    this.#options = options;
+  }
+
+  /** Aborted when the worker must stop. Its reason is the error to exit with. */
+  get failure(): AbortSignal {
+    return this.#failure.signal;
+  }
+
+  /** Runs the command for `job`. Resolves when the command has ended. */
+  run(job: Job): Promise<void> {
+    const running = this.#process(job).finally(() => this.#running.delete(job));
+    this.#running.set(job, running);
+    return running;
+  }
+
+  /** Resolves when all commands have ended, including those of lost jobs. */
+  async idle(): Promise<void> {
+    await Promise.allSettled(this.#running.values());
+  }
+
+  async #process(job: Job): Promise<void> {
+    // The queue refills the slot of a lost job at once, perhaps with the same job.
+    const lost = [...this.#running].filter(([{ signal }]) => signal.aborted);
+    await Promise.allSettled(lost.map(([, running]) => running));
+    await this.#waitForTurn();
+    const signals = [job.signal, this.#options.shutdown.stop, this.failure];
+    if (signals.some(({ aborted }) => aborted)) return report(job.release());
+    warnOfIgnoredDelay(job);
+    try {
+      await this.#settle(job, await this.#runCommand(job));
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      // The worker stops first, so that it does not get the released job again.
+      this.#failure.abort(error);
+      report(job.release());
+    }
+  }
+
+  /**
+   * Lets one command start in each turn of the event loop. Starting a process blocks,
+   * and 1,000 in a row would delay the worker's heartbeat beyond its lease.
+   */
+  #waitForTurn(): Promise<void> {
+    return this.#lastTurn = this.#lastTurn.then(() => setImmediate());
+  }
+
+  /** Reports the job's result, or throws the error that stops the worker. */
+  async #settle(job: Job, result: CommandResult): Promise<void> {
+    if (result.hasTimedOut) {
+      const limit = `${(this.#options.timeoutMs ?? 0) / 1000} s`;
+      return await fail(job, `the command timed out after ${limit}`);
+    }
+    if (this.#wasInterrupted(result)) return report(job.release());
+    if (result.code === 0) {
+      this.#hasSucceeded = true;
+      return report(job.done());
+    }
+    await this.#checkWorkerFault(job, result);
+    await fail(
+      job,
+      `the command ${describeExit(result)}`,
+      result.lastErrorLine,
+    );
+  }
+
+  async #runCommand(job: Job): Promise<CommandResult> {
+    const { command, timeoutMs, shutdown } = this.#options;
+    const timeout = new AbortController();
+    const cancelTimeout = timeoutMs
+      ? createScheduler().after(timeoutMs, () => timeout.abort())
+      : undefined;
+    const terminate = AbortSignal.any([
+      job.signal,
+      shutdown.terminate,
+      timeout.signal,
+    ]);
+    try {
+      const result = await runShell(command, {
+        input: job.value,
+        env: {
+          ...recordVariables({ offset: job.offset, count: 1, key: job.key }),
+          PROGLOG_RECORD_ATTEMPT: `${job.attempt}`,
+        },
+        isDetached: true,
+        terminate,
+        kill: shutdown.kill,
+      });
+      const hasTimedOut = result.wasTerminated &&
+        terminate.reason === timeout.signal.reason;
+      return { ...result, hasTimedOut };
+    } finally {
+      cancelTimeout?.();
+    }
+  }
+
+  /**
+   * Reports whether this worker ended the command, or a supervisor did while stopping
+   * the worker. By default systemd signals every process of a service.
+   */
+  #wasInterrupted({ wasTerminated, code }: ShellResult): boolean {
+    return wasTerminated ||
+      (this.#options.shutdown.stop.aborted && STOP_SIGNAL_CODES.includes(code));
+  }
+
+  /** Throws if the command failed for a reason that would fail every job. */
+  async #checkWorkerFault({ offset }: Job, result: ShellResult): Promise<void> {
+    const exit = `${
+      describeExit(result)
+    } for job ${offset}, which returns to the queue`;
+    const cannotStart = isStartFailure(result) &&
+      (!this.#hasSucceeded || await isProgramMissing(this.#options.command));
+    if (cannotStart) {
+      throw new ProglogError(
+        "invalid_argument",
+        `Cannot start the command: it ${exit}`,
+        { details: { kind: "exec" } },
+      );
+    }
+    if (pollOutput(STDOUT) === "closed") {
+      throw new ProglogError(
+        "cancelled",
+        `The reader of stdout has closed it, and the command ${exit}`,
+        { details: { kind: "stdout_closed" } },
+      );
+    }
+  }
+}
+
+/**
+ * Leaves a result to the worker, which waits for its confirmation and warns if the job
+ * was lost. A handler that waited too would keep the worker from stopping in an outage.
+ */
+function report(confirmation: Promise<void>): void {
+  confirmation.catch(() => undefined);
+}
+
+/** Reports a failed attempt. The reason is `errorLine`, or else `cause`. */
+async function fail(job: Job, cause: string, errorLine = ""): Promise<void> {
+  const message =
+    `job ${job.offset} failed in attempt ${job.attempt}: ${cause}`;
+  await whenStderrIsReady(() => printRemark(message));
+  report(job.retry({ reason: errorLine || cause }));
+}
+
+/** Producers that use HTTP or gRPC directly get no warning, so the worker gives one. */
+function warnOfIgnoredDelay({ offset, headers }: Job): void {
+  const warning = checkNotBefore(headers);
+  if (warning === undefined) return;
+  warnOnce(`job ${offset}: ${warning.message}`, { key: warning.kind });
+}

@@ -1,0 +1,250 @@
+/** `proglog queues retry` and `proglog queues discard`. */
+import {
+  type AnyCommand,
+  type CommandWith,
+  Option,
+  type OptionsOf,
+} from "../../options/commander.ts";
+import { NO_EFFECT } from "../../../core/cluster/plan.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { UNFINISHED_JOB_STATES } from "../../../net/client/jobs.ts";
+import type {
+  JobChanges,
+  JobSelection,
+  Mode,
+  Plan,
+  ProglogClient,
+  UnfinishedJobState,
+} from "../../../net/client/mod.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  clientOptionsOf,
+  typedOption,
+  type verb,
+} from "../../options/options.ts";
+import { plainJson, printRemark } from "../../terminal/output.ts";
+import {
+  addPlanOptions,
+  askFirst,
+  modeOf,
+  printPlan,
+} from "../../shared/plan.ts";
+import {
+  chooseQueue,
+  jobCommand,
+  letterOption,
+  parseOffset,
+} from "./queue_jobs.ts";
+import { counted } from "../../shared/queue_table.ts";
+
+const SKIPPED_SHOWN_MAX = 20;
+
+/** Retrying or discarding, as far as the two differ. */
+interface Action {
+  readonly verb: "retry" | "discard";
+  apply(
+    client: ProglogClient,
+    selection: JobSelection,
+    mode: Mode,
+  ): Promise<JobChanges>;
+  /** Describes the consequences for the plan. */
+  remarks(changes: JobChanges, log: string): string[];
+}
+
+export function retryCommand(): AnyCommand {
+  return changeCommand("retry", {
+    summary: "run jobs now: delayed, failed, running or dead ones",
+    examples: [
+      "proglog queues retry jobs 42",
+      "proglog queues retry jobs --all dead --dry-run",
+    ],
+  }).action((log: string, offsets: number[] = [], _, own) =>
+    change(own, { log, offsets }, {
+      verb: "retry",
+      apply: ({ queues }, selection, mode) => queues.retryJobs(selection, mode),
+      remarks: describeRetry,
+    })
+  );
+}
+
+export function discardCommand(): AnyCommand {
+  const reason = new Option(
+    "--reason <text>",
+    "the reason in the dead letters",
+  );
+  const drop = new Option("--drop", "finish open jobs without a dead letter")
+    .default(false).conflicts("reason");
+  return changeCommand("discard", {
+    summary: "give up jobs: an open one becomes dead, a dead one is resolved",
+    examples: [
+      "proglog queues discard jobs 42 --reason 'order was cancelled'",
+      "proglog queues discard jobs --all dead --dry-run",
+    ],
+  })
+    .addOption(typedOption(reason))
+    .addOption(typedOption(drop))
+    .action((log: string, offsets: number[] = [], { reason = "", drop }, own) =>
+      change(own, { log, offsets }, {
+        verb: "discard",
+        apply: ({ queues }, selection, mode) =>
+          queues.discardJobs({ ...selection, reason, drop }, mode),
+        remarks: (changes) => describeDiscard(changes, { drop }),
+      })
+    );
+}
+
+function changeCommand(name: string, about: Parameters<typeof verb>[1]) {
+  const all = new Option("--all <state>", "all jobs in this state")
+    .choices(UNFINISHED_JOB_STATES).conflicts("letter");
+  return addPlanOptions(jobCommand(name, about))
+    .argument(
+      "[offsets...]",
+      "the offsets of the jobs in the log",
+      (text, earlier: number[] = []) => [...earlier, parseOffset(text)],
+    )
+    .addOption(typedOption(all))
+    .addOption(letterOption());
+}
+
+type ChangeCommand = CommandWith<OptionsOf<typeof changeCommand>>;
+
+interface Target {
+  readonly log: string;
+  readonly offsets: readonly number[];
+}
+
+async function change(
+  command: ChangeCommand,
+  target: Target,
+  action: Action,
+): Promise<void> {
+  const { all } = command.opts();
+  if ((all === undefined) === (target.offsets.length === 0)) {
+    command.error("give either the offsets of the jobs or --all <state>");
+  }
+  const options = clientOptionsOf(command);
+  // The selection is made once, so that only the jobs that were confirmed change.
+  const selection = await withClient(
+    options,
+    (client) => select(client, command, target),
+  );
+  await askFirst(command, async (client) => {
+    const changes = await action.apply(client, selection, "dry_run");
+    const isDestructive = changes.changed.some(({ state }) =>
+      action.verb === "discard" || all !== undefined || state === "running"
+    );
+    const plan = toPlan(changes, { selection, action, done: false });
+    return { ...plan, isDestructive };
+  });
+  const mode = modeOf(command);
+  const changes = await withClient(
+    options,
+    (client) => action.apply(client, selection, mode),
+  );
+  const plan = toPlan(changes, { selection, action, done: mode === "do" });
+  const { changed, skipped } = changes;
+  const more = { jobs: plainJson(changed), skipped };
+  const isFailure = all === undefined && skipped.length > 0;
+  if (options.json || changed.length > 0 || !isFailure) {
+    printPlan(plan, { json: options.json, more });
+  }
+  reportSkipped(changes, { selection, action, isFailure });
+}
+
+async function select(
+  client: ProglogClient,
+  command: ChangeCommand,
+  target: Target,
+): Promise<JobSelection & { readonly log: string }> {
+  const values = command.opts();
+  const { log, queue } = await chooseQueue(client, target.log, values.queue);
+  const state = values.all as UnfinishedJobState | undefined;
+  if (state === undefined) {
+    return { log, queue, offsets: target.offsets, isLetter: values.letter };
+  }
+  const isLetter = state === "dead";
+  const offsets = await Array.fromAsync(
+    client.queues.jobs({ log, queue, state }),
+    ({ offset, letter }) => letter ?? offset,
+  );
+  return { log, queue, offsets, isLetter, state };
+}
+
+function toPlan(
+  changes: JobChanges,
+  { selection: { log, queue }, action, done }: {
+    readonly selection: JobSelection & { readonly log: string };
+    readonly action: Action;
+    readonly done: boolean;
+  },
+): Plan {
+  const [first, ...rest] = changes.changed;
+  const jobs = first !== undefined && rest.length === 0
+    ? `job ${first.offset}`
+    : counted(changes.changed.length, "job");
+  return {
+    ...NO_EFFECT,
+    change: `${action.verb} ${jobs} of queue ${queue}`,
+    done,
+    refusal: undefined,
+    voters: undefined,
+    remarks: action.remarks(changes, log),
+  };
+}
+
+function describeRetry(changes: JobChanges, log: string): string[] {
+  const { dead, running, waiting } = countByState(changes);
+  const others = changes.otherQueues.join(", ");
+  return [
+    waiting > 0 && `${counted(waiting, "waiting job")}: due now`,
+    running > 0 &&
+    `${counted(running, "running job")}: aborted and started again`,
+    dead > 0 &&
+    `${counted(dead, "dead job")}: appended to log ${log} at a new offset`,
+    dead > 0 && others !== "" &&
+    `the log's other queues also run appended jobs: ${others}`,
+  ].filter((remark) => remark !== false);
+}
+
+function describeDiscard(
+  changes: JobChanges,
+  { drop }: { readonly drop: boolean },
+): string[] {
+  const { dead, running, waiting } = countByState(changes);
+  const fate = drop
+    ? "dropped without a dead letter"
+    : "moved to the dead letters";
+  return [
+    waiting > 0 && `${counted(waiting, "waiting job")}: ${fate}`,
+    running > 0 && `${counted(running, "running job")}: aborted and ${fate}`,
+    dead > 0 &&
+    `${counted(dead, "dead job")}: resolved, so that no retry returns it`,
+  ].filter((remark) => remark !== false);
+}
+
+function countByState({ changed }: JobChanges) {
+  const dead = changed.filter(({ state }) => state === "dead").length;
+  const running = changed.filter(({ state }) => state === "running").length;
+  return { dead, running, waiting: changed.length - dead - running };
+}
+
+/** Prints the skipped jobs. If they are a failure, it throws for the last of them. */
+function reportSkipped(
+  { skipped }: JobChanges,
+  { selection, action, isFailure }: {
+    readonly selection: JobSelection;
+    readonly action: Action;
+    readonly isFailure: boolean;
+  },
+): void {
+  const noun = selection.isLetter ? "letter" : "job";
+  const messages = skipped.slice(0, SKIPPED_SHOWN_MAX).map((job) =>
+    `Cannot ${action.verb} ${noun} ${job.offset}: ${job.reason}`
+  );
+  if (skipped.length > messages.length) {
+    messages.push(`Skipped ${counted(skipped.length, noun)} in all`);
+  }
+  const last = isFailure ? messages.pop() : undefined;
+  for (const message of messages) printRemark(message);
+  if (last !== undefined) throw new ProglogError("conflict", last);
+}

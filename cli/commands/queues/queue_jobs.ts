@@ -1,0 +1,209 @@
+/** The arguments and output formats that the subcommands of `proglog queues` share. */
+import { Option } from "../../options/commander.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { withoutUnseen } from "../../../core/names.ts";
+import type {
+  JobInfo,
+  ProglogClient,
+  QueueInfo,
+} from "../../../net/client/mod.ts";
+import {
+  accepted,
+  addClientOptions,
+  typedOption,
+  verb,
+} from "../../options/options.ts";
+import { recordToJson } from "../records/record_json.ts";
+import { table } from "../../text/table.ts";
+import { localSecond } from "../../text/times.ts";
+import { duration, parseWholeNumber, sizeText } from "../../text/units.ts";
+
+/** How much of a value `show` prints without --json. */
+const SHOWN_BYTES_MAX = 4_096;
+const VALUE_COLUMN_MAX = 40;
+const REASON_COLUMN_MIN = 24;
+
+/** Declares a subcommand that works on the jobs of one queue. */
+export function jobCommand(name: string, about: Parameters<typeof verb>[1]) {
+  const command = verb(name, about).argument("<log>", "the log of the queue");
+  return addClientOptions(command)
+    .option("--queue <name>", "the queue (default: the log's only queue)");
+}
+
+export function letterOption() {
+  return typedOption(
+    new Option(
+      "--letter",
+      "offsets are those of letters in the dead-letter log",
+    ).default(false),
+  );
+}
+
+/** Parses an argument that is an offset. Throws a usage error. */
+export function parseOffset(text: string): number {
+  const range = { min: 0, max: Number.MAX_SAFE_INTEGER };
+  return accepted(parseWholeNumber(text.replace(/^#/, ""), range));
+}
+
+/** Returns the named queue of a log, or its only one. Throws if there is no such queue. */
+export async function chooseQueue(
+  client: ProglogClient,
+  log: string,
+  name: string | undefined,
+): Promise<QueueInfo> {
+  const queues = await Array.fromAsync(client.queues.list({ log }));
+  const chosen = name === undefined && queues.length === 1
+    ? queues[0]
+    : queues.find(({ queue }) => queue === name);
+  if (chosen !== undefined) return chosen;
+  const names = queues.map(({ queue }) => queue).join(", ");
+  if (queues.length > 0 && name === undefined) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Log "${log}" has several queues: choose one of ${names} with --queue`,
+    );
+  }
+  // This throws if the log does not exist.
+  await client.logs.describe(log);
+  throw new ProglogError(
+    "not_found",
+    queues.length > 0
+      ? `There is no queue "${name}" on log "${log}": it has ${names}`
+      : `Log "${log}" has no queue: \`proglog queues\` lists all queues`,
+  );
+}
+
+/** Formats jobs as a table. Columns that are empty in every row are omitted. */
+export function jobTable(
+  jobs: readonly JobInfo[],
+  nowMs: number,
+  width: number,
+): string[] {
+  const rows = jobs.map((job) => ({
+    JOB: `${job.offset}`,
+    STATE: job.state,
+    FAILURES: `${job.attempts}`,
+    WHEN: formatWhen(job, nowMs),
+    WORKER: withoutUnseen(job.worker ?? ""),
+    LETTER: `${job.letter ?? ""}`,
+    VALUE: truncate(preview(job), VALUE_COLUMN_MAX),
+    REASON: withoutUnseen(job.reason ?? ""),
+  }));
+  type Head = keyof typeof rows[number];
+  const heads = (Object.keys(rows[0] ?? {}) as Head[])
+    .filter((head) => rows.some((row) => row[head] !== ""));
+  const layOut = (reasonMax: number, spare: readonly string[]) =>
+    table([
+      heads,
+      ...rows.map((row) =>
+        heads.map((head) =>
+          (head === "REASON" ? truncate(row[head], reasonMax) : row[head]) ||
+          "-"
+        )
+      ),
+    ], { width, spare });
+  // Other columns give way to the start of the reason, which then takes what is left.
+  const spare = ["LETTER", "VALUE", "WORKER", "WHEN"];
+  const [head = "", ...narrow] = layOut(REASON_COLUMN_MIN, spare);
+  if (!heads.includes("REASON")) return [head, ...narrow];
+  const reasonMax = Math.max(width - head.indexOf("REASON"), REASON_COLUMN_MIN);
+  return layOut(reasonMax, spare.filter((name) => !head.includes(name)));
+}
+
+function formatWhen(job: JobInfo, nowMs: number): string {
+  const { state, dueMs = 0, appendTimeMs } = job;
+  if (dueMs > nowMs) return `due in ${duration(dueMs - nowMs)}`;
+  const ago = duration(Math.max(0, nowMs - Math.max(dueMs, appendTimeMs)));
+  if (state === "dead") return `died ${ago} ago`;
+  return dueMs > 0 ? `due for ${ago}` : `added ${ago} ago`;
+}
+
+function preview({ record }: JobInfo): string {
+  return record === undefined ? "(deleted)" : decode(record.value);
+}
+
+function decode(bytes: Uint8Array): string {
+  return withoutUnseen(new TextDecoder().decode(bytes));
+}
+
+function truncate(text: string, lengthMax: number): string {
+  if (text.length <= lengthMax) return text;
+  return `${text.slice(0, lengthMax - 1).toWellFormed()}…`;
+}
+
+const STATE_DESCRIPTIONS: Readonly<Record<JobInfo["state"], string>> = {
+  ready: "ready: waits for a worker",
+  delayed: "delayed",
+  blocked: "blocked: waits for an earlier job with the same key",
+  running: "running",
+  retrying: "retrying: waits for its next attempt",
+  dead: "dead",
+  resolved: "resolved: its dead letter was retried or discarded",
+  done: "done",
+};
+
+/** Formats all details of one job. */
+export function jobLines(
+  job: JobInfo,
+  { log, queue, attemptsMax, deadLog }: QueueInfo,
+  nowMs: number,
+): string[] {
+  const { state, attempts, dueMs, letter, record, appendTimeMs } = job;
+  const moment = (ms: number) =>
+    `${localSecond(ms)} (${
+      ms > nowMs ? `in ${duration(ms - nowMs)}` : `${duration(nowMs - ms)} ago`
+    })`;
+  const rows: [string, string | false | undefined][] = [
+    ["job", `${job.offset} of queue ${queue} of log ${log}`],
+    ["state", STATE_DESCRIPTIONS[state]],
+    ["worker", job.worker],
+    ["failures", state !== "done" && `${attempts} of ${attemptsMax}`],
+    ["reason", job.reason],
+    ["due", dueMs !== undefined && formatDue(dueMs, moment)],
+    [
+      letter === undefined ? "added" : "died",
+      appendTimeMs > 0 && moment(appendTimeMs),
+    ],
+    ["letter", letter !== undefined && `offset ${letter} of log ${deadLog}`],
+    ["key", record && decode(record.key.subarray(0, SHOWN_BYTES_MAX))],
+    ...(record?.headers ?? []).map(({ name, value }): [string, string] => [
+      "header",
+      `${name}=${decode(value.subarray(0, SHOWN_BYTES_MAX))}`,
+    ]),
+    ["value", formatValue(job)],
+  ];
+  return table(rows.filter((row): row is [string, string] => Boolean(row[1])));
+}
+
+/** A producer can ask for a time beyond the range of `Date`. */
+function formatDue(dueMs: number, moment: (ms: number) => string): string {
+  return dueMs < Date.UTC(10_000) ? moment(dueMs) : `${dueMs} ms since 1970`;
+}
+
+function formatValue({ record, valueBytes }: JobInfo): string {
+  if (record === undefined) return "(the record was deleted)";
+  if (valueBytes === 0) return "(empty)";
+  const text = decode(record.value.subarray(0, SHOWN_BYTES_MAX));
+  return valueBytes <= SHOWN_BYTES_MAX
+    ? text
+    : `${text}… (${sizeText(valueBytes)}; --json prints all of it)`;
+}
+
+/** Formats a job for --json. Its record has the format of `consume --json`. */
+export function jobJson(job: JobInfo) {
+  const { offset, record } = job;
+  return {
+    offset,
+    state: job.state,
+    attempts: job.attempts,
+    reason: job.reason ?? null,
+    due_ms: job.dueMs ?? null,
+    worker: job.worker ?? null,
+    append_time_ms: job.appendTimeMs,
+    letter: job.letter ?? null,
+    value_bytes: job.valueBytes,
+    record: record === undefined
+      ? null
+      : JSON.parse(recordToJson({ ...record, offset, appendTimeMs: 0 })),
+  };
+}

@@ -1,0 +1,93 @@
+/**
+ * `proglog work LOG --requeue`: appends dead letters to the logs that they came from.
+ * The leader does the work. For an agent of version 0.2.0 this process does it, with
+ * the same cursor.
+ */
+import {
+  DEAD_LOG_SUFFIX,
+  deadLogOf,
+  REQUEUE_CURSOR,
+} from "../../../core/cluster/dead_log.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { decodeLetterHead } from "../../../core/log/dead_letter.ts";
+import type {
+  Producer,
+  ProglogClient,
+  RequeuedLetters,
+} from "../../../net/client/mod.ts";
+import { printRemark } from "../../terminal/output.ts";
+import { recordsText } from "../../text/units.ts";
+
+/**
+ * Returns all unresolved letters of a dead-letter log, or of the log that it belongs
+ * to. The result is the number of jobs appended to each log.
+ */
+export async function requeue(
+  client: ProglogClient,
+  log: string,
+): Promise<ReadonlyMap<string, number>> {
+  const { requeued, skipped } = await client.queues.requeue(log).catch(
+    async (error) => {
+      const isOlder = isProglogError(error) &&
+        error.details["kind"] === "older_agent";
+      if (!isOlder) throw error;
+      return await requeueInClient(client, await findLetterLog(client, log));
+    },
+  );
+  if (skipped > 0) {
+    printRemark(
+      `skipped ${
+        recordsText(skipped)
+      }: not a dead letter, or the letter of a deleted job`,
+    );
+  }
+  return new Map(Object.entries(requeued));
+}
+
+async function findLetterLog(
+  client: ProglogClient,
+  log: string,
+): Promise<string> {
+  if (log.endsWith(DEAD_LOG_SUFFIX)) return log;
+  const prefix = deadLogOf(log);
+  for await (const { name } of client.logs.list({ prefix })) {
+    if (name === prefix) return name;
+  }
+  return log;
+}
+
+/** A letter that is in flight when this process is killed may be returned twice. */
+async function requeueInClient(
+  client: ProglogClient,
+  log: string,
+): Promise<RequeuedLetters> {
+  const { nextOffset: end } = await client.logs.describe(log);
+  const counts = new Map<string, number>();
+  const producers = new Map<string, Producer>();
+  const finished = new AbortController();
+  let skipped = 0;
+  await using records = client.subscribe({
+    log,
+    cursor: REQUEUE_CURSOR,
+    signal: finished.signal,
+    onLease: ({ nextOffset }) => {
+      if (nextOffset >= end) finished.abort();
+    },
+  });
+  for await (const record of records) {
+    const { value, key, headers, type, timestampMs } = record;
+    const letter = decodeLetterHead({ value, key, headers, type, timestampMs });
+    if (letter?.job === undefined) {
+      skipped += 1;
+    } else {
+      const producer = producers.get(letter.log) ??
+        client.producer({ log: letter.log });
+      producers.set(letter.log, producer);
+      await producer.send(letter.job);
+      counts.set(letter.log, (counts.get(letter.log) ?? 0) + 1);
+    }
+    record.ack();
+    if (record.offset + 1 >= end) break;
+  }
+  return { requeued: Object.fromEntries(counts), skipped };
+}

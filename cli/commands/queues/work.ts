@@ -1,0 +1,172 @@
+/**
+ * `proglog work LOG`: a worker of a work queue, which runs a command for each job;
+ * and `--requeue`, which returns dead letters to their log (requeue.ts).
+ */
+import {
+  type AnyCommand,
+  type CommandWith,
+  Option,
+  type OptionsOf,
+} from "../../options/commander.ts";
+import {
+  QUEUE_LEASE_MAX_MS,
+  QUEUE_LEASE_MIN_MS,
+} from "../../../core/limits.ts";
+import type { WorkOptions } from "../../../net/client/mod.ts";
+import { hostName } from "../../../net/os/process.ts";
+import { withClient } from "../../shared/connection.ts";
+import { JobRunner } from "./job_runner.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+  valueOption,
+  verb,
+} from "../../options/options.ts";
+import { printJson, printLine, printRemark } from "../../terminal/output.ts";
+import { requeue } from "./requeue.ts";
+import { listenForShutdown } from "../../shared/shutdown.ts";
+import {
+  type Parsed,
+  parseDurationMs,
+  parseWholeNumber,
+} from "../../text/units.ts";
+
+export function workCommand(): AnyCommand {
+  return declareWork().action((log: string, _, own) => work(log, own));
+}
+
+type WorkValues = OptionsOf<typeof declareWork>;
+type WorkCommand = CommandWith<WorkValues>;
+
+function declareWork() {
+  const command = verb("work", {
+    summary: "run a command for each job of a log: many workers share them",
+    examples: [
+      "proglog work jobs --exec ./job.sh --workers 8 --by-key",
+      "proglog work jobs --queue mail --exec ./mail.sh --job-timeout 5m",
+      "proglog work jobs --requeue",
+    ],
+  }).argument("<log>", "its records are the jobs");
+  return addClientOptions(command)
+    .option(
+      "--queue <name>",
+      "all workers of a queue share its jobs",
+      "workers",
+    )
+    .addOption(
+      new Option(
+        "--exec <command>",
+        "run it for each job, with the value as its input and PROGLOG_RECORD_KEY, _OFFSET and _ATTEMPT set; 0 means done, anything else failed",
+      ).conflicts("requeue"),
+    )
+    .addOption(
+      valueOption(
+        "--workers <n>",
+        "how many commands run at a time",
+        (text) => parseWholeNumber(text, { min: 1, max: 1_000 }),
+      ).default(1),
+    )
+    .option(
+      "--by-key",
+      "jobs with the same record key run one after another (default: the queue's setting; off for a new queue)",
+    )
+    .addOption(
+      valueOption(
+        "--max-attempts <n>",
+        "a job that has failed this often goes to the log LOG.dead (default: the queue's setting; 5 for a new queue)",
+        (text) => parseWholeNumber(text, { min: 1, max: 1_000_000 }),
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--retry-after <duration>",
+        "delay before the second attempt, doubled for each further one (default: the queue's setting; 1s for a new queue)",
+        parseDurationMs,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--job-timeout <duration>",
+        "terminate a command that runs longer, and fail its attempt (default: no limit)",
+        parseDurationMs,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--lease <duration>",
+        "time until other workers get the jobs of an unreachable worker, from 1s to 12h; it does not limit a job's run time (default: 10s)",
+        parseLease,
+      ),
+    )
+    .option(
+      "--requeue",
+      "append the unresolved dead letters of the log to it again, and exit",
+      false,
+    );
+}
+
+async function work(log: string, command: WorkCommand): Promise<void> {
+  const options = command.opts();
+  if (options.requeue) return await returnLetters(log, command);
+  const { exec } = options;
+  if (exec === undefined) {
+    command.error("--exec is missing: the command that does a job");
+  }
+  using shutdown = listenForShutdown({
+    signals: ["SIGHUP", "SIGINT", "SIGTERM"],
+    runsCommands: true,
+  });
+  const runner = new JobRunner({
+    command: exec,
+    timeoutMs: options.jobTimeout,
+    shutdown,
+  });
+  try {
+    await withClient(clientOptionsOf(command), (client) =>
+      client.work({
+        ...workOptionsOf(log, options),
+        signal: AbortSignal.any([shutdown.stop, runner.failure]),
+        onWarning: ({ message }) => printRemark(message),
+      }).run((job) => runner.run(job)));
+  } finally {
+    await runner.idle();
+  }
+  runner.failure.throwIfAborted();
+}
+
+function parseLease(text: string): Parsed<number> {
+  const parsed = parseDurationMs(text);
+  if (!parsed.ok) return parsed;
+  const isValid = parsed.value >= QUEUE_LEASE_MIN_MS &&
+    parsed.value <= QUEUE_LEASE_MAX_MS;
+  return isValid
+    ? parsed
+    : { ok: false, message: `"${text}" is not between 1s and 12h` };
+}
+
+function workOptionsOf(
+  log: string,
+  options: WorkValues,
+): WorkOptions {
+  const { queue, workers, byKey, maxAttempts, retryAfter, lease } = options;
+  return {
+    log,
+    queue,
+    worker: `${hostName()}-${crypto.randomUUID().slice(0, 8)}`,
+    concurrency: workers,
+    ...(byKey !== undefined && { byKey }),
+    ...(maxAttempts !== undefined && { attemptsMax: maxAttempts }),
+    ...(retryAfter !== undefined && { retryMs: retryAfter }),
+    ...(lease !== undefined && { leaseMs: lease }),
+  };
+}
+
+async function returnLetters(log: string, command: WorkCommand): Promise<void> {
+  const options = clientOptionsOf(command);
+  const counts = await withClient(options, (client) => requeue(client, log));
+  if (options.json) printJson({ requeued: Object.fromEntries(counts) });
+  else if (counts.size === 0) printLine("no dead letters to return");
+  for (const [to, count] of options.json ? [] : counts) {
+    printLine(`${count} to ${to}`);
+  }
+}

@@ -1,0 +1,270 @@
+/**
+ * `proglog consume`: records from the log to stdout, as lines, raw bytes or JSON.
+ */
+import { createScheduler } from "../../../net/os/clock.ts";
+import { onSignal } from "../../../net/os/process.ts";
+import { onReaderGone } from "../../../net/os/reader_watch.ts";
+import {
+  type AnyCommand,
+  type CommandWith,
+  Option,
+  type OptionsOf,
+} from "../../options/commander.ts";
+import type { ConsumeRange } from "../../../net/client/mod.ts";
+import { withClient } from "../../shared/connection.ts";
+import { consumeFromCursor, parseAckEvery } from "./consume_cursor.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+  reconnectTimeoutMsOf,
+  typedOption,
+  valueOption,
+  verb,
+} from "../../options/options.ts";
+import {
+  fileSizeOf,
+  isTerminal,
+  terminalSize,
+} from "../../../net/os/terminal.ts";
+import { printRemark } from "../../terminal/output.ts";
+import { Progress } from "../../terminal/progress.ts";
+import { parseFormat } from "./record_format.ts";
+import { RecordTable, SAFE_LINES } from "./record_table.ts";
+import { Printer, type PrintOptions } from "./record_printer.ts";
+import { parseMoment, stillToCome } from "../../text/times.ts";
+import { type Parsed, parseWholeNumber } from "../../text/units.ts";
+
+type From = Required<Pick<ConsumeRange, "start" | "offset">>;
+
+export function consumeCommand(): AnyCommand {
+  return declareConsume().action((_, own) => consume(own));
+}
+
+type ConsumeValues = OptionsOf<typeof declareConsume>;
+type ConsumeCommand = CommandWith<ConsumeValues>;
+
+function declareConsume() {
+  const command = verb("consume", {
+    summary: "print records, by default all",
+    examples: [
+      "proglog consume --offset 3",
+      "proglog consume --offset -10 --follow --table",
+      "proglog consume --since 1h --json | jq .value",
+      "proglog consume --key anna --follow",
+      "proglog consume --since 08:00 --until 08:30 --format '%o %t %k %v\\n'",
+      "proglog consume --cursor billing --exec ./bill.sh",
+      "proglog consume --cursor load --exec-batch 1000 --json --exec ./load.sh",
+    ],
+  });
+  return addClientOptions(command)
+    .option("--log <name>", "log to read", "default")
+    .addOption(
+      valueOption(
+        "-o, --offset <where>",
+        "a number, earliest, latest, -N for the last N, or @TIME as with --since",
+        parseFrom,
+      ).default({ start: "earliest", offset: 0 }, "earliest"),
+    )
+    .addOption(
+      valueOption(
+        "--since <time>",
+        "start with records appended since then: 1h (ago), 08:30, 2026-01-31, or ISO 8601; local time",
+        (text) => parseSince(text),
+      ).conflicts(["offset", "cursor"]),
+    )
+    .addOption(
+      valueOption(
+        "--until <time>",
+        "end with records appended until then",
+        parseTime,
+      ).conflicts("cursor"),
+    )
+    .addOption(
+      new Option(
+        "--consistency <level>",
+        "local (any server, may lag), linearizable (every acknowledged record), or leader (the same, from the leader)",
+      ).choices(["local", "leader", "linearizable"]).default("linearizable"),
+    )
+    .addOption(
+      typedOption(
+        new Option(
+          "--key <text>",
+          "print only the records with exactly this key",
+        ).conflicts("cursor"),
+      ),
+    )
+    .option("-f, --follow", "wait for more at the end of the log", false)
+    .addOption(
+      valueOption(
+        "-n, --count <n>",
+        "end after this many records",
+        (text) => parseWholeNumber(text, { min: 1, max: 2 ** 53 - 1 }),
+      ),
+    )
+    .addOption(
+      new Option("--raw", "values one after another, without newlines")
+        .default(false).conflicts("json"),
+    )
+    .addOption(
+      valueOption(
+        "--format <text>",
+        "format of a record: %o offset, %t time, %k key, %v value, %h headers, %S size, \\n newline",
+        parseFormat,
+      ).conflicts(["json", "raw"]),
+    )
+    .addOption(
+      new Option("--table", "offset, time, key and value in columns")
+        .default(false).conflicts(["json", "raw", "format"]),
+    )
+    .option(
+      "--cursor <name>",
+      "continue from this cursor, follow, and store the position (to read a part, use --count, not head); one reader at a time",
+    )
+    .addOption(
+      valueOption(
+        "--ack-every <n-or-duration>",
+        "with --cursor: store the position after this many records or this time (default: after each write)",
+        parseAckEvery,
+      ),
+    )
+    .option(
+      "--exec <command>",
+      "with --cursor: run it for each record, with the value as its input and PROGLOG_RECORD_KEY, _OFFSET and _COUNT set; 0 means done",
+    )
+    .addOption(
+      valueOption(
+        "--exec-batch <n>",
+        "with --exec: pass up to n records at once, as they would be printed",
+        (text) => parseWholeNumber(text, { min: 1, max: 1_000_000 }),
+      ),
+    );
+}
+
+/** What the options ask for. */
+function printerOf(command: ConsumeCommand): Printer {
+  const { count, key, until } = command.opts();
+  return new Printer({
+    form: formOf(command.opts()),
+    countMax: count ?? Infinity,
+    key: key === undefined ? undefined : new TextEncoder().encode(key),
+    untilMs: until ?? Infinity,
+  });
+}
+
+function formOf(options: ConsumeValues): PrintOptions["form"] {
+  const { json, raw, format, table, exec } = options;
+  const isSeen = isTerminal("stdout") && exec === undefined;
+  if (format !== undefined) return format;
+  if (table) return new RecordTable(isSeen ? terminalSize().columns : Infinity);
+  if (json) return "json";
+  if (raw) return "raw";
+  return isSeen ? SAFE_LINES : "lines";
+}
+
+async function consume(command: ConsumeCommand): Promise<void> {
+  const options = command.opts();
+  if (options.cursor !== undefined) {
+    return await consumeFromCursor(clientOptionsOf(command), {
+      log: options.log,
+      cursor: options.cursor,
+      from: options.offset,
+      count: options.count,
+      exec: options.exec,
+      execBatch: options.execBatch,
+      ackEvery: options.ackEvery,
+      reconnectTimeoutMs: reconnectTimeoutMsOf(command),
+    }, printerOf(command));
+  }
+  if (options.exec !== undefined) {
+    command.error("--exec needs --cursor, which remembers what is done");
+  }
+  const stop = new AbortController();
+  const unlisten = onSignal(["SIGINT"], () => stop.abort());
+  const unwatch = options.follow
+    ? onReaderGone(() => stop.abort())
+    : () => undefined;
+  const sinceMs = options.since;
+  const from: From = sinceMs === undefined
+    ? options.offset
+    : { start: "time", offset: sinceMs };
+  const cancelEnd = endOfFollowing(options, () => stop.abort());
+  const progress = options.follow ? undefined : progressIntoFile(options);
+  try {
+    await withClient(clientOptionsOf(command), async (client) => {
+      const printer = printerOf(command);
+      const batches = client.consume({
+        ...from,
+        log: options.log,
+        follow: options.follow,
+        reconnectTimeoutMs: reconnectTimeoutMsOf(command),
+        consistency: options.consistency,
+        appendTimes: printer.appendTimes,
+        signal: stop.signal,
+      });
+      for await (const batch of batches) {
+        const before = printer.printed;
+        const isAll = printer.print(batch);
+        progress?.add(printer.printed - before);
+        if (isAll) return;
+      }
+    });
+    progress?.stop();
+    if (progress !== undefined) printRemark(progress.summary);
+  } finally {
+    progress?.stop();
+    cancelEnd();
+    unwatch();
+    unlisten();
+  }
+}
+
+/** For who sees nothing else of it. */
+function progressIntoFile(
+  { count }: ConsumeValues,
+): Progress | undefined {
+  const isSeen = isTerminal("stderr") && fileSizeOf("stdout") !== undefined;
+  if (!isSeen) return undefined;
+  return new Progress("records", count);
+}
+
+/** A quiet log ends at `--until` too. Returns how to cancel it. */
+function endOfFollowing(
+  { follow, until }: ConsumeValues,
+  stop: () => void,
+): () => void {
+  if (!follow || until === undefined) return () => undefined;
+  return createScheduler().after(Math.max(until - Date.now(), 0), stop);
+}
+
+const parseTime = (text: string) => parseMoment(text, Date.now());
+
+/** By how much the clock that a time comes from may be ahead of ours. */
+const CLOCK_AHEAD_MAX_MS = 60_000;
+
+export function parseSince(
+  text: string,
+  nowMs = Date.now(),
+  formatError?: string,
+): Parsed<number> {
+  const time = parseMoment(text, nowMs, formatError);
+  const isToCome = time.ok && time.value > nowMs + CLOCK_AHEAD_MAX_MS;
+  return isToCome ? stillToCome(time.value) : time;
+}
+
+/** What --offset understands. */
+export function parseFrom(text: string): Parsed<From> {
+  if (text === "earliest" || text === "latest") {
+    return { ok: true, value: { start: text, offset: 0 } };
+  }
+  if (/^-?\d{1,15}$/.test(text)) {
+    const start = text.startsWith("-") ? "tail" : "offset";
+    return { ok: true, value: { start, offset: Math.abs(Number(text)) } };
+  }
+  const message =
+    `"${text}" is no offset: write a number, earliest, latest, -10 or a time like @1h or @2026-01-31T08:00`;
+  if (!/^@|^\d{4}-/.test(text)) return { ok: false, message };
+  const time = parseSince(text.replace(/^@/, ""), Date.now(), message);
+  return time.ok
+    ? { ok: true, value: { start: "time", offset: time.value } }
+    : time;
+}

@@ -1,0 +1,209 @@
+/**
+ * `proglog consume --cursor NAME`: goes on where the last one stopped, and says
+ * what is done only after it was written, or the program for it ended with 0.
+ * Where another reader has the cursor it waits, and takes over.
+ */
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type {
+  ProglogClient,
+  SubscribeOptions,
+  Subscription,
+} from "../../../net/client/mod.ts";
+import { hostName } from "../../../net/os/process.ts";
+import { withClient } from "../../shared/connection.ts";
+import { type Execution, runFor } from "./consume_exec.ts";
+import type { ClientOptions } from "../../options/options.ts";
+import { printRemark } from "../../terminal/output.ts";
+import type { Printer } from "./record_printer.ts";
+import { listenForShutdown } from "../../shared/shutdown.ts";
+import {
+  type Parsed,
+  parseDurationMs,
+  parseWholeNumber,
+  recordsText,
+} from "../../text/units.ts";
+
+/** When what is done is said. */
+export type AckEvery =
+  | { readonly records: number }
+  | { readonly ms: number };
+
+/** "100" or "5s". */
+export function parseAckEvery(text: string): Parsed<AckEvery> {
+  const count = parseWholeNumber(text, { min: 1, max: 2 ** 53 - 1 });
+  if (count.ok) return { ok: true, value: { records: count.value } };
+  const duration = parseDurationMs(text);
+  if (duration.ok) return { ok: true, value: { ms: duration.value } };
+  return {
+    ok: false,
+    message: `"${text}" is neither a number of records nor a duration like 5s`,
+  };
+}
+
+/** The options of `proglog consume` that apply with --cursor. */
+interface CursorOptions {
+  readonly log: string;
+  readonly cursor: string;
+  /** Where a new cursor starts. */
+  readonly from: Pick<SubscribeOptions, "start" | "offset">;
+  readonly count: number | undefined;
+  readonly exec: string | undefined;
+  readonly execBatch: number | undefined;
+  readonly ackEvery: AckEvery | undefined;
+  readonly reconnectTimeoutMs: number;
+}
+
+export async function consumeFromCursor(
+  connection: ClientOptions,
+  options: CursorOptions,
+  printer: Printer,
+): Promise<void> {
+  const { cursor } = options;
+  using shutdown = listenForShutdown({
+    signals: ["SIGINT", "SIGTERM"],
+    runsCommands: options.exec !== undefined,
+  });
+  const work: Work = {
+    printer,
+    countMax: options.count ?? Infinity,
+    execution: options.exec === undefined ? undefined : {
+      command: options.exec,
+      batchCountMax: options.execBatch,
+      printer,
+      shutdown,
+    },
+    ackEvery: options.ackEvery ?? { records: 1 },
+    stop: shutdown.stop,
+  };
+  const subscribe: SubscribeOptions = {
+    ...options.from,
+    log: options.log,
+    cursor,
+    reconnectTimeoutMs: options.reconnectTimeoutMs,
+    appendTimes: printer.appendTimes,
+    clientId: `${hostName()}-${crypto.randomUUID().slice(0, 8)}`,
+    onWaiting: (holder) =>
+      printRemark(`${holder} reads from cursor ${cursor}: waiting for its end`),
+    onLease: ({ lostRecords }) => {
+      if (lostRecords === 0) return;
+      printRemark(
+        `retention deleted ${recordsText(lostRecords)} before they were read`,
+      );
+    },
+  };
+  await withClient(
+    connection,
+    (client) => untilStopped(client, subscribe, work),
+  );
+}
+
+interface Work {
+  readonly printer: Printer;
+  readonly countMax: number;
+  readonly execution: Execution | undefined;
+  readonly ackEvery: AckEvery;
+  readonly stop: AbortSignal;
+}
+
+/** A fenced reader waits in line again, and continues where the cursor is. */
+async function untilStopped(
+  client: ProglogClient,
+  options: SubscribeOptions,
+  work: Work,
+): Promise<void> {
+  for (let next = client.subscribe(options);; next = next.successor()) {
+    await using records = next;
+    try {
+      return await readAll(records, work);
+    } catch (error) {
+      if (work.stop.aborted) return;
+      const isUnexplained = isProglogError(error, "not_found") &&
+        error.details["reason"] === undefined;
+      if (records.epoch > 0 && isUnexplained) throw gone(options);
+      if (!isProglogError(error, "fenced")) throw error;
+      printRemark(error.message);
+    }
+  }
+}
+
+function gone({ log, cursor }: SubscribeOptions): ProglogError {
+  return new ProglogError(
+    "not_found",
+    `Cannot go on with cursor "${cursor}": it was deleted, or log "${log}" with it`,
+    { details: { kind: "deleted_cursor" } },
+  );
+}
+
+async function readAll(records: Subscription, work: Work): Promise<void> {
+  const acks = new Acks(records, work.ackEvery);
+  let left = work.countMax;
+  for await (const batch of untilAborted(records.batches(), work.stop)) {
+    const count = Math.min(left, batch.count);
+    if (work.execution === undefined) {
+      work.printer.print(batch);
+      acks.done(batch.baseOffset + count, count);
+    } else {
+      const runs = runFor({ ...batch, count }, work.execution);
+      for await (const { nextOffset, done, failure } of runs) {
+        if (failure === undefined) acks.done(nextOffset, done);
+        else {
+          acks.flush();
+          throw failure;
+        }
+        if (work.stop.aborted) break;
+      }
+    }
+    left -= count;
+    if (left === 0 || work.stop.aborted) break;
+  }
+  acks.flush();
+}
+
+/**
+ * A stop ends the waiting, not the work: what was begun is done, and said, before
+ * the lease goes to another reader.
+ */
+async function* untilAborted<T>(
+  items: AsyncIterator<T>,
+  stop: AbortSignal,
+): AsyncGenerator<T> {
+  while (!stop.aborted) {
+    const next = Promise.withResolvers<IteratorResult<T> | undefined>();
+    const onAbort = () => next.resolve(undefined);
+    stop.addEventListener("abort", onAbort, { once: true });
+    items.next().then(next.resolve, next.reject);
+    const item = await next.promise;
+    stop.removeEventListener("abort", onAbort);
+    if (item === undefined || item.done) return;
+    yield item.value;
+  }
+}
+
+/** Holds acks back until there are enough, or it is time. */
+class Acks {
+  readonly #records: Subscription;
+  readonly #every: AckEvery;
+  #next = 0;
+  #count = 0;
+  #sinceMs = performance.now();
+
+  constructor(records: Subscription, every: AckEvery) {
+    this.#records = records;
+    this.#every = every;
+  }
+
+  done(nextOffset: number, count: number): void {
+    this.#next = nextOffset;
+    this.#count += count;
+    const isDue = "records" in this.#every
+      ? this.#count >= this.#every.records
+      : performance.now() - this.#sinceMs >= this.#every.ms;
+    if (isDue) this.flush();
+  }
+
+  flush(): void {
+    this.#records.ack(this.#next);
+    this.#count = 0;
+    this.#sinceMs = performance.now();
+  }
+}

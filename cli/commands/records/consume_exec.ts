@@ -1,0 +1,94 @@
+/**
+ * `consume --cursor --exec`: runs a program for each record or batch, with the
+ * records as its input. Exit code 0 means that they are done.
+ */
+import { ProglogError } from "../../../core/errors.ts";
+import { RecordCursor } from "../../../core/log/record_walk.ts";
+import type { ConsumeBatch } from "../../../net/client/mod.ts";
+import {
+  describeExit,
+  isStartFailure,
+  runShell,
+  type ShellResult,
+} from "../../../net/os/shell.ts";
+import type { Printer } from "./record_printer.ts";
+import { recordVariables } from "./record_variables.ts";
+import type { Shutdown } from "../../shared/shutdown.ts";
+
+export interface Execution {
+  readonly command: string;
+  /** Undefined: a run for each record, whose value alone is the input. */
+  readonly batchCountMax: number | undefined;
+  readonly printer: Printer;
+  readonly shutdown?: Shutdown;
+}
+
+export interface Run {
+  /** Behind the records that it was for. */
+  readonly nextOffset: number;
+  /** How many they are. */
+  readonly done: number;
+  /** It ended with something else than 0: they stay to be done. */
+  readonly failure: ProglogError | undefined;
+}
+
+/** One run after another; ends with the first that fails. */
+export async function* runFor(
+  batch: ConsumeBatch,
+  { command, batchCountMax, printer, shutdown }: Execution,
+): AsyncGenerator<Run, void, undefined> {
+  for (const piece of piecesOf(batch, batchCountMax ?? 1)) {
+    const { baseOffset, count, records } = piece;
+    const first = new RecordCursor(records);
+    first.next();
+    const partOf = (start: number, end: number) => records.subarray(start, end);
+    const nextOffset = baseOffset + count;
+    // Not detached: the command may prompt on the terminal, as psql does.
+    const result = await runShell(command, {
+      ...(shutdown && { terminate: shutdown.terminate, kill: shutdown.kill }),
+      input: batchCountMax === undefined
+        ? partOf(first.valueStart, first.valueEnd)
+        : printer.formatted(piece),
+      env: recordVariables({
+        offset: baseOffset,
+        count,
+        key: partOf(first.keyStart, first.keyEnd),
+      }),
+    });
+    const isDone = result.code === 0 && !result.wasTerminated;
+    const failure = isDone ? undefined : failed(result, piece);
+    yield { nextOffset, done: count, failure };
+    if (failure !== undefined) return;
+  }
+}
+
+/** The first `count` records, up to `countMax` in each piece. */
+function* piecesOf(
+  batch: ConsumeBatch,
+  countMax: number,
+): Generator<ConsumeBatch, void, undefined> {
+  const cursor = new RecordCursor(batch.records);
+  for (let at = 0; at < batch.count;) {
+    const count = Math.min(countMax, batch.count - at);
+    const start = cursor.end;
+    for (let n = 0; n < count; n++) cursor.next();
+    const records = batch.records.subarray(start, cursor.end);
+    yield { ...batch, baseOffset: batch.baseOffset + at, count, records };
+    at += count;
+  }
+}
+
+function failed(
+  result: ShellResult,
+  { baseOffset, count }: ConsumeBatch,
+): ProglogError {
+  const records = count === 1
+    ? `offset ${baseOffset}`
+    : `offsets ${baseOffset} to ${baseOffset + count - 1}`;
+  const exit = result.wasTerminated ? "was terminated" : describeExit(result);
+  return new ProglogError(
+    "cancelled",
+    `The command ${exit} at ${records}; the cursor stays at offset ${baseOffset}`,
+    { details: isStartFailure(result) ? { kind: "exec" } : {} },
+  );
+}

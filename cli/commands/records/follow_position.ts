@@ -1,0 +1,241 @@
+/**
+ * The position file of `produce --follow`. It is written before each batch is sent and
+ * contains the batch. After a crash the next process sends the same batch with the same
+ * producer ID and epoch, and the log appends it once.
+ */
+import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import { statSync } from "node:fs";
+import { basename, join } from "node:path";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import {
+  type Accepted,
+  decodeRecords,
+  type EncodedRecords,
+  RecordBuilder,
+} from "../../../net/client/mod.ts";
+import { type FileLock, tryLock } from "../../../net/os/file_lock.ts";
+import {
+  isThere,
+  makePrivateDirectory,
+  namesIn,
+  writeAtomically,
+} from "../../../net/os/files.ts";
+import { writing } from "../../../net/os/replacement.ts";
+import {
+  INITIAL_ROTATION_STATE,
+  type RotationState,
+} from "../../../net/os/rotating_file.ts";
+import {
+  encodeState,
+  type FileSpan,
+  type FollowState,
+  type FollowTarget,
+  readState,
+  type StoredBatch,
+} from "./follow_position_format.ts";
+
+const PRIVATE = 0o600;
+/** Leaves room for the hash and the suffix of a temporary file in 255 bytes. */
+const NAME_BYTES_MAX = 221;
+const HISTORY_MAX = 64;
+
+/** The locked position file of one target. Changes are durable after `save`. */
+export class PositionFile {
+  readonly #directory: string;
+  readonly #path: string;
+  readonly #target: FollowTarget;
+  readonly #lock: FileLock;
+  #state: FollowState;
+  /** The text that was written last. */
+  #saved: string | undefined;
+
+  /** Throws `locked` while another process follows the same file into the same log. */
+  constructor(target: FollowTarget, stateDirectory: string) {
+    this.#directory = join(stateDirectory, "proglog-follow");
+    this.#path = join(this.#directory, nameOf(target));
+    this.#target = target;
+    const lock = writing(this.#path, () => {
+      makePrivateDirectory(this.#directory);
+      return tryLock(`${this.#path}.lock`, PRIVATE);
+    });
+    if (lock === undefined) throw lockedError(target);
+    this.#lock = lock;
+    try {
+      this.#state = isThere(this.#path)
+        ? readState(this.#path, target)
+        : initialState();
+    } catch (error) {
+      lock.release();
+      throw error;
+    }
+  }
+
+  get state(): FollowState {
+    return this.#state;
+  }
+
+  get identity(): { readonly id: bigint; readonly epoch: number } {
+    const { producerId, epoch } = this.#state;
+    return { id: BigInt(producerId), epoch };
+  }
+
+  /** The batch to send next. */
+  get pending(): EncodedRecords | undefined {
+    const { pending } = this.#state;
+    return pending && decodeBatch(pending);
+  }
+
+  /**
+   * Returns the states that were saved after this one for other logs and clusters, the
+   * newest first. A state of version 1 may belong to another file with the same name.
+   */
+  newerStates(): FollowState[] {
+    const { file } = this.#target;
+    const savedMs = (path: string) =>
+      statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+    const ownMs = this.#state.epoch === 0 ? 0 : savedMs(this.#path);
+    return (namesIn(this.#directory) ?? [])
+      .filter((name) => name.startsWith(prefixOf(file)) && /\.json$/.test(name))
+      .map((name) => join(this.#directory, name))
+      .filter((path) => path !== this.#path && savedMs(path) > ownMs)
+      .sort((a, b) => savedMs(b) - savedMs(a))
+      .flatMap((path) => readIfValid(path, this.#target) ?? [])
+      .filter(({ target, epoch }) =>
+        epoch > 0 && (target?.file ?? file) === file
+      );
+  }
+
+  /** Continues from `state` with a new producer ID. Its pending batch is sent as new. */
+  restartFrom(state: FollowState): void {
+    this.#state = { ...state, producerId: newProducerId(), history: [] };
+  }
+
+  /** Makes `batch`, which has the lines of `span`, the pending batch. */
+  begin(batch: EncodedRecords, span: FileSpan): void {
+    const epoch = this.#state.epoch + span.end - span.start;
+    const history = [...this.#state.history];
+    const last = history.at(-1);
+    const isAdjacent = last?.key === span.key && last.end === span.start;
+    if (isAdjacent) history.pop();
+    history.push({
+      ...span,
+      start: isAdjacent ? last.start : span.start,
+      epoch,
+    });
+    this.#state = {
+      ...this.#state,
+      epoch,
+      previousEpoch: this.#state.epoch,
+      history: history.slice(-HISTORY_MAX),
+      pending: encodeBatch(batch),
+    };
+  }
+
+  /** Records that `batch`, the pending batch, is in the log. */
+  acknowledge(batch: EncodedRecords, { offset, count }: Accepted): void {
+    const value = decodeRecords(batch.records).at(-1)?.value;
+    const lastRecord = value &&
+      { offset: offset + count - 1, digest: digestOfValue(value) };
+    this.#state = { ...this.#state, lastRecord };
+    this.dropPending();
+  }
+
+  /** Drops the pending batch. The next deferred part, if there is one, takes its place. */
+  dropPending(): void {
+    const { epoch, deferred: [pending, ...deferred] } = this.#state;
+    const epochs = pending && { epoch: epoch + 1, previousEpoch: epoch };
+    this.#state = { ...this.#state, ...epochs, pending, deferred };
+  }
+
+  /** Keeps the first half of `batch`, the pending batch, and defers the second half. */
+  splitPending(batch: EncodedRecords): void {
+    const records = decodeRecords(batch.records);
+    const middle = Math.ceil(records.length / 2);
+    const [pending, rest] = [records.slice(0, middle), records.slice(middle)]
+      .map((half) => {
+        const builder = new RecordBuilder();
+        for (const record of half) builder.add(record);
+        return encodeBatch(builder.take());
+      }) as [StoredBatch, StoredBatch];
+    const deferred = [rest, ...this.#state.deferred];
+    // The epochs of the parts do not count bytes, so the history no longer applies.
+    this.#state = { ...this.#state, pending, deferred, history: [] };
+  }
+
+  /** Writes the state with the positions in `rotation`, unless nothing has changed. */
+  save(rotation: RotationState): void {
+    this.#state = { ...this.#state, target: this.#target, rotation };
+    const text = encodeState(this.#state);
+    if (text === this.#saved) return;
+    writeAtomically({ path: this.#path, text, mode: PRIVATE });
+    this.#saved = text;
+  }
+
+  close(): void {
+    this.#lock.release();
+  }
+}
+
+/** Returns the hash of a record's value, as `FollowState.lastRecord` has it. */
+export function digestOfValue(value: Uint8Array): string {
+  return createHash("sha256").update(value).digest("base64url").slice(0, 22);
+}
+
+function initialState(): FollowState {
+  return {
+    producerId: newProducerId(),
+    epoch: 0,
+    previousEpoch: 0,
+    rotation: INITIAL_ROTATION_STATE,
+    deferred: [],
+    history: [],
+  };
+}
+
+function newProducerId(): string {
+  const [id = 0n] = crypto.getRandomValues(new BigUint64Array(1));
+  return `${id | 1n}`;
+}
+
+/** Reads the position file of another target. Its own follower reports any damage. */
+function readIfValid(
+  path: string,
+  target: FollowTarget,
+): FollowState | undefined {
+  try {
+    return readState(path, target);
+  } catch (error) {
+    if (isProglogError(error)) return undefined;
+    throw error;
+  }
+}
+
+function encodeBatch({ records, count }: EncodedRecords): StoredBatch {
+  return { records: records.toBase64(), count };
+}
+
+function decodeBatch({ records, count }: StoredBatch): EncodedRecords {
+  return { records: Buffer.from(records, "base64"), count };
+}
+
+/** Returns the name of the position file. It must stay the name that 0.2.0 uses. */
+function nameOf({ file, log, clusterId }: FollowTarget): string {
+  const target = JSON.stringify([file, log, clusterId]);
+  const hash = createHash("sha256").update(target).digest("hex");
+  return `${prefixOf(file)}-${hash.slice(0, 16)}.json`;
+}
+
+function prefixOf(file: string): string {
+  const name = basename(file);
+  const room = new Uint8Array(NAME_BYTES_MAX);
+  return name.slice(0, new TextEncoder().encodeInto(name, room).read);
+}
+
+function lockedError({ file, log }: FollowTarget): ProglogError {
+  return new ProglogError(
+    "locked",
+    `Cannot follow ${file}: another process appends it to log "${log}"`,
+    { details: { path: file, kind: "follow" } },
+  );
+}

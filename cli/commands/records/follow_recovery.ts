@@ -1,0 +1,147 @@
+/**
+ * Finds the position of a followed file in a log that was restored, copied or renamed.
+ * Such a log has no position file of its own, but the file of the original log applies.
+ *
+ * A log remembers the last epoch of each producer, through backups and renames. That
+ * epoch proves which lines the log has, even if the backup is older than the position.
+ */
+import { statSync } from "node:fs";
+import { isProglogError } from "../../../core/errors.ts";
+import { type ProglogClient, RecordBuilder } from "../../../net/client/mod.ts";
+import { infoOf } from "../../../net/os/file_content.ts";
+import { encodeProduceRequest } from "../../../net/rpc/log_messages.ts";
+import { digestOfValue, type PositionFile } from "./follow_position.ts";
+import type { FollowState, FollowTarget } from "./follow_position_format.ts";
+
+/** A sequence number that no follower reaches. */
+const PROBE_SEQUENCE = 2 ** 40;
+
+/** Takes over the position that was saved for the original of the log, if there is one. */
+export async function recoverPosition(
+  client: ProglogClient,
+  { position, target, warn }: {
+    readonly position: PositionFile;
+    readonly target: FollowTarget;
+    readonly warn: (message: string) => void;
+  },
+): Promise<void> {
+  const { file, log } = target;
+  const isNew = position.state.epoch === 0;
+  const states = position.newerStates().filter((one) => isOfFile(one, file));
+  for (const state of states) {
+    const epoch = await lastEpochOf(client, { log, state });
+    const isCopy = epoch === undefined && isNew &&
+      await hasLastRecord(client, { log, state });
+    if (epoch === undefined && !isCopy) continue;
+    const result = epoch === undefined
+      ? { state, isExact: true }
+      : rewind(state, epoch);
+    position.restartFrom(result.state);
+    warn(`log "${log}" already has lines of ${file}; continuing after them`);
+    if (result.isExact) return;
+    return warn(
+      `lines are missing: log "${log}" lacks lines that were appended after its backup, and their position is no longer known`,
+    );
+  }
+  if (isNew && states.some((one) => (one.target?.log ?? log) === log)) {
+    warn(
+      `lines may be repeated: the saved position of ${file} belongs to another cluster or log; starting at the beginning`,
+    );
+  }
+}
+
+/** Reports whether a state is that of `file`. Version 1 has only the inode to tell. */
+function isOfFile({ target, rotation }: FollowState, file: string): boolean {
+  if (target !== undefined) return true;
+  const stats = statSync(file, { throwIfNoEntry: false });
+  return stats !== undefined && rotation.files[0]?.id === infoOf(stats).id;
+}
+
+interface Question {
+  readonly log: string;
+  readonly state: FollowState;
+}
+
+/**
+ * Returns the last epoch of the producer of `state` in the log, or undefined if the log
+ * does not know the producer. The request is always rejected: as fenced if the producer
+ * is known, else as out of order. It needs only the permission to produce.
+ */
+async function lastEpochOf(
+  client: ProglogClient,
+  { log, state }: Question,
+): Promise<number | undefined> {
+  const builder = new RecordBuilder();
+  builder.add("probe");
+  const request = encodeProduceRequest({
+    log,
+    records: builder.take().records,
+    producerId: BigInt(state.producerId),
+    producerEpoch: 0,
+    sequence: PROBE_SEQUENCE,
+  });
+  try {
+    await client.pass("/log.v1.Log/Produce", request, { isRepeatable: "yes" });
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    if (error.code === "fenced") return Number(error.details["epoch"]);
+    if (error.code !== "out_of_order") throw error;
+  }
+  return undefined;
+}
+
+/** Reports whether the log has the last acknowledged record of `state` at its offset. */
+async function hasLastRecord(
+  client: ProglogClient,
+  { log, state: { lastRecord } }: Question,
+): Promise<boolean> {
+  if (lastRecord === undefined) return false;
+  const { offset, digest } = lastRecord;
+  try {
+    const range = { log, offset, consistency: "linearizable" } as const;
+    for await (const { value } of client.records(range)) {
+      return digestOfValue(value) === digest;
+    }
+  } catch (error) {
+    const isUnreadable = isProglogError(error, "offset_out_of_range") ||
+      isProglogError(error, "permission_denied");
+    if (!isUnreadable) throw error;
+  }
+  return false;
+}
+
+/**
+ * Returns the state after the batch with `epoch`. `isExact` is false if the history does
+ * not reach back that far, or if a file in it is no longer tracked.
+ */
+function rewind(
+  state: FollowState,
+  epoch: number,
+): { readonly state: FollowState; readonly isExact: boolean } {
+  if (epoch >= state.epoch) {
+    const [pending, ...deferred] = state.deferred;
+    return { state: { ...state, pending, deferred }, isExact: true };
+  }
+  const lacksOnlyPending = state.pending !== undefined &&
+    epoch === state.previousEpoch;
+  if (lacksOnlyPending || state.history.length === 0) {
+    return { state, isExact: lacksOnlyPending };
+  }
+  const positions = new Map<number, number>();
+  let reached = state.epoch;
+  for (const { key, start, end, epoch: last } of state.history.toReversed()) {
+    if (last <= epoch) break;
+    reached = last - (end - start);
+    positions.set(key, start + Math.max(0, epoch - reached));
+  }
+  const files = state.rotation.files.map((file) => ({
+    ...file,
+    rewindTo: positions.get(file.key) ?? file.rewindTo,
+  }));
+  const isTracked = (key: number) => files.some((file) => file.key === key);
+  const rotation = { ...state.rotation, files };
+  return {
+    state: { ...state, rotation, pending: undefined, lastRecord: undefined },
+    isExact: reached <= epoch && [...positions.keys()].every(isTracked),
+  };
+}

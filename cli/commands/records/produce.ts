@@ -1,0 +1,185 @@
+/**
+ * `proglog produce`: values from the command line or lines of stdin into the
+ * log. Prints offsets as they are acknowledged, never earlier.
+ */
+import {
+  fileSizeOf,
+  isTerminal,
+  standardInput,
+} from "../../../net/os/terminal.ts";
+import {
+  addOptions,
+  type AnyCommand,
+  type CommandWith,
+  Option,
+  type OptionsOf,
+} from "../../options/commander.ts";
+import { readBytes } from "../../../net/os/files.ts";
+import { onSignal } from "../../../net/os/process.ts";
+import type { Accepted } from "../../../net/client/mod.ts";
+import { withClient } from "../../shared/connection.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+  typedOption,
+  valueOption,
+  verb,
+} from "../../options/options.ts";
+import { printJson, printLine, printRemark } from "../../terminal/output.ts";
+import { followFile } from "./produce_follow.ts";
+import { LINE_BYTES_MAX, ProduceJob } from "./produce_job.ts";
+import { commonFieldsOf, recordOptions } from "./produce_options.ts";
+import { Progress } from "../../terminal/progress.ts";
+import { JsonRecords } from "./record_json.ts";
+import { parseWholeNumber } from "../../text/units.ts";
+
+const BATCH_COUNT_DEFAULT = 1_000;
+const utf8 = new TextEncoder();
+
+export function produceCommand(): AnyCommand {
+  return declareProduce().action((values: string[], _, own) =>
+    produce(values, own)
+  );
+}
+
+type ProduceValues = OptionsOf<typeof declareProduce>;
+type ProduceCommand = CommandWith<ProduceValues>;
+
+function declareProduce() {
+  const command = verb("produce", {
+    summary: "append records: the values, or each line of stdin",
+    examples: [
+      "proglog produce hello world",
+      "proglog produce < access.log",
+      "proglog produce --file photo.jpg --key photo --header type=image/jpeg",
+      "proglog produce --follow /var/log/nginx/access.log",
+      "proglog produce --key-separator : < users.txt",
+      "proglog consume --json | proglog produce --json-input --addr other:8400",
+    ],
+  }).argument("[value...]", "records; without one, lines of stdin are read");
+  return addOptions(addClientOptions(command), recordOptions())
+    .option("--log <name>", "log to append to", "default")
+    .addOption(
+      typedOption(
+        new Option(
+          "--follow <file>",
+          "append each line that a program writes to this log file, once, also over rotations and restarts",
+        ).conflicts(["file", "jsonInput", "jsonBase64"]),
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--batch <count>",
+        "lines a request at most; 1 makes every line its own batch",
+        (text) => parseWholeNumber(text, { min: 1, max: 1_000_000 }),
+      ).default(BATCH_COUNT_DEFAULT),
+    )
+    .option(
+      "--json-input",
+      "read records as JSON objects, as `consume --json` or jq prints them",
+      false,
+    )
+    .option(
+      "--json-base64",
+      "the same, as it printed them before they had append_time_ms: value and key are base64",
+      false,
+    );
+}
+
+async function produce(
+  values: string[],
+  command: ProduceCommand,
+): Promise<void> {
+  const options = command.opts();
+  if (options.follow !== undefined) {
+    return await follow(options.follow, values, command);
+  }
+  await withClient(clientOptionsOf(command), async (client) => {
+    const producer = client.producer({ log: options.log });
+    const files = options.file ?? [];
+    const readsLines = values.length + files.length === 0;
+    const isTyped = readsLines && isTerminal("stdin");
+    if (isTyped) printRemark("each line is a record; Ctrl-D ends");
+    // Who looks on wants to know how far it is, and not thousands of offsets.
+    const isWatched = readsLines && !isTyped && isTerminal("stdout") &&
+      !options.json;
+    const job = new ProduceJob(producer, {
+      common: commonFieldsOf(options),
+      keySeparator: options.keySeparator,
+      delimiter: options.delimiter,
+      batchCountMax: options.batch,
+      json: jsonOf(options),
+      report: isWatched ? () => undefined : reportOf(options),
+      progress: readsLines && !isTyped ? progressOfInput() : undefined,
+    });
+    if (readsLines) {
+      await job.allLines(standardInput());
+      if (isWatched) printLine(job.summary);
+      return job.checkReports();
+    }
+    await job.values(function* () {
+      for (const value of values) yield utf8.encode(value);
+      for (const path of files) {
+        yield readBytes(path, { what: "file", kind: "input" }, LINE_BYTES_MAX);
+      }
+    }());
+    await job.finish();
+    job.checkReports();
+  });
+}
+
+async function follow(
+  file: string,
+  values: string[],
+  command: ProduceCommand,
+): Promise<void> {
+  const options = command.opts();
+  if (values.length > 0) command.error("--follow appends lines, not values");
+  const stop = new AbortController();
+  const unlisten = onSignal(["SIGINT", "SIGTERM"], () => stop.abort());
+  try {
+    await withClient(clientOptionsOf(command), (client) =>
+      followFile(client, {
+        file,
+        log: options.log,
+        common: commonFieldsOf(options),
+        keySeparator: options.keySeparator,
+        json: undefined,
+        delimiter: options.delimiter,
+        batchCountMax: options.batch,
+        report: reportOf(options),
+        timeoutMs: options.timeout,
+        signal: stop.signal,
+      }));
+  } finally {
+    unlisten();
+  }
+}
+
+function reportOf({ json }: ProduceValues) {
+  return json ? printAcceptedJson : printOffsets;
+}
+
+function jsonOf(options: ProduceValues): JsonRecords | undefined {
+  const { jsonInput, jsonBase64 } = options;
+  return jsonInput || jsonBase64
+    ? new JsonRecords({ isBase64: jsonBase64, warn: printRemark })
+    : undefined;
+}
+
+/** With the time that is left where the input is a file. */
+function progressOfInput(): Progress {
+  const inputBytes = fileSizeOf("stdin");
+  return new Progress(
+    "records",
+    inputBytes === undefined ? undefined : { inputBytes },
+  );
+}
+
+function printOffsets({ offset, count }: Accepted): void {
+  printLine(count === 1 ? `${offset}` : `${offset}..${offset + count - 1}`);
+}
+
+function printAcceptedJson({ offset, count }: Accepted): void {
+  printJson({ offset, count });
+}

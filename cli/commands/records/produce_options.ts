@@ -1,0 +1,140 @@
+/** What the records of `proglog produce` are made of: keys, headers, files, lines. */
+import { Command, type OptionsOf } from "../../options/commander.ts";
+import { equalBytes } from "../../../core/bytes.ts";
+import { withNotBefore } from "../../../core/log/job_headers.ts";
+import type { NewRecord, RecordHeader } from "../../../core/log/record.ts";
+import type { RecordBuilder } from "../../../net/client/mod.ts";
+import type { Line } from "./line_splitter.ts";
+import { eachOption, valueOption } from "../../options/options.ts";
+import { unescaped } from "./record_format.ts";
+import type { JsonRecords } from "./record_json.ts";
+import { type Parsed, parseDurationMs } from "../../text/units.ts";
+
+const utf8 = new TextEncoder();
+
+export function recordOptions() {
+  return new Command()
+    .option("--key <text>", "key of all records")
+    .addOption(
+      eachOption(
+        "--header <name=value>",
+        "header of all records",
+        parseHeader,
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--delay <duration>",
+        "workers of a queue get the records this much later (proglog work)",
+        parseDurationMs,
+      ).conflicts(["jsonInput", "jsonBase64"]),
+    )
+    .addOption(
+      eachOption(
+        "--file <path>",
+        "the whole content of this file is a record",
+        (path) => ({ ok: true, value: path }),
+      ),
+    )
+    .addOption(
+      valueOption(
+        "--key-separator <text>",
+        "in a line, what is before it is the key, quotes and blanks included",
+        parseBytes,
+      ).conflicts(["key", "jsonInput", "jsonBase64"]),
+    )
+    .addOption(
+      valueOption(
+        "--delimiter <text>",
+        "what ends a record of stdin, such as \\0; all other bytes are kept (default: \\n or \\r\\n, of text)",
+        parseBytes,
+      ),
+    );
+}
+
+/** What all records of a `produce` have. */
+export type CommonFields = Pick<NewRecord, "key" | "headers">;
+
+/** What a line becomes. */
+export interface LineForm {
+  /** What all records have. */
+  readonly common: CommonFields | undefined;
+  readonly keySeparator: Uint8Array | undefined;
+  /** Undefined where a line is a value. */
+  readonly json: JsonRecords | undefined;
+}
+
+/** Adds the record of a line; an empty line of JSON is none. */
+export function addLine(
+  builder: RecordBuilder,
+  line: Line & { readonly number: number },
+  { common, keySeparator, json }: LineForm,
+): void {
+  const { bytes, start, end, number } = line;
+  if (
+    json === undefined && keySeparator === undefined && common === undefined
+  ) {
+    return builder.addValue(bytes, line);
+  }
+  const value = bytes.subarray(start, end);
+  const record = json !== undefined
+    ? json.read(value, number)
+    : keySeparator !== undefined
+    ? splitAtKey(keySeparator, value)
+    : { value };
+  if (record === undefined) return;
+  builder.add(common === undefined ? record : { ...record, ...common });
+}
+
+export function commonFieldsOf(
+  options: OptionsOf<typeof recordOptions>,
+): CommonFields | undefined {
+  const { key, header: headers, delay } = options;
+  const common = {
+    ...(key !== undefined ? { key: utf8.encode(key) } : {}),
+    ...(headers !== undefined ? { headers } : {}),
+  };
+  if (delay !== undefined) return delayed(common, delay);
+  return key === undefined && headers === undefined ? undefined : common;
+}
+
+/** The delay of a record begins when the record is read. */
+function delayed(common: CommonFields, delayMs: number): CommonFields {
+  return {
+    ...common,
+    get headers() {
+      return withNotBefore(common.headers ?? [], Date.now() + delayMs);
+    },
+  };
+}
+
+function parseHeader(text: string): Parsed<RecordHeader> {
+  const at = text.indexOf("=");
+  if (at > 0) {
+    const value = utf8.encode(text.slice(at + 1));
+    return { ok: true, value: { name: text.slice(0, at), value } };
+  }
+  return { ok: false, message: `"${text}" is no header: write name=value` };
+}
+
+/** Some bytes, which a shell hands over as text. */
+function parseBytes(text: string): Parsed<Uint8Array> {
+  const value = utf8.encode(unescaped(text));
+  return value.length > 0
+    ? { ok: true, value }
+    : { ok: false, message: "it is empty" };
+}
+
+/** A line without the separator is a value without a key. */
+function splitAtKey(separator: Uint8Array, line: Uint8Array): NewRecord {
+  const [first = 0] = separator;
+  let at = line.indexOf(first);
+  while (at >= 0) {
+    const end = at + separator.length;
+    if (equalBytes(line.subarray(at, end), separator)) {
+      return { key: line.subarray(0, at), value: line.subarray(end) };
+    }
+    at = line.indexOf(first, at + 1);
+  }
+  return { value: line };
+}

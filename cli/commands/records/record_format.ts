@@ -1,0 +1,92 @@
+/**
+ * `consume --format '%o %t %k %v\n'`: a record in the form that the user wants.
+ * The letters are those of `kcat` where it has them. Pure.
+ */
+import type { RecordHeader } from "../../../core/log/record.ts";
+import { localTime } from "../../text/times.ts";
+import type { Parsed } from "../../text/units.ts";
+
+export interface FormatSource {
+  readonly offset: number;
+  readonly appendTimeMs: number;
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly headers: () => readonly RecordHeader[];
+}
+
+type Part = (record: FormatSource) => Uint8Array;
+
+const utf8 = new TextEncoder();
+const text = (write: (record: FormatSource) => string): Part => (record) =>
+  utf8.encode(write(record));
+
+const FIELDS: Readonly<Record<string, Part>> = {
+  o: text(({ offset }) => `${offset}`),
+  t: text(({ appendTimeMs }) => localTime(appendTimeMs)),
+  T: text(({ appendTimeMs }) => `${appendTimeMs}`),
+  k: ({ key }) => key,
+  v: ({ value }) => value,
+  s: ({ value }) => value,
+  S: text(({ value }) => `${value.length}`),
+  h: text(({ headers }) =>
+    headers().map(({ name, value }) =>
+      `${name}=${new TextDecoder().decode(value)}`
+    ).join(",")
+  ),
+  "%": text(() => "%"),
+};
+
+const ESCAPES: Readonly<Record<string, string>> = {
+  n: "\n",
+  r: "\r",
+  t: "\t",
+  0: "\0",
+  "\\": "\\",
+};
+
+/** Whatever turns a record into what is printed. */
+export interface RecordWriter {
+  /** The pieces of one record, to be written one after another. */
+  write(record: FormatSource): Uint8Array[];
+}
+
+export class RecordFormat implements RecordWriter {
+  readonly #parts: readonly Part[];
+
+  constructor(parts: readonly Part[]) {
+    this.#parts = parts;
+  }
+
+  write(record: FormatSource): Uint8Array[] {
+    return this.#parts.map((part) => part(record));
+  }
+}
+
+export function parseFormat(format: string): Parsed<RecordFormat> {
+  const parts: Part[] = [];
+  for (const piece of format.match(/%.|[^%]+|%$/gsu) ?? []) {
+    if (!piece.startsWith("%")) {
+      const fixed = utf8.encode(unescaped(piece));
+      parts.push(() => fixed);
+      continue;
+    }
+    const field = FIELDS[piece.slice(1)];
+    if (field === undefined) {
+      return {
+        ok: false,
+        message:
+          `"${piece}" is no field: there are %o offset, %t and %T time, %k key, %v value, %S its size, %h headers, %%`,
+      };
+    }
+    parts.push(field);
+  }
+  return { ok: true, value: new RecordFormat(parts) };
+}
+
+/** "\n", "\t", "\0", "\\" as a shell hands them over in quotes. */
+export function unescaped(text: string): string {
+  return text.replace(
+    /\\([nrt0\\])/g,
+    (_, letter: string) => ESCAPES[letter] ?? "",
+  );
+}

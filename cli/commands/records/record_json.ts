@@ -1,0 +1,320 @@
+/**
+ * Records as JSON lines: what `consume --json` prints and `produce --json-input`
+ * reads. Bytes that are text are shown as text; others as base64, under a name
+ * that says so, so that any record survives the round trip. Pure.
+ */
+import { concatBytes } from "../../../core/bytes.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
+import type { NewRecord } from "../../../core/log/record.ts";
+
+export interface ShownRecord extends NewRecord {
+  readonly offset: number;
+  /** When the leader took it, in milliseconds since 1970; 0 where nobody knows. */
+  readonly appendTimeMs: number;
+}
+
+type Fields = Record<string, unknown>;
+
+const RECORD_FIELDS = [
+  "offset",
+  "append_time_ms",
+  "timestamp_ms",
+  "headers",
+  "key",
+  "key_base64",
+  "value",
+  "value_base64",
+];
+const HEADER_FIELDS = ["name", "value", "value_base64"];
+
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const utf8 = new TextEncoder();
+
+export function recordToJson(record: ShownRecord): string {
+  const { offset, appendTimeMs, timestampMs, key, headers, value } = record;
+  return JSON.stringify({
+    offset,
+    ...(appendTimeMs ? { append_time_ms: appendTimeMs } : {}),
+    ...(timestampMs ? { timestamp_ms: timestampMs } : {}),
+    ...(headers?.length
+      ? {
+        headers: headers.map(({ name, value }) => ({
+          name,
+          ...shown("value", value),
+        })),
+      }
+      : {}),
+    ...(key?.length ? shown("key", key) : {}),
+    ...shown("value", value),
+  });
+}
+
+/** `{ value: "text" }`, or `{ value_base64: "/w==" }` where it is no UTF-8. */
+function shown(name: string, bytes: Uint8Array): Fields {
+  try {
+    return { [name]: strictUtf8.decode(bytes) };
+  } catch {
+    return { [`${name}_base64`]: bytes.toBase64() };
+  }
+}
+
+/** Configures `JsonRecords`. */
+export interface JsonRecordsOptions {
+  /** "value" and "key" are base64, as builds before 0.1.0 printed them. */
+  readonly isBase64?: boolean;
+  /** Reports input that is valid but probably a mistake, once for each kind. */
+  readonly warn: (message: string) => void;
+}
+
+/** An indented object whose closing brace has not been read yet. */
+interface OpenObject {
+  readonly firstLine: number;
+  readonly lines: Uint8Array[];
+  sizeBytes: number;
+}
+
+/**
+ * Parses the lines of one input into records. A record is an object on one line,
+ * or an indented object with its outer braces on lines of their own, as jq prints it.
+ */
+export class JsonRecords {
+  readonly #isBase64: boolean;
+  readonly #warn: (message: string) => void;
+  #open: OpenObject | undefined;
+  #hasCheckedBase64: boolean;
+  #hasWarnedOfSeconds = false;
+
+  constructor({ isBase64 = false, warn }: JsonRecordsOptions) {
+    this.#isBase64 = isBase64;
+    this.#hasCheckedBase64 = isBase64;
+    this.#warn = warn;
+  }
+
+  /** The first line of the object that is still incomplete, if there is one. */
+  get openLine(): number | undefined {
+    return this.#open?.firstLine;
+  }
+
+  /**
+   * Returns the record that this line completes, if any. Throws
+   * `invalid_argument` with the line number.
+   */
+  read(line: Uint8Array, lineNumber: number): NewRecord | undefined {
+    if (this.#open === undefined) {
+      if (isBlank(line)) return undefined;
+      if (!isBraceLine(line, OPENING_BRACE)) {
+        return this.#parse(line, { line: lineNumber, isIndented: false });
+      }
+      this.#open = { firstLine: lineNumber, lines: [], sizeBytes: 0 };
+    }
+    const open = this.#open;
+    const source = { line: open.firstLine, isIndented: true };
+    open.lines.push(line, NEWLINE);
+    open.sizeBytes += line.length + 1;
+    if (open.sizeBytes > PROPOSAL_BYTES_MAX) {
+      throw inputError(source, `it is longer than ${PROPOSAL_BYTES_MAX} bytes`);
+    }
+    if (!isBraceLine(line, CLOSING_BRACE)) return undefined;
+    const record = this.#parse(concatBytes(open.lines), source);
+    this.#open = undefined;
+    return record;
+  }
+
+  /** Throws `invalid_argument` if the input has ended inside an object. */
+  end(): void {
+    if (this.#open === undefined) return;
+    const source = { line: this.#open.firstLine, isIndented: true };
+    throw inputError(source, "the input ends before its closing brace");
+  }
+
+  #parse(json: Uint8Array, source: Source): NewRecord {
+    const reader = new ObjectReader(source, this.#isBase64);
+    const fields = reader.fieldsOf(json);
+    const record = reader.recordOf(fields);
+    // Only the output of `consume` has an offset.
+    if ("offset" in fields) this.#checkBase64(fields, source);
+    else this.#checkSeconds(record, source);
+    return record;
+  }
+
+  /** Builds before 0.1.0 printed base64 values and no append_time_ms. */
+  #checkBase64(fields: Fields, { line }: Source): void {
+    if (this.#hasCheckedBase64) return;
+    this.#hasCheckedBase64 = true;
+    if ("append_time_ms" in fields || !isEncodedText(fields["value"])) return;
+    this.#warn(
+      `the value on line ${line} looks like base64 and is stored as written; --json-base64 decodes it`,
+    );
+  }
+
+  #checkSeconds({ timestampMs = 0 }: NewRecord, { line }: Source): void {
+    const isSeconds = timestampMs >= SECONDS.from && timestampMs < SECONDS.end;
+    if (!isSeconds || this.#hasWarnedOfSeconds) return;
+    this.#hasWarnedOfSeconds = true;
+    this.#warn(
+      `"timestamp_ms" on line ${line} is ${timestampMs}, a time in 1970; it may be in seconds`,
+    );
+  }
+}
+
+/** JSON white space: space, tab, line feed, carriage return. */
+const BLANKS = [32, 9, 10, 13];
+const NEWLINE = Uint8Array.of(10);
+const OPENING_BRACE = 0x7b;
+const CLOSING_BRACE = 0x7d;
+
+function isBlank(bytes: Uint8Array): boolean {
+  return bytes.every((byte) => BLANKS.includes(byte));
+}
+
+function isBraceLine(line: Uint8Array, brace: number): boolean {
+  return line[0] === brace && isBlank(line.subarray(1));
+}
+
+/** Reports whether `value` is base64 of printable text. A word such as "paid" is not. */
+function isEncodedText(value: unknown): boolean {
+  if (typeof value !== "string" || !/^[A-Za-z\d+/]+={0,2}$/.test(value)) {
+    return false;
+  }
+  try {
+    const bytes = Uint8Array.fromBase64(value, { lastChunkHandling: "strict" });
+    return /^[\t\n\r\x20-\x7e]+$/.test(strictUtf8.decode(bytes));
+  } catch {
+    return false;
+  }
+}
+
+/** Where an object starts in the input. */
+interface Source {
+  readonly line: number;
+  /** The object spans several lines. */
+  readonly isIndented: boolean;
+}
+
+function inputError(
+  { line, isIndented }: Source,
+  reason: string,
+  cause?: unknown,
+): ProglogError {
+  const subject = isIndented ? `the object on line ${line}` : `line ${line}`;
+  // The "line" detail tells the user that skipping this one line is enough.
+  const details = isIndented ? { first_line: line } : { line };
+  return new ProglogError(
+    "invalid_argument",
+    `Cannot read ${subject}: ${reason}`,
+    { details, cause },
+  );
+}
+
+/** Converts one JSON object to a record. A null field counts as absent. */
+class ObjectReader {
+  readonly #source: Source;
+  readonly #isBase64: boolean;
+
+  constructor(source: Source, isBase64: boolean) {
+    this.#source = source;
+    this.#isBase64 = isBase64;
+  }
+
+  refuse(reason: string, cause?: unknown): ProglogError {
+    return inputError(this.#source, reason, cause);
+  }
+
+  fieldsOf(line: Uint8Array): Fields {
+    let text = "";
+    try {
+      text = strictUtf8.decode(line);
+    } catch (cause) {
+      throw this.refuse("it is not UTF-8", cause);
+    }
+    try {
+      const parsed: unknown = JSON.parse(text);
+      if (Array.isArray(parsed)) throw this.refuse(ARRAY);
+      return this.#object(parsed, "it", RECORD_FIELDS);
+    } catch (cause) {
+      if (!(cause instanceof SyntaxError)) throw cause;
+      throw this.refuse(whatIsWrong(text.trim()), cause);
+    }
+  }
+
+  recordOf(fields: Fields): NewRecord {
+    const value = this.#bytes(fields, "value");
+    if (value === undefined) throw this.refuse(`it has no "value"`);
+    const headers = fields["headers"] ?? [];
+    if (!Array.isArray(headers)) throw this.refuse(`"headers" is no list`);
+    return {
+      value,
+      key: this.#bytes(fields, "key") ?? new Uint8Array(0),
+      headers: headers.map((one) => {
+        const header = this.#object(one, "a header", HEADER_FIELDS);
+        const name = header["name"];
+        if (typeof name !== "string") throw this.refuse(NO_NAME);
+        return {
+          name,
+          value: this.#bytes(header, "value") ?? new Uint8Array(0),
+        };
+      }),
+      timestampMs: this.#time(fields),
+    };
+  }
+
+  #object(value: unknown, what: string, known: readonly string[]): Fields {
+    if (typeof value !== "object" || value === null || Array.isArray(value)) {
+      throw this.refuse(`${what} is no JSON object`);
+    }
+    const unknown = Object.keys(value).find((name) => !known.includes(name));
+    if (unknown === undefined) return value as Fields;
+    throw this.refuse(
+      `"${unknown}" is none of ${
+        known.join(", ")
+      }; without --json-input the whole line is the value`,
+    );
+  }
+
+  #bytes(fields: Fields, name: string): Uint8Array | undefined {
+    const text = fields[name] ?? undefined;
+    const base64 = fields[`${name}_base64`] ?? undefined;
+    if (text !== undefined && base64 !== undefined) {
+      throw this.refuse(`it has both "${name}" and "${name}_base64"`);
+    }
+    if (typeof text === "string") {
+      return this.#isBase64 ? this.#decoded(text, name) : utf8.encode(text);
+    }
+    if (text !== undefined) throw this.refuse(`"${name}" is no text`);
+    return base64 === undefined
+      ? undefined
+      : this.#decoded(base64, `${name}_base64`);
+  }
+
+  #decoded(text: unknown, name: string): Uint8Array {
+    try {
+      return Uint8Array.fromBase64(text as string);
+    } catch (cause) {
+      throw this.refuse(`"${name}" is not base64`, cause);
+    }
+  }
+
+  #time(fields: Fields): number {
+    const time = fields["timestamp_ms"] ?? 0;
+    if (typeof time !== "number" || !Number.isSafeInteger(time) || time < 0) {
+      throw this.refuse(`"timestamp_ms" is no whole number of milliseconds`);
+    }
+    return time;
+  }
+}
+
+/** Unix times in seconds from 2001 to 2286. As milliseconds they fall in 1970. */
+const SECONDS = { from: 1e9, end: 1e10 } as const;
+
+/** Of text that is not JSON. */
+function whatIsWrong(text: string): string {
+  if (text.startsWith("[")) return ARRAY;
+  return text.startsWith("{") && !text.endsWith("}") ? LONG : "it is not JSON";
+}
+
+const NO_NAME = `a header has no "name" that is text`;
+const ARRAY =
+  "it begins an array, and each record is a line: `jq -c '.[]' FILE` writes them so";
+const LONG =
+  "it is a part of an object, and each record is a line: `jq -c . FILE` writes them so";

@@ -1,0 +1,110 @@
+/**
+ * Looks at the first bytes of an input before any line of it is appended: what a log
+ * has can be changed no more.
+ */
+import { concatBytes } from "../../../core/bytes.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import {
+  byteOrderMarkLength,
+  foreignFormatOf,
+  FORMAT_BYTES,
+  isBinary,
+} from "../../../core/text_format.ts";
+import { type Line, LineSplitter } from "./line_splitter.ts";
+
+const NEWLINE = 10;
+const RETURN = 13;
+
+/** Number of bytes at the start of a file that are enough for `layoutOf`. */
+export const LAYOUT_BYTES = 8 * 1024;
+export const NO_NEWLINE_ADVICE = "--delimiter '\\r' divides it";
+export const NULS_WARNING =
+  "left out NUL bytes before a line: a log file has them after it was truncated while a program wrote to it";
+
+/** An input, and what divides it into records. */
+export interface Input {
+  readonly chunks: AsyncIterable<Uint8Array>;
+  readonly splitter: LineSplitter;
+}
+
+/** How the bytes of an input become lines. */
+export interface Layout {
+  /** Length of the byte order mark, which is not part of the first line. */
+  readonly markBytes: number;
+  readonly newSplitter: () => LineSplitter;
+}
+
+/** Opens a stream for reading lines. Throws as `layoutOf`. */
+export async function openInput(
+  input: AsyncIterable<Uint8Array>,
+  delimiter: Uint8Array | undefined,
+): Promise<Input> {
+  if (delimiter !== undefined) {
+    return { chunks: input, splitter: new LineSplitter(delimiter) };
+  }
+  const chunks = input[Symbol.asyncIterator]();
+  const start = await firstBytes(chunks);
+  const { markBytes, newSplitter } = layoutOf(start, delimiter);
+  return {
+    chunks: joined(start.subarray(markBytes), chunks),
+    splitter: newSplitter(),
+  };
+}
+
+/**
+ * Returns the layout of an input with these first bytes. Text loses its byte order mark
+ * and the CR of CRLF. Binary input, and input with a delimiter, keeps every byte. Throws
+ * `invalid_argument` for compressed files and UTF-16, which cannot be split into lines.
+ */
+export function layoutOf(
+  start: Uint8Array,
+  delimiter: Uint8Array | undefined,
+): Layout {
+  if (delimiter !== undefined) {
+    return { markBytes: 0, newSplitter: () => new LineSplitter(delimiter) };
+  }
+  rejectForeignFormat(start);
+  const markBytes = byteOrderMarkLength(start);
+  const end = isBinary(start.subarray(markBytes))
+    ? Uint8Array.of(NEWLINE)
+    : "text";
+  return { markBytes, newSplitter: () => new LineSplitter(end) };
+}
+
+/** Reports whether a line has a CR before its last byte, as a file with CR line ends does. */
+export function hasInnerReturn({ bytes, start, end }: Line): boolean {
+  return bytes.subarray(start, end - 1).includes(RETURN);
+}
+
+function rejectForeignFormat(start: Uint8Array): void {
+  const format = foreignFormatOf(start);
+  if (format === undefined) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot read lines of text from ${format.name}: use \`${
+      format.convert("FILE")
+    } | proglog produce\``,
+    { details: { kind: "no_text" } },
+  );
+}
+
+/** Enough to know the format, or a line: somebody may type them. */
+async function firstBytes(
+  chunks: AsyncIterator<Uint8Array>,
+): Promise<Uint8Array> {
+  let start = new Uint8Array(0);
+  while (start.length < FORMAT_BYTES && !start.includes(NEWLINE)) {
+    const { done, value } = await chunks.next();
+    if (done) break;
+    start = concatBytes([start, value]);
+  }
+  return start;
+}
+
+async function* joined(
+  first: Uint8Array,
+  rest: AsyncIterator<Uint8Array>,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  yield first;
+  yield* { [Symbol.asyncIterator]: () => rest };
+}

@@ -1,0 +1,269 @@
+/**
+ * `proglog certs`: makes, shows and issues the security files of a cluster.
+ * The work is in net/auth; this is words only.
+ */
+import { environment } from "../../../net/os/process.ts";
+import type { AnyCommand } from "../../options/commander.ts";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import {
+  type CertificateDescription,
+  DAYS_LEFT_WARNING,
+  describeCertificates,
+} from "../../../net/auth/certificate_report.ts";
+import {
+  VALIDITY_DAYS_DEFAULT,
+  VALIDITY_DAYS_MAX,
+} from "../../../net/auth/certificate_names.ts";
+import {
+  configDirectory,
+  type WrittenFile,
+} from "../../../net/auth/security_files.ts";
+import { rotateCommand } from "./certs_rotate.ts";
+import { listOption, valueOption, verb } from "../../options/options.ts";
+import {
+  plainJson,
+  printJson,
+  printLine,
+  printRemark,
+} from "../../terminal/output.ts";
+import { localSecond } from "../../text/times.ts";
+import { parseWholeNumber } from "../../text/units.ts";
+
+export function certsCommand(): AnyCommand {
+  return verb("certs", {
+    summary: "create and show certificates, permissions and the gossip key",
+    examples: [
+      "proglog certs init",
+      "proglog certs show",
+      "proglog certs issue alice",
+    ],
+  })
+    .addCommand(initCommand())
+    .addCommand(showCommand())
+    .addCommand(issueCommand())
+    .addCommand(renewCommand())
+    .addCommand(bundleCommand())
+    .addCommand(rotateCommand());
+}
+
+function bundleCommand(): AnyCommand {
+  return verb("bundle", {
+    summary: "create the files that one more machine needs",
+    examples: [
+      "proglog certs bundle log4 --host log4.example.net --host 10.0.0.14",
+    ],
+  })
+    .argument(
+      "<directory>",
+      "new directory: copy it to the machine as its config directory",
+    )
+    .addOption(hostOption("that clients and agents use to reach the machine"))
+    .addOption(validityOption())
+    .option("--force", "replace the files of an earlier bundle", false)
+    .option("--json", "print JSON", false)
+    .action((out: string, options, command) =>
+      asUsage(command, async () => {
+        const { writeBundle } = await import("../../../net/auth/bundle.ts");
+        const files = writeBundle({
+          directory: directory(),
+          out,
+          hosts: options.host,
+          validityDays: options.validityDays,
+          existing: options.force ? "replace" : "refuse",
+        });
+        printWritten(files, options);
+      })
+    );
+}
+
+function initCommand(): AnyCommand {
+  return verb("init", {
+    summary: "create an authority, certificates, permissions and a gossip key",
+    examples: [
+      "proglog certs init",
+      "CONFIG_DIR=/etc/proglog proglog certs init --host log1.example.net --host 10.0.0.7",
+    ],
+  })
+    .addOption(hostOption("in addition to localhost and this machine"))
+    .addOption(validityOption())
+    .option("--force", "replace existing files", false)
+    .option("--json", "print JSON", false)
+    .action((options, command) =>
+      asUsage(command, async () => {
+        const { initSecurityFiles } = await loadPki();
+        const files = initSecurityFiles({
+          directory: directory(),
+          hosts: options.host,
+          validityDays: options.validityDays,
+          existing: options.force ? "replace" : "refuse",
+        });
+        printWritten(files, options);
+      })
+    );
+}
+
+function showCommand(): AnyCommand {
+  return verb("show", {
+    summary: "show the certificates in the config directory",
+    examples: ["proglog certs show", "proglog certs show --json"],
+  })
+    .option("--json", "print JSON", false)
+    .action((options) => {
+      const certificates = describeCertificates(directory(), Date.now());
+      if (options.json) {
+        printJson(plainJson({ directory: directory(), certificates }));
+      } else for (const one of certificates) printLine(textOf(one));
+      for (const one of certificates) warnAbout(one);
+      failIfEnded(certificates);
+    });
+}
+
+function issueCommand(): AnyCommand {
+  return verb("issue", {
+    summary: "create a client certificate; NAME is the subject in policy.csv",
+    examples: [
+      "proglog certs issue alice",
+      "proglog certs issue ci --validity-days 30",
+    ],
+  })
+    .argument("<name>", "common name of the client")
+    .addOption(validityOption())
+    .option("--force", "replace the files of an earlier certificate", false)
+    .option("--json", "print JSON", false)
+    .action((name: string, options, command) =>
+      asUsage(command, async () => {
+        const { issueClientCertificate } = await loadPki();
+        const files = issueClientCertificate({
+          directory: directory(),
+          name,
+          validityDays: options.validityDays,
+          existing: options.force ? "replace" : "refuse",
+        });
+        printWritten(files, options);
+      })
+    );
+}
+
+function renewCommand(): AnyCommand {
+  return verb("renew", {
+    summary: "create all certificates again with the same authority",
+    examples: [
+      "proglog certs renew",
+      "proglog certs renew --host log4.example.net",
+    ],
+  })
+    .addOption(hostOption("in addition to those in the certificates"))
+    .addOption(validityOption())
+    .option("--json", "print JSON", false)
+    .action((options, command) =>
+      asUsage(command, async () => {
+        const { renewCertificates } = await import(
+          "../../../net/auth/renew.ts"
+        );
+        const files = renewCertificates({
+          directory: directory(),
+          hosts: options.host,
+          validityDays: options.validityDays,
+        });
+        printWritten(files, options);
+      })
+    );
+}
+
+/** Loaded when used: it brings node-forge, which costs every start 30 ms. */
+function loadPki() {
+  return import("../../../net/auth/pki.ts");
+}
+
+function directory(): string {
+  return configDirectory(environment);
+}
+
+function hostOption(description: string) {
+  return listOption(
+    "--host <name-or-address>",
+    description,
+    (text) => ({ ok: true, value: text }),
+  )
+    .default([], "none");
+}
+
+function validityOption() {
+  return valueOption(
+    "--validity-days <n>",
+    "days that certificates are valid",
+    (text) => parseWholeNumber(text, { min: 1, max: VALIDITY_DAYS_MAX }),
+  ).default(VALIDITY_DAYS_DEFAULT);
+}
+
+/** Here an invalid argument can only be one of the command line. */
+async function asUsage(
+  command: AnyCommand,
+  run: () => Promise<void>,
+): Promise<void> {
+  try {
+    await run();
+  } catch (error) {
+    if (isProglogError(error, "invalid_argument")) command.error(error.message);
+    throw error;
+  }
+}
+
+function printWritten(
+  files: readonly WrittenFile[],
+  options: { json: boolean },
+): void {
+  if (options.json) {
+    printJson({
+      files: files.map(({ path, validUntilMs }) => ({
+        path,
+        ...(validUntilMs === undefined
+          ? {}
+          : { valid_until: isoTime(validUntilMs) }),
+      })),
+    });
+    return;
+  }
+  for (const { path, validUntilMs } of files) {
+    const until = validUntilMs === undefined
+      ? ""
+      : `  valid until ${localSecond(validUntilMs)}`;
+    printLine(`${path}${until}`);
+  }
+}
+
+function isoTime(atMs: number): string {
+  return new Date(atMs).toISOString().replace(/\.\d+Z$/, "Z");
+}
+
+function textOf(one: CertificateDescription): string {
+  const [from, to] = [one.notBefore, one.notAfter].map((time) =>
+    localSecond(Date.parse(time))
+  );
+  return [
+    one.file,
+    `  role     ${one.role}`,
+    `  subject  ${one.subject}`,
+    `  issuer   ${one.issuer}`,
+    ...(one.hosts.length === 0 ? [] : [`  hosts    ${one.hosts.join(", ")}`]),
+    `  valid    ${from} to ${to} (${one.daysLeft} days left)`,
+    ...(one.endsFirst === undefined
+      ? []
+      : [`  limited  by ${one.endsFirst} in the same file, which ends first`]),
+  ].join("\n");
+}
+
+function failIfEnded(certificates: readonly CertificateDescription[]): void {
+  const ended = certificates.filter(({ daysLeft }) => daysLeft < 0);
+  if (ended.length === 0) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Not valid any more: ${ended.map(({ file }) => file).join(", ")}`,
+    { details: { path: directory(), kind: "own_certificate" } },
+  );
+}
+
+function warnAbout(one: CertificateDescription): void {
+  if (one.daysLeft >= DAYS_LEFT_WARNING || one.daysLeft < 0) return;
+  printRemark(`warning: ${one.file} ends in ${one.daysLeft} days`);
+}

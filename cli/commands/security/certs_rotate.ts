@@ -1,0 +1,102 @@
+/**
+ * `proglog certs rotate-ca`: a new authority and a new gossip key in three steps,
+ * each checked on every server before it is taken.
+ */
+import type { AnyCommand } from "../../options/commander.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { ProofMaterial } from "../../../net/auth/rotate_authority.ts";
+import { configDirectory } from "../../../net/auth/security_files.ts";
+import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
+import { environment } from "../../../net/os/process.ts";
+import { withClient } from "../../shared/connection.ts";
+import { removeUnusedKeys, useNewKey } from "./gossip_keys.ts";
+import {
+  addClientOptions,
+  type ClientCommand,
+  clientOptionsOf,
+  verb,
+} from "../../options/options.ts";
+import { printLine } from "../../terminal/output.ts";
+
+const SAME_FILES =
+  "Copy it to the config directory of every machine, then run this command again.";
+
+export function rotateCommand(): AnyCommand {
+  const command = verb("rotate-ca", {
+    summary:
+      "replace the authority and the gossip key of a running cluster, one step for each run",
+    examples: ["proglog certs rotate-ca --addr log1:8400"],
+  });
+  return addClientOptions(command).action(async (_, own) => {
+    const rotation = await import("../../../net/auth/rotate_authority.ts");
+    const directory = configDirectory(environment);
+    const servers = await serversOf(own);
+    switch (rotation.nextStep(directory)) {
+      case "begin":
+        rotation.beginRotation(directory);
+        return printLine(
+          `Step 1 of 3: ca.pem has the old and the new authority. ${SAME_FILES}`,
+        );
+      case "sign": {
+        await checkEach(servers, rotation.proofOfTrust(directory), {
+          own,
+          lacks: "does not trust the new authority yet: copy ca.pem there",
+        });
+        const key = await onAll(own, useNewKey);
+        if (key !== undefined) rotation.writeGossipKey(directory, key);
+        rotation.signByNext(directory);
+        const gossip = key === undefined ? "" : ", and gossip has a new key";
+        return printLine(
+          `Step 2 of 3: the new authority has signed all certificates here${gossip}. ` +
+            "Copy all files, or what `proglog certs bundle` makes, to every machine, then " +
+            "run this again.",
+        );
+      }
+      case "finish":
+        await checkEach(servers, rotation.proofOfSigning(directory), {
+          own,
+          lacks:
+            "has a certificate of the old authority: copy the new one there",
+        });
+        await onAll(own, removeUnusedKeys);
+        rotation.finishRotation(directory);
+        return printLine(
+          "Step 3 of 3: ca.pem has the new authority alone. Copy it to every machine: then " +
+            "no machine trusts the old one.",
+        );
+    }
+  });
+}
+
+function onAll<T>(
+  command: ClientCommand,
+  run: (client: ProglogClient) => Promise<T>,
+): Promise<T> {
+  return withClient(clientOptionsOf(command), run);
+}
+
+async function serversOf(command: ClientCommand): Promise<string[]> {
+  const servers = await onAll(command, (client) => client.servers());
+  return servers.map(({ rpcAddr }) => rpcAddr);
+}
+
+/** Throws for the first that does not take this certificate, or gives another. */
+async function checkEach(
+  servers: readonly string[],
+  tls: ProofMaterial,
+  { own, lacks }: { readonly own: ClientCommand; readonly lacks: string },
+): Promise<void> {
+  const { timeoutMs } = clientOptionsOf(own);
+  for (const address of servers) {
+    await using client = createClient({ addrs: [address], tls, timeoutMs });
+    try {
+      await client.servers();
+    } catch (cause) {
+      throw new ProglogError(
+        "unavailable",
+        `Cannot go on: ${address} ${lacks}`,
+        { cause, details: { kind: "rotation" } },
+      );
+    }
+  }
+}

@@ -1,0 +1,141 @@
+/**
+ * `proglog gossip keys`: lists and rotates the keys that encrypt gossip, on all
+ * nodes and without a restart: add the new one, use it, remove the old one.
+ */
+import { Buffer } from "node:buffer";
+import type { AnyCommand } from "../../options/commander.ts";
+import { readUtf8 } from "../../../core/text_format.ts";
+import { KeyOperation } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { standardInput } from "../../../net/os/terminal.ts";
+import { withClient } from "../../shared/connection.ts";
+import { assertDone, newGossipKey } from "./gossip_keys.ts";
+import {
+  addClientOptions,
+  type ClientCommand,
+  clientOptionsOf,
+  verb,
+} from "../../options/options.ts";
+import { printJson, printLine, printRemark } from "../../terminal/output.ts";
+
+const STDIN = "-";
+const KEY_HELP = "base64 of 32 bytes; - reads it from stdin";
+
+interface KeyVerb {
+  readonly name: string;
+  readonly summary: string;
+  readonly operation: KeyOperation;
+  readonly key: "none" | "given" | "given_or_new";
+}
+
+const VERBS: readonly KeyVerb[] = [
+  {
+    name: "list",
+    summary: "list keys, and how many nodes have and use each",
+    operation: KeyOperation.LIST,
+    key: "none",
+  },
+  {
+    name: "add",
+    summary: "add a key to all nodes; without an argument, a new one",
+    operation: KeyOperation.INSTALL,
+    key: "given_or_new",
+  },
+  {
+    name: "use",
+    summary: "make all nodes encrypt with a key that they have",
+    operation: KeyOperation.USE,
+    key: "given",
+  },
+  {
+    name: "remove",
+    summary: "remove an unused key from all nodes",
+    operation: KeyOperation.REMOVE,
+    key: "given",
+  },
+];
+
+export function gossipCommand(): AnyCommand {
+  const keys = verb("keys", {
+    summary: "list and rotate the keys that encrypt gossip",
+    examples: [
+      "proglog gossip keys list",
+      "proglog gossip keys add > new.key && proglog gossip keys use - < new.key",
+    ],
+  });
+  for (const keyVerb of VERBS) keys.addCommand(keyCommand(keyVerb));
+  return verb("gossip", {
+    summary: "manage the keys that encrypt gossip",
+    examples: ["proglog gossip keys list"],
+  }).addCommand(keys);
+}
+
+function keyCommand(keyVerb: KeyVerb): AnyCommand {
+  const { name, summary } = keyVerb;
+  const command = verb(name, {
+    summary,
+    examples: [
+      `proglog gossip keys ${name}${
+        keyVerb.key === "given" ? " - < file" : ""
+      }`,
+    ],
+  });
+  if (keyVerb.key === "given") command.argument("<key>", KEY_HELP);
+  if (keyVerb.key === "given_or_new") {
+    command.argument("[key]", KEY_HELP);
+  }
+  const client = addClientOptions(command);
+  return client.action(() => changeKey(keyVerb, client));
+}
+
+/** From stdin for "-": arguments are shown to everybody on the machine. */
+async function keyOf(keyVerb: KeyVerb, command: AnyCommand): Promise<string> {
+  const [given] = command.args;
+  if (given === STDIN) {
+    const reading = readUtf8(await new Response(standardInput()).bytes());
+    return reading.ok
+      ? reading.text.trim()
+      : command.error(`cannot read the key from stdin: ${reading.problem}`);
+  }
+  if (given !== undefined) return given;
+  return keyVerb.key === "given_or_new" ? newGossipKey() : "";
+}
+
+async function changeKey(
+  keyVerb: KeyVerb,
+  command: ClientCommand,
+): Promise<void> {
+  const options = clientOptionsOf(command);
+  const key = await keyOf(keyVerb, command);
+  const { length } = Buffer.from(key, "base64");
+  if (keyVerb.key !== "none" && ![16, 24, 32].includes(length)) {
+    command.error(`a key is base64 of 16, 24 or 32 bytes, not of ${length}`);
+  }
+  const report = await withClient(
+    options,
+    (client) => client.gossipKey({ operation: keyVerb.operation, key }),
+  );
+  const { nodeCount, keys, failures } = report;
+  if (options.json) {
+    printJson({
+      node_count: nodeCount,
+      keys: keys.map(({ key, installedCount, primaryCount }) => ({
+        key,
+        installed_count: installedCount,
+        primary_count: primaryCount,
+      })),
+      failures,
+    });
+  } else if (keyVerb.operation === KeyOperation.LIST) {
+    for (const { key, installedCount, primaryCount } of keys) {
+      printLine(
+        `${key}  on ${installedCount} of ${nodeCount} nodes, encrypts on ${primaryCount}`,
+      );
+    }
+  } else if (failures.length === 0) {
+    printLine(key);
+    if (keyVerb.operation === KeyOperation.USE) {
+      printRemark("machines that join later need this key in their gossip.key");
+    }
+  }
+  assertDone(report);
+}

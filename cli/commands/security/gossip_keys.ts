@@ -1,0 +1,69 @@
+/** Gossip keys of all nodes, which hand them on and keep them by themselves. */
+import { randomBytes } from "node:crypto";
+import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type {
+  GossipKeyResponse,
+  ProglogClient,
+} from "../../../net/client/mod.ts";
+import { KeyOperation } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+
+const KEY_BYTES = 32;
+
+type KeyClient = Pick<ProglogClient, "gossipKey">;
+
+export function newGossipKey(): string {
+  return randomBytes(KEY_BYTES).toString("base64");
+}
+
+/** Throws for the first node that did not do it. */
+export function assertDone({ nodeCount, failures }: GossipKeyResponse): void {
+  const [first] = failures;
+  if (first === undefined) return;
+  throw new ProglogError(
+    "unavailable",
+    `${failures.length} of ${nodeCount} nodes did not do it, first ${first.node}: ${first.message}`,
+  );
+}
+
+/** Answers the key with which all nodes encrypt now; undefined: gossip is plain. */
+export async function useNewKey(
+  client: KeyClient,
+): Promise<string | undefined> {
+  if (await list(client) === undefined) return undefined;
+  const key = newGossipKey();
+  assertDone(await client.gossipKey({ operation: KeyOperation.INSTALL, key }));
+  assertDone(await client.gossipKey({ operation: KeyOperation.USE, key }));
+  return key;
+}
+
+/** Rejects where a node keeps one; not every node needs to have had each. */
+export async function removeUnusedKeys(client: KeyClient): Promise<void> {
+  const operation = KeyOperation.REMOVE;
+  for (const key of unused(await list(client))) {
+    await client.gossipKey({ operation, key });
+  }
+  const left = unused(await list(client));
+  if (left.length === 0) return;
+  throw new ProglogError(
+    "unavailable",
+    "Cannot go on: a node keeps an old gossip key",
+    { details: { kind: "rotation" } },
+  );
+}
+
+function unused(answer: GossipKeyResponse | undefined): string[] {
+  const keys = answer?.keys.filter(({ primaryCount }) => primaryCount === 0);
+  return keys?.map(({ key }) => key) ?? [];
+}
+
+async function list(client: KeyClient): Promise<GossipKeyResponse | undefined> {
+  try {
+    const operation = KeyOperation.LIST;
+    const answer = await client.gossipKey({ operation, key: "" });
+    assertDone(answer);
+    return answer;
+  } catch (error) {
+    if (isProglogError(error, "invalid_argument")) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * `proglog tokens`: for callers without a certificate. Agents that are given the
+ * file (`--tokens-file`) follow its changes.
+ */
+import type { AnyCommand, Command } from "../../options/commander.ts";
+import { join } from "node:path";
+import {
+  issueToken,
+  readTokens,
+  revokeTokens,
+  type TokenEntry,
+} from "../../../net/auth/tokens.ts";
+import { configDirectory } from "../../../net/auth/security_files.ts";
+import { environment } from "../../../net/os/process.ts";
+import { valueOption, verb } from "../../options/options.ts";
+import { printJson, printLine, printRemark } from "../../terminal/output.ts";
+import { localSecond } from "../../text/times.ts";
+import { parseDurationMs } from "../../text/units.ts";
+
+const DAY_MS = 86_400_000;
+
+export function tokensCommand(): AnyCommand {
+  return verb("tokens", {
+    summary: "issue, list and revoke tokens for clients without a certificate",
+    examples: [
+      "proglog tokens issue alice --expires 30d",
+      "proglog tokens list",
+      "proglog tokens revoke alice",
+    ],
+  })
+    .addCommand(issueCommand())
+    .addCommand(listCommand())
+    .addCommand(revokeCommand());
+}
+
+function issueCommand(): AnyCommand {
+  return withFile(verb("issue", {
+    summary: "create a token and print it once",
+    examples: ["proglog tokens issue alice --expires 30d"],
+  }))
+    .argument("<subject>", "the subject in policy.csv")
+    .addOption(
+      valueOption("--expires <duration>", "from now", parseDurationMs)
+        .default(30 * DAY_MS, "30d"),
+    )
+    .action((subject: string, { file, expires }) => {
+      const untilMs = Date.now() + expires;
+      printLine(issueToken(file, { subject, untilMs }));
+      printRemark(
+        `Its hash is in ${file}: agents with --tokens-file load it`,
+      );
+    });
+}
+
+function listCommand(): AnyCommand {
+  return withFile(verb("list", {
+    summary: "list the tokens in the file",
+    examples: ["proglog tokens list"],
+  }))
+    .option("--json", "print JSON", false)
+    .action(({ file, json }) => {
+      const tokens = readTokens(file);
+      if (json) printJson({ tokens: tokens.map(jsonOf) });
+      else for (const one of tokens) printLine(textOf(one));
+    });
+}
+
+function revokeCommand(): AnyCommand {
+  return withFile(verb("revoke", {
+    summary: "revoke tokens; effective within seconds",
+    examples: ["proglog tokens revoke alice"],
+  }))
+    .argument(
+      "<name>",
+      "the subject, or the first characters of a token's hash",
+    )
+    .action((name: string, { file }, command) => {
+      const gone = revokeTokens(file, name);
+      if (gone.length === 0) command.error(`There is no token of ${name}`);
+      for (const one of gone) printLine(`revoked ${textOf(one)}`);
+    });
+}
+
+function withFile(command: Command) {
+  return command.option(
+    "--file <path>",
+    "file with the hashes of the tokens",
+    join(configDirectory(environment), "tokens"),
+  );
+}
+
+function jsonOf({ hash, subject, untilMs }: TokenEntry) {
+  return { id: hash.slice(0, 12), subject, until: isoTime(untilMs) };
+}
+
+function textOf(entry: TokenEntry): string {
+  const { id, subject } = jsonOf(entry);
+  const until = localSecond(entry.untilMs);
+  const isOver = entry.untilMs <= Date.now();
+  return `${id}  ${subject}  ${isOver ? "ended" : "until"} ${until}`;
+}
+
+function isoTime(ms: number): string {
+  return new Date(ms).toISOString().replace(/\.\d+Z$/, "Z");
+}

@@ -1,0 +1,62 @@
+/**
+ * `proglog console`: the cluster in a browser on this machine, or read-only on others.
+ */
+import type { AnyCommand } from "../options/commander.ts";
+import { startConsole } from "./console.ts";
+import { onSignal } from "../../net/os/process.ts";
+import { explainAsJson } from "../commands/monitor/explain.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+  valueOption,
+  verb,
+} from "../options/options.ts";
+import { printLine } from "../terminal/output.ts";
+import { parseWholeNumber } from "../text/units.ts";
+
+export function consoleCommand(): AnyCommand {
+  const command = verb("console", {
+    summary: "browse the cluster and its records",
+    examples: [
+      "proglog console",
+      "proglog console --addr 10.0.0.7:8400",
+      "proglog console --listen 0.0.0.0 --port 8500 --read-only",
+    ],
+  });
+  return addClientOptions(command)
+    .addOption(
+      valueOption(
+        "--port <port>",
+        "of the page",
+        (text) => parseWholeNumber(text, { min: 0, max: 65_535 }),
+      )
+        .default(0, "any that is free"),
+    )
+    .option(
+      "--listen <addr>",
+      "where the page is served; other machines need --read-only",
+      "127.0.0.1",
+    )
+    .option(
+      "--read-only",
+      "show everything, change nothing; the link is good until the end",
+      false,
+    )
+    .action(async (_, own) => {
+      const options = clientOptionsOf(own);
+      const { addrs, tls, timeoutMs, clusterId } = options;
+      const { listen: host, port, readOnly: isReadOnly } = own.opts();
+      const console = await startConsole({
+        connect: { addrs, tls, timeoutMs, clusterId },
+        host,
+        port,
+        isReadOnly,
+        explain: () => explainAsJson(options),
+      });
+      printLine(`Open ${console.url}`);
+      await new Promise<void>((resolve) => {
+        onSignal(["SIGINT", "SIGTERM"], () => resolve());
+      });
+      await console.close();
+    });
+}

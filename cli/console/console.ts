@@ -1,0 +1,215 @@
+/**
+ * The server of `proglog console`: one page, and the cluster's services for it. Other
+ * machines get a page that changes nothing.
+ */
+import { Buffer } from "node:buffer";
+import { gunzipSync, gzipSync } from "node:zlib";
+import { type Endpoint, formatEndpoint } from "../../core/address.ts";
+import { ProglogError } from "../../core/errors.ts";
+import { isLoopback } from "../../net/auth/insecure.ts";
+import { type ConnectOptions, createClient } from "../../net/client/connect.ts";
+import type { ProglogClient } from "../../net/client/client.ts";
+import { connectRouter } from "../../net/gateway/connect/connect_router.ts";
+import { grpcHandler, GrpcServer } from "../../net/protocol/grpc/server.ts";
+import {
+  answerWhole,
+  httpDate,
+  textRoute,
+} from "../../net/protocol/http/answer.ts";
+import { httpStreams } from "../../net/protocol/http/http_stream.ts";
+import type { HttpHead, HttpRoute } from "../../net/protocol/http/types.ts";
+import { Http1Connection } from "../../net/protocol/http1/http1_connection.ts";
+import { createClock, createScheduler } from "../../net/os/clock.ts";
+import { hostName } from "../../net/os/process.ts";
+import { statusOf } from "../../net/rpc/error_status.ts";
+import { listen, listenerLimits } from "../../net/transport/listener.ts";
+import { PROTOCOL_HTTP1 } from "../../net/transport/types.ts";
+import { Entrance } from "./entrance.ts";
+import { PAGE_GZIP_BASE64 } from "./gen/page.ts";
+import { passingMethods, viewingMethods } from "./passing_methods.ts";
+
+const CONNECTIONS_MAX = 1_000;
+/** The page's own filters are functions that its user writes. */
+const POLICY =
+  "default-src 'none'; script-src 'unsafe-inline' 'unsafe-eval'; style-src 'unsafe-inline'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+export interface Console {
+  /** Good once, and for other machines until the console ends. */
+  readonly url: string;
+  close(): Promise<void>;
+}
+
+export interface ConsoleOptions {
+  readonly connect: ConnectOptions;
+  /** Any but loopback must be read-only. */
+  readonly host: string;
+  readonly port: number;
+  readonly isReadOnly: boolean;
+  /** What happened lately, why, and what is wrong now, as JSON. */
+  readonly explain: () => Promise<string>;
+}
+
+/** @throws ProglogError `invalid_argument` for a host that is not safe. */
+export async function startConsole(options: ConsoleOptions): Promise<Console> {
+  const { host, isReadOnly } = options;
+  if (!isReadOnly && !isLoopback(host)) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot serve the console at ${host}: other machines may only read; add --read-only`,
+    );
+  }
+  const clock = createClock();
+  const scheduler = createScheduler();
+  const clients = new Clients(options.connect);
+  const onError = () => undefined;
+  const date = httpDate(clock);
+  let route: (head: HttpHead) => HttpRoute = () => textRoute(503, "Starting");
+  const server: GrpcServer = new GrpcServer({
+    methods: isReadOnly ? viewingMethods(clients) : passingMethods(clients),
+    clock,
+    scheduler,
+    openHttp: httpStreams({ router: (head) => route(head), date, onError }),
+  });
+  const machine = () => new Http1Connection({ scheme: "http", date });
+  const listener = await listen({
+    host,
+    port: options.port,
+    tls: undefined,
+    protocols: new Map([
+      [PROTOCOL_HTTP1, grpcHandler({ server, clock, scheduler, machine })],
+    ]),
+    clock,
+    scheduler,
+    limits: listenerLimits(CONNECTIONS_MAX),
+  });
+  const calls = connectRouter({
+    methods: () => server.methods,
+    clock,
+    scheduler,
+    messageSizeMaxBytes: 16 * 1024 * 1024,
+    statusOf,
+  });
+  const { port } = listener;
+  const entrance = new Entrance({ host, port, isReadOnly });
+  const pages = new Map([
+    ["/", page(pageBytes(isReadOnly))],
+    ["/explain", story(options.explain)],
+  ]);
+  route = (head) => routeOf(head, { entrance, pages }) ?? calls(head);
+  return {
+    url: `http://${placeOf({ host, port })}/?token=${entrance.token}`,
+    close: async () => {
+      await listener.close({ drainMs: 0 });
+      server.close();
+      await clients.close();
+    },
+  };
+}
+
+interface Places {
+  readonly entrance: Entrance;
+  readonly pages: ReadonlyMap<string, HttpRoute>;
+}
+
+/** A page, or why there is nothing; undefined for a call. */
+function routeOf(
+  head: HttpHead,
+  { entrance, pages }: Places,
+): HttpRoute | undefined {
+  const entry = entrance.check(head);
+  if (entry.kind === "refused") {
+    return textRoute(403, `Cannot open the console: ${entry.reason}`);
+  }
+  if (entry.kind === "enters") {
+    return textRoute(303, "See /", [
+      ["location", "/"],
+      ["set-cookie", entry.cookie],
+      ["referrer-policy", "no-referrer"],
+    ]);
+  }
+  return head.method === "GET" ? pages.get(head.path) : undefined;
+}
+
+function story(explain: () => Promise<string>): HttpRoute {
+  return {
+    bodyBytesMax: 0,
+    handle: async (_, answer) => {
+      const { status, type, text } = await explain().then(
+        (text) => ({ status: 200, type: "application/json", text }),
+        (error) => ({ status: 503, type: "text/plain", text: error.message }),
+      );
+      answerWhole(answer, {
+        status,
+        headers: [["content-type", type], ["cache-control", "no-store"]],
+        body: Buffer.from(text),
+      });
+    },
+  };
+}
+
+/** Where a browser finds it: other machines cannot dial "all addresses". */
+function placeOf({ host, port }: Endpoint): string {
+  const isAny = host === "0.0.0.0" || host === "::";
+  return formatEndpoint({ host: isAny ? hostName() : host, port });
+}
+
+/** Compressed. A read-only page shows no button that the server would refuse. */
+function pageBytes(isReadOnly: boolean): Uint8Array {
+  const bytes = Buffer.from(PAGE_GZIP_BASE64, "base64");
+  if (!isReadOnly) return bytes;
+  const text = gunzipSync(bytes).toString();
+  return gzipSync(text.replace("<html ", "<html data-read-only "));
+}
+
+function page(body: Uint8Array): HttpRoute {
+  return {
+    bodyBytesMax: 0,
+    handle: (_, answer) => {
+      answerWhole(answer, {
+        status: 200,
+        headers: [
+          ["content-type", "text/html; charset=utf-8"],
+          ["content-encoding", "gzip"],
+          ["content-security-policy", POLICY],
+          ["x-content-type-options", "nosniff"],
+          ["cache-control", "no-store"],
+        ],
+        body,
+      });
+      return Promise.resolve();
+    },
+  };
+}
+
+/** One client for the cluster, and one for each server that is asked alone. */
+class Clients {
+  readonly client: ProglogClient;
+  readonly #connect: ConnectOptions;
+  readonly #byAddress = new Map<string, ProglogClient>();
+
+  constructor(connect: ConnectOptions) {
+    this.#connect = connect;
+    this.client = createClient(connect);
+  }
+
+  async clientOf(address: string): Promise<ProglogClient> {
+    const known = this.#byAddress.get(address);
+    if (known !== undefined) return known;
+    const servers = await this.client.servers();
+    if (!servers.some(({ rpcAddr }) => rpcAddr === address)) {
+      throw new ProglogError("not_found", `There is no server at ${address}`);
+    }
+    const client = createClient({
+      ...this.#connect,
+      addrs: [address],
+      timeoutMs: 2_000,
+    });
+    this.#byAddress.set(address, client);
+    return client;
+  }
+
+  async close(): Promise<void> {
+    for (const client of this.#byAddress.values()) await client.close();
+    await this.client.close();
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * The cluster's services for the page: each call goes on, as it came, under the
+ * user's own certificate.
+ */
+import { ProglogError } from "../../core/errors.ts";
+import type { ProglogClient } from "../../net/client/client.ts";
+import type { MethodHandler, Methods } from "../../net/protocol/grpc/types.ts";
+import { Log } from "../../net/rpc/gen/log/v1/log_pb.ts";
+import { Admin } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import { Consumers } from "../../net/rpc/gen/proglog/v1/consumers_pb.ts";
+import {
+  DescribeLogRequestSchema,
+  Logs,
+} from "../../net/rpc/gen/proglog/v1/logs_pb.ts";
+import { Queues } from "../../net/rpc/gen/proglog/v1/queues_pb.ts";
+import { JsonCodec } from "../../net/rpc/json_codec.ts";
+import { pathOf } from "../../net/rpc/method.ts";
+import { create, fromBinary, toBinary } from "../../net/rpc/protobuf.ts";
+
+/** The page names the node that is to answer, where that matters. */
+const NODE = "proglog-node";
+/** What changes nothing may be asked again. */
+const READING = /\/(Get|List|Describe|Members|Consume)\w*$/;
+const DESCRIBE = pathOf(Logs.method.describe);
+/** All that a read-only page asks for. */
+const VIEWED: ReadonlySet<string> = new Set([
+  pathOf(Log.method.getServers),
+  pathOf(Log.method.consumeStream),
+  pathOf(Admin.method.getStatus),
+  pathOf(Admin.method.getRates),
+  pathOf(Logs.method.list),
+  DESCRIBE,
+  pathOf(Consumers.method.listCursors),
+  pathOf(Queues.method.listQueues),
+  pathOf(Queues.method.listJobs),
+  pathOf(Queues.method.getJob),
+]);
+
+export interface Cluster {
+  readonly client: ProglogClient;
+  /** For one of its servers alone. Throws for an address that is none. */
+  clientOf(address: string): Promise<ProglogClient>;
+}
+
+/** Those that change nothing. */
+export function viewingMethods(cluster: Cluster): Methods {
+  const methods = passingMethods(cluster);
+  return new Map([...methods].map(([path, method]) => {
+    if (!VIEWED.has(path)) return [path, REFUSED];
+    if (path !== DESCRIBE || method.kind !== "unary") return [path, method];
+    const handle: typeof method.handle = (message, call) =>
+      method.handle(withoutUse(message), call);
+    return [path, { ...method, handle }];
+  }));
+}
+
+const REFUSED: MethodHandler = {
+  kind: "unary",
+  handle: () => {
+    throw new ProglogError(
+      "permission_denied",
+      "Cannot change the cluster here: this console is read-only",
+    );
+  },
+};
+
+/** To say that a log is used lets it live longer. */
+function withoutUse(message: Uint8Array): Uint8Array {
+  const { name } = fromBinary(DescribeLogRequestSchema, message);
+  const request = create(DescribeLogRequestSchema, { name });
+  return toBinary(DescribeLogRequestSchema, request);
+}
+
+export function passingMethods(cluster: Cluster): Methods {
+  const methods = new Map<string, MethodHandler>();
+  for (const { path, kind } of new JsonCodec().methods()) {
+    const isRepeatable = READING.test(path) ? "yes" : "no";
+    if (kind === "unary") {
+      methods.set(path, {
+        kind,
+        handle: async (message, call) => {
+          const address = call.metadata.get(NODE);
+          const client = address === undefined
+            ? cluster.client
+            : await cluster.clientOf(address);
+          return await client.pass(path, message, { isRepeatable });
+        },
+      });
+    }
+    if (kind === "server_streaming") {
+      methods.set(path, {
+        kind: "server_stream",
+        handle: async (message, sink, call) => {
+          const answers = cluster.client.passStream(path, message, call.signal);
+          for await (const answer of answers) {
+            if (!sink.send(answer)) await sink.drained();
+          }
+        },
+      });
+    }
+  }
+  return methods;
+}

@@ -1,0 +1,190 @@
+/**
+ * What the nodes logged, as sentences, and once where several nodes say the same.
+ * Pure.
+ */
+import { WORDS } from "../../../net/telemetry/log_words.ts";
+import type { StoryEvent } from "./messages.ts";
+import { counted, duration } from "./words.ts";
+
+/** What the lines beside it say better. */
+const LEFT_OUT: ReadonlySet<string> = new Set(["member update"]);
+/** Nodes see the same change a little after each other. */
+const SAME_MS = 5_000;
+
+export interface EventLine {
+  /** Of the first node that said so. */
+  readonly time: string;
+  readonly text: string;
+  readonly nodes: readonly string[];
+  /** As it is in the log of the first node. */
+  readonly raw: string;
+}
+
+/** In the order of the events. */
+export function linesOf(events: readonly StoryEvent[]): EventLine[] {
+  const lines: EventLine[] = [];
+  const latest = new Map<string, { line: EventLine; at: number }>();
+  for (const event of events) {
+    const { node, time, message } = event;
+    if (LEFT_OUT.has(message)) continue;
+    const text = eventInWords(event);
+    const same = latest.get(text);
+    const isSame = same !== undefined && !same.line.nodes.includes(node) &&
+      Date.parse(time) - Date.parse(same.line.time) < SAME_MS;
+    const line = isSame
+      ? { ...same.line, nodes: [...same.line.nodes, node] }
+      : { time, text, nodes: [node], raw: rawText(event) };
+    const at = isSame ? same.at : lines.length;
+    lines[at] = line;
+    latest.set(text, { line, at });
+  }
+  return lines;
+}
+
+type Fields = StoryEvent["fields"];
+type InWords = (fields: Fields, node: string) => string;
+
+/** "root created the log payments" */
+export function eventInWords({ message, fields, node }: StoryEvent): string {
+  if (message === WORDS.administered) return actInWords(fields, node);
+  const inWords = Object.hasOwn(EVENTS, message) ? EVENTS[message] : undefined;
+  return inWords?.(fields, node) ?? `${node}: ${message}${detailsOf(fields)}`;
+}
+
+const EVENTS: Readonly<Record<string, InWords>> = {
+  [WORDS.started]: ({ rpc_addr }, node) =>
+    `${node} started, and serves at ${rpc_addr}`,
+  [WORDS.stopping]: (_, node) => `${node} stops`,
+  [WORDS.leaderChanged]: ({ leader, term }) => `${leader} leads (term ${term})`,
+  [WORDS.standing]: ({ reason }, node) =>
+    `${node} stands for election: ${reason}`,
+  [WORDS.steppedDown]: ({ reason }, node) =>
+    `${node} leads no more: ${REASONS[`${reason}`] ?? spaced(reason)}`,
+  [WORDS.openedLog]: ({ last_index }, node) =>
+    `${node} opened its log, up to entry ${last_index}`,
+  [WORDS.membersChanged]: ({ members }) => `The members are ${members}`,
+  [WORDS.joinedCluster]: (_, node) => `${node} joined the cluster`,
+  [WORDS.slowSyncs]: ({ count }, node) =>
+    `The disk of ${node} is slow: ${counted(Number(count), "slow sync")}`,
+  [WORDS.stoodStill]: ({ took_ms }, node) =>
+    `The process of ${node} stood still for ${duration(Number(took_ms))}`,
+  [WORDS.diskTrouble]: ({ reason }, node) =>
+    `The disk of ${node} is not good enough to lead: ${reason}`,
+  [WORDS.diskWell]: (_, node) => `The disk of ${node} is good enough again`,
+  [WORDS.leftForDisk]: (_, node) =>
+    `${node} handed leadership to a node with a better disk`,
+  [WORDS.notReady]: ({ problem }, node) =>
+    `${node} is not ready: ${problemsOf(problem)}`,
+  [WORDS.checksFail]: ({ problem }, node) =>
+    `${node} serves, but ${problemsOf(problem)}`,
+  [WORDS.ready]: (_, node) => `${node} is ready`,
+  [WORDS.denied]: ({ reason }, node) => `${node} denied a call: ${reason}`,
+  "member join": ({ member }) => `${member} is up`,
+  "member leave": ({ member }) => `${member} left`,
+  "member failed": ({ member }) => `${member} does not answer`,
+  "linked to peer": ({ peer }, node) => `${node} is connected to ${peer}`,
+  "changing the members": ({ reason }) => `The members change: ${reason}`,
+  "bootstrapped a cluster": (_, node) => `${node} bootstrapped the cluster`,
+  "role changed": ({ role, term }, node) =>
+    `${node} became ${role} (term ${term})`,
+};
+
+const REASONS: Readonly<Record<string, string>> = {
+  quorum_lost: "it lost its majority",
+  higher_term: "another node was elected",
+  removed: "it was removed from the members",
+  write_failed: "its disk takes no more records",
+  disk_stalled: "its disk does not answer",
+};
+
+/** "leader_known: nobody leads; caught_up: ..." without the names of the checks. */
+function problemsOf(problem: unknown): string {
+  return `${problem}`.split("; ").map((one) => one.replace(/^[a-z_]+: /, ""))
+    .join("; ");
+}
+
+type Act = readonly [verb: string, past: string, object: InWords];
+
+const ACTS: Readonly<Record<string, Act>> = {
+  "Logs.Create": ["create", "created", ofLog],
+  "Logs.Alter": [
+    "change",
+    "changed",
+    ({ name }) => `the settings of the log ${name}`,
+  ],
+  "Logs.Delete": ["delete", "deleted", ofLog],
+  "Logs.Rename": [
+    "rename",
+    "renamed",
+    ({ name, newName }) => `the log ${name} to ${newName}`,
+  ],
+  Trim: ["trim", "trimmed", ({ log }) => `the log ${log ?? "default"}`],
+  TransferLeader: [
+    "hand",
+    "handed",
+    ({ to }) => `leadership to ${to ?? "another node"}`,
+  ],
+  RemoveNode: ["remove", "removed", ({ node }) => `${node} from the cluster`],
+  Leave: ["take", "took", (_, node) => `${node} out of the cluster`],
+  GossipKey: ["change", "changed", () => "the keys of gossip"],
+  SetLogLevel: [
+    "set",
+    "set",
+    ({ level }, node) => `the log level of ${node} to ${level}`,
+  ],
+  "Backups.BeginRestore": ["begin", "began", () => "to restore a backup"],
+  "Backups.EndRestore": ["restore", "restored", () => "a backup"],
+  "Consumers.Reset": ["reset", "reset", ofCursor],
+  "Consumers.DeleteCursor": ["delete", "deleted", ofCursor],
+};
+const DRAIN: Act = ["drain", "drained", (_, node) => node];
+const DRAIN_END: Act = [
+  "take",
+  "took",
+  (_, node) => `${node} back into service`,
+];
+
+function ofLog({ name }: Fields): string {
+  return `the log ${name}`;
+}
+
+function ofCursor({ name, log }: Fields): string {
+  return `the cursor ${name} of the log ${log ?? "default"}`;
+}
+
+function actInWords(fields: Fields, node: string): string {
+  const { act, subject, outcome } = fields;
+  const name = `${act}`;
+  const known = name === "Drain"
+    ? fields["end"] ? DRAIN_END : DRAIN
+    : Object.hasOwn(ACTS, name)
+    ? ACTS[name]
+    : undefined;
+  if (known === undefined) return `${subject} called ${name}: ${outcome}`;
+  const [verb, past, objectOf] = known;
+  const object = objectOf(fields, node);
+  return outcome === "done"
+    ? `${subject} ${past} ${object}`
+    : `${subject} tried to ${verb} ${object}: ${outcome}`;
+}
+
+function detailsOf(fields: Fields): string {
+  const details = Object.entries(fields).map(([name, value]) =>
+    `${spaced(name)} ${textOf(value)}`
+  );
+  return details.length === 0 ? "" : ` (${details.join(", ")})`;
+}
+
+function rawText({ message, fields }: StoryEvent): string {
+  const words = Object.entries(fields)
+    .map(([name, value]) => `${name}=${textOf(value)}`);
+  return [message, ...words].join(" ");
+}
+
+function textOf(value: unknown): string {
+  return typeof value === "string" ? value : JSON.stringify(value);
+}
+
+function spaced(name: unknown): string {
+  return `${name}`.replaceAll("_", " ");
+}

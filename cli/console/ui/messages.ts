@@ -1,0 +1,61 @@
+/** What the page gets from the agents. Calls answer in JSON: see `Json`. */
+import type {
+  ConsumeResponse,
+  Record as LogRecord,
+  Server as ServerMessage,
+} from "../../../net/rpc/gen/log/v1/log_pb.ts";
+import type {
+  Durations as DurationsMessage,
+  GetStatusResponse,
+  LogMeasures as LogMeasuresMessage,
+  LogStatus as LogStatusMessage,
+  RateSample as RateSampleMessage,
+  ReplicaStatus,
+} from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+import type { Cursor as CursorMessage } from "../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
+import type { LogInfo as LogInfoMessage } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
+import type {
+  AffectedCursor as AffectedCursorMessage,
+  Plan as PlanMessage,
+  VoterSet as VoterSetMessage,
+} from "../../../net/rpc/gen/proglog/v1/plan_pb.ts";
+import type {
+  ChangeJobsResponse,
+  JobInfo,
+  Queue as QueueMessage,
+} from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
+
+/** A message in JSON: integers of 64 bits and bytes are strings. */
+type Json<T> = T extends bigint | Uint8Array ? string
+  : T extends readonly (infer Item)[] ? readonly Json<Item>[]
+  : T extends object
+    ? { readonly [Name in keyof T as FieldName<Name>]: Json<T[Name]> }
+  : T;
+type FieldName<Name> = Name extends `$${string}` ? never : Name;
+
+export type Server = Json<ServerMessage>;
+export type NodeStatus = Json<GetStatusResponse>;
+export type LogStatus = Json<LogStatusMessage>;
+export type Replica = Json<ReplicaStatus>;
+export type LogMeasures = Json<LogMeasuresMessage>;
+export type RateSample = Json<RateSampleMessage>;
+export type Durations = Json<DurationsMessage>;
+export type LogInfo = Json<LogInfoMessage>;
+export type Cursor = Json<CursorMessage>;
+export type Queue = Json<QueueMessage>;
+/** An enum is its name in JSON. */
+export type Job = Omit<Json<JobInfo>, "state"> & { readonly state: string };
+export type JobChanges = Json<ChangeJobsResponse>;
+export type Plan = Json<PlanMessage>;
+export type VoterSet = Json<VoterSetMessage>;
+export type AffectedCursor = Json<AffectedCursorMessage>;
+export type Batch = Json<ConsumeResponse>;
+export type WireRecord = Json<LogRecord>;
+
+/** A line that a node logged. */
+export interface StoryEvent {
+  readonly time: string;
+  readonly node: string;
+  readonly message: string;
+  readonly fields: Readonly<Record<string, unknown>>;
+}

@@ -1,0 +1,272 @@
+/**
+ * What the verbs share: how a verb is made, how its options are read, and the
+ * options by which a client finds and trusts an agent.
+ */
+import type { Trace } from "../../core/trace.ts";
+import { environment } from "../../net/os/process.ts";
+import {
+  addOptions,
+  type AnyCommand,
+  Command,
+  type CommandWith,
+  InvalidArgumentError,
+  Option,
+  type OptionsOf,
+  optionSource,
+  type OptionValues,
+} from "./commander.ts";
+import { type Endpoint, formatEndpoint } from "../../core/address.ts";
+import type { CertificateFiles } from "../../net/auth/certificate_files.ts";
+import { configDirectory } from "../../net/auth/security_files.ts";
+import {
+  certificateFilesIn,
+  DEFAULT_ADDRESS,
+  findRemote,
+  parseAgentAddress,
+  selectCertificate,
+} from "../../net/settings/connection.ts";
+import { CONNECTION } from "./help_format.ts";
+import { type Parsed, parseDurationMs, parseHostPort } from "../text/units.ts";
+
+/** A verb with its one-line summary and examples that work as they stand. */
+export function verb(
+  name: string,
+  about: { summary: string; examples: readonly string[] },
+): Command {
+  const examples = about.examples.map((example) => `  $ ${example}`).join("\n");
+  return new Command(name)
+    .description(about.summary)
+    .addHelpText("after", `\nExamples:\n${examples}\n`);
+}
+
+/** The program that a verb belongs to. */
+export function rootOf(command: AnyCommand): AnyCommand {
+  return command.parent === null ? command : rootOf(command.parent);
+}
+
+/** An option whose parser returns a `T`. */
+type ParsedOption<Flags extends string, T> = Option<
+  Flags,
+  undefined,
+  undefined,
+  T
+>;
+
+/** An option whose text goes through `parse`; a refusal is a usage error. */
+export function valueOption<Flags extends string, T>(
+  flags: Flags,
+  description: string,
+  parse: (text: string) => Parsed<T>,
+): ParsedOption<Flags, T> {
+  return new Option(flags, description).argParser((text) =>
+    accepted(parse(text))
+  );
+}
+
+/** As valueOption, but may be given many times; or once, with commas between. */
+export function listOption<Flags extends string, T>(
+  flags: Flags,
+  description: string,
+  parse: (text: string) => Parsed<T>,
+): ParsedOption<Flags, T[]> {
+  return repeated(
+    flags,
+    description,
+    (text) => text.split(",").map((part) => accepted(parse(part.trim()))),
+  );
+}
+
+/** As valueOption, but may be given many times; a comma is a part of the value. */
+export function eachOption<Flags extends string, T>(
+  flags: Flags,
+  description: string,
+  parse: (text: string) => Parsed<T>,
+): ParsedOption<Flags, T[]> {
+  return repeated(flags, description, (text) => [accepted(parse(text))]);
+}
+
+/**
+ * For the command line alone: the environment and config files serve several verbs,
+ * and mean the option of this name that another verb has.
+ */
+export function typedOption<T extends Option>(option: T): T {
+  return Object.assign(option, { isTyped: true });
+}
+
+export function isTypedOption(option: Option): boolean {
+  return "isTyped" in option;
+}
+
+const REPEATABLE = "(repeatable)";
+
+export function isRepeatable({ description }: Option): boolean {
+  return description.endsWith(REPEATABLE);
+}
+
+function repeated<Flags extends string, T>(
+  flags: Flags,
+  description: string,
+  valuesIn: (text: string) => T[],
+): ParsedOption<Flags, T[]> {
+  // Commander hands the default over as `previous`: it must not be added to.
+  const given: T[] = [];
+  return new Option(flags, `${description} ${REPEATABLE}`).argParser((text) => {
+    given.push(...valuesIn(text));
+    return [...given];
+  });
+}
+
+/** Returns a parsed value, or throws a usage error. */
+export function accepted<T>(parsed: Parsed<T>): T {
+  if (parsed.ok) return parsed.value;
+  throw new InvalidArgumentError(parsed.message);
+}
+
+/** How a client verb reaches the cluster. */
+export interface ClientOptions {
+  /** "host:port" of one or more agents. */
+  readonly addrs: readonly string[];
+  /** Undefined with --insecure. */
+  readonly tls: CertificateFiles | undefined;
+  readonly timeoutMs: number;
+  /** Undefined: that of the first agent that answers. */
+  readonly clusterId: string | undefined;
+  readonly json: boolean;
+  /** Nothing is said while it waits: somebody else tells. */
+  readonly isQuiet?: boolean;
+  /** Of this verb, where it has one (verb_trace.ts). */
+  readonly trace?: Trace | undefined;
+}
+
+const TIMEOUT_DEFAULT = "10s";
+
+/** Parses the address of an agent in any form that clients accept. */
+export function parseAgent(text: string): Parsed<Endpoint> {
+  const value = parseAgentAddress(text);
+  return value === undefined ? parseHostPort(text) : { ok: true, value };
+}
+
+/** Adds --addr, --tls-*, --insecure, --timeout, --json and --config-file. */
+export function addClientOptions<
+  Args extends unknown[],
+  Values extends OptionValues,
+>(command: Command<Args, Values>): Command<Args, Values & ClientValues> {
+  return addOptions(command, connectionOptions());
+}
+
+function connectionOptions() {
+  const defaults = certificateFilesIn(configDirectory(environment));
+  const group = new Command()
+    .addOption(
+      listOption("--addr <host:port>", "an agent of the cluster", parseAgent)
+        .default([DEFAULT_ADDRESS], formatEndpoint(DEFAULT_ADDRESS)),
+    )
+    .option(
+      "--as <name>",
+      "use the certificate that `proglog certs issue NAME` made",
+    )
+    .option(
+      "--context <name>",
+      "use the settings with this name in the config file",
+    )
+    .option(
+      "--tls-cert-file <path>",
+      "client certificate",
+      defaults.certFile,
+    )
+    .option(
+      "--tls-key-file <path>",
+      "its private key",
+      defaults.keyFile,
+    )
+    .option(
+      "--tls-ca-file <path>",
+      "authority of the agents' certificates",
+      defaults.caFile,
+    )
+    .option(
+      "--insecure",
+      "no TLS: for agents on this machine that run with --insecure",
+      false,
+    )
+    .addOption(
+      valueOption(
+        "--timeout <duration>",
+        "how long to wait for an answer",
+        parseDurationMs,
+      )
+        .default(10_000, TIMEOUT_DEFAULT),
+    )
+    .option(
+      "--cluster-id <id>",
+      "refuse agents of other clusters (default: the cluster of the first agent)",
+    )
+    .option(
+      "--otlp-endpoint <url>",
+      "send a trace of this command to this collector, such as http://127.0.0.1:4318",
+    )
+    .option("--json", "print JSON", false)
+    .option(
+      "--config-file <path>",
+      "YAML or JSON file with options",
+    );
+  for (const option of group.options) {
+    if (option.name() !== "json") option.helpGroup(CONNECTION);
+  }
+  return group;
+}
+
+/** The values of the options that addClientOptions adds. */
+export type ClientValues = OptionsOf<typeof connectionOptions>;
+
+/** A command with the client options. main.ts sets `trace` before the action runs. */
+export type ClientCommand = CommandWith<
+  ClientValues & { trace?: Trace | undefined }
+>;
+
+/** Reports whether the command has the options of addClientOptions. */
+export function isClientCommand(command: AnyCommand): command is ClientCommand {
+  return command.options.some((option) => option.name() === "addr");
+}
+
+/** The values of addClientOptions, once the command line has been read. */
+export function clientOptionsOf(command: ClientCommand): ClientOptions {
+  const values = command.opts();
+  if (values.insecure) refuseRemote(command, values.addr);
+  return {
+    addrs: values.addr.map(formatEndpoint),
+    tls: values.insecure ? undefined : certificateOf(command),
+    timeoutMs: values.timeout,
+    clusterId: values.clusterId,
+    json: values.json,
+    trace: values.trace,
+  };
+}
+
+/**
+ * Returns how long a running command reconnects during an outage: --timeout if it was
+ * set by a flag, a variable or a config file, else Infinity.
+ */
+export function reconnectTimeoutMsOf(command: ClientCommand): number {
+  const isDefault = optionSource(command, "timeout") === "default";
+  return isDefault ? Infinity : command.opts().timeout;
+}
+
+function certificateOf(command: ClientCommand): CertificateFiles {
+  const { as: name, tlsCertFile, tlsKeyFile, tlsCaFile } = command.opts();
+  return selectCertificate({
+    files: { certFile: tlsCertFile, keyFile: tlsKeyFile, caFile: tlsCaFile },
+    isDefault: optionSource(command, "tlsCertFile") === "default",
+    name,
+    configDirectory: configDirectory(environment),
+  });
+}
+
+/** What is sent without TLS must not leave this machine. */
+function refuseRemote(command: AnyCommand, addrs: readonly Endpoint[]): void {
+  const remote = findRemote(addrs);
+  if (remote === undefined) return;
+  command.error(
+    `--insecure is for loopback addresses only, and --addr is ${remote.host}`,
+  );
+}

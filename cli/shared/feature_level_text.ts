@@ -1,0 +1,17 @@
+/** Formats the feature level for `status` and `feature-level`. */
+import type { FeatureLevel } from "../../net/client/mod.ts";
+
+/** Returns text such as "2 (needs 0.2.0 or later), pinned at 2". */
+export function formatFeatureLevel(
+  { level, minVersion, pinnedLevel }: FeatureLevel,
+): string {
+  const pin = pinnedLevel === 0 ? "not pinned" : `pinned at ${pinnedLevel}`;
+  return `${level} (needs ${minVersion} or later), ${pin}`;
+}
+
+/** Returns the fields for `--json`. */
+export function featureLevelJson(
+  { level, minVersion, pinnedLevel }: FeatureLevel,
+): { level: number; min_version: string; pinned_level: number | null } {
+  return { level, min_version: minVersion, pinned_level: pinnedLevel || null };
+}

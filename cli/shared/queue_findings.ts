@@ -1,0 +1,111 @@
+/** Finds the problems of work queues for `doctor`, `health` and `queues`. */
+import { isProglogError } from "../../core/errors.ts";
+import { QUEUE_WAITING_JOBS_MAX } from "../../core/limits.ts";
+import type { QueueInfo } from "../../net/client/mod.ts";
+import type { ClusterLook } from "../commands/monitor/cluster_snapshot.ts";
+import { withClient } from "./connection.ts";
+import type { ClientOptions } from "../options/options.ts";
+import { counted, listQueues } from "./queue_table.ts";
+import { duration } from "../text/units.ts";
+
+/** The age at which a due job is reported, as in the alert ProglogQueueBehind. */
+const JOB_AGE_MAX_MS = 15 * 60_000;
+/** How long a check waits for the list, so that a slow leader does not stall it. */
+const LIST_TIMEOUT_MS = 5_000;
+
+/** A problem of a work queue. */
+export interface QueueFinding {
+  readonly kind:
+    | "at_limit"
+    | "deleted_jobs"
+    | "holds_retention"
+    | "dead_letters"
+    | "old_job"
+    | "unknown";
+  /** For example "queue mail of log jobs". */
+  readonly subject: string;
+  readonly problem: string;
+  readonly remedy: string;
+}
+
+/** Returns the problems of all queues that the caller may read. */
+export async function checkQueues(
+  { leader }: ClusterLook,
+  options: ClientOptions,
+): Promise<QueueFinding[]> {
+  if (leader === undefined) return [];
+  const timeoutMs = Math.min(options.timeoutMs, LIST_TIMEOUT_MS);
+  try {
+    const queues = await withClient({ ...options, timeoutMs }, listQueues);
+    return queues.flatMap(findQueueProblems);
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return [{
+      kind: "unknown",
+      subject: "work queues",
+      problem: `not checked: ${error.message}`,
+      remedy: "Try `proglog queues`",
+    }];
+  }
+}
+
+/** Returns the problems of one queue. */
+export function findQueueProblems(info: QueueInfo): QueueFinding[] {
+  const { log, queue, oldest, workers, deleted, deadLetters = 0 } = info;
+  const subject = `queue ${queue} of log ${log}`;
+  const target = `${log} --queue ${queue}`;
+  const findings: QueueFinding[] = [];
+  const add = (kind: QueueFinding["kind"], problem: string, remedy: string) =>
+    findings.push({ kind, subject, problem, remedy });
+  if (info.isAtLimit) {
+    const limit = counted(QUEUE_WAITING_JOBS_MAX, "job");
+    add(
+      "at_limit",
+      `at its limit of ${limit} that are delayed, failed or blocked, so later jobs wait`,
+      `Move long delays to a log of their own, or discard jobs: \`proglog queues jobs ${target}\` lists them`,
+    );
+  }
+  if (deleted > 0) {
+    add(
+      "deleted_jobs",
+      `a trim or retention has deleted ${counted(deleted, "open job")}`,
+      `Produce them again, and check the limits with \`proglog logs describe ${log}\``,
+    );
+  }
+  if (workers === 0 && info.retentionHeldMs > 0) {
+    const held = duration(info.retentionHeldMs);
+    add(
+      "holds_retention",
+      `has no workers, and its open jobs keep records ${held} beyond the log's age limit`,
+      `Start a worker, or delete the queue with \`proglog cursors delete ${queue} --log ${log}\``,
+    );
+  }
+  if (deadLetters > 0) {
+    add(
+      "dead_letters",
+      counted(deadLetters, "dead letter"),
+      `See the reasons with \`proglog queues failures ${target}\`, then retry or discard the jobs`,
+    );
+  }
+  if (oldest !== undefined && oldest.ageMs > JOB_AGE_MAX_MS) {
+    const age = duration(oldest.ageMs);
+    const show =
+      `\`proglog queues show ${log} ${oldest.offset} --queue ${queue}\``;
+    add(
+      "old_job",
+      `job ${oldest.offset} has been due for ${age}${describeHolder(info)}`,
+      workers === 0
+        ? "Start a worker"
+        : `Inspect it with ${show}; add workers if there is a backlog`,
+    );
+  }
+  return findings;
+}
+
+function describeHolder({ oldest, workers }: QueueInfo): string {
+  if (oldest?.worker !== undefined) return ` and runs at ${oldest.worker}`;
+  if (workers === 0) return ", and no worker is connected";
+  return oldest?.attempts
+    ? ` and has failed ${counted(oldest.attempts, "time")}`
+    : "";
+}

@@ -1,0 +1,109 @@
+/** Lists and formats work queues for the commands that show them. */
+import { isProglogError } from "../../core/errors.ts";
+import type { ProglogClient, QueueInfo } from "../../net/client/mod.ts";
+import { table } from "../text/table.ts";
+import { duration } from "../text/units.ts";
+
+/** Of one log, or of all; none where the agents run a version without queues. */
+export async function listQueues(
+  client: ProglogClient,
+  only: { readonly log?: string } = {},
+): Promise<QueueInfo[]> {
+  try {
+    return await Array.fromAsync(client.queues.list(only));
+  } catch (error) {
+    const isOlder = isProglogError(error) &&
+      error.details["kind"] === "older_agent";
+    if (isOlder) return [];
+    throw error;
+  }
+}
+
+const HEAD = [
+  "QUEUE",
+  "LOG",
+  "OPEN",
+  "RUNNING",
+  "DELAYED",
+  "FAILED",
+  "DEAD",
+  "WORKERS",
+  "OLDEST JOB",
+];
+
+/** Left out where a line has no room for them, the first one first. */
+const SPARE = ["DELAYED", "WORKERS", "RUNNING", "OLDEST JOB", "LOG"];
+
+/** The queue with the oldest job first. */
+export function queueTable(
+  queues: readonly QueueInfo[],
+  width: number,
+): string[] {
+  const ageOf = ({ oldest }: QueueInfo) => oldest?.ageMs ?? -1;
+  const sorted = queues.toSorted((a, b) => ageOf(b) - ageOf(a));
+  return table([HEAD, ...sorted.map(rowOf)], {
+    right: [2, 3, 4, 5, 6, 7],
+    width,
+    spare: SPARE,
+  });
+}
+
+function rowOf(info: QueueInfo): string[] {
+  const { queue, log, open, running, delayed, failed, workers } = info;
+  const dead = info.deadLetters ?? info.dead;
+  const counts = [open, running, delayed, failed, dead, workers].map(String);
+  return [queue, log, ...counts, oldestText(info)];
+}
+
+function oldestText({ oldest, open, delayed }: QueueInfo): string {
+  if (oldest === undefined) return "-";
+  const { offset, ageMs, attempts, worker } = oldest;
+  if (open === delayed && attempts === 0) return "none due";
+  const failures = attempts === 0
+    ? ""
+    : `, failed ${counted(attempts, "time")}`;
+  const where = worker === undefined ? "" : `, at ${worker}`;
+  return `#${offset}, ${duration(ageMs)} old${failures}${where}`;
+}
+
+/** Formats a count with its noun: "1 job", "3,000 jobs". */
+export function counted(count: number, noun: string): string {
+  return `${count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+/** For the column of readers: a queue has workers. */
+export function workersText(
+  queues: readonly QueueInfo[],
+  { log, cursor }: { readonly log: string; readonly cursor: string },
+): string | undefined {
+  const found = queues.find((one) => one.log === log && one.queue === cursor);
+  if (found === undefined) return undefined;
+  return found.workers === 1 ? "1 worker" : `${found.workers} workers`;
+}
+
+export function queueJson({ oldest, ...info }: QueueInfo) {
+  return {
+    log: info.log,
+    queue: info.queue,
+    attempts_max: info.attemptsMax,
+    retry_ms: info.retryMs,
+    by_key: info.byKey,
+    workers: info.workers,
+    open: info.open,
+    running: info.running,
+    failed: info.failed,
+    dead: info.dead,
+    delayed: info.delayed,
+    deleted: info.deleted,
+    dead_letters: info.deadLetters ?? null,
+    dead_log: info.deadLog ?? null,
+    at_limit: info.isAtLimit,
+    retention_held_ms: info.retentionHeldMs,
+    oldest: oldest === undefined ? null : {
+      offset: oldest.offset,
+      attempts: oldest.attempts,
+      age_ms: oldest.ageMs,
+      worker: oldest.worker ?? null,
+    },
+  };
+}

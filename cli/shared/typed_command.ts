@@ -1,0 +1,57 @@
+/**
+ * Tells a command that a person typed from one that a script runs. Both may have
+ * a terminal on stdin, so the test is job control: an interactive shell starts
+ * each command in a new process group, while the commands of a script stay in the
+ * script's group. Pure.
+ */
+import type { ProcessInfo } from "../../net/os/process_table.ts";
+
+/**
+ * Reports whether a person typed this command. `ancestry` is this process followed
+ * by its ancestors, and `args` are its arguments. If nothing is known about the
+ * process, the result is true, because a prompt is the safer mistake.
+ */
+export function isTypedCommand(
+  ancestry: Iterable<ProcessInfo>,
+  args: readonly string[],
+): boolean {
+  let command: ProcessInfo | undefined;
+  for (const process of ancestry) {
+    if (command !== undefined && !isLauncher(process, command, args)) break;
+    command = process;
+  }
+  if (command === undefined) return true;
+  const { pid, groupId, foregroundGroupId, terminal } = command;
+  if (terminal === undefined || groupId !== pid) return false;
+  // timeout(1) creates its own group. In a script, that group is in the background.
+  return groupId === foregroundGroupId ||
+    !/^g?timeout$/.test(programName(command));
+}
+
+/**
+ * Reports whether `parent` only passes the command on, as `npx`, `deno task`,
+ * `sudo` and wrapper scripts do. Its command line then ends with the same arguments.
+ */
+function isLauncher(
+  parent: ProcessInfo,
+  child: ProcessInfo,
+  args: readonly string[],
+): boolean {
+  // A program that opens a terminal for its child stands for a person. The
+  // exception is sudo, which opens one in scripts too.
+  if (parent.terminal !== child.terminal && programName(parent) !== "sudo") {
+    return false;
+  }
+  // npx replaces its command line with a title in which some arguments are masked.
+  return parent.commandLine.startsWith("npm exec ") ||
+    withoutQuoting(parent.commandLine).endsWith(withoutQuoting(args.join("")));
+}
+
+/** Launchers that use `sh -c` quote the arguments. */
+function withoutQuoting(text: string): string {
+  return text.replaceAll(/[\s'"\\]/g, "");
+}
+
+function programName({ commandLine }: ProcessInfo): string {
+  return commandLine.replace(/ .*/s, "").replace(/.*\//, "");
+}

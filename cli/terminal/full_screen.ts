@@ -1,0 +1,107 @@
+/**
+ * The whole terminal for one verb that looks again and again: a screen of its own,
+ * redrawn in place, and keys without Enter. Whatever ends the verb, the terminal is
+ * as it was.
+ */
+import { isProglogError } from "../../core/errors.ts";
+import { onSignal } from "../../net/os/process.ts";
+import { type TerminalSize, terminalSize } from "../../net/os/terminal.ts";
+import { listenToKeys } from "./keys.ts";
+import { writeOut } from "./output.ts";
+import { type Line, pause, shownLine } from "./lines.ts";
+
+/** Another screen without a cursor, and back. */
+const BEGIN = "\x1b[?1049h\x1b[?25l";
+const END = "\x1b[?25h\x1b[?1049l";
+const HOME = "\x1b[H";
+const REST_OF_LINE = "\x1b[K";
+const REST_OF_SCREEN = "\x1b[J";
+
+export interface ScreenParts {
+  /** What fits; called again when the terminal has another size. */
+  readonly draw: (size: TerminalSize) => readonly Line[];
+  /** Before each drawing but the first. */
+  readonly look: () => Promise<void>;
+  readonly intervalMs: number;
+  /** Default: q alone is a key. */
+  readonly onKey?: (key: string) => void;
+  /** Which keys there are. */
+  readonly footer: string;
+}
+
+export class FullScreen {
+  readonly #parts: ScreenParts;
+  /** Why there is nothing new. */
+  #trouble = "";
+
+  private constructor(parts: ScreenParts) {
+    this.#parts = parts;
+  }
+
+  /** Until the user or a signal ends it. */
+  static async use(parts: ScreenParts): Promise<void> {
+    const screen = new FullScreen(parts);
+    const ended = Promise.withResolvers<void>();
+    const unlisten = [
+      onSignal(["SIGHUP", "SIGINT", "SIGTERM"], () => ended.resolve()),
+      onSignal(["SIGWINCH"], () => screen.#redraw()),
+      listenToKeys((key) => {
+        if (key.toLowerCase() === "q") return ended.resolve();
+        parts.onKey?.(key);
+        screen.#redraw();
+      }),
+    ];
+    writeOut(BEGIN);
+    try {
+      await screen.#run(ended.promise);
+    } finally {
+      writeOut(END);
+      for (const stop of unlisten) stop();
+    }
+  }
+
+  async #run(ended: Promise<void>): Promise<void> {
+    let isOver = false;
+    const end = ended.then(() => isOver = true);
+    while (!isOver) {
+      this.#redraw();
+      await Promise.race([end, pause(this.#parts.intervalMs)]);
+      if (!isOver) await Promise.race([end, this.#look()]);
+    }
+  }
+
+  async #look(): Promise<void> {
+    try {
+      await this.#parts.look();
+      this.#trouble = "";
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      this.#trouble = error.message;
+    }
+  }
+
+  #redraw(): void {
+    const { columns, rows } = terminalSize();
+    const size = { columns, rows: rows - 1 };
+    // What is old is seen to be old.
+    const above = this.#parts.draw(size).slice(0, size.rows)
+      .map((line): Line =>
+        this.#trouble === "" ? line : { ...line, colour: "dim" }
+      );
+    const space = Array<Line>(size.rows - above.length).fill({ text: "" });
+    const last: Line = this.#trouble === ""
+      ? { text: this.#parts.footer, colour: "dim" }
+      : { text: ` NO ANSWER: ${this.#trouble}`, colour: "red" };
+    const lines = [...above, ...space, last]
+      .map(({ text, colour }) =>
+        shownLine({ text: fitted(text, colour, size.columns), colour })
+      );
+    writeOut(HOME + lines.join(`${REST_OF_LINE}\r\n`) + REST_OF_SCREEN);
+  }
+}
+
+/** A bar goes from edge to edge. */
+function fitted(text: string, colour: Line["colour"], columns: number): string {
+  const cut = text.slice(0, columns);
+  return colour === "bar" ? cut.padEnd(columns) : cut;
+}

@@ -1,0 +1,77 @@
+/** Moments as people write and read them, in the time zone of this machine. Pure. */
+import { dateProblem } from "../../core/calendar.ts";
+import { type Parsed, parseDurationMs } from "./units.ts";
+
+/** "2026-01-31T08:00:00.000+01:00": what `parseMoment` reads again. */
+export function localTime(ms: number): string {
+  const minutes = -new Date(ms).getTimezoneOffset();
+  const local = new Date(ms + minutes * 60_000).toISOString().slice(0, -1);
+  if (minutes === 0) return `${local}Z`;
+  const two = (count: number) => `${Math.floor(count)}`.padStart(2, "0");
+  const size = Math.abs(minutes);
+  return `${local}${minutes < 0 ? "-" : "+"}${two(size / 60)}:${
+    two(size % 60)
+  }`;
+}
+
+/** The same, to the second. */
+export function localSecond(ms: number): string {
+  return localTime(ms).replace(/\.\d+/, "");
+}
+
+/**
+ * "1h" (ago), "08:30" (today), "2026-01-31", "2026-01-31 08:30", ISO 8601 and the forms
+ * of log files, in milliseconds since 1970. Without a zone it is local time, also for a
+ * date alone. `formatError` is the message for a text that has none of these forms.
+ */
+export function parseMoment(
+  text: string,
+  nowMs: number,
+  formatError =
+    `"${text}" is no time: write one like 1h (ago), 08:30, 2026-01-31 or 2026-01-31T08:30:00Z`,
+): Parsed<number> {
+  const ago = parseDurationMs(text);
+  if (ago.ok) return { ok: true, value: Math.max(nowMs - ago.value, 0) };
+  const written = asInIso8601(text);
+  const today = localTime(nowMs).slice(0, 10);
+  const full = /^\d\d:\d\d(:\d\d(\.\d+)?)?$/.test(written)
+    ? `${today}T${written}`
+    : /^\d{4}-\d\d-\d\d$/.test(written)
+    ? `${written}T00:00`
+    : written;
+  const ms = /^\d{4}-\d\d-\d\dT\d\d:\d\d/.test(full) ? Date.parse(full) : NaN;
+  if (!(ms >= 0)) return { ok: false, message: formatError };
+  // A date alone means the start of that day, even if the day has no midnight.
+  const problem = dateProblem(full) ??
+    (written.includes(":") ? skippedTimeProblem(full, ms) : undefined);
+  return problem === undefined
+    ? { ok: true, value: ms }
+    : { ok: false, message: problem };
+}
+
+/** Detects a local time that a change to daylight saving time skips. */
+function skippedTimeProblem(text: string, ms: number): string | undefined {
+  const isLocal = /T[\d:.]+$/.test(text);
+  const wallClockMs = ms - new Date(ms).getTimezoneOffset() * 60_000;
+  return isLocal && Date.parse(`${text}Z`) !== wallClockMs
+    ? `no such time: clocks in this time zone skip ${text}`
+    : undefined;
+}
+
+/** "2026-01-31 08:30:00,123 UTC" with its dot, its "T" and its "Z". */
+function asInIso8601(text: string): string {
+  return text.trim().replace(/(:\d\d),(\d+)/, "$1.$2")
+    .replace(/(:\d\d(?:\.\d+)?) ?(?:UTC|GMT|Z)$/, "$1Z")
+    .replace(/(:\d\d(?:\.\d+)?) ?([+-]\d\d):?(\d\d)$/, "$1$2:$3")
+    .replace(" ", "T");
+}
+
+/** Why a time is refused where only the past has a meaning: 23:30 at half past midnight. */
+export function stillToCome(ms: number): Parsed<never> {
+  return {
+    ok: false,
+    message: `${
+      localTime(ms)
+    } is still to come: write a time that has been, with its date where it was not today`,
+  };
+}

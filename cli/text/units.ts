@@ -1,0 +1,137 @@
+/**
+ * Durations, sizes and addresses as people write them. Pure; a refusal says what
+ * would be right.
+ */
+import { type Endpoint, parseEndpoint } from "../../core/address.ts";
+
+export type Parsed<T> =
+  | { readonly ok: true; readonly value: T }
+  | { readonly ok: false; readonly message: string };
+
+const MS_PER_UNIT: Readonly<Record<string, number>> = {
+  ms: 1,
+  s: 1000,
+  m: 60_000,
+  h: 3_600_000,
+  d: 86_400_000,
+  w: 604_800_000,
+};
+
+const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
+  "": 1,
+  b: 1,
+  kb: 1e3,
+  mb: 1e6,
+  gb: 1e9,
+  tb: 1e12,
+  kib: 2 ** 10,
+  mib: 2 ** 20,
+  gib: 2 ** 30,
+  tib: 2 ** 40,
+  // As Kubernetes writes them.
+  ki: 2 ** 10,
+  mi: 2 ** 20,
+  gi: 2 ** 30,
+  ti: 2 ** 40,
+};
+
+/** "250ms", "5s", "1h30m", "7d", "2w" and "0" in milliseconds. */
+export function parseDurationMs(text: string): Parsed<number> {
+  const refused = refuse(
+    `"${text}" is no duration: write one like 250ms, 5s, 1h30m or 7d`,
+  );
+  if (text === "0") return { ok: true, value: 0 };
+  if (!/^(\d+(\.\d+)?(ms|s|m|h|d|w))+$/.test(text)) return refused;
+  let totalMs = 0;
+  for (
+    const [, count, unit] of text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|d|w)/g)
+  ) {
+    totalMs += Number(count) * (MS_PER_UNIT[unit ?? ""] ?? NaN);
+  }
+  const value = Math.round(totalMs);
+  return Number.isSafeInteger(value) ? { ok: true, value } : refused;
+}
+
+/** "1024", "64MiB", "10GB" in bytes; units are not case-sensitive. */
+export function parseSizeBytes(text: string): Parsed<number> {
+  const refused = refuse(
+    `"${text}" is no size: write one like 65536, 64KiB, 256MiB or 10GB`,
+  );
+  const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text);
+  const unit = (match?.[2] ?? "").toLowerCase();
+  if (match === null || !Object.hasOwn(BYTES_PER_UNIT, unit)) return refused;
+  const value = Math.round(Number(match[1]) * (BYTES_PER_UNIT[unit] ?? NaN));
+  return Number.isSafeInteger(value) ? { ok: true, value } : refused;
+}
+
+/** "127.0.0.1:8400", "log.example.net:8400", "[::1]:8400", ":8400" (this machine). */
+export function parseHostPort(text: string): Parsed<Endpoint> {
+  const refused = refuse(
+    `"${text}" is no address: write one like 127.0.0.1:8400 or [::1]:8400`,
+  );
+  const value = parseEndpoint(text.startsWith(":") ? `127.0.0.1${text}` : text);
+  return value === undefined ? refused : { ok: true, value };
+}
+
+/** "https://app.example.net": scheme, host and port of a web page, and no more. */
+export function parseOrigin(text: string): Parsed<string> {
+  const isOrigin = URL.canParse(text) && new URL(text).origin === text;
+  return isOrigin
+    ? { ok: true, value: text }
+    : refuse(`"${text}" is no origin, such as https://app.example.net`);
+}
+
+/** A whole number in a range, both ends included. */
+export function parseWholeNumber(
+  text: string,
+  range: { min: number; max: number },
+): Parsed<number> {
+  const value = Number(text);
+  if (/^\d+$/.test(text) && value >= range.min && value <= range.max) {
+    return { ok: true, value };
+  }
+  return refuse(
+    `"${text}" is not a whole number from ${range.min} to ${range.max}`,
+  );
+}
+
+function refuse(
+  message: string,
+): { readonly ok: false; readonly message: string } {
+  return { ok: false, message };
+}
+
+/** "20 s", "4 min", "30 h", "12 d": as much as one reads at a glance. */
+export function duration(ms: number): string {
+  const seconds = Math.floor(ms / 1000);
+  if (seconds < 120) return `${seconds} s`;
+  if (seconds < 7_200) return `${Math.floor(seconds / 60)} min`;
+  if (seconds < 172_800) return `${Math.floor(seconds / 3_600)} h`;
+  return `${Math.floor(seconds / 86_400)} d`;
+}
+
+/** How many voters can still fail: "1 more failure". */
+export function moreFailures(faultToleranceLeft: number): string {
+  const count = Math.max(0, faultToleranceLeft);
+  return `${count} more ${count === 1 ? "failure" : "failures"}`;
+}
+
+/** "1 record", "3,000 records" */
+export function recordsText(count: number | bigint): string {
+  return `${count.toLocaleString("en-US")} ${
+    count === 1 ? "record" : "records"
+  }`;
+}
+
+/** "512 B", "10.0 MB", "79.2 GB" */
+export function sizeText(bytes: number): string {
+  if (bytes < 1e3) return `${bytes} B`;
+  const [unit, size] = bytes < 1e6
+    ? ["kB", 1e3]
+    : bytes < 1e9
+    ? ["MB", 1e6]
+    : bytes < 1e12
+    ? ["GB", 1e9]
+    : ["TB", 1e12];
+  return `${(bytes / Number(size)).toFixed(1)} ${unit}`;
+}

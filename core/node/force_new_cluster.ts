@@ -1,0 +1,135 @@
+/**
+ * Makes a node whose cluster has lost its majority the only member of a new one,
+ * with all that is in its log. The small files are copied first. Each step leaves
+ * a directory with which this can be run again.
+ */
+import { drawClusterId, type NodeIdentity } from "../cluster/node_identity.ts";
+import { makeDirectoryDurably } from "../directories.ts";
+import { ProglogError } from "../errors.ts";
+import { logIndex, term } from "../ids.ts";
+import { SEGMENT_BYTES_DEFAULT } from "../limits.ts";
+import { makeConfiguration } from "../raft/configuration.ts";
+import { encodeConfiguration } from "../raft/configuration_codec.ts";
+import { GROUP_ZERO } from "./group_set.ts";
+import { NodeFile } from "./node_file.ts";
+import { recover } from "../replica/stored/recover.ts";
+import type { ReplicaEnvironment, ReplicaOptions } from "../replica/types.ts";
+import { groupDirectoryOf, type Survivor } from "./inspect.ts";
+
+/** What says who the node is and how far its state is. */
+const SMALL_FILES = [
+  "node",
+  "gossip_peers",
+  `groups/${GROUP_ZERO}/state`,
+  `groups/${GROUP_ZERO}/base`,
+  `groups/${GROUP_ZERO}/checkpoint`,
+] as const;
+
+export interface AloneResult extends NodeIdentity {
+  /** Where the small files are as they were. */
+  readonly copies: string;
+}
+
+/** Throws `locked` while an agent runs. */
+export async function goOnAlone(
+  env: ReplicaEnvironment,
+  survivor: Survivor,
+): Promise<AloneResult> {
+  const { disk, random, clock } = env;
+  const { directory } = survivor;
+  const file = await NodeFile.open({ disk, directory, random });
+  try {
+    const nowMs = clock.wallMs();
+    const copies = `${directory}/before-recover-${Math.floor(nowMs)}`;
+    await copyFiles(env, { from: directory, to: copies });
+    await becomeOnlyMember(env, survivor);
+    const clusterId = drawClusterId(random, nowMs);
+    await file.leaveFor(clusterId);
+    return { nodeId: file.nodeId, clusterId, copies };
+  } finally {
+    file.close();
+  }
+}
+
+async function copyFiles(
+  { disk }: ReplicaEnvironment,
+  { from, to }: { readonly from: string; readonly to: string },
+): Promise<void> {
+  await makeDirectoryDurably(disk, to);
+  for (const name of SMALL_FILES) {
+    if (!disk.exists(`${from}/${name}`)) continue;
+    const source = disk.open(`${from}/${name}`, "existing");
+    const copy = disk.open(`${to}/${name.replaceAll("/", "-")}`, "create");
+    try {
+      const bytes = new Uint8Array(source.size());
+      source.readAt(bytes, 0);
+      copy.writeAt(bytes, 0);
+      await copy.sync();
+    } finally {
+      source.close();
+      copy.close();
+    }
+  }
+  await disk.syncDirectory(to);
+}
+
+/** By an entry, as any change of members: it counts from the moment it is there. */
+async function becomeOnlyMember(
+  env: ReplicaEnvironment,
+  { nodeId, directory, configuration }: Survivor,
+): Promise<void> {
+  const self = configuration.members.find(({ id }) => id === nodeId);
+  if (self === undefined) {
+    throw new ProglogError(
+      "invalid_argument",
+      `Cannot go on with node ${nodeId}: it was no member of its cluster any more`,
+    );
+  }
+  const { log, stateFile, hardState } = await recover(
+    optionsFor(env, { nodeId, directory }),
+  );
+  try {
+    const meta = encodeConfiguration(
+      makeConfiguration([{ ...self, role: "voter" }]),
+    );
+    log.append({
+      index: logIndex(log.lastIndex + 1),
+      // Above all that anybody can have voted in.
+      term: term(Math.max(hardState.term, log.lastTerm) + 1),
+      kind: "configuration",
+      appendTimeMs: 0,
+      meta,
+    });
+    await log.sync();
+  } finally {
+    stateFile.close();
+    await log.close();
+  }
+}
+
+/** As an agent opens it, without anybody to talk to. */
+function optionsFor(
+  env: ReplicaEnvironment,
+  { nodeId, directory }: Pick<Survivor, "nodeId" | "directory">,
+): ReplicaOptions {
+  return {
+    ...env,
+    nodeId,
+    directory: groupDirectoryOf(directory),
+    group: GROUP_ZERO,
+    history: "kept",
+    config: {
+      segmentBytesMax: SEGMENT_BYTES_DEFAULT,
+      segmentAgeMaxMs: Infinity,
+    },
+    retention: { bytesMax: undefined, ageMaxMs: undefined },
+    fsync: { kind: "always" },
+    network: { send: () => undefined, sendBeside: () => undefined },
+    watcher: {
+      event: () => undefined,
+      failed: (cause) => {
+        throw cause;
+      },
+    },
+  };
+}

@@ -1,0 +1,377 @@
+/**
+ * Makes today's files of a data directory of the first format, for
+ * `proglog log upgrade`: in the same directory or in another one. Entries keep
+ * their indexes and terms, so the nodes of a cluster are upgraded each by itself
+ * and are one cluster again. The old files are read only.
+ *
+ * What counts is the file `node`: it is written last. Until then a marker says that
+ * the new files are not all there, and the next try begins anew.
+ */
+import { decodeState1 } from "../cluster/format_1.ts";
+import { isClusterId } from "../cluster/node_identity.ts";
+import { makeDirectoryDurably, replaceFileDurably } from "../directories.ts";
+import { crc32 } from "../crc32.ts";
+import type { Disk, Random } from "../env.ts";
+import { isProglogError, ProglogError } from "../errors.ts";
+import { otherVersionIn } from "../format_version.ts";
+import { LOG_START, type LogPoint } from "../ids.ts";
+import { readClosedMark } from "../log/closed_mark.ts";
+import { entryLengthBytes, type NewEntry } from "../log/entry.ts";
+import {
+  listLogFiles,
+  LOCK_FILE_NAME,
+  logFilePath,
+} from "../log/file_names.ts";
+import {
+  decodeSegment1,
+  hasEntryBehind,
+  SEGMENT_MAGIC_1,
+} from "../log/format_1.ts";
+import { Log } from "../log/log.ts";
+import { verifyLogFiles } from "../log/verify.ts";
+import { GROUP_ZERO } from "./group_set.ts";
+import {
+  FORMAT_1_LOG,
+  NODE_FILE_NAME,
+  readIdentity,
+  writeIdentity,
+} from "./node_file.ts";
+import { BASE_NAME, saveState } from "../replica/stored/applied_state_file.ts";
+import { StateFile, type StoredState } from "../replica/stored/state_file.ts";
+
+const MARKER = "upgrade_unfinished";
+/** Of records that are written at a time. */
+const BATCH_BYTES = 1024 * 1024;
+/** Files beside the log that are as they were. */
+const KEPT_FILES = ["gossip_keyring.json"];
+
+export interface UpgradeOptions {
+  readonly disk: Disk;
+  readonly random: Random;
+  /** The data directory of before. */
+  readonly from: string;
+  /** Where the new files go: `from` itself, or a directory without a node. */
+  readonly to: string;
+  /** How much there is to read, in bytes. */
+  readonly onBegin: (sizeBytes: number) => void;
+  readonly onRead: (read: { sizeBytes: number; recordCount: number }) => void;
+}
+
+export interface UpgradeResult {
+  /** "done_before": there was nothing left to do. */
+  readonly outcome: "upgraded" | "done_before";
+  readonly entryCount: number;
+  readonly recordCount: number;
+}
+
+/**
+ * Throws `not_found` where there is no such data, `already_exists` where another
+ * node has its data in `to`, `locked` while an agent runs, `disk_full`, and
+ * `corrupt`. It can be run again after any end.
+ */
+export async function upgradeData(
+  options: UpgradeOptions,
+): Promise<UpgradeResult> {
+  const { disk, from, to } = options;
+  if (isUpgraded(options)) {
+    await removeMarker(disk, to);
+    return { outcome: "done_before", entryCount: 0, recordCount: 0 };
+  }
+  const old = `${from}/${FORMAT_1_LOG}`;
+  if (!disk.exists(`${old}/log`)) {
+    throw new ProglogError(
+      "not_found",
+      `Cannot find data of an older proglog in ${from}: it has no ${FORMAT_1_LOG}`,
+    );
+  }
+  await makeDirectoryDurably(disk, to);
+  const locks = [`${to}/${LOCK_FILE_NAME}`, `${old}/log/${LOCK_FILE_NAME}`]
+    .filter((path, n) => n === 0 || disk.exists(path))
+    .map((path) => disk.lock(path));
+  try {
+    return await upgradeLocked(options, old);
+  } finally {
+    for (const lock of locks) lock.release();
+  }
+}
+
+/** Throws `already_exists` for what is no earlier try. */
+function isUpgraded({ disk, from, to }: UpgradeOptions): boolean {
+  const identity = disk.exists(`${to}/${NODE_FILE_NAME}`)
+    ? readIdentity({ disk, directory: to })
+    : undefined;
+  if (identity !== undefined) {
+    const old = StateFile.read(disk, `${from}/${FORMAT_1_LOG}`);
+    if (from === to || old?.nodeId === identity.nodeId) return true;
+  }
+  const isOurs = !disk.exists(`${to}/groups`) || disk.exists(`${to}/${MARKER}`);
+  if (identity === undefined && isOurs) return false;
+  throw new ProglogError(
+    "already_exists",
+    `Cannot upgrade ${from} into ${to}: another node has its data there`,
+    { details: { kind: "upgrade" } },
+  );
+}
+
+async function upgradeLocked(
+  options: UpgradeOptions,
+  old: string,
+): Promise<UpgradeResult> {
+  const { disk, from, to } = options;
+  await replaceFileDurably(disk, `${to}/${MARKER}`, new Uint8Array(0));
+  removeNewFiles(disk, to);
+  try {
+    const stored = storedIn(disk, old);
+    const counts = await writeGroup(options, { old, stored });
+    for (const name of KEPT_FILES) {
+      if (from === to || !disk.exists(`${from}/${name}`)) continue;
+      const bytes = readWhole(disk, `${from}/${name}`);
+      await replaceFileDurably(disk, `${to}/${name}`, bytes);
+    }
+    const clusterId = clusterIdIn(disk, from);
+    const identity = { nodeId: stored.nodeId, clusterId };
+    await writeIdentity({ disk, directory: to }, identity);
+    await removeMarker(disk, to);
+    return { outcome: "upgraded", ...counts };
+  } catch (error) {
+    // The room that they take may be what is missing.
+    const isMade = disk.exists(`${to}/${NODE_FILE_NAME}`);
+    if (isProglogError(error) && !isMade) removeNewFiles(disk, to);
+    throw error;
+  }
+}
+
+async function removeMarker(disk: Disk, to: string): Promise<void> {
+  if (disk.exists(`${to}/${MARKER}`)) disk.remove(`${to}/${MARKER}`);
+  await disk.syncDirectory(to);
+}
+
+function removeNewFiles(disk: Disk, to: string): void {
+  const group = groupIn(to);
+  for (const directory of [`${group}/log`, group]) {
+    const entries = disk.exists(directory) ? disk.list(directory) : [];
+    for (const { name, kind } of entries) {
+      if (kind === "file") disk.remove(`${directory}/${name}`);
+    }
+  }
+}
+
+function groupIn(directory: string): string {
+  return `${directory}/groups/${GROUP_ZERO}`;
+}
+
+function storedIn(disk: Disk, old: string): StoredState {
+  const stored = StateFile.read(disk, old);
+  if (stored !== undefined) return stored;
+  throw damaged(
+    `${old}/state`,
+    0,
+    "the file with its term and vote is missing",
+  );
+}
+
+async function writeGroup(
+  options: UpgradeOptions,
+  { old, stored }: { readonly old: string; readonly stored: StoredState },
+): Promise<Pick<UpgradeResult, "entryCount" | "recordCount">> {
+  const { disk, random, to } = options;
+  const group = groupIn(to);
+  const basePath = `${old}/${BASE_NAME}`;
+  const base = disk.exists(basePath)
+    ? decodeState1(readWhole(disk, basePath), basePath)
+    : undefined;
+  const source = new OldLog(disk, `${old}/log`, stored.commitHint);
+  checkRoom(options, source.sizeBytes);
+  options.onBegin(source.sizeBytes);
+  const directory = `${group}/log`;
+  const { log } = await Log.open({ disk, directory, random });
+  let counts = { entryCount: 0, recordCount: 0 };
+  try {
+    const start = base?.at ?? LOG_START;
+    if (start.index > 0) await log.resetTo(start);
+    const entries = source.entriesAfter(start, {
+      isReset: base?.reason === "reset",
+    });
+    counts = await copyEntries(options, log, entries);
+  } finally {
+    await log.close();
+  }
+  const { damage, entries, records } = verifyLogFiles(disk, directory);
+  const isWhole = damage.length === 0 && entries === counts.entryCount &&
+    records === counts.recordCount;
+  if (!isWhole) {
+    throw damaged(directory, 0, "what was written there does not read back");
+  }
+  if (base !== undefined) {
+    await saveState(disk, { directory: group, name: BASE_NAME }, base);
+  }
+  await writeState(disk, group, stored);
+  return counts;
+}
+
+function checkRoom({ disk, from, to }: UpgradeOptions, neededBytes: number) {
+  const freeBytes = disk.freeBytes(to);
+  if (freeBytes > neededBytes) return;
+  const mib = (bytes: number) => `${Math.ceil(bytes / 2 ** 20)} MiB`;
+  throw new ProglogError(
+    "disk_full",
+    `Cannot upgrade ${from}: the new files need ${
+      mib(neededBytes)
+    }, and the disk of ${to} has ${mib(freeBytes)} free`,
+    { details: { kind: "upgrade" } },
+  );
+}
+
+async function copyEntries(
+  { onRead }: Pick<UpgradeOptions, "onRead">,
+  log: Log,
+  entries: Iterable<NewEntry>,
+): Promise<Pick<UpgradeResult, "entryCount" | "recordCount">> {
+  const counts = { entryCount: 0, recordCount: 0 };
+  let batch: NewEntry[] = [];
+  let [sizeBytes, recordCount] = [0, 0];
+  const write = async () => {
+    log.append(...batch);
+    await log.sync();
+    counts.entryCount += batch.length;
+    counts.recordCount += recordCount;
+    onRead({ sizeBytes, recordCount });
+    [batch, sizeBytes, recordCount] = [[], 0, 0];
+  };
+  for (const entry of entries) {
+    batch.push(entry);
+    sizeBytes += entryLengthBytes(entry);
+    recordCount += entry.recordCount ?? 0;
+    if (sizeBytes >= BATCH_BYTES) await write();
+  }
+  if (batch.length > 0) await write();
+  return counts;
+}
+
+async function writeState(
+  disk: Disk,
+  directory: string,
+  { nodeId, hardState, commitHint }: StoredState,
+): Promise<void> {
+  await StateFile.create(disk, { directory, nodeId });
+  const fsync = { kind: "always" } as const;
+  const file = await StateFile.open(disk, { directory, fsync });
+  try {
+    file.hint(commitHint);
+    await file.save(hardState);
+  } finally {
+    file.close();
+  }
+}
+
+/** The log of before, read as its own version opened it, but without a change. */
+class OldLog {
+  readonly #disk: Disk;
+  readonly #directory: string;
+  readonly #paths: readonly string[];
+  readonly sizeBytes: number;
+  /** Entries up to here were durable: they must be there. */
+  #durableIndex: number;
+
+  constructor(disk: Disk, directory: string, commitHint: number) {
+    this.#disk = disk;
+    this.#directory = directory;
+    this.#paths = listLogFiles(disk, directory).segments
+      .map((first) => logFilePath(directory, "segment", first));
+    this.sizeBytes = this.#paths
+      .reduce((sum, path) => sum + sizeOf(disk, path), 0);
+    this.#durableIndex = Math.max(commitHint, readClosedMark(disk, directory));
+  }
+
+  /** `isReset`: the log was to begin anew there, which a crash may have prevented. */
+  *entriesAfter(
+    start: LogPoint,
+    { isReset }: { readonly isReset: boolean },
+  ): Generator<NewEntry> {
+    let last: LogPoint | undefined;
+    for (const [n, path] of this.#paths.entries()) {
+      const bytes = readWhole(this.#disk, path);
+      const isLast = n === this.#paths.length - 1;
+      const segment = decodeSegment1(bytes);
+      if (segment === undefined) {
+        refuseOtherVersion(bytes, path);
+        if (isLast && !hasEntryBehind(bytes, 0)) break;
+        throw damaged(path, 0, "its header is damaged");
+      }
+      const { index } = segment.start;
+      if (isReset && n === 0 && index < start.index) return;
+      if (index !== (last?.index ?? Math.min(index, start.index))) {
+        throw damaged(path, 0, `what belongs before index ${index} is missing`);
+      }
+      this.#durableIndex = Math.max(this.#durableIndex, segment.durableIndex);
+      last = segment.start;
+      let step = segment.entries.next();
+      for (; !step.done; step = segment.entries.next()) {
+        last = step.value;
+        if (last.index > start.index) yield step.value;
+      }
+      const position = step.value;
+      if (position === undefined) continue;
+      if (isLast && !hasEntryBehind(bytes, position)) break;
+      throw damaged(path, position, "an entry is damaged");
+    }
+    const end = last?.index ?? 0;
+    if (end >= Math.max(start.index, this.#durableIndex)) return;
+    throw damaged(
+      this.#directory,
+      0,
+      `the log ends at index ${end}, and index ${this.#durableIndex} had been durable`,
+    );
+  }
+}
+
+/** What was written between two releases. */
+function refuseOtherVersion(bytes: Uint8Array, path: string): void {
+  const found = otherVersionIn(bytes, SEGMENT_MAGIC_1);
+  if (found === undefined) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot upgrade ${path}: it is of format ${found}, which no release wrote; format 1 can be upgraded`,
+    { details: { kind: "upgrade" } },
+  );
+}
+
+function sizeOf(disk: Disk, path: string): number {
+  const file = disk.open(path, "existing");
+  try {
+    return file.size();
+  } finally {
+    file.close();
+  }
+}
+
+function readWhole(disk: Disk, path: string): Uint8Array {
+  const file = disk.open(path, "existing");
+  try {
+    const bytes = new Uint8Array(file.size());
+    return bytes.subarray(0, file.readAt(bytes, 0));
+  } finally {
+    file.close();
+  }
+}
+
+/** "proglog-cluster-id 2 ID CRC", or the id alone; empty without a cluster. */
+function clusterIdIn(disk: Disk, from: string): string {
+  const path = `${from}/cluster_id`;
+  if (!disk.exists(path)) return "";
+  const text = new TextDecoder().decode(readWhole(disk, path));
+  const [, checked = "", id = text.trim(), sum] =
+    /^(proglog-cluster-id 2 (\S+) )([0-9a-f]{8})\n$/.exec(text) ?? [];
+  const isWhole = sum === undefined ||
+    crc32(new TextEncoder().encode(checked)) === parseInt(sum, 16);
+  if (isWhole && isClusterId(id)) return id;
+  throw damaged(path, 0, "it is damaged");
+}
+
+function damaged(path: string, position: number, reason: string): ProglogError {
+  return new ProglogError(
+    "corrupt",
+    `Cannot upgrade ${path} at byte ${position}: ${reason}`,
+    { details: { file: path, position, kind: "log_files" } },
+  );
+}

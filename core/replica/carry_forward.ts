@@ -1,0 +1,221 @@
+/**
+ * Moves live records out of the oldest segment, so that it can be dropped. The
+ * leader appends them again, with their offsets and times, and then commits that
+ * the segment is dead. It does so when the log is much larger than its live
+ * records, when writes have stopped for lack of space, and when a follower lacks
+ * records that the segment holds.
+ *
+ * Invariants:
+ * 1. One batch is in flight at a time.
+ * 2. Each entry before `#from` is dead or has a committed copy.
+ */
+import { assert } from "../assert.ts";
+import { encodeLogCommand } from "../cluster/log_commands.ts";
+import { LOGS } from "../cluster/logs.ts";
+import type { Sections } from "../cluster/sections.ts";
+import { isProglogError } from "../errors.ts";
+import { type LogIndex, logIndex } from "../ids.ts";
+import { decodeEntries, type Entry, ENTRY_HEADER_BYTES } from "../log/entry.ts";
+import type { Log } from "../log/log.ts";
+import { SEGMENT_HEADER_BYTES } from "../log/segment_header.ts";
+import type { DiskSpace } from "./disk_space.ts";
+import type { Proposals } from "./proposals/proposals.ts";
+import type { RecordCopy } from "./proposals/waiting_entries.ts";
+import type { OpenEntries } from "./stored/open_entries.ts";
+import type { ReplicaOptions } from "./types.ts";
+
+const BATCH_BYTES = 512 * 1024;
+/** The size of a batch when carrying is not throttled. */
+const UNTHROTTLED_BATCH_BYTES = 4 * 1024 * 1024;
+/** The pause after a batch, as a multiple of the time that the batch took. */
+const PAUSE_FACTOR_MAX = 3;
+/** The pause shrinks to nothing as dead bytes exceed their allowance by this fraction. */
+const EXCESS_MAX = 0.2;
+/** The allowance of dead bytes: the larger of a share of the live bytes and of segments. */
+const DEAD_ALLOWANCE = { share: 0.4, segments: 2 };
+/** The allowance while writes have stopped for lack of space. */
+const SHORT_DEAD_ALLOWANCE = { share: 0.02, segments: 0 };
+/** Fewer dead bytes than this, or than a quarter of a segment, are never worth a rewrite. */
+const DEAD_BYTES_MIN = 1024 * 1024;
+/** Upper bound of the size of the entry that marks a segment as dead. */
+const COMMAND_ENTRY_BYTES = ENTRY_HEADER_BYTES + 16;
+
+export interface CarryForwardParts {
+  readonly options: ReplicaOptions;
+  readonly log: Log;
+  readonly openEntries: OpenEntries;
+  readonly sections: Sections;
+  readonly proposals: Pick<Proposals, "execute" | "carry">;
+  readonly space: Pick<DiskSpace, "canCarry">;
+  /** Whether this node leads, knows which records are live, and has them all. */
+  readonly mayRun: () => boolean;
+  /** Whether writes have stopped for lack of space. */
+  readonly isSpaceShort: () => boolean;
+  /** A follower lacks the live records of the entries up to this index. */
+  readonly requestedIndex: () => number;
+  /** Starts a new segment. */
+  readonly seal: () => Promise<unknown>;
+  /** Drops the dead segments at the start of the log. */
+  readonly drop: () => Promise<unknown>;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+/** One pass over all entries that the log had when the pass began. */
+interface Pass {
+  readonly lastIndex: LogIndex;
+  /** The estimated size of the live records at the beginning. */
+  readonly liveBytes: number;
+  writtenBytes: number;
+}
+
+export class CarryForward {
+  readonly #parts: CarryForwardParts;
+  #running: Promise<void> | undefined;
+  #pauseFactor = PAUSE_FACTOR_MAX;
+  #from: LogIndex = logIndex(0);
+  #pass: Pass | undefined;
+  #lastPass: Pass | undefined;
+
+  constructor(parts: CarryForwardParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * Carries records for as long as that is due. Stops at a rejected proposal and
+   * at damaged entries; the next call tries again.
+   */
+  start(): void {
+    this.#running ??= this.#run()
+      .catch((error) => {
+        if (!isProglogError(error)) this.#parts.onFailure(error);
+      })
+      .finally(() => this.#running = undefined);
+  }
+
+  async #run(): Promise<void> {
+    const { mayRun, drop } = this.#parts;
+    if (!mayRun() || !this.#isDue) return;
+    await drop();
+    while (mayRun() && this.#isDue) {
+      const pressure = this.#excess / EXCESS_MAX;
+      this.#pauseFactor = PAUSE_FACTOR_MAX * Math.max(0, 1 - pressure);
+      if (!await this.#emptyFirstSegment()) return;
+      await drop();
+    }
+  }
+
+  get #isDue(): boolean {
+    const { sections, requestedIndex } = this.#parts;
+    return this.#excess > 0 || sections.logs.liveFrom() <= requestedIndex();
+  }
+
+  /** How far dead bytes exceed their allowance, as a fraction of it; 0 if within it. */
+  get #excess(): number {
+    const { log, sections, options: { config }, isSpaceShort } = this.#parts;
+    const { segmentBytesMax } = config;
+    const liveBytes = sections.logs.sizeBytes;
+    const allowance = isSpaceShort() ? SHORT_DEAD_ALLOWANCE : DEAD_ALLOWANCE;
+    const allowedBytes = Math.max(
+      allowance.share * liveBytes,
+      allowance.segments * segmentBytesMax,
+      Math.min(DEAD_BYTES_MIN, segmentBytesMax / 4),
+    );
+    const headerBytes = log.segmentFacts().length * SEGMENT_HEADER_BYTES;
+    const deadBytes = log.sizeBytes - headerBytes - liveBytes -
+      this.#overheadBytes(liveBytes);
+    return Math.max(0, deadBytes / allowedBytes - 1);
+  }
+
+  /**
+   * Returns the bytes that look dead but cannot be freed, such as the trimmed
+   * part of a live entry. They are what the last pass wrote beyond the estimate.
+   */
+  #overheadBytes(liveBytes: number): number {
+    const pass = this.#lastPass;
+    if (pass === undefined || pass.writtenBytes <= pass.liveBytes) return 0;
+    const leftShare = Math.min(1, liveBytes / Math.max(1, pass.liveBytes));
+    return (pass.writtenBytes - pass.liveBytes) * leftShare;
+  }
+
+  /** Resolves to whether the first segment has become dead. */
+  async #emptyFirstSegment(): Promise<boolean> {
+    const { log, proposals, openEntries, sections: { logs } } = this.#parts;
+    if (log.segmentFacts().length === 1) await this.#parts.seal();
+    const [first, next] = log.segmentFacts();
+    if (first === undefined || next === undefined) return false;
+    // The segment is dead already, and its removal waits for space or a repair.
+    if (logs.liveFrom() > first.lastIndex) return false;
+    if (first.lastIndex > openEntries.applied.index) return false;
+    const pass = this.#currentPass();
+    this.#from = logIndex(Math.max(this.#from, first.firstIndex));
+    while (this.#from <= first.lastIndex) {
+      // A trim may have made the segment dead meanwhile, and it may be gone.
+      if (logs.liveFrom() > first.lastIndex) return true;
+      if (!await this.#carryBatch(next.firstIndex, pass)) return false;
+    }
+    const beforeIndex = next.firstIndex;
+    const bytes = encodeLogCommand({ kind: "carried", beforeIndex });
+    await proposals.execute({ section: LOGS, bytes });
+    pass.writtenBytes += COMMAND_ENTRY_BYTES;
+    if (first.lastIndex >= pass.lastIndex) this.#endPass();
+    return logs.liveFrom() > first.lastIndex;
+  }
+
+  #currentPass(): Pass {
+    const { log, sections } = this.#parts;
+    if (log.firstIndex > (this.#pass?.lastIndex ?? Infinity)) this.#endPass();
+    return this.#pass ??= {
+      lastIndex: log.lastIndex,
+      liveBytes: sections.logs.sizeBytes,
+      writtenBytes: 0,
+    };
+  }
+
+  #endPass(): void {
+    this.#lastPass = this.#pass;
+    this.#pass = undefined;
+  }
+
+  /** Copies the next live entries before `limitIndex`. Resolves to false if it cannot. */
+  async #carryBatch(limitIndex: LogIndex, pass: Pass): Promise<boolean> {
+    const { log, proposals, sections, space, options } = this.#parts;
+    if (!this.#parts.mayRun()) return false;
+    const startedMs = options.clock.monotonicMs();
+    const read = log.entriesFrom({
+      from: this.#from,
+      bytesMax: this.#pauseFactor > 0 ? BATCH_BYTES : UNTHROTTLED_BATCH_BYTES,
+      countMax: Infinity,
+      limitIndex,
+    });
+    if (read === undefined) return false;
+    const decoded = decodeEntries(read.bytes);
+    assert(decoded.ok, "The log returned entries that it did not check");
+    const live = decoded.entries.filter((entry) => sections.logs.isLive(entry));
+    if (!space.canCarry(sizeOf(live))) return false;
+    const copies = live.map((entry) => proposals.carry(copyOf(entry)));
+    const workMs = options.clock.monotonicMs() - startedMs;
+    await Promise.all(copies);
+    this.#from = logIndex(read.lastIndex + 1);
+    pass.writtenBytes += sizeOf(
+      live.filter(({ index }) => index <= pass.lastIndex),
+    );
+    await new Promise<void>((resolve) =>
+      options.scheduler.after(this.#pauseFactor * workMs, resolve)
+    );
+    return true;
+  }
+}
+
+/** Returns the size of the copies of these entries, which have no meta. */
+function sizeOf(entries: readonly Entry[]): number {
+  return entries.reduce(
+    (sum, { records }) => sum + ENTRY_HEADER_BYTES + records.length,
+    0,
+  );
+}
+
+function copyOf(entry: Entry): RecordCopy {
+  const { logId, baseOffset, recordCount, codec, appendTimeMs } = entry;
+  const { records } = entry;
+  return { logId, baseOffset, recordCount, codec, appendTimeMs, records };
+}

@@ -1,0 +1,153 @@
+/** Looks at a replica for operators. */
+import type {
+  FollowerStatus,
+  ReplicaStatus,
+} from "../cluster/replica_status.ts";
+import type { Clock } from "../env.ts";
+import { isProglogError, type ProglogError } from "../errors.ts";
+import { DEFAULT_LOG_ID, type LogIndex, logIndex, NO_LOG } from "../ids.ts";
+import { describeDamage } from "../log/damage.ts";
+import { decodeEntries, type Entry } from "../log/entry.ts";
+import type { Log } from "../log/log.ts";
+import type { PeerStatus } from "../raft/status.ts";
+import type { ReadyWorker } from "./loop/ready_worker.ts";
+import type { ReadBarriers } from "./loop/read_barriers.ts";
+import type { ReplicaLoop } from "./loop/replica_loop.ts";
+import type { MissingRecords } from "./missing_records.ts";
+import type { Proposals } from "./proposals/proposals.ts";
+import type { ReplicaReader } from "./reader.ts";
+import type { Repair } from "./repair/repair.ts";
+import type { Recovered } from "./stored/recover.ts";
+
+export function describe(
+  { loop, worker, missing }: {
+    readonly loop: ReplicaLoop;
+    readonly missing: MissingRecords;
+    readonly worker: ReadyWorker;
+  },
+  { log, openEntries }: Recovered,
+  clock: Clock,
+): ReplicaStatus {
+  const { peers, ...raft } = loop.raft.status;
+  const nowMs = clock.wallMs();
+  return {
+    ...raft,
+    followers: peers.map((peer) => ({
+      ...peer,
+      ...lagOf({ log, openEntries }, { matchIndex: peer.matchIndex, nowMs }),
+      blockedBy: missing.exist && peer.state === "snapshot"
+        ? "a snapshot, because the leader lacks live records"
+        : blockOf(log, peer),
+    })),
+    lastSyncMs: worker.sync.lastSyncMs,
+  };
+}
+
+function blockOf(log: Log, { matchIndex }: PeerStatus): string | undefined {
+  const range = log.damage.holding(matchIndex + 1);
+  return range === undefined ? undefined : describeDamage(range);
+}
+
+/** What operators see of the log itself. */
+export function factsOf(
+  { reader, worker, repair, proposals, barriers, missing }: {
+    readonly missing: MissingRecords;
+    readonly reader: ReplicaReader;
+    readonly worker: ReadyWorker;
+    readonly repair: Repair;
+    readonly proposals: Proposals;
+    readonly barriers: ReadBarriers;
+  },
+  { log }: Recovered,
+  refusal: ProglogError | undefined,
+) {
+  return {
+    lowestOffset: reader.lowestOffset(DEFAULT_LOG_ID),
+    nextOffset: reader.nextOffset(DEFAULT_LOG_ID),
+    lastIndex: log.lastIndex,
+    lastTerm: log.lastTerm,
+    segmentCount: log.segmentFacts().length,
+    sizeBytes: log.sizeBytes,
+    appendBlocked: refusal?.message ?? "",
+    damage: log.damage.ranges,
+    atRisk: repair.unread.atRisk,
+    /** The first live records that this node lacks. */
+    gap: missing.gap,
+    /** Since the start, for metrics. */
+    measures: {
+      syncSeconds: worker.sync.seconds,
+      batchRecords: proposals.batchRecords,
+      commitSeconds: proposals.commitSeconds,
+      pendingBytes: proposals.pendingBytes,
+      pendingCount: proposals.pendingCount,
+      failedCount: proposals.failedCount,
+      failedReads: barriers.failedCount,
+      takenOfLogs: proposals.takenBytes,
+      writtenBytes: worker.writtenBytes,
+      readBytes: reader.readBytes.total,
+      readOfLogs: reader.readBytes,
+    },
+  };
+}
+
+function lagOf(
+  { log, openEntries }: Pick<Recovered, "log" | "openEntries">,
+  at: { readonly matchIndex: LogIndex; readonly nowMs: number },
+): Pick<FollowerStatus, "lagRecords" | "lagBytes" | "lagMs"> {
+  if (at.matchIndex >= log.lastIndex) {
+    return { lagRecords: 0, lagBytes: 0, lagMs: 0 };
+  }
+  const from = logIndex(Math.max(at.matchIndex + 1, log.firstIndex));
+  const lagBytes = bytesFrom(log, from);
+  const missing = entryAt(log, from);
+  if (missing === undefined) {
+    // Entries in place of the records that cannot be counted; of unknown age.
+    return { lagRecords: log.lastIndex - from + 1, lagBytes, lagMs: 0 };
+  }
+  return {
+    lagRecords: recordsFrom({ log, openEntries }, missing),
+    lagBytes,
+    // Leaders' own entries have no time.
+    lagMs: missing.appendTimeMs === 0
+      ? 0
+      : Math.max(0, at.nowMs - missing.appendTimeMs),
+  };
+}
+
+/** As if all entries of a segment were of one size. */
+function bytesFrom(log: Log, from: LogIndex): number {
+  return log.segmentFacts().reduce((sum, segment) => {
+    const { firstIndex, lastIndex, sizeBytes } = segment;
+    const count = lastIndex - firstIndex + 1;
+    const lacking = lastIndex - Math.max(from, firstIndex) + 1;
+    return lacking <= 0 ? sum : sum + Math.round(sizeBytes * lacking / count);
+  }, 0);
+}
+
+/** Entries that a leader writes for itself may lie before the first records. */
+function recordsFrom(
+  { log, openEntries }: Pick<Recovered, "log" | "openEntries">,
+  missing: Entry,
+): number {
+  let entry: Entry | undefined = missing;
+  for (let n = 1; n < 8 && entry !== undefined; n++) {
+    const { logId, baseOffset, isCarried } = entry;
+    if (logId !== NO_LOG && !isCarried) {
+      return openEntries.nextOffset(logId) - baseOffset;
+    }
+    entry = entryAt(log, logIndex(missing.index + n));
+  }
+  return 0;
+}
+
+/** Undefined where it is damaged: who looks at a status must not fail for it. */
+function entryAt(log: Log, index: LogIndex): Entry | undefined {
+  try {
+    const read = log.entriesFrom({ from: index, bytesMax: 1, countMax: 1 });
+    const decoded = read === undefined ? undefined : decodeEntries(read.bytes);
+    return decoded?.ok ? decoded.entries[0] : undefined;
+  } catch (error) {
+    if (!isProglogError(error)) throw error;
+    return undefined;
+  }
+}

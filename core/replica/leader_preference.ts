@@ -1,0 +1,76 @@
+/**
+ * Keeps leadership on the node with the best storage. A node that lacks live
+ * records, or whose disk is full, campaigns only as a last resort and transfers
+ * leadership as soon as a better voter can take it. If all nodes have the same
+ * problem, one of them leads: that is how a trim gets committed.
+ */
+import { type NodeId, votersOf } from "../raft/configuration.ts";
+import type { StorageReport } from "../raft/messages.ts";
+import { electionTimeoutOf } from "./election_timeout.ts";
+import type { ReplicaRaft } from "./loop/ready_worker.ts";
+import type { StorageReports } from "./storage_reports.ts";
+import type { ReplicaOptions } from "./types.ts";
+
+/** Election timeouts between two transfers. Proposals wait during each. */
+const TRANSFER_PAUSE_TIMEOUTS = 10;
+
+export class LeaderPreference {
+  readonly #reports: StorageReports;
+  readonly #pauseMs: number;
+  #nextTransferMs = -Infinity;
+
+  constructor(parts: {
+    readonly options: ReplicaOptions;
+    readonly reports: StorageReports;
+  }) {
+    this.#reports = parts.reports;
+    this.#pauseMs = TRANSFER_PAUSE_TIMEOUTS * electionTimeoutOf(parts.options);
+  }
+
+  /** The followers that would be worse leaders than this node. */
+  worseFollowers(): Map<NodeId, StorageReport> {
+    const { own } = this.#reports;
+    return new Map(
+      this.#reports.followers().filter(([, report]) => isBetter(own, report)),
+    );
+  }
+
+  /** Applies the current reports to Raft. Must be called in a turn of the loop. */
+  apply(raft: ReplicaRaft, nowMs: number): void {
+    const { own, leader } = this.#reports;
+    const isImpaired = own.hasMissingRecords || own.space === "full";
+    const isOutranked = leader === undefined || isBetter(leader, own);
+    raft.setLastResort(isImpaired && isOutranked);
+    if (!isImpaired || nowMs < this.#nextTransferMs) return;
+    const successor = this.#successor(raft, own);
+    if (successor === undefined) return;
+    if (raft.transferLeadership(successor, nowMs).ok) {
+      this.#nextTransferMs = nowMs + this.#pauseMs;
+    }
+  }
+
+  /** Returns a better voter that has all committed entries. */
+  #successor(raft: ReplicaRaft, own: StorageReport): NodeId | undefined {
+    const better = new Set(
+      this.#reports.followers()
+        .filter(([, report]) => isBetter(report, own))
+        .map(([id]) => id),
+    );
+    if (better.size === 0) return undefined;
+    const { configuration, peers, commitIndex } = raft.status;
+    const voters = votersOf(configuration);
+    return peers.find(({ id, matchIndex }) =>
+      better.has(id) && voters.includes(id) && matchIndex >= commitIndex
+    )?.id;
+  }
+}
+
+/** Fewer missing records come first, then a disk that is not full. */
+function isBetter(one: StorageReport, other: StorageReport): boolean {
+  const missingTo = ({ hasMissingRecords, baseIndex }: StorageReport) =>
+    hasMissingRecords ? baseIndex : 0;
+  if (missingTo(one) !== missingTo(other)) {
+    return missingTo(one) < missingTo(other);
+  }
+  return one.space !== "full" && other.space === "full";
+}

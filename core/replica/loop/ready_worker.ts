@@ -1,0 +1,450 @@
+/**
+ * Does what a Ready of Raft orders, in the order that core/raft/ready.ts asks for:
+ * write, send, apply. Syncs run beside the turns, one at a time: the next sync serves
+ * all that was written while one runs (group commit).
+ */
+import { assert } from "../../assert.ts";
+import type { AppliedState } from "../../cluster/applied_state.ts";
+import type { Clock, Scheduler } from "../../env.ts";
+import { isProglogError, outcomeUnknown, ProglogError } from "../../errors.ts";
+import { Histogram } from "../../histogram.ts";
+import { type LogIndex, logIndex } from "../../ids.ts";
+import type { Log } from "../../log/log.ts";
+import type { Raft } from "../../raft/raft.ts";
+import type {
+  HardState,
+  Persist,
+  PersistEntry,
+  Proposal as RaftProposal,
+  RaftEvent,
+  Ready,
+  Reset,
+} from "../../raft/ready.ts";
+import type { FsyncPolicy } from "../fsync.ts";
+import type { DiskSpace } from "../disk_space.ts";
+import { electionTimeoutOf } from "../election_timeout.ts";
+import { notLeader } from "../errors.ts";
+import type { MissingRecords } from "../missing_records.ts";
+import type { StorageReports } from "../storage_reports.ts";
+import type { ReplicaReader } from "../reader.ts";
+import type { OpenRequests } from "../open_requests.ts";
+import type { Waker } from "../proposals/proposals.ts";
+import type { OwnEntry } from "../proposals/waiting_entries.ts";
+import {
+  groupNeighbours,
+  joinNeighbours,
+  leadersEntry,
+  type OpenEntry,
+  type ParsedEntry,
+} from "../stored/entries.ts";
+import type { Recovered } from "../stored/recover.ts";
+import type { StateFile } from "../stored/state_file.ts";
+import type { Leadership, ReplicaOptions } from "../types.ts";
+import { Outbox } from "./outbox.ts";
+import type { SnapshotInstaller } from "./snapshot_installer.ts";
+
+/** What Raft passes through from the proposals to the log. */
+export type EntryProposal = OwnEntry & RaftProposal;
+
+export type ReplicaRaft = Raft<EntryProposal>;
+
+/** Something to do with Raft in a turn, and the time of that. */
+export type RaftCall<T> = (raft: ReplicaRaft, nowMs: number) => T | Promise<T>;
+
+type Entries = readonly PersistEntry<EntryProposal>[];
+
+/** More entries go into another write, so that no buffer gets large. */
+const WRITE_BYTES_TARGET = 512 * 1024;
+
+export interface ReadyWorkerParts {
+  readonly options: ReplicaOptions;
+  readonly recovered: Recovered;
+  readonly requests: OpenRequests;
+  readonly leadership: Leadership;
+  readonly space: DiskSpace;
+  readonly missing: MissingRecords;
+  readonly reports: StorageReports;
+  readonly installer: SnapshotInstaller;
+  readonly reader: ReplicaReader;
+  readonly retention: { becameLeader(): void };
+  readonly loop: Waker;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+export class ReadyWorker {
+  readonly sync: SyncGroup;
+  readonly outbox: Outbox;
+  /** Of entries, since the start. */
+  writtenBytes = 0;
+  readonly #parts: ReadyWorkerParts;
+  #cancelUndecided: (() => void) | undefined;
+
+  constructor(parts: ReadyWorkerParts) {
+    const { options, recovered, loop, onFailure } = parts;
+    this.#parts = parts;
+    this.sync = new SyncGroup({ ...options, ...recovered, loop, onFailure });
+    this.outbox = new Outbox({
+      ...options,
+      ...recovered,
+      snapshot: () => this.#snapshot,
+      storage: () => parts.reports.outgoing,
+    });
+  }
+
+  /**
+   * The base, unless this node certainly lacks live records: a follower discards
+   * its log for a snapshot, and may have their last copy.
+   */
+  get #snapshot(): AppliedState | undefined {
+    const { recovered: { snapshots, openEntries }, missing } = this.#parts;
+    const isCaughtUp = openEntries.applied.term === this.#parts.leadership.term;
+    const isIncomplete = missing.exist &&
+      (isCaughtUp || !openEntries.mayDeleteOrMove);
+    return isIncomplete ? undefined : snapshots.current;
+  }
+
+  stop(): void {
+    this.#cancelUndecided?.();
+  }
+
+  /** Refuses all proposals that Raft has not taken. */
+  refuseQueue(): void {
+    const { requests, space, leadership: { leaderId } } = this.#parts;
+    requests.proposals.refuseAll(space.fullError ?? notLeader(leaderId));
+  }
+
+  /** Raft must not be called until it resolves, as for `truncateFrom`. */
+  async beginAnew(raft: ReplicaRaft, reset: Reset): Promise<void> {
+    const { recovered: { openEntries }, installer, reader } = this.#parts;
+    const { index } = reset.start;
+    await installer.install(reset);
+    this.#parts.missing.check();
+    raft.applied(index);
+    const why = outcomeUnknown("the log was reset");
+    openEntries.refuse(why, (entry) => entry.index <= index);
+    reader.wake();
+  }
+
+  async truncateFrom(index: LogIndex): Promise<void> {
+    const { recovered: { log, view, openEntries } } = this.#parts;
+    await log.truncateFrom(index);
+    view.forgetReads();
+    openEntries.cutFrom(index);
+  }
+
+  /** Everything in a Ready but `reset` and `truncateFrom`, which come first. */
+  workOff(raft: ReplicaRaft, ready: Ready<EntryProposal>): void {
+    const { persist, committedIndex, sendNow, sendAfterPersist } = ready;
+    const { recovered: { openEntries }, requests } = this.#parts;
+    const isWritten = persist === undefined ||
+      this.#write(raft, ready.number, persist);
+    if (isWritten) {
+      const { term } = this.#parts.leadership;
+      for (const message of sendNow) this.outbox.send(message, term);
+      if (sendAfterPersist.length > 0) this.#sendDurable(sendAfterPersist);
+    }
+    for (const event of ready.events) this.#handle(event);
+    // Raft repeats the commit index when the entries could be written.
+    if (isWritten && committedIndex > openEntries.applied.index) {
+      this.#apply(raft, committedIndex);
+    }
+    for (const state of ready.readStates) requests.barriers.answered(state);
+  }
+
+  #sendDurable(messages: Ready["sendAfterPersist"]): void {
+    const { durableNumber, writtenNumber } = this.sync;
+    if (durableNumber < writtenNumber) {
+      return this.outbox.hold(writtenNumber, messages);
+    }
+    const { term } = this.#parts.leadership;
+    for (const message of messages) this.outbox.send(message, term);
+  }
+
+  /** False when the disk is full, or entries of a leader do not fit. */
+  #write(
+    raft: ReplicaRaft,
+    number: number,
+    { hardState, entries }: Persist<EntryProposal>,
+  ): boolean {
+    const { leadership } = this.#parts;
+    assert(number > this.sync.writtenNumber, "A Ready number was reused");
+    this.sync.writtenNumber = number;
+    if (hardState !== undefined) {
+      leadership.term = hardState.term;
+      this.sync.hardState = hardState;
+    }
+    try {
+      for (let at = 0; at < entries.length;) {
+        const written = entries[at]?.kind === "raw"
+          ? this.#appendRaws(entries, at)
+          : this.#appendOwn(entries, at);
+        if (typeof written !== "number") {
+          return this.#writeFailed(raft, written);
+        }
+        at += written;
+      }
+    } catch (error) {
+      if (!isProglogError(error, "disk_full")) throw error;
+      return this.#writeFailed(raft, error);
+    }
+    return true;
+  }
+
+  /** The entries before those that are missing are written. */
+  #writeFailed(raft: ReplicaRaft, failure: ProglogError): false {
+    const { options: { clock, watcher }, recovered, space } = this.#parts;
+    recovered.openEntries.cutFrom(logIndex(recovered.log.lastIndex + 1));
+    const nowMs = clock.monotonicMs();
+    raft.writeFailed(nowMs);
+    if (failure.code === "disk_full") {
+      space.markFull(failure);
+      this.#refuseUnwritten(failure);
+    } else {
+      // As if the message had never come: there is nothing wrong with the disk.
+      raft.writeRecovered(nowMs);
+      watcher.noticed?.("refused entries of a leader", failure);
+    }
+    return false;
+  }
+
+  /**
+   * Writes the entries of another leader from `from` on; returns how many, or why some
+   * do not fit.
+   */
+  #appendRaws(all: Entries, from: number): number | ProglogError {
+    const { recovered: { log, openEntries }, reports, space } = this.#parts;
+    const entries = parsedFrom(all, from);
+    const write = () => this.#writeRaws(entries) ?? entries.length;
+    try {
+      // Any other leader goes on without this node, and would use its reserve up.
+      if (reports.leader?.space !== "full") return write();
+      const bytes = entries.reduce((sum, { raw }) => sum + raw.length, 0);
+      return space.writeEntries(bytes, write);
+    } finally {
+      for (const { open } of entries) {
+        if (open.index > log.lastIndex) break;
+        openEntries.append(open);
+        this.#countWritten(open.sizeBytes);
+      }
+    }
+  }
+
+  /** Writes those of the entries that the log lacks; returns why some do not fit. */
+  #writeRaws(entries: readonly ParsedEntry[]): ProglogError | undefined {
+    const { log } = this.#parts.recovered;
+    const unwritten = entries.filter(({ open }) => open.index > log.lastIndex);
+    for (const group of groupNeighbours(unwritten.map(({ raw }) => raw))) {
+      const { lastIndex } = log;
+      const result = log.appendRaw(joinNeighbours(group));
+      if (!result.ok) return misfit(lastIndex, result.reason);
+    }
+    return undefined;
+  }
+
+  /** Writes this leader's own entries from `from` on, up to a bound; returns how many. */
+  #appendOwn(entries: Entries, from: number): number {
+    const { recovered: { log, openEntries }, options: { clock } } = this.#parts;
+    const own: OpenEntry[] = [];
+    let sizeBytes = 0;
+    for (let at = from; at < entries.length; at++) {
+      const entry = entries[at]!;
+      if (entry.kind === "raw" || sizeBytes >= WRITE_BYTES_TARGET) break;
+      const open = entry.kind === "data"
+        ? entry.proposal
+        : leadersEntry({ ...entry, appendTimeMs: clock.wallMs() });
+      // Proposals are open entries since Raft took them.
+      if (entry.kind !== "data") openEntries.append(open);
+      own.push(open);
+      sizeBytes += open.sizeBytes;
+    }
+    try {
+      log.append(...own);
+    } catch (error) {
+      if (!isProglogError(error, "disk_full")) throw error;
+      // Raft has accepted these, so they may use the reserve. Later proposals are
+      // rejected unless they free space.
+      const { space } = this.#parts;
+      for (const entry of own) {
+        space.writeEntries(entry.sizeBytes, () => {
+          if (entry.index > log.lastIndex) log.append(entry);
+        });
+      }
+    }
+    this.#countWritten(sizeBytes);
+    return own.length;
+  }
+
+  #countWritten(bytes: number): void {
+    this.writtenBytes += bytes;
+    this.#parts.options.keptRoom?.onWritten?.(bytes);
+  }
+
+  #refuseUnwritten(reason: ProglogError): void {
+    const { recovered: { log, openEntries }, requests, leadership } =
+      this.#parts;
+    const { lastIndex } = log;
+    openEntries.refuse(
+      reason,
+      ({ index, term }) => index > lastIndex && term === leadership.term,
+    );
+    requests.proposals.refuseAll(reason);
+  }
+
+  #handle(event: RaftEvent): void {
+    const { leadership, options } = this.#parts;
+    if (event.kind === "leader_changed") leadership.leaderId = event.leaderId;
+    if (event.kind === "role_changed") {
+      const wasLeader = leadership.role === "leader";
+      leadership.role = event.role;
+      if (wasLeader || event.role === "leader") this.#parts.reports.clear();
+      if (event.role === "leader") this.#parts.retention.becameLeader();
+      else if (wasLeader) this.#leadershipLost();
+    }
+    options.watcher.event(event);
+  }
+
+  /** The next leader may still commit what is in the log: waits a while to learn it. */
+  #leadershipLost(): void {
+    const { options, leadership, recovered: { openEntries } } = this.#parts;
+    this.refuseQueue();
+    this.#cancelUndecided?.();
+    const waitMs = 2 * electionTimeoutOf(options);
+    this.#cancelUndecided = options.scheduler.after(waitMs, () => {
+      if (leadership.role === "leader") return;
+      openEntries.refuse(outcomeUnknown("its leader was replaced"));
+    });
+  }
+
+  #apply(raft: ReplicaRaft, committedIndex: LogIndex): void {
+    const { recovered: { openEntries }, reader, requests } = this.#parts;
+    const { traces } = requests.proposals;
+    const grown = traces.open.length === 0
+      ? openEntries.commitTo(committedIndex)
+      : traces.applying(
+        committedIndex,
+        () => openEntries.commitTo(committedIndex),
+      );
+    if (reader.waiting.size > 0) reader.wake(grown);
+    raft.applied(committedIndex);
+  }
+}
+
+/** The entries of another leader; `parseEntries` made them all. */
+function parsedFrom(entries: Entries, from: number): ParsedEntry[] {
+  const parsed: ParsedEntry[] = [];
+  for (let at = from; at < entries.length; at++) {
+    const entry = entries[at]!;
+    if (entry.kind !== "raw") break;
+    parsed.push(entry.received as ParsedEntry);
+  }
+  return parsed;
+}
+
+/** Raft has looked at index and term only, and the sender may be wrong or lie. */
+function misfit(lastIndex: LogIndex, reason: string): ProglogError {
+  return new ProglogError(
+    "corrupt",
+    `Cannot append what a leader sent after entry ${lastIndex}: it does not follow, ${reason}`,
+    { details: { lastIndex, reason } },
+  );
+}
+
+interface SyncGroupOptions {
+  readonly log: Log;
+  readonly stateFile: StateFile;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly fsync: FsyncPolicy;
+  /** The sync wakes it at its end, when `durableNumber` may have grown. */
+  readonly loop: Waker;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+/**
+ * Makes the hard state and the log durable. Counts by the numbers of Readies.
+ *
+ * With `--fsync interval` or `never` the log counts as durable as soon as it is
+ * written; one power loss may then take acknowledged records, if it hits all
+ * nodes, or while nobody leads (core/raft/memory.ts). Terms and votes are synced
+ * in any case.
+ */
+class SyncGroup {
+  /** How long syncs took. */
+  readonly seconds = Histogram.ofSeconds();
+  /** How many have begun. */
+  count = 0;
+  /** The last Ready that wrote something. */
+  writtenNumber = 0;
+  /** Everything that was written up to this Ready is durable. */
+  durableNumber = 0;
+  /** How long the last sync took, and when it began. */
+  lastSyncMs = 0;
+  lastStartedMs = -Infinity;
+  readonly #options: SyncGroupOptions;
+  /** The next sync makes it durable. */
+  hardState: HardState | undefined;
+  isRunning = false;
+  #running: Promise<void> = Promise.resolve();
+  #cancelTimer: (() => void) | undefined;
+
+  constructor(options: SyncGroupOptions) {
+    this.#options = options;
+  }
+
+  /** Starts a sync, if one is due and none runs. */
+  start(): void {
+    if (this.durableNumber >= this.writtenNumber) return;
+    const { log, clock, fsync, loop, onFailure } = this.#options;
+    if (fsync.kind === "interval") this.#syncLogLater(fsync.intervalMs);
+    if (this.isRunning) return;
+    this.count += 1;
+    const { hardState } = this;
+    if (fsync.kind !== "always" && hardState === undefined) {
+      this.durableNumber = this.writtenNumber;
+      return loop.wake();
+    }
+    const startedMs = clock.monotonicMs();
+    const number = this.writtenNumber;
+    this.isRunning = true;
+    this.hardState = undefined;
+    const synced = hardState === undefined
+      ? log.sync()
+      : this.#syncWith(hardState);
+    this.#running = synced.then(() => {
+      this.isRunning = false;
+      this.durableNumber = number;
+      this.lastSyncMs = clock.monotonicMs() - startedMs;
+      this.lastStartedMs = startedMs;
+      this.seconds.observe(this.lastSyncMs / 1_000);
+      loop.wake();
+    }, (cause) => {
+      this.isRunning = false;
+      onFailure(cause);
+    });
+  }
+
+  /** Resolves when no sync runs; cancels a timed one. */
+  async stop(): Promise<void> {
+    await this.#running;
+    this.#cancelTimer?.();
+  }
+
+  async #syncWith(hardState: HardState): Promise<void> {
+    const { log, stateFile, fsync } = this.#options;
+    const results = await Promise.allSettled([
+      stateFile.save(hardState),
+      fsync.kind === "always" ? log.sync() : undefined,
+    ]);
+    for (const result of results) {
+      if (result.status === "rejected") throw result.reason;
+    }
+  }
+
+  /** Also for the writes of elections. */
+  #syncLogLater(intervalMs: number): void {
+    this.#cancelTimer ??= this.#options.scheduler.after(intervalMs, () => {
+      this.#cancelTimer = undefined;
+      this.#options.log.sync().catch(this.#options.onFailure);
+    });
+  }
+}

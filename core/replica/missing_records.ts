@@ -1,0 +1,165 @@
+/**
+ * Detects live records that are not on this node: the replicated state places
+ * them in entries up to the base, which the log no longer has.
+ *
+ * This is temporary on a node that received a snapshot and has not yet applied
+ * the entries that deleted or moved the records. It lasts on a node where
+ * version 0.1.0 or 0.2.0 dropped segments on its own, until the leader has
+ * carried the records forward.
+ */
+import type { Logs } from "../cluster/logs.ts";
+import type { Sections } from "../cluster/sections.ts";
+import { type LogId, logIndex, offset } from "../ids.ts";
+import type { Log } from "../log/log.ts";
+import { Shifts } from "../shifts.ts";
+import { electionTimeoutOf } from "./election_timeout.ts";
+import { isDamage } from "./errors.ts";
+import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
+import type { ReplicaLogView } from "./stored/log_view.ts";
+import type { ReplicaOptions } from "./types.ts";
+
+/** Consecutive live records of one log that are not on this node. */
+export interface RecordGap {
+  readonly log: string;
+  readonly fromOffset: number;
+  /** The offset after the last missing record. */
+  readonly endOffset: number;
+}
+
+export interface MissingRecordsParts {
+  readonly options: ReplicaOptions;
+  readonly log: Log;
+  readonly view: ReplicaLogView;
+  readonly sections: Sections;
+  readonly installer: SnapshotInstaller;
+  /** Called when `exist` has changed. */
+  readonly onChange: () => void;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+export class MissingRecords {
+  readonly #parts: MissingRecordsParts;
+  readonly #shifts: Shifts;
+  #exist = false;
+  #gap: RecordGap | undefined;
+  /** Counts searches; one that is no longer the latest is abandoned. */
+  #searchNumber = 0;
+  #cancelSearch: (() => void) | undefined;
+
+  constructor(parts: MissingRecordsParts) {
+    this.#parts = parts;
+    this.#shifts = new Shifts(parts.options);
+  }
+
+  /** Whether records are missing. True until a search has shown the opposite. */
+  get exist(): boolean {
+    return this.#exist;
+  }
+
+  /** The first gap that the last search found. */
+  get gap(): RecordGap | undefined {
+    return this.#gap;
+  }
+
+  /** Must be called at the start and whenever the base has changed. */
+  check(): void {
+    this.#cancel();
+    this.#gap = undefined;
+    const isSuspect = this.#logs.liveFrom() <= this.#baseIndex;
+    if (isSuspect) this.#searchAfter(0);
+    this.#set(isSuspect);
+  }
+
+  stop(): void {
+    this.#cancel();
+  }
+
+  /** Whether the live record at an offset is missing. */
+  includes(logId: LogId, at: number): boolean {
+    const place = this.#logs.placeOf(logId, at);
+    if (place === undefined || place.firstIndex > this.#baseIndex) return false;
+    if (place.lastIndex <= this.#baseIndex) return true;
+    // A place begins at or before its first live entry, so only a read can tell.
+    try {
+      return !this.#parts.log.records.read({
+        logId,
+        offset: offset(at),
+        fromIndex: logIndex(this.#baseIndex + 1),
+        limitIndex: logIndex(place.lastIndex + 1),
+        bytesMax: 1,
+      }).ok;
+    } catch (error) {
+      if (!isDamage(error)) throw error;
+      return true;
+    }
+  }
+
+  #searchAfter(delayMs: number): void {
+    const { options: { scheduler }, onFailure } = this.#parts;
+    this.#cancelSearch = scheduler.after(delayMs, () => {
+      this.#search().catch(onFailure);
+    });
+  }
+
+  /** Repeats until no record is missing. */
+  async #search(): Promise<void> {
+    const { options, installer } = this.#parts;
+    const number = this.#searchNumber;
+    const nameChangeCount = this.#logs.nameChangeCount;
+    const suspects = this.#logs.withRecords(({ firstIndex }) =>
+      firstIndex <= this.#baseIndex
+    );
+    let gap: RecordGap | undefined;
+    for (const id of suspects) {
+      await this.#shifts.rest();
+      // The end of a reset starts a new search.
+      if (number !== this.#searchNumber || installer.isResetting) return;
+      gap = id === undefined ? undefined : this.#firstGapIn(id);
+      if (gap !== undefined) break;
+    }
+    this.#gap = gap;
+    // The iteration may skip logs when others are deleted meanwhile.
+    const isComplete = gap === undefined &&
+      nameChangeCount === this.#logs.nameChangeCount;
+    if (isComplete) this.#set(false);
+    else this.#searchAfter(electionTimeoutOf(options) / 2);
+  }
+
+  #firstGapIn(logId: LogId): RecordGap | undefined {
+    const name = this.#logs.get(logId)?.name ?? "";
+    for (const { offset, endOffset } of this.#logs.placesOf(logId)) {
+      if (!this.includes(logId, offset)) continue;
+      if (this.#gap?.log === name && this.#gap.fromOffset === offset) {
+        return this.#gap;
+      }
+      // The missing records of a place are its first ones.
+      let [missing, present] = [offset, endOffset];
+      while (present - missing > 1) {
+        const middle = Math.floor((missing + present) / 2);
+        if (this.includes(logId, middle)) missing = middle;
+        else present = middle;
+      }
+      return { log: name, fromOffset: offset, endOffset: present };
+    }
+    return undefined;
+  }
+
+  #set(exist: boolean): void {
+    if (exist === this.#exist) return;
+    this.#exist = exist;
+    this.#parts.onChange();
+  }
+
+  #cancel(): void {
+    this.#searchNumber += 1;
+    this.#cancelSearch?.();
+  }
+
+  get #logs(): Logs {
+    return this.#parts.sections.logs;
+  }
+
+  get #baseIndex(): number {
+    return this.#parts.view.start.index;
+  }
+}

@@ -1,0 +1,269 @@
+/**
+ * Reads committed records of a log, and waits for more. A log's bounds are those of
+ * the replicated state. A record within them that this node does not have is
+ * `unavailable`; it is never reported as deleted.
+ */
+import type { Sections } from "../cluster/sections.ts";
+import type { Logs } from "../cluster/logs.ts";
+import type { Clock, Scheduler } from "../env.ts";
+import { type LogId, logIndex, type Offset, offset } from "../ids.ts";
+import { ProglogError } from "../errors.ts";
+import type { Log } from "../log/log.ts";
+import type { RecordsRequest } from "../log/record_run.ts";
+import type { RecordSpan } from "../log/size_search.ts";
+import { Shifts } from "../shifts.ts";
+import { BytesOfLogs } from "./bytes_of_logs.ts";
+import type { MissingRecords } from "./missing_records.ts";
+import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
+
+export interface ReaderParts {
+  readonly log: Log;
+  readonly missing: MissingRecords;
+  readonly sections: Sections;
+  readonly installer: SnapshotInstaller;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  /** Hears when somebody begins to wait for more. */
+  readonly loop: { awaitCommits(): void };
+}
+
+/** Entries at the end of a log. */
+export interface NewestRecords {
+  readonly offset: Offset;
+  /** On disk, with what entries have around their records. */
+  readonly bytes: number;
+}
+
+export class ReplicaReader {
+  readonly #parts: ReaderParts;
+  /** Records that were read, so far. */
+  readonly readBytes = new BytesOfLogs();
+  /** Readers at the end of each log that has some; to read. */
+  readonly waiting = new Map<LogId, Waiters>();
+  readonly #shifts: Shifts;
+  #ended: Error | undefined;
+
+  constructor(parts: ReaderParts) {
+    this.#parts = parts;
+    this.#shifts = new Shifts(parts);
+  }
+
+  /** The offset of the first live record, whether or not this node has it. */
+  lowestOffset(logId: LogId): Offset {
+    return offset(this.#parts.sections.logs.startOffset(logId) ?? 0);
+  }
+
+  /** The offset after the last committed record. */
+  nextOffset(logId: LogId): Offset {
+    return offset(this.#parts.sections.logs.nextOffset(logId) ?? 0);
+  }
+
+  /** Nothing can be read now. */
+  get isResetting(): boolean {
+    return this.#parts.installer.isResetting;
+  }
+
+  /**
+   * Returns committed records from an offset on; undefined outside of the log.
+   * Throws `unavailable` if this node lacks the record, and `corrupt` if it is
+   * damaged.
+   */
+  read(logId: LogId, request: RecordsRequest) {
+    if (request.offset < this.lowestOffset(logId)) return undefined;
+    const { log, sections } = this.#parts;
+    const place = sections.logs.placeOf(logId, request.offset);
+    const limitOffset = offset(
+      Math.min(request.offsetEnd, place?.endOffset ?? 0),
+    );
+    if (place === undefined || request.offset >= limitOffset) return undefined;
+    if (this.isResetting) throw this.#unavailable(logId, request.offset);
+    const wanted = {
+      logId,
+      offset: request.offset,
+      bytesMax: request.bytesMax,
+      limitOffset,
+      headroomBytes: request.headroomBytes,
+      buffers: request.buffers,
+      appendTimes: request.appendTimes ?? "first",
+      oversized: "split",
+    } as const;
+    const inPlace = {
+      ...wanted,
+      fromIndex: logIndex(place.firstIndex),
+      limitIndex: logIndex(place.lastIndex + 1),
+    };
+    const { isHeld } = sections;
+    let result = log.records.read(isHeld ? wanted : inPlace);
+    // Behind damage the state does not know where everything is; but a search of all
+    // entries misses records that lie out of order.
+    if (!result.ok && isHeld) result = log.records.read(inPlace);
+    if (!result.ok) throw this.#notFound(logId, request.offset);
+    const { records, baseOffset, count, term, ...times } = result;
+    const { appendTimeMs, laterTimes = [] } = times;
+    const recordsStart = records.byteOffset;
+    const end = recordsStart + records.length;
+    this.readBytes.add(logId, records.length);
+    const buffer = new Uint8Array(records.buffer, 0, end);
+    const range = { buffer, recordsStart };
+    return { baseOffset, count, appendTimeMs, laterTimes, term, ...range };
+  }
+
+  /** The error for a live record that is in none of the entries where it should be. */
+  #notFound(logId: LogId, at: Offset): ProglogError {
+    const { sections, missing } = this.#parts;
+    // After damage, the state may place a record in the wrong entries.
+    if (sections.isHeld || missing.includes(logId, at)) {
+      return this.#unavailable(logId, at);
+    }
+    return new ProglogError(
+      "corrupt",
+      `Cannot read offset ${at} of log "${
+        this.#nameOf(logId)
+      }": no entry holds it`,
+    );
+  }
+
+  #unavailable(logId: LogId, at: number): ProglogError {
+    const log = this.#nameOf(logId);
+    return new ProglogError(
+      "unavailable",
+      `Cannot read offset ${at} of log "${log}": this node does not have the record now; another node may have it`,
+      { outcome: "not_done", details: { log, offset: at } },
+    );
+  }
+
+  #nameOf(logId: LogId): string {
+    return this.#parts.sections.logs.get(logId)?.name ?? String(logId);
+  }
+
+  /**
+   * Returns the offset of the first record appended at or after a time. Throws
+   * `unavailable` if that may be a record which this node lacks.
+   */
+  offsetAtTime(logId: LogId, timeMs: number): Offset {
+    const { log, clock, sections, missing } = this.#parts;
+    const [start, end] = [this.lowestOffset(logId), this.nextOffset(logId)];
+    if (start === end) return end;
+    if (this.isResetting) throw this.#unavailable(logId, start);
+    const places = spansOf(sections.logs, logId);
+    const span = { logId, fromMs: timeMs, nowMs: clock.wallMs(), places };
+    const found = Math.min(log.records.offsetAtTime(span) ?? end, end);
+    if (found <= start) return start;
+    if (missing.includes(logId, found - 1)) {
+      throw this.#unavailable(logId, found - 1);
+    }
+    return offset(found);
+  }
+
+  /**
+   * The newest entries of a log with at least `bytesMin` bytes, or the whole log as of
+   * this call. Searches back from the end, and rests in between. Records that this
+   * node lacks count as empty, so the result is never too late.
+   */
+  async newest(logId: LogId, bytesMin: number): Promise<NewestRecords> {
+    const { log, sections } = this.#parts;
+    const places = this.isResetting ? [] : [...spansOf(sections.logs, logId)];
+    let bytes = 0;
+    for (const place of places.reverse()) {
+      for (const part of log.records.partsBack(place)) {
+        // Its files may have been closed in a pause.
+        if (this.#ended !== undefined) throw this.#ended;
+        if (bytes + part.bytes >= bytesMin) {
+          return { offset: part.newest(bytesMin - bytes), bytes: bytesMin };
+        }
+        bytes += part.bytes;
+        await this.#shifts.rest();
+      }
+    }
+    return { offset: this.lowestOffset(logId), bytes };
+  }
+
+  /** As `Replica.whenReadable`. */
+  async whenReadable(
+    logId: LogId,
+    from: Offset,
+    signal: AbortSignal,
+  ): Promise<void> {
+    if (signal.aborted) return;
+    if (from < this.nextOffset(logId)) return;
+    if (this.#ended !== undefined) throw this.#ended;
+    const waiters = this.waiting.get(logId) ?? new Waiters();
+    this.waiting.set(logId, waiters);
+    this.#parts.loop.awaitCommits();
+    try {
+      await waiters.wait(signal);
+    } finally {
+      if (waiters.isEmpty && this.waiting.get(logId) === waiters) {
+        this.waiting.delete(logId);
+      }
+    }
+  }
+
+  /** There is more to read in these logs; in any, where a reset has ended. */
+  wake(logs?: ReadonlySet<LogId>): void {
+    for (const logId of logs ?? [...this.waiting.keys()]) {
+      this.waiting.get(logId)?.wake();
+    }
+  }
+
+  /** Refuses all who wait, and those who come. */
+  end(reason: Error): void {
+    this.#ended ??= reason;
+    for (const waiters of [...this.waiting.values()]) waiters.end(reason);
+  }
+}
+
+/** Yields the places of a log's live records, in the order of their offsets. */
+function* spansOf(logs: Logs, logId: LogId): Generator<RecordSpan> {
+  for (const place of logs.placesOf(logId)) {
+    yield {
+      logId,
+      fromOffset: offset(place.offset),
+      endOffset: offset(place.endOffset),
+      fromIndex: place.firstIndex,
+      limitIndex: place.lastIndex + 1,
+    };
+  }
+}
+
+/**
+ * Readers that wait at the end of the log. One wake serves all; nobody polls.
+ */
+export class Waiters {
+  readonly #waiting = new Set<(reason?: Error) => void>();
+  #ended: Error | undefined;
+
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0;
+  }
+
+  /**
+   * Resolves at the next `wake`, or when `signal` aborts; rejects with the reason
+   * of `end`.
+   */
+  wait(signal: AbortSignal): Promise<void> {
+    if (this.#ended !== undefined) return Promise.reject(this.#ended);
+    return new Promise((resolve, reject) => {
+      const done = (reason?: Error) => {
+        this.#waiting.delete(done);
+        signal.removeEventListener("abort", aborted);
+        if (reason === undefined) resolve();
+        else reject(reason);
+      };
+      const aborted = () => done();
+      signal.addEventListener("abort", aborted, { once: true });
+      this.#waiting.add(done);
+    });
+  }
+
+  wake(): void {
+    if (this.#waiting.size === 0) return;
+    for (const done of [...this.#waiting]) done();
+  }
+
+  /** Nothing more will come: refuses all who wait, and those who come. */
+  end(reason: Error): void {
+    this.#ended ??= reason;
+    for (const done of [...this.#waiting]) done(reason);
+  }
+}

@@ -1,0 +1,240 @@
+/**
+ * Repairs damaged entries with those of a peer: asks the other members in turn,
+ * one request at a time, and puts fitting entries in the place of the damage. It asks
+ * again, less and less often, for entries that no member has, and drops damage that no
+ * log needs any more. Raft goes on meanwhile and does not take part.
+ */
+import { type AppliedState, decodeState } from "../../cluster/applied_state.ts";
+import type { Scheduler } from "../../env.ts";
+import { isProglogError, ProglogError } from "../../errors.ts";
+import { type DamagedRange, describeDamage } from "../../log/damage.ts";
+import { type LogIndex, logIndex } from "../../ids.ts";
+import { damagedRange } from "../../log/log_errors.ts";
+import type { Log } from "../../log/log.ts";
+import type { NodeId } from "../../raft/configuration.ts";
+import type { ReplicaNetwork, ReplicaWatcher } from "../types.ts";
+import { encodeEntryMessage, type EntryResponse } from "./entry_messages.ts";
+
+const ANSWER_MAX_MS = 1_000;
+/** Waits between rounds double from the first to the last. */
+const RETRY_FIRST_MS = 2_000;
+const RETRY_MAX_MS = 60_000;
+
+export interface RepairerParts {
+  readonly nodeId: NodeId;
+  readonly group: string;
+  readonly log: Log;
+  readonly scheduler: Scheduler;
+  readonly network: ReplicaNetwork;
+  readonly watcher: ReplicaWatcher;
+  /** The other members. */
+  readonly peers: () => readonly NodeId[];
+  /** Reads of the log are refused: it is about to be another one. */
+  readonly isResetting: () => boolean;
+  /** Entries up to here are not replayed any more. */
+  readonly startIndex: () => LogIndex;
+  /** A peer's log begins with this, and nothing before it lives. */
+  readonly onDead: (base: AppliedState) => void;
+  /** A round is over: some ranges may be whole, others nobody has. */
+  readonly onRound: () => void;
+  /** `peer` has what this node cannot write. */
+  readonly onUnwritable: (peer: NodeId) => void;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+interface Asked {
+  readonly id: number;
+  readonly peer: NodeId;
+  readonly settle: (response: EntryResponse | undefined) => void;
+}
+
+export class Repairer {
+  readonly #parts: RepairerParts;
+  #running: Promise<void> | undefined;
+  #asked: Asked | undefined;
+  #requestCount = 0;
+  #retryMs = RETRY_FIRST_MS;
+  #cancelRetry: (() => void) | undefined;
+  #isStopped = false;
+  /** In this round: do not answer. */
+  readonly #silent = new Set<NodeId>();
+  /** In this round: the last entry that no log needs any more, as far as is known. */
+  #deadTo = 0;
+  /** First indexes of ranges that every peer was asked for, and none has. */
+  #denied = new Set<number>();
+
+  constructor(parts: RepairerParts) {
+    this.#parts = parts;
+  }
+
+  /** Damage was found that was not known. */
+  found(range: DamagedRange): void {
+    const { watcher } = this.#parts;
+    watcher.noticed?.("found damaged entries", damagedRange(range), {
+      damage: describeDamage(range),
+    });
+    this.#retryMs = RETRY_FIRST_MS;
+    this.run();
+  }
+
+  /** Every other member has said that it has none of it. */
+  isDenied(range: DamagedRange): boolean {
+    return this.#denied.has(range.firstIndex);
+  }
+
+  /** Resolves after one try to repair all damage. */
+  run(): Promise<void> {
+    if (this.#isStopped) return Promise.resolve();
+    this.#cancelRetry?.();
+    this.#running ??= this.#round().catch(this.#parts.onFailure).finally(() => {
+      this.#running = undefined;
+      this.#scheduleRetry();
+    });
+    return this.#running;
+  }
+
+  receive(response: EntryResponse): void {
+    const asked = this.#asked;
+    if (asked?.id !== response.id || asked.peer !== response.from) return;
+    asked.settle(response);
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#cancelRetry?.();
+    this.#asked?.settle(undefined);
+    await this.#running;
+  }
+
+  async #round(): Promise<void> {
+    // Damage is found in the middle of a read: that is to end first.
+    await Promise.resolve();
+    const { log } = this.#parts;
+    this.#silent.clear();
+    this.#denied = new Set();
+    this.#deadTo = this.#parts.startIndex();
+    for (let from = 0; !this.#isStopped && !this.#parts.isResetting();) {
+      const range = log.damage.ranges.find((it) =>
+        it.firstIndex >= from && it.lastIndex > this.#deadTo
+      );
+      if (range === undefined) break;
+      const isRepaired = await this.#repair(range);
+      from = isRepaired ? range.firstIndex : range.lastIndex + 1;
+    }
+    this.#parts.onRound();
+  }
+
+  /** Whether some of the range is whole now, or all of it dead. */
+  async #repair(range: DamagedRange): Promise<boolean> {
+    const { log, peers } = this.#parts;
+    if (!log.mender.isMendable(range)) await this.#seal();
+    if (!log.mender.isMendable(range)) return false;
+    const others = peers();
+    let denials = 0;
+    for (const peer of others) {
+      if (this.#isStopped) return false;
+      if (this.#silent.has(peer)) continue;
+      const response = await this.#ask(peer, range);
+      if (response === undefined) this.#silent.add(peer);
+      else if (response.outcome === "damaged") denials += 1;
+      else if (response.outcome === "entries") {
+        if (await this.#put(range, response)) return true;
+      } else if (this.#isDead(range, response)) return true;
+    }
+    if (others.length > 0 && denials === others.length) {
+      this.#denied.add(range.firstIndex);
+    }
+    return false;
+  }
+
+  /** Whether the peer's log begins behind the range because nobody needs that. */
+  #isDead(range: DamagedRange, response: EntryResponse): boolean {
+    const base = this.#baseIn(response);
+    if (base === undefined || base.at.index < range.lastIndex) return false;
+    this.#deadTo = base.at.index;
+    this.#parts.onDead(base);
+    return true;
+  }
+
+  #baseIn({ from, raw }: EntryResponse): AppliedState | undefined {
+    if (raw.length === 0) return undefined;
+    try {
+      return decodeState(raw, `the state of node ${from}`);
+    } catch (error) {
+      if (!isProglogError(error, "corrupt")) throw error;
+      this.#parts.watcher.noticed?.("did not take a node's state", error);
+      return undefined;
+    }
+  }
+
+  /** Only sealed segments can be repaired. */
+  async #seal(): Promise<void> {
+    try {
+      await this.#parts.log.mender.seal();
+    } catch (error) {
+      if (!isProglogError(error, "disk_full")) throw error;
+    }
+  }
+
+  async #put(range: DamagedRange, response: EntryResponse): Promise<boolean> {
+    const { log, watcher, onUnwritable } = this.#parts;
+    const fields = { damage: describeDamage(range), from: response.from };
+    try {
+      // The response may be kept by others: place fields are written into it.
+      const bytes = response.raw.slice();
+      const outcome = await log.mender.mend(range, bytes, () => this.#pause());
+      if (outcome.ok) {
+        watcher.noticed?.("repaired damaged entries", undefined, fields);
+        return true;
+      }
+      const refusal = new ProglogError("corrupt", outcome.reason);
+      watcher.noticed?.("did not repair damaged entries", refusal, fields);
+    } catch (error) {
+      if (!isProglogError(error)) throw error;
+      watcher.noticed?.("could not repair damaged entries", error, fields);
+      onUnwritable(response.from);
+    }
+    return false;
+  }
+
+  #ask(
+    peer: NodeId,
+    range: DamagedRange,
+  ): Promise<EntryResponse | undefined> {
+    const { network, nodeId, group, scheduler } = this.#parts;
+    const id = ++this.#requestCount;
+    return new Promise((resolve) => {
+      const cancel = scheduler.after(ANSWER_MAX_MS, () => settle(undefined));
+      const settle = (response: EntryResponse | undefined) => {
+        cancel();
+        this.#asked = undefined;
+        resolve(response);
+      };
+      this.#asked = { id, peer, settle };
+      network.sendBeside(
+        peer,
+        encodeEntryMessage({
+          kind: "entry_request",
+          group,
+          from: nodeId,
+          to: peer,
+          id,
+          first: range.firstIndex,
+          last: logIndex(Math.min(range.lastIndex, range.anchor.index)),
+          anchor: range.anchor,
+        }),
+      );
+    });
+  }
+
+  #scheduleRetry(): void {
+    const { log, scheduler } = this.#parts;
+    if (this.#isStopped || log.damage.ranges.length === 0) return;
+    this.#cancelRetry = scheduler.after(this.#retryMs, () => this.run());
+    this.#retryMs = Math.min(RETRY_MAX_MS, this.#retryMs * 2);
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => this.#parts.scheduler.after(0, resolve));
+  }
+}

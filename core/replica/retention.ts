@@ -1,0 +1,345 @@
+/**
+ * Decides where the logs of a group start. Only the leader does, and only by a
+ * command, so that all nodes agree. A new start comes from an operator's request
+ * or from the limits in force (core/cluster/retention.ts), never from what this
+ * node has on its disk. The space is freed by segment_reclaimer.ts.
+ */
+import type { CursorState } from "../cluster/cursors.ts";
+import { encodeLogCommand, type LogCommand } from "../cluster/log_commands.ts";
+import { isOver } from "../cluster/log_lifetime.ts";
+import { type LogGlance, LOGS, type LogState } from "../cluster/logs.ts";
+import { checkTrim } from "../cluster/plan_records.ts";
+import {
+  keptFrom,
+  limitsOf,
+  type RetentionLimits,
+} from "../cluster/retention.ts";
+import type { Sections } from "../cluster/sections.ts";
+import type { Clock } from "../env.ts";
+import { isProglogError, ProglogError } from "../errors.ts";
+import { type LogId, logIndex, type Offset, offset } from "../ids.ts";
+import { AgeClock, type ClockReading } from "../log/age_clock.ts";
+import type { Log } from "../log/log.ts";
+import type { ReadRequest } from "../log/record_run.ts";
+import { Shifts } from "../shifts.ts";
+import { isDamage, notLeader, stopping } from "./errors.ts";
+import type { ReplicaLoop } from "./loop/replica_loop.ts";
+import type { MissingRecords } from "./missing_records.ts";
+import type { Proposals } from "./proposals/proposals.ts";
+import type { ReplicaReader } from "./reader.ts";
+import type { SegmentReclaimer } from "./segment_reclaimer.ts";
+import type { OpenEntries } from "./stored/open_entries.ts";
+import type { Forgotten, ReplicaOptions } from "./types.ts";
+
+const INTERVAL_DEFAULT_MS = 5_000;
+/** Maximum number of trim commands in flight. */
+const TRIMS_IN_FLIGHT_MAX = 256;
+/** The age of a log's records is checked again after this fraction of its limit. */
+const AGE_SHARE = 0.001;
+/** The estimated size of a log is corrected if it is off by more than this fraction. */
+const SIZE_ERROR_MAX = 0.01;
+
+export interface RetentionParts {
+  readonly options: ReplicaOptions;
+  readonly log: Log;
+  readonly sections: Sections;
+  readonly openEntries: OpenEntries;
+  readonly loop: ReplicaLoop;
+  readonly proposals: Proposals;
+  readonly reader: ReplicaReader;
+  readonly missing: MissingRecords;
+  readonly reclaimer: SegmentReclaimer;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+/** A new start of a log, computed from its limits. */
+interface Expiry {
+  readonly id: LogId;
+  readonly startOffset: Offset;
+}
+
+export class Retention {
+  readonly #parts: RetentionParts;
+  readonly #shifts: Shifts;
+  readonly #limits: RetentionLimits;
+  #cancelCheck: (() => void) | undefined;
+  /** Measures ages since this node became leader, or since its first check. */
+  #ageClock: AgeClock | undefined;
+  /** When the age of each log's records was last checked, by the monotonic clock. */
+  readonly #ageCheckedMs = new Map<LogId, number>();
+  #checkStartedMs = 0;
+  #isStopped = false;
+
+  constructor(parts: RetentionParts) {
+    const { options } = parts;
+    const { bytesMax = Infinity, ageMaxMs = Infinity } = options.retention;
+    this.#parts = parts;
+    this.#limits = { bytesMax, ageMaxMs };
+    this.#shifts = new Shifts(options);
+  }
+
+  start(): void {
+    if (this.#isStopped) return;
+    const { options, onFailure } = this.#parts;
+    const intervalMs = options.retentionEveryMs ?? INTERVAL_DEFAULT_MS;
+    this.#cancelCheck = options.scheduler.after(intervalMs, () => {
+      this.#check().then(() => this.start(), onFailure);
+    });
+  }
+
+  /** Resets the age clock before this node's own records can confirm a wrong time. */
+  becameLeader(): void {
+    this.#ageClock = this.#newAgeClock();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelCheck?.();
+  }
+
+  /** Implements `Replica.trim`. */
+  async trim(logId: LogId, before: Offset): Promise<number> {
+    const { sections, loop: { leadership }, reclaimer } = this.#parts;
+    if (this.#isStopped) throw stopping();
+    const log = sections.logs.get(logId);
+    // Only the leader knows where the log ends. Others fail to propose.
+    if (leadership.role === "leader" && log !== undefined) {
+      checkTrim(log, before);
+    }
+    await this.#moveStart({ id: logId, startOffset: before });
+    const bytes = await reclaimer.reclaimAfterTrim();
+    await this.#correctSize(logId).catch(ignoreRejection);
+    return bytes;
+  }
+
+  /**
+   * Whether the limits in this node's state are those in force: it leads, it has
+   * applied all earlier terms, and damage hides no change of them.
+   */
+  get #knowsLimits(): boolean {
+    const { loop, openEntries } = this.#parts;
+    return loop.isCurrentLeader && !openEntries.mayHaveMissedLimits &&
+      !this.#isStopped;
+  }
+
+  async #check(): Promise<void> {
+    this.#readClock();
+    if (this.#knowsLimits) await this.#applyLimits().catch(ignoreRejection);
+    await this.#parts.reclaimer.maintain();
+  }
+
+  async #applyLimits(): Promise<void> {
+    const { proposals, sections, loop: { leadership } } = this.#parts;
+    const { term } = leadership;
+    const changes = proposals.limitChanges.watch();
+    // Limits may change, here or at another leader, while the starts are computed.
+    const isCurrent = (id: LogId) =>
+      this.#knowsLimits && leadership.term === term && !changes.has(id);
+    if (!sections.isHeld) await this.#deleteEnded(isCurrent);
+    await this.#expire(await this.#findExpiries(), isCurrent);
+  }
+
+  /** Deletes the logs whose lifetime is over. */
+  async #deleteEnded(isCurrent: (id: LogId) => boolean): Promise<void> {
+    const { logs } = this.#parts.sections;
+    const nowMs = this.#nowFor(Infinity);
+    const ended = [...logs.withLabels()].filter((log) => isOver(log, nowMs));
+    for (const { id } of ended) {
+      if (!isCurrent(id)) continue;
+      await this.#execute({ kind: "delete", id }).catch(ignoreDeleted);
+    }
+  }
+
+  async #findExpiries(): Promise<Expiry[]> {
+    const { logs, cursors } = this.#parts.sections;
+    const expiries: Expiry[] = [];
+    if (this.#ageCheckedMs.size > 2 * logs.size) this.#ageCheckedMs.clear();
+    const holds = Map.groupBy(
+      [...cursors.values()].filter(({ holdBytesMax }) => holdBytesMax > 0),
+      ({ logId }) => logId,
+    );
+    for (const id of logs.withRecords((log) => this.#mayBeOverLimit(log))) {
+      await this.#shifts.rest();
+      if (!this.#knowsLimits) throw notLeader(undefined);
+      const log = id === undefined ? undefined : logs.get(id);
+      if (log === undefined) continue;
+      const startOffset = await this.#startOf(log, holds.get(log.id) ?? []);
+      if (startOffset > log.startOffset) {
+        expiries.push({ id: log.id, startOffset });
+      } else if (log.sizeBytes > limitsOf(log, this.#limits).bytesMax) {
+        await this.#correctSize(log.id);
+      }
+    }
+    return expiries;
+  }
+
+  /** A test that reads no record: most logs are within their limits. */
+  #mayBeOverLimit({ id, settings, sizeBytes }: LogGlance): boolean {
+    const { bytesMax, ageMaxMs } = limitsOf(settings, this.#limits);
+    if (sizeBytes > bytesMax) return true;
+    if (ageMaxMs === Infinity) return false;
+    const checkedMs = this.#ageCheckedMs.get(id) ?? -Infinity;
+    return this.#checkStartedMs - checkedMs >= AGE_SHARE * ageMaxMs;
+  }
+
+  /** Returns where a log starts by its limits and the holds of its cursors. */
+  async #startOf(
+    log: LogState,
+    cursors: readonly CursorState[],
+  ): Promise<Offset> {
+    const { reader, sections } = this.#parts;
+    const { id, startOffset } = log;
+    const limits = limitsOf(log, this.#limits);
+    this.#ageCheckedMs.set(id, this.#checkStartedMs);
+    const offsetAtTime = (timeMs: number): number => {
+      try {
+        return reader.offsetAtTime(id, timeMs);
+      } catch (error) {
+        // Records whose age is unknown are kept.
+        if (isProglogError(error, "unavailable")) return startOffset;
+        throw error;
+      }
+    };
+    return offset(
+      await keptFrom(log, {
+        limits,
+        nowMs: this.#nowFor(limits.ageMaxMs),
+        cursors,
+        queues: sections.queues.ofLog(id),
+        records: { offsetAtTime, newest: (bytes) => reader.newest(id, bytes) },
+      }),
+    );
+  }
+
+  async #expire(
+    expiries: Expiry[],
+    isCurrent: (id: LogId) => boolean,
+  ): Promise<void> {
+    const { sections: { logs }, options } = this.#parts;
+    const forgotten: Forgotten[] = [];
+    const expire = async (expiry: Expiry): Promise<void> => {
+      const { id, startOffset: toOffset } = expiry;
+      const log = logs.get(id);
+      if (log === undefined || toOffset <= log.startOffset) return;
+      if (!isCurrent(id)) return;
+      await this.#moveStart(expiry);
+      const { name, startOffset: fromOffset, nextOffset } = log;
+      const hasOwnLimit = log.retentionBytes !== undefined ||
+        log.retentionMs !== undefined;
+      const by = hasOwnLimit ? "log" : "agent";
+      forgotten.push({ log: name, fromOffset, toOffset, nextOffset, by });
+      await this.#correctSize(id);
+    };
+    try {
+      while (expiries.length > 0) {
+        const batch = expiries.splice(0, TRIMS_IN_FLIGHT_MAX);
+        await Promise.all(batch.map((one) => expire(one).catch(ignoreDeleted)));
+      }
+    } finally {
+      options.watcher.forgot?.(forgotten);
+    }
+  }
+
+  /** Proposes a trim at once, and resolves when it is applied here. */
+  #moveStart({ id, startOffset }: Expiry): Promise<void> {
+    const firstIndex = this.#firstLiveIndex(id, startOffset);
+    return this.#execute({ kind: "trim", id, startOffset, firstIndex });
+  }
+
+  /**
+   * Returns an index before which no entry holds the record at `start`; 0 if
+   * this node cannot tell. All nodes drop segments by it.
+   */
+  #firstLiveIndex(logId: LogId, start: Offset): number {
+    const { log, sections, missing, reader } = this.#parts;
+    const place = sections.logs.placeOf(logId, start);
+    if (place === undefined || start >= place.endOffset) return 0;
+    if (reader.isResetting || missing.includes(logId, start)) return 0;
+    const wanted = {
+      logId,
+      offset: start,
+      fromIndex: logIndex(place.firstIndex),
+      limitIndex: logIndex(place.lastIndex + 1),
+    };
+    const found = log.records.segmentOf(wanted);
+    const damaged = log.damage.firstFrom(
+      sections.isHeld ? 0 : place.firstIndex,
+    );
+    const mayBeDamaged = damaged < (found ?? place.lastIndex + 1);
+    return mayBeDamaged && !isReadable(log, wanted) ? damaged : found ?? 0;
+  }
+
+  /** Corrects the estimated size of a log in the replicated state. */
+  async #correctSize(id: LogId): Promise<void> {
+    const { sections: { logs, isHeld }, reader, missing } = this.#parts;
+    if (missing.exist || isHeld) return;
+    const { sizeBytes = 0 } = logs.get(id) ?? {};
+    const { bytes } = await reader.newest(id, Infinity);
+    const missingBytes = bytes - sizeBytes;
+    if (Math.abs(missingBytes) <= SIZE_ERROR_MAX * bytes) return;
+    await this.#execute({ kind: "weigh", id, missingBytes });
+  }
+
+  async #execute(command: LogCommand): Promise<void> {
+    const bytes = encodeLogCommand(command);
+    const result = await this.#parts.proposals.execute({
+      section: LOGS,
+      bytes,
+    });
+    if (!result.ok) throw new ProglogError(result.reason, result.message);
+  }
+
+  /** Starts from the latest append time, because the clock may be wrong already. */
+  #newAgeClock(): AgeClock {
+    const { logs } = this.#parts.sections;
+    return new AgeClock({
+      ageMaxMs: this.#limits.ageMaxMs,
+      newestMs: logs.appendedMs,
+      reading: readClock(this.#parts.options.clock),
+    });
+  }
+
+  #readClock(): void {
+    const reading = readClock(this.#parts.options.clock);
+    this.#checkStartedMs = reading.monotonicMs;
+    this.#ageClock ??= this.#newAgeClock();
+    const jumpedMs = this.#ageClock.read(reading);
+    if (jumpedMs === undefined) return;
+    this.#parts.options.watcher.noticed?.(
+      "the clock jumped ahead: retention by age believes it after a day",
+      new Error(`The clock is ${jumpedMs} ms ahead of what was expected`),
+    );
+  }
+
+  #nowFor(ageMaxMs: number): number {
+    this.#ageClock ??= this.#newAgeClock();
+    return this.#ageClock.nowFor(ageMaxMs);
+  }
+}
+
+/** Ignores the error of a command for a log that was deleted meanwhile. */
+function ignoreDeleted(error: unknown): void {
+  if (!isProglogError(error, "not_found")) throw error;
+}
+
+/** Ignores a failure that the next check retries. */
+function ignoreRejection(error: unknown): void {
+  if (!isProglogError(error)) throw error;
+}
+
+function readClock(clock: Clock): ClockReading {
+  return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() };
+}
+
+/** Whether the log has this record undamaged. */
+function isReadable(
+  log: Log,
+  wanted: Pick<ReadRequest, "logId" | "offset" | "fromIndex" | "limitIndex">,
+): boolean {
+  try {
+    return log.records.read({ ...wanted, bytesMax: 1 }).ok;
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    return false;
+  }
+}

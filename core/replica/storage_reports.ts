@@ -1,0 +1,168 @@
+/**
+ * What the members of a group know about each other's storage. The leader and
+ * its followers exchange a `StorageReport` with each heartbeat. Versions before
+ * 0.3.0 send none and ignore those they receive.
+ */
+import { ProglogError } from "../errors.ts";
+import type { LogIndex } from "../ids.ts";
+import type { Log } from "../log/log.ts";
+import { memberOf, type NodeId, votersOf } from "../raft/configuration.ts";
+import type {
+  Heartbeat,
+  HeartbeatResponse,
+  StorageReport,
+} from "../raft/messages.ts";
+import { majority } from "../raft/quorum.ts";
+import type { Raft } from "../raft/raft.ts";
+import type { DiskSpace } from "./disk_space.ts";
+import { electionTimeoutOf } from "./election_timeout.ts";
+import type { MissingRecords } from "./missing_records.ts";
+import type { ReplicaLogView } from "./stored/log_view.ts";
+import type { Leadership, ReplicaOptions } from "./types.ts";
+
+/** A report is valid for this many election timeouts. */
+const VALID_TIMEOUTS = 2;
+
+interface Received {
+  /** Undefined if the sender's version sends none. */
+  readonly report: StorageReport | undefined;
+  readonly atMs: number;
+}
+
+export interface StorageReportsParts {
+  readonly options: ReplicaOptions;
+  readonly log: Pick<Log, "damage">;
+  readonly view: ReplicaLogView;
+  readonly loop: {
+    readonly leadership: Readonly<Leadership>;
+    readonly raft: Pick<Raft, "configuration">;
+  };
+  readonly space: DiskSpace;
+  readonly missing: MissingRecords;
+}
+
+export class StorageReports {
+  readonly #parts: StorageReportsParts;
+  readonly #followers = new Map<NodeId, Received>();
+  #leader: StorageReport | undefined;
+  #majorityFullError: ProglogError | undefined;
+
+  constructor(parts: StorageReportsParts) {
+    this.#parts = parts;
+  }
+
+  /** The state of this node's own storage. */
+  get own(): StorageReport {
+    const { options, view, space, missing } = this.#parts;
+    const isLow = options.keptRoom?.refusal !== undefined;
+    const unrepairableIndex = this.#unrepairableIndex;
+    return {
+      space: space.fullError !== undefined ? "full" : isLow ? "low" : "ok",
+      baseIndex: unrepairableIndex ?? view.start.index,
+      hasMissingRecords: missing.exist || unrepairableIndex !== undefined,
+    };
+  }
+
+  /**
+   * The end of a damaged range that begins before the logs of the peers and ends
+   * within them. A range is repaired only from its start, so its live records
+   * must be fetched like missing ones.
+   */
+  get #unrepairableIndex(): LogIndex | undefined {
+    const { log: { damage }, view } = this.#parts;
+    if (damage.ranges.length === 0) return undefined;
+    const peers = this.#leader === undefined
+      ? Array.from(this.followers(), ([, report]) => report)
+      : [this.#leader];
+    const peerBase = Math.min(
+      ...peers.filter((peer) => !peer.hasMissingRecords)
+        .map((peer) => peer.baseIndex),
+    );
+    const ownBase = view.start.index;
+    return damage.ranges.find(({ firstIndex, lastIndex }) =>
+      firstIndex <= peerBase && Math.max(peerBase, ownBase) < lastIndex
+    )?.lastIndex;
+  }
+
+  /** The report to send. A leader reports "full" also if its majority is. */
+  get outgoing(): StorageReport {
+    const { own } = this;
+    return this.#majorityFullError === undefined
+      ? own
+      : { ...own, space: "full" };
+  }
+
+  /** The last report of a leader; undefined if this node has led since. */
+  get leader(): StorageReport | undefined {
+    return this.#leader;
+  }
+
+  /** Why this leader accepts only writes that free space; undefined if it accepts all. */
+  get fullError(): ProglogError | undefined {
+    return this.#parts.space.fullError ?? this.#majorityFullError;
+  }
+
+  /** The valid reports of followers; none unless this node leads. */
+  *followers(): Generator<[NodeId, StorageReport]> {
+    for (const [id, received] of this.#followers) {
+      const { report } = received;
+      if (report !== undefined && this.#isValid(received)) yield [id, report];
+    }
+  }
+
+  /** Stores the report in a message of the current term. */
+  receive(message: Heartbeat | HeartbeatResponse): void {
+    const { options: { clock }, loop: { leadership, raft } } = this.#parts;
+    const { from, term, storage: report } = message;
+    if (term !== leadership.term) return;
+    if (message.kind === "heartbeat") {
+      if (from === leadership.leaderId) this.#leader = report;
+      return;
+    }
+    const isFollower = leadership.role === "leader" &&
+      memberOf(raft.configuration, from) !== undefined;
+    if (!isFollower) return;
+    this.#followers.set(from, { report, atMs: clock.monotonicMs() });
+    if (report?.space === "full" || this.#majorityFullError !== undefined) {
+      this.#majorityFullError = this.#checkMajority();
+    }
+  }
+
+  /** Must be called when this node has begun or ceased to lead. */
+  clear(): void {
+    this.#followers.clear();
+    this.#leader = undefined;
+    this.#majorityFullError = undefined;
+  }
+
+  /** Returns an error if no entry can be committed without a follower that is full. */
+  #checkMajority(): ProglogError | undefined {
+    const { options, loop: { raft: { configuration } } } = this.#parts;
+    const voters = votersOf(configuration);
+    const full: string[] = [];
+    let writableCount = 0;
+    for (const id of voters) {
+      const received = this.#followers.get(id);
+      if (id === options.nodeId) writableCount += 1;
+      else if (received === undefined || !this.#isValid(received)) continue;
+      else if (received.report?.space !== "full") writableCount += 1;
+      else full.push(memberOf(configuration, id)?.name ?? id);
+    }
+    if (full.length === 0 || writableCount >= majority(voters.length)) {
+      return undefined;
+    }
+    return new ProglogError(
+      "disk_full",
+      `Cannot append: no majority has space; the disk is full on ${
+        full.join(", ")
+      }`,
+      { outcome: "not_done" },
+    );
+  }
+
+  #isValid({ atMs }: Received): boolean {
+    const { options } = this.#parts;
+    const ageMs = options.clock.monotonicMs() - atMs;
+    return ageMs < VALID_TIMEOUTS * electionTimeoutOf(options);
+  }
+}

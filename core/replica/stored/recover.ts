@@ -1,0 +1,256 @@
+/**
+ * Opens and closes what a replica has on disk. Opening finishes what a crash
+ * interrupted, and reads the log once from the last checkpoint on. Everything
+ * afterwards is consistent: the log begins at or before the base, and ends at or
+ * after what was known to be committed here.
+ */
+import { type AppliedState, emptyState } from "../../cluster/applied_state.ts";
+import { Sections } from "../../cluster/sections.ts";
+import { makeDirectoryDurably } from "../../directories.ts";
+import { isProglogError, ProglogError } from "../../errors.ts";
+import { type LogIndex, logIndex, term } from "../../ids.ts";
+import type { DamagedRange } from "../../log/damage.ts";
+import { Log } from "../../log/log.ts";
+import type { RecoveryReport } from "../../log/recovery.ts";
+import type { NodeId } from "../../raft/configuration.ts";
+import type { HardState } from "../../raft/ready.ts";
+import type { ReplicaOptions } from "../types.ts";
+import { BASE_NAME, CHECKPOINT_NAME, loadState } from "./applied_state_file.ts";
+import { OpenEntries } from "./open_entries.ts";
+import type { Checkpoints } from "./checkpoints.ts";
+import { openEntry } from "./entries.ts";
+import { ReplicaLogView } from "./log_view.ts";
+import { readEntries } from "./replay.ts";
+import { SnapshotStore } from "./snapshot_store.ts";
+import { StateFile, type StoredState } from "./state_file.ts";
+
+export interface Recovered {
+  readonly nodeId: NodeId;
+  readonly hardState: HardState;
+  readonly log: Log;
+  readonly stateFile: StateFile;
+  readonly view: ReplicaLogView;
+  /** What the log begins with. */
+  readonly snapshots: SnapshotStore;
+  readonly openEntries: OpenEntries;
+  /** The replicated state, as of the last applied entry. */
+  readonly sections: Sections;
+  readonly report: RecoveryReport;
+  /** Damaged entries that could not be replayed: `sections` lack what they did. */
+  readonly unread: readonly DamagedRange[];
+  /** The state from which the log was replayed. */
+  readonly replayedFrom: AppliedState;
+}
+
+/** Throws `corrupt`, `locked`, `invalid_argument`, `disk_full`, `disk_failed`. */
+export async function recover(options: ReplicaOptions): Promise<Recovered> {
+  const { disk, directory, fsync } = options;
+  await makeDirectoryDurably(disk, directory);
+  const found = StateFile.read(disk, directory);
+  if (found === undefined) checkNotLost(options);
+  const { log, recovery } = await Log.open({
+    disk,
+    directory: `${directory}/log`,
+    random: options.random,
+    config: options.config,
+    durableIndexMin: found?.commitHint ?? logIndex(0),
+  });
+  try {
+    const stored = found ?? await createState(options, log);
+    checkIdentity(options, stored);
+    const base = await openBase(options, log);
+    if (log.lastIndex === 0) checkNotLost(options);
+    const opened = openEntriesOf(options, { log, base, stored });
+    const stateFile = await StateFile.open(disk, { directory, fsync });
+    const { nodeId } = stored;
+    const hardState = hardStateFor(stored.hardState, log);
+    return {
+      nodeId,
+      hardState,
+      log,
+      stateFile,
+      view: new ReplicaLogView(log, base, opened.openEntries),
+      snapshots: new SnapshotStore({
+        ...options,
+        log,
+        base,
+        ends: opened.openEntries.ends,
+        newSections: () => opened.sections.fresh(),
+      }),
+      ...opened,
+      report: recovery,
+    };
+  } catch (error) {
+    await log.close().catch(() => undefined);
+    throw error;
+  }
+}
+
+/** A log without the votes that were cast for it must not vote again. */
+async function createState(
+  options: ReplicaOptions,
+  log: Log,
+): Promise<StoredState> {
+  const { disk, directory, nodeId } = options;
+  if (log.lastIndex > 0) {
+    throw new ProglogError(
+      "corrupt",
+      `Cannot open ${directory}: it holds a log and the file with its term and vote is missing`,
+      { details: { file: `${directory}/state`, kind: "state_missing" } },
+    );
+  }
+  await StateFile.create(disk, { directory, nodeId });
+  const hardState: HardState = {
+    term: term(0),
+    votedFor: undefined,
+    memory: "whole",
+  };
+  return { nodeId, hardState, commitHint: logIndex(0) };
+}
+
+/** A node that lost its vote would vote again in the same term. */
+function checkNotLost({ directory, nodeId, history }: ReplicaOptions): void {
+  if (history !== "kept") return;
+  throw new ProglogError(
+    "corrupt",
+    `Cannot start node ${nodeId}: it belongs to a cluster and its log in ${directory} is not there: put the log back; otherwise move the whole data directory away, start with an empty one, and let the node join the others`,
+    { details: { file: directory, kind: "log_files" } },
+  );
+}
+
+function checkIdentity(options: ReplicaOptions, stored: StoredState): void {
+  const { nodeId, directory } = options;
+  if (nodeId === stored.nodeId) return;
+  throw new ProglogError(
+    "invalid_argument",
+    `Cannot open ${directory} as node ${nodeId}: it belongs to node ${stored.nodeId}`,
+  );
+}
+
+/** The base, after the reset or trim that it asks for was finished. */
+async function openBase(
+  { disk, directory }: ReplicaOptions,
+  log: Log,
+): Promise<AppliedState> {
+  const base = loadState(disk, { directory, name: BASE_NAME }) ?? emptyState();
+  const { index } = base.at;
+  if (base.reason === "reset" && log.startPoint.index < index) {
+    await log.resetTo(base.at);
+  }
+  if (log.startPoint.index <= index && index <= log.lastIndex) {
+    await log.dropBefore(logIndex(index + 1));
+    return base;
+  }
+  throw new ProglogError(
+    "corrupt",
+    `Cannot open ${directory}: its base is at entry ${index} and its log has ${log.firstIndex} to ${log.lastIndex}`,
+    { details: { file: `${directory}/${BASE_NAME}` } },
+  );
+}
+
+/**
+ * Reads the log behind the checkpoint, around what is damaged in it, and applies
+ * what was committed.
+ */
+function openEntriesOf(
+  options: ReplicaOptions,
+  found: {
+    readonly log: Log;
+    readonly base: AppliedState;
+    readonly stored: StoredState;
+  },
+): Pick<Recovered, "openEntries" | "sections" | "unread" | "replayedFrom"> {
+  const { log, base, stored: { commitHint } } = found;
+  const replayedFrom = loadCheckpoint(options, log, base) ?? base;
+  const sections = new Sections(options);
+  const openEntries = new OpenEntries(replayedFrom, sections);
+  const from = logIndex(openEntries.applied.index + 1);
+  const unread: DamagedRange[] = [];
+  // As it goes, so that a long log does not become a long tail.
+  const commitTo = (index: LogIndex) => {
+    if (index <= commitHint) openEntries.commitTo(index);
+  };
+  readEntries(log, { from }, {
+    entry: (entry) => {
+      openEntries.append(openEntry(entry));
+      commitTo(entry.index);
+    },
+    damaged: (range) => {
+      unread.push(range);
+      openEntries.pass(range, log.endsAround(range));
+      commitTo(range.lastIndex);
+    },
+  });
+  return { openEntries, sections, unread, replayedFrom };
+}
+
+/** Undefined where there is none that can be believed of this log. */
+function loadCheckpoint(
+  { disk, directory }: ReplicaOptions,
+  log: Log,
+  base: AppliedState,
+): AppliedState | undefined {
+  const file = { directory, name: CHECKPOINT_NAME };
+  try {
+    const state = loadState(disk, file);
+    if (state === undefined) return undefined;
+    const { index } = state.at;
+    if (index >= base.at.index && index <= log.lastIndex) return state;
+  } catch (error) {
+    if (!isProglogError(error, "corrupt")) throw error;
+  }
+  // It must not come to fit a log that grows past it with other entries.
+  disk.remove(`${directory}/${CHECKPOINT_NAME}`);
+  return undefined;
+}
+
+/** Entries of a term may be durable where the term itself is not yet. */
+function hardStateFor(stored: HardState, log: Log): HardState {
+  if (log.lastTerm <= stored.term) return stored;
+  return { ...stored, term: log.lastTerm, votedFor: undefined };
+}
+
+/**
+ * The end of the files. After an orderly one nothing that was acknowledged is
+ * missing, also where syncs were left to the operating system. Without room there is
+ * no mark of it: the next start is longer.
+ */
+export async function closeFiles(
+  { log, stateFile }: Pick<Recovered, "log" | "stateFile">,
+  checkpoints: Checkpoints,
+  { hasFailed }: { readonly hasFailed: boolean },
+): Promise<void> {
+  try {
+    await checkpoints.stop();
+    if (!hasFailed) await checkpoints.writeLast();
+  } finally {
+    await close({ log, stateFile }, hasFailed);
+  }
+}
+
+async function close(
+  { log, stateFile }: Pick<Recovered, "log" | "stateFile">,
+  hasFailed: boolean,
+): Promise<void> {
+  try {
+    if (!hasFailed) await settle({ log, stateFile });
+  } finally {
+    stateFile.close();
+    await log.close().catch(unlessFull);
+  }
+}
+
+async function settle(
+  { log, stateFile }: Pick<Recovered, "log" | "stateFile">,
+): Promise<void> {
+  try {
+    await log.sync();
+    await stateFile.synced();
+  } catch (error) {
+    unlessFull(error);
+  }
+}
+
+function unlessFull(error: unknown): void {
+  if (!isProglogError(error, "disk_full")) throw error;
+}

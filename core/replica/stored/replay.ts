@@ -1,0 +1,112 @@
+/**
+ * Reads entries of the log in order, around those that are damaged, and makes
+ * the replicated state as of an entry again from an earlier one. What damaged
+ * entries did to it is missing then, and said.
+ */
+import { assert } from "../../assert.ts";
+import type { AppliedState } from "../../cluster/applied_state.ts";
+import type { Sections } from "../../cluster/sections.ts";
+import { type LogIndex, logIndex, type LogPoint } from "../../ids.ts";
+import type { DamagedRange } from "../../log/damage.ts";
+import { decodeEntries, type Entry } from "../../log/entry.ts";
+import type { EntryRange } from "../../log/log_reader.ts";
+import type { Log } from "../../log/log.ts";
+import type { ConfigurationEntry } from "../../raft/configuration.ts";
+import { openEntry } from "./entries.ts";
+import { isDamage } from "../errors.ts";
+
+const READ_BYTES = 4 * 1024 * 1024;
+
+export interface EntryVisitor {
+  entry(entry: Entry): void;
+  /** In the place of the damaged entries; the first may lie before `from`. */
+  damaged(range: DamagedRange): void;
+}
+
+/** Visits every entry from `from` to the end, or to `to`. */
+export function readEntries(
+  log: Log,
+  range: { readonly from: LogIndex; readonly to?: LogIndex },
+  visit: EntryVisitor,
+): void {
+  const end = Math.min(range.to ?? Infinity, log.lastIndex);
+  for (let next = range.from; next <= end;) {
+    const read = readRun(log, { from: next, countMax: end - next + 1 });
+    if ("firstIndex" in read && "bytes" in read) {
+      const decoded = decodeEntries(read.bytes);
+      assert(decoded.ok, "The log returned entries that it did not check");
+      for (const entry of decoded.entries) visit.entry(entry);
+    } else visit.damaged(read);
+    next = logIndex(read.lastIndex + 1);
+  }
+}
+
+function readRun(
+  log: Log,
+  run: { readonly from: LogIndex; readonly countMax: number },
+): EntryRange | DamagedRange {
+  try {
+    const read = log.entriesFrom({ ...run, bytesMax: READ_BYTES });
+    assert(read !== undefined, `Entry ${run.from} is not in the log`);
+    return read;
+  } catch (error) {
+    const range = log.damage.holding(run.from);
+    if (!isDamage(error) || range === undefined) throw error;
+    return range;
+  }
+}
+
+/** The state that is not records, as of `at`. */
+export class Replay {
+  readonly sections: Sections;
+  readonly configurations: ConfigurationEntry[];
+  /** What was damaged, and is missing from the state. */
+  readonly missing: DamagedRange[] = [];
+  /** It goes no further than damage that is not left out: it would be another state. */
+  hasEnded = false;
+  readonly #isLeftOut: (range: DamagedRange) => boolean;
+  #at: LogPoint;
+
+  /** Takes `sections` for its own. By default all damage ends it. */
+  constructor(
+    from: AppliedState,
+    sections: Sections,
+    isLeftOut: (range: DamagedRange) => boolean = () => false,
+  ) {
+    this.#isLeftOut = isLeftOut;
+    this.#at = from.at;
+    this.sections = sections;
+    sections.reset(from.sections);
+    this.configurations = [...from.configurations];
+  }
+
+  get at(): LogPoint {
+    return this.#at;
+  }
+
+  /** Takes in the entries up to `to`; up to the end of damage that holds it. */
+  readTo(log: Log, to: LogIndex): void {
+    readEntries(log, { from: logIndex(this.#at.index + 1), to }, {
+      entry: (entry) => this.#take(entry),
+      damaged: (range) => this.#miss(range),
+    });
+  }
+
+  #take(entry: Entry): void {
+    if (this.hasEnded) return;
+    const open = openEntry(entry);
+    const { index, term, configuration } = open;
+    if (configuration !== undefined) {
+      this.configurations.push({ index, configuration });
+    }
+    this.sections.apply(open);
+    this.#at = { index, term };
+  }
+
+  #miss(range: DamagedRange): void {
+    const { lastIndex, termMax } = range;
+    this.hasEnded ||= !this.#isLeftOut(range);
+    this.missing.push(range);
+    this.#at = { index: lastIndex, term: termMax };
+  }
+}

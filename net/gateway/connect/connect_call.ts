@@ -1,0 +1,66 @@
+/** A call as the handlers of gRPC see it, over any HTTP request. */
+import { Metadata } from "../../protocol/grpc/metadata.ts";
+import type {
+  AnswerGrant,
+  InterceptedCall,
+  Peer,
+} from "../../protocol/grpc/types.ts";
+import { headerOf } from "../../protocol/http/answer.ts";
+import type { HttpAnswer, HttpHead } from "../../protocol/http/types.ts";
+import type { Codec } from "./formats.ts";
+import { BATCH_BYTES_MAX, RECORDS_MAX } from "./answers.ts";
+
+/** A stream over HTTP takes the memory of four streams of gRPC. */
+const STREAM_PLACES = 4;
+
+export class ConnectCall implements InterceptedCall {
+  readonly path: string;
+  /** Of the connection, until a token says more. */
+  peer: Peer;
+  readonly deadlineMs: number | undefined;
+  readonly signal: AbortSignal;
+  readonly trailers = new Metadata();
+  readonly answerRoom?: (bytes: number) => Promise<AnswerGrant>;
+  readonly showsUnsetFields?: boolean;
+  readonly recordsMax?: number;
+  readonly batchBytesMax?: number;
+  readonly streamPlaces = STREAM_PLACES;
+  readonly #head: HttpHead;
+  #metadata: Metadata | undefined;
+
+  constructor(
+    head: HttpHead,
+    answer: HttpAnswer,
+    about: {
+      readonly deadlineMs: number | undefined;
+      readonly signal: AbortSignal;
+      readonly codec: Codec;
+    },
+  ) {
+    this.#head = head;
+    this.path = head.path;
+    this.peer = head.peer;
+    this.deadlineMs = about.deadlineMs;
+    this.signal = about.signal;
+    if (about.codec === "json") {
+      this.showsUnsetFields = true;
+      this.recordsMax = RECORDS_MAX;
+      this.batchBytesMax = BATCH_BYTES_MAX;
+    }
+    if (answer.answerRoom !== undefined) {
+      this.answerRoom = (bytes) => answer.answerRoom!(bytes);
+    }
+  }
+
+  get isOver(): boolean {
+    return this.signal.aborted;
+  }
+
+  get metadata(): Metadata {
+    return this.#metadata ??= Metadata.fromHeaders(this.#head.headers);
+  }
+
+  header(name: string): string | undefined {
+    return headerOf(this.#head, name);
+  }
+}

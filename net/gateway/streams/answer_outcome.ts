@@ -1,0 +1,141 @@
+/**
+ * Determines how a resumable answer ended, including answers whose writer died and
+ * answers in the format of version 0.2.0.
+ *
+ * The store of 0.2.0 keeps the error of the answer NAME in a second stream,
+ * NAME.error. This file translates between the two formats in both directions.
+ */
+import { concatBytes } from "../../../core/bytes.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { isLogName } from "../../../core/names.ts";
+import { answerWhole } from "../../protocol/http/answer.ts";
+import { GUARDS } from "./headers.ts";
+import type { LiveOptions } from "./read.ts";
+import type { StreamInfo, StreamOutcome } from "./store.ts";
+import type { StreamRequest } from "./write.ts";
+
+const ERROR_STREAM_SUFFIX = ".error";
+const ERROR_STREAM_BYTES_MAX = 1024 * 1024;
+/** Twice the longest interval between the heartbeats of a writer. */
+const GRACE_MS_MAX = 10_000;
+
+/** The outcome of an answer that has lost records. */
+export const TRUNCATED = {
+  status: "error",
+  message:
+    "The answer is incomplete: a trim, retention or a restore removed a part of it",
+} as const satisfies StreamOutcome;
+
+/** Returns the outcome of an answer, or undefined if it is still open. */
+export async function findOutcome(
+  { store, name }: StreamRequest,
+  stream: StreamInfo,
+): Promise<StreamOutcome | undefined> {
+  if (!stream.isClosed) return undefined;
+  if (stream.outcome !== undefined) return stream.outcome;
+  // The outcome may have been removed together with the closing record.
+  if (stream.lowestOffset >= stream.nextOffset && stream.lowestOffset > 0) {
+    return TRUNCATED;
+  }
+  const errorName = errorStreamName(name);
+  if (errorName === undefined) return { status: "done" };
+  const errors = await store.find(errorName, "use");
+  if (errors === undefined) return { status: "done" };
+  const messages = await store.read(errorName, {
+    from: errors.lowestOffset,
+    bytesMax: ERROR_STREAM_BYTES_MAX,
+  });
+  const message = new TextDecoder().decode(concatBytes(messages));
+  return { status: "error", message: message || "The answer failed" };
+}
+
+/** Returns the name of an answer's 0.2.0 error stream, unless it is too long. */
+export function errorStreamName(name: string): string | undefined {
+  const errorName = `${name}${ERROR_STREAM_SUFFIX}`;
+  return isLogName(errorName) ? errorName : undefined;
+}
+
+/** When and for how long the agent watches a silent writer. */
+export interface WriterWatch {
+  /** The time until the grace period begins; 0 if it has begun. */
+  readonly startsInMs: number;
+  readonly graceMs: number;
+}
+
+/**
+ * Returns the watch on the writer of an open answer, or undefined if there is none.
+ *
+ * The last part of the writer's timeout is a grace period, which a request must wait
+ * out in full, on a node that has a leader. An outage or a wrong clock can therefore
+ * start the grace period early, but cannot end the answer of a live writer.
+ */
+export function watchWriter(
+  stream: StreamInfo,
+  { clock }: LiveOptions,
+): WriterWatch | undefined {
+  const timeoutMs = stream.owner?.timeoutMs ?? 0;
+  if (stream.isClosed || timeoutMs === 0) return undefined;
+  const graceMs = Math.min(timeoutMs / 3, GRACE_MS_MAX);
+  const startsMs = stream.writtenMs + timeoutMs - graceMs;
+  return { startsInMs: Math.max(0, startsMs - clock.wallMs()), graceMs };
+}
+
+/**
+ * Closes an answer whose writer was silent for its whole timeout, unless it has
+ * written since `stream` was read. Returns the outcome only if the caller lacks the
+ * permission to store it.
+ */
+export async function closeAbandoned(
+  { store, name }: StreamRequest,
+  { generation, nextOffset, owner }: StreamInfo,
+): Promise<StreamOutcome | undefined> {
+  const outcome = {
+    status: "error",
+    message:
+      `The answer is incomplete: its writer sent nothing for ${owner?.timeoutMs} ms`,
+  } as const;
+  try {
+    await store.append(name, {
+      messages: [],
+      closes: true,
+      outcome,
+      generation,
+      expectNextOffset: nextOffset,
+    });
+    return undefined;
+  } catch (error) {
+    if (isProglogError(error, "permission_denied")) return outcome;
+    throw error;
+  }
+}
+
+/**
+ * Serves a read of NAME.error from the outcome of the answer NAME, so that the store
+ * of 0.2.0 does not take a failed answer for a complete one. Returns false, without
+ * responding, for every other request.
+ */
+export async function serveErrorStream(
+  { store, name, head, answer }: StreamRequest,
+): Promise<boolean> {
+  if (head.method !== "GET" && head.method !== "HEAD") return false;
+  if (!name.endsWith(ERROR_STREAM_SUFFIX)) return false;
+  const answerName = name.slice(0, -ERROR_STREAM_SUFFIX.length);
+  if (answerName === "" || !isLogName(answerName)) return false;
+  if (await store.find(name, "look") !== undefined) return false;
+  const stream = await store.find(answerName, "look").catch((error) => {
+    if (isProglogError(error, "permission_denied")) return undefined;
+    throw error;
+  });
+  if (stream?.outcome?.status !== "error") return false;
+  const message = head.method === "GET" ? stream.outcome.message : "";
+  answerWhole(answer, {
+    status: 200,
+    headers: [
+      ["content-type", "application/octet-stream"],
+      ["cache-control", "no-store"],
+      ...GUARDS,
+    ],
+    body: new TextEncoder().encode(message),
+  });
+  return true;
+}

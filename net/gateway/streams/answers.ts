@@ -1,0 +1,298 @@
+/**
+ * The HTTP protocol of resumable answers, at /v1/stream/NAME:answer. An answer is a
+ * stream with one fenced writer and one stored outcome. docs/protocols.md lists the
+ * requests, and net/client/resumable.ts is the client.
+ *
+ * The suffix is not valid in a log name, so an older agent rejects these requests
+ * instead of executing them without their conditions.
+ */
+import { concatBytes } from "../../../core/bytes.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { isLogName, LOG_NAME_BYTES_MAX } from "../../../core/names.ts";
+import { answerWhole } from "../../protocol/http/answer.ts";
+import {
+  closeAbandoned,
+  errorStreamName,
+  findOutcome,
+  TRUNCATED,
+  watchWriter,
+} from "./answer_outcome.ts";
+import {
+  GUARDS,
+  isGeneration,
+  offsetToken,
+  producerIn,
+  Refusal,
+  settingsIn,
+} from "./headers.ts";
+import { type LiveOptions, untilChanged } from "./read.ts";
+import type { StreamInfo, StreamOutcome } from "./store.ts";
+import { answerEmpty, refusalOf, type StreamRequest } from "./write.ts";
+
+/** The end of the path of every request of this protocol. */
+export const ANSWER_SUFFIX = ":answer";
+
+/** The longest wait of a read. Clients derive their request timeout from it. */
+const POLL_MS = 10_000;
+const READ_BYTES_MAX = 256 * 1024;
+const ERROR_BYTES_MAX = 16 * 1024;
+
+/** A request with its parsed query. */
+interface AnswerRequest extends StreamRequest {
+  readonly query: URLSearchParams;
+}
+
+/** Returns the log name in "NAME:answer". Throws a `Refusal` if it is invalid. */
+export function parseAnswerName(path: string): string {
+  const name = path.slice(0, -ANSWER_SUFFIX.length);
+  if (isLogName(name)) return name;
+  throw new Refusal(
+    400,
+    `Invalid name: expected up to ${LOG_NAME_BYTES_MAX} letters, digits and ._- in parts separated by "/"`,
+  );
+}
+
+/** Serves one request. Throws a `Refusal` or the error of a failed call. */
+export async function serveAnswer(
+  streamRequest: StreamRequest,
+  live: LiveOptions,
+): Promise<void> {
+  const query = new URLSearchParams(streamRequest.head.query);
+  const request = { ...streamRequest, query };
+  try {
+    switch (request.head.method) {
+      case "PUT":
+        return await acquire(request);
+      case "POST":
+        return await write(request);
+      case "GET":
+        return await (query.has("offset") ? read : describe)(request, live);
+      case "DELETE":
+        return await remove(request);
+      default:
+        throw new Refusal(405, "The method is not allowed for an answer", [
+          ["allow", "GET, POST, PUT, DELETE, OPTIONS"],
+        ]);
+    }
+  } catch (error) {
+    throw isProglogError(error, "not_found") ? missing() : error;
+  }
+}
+
+/** Creates the answer. The status is 201 if it has the caller's generation. */
+async function acquire(request: AnswerRequest): Promise<void> {
+  const { store, name, head, query, answer } = request;
+  const generation = parseGeneration(request);
+  const timeoutMs = parseNumber(query, "writer-timeout-ms");
+  const owner = { generation, timeoutMs };
+  const current = await store.acquire(name, settingsIn(head), owner);
+  if (current === undefined) throw notAnAnswer(name);
+  answerEmpty(answer, current === generation ? 201 : 200, []);
+}
+
+/** Appends a chunk or a heartbeat (an empty body), or stores the outcome. */
+async function write(request: AnswerRequest): Promise<void> {
+  const { store, name, head, body, answer } = request;
+  const generation = parseGeneration(request);
+  const outcome = parseOutcome(request);
+  const producer = producerIn(head);
+  const closes = outcome !== undefined;
+  const result = await store.append(name, {
+    messages: closes || body.length === 0 ? [] : [body.slice()],
+    closes,
+    outcome,
+    generation,
+    producer,
+  });
+  switch (result.kind) {
+    case "appended":
+      return answerEmpty(answer, 204, []);
+    case "not_found":
+      throw missing();
+    case "wrong_generation":
+      throw superseded();
+    case "closed":
+      throw rejection(409, "finalized", "The answer is closed");
+    case "gap":
+    case "epoch_begins_late":
+      // Acknowledged chunks are gone, so the answer can never be complete.
+      await store.append(name, {
+        messages: [],
+        closes: true,
+        outcome: TRUNCATED,
+        generation,
+      });
+      throw truncated();
+    default:
+      throw refusalOf(result, producer?.sequence ?? 0);
+  }
+}
+
+/** Responds with the generation and the status of the answer. */
+async function describe(
+  request: AnswerRequest,
+  live: LiveOptions,
+): Promise<void> {
+  let stream = await findAnswer(request);
+  let outcome: StreamOutcome | undefined;
+  const mayWait = request.query.get("wait") !== "false";
+  if (mayWait && watchWriter(stream, live)?.startsInMs === 0) {
+    outcome = await waitForWriter(request, stream, live);
+    stream = await findAnswer(request);
+  }
+  outcome = stream.lowestOffset > 0
+    ? TRUNCATED
+    : await findOutcome(request, stream) ?? outcome;
+  respond(request, { stream, nextOffset: stream.nextOffset, outcome });
+}
+
+/** Responds with the bytes from `offset` on, waiting for some if there are none. */
+async function read(request: AnswerRequest, live: LiveOptions): Promise<void> {
+  const { store, name, query, answer } = request;
+  const from = parseNumber(query, "offset");
+  let stream = await findAnswer(request);
+  const { id, generation } = stream;
+  let outcome: StreamOutcome | undefined;
+  if (from === stream.nextOffset && !stream.isClosed) {
+    outcome = await waitForWriter(request, stream, live);
+    if (answer.isOver) return;
+    stream = await findAnswer(request);
+    if (stream.generation !== generation) throw superseded();
+  } else if (stream.isClosed) {
+    // Only a closed answer is kept alive by its readers. An open one must expire.
+    await store.find(name, "use");
+  }
+  if (from < stream.lowestOffset || from > stream.nextOffset) throw truncated();
+  const available = stream.nextOffset - from;
+  const messages = available === 0
+    ? []
+    : (await store.read(name, { from, bytesMax: READ_BYTES_MAX, id }))
+      .slice(0, stream.isClosed ? available : undefined);
+  const nextOffset = from + messages.length;
+  if (nextOffset === stream.nextOffset) {
+    outcome = await findOutcome(request, stream) ?? outcome;
+  }
+  // The outcome is looked up by name, so it could belong to a later generation.
+  if (outcome !== undefined && !await store.exists(name, id)) throw missing();
+  // The body holds either bytes or an error message, which the next read returns.
+  if (messages.length > 0 && outcome?.status === "error") outcome = undefined;
+  respond(request, { stream, nextOffset, outcome, messages });
+}
+
+/** Deletes the answer, and the error stream that version 0.2.0 may have left. */
+async function remove(request: AnswerRequest): Promise<void> {
+  const { store, name, answer } = request;
+  const { id } = await findAnswer(request);
+  // The answer goes first: without its error stream it would look complete.
+  await store.delete(name, id);
+  const errorName = errorStreamName(name);
+  if (errorName !== undefined) await store.delete(errorName);
+  answerEmpty(answer, 204, []);
+}
+
+/**
+ * Waits for the next write, and closes the answer if its writer is dead. Returns an
+ * outcome only if it could not be stored.
+ */
+async function waitForWriter(
+  request: AnswerRequest,
+  stream: StreamInfo,
+  live: LiveOptions,
+): Promise<StreamOutcome | undefined> {
+  const { nextOffset } = stream;
+  const watch = watchWriter(stream, live);
+  if (watch?.startsInMs !== 0) {
+    const waitMs = Math.min(POLL_MS, watch?.startsInMs ?? POLL_MS);
+    await untilChanged(request, nextOffset, waitMs, live);
+    return undefined;
+  }
+  const end = await untilChanged(request, nextOffset, watch.graceMs, live);
+  return end === "timeout" ? await closeAbandoned(request, stream) : undefined;
+}
+
+/** Returns the answer. If the request names a generation, it must have that one. */
+async function findAnswer(request: AnswerRequest): Promise<StreamInfo> {
+  const { store, name, query } = request;
+  const stream = await store.find(name, "look");
+  if (stream === undefined) throw missing();
+  const generation = query.get("generation") ?? stream.generation;
+  if (generation !== stream.generation) throw superseded();
+  if (!stream.isStream) throw notAnAnswer(name);
+  return stream;
+}
+
+function respond(
+  { answer }: AnswerRequest,
+  { stream, nextOffset, outcome, messages = [] }: {
+    readonly stream: StreamInfo;
+    readonly nextOffset: number;
+    readonly outcome: StreamOutcome | undefined;
+    readonly messages?: readonly Uint8Array[];
+  },
+): void {
+  answerWhole(answer, {
+    status: 200,
+    headers: [
+      ["content-type", "application/octet-stream"],
+      ["cache-control", "no-store"],
+      ...GUARDS,
+      ["answer-generation", stream.generation],
+      ["answer-status", outcome?.status ?? "streaming"],
+      ["stream-next-offset", offsetToken(nextOffset)],
+    ],
+    body: outcome?.status === "error"
+      ? new TextEncoder().encode(outcome.message)
+      : concatBytes(messages),
+  });
+}
+
+function parseGeneration({ query }: AnswerRequest): string {
+  const generation = query.get("generation") ?? "";
+  if (isGeneration(generation)) return generation;
+  throw new Refusal(
+    400,
+    "Invalid generation: expected 1 to 64 digits and lowercase letters",
+  );
+}
+
+function parseNumber(query: URLSearchParams, name: string): number {
+  const [, digits] = /^0*(\d{1,15})$/.exec(query.get(name) ?? "") ?? [];
+  if (digits !== undefined) return Number(digits);
+  throw new Refusal(400, `Invalid ${name}: expected a number below 10^15`);
+}
+
+function parseOutcome(
+  { query, body }: AnswerRequest,
+): StreamOutcome | undefined {
+  const status = query.get("outcome");
+  if (status === null) return undefined;
+  if (status === "done" && body.length === 0) return { status };
+  if (status === "error" && body.length <= ERROR_BYTES_MAX) {
+    return { status, message: new TextDecoder().decode(body) };
+  }
+  throw new Refusal(
+    400,
+    `Invalid outcome: expected "done" without a body, or "error" with a message of up to ${ERROR_BYTES_MAX} bytes`,
+  );
+}
+
+/** Returns a response whose reason a client can tell from the errors of a proxy. */
+function rejection(status: number, reason: string, message: string): Refusal {
+  return new Refusal(status, message, [["answer-rejection", reason]]);
+}
+
+function missing(): Refusal {
+  return rejection(404, "missing", "The answer does not exist");
+}
+
+function superseded(): Refusal {
+  return rejection(409, "superseded", "The answer has another generation");
+}
+
+function truncated(): Refusal {
+  return rejection(410, "truncated", TRUNCATED.message);
+}
+
+function notAnAnswer(name: string): Refusal {
+  return new Refusal(409, `The log "${name}" exists and is not an answer`);
+}

@@ -1,0 +1,105 @@
+/**
+ * Durable Streams 1.0 under /v1/stream/NAME (github.com/durable-streams, PROTOCOL.md):
+ * a stream is a log, its messages are records. Forks and subscriptions are refused.
+ * Paths that end in ":answer" belong to resumable answers (answers.ts).
+ */
+import { isLogName } from "../../../core/names.ts";
+import type {
+  HttpAnswer,
+  HttpHead,
+  HttpRoute,
+} from "../../protocol/http/types.ts";
+import { serveErrorStream } from "./answer_outcome.ts";
+import { ANSWER_SUFFIX, parseAnswerName, serveAnswer } from "./answers.ts";
+import { type LiveOptions, lookAtStream, readStream } from "./read.ts";
+import { STREAMS_PATH } from "../../rpc/gate.ts";
+import type { StreamStore } from "./store.ts";
+import { Refusal, refuse } from "./headers.ts";
+import {
+  appendToStream,
+  createStream,
+  deleteStream,
+  type StreamRequest,
+} from "./write.ts";
+
+const METHODS = "GET, HEAD, POST, PUT, DELETE, OPTIONS";
+
+export interface StreamsOptions extends LiveOptions {
+  /** As the caller may use it; throws what `refusalOf` knows. */
+  readonly storeFor: (answer: HttpAnswer) => StreamStore;
+  readonly bodyBytesMax: number;
+  /** An error of the product as a refusal; undefined: not known. */
+  readonly refusalOf: (error: unknown) => Refusal | undefined;
+}
+
+/** Undefined for paths of others. */
+export function streamsRoute(
+  head: HttpHead,
+  options: StreamsOptions,
+): HttpRoute | undefined {
+  if (!head.path.startsWith(STREAMS_PATH)) return undefined;
+  return {
+    bodyBytesMax: options.bodyBytesMax,
+    handle: async (body, answer) => {
+      try {
+        const isAnswer = head.path.endsWith(ANSWER_SUFFIX);
+        const name = isAnswer
+          ? parseAnswerName(head.path.slice(STREAMS_PATH.length))
+          : nameIn(head.path);
+        const store = options.storeFor(answer);
+        const request = { store, name, head, body, answer };
+        if (isAnswer) await serveAnswer(request, options);
+        else if (!await serveErrorStream(request)) await run(request, options);
+      } catch (error) {
+        const refusal = error instanceof Refusal
+          ? error
+          : options.refusalOf(error);
+        if (refusal === undefined) throw error;
+        refuse(answer, refusal);
+      }
+    },
+  };
+}
+
+async function run(
+  request: StreamRequest,
+  live: LiveOptions,
+): Promise<void> {
+  switch (request.head.method) {
+    case "PUT":
+      return await createStream(request);
+    case "POST":
+      return await appendToStream(request);
+    case "HEAD":
+      return await lookAtStream(request);
+    case "GET":
+      return await readStream(request, live);
+    case "DELETE":
+      return await deleteStream(request);
+    default:
+      throw new Refusal(405, "Streams have other methods", [[
+        "allow",
+        METHODS,
+      ]]);
+  }
+}
+
+/** What the protocol keeps for itself: no stream has such a name. */
+const RESERVED = /^__ds(?:\/|$)/;
+
+function nameIn(path: string): string {
+  try {
+    const name = decodeURIComponent(path.slice(STREAMS_PATH.length));
+    if (RESERVED.test(name)) {
+      throw new Refusal(
+        501,
+        "This server has no subscriptions: follow a stream with live=sse, or share its records by a cursor",
+      );
+    }
+    if (isLogName(name)) return name;
+  } catch (cause) {
+    if (cause instanceof Refusal) throw cause;
+    throw new Refusal(400, `The name cannot be read: ${String(cause)}`);
+  }
+  throw new Refusal(400, "This is no name of a stream");
+}

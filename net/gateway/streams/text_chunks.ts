@@ -1,0 +1,61 @@
+/**
+ * Decodes the messages of a text stream for server-sent events. A writer may split a
+ * UTF-8 character or a CRLF between two messages, but an event carries only complete
+ * characters. Each character is therefore sent with the message that completes it.
+ */
+import { concatBytes } from "../../../core/bytes.ts";
+import type { StreamStore } from "./store.ts";
+
+/** An incomplete UTF-8 character has at most this many bytes. */
+const PENDING_BYTES_MAX = 3;
+/** Bounds the search through empty records, which gRPC clients can append. */
+const LOOKBACK_MESSAGES_MAX = 8;
+
+export class TextChunks {
+  /** Without `ignoreBOM`, the runtime drops U+FEFF at the start of later chunks too. */
+  readonly #decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+  #isAtStart = true;
+  #endsWithCarriageReturn = false;
+
+  /** `preceding` has the last bytes before the first message, if there are any. */
+  constructor(preceding: Uint8Array) {
+    this.decode([preceding], { isLast: false });
+  }
+
+  /** Restores the decoder of a reader that has received the messages before `from`. */
+  static async resume(
+    store: Pick<StreamStore, "read">,
+    { name, from, lowestOffset }: {
+      readonly name: string;
+      readonly from: number;
+      readonly lowestOffset: number;
+    },
+  ): Promise<TextChunks> {
+    const first = Math.max(lowestOffset, from - LOOKBACK_MESSAGES_MAX);
+    let tail: Uint8Array = new Uint8Array(0);
+    for (let offset = from - 1; offset >= first; offset--) {
+      const [message] = await store.read(name, { from: offset, bytesMax: 1 });
+      if (message === undefined) break;
+      tail = concatBytes([message.subarray(-PENDING_BYTES_MAX), tail]);
+      if (tail.length >= PENDING_BYTES_MAX) break;
+    }
+    return new TextChunks(tail);
+  }
+
+  /** Returns the complete characters. With `isLast`, an incomplete one is U+FFFD. */
+  decode(
+    messages: readonly Uint8Array[],
+    { isLast }: { readonly isLast: boolean },
+  ): string {
+    const text = this.#decoder.decode(concatBytes(messages), {
+      stream: !isLast,
+    });
+    if (text === "") return "";
+    // Skip a byte order mark, and the LF of a CRLF that was sent as a line break.
+    const skipsFirst = (this.#isAtStart && text.startsWith("\ufeff")) ||
+      (this.#endsWithCarriageReturn && text.startsWith("\n"));
+    this.#isAtStart = false;
+    this.#endsWithCarriageReturn = text.endsWith("\r");
+    return skipsFirst ? text.slice(1) : text;
+  }
+}

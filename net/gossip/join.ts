@@ -1,0 +1,177 @@
+/**
+ * Joining: all seeds are called on, again and again with growing waits, until
+ * one answers or the time is over. Each failed round is reported.
+ */
+import { deferred } from "../../core/deferred.ts";
+import {
+  type Endpoint,
+  formatEndpoint,
+  readEndpoint,
+} from "../../core/address.ts";
+import { type Backoff, backoffMs } from "../../core/backoff.ts";
+import type { Random, Scheduler } from "../../core/env.ts";
+import type { Resolver } from "./types.ts";
+
+const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 30_000, jitterShare: 0.25 };
+
+export type JoinOutcome =
+  | { readonly ok: true; readonly answered: readonly Endpoint[] }
+  | { readonly ok: false; readonly reason: "timed_out" | "stopped" };
+
+/** What calling once on every address of the seeds came to. */
+export interface SeedRound {
+  readonly failures: readonly string[];
+  readonly answered: readonly Endpoint[];
+}
+
+export interface JoinRequest {
+  readonly seeds: readonly string[];
+  /** Without it, it never gives up. */
+  readonly timeoutMs?: number;
+  /** Where we are bound; seeds without a port have the same one. */
+  readonly local: Endpoint;
+  readonly environment: {
+    readonly scheduler: Scheduler;
+    readonly random: Random;
+    readonly resolver: Resolver;
+  };
+  readonly stopped: AbortSignal;
+  /** Calls on one address; the failure, or undefined if it answered. */
+  attempt(to: Endpoint): Promise<string | undefined>;
+  notice(text: string): void;
+  onRound?(round: SeedRound): void;
+}
+
+/** Resolves with those who answered in the first round that had any. */
+export async function joinUntilAnswered(
+  request: JoinRequest,
+): Promise<JoinOutcome> {
+  const { scheduler } = request.environment;
+  const ended = deferred<"timed_out" | "stopped">();
+  const cancel = request.timeoutMs === undefined
+    ? () => {}
+    : scheduler.after(request.timeoutMs, () => ended.resolve("timed_out"));
+  const onStop = () => ended.resolve("stopped");
+  request.stopped.addEventListener("abort", onStop);
+  try {
+    return await joinRounds(request, ended.promise);
+  } finally {
+    cancel();
+    request.stopped.removeEventListener("abort", onStop);
+  }
+}
+
+async function joinRounds(
+  request: JoinRequest,
+  ended: Promise<"timed_out" | "stopped">,
+): Promise<JoinOutcome> {
+  for (let attempt = 0;; attempt++) {
+    const calling = callOn(request, () => true);
+    const round = await Promise.race([calling, ended]);
+    if (typeof round === "string") return { ok: false, reason: round };
+    request.onRound?.(round);
+    if (round.answered.length > 0) {
+      return { ok: true, answered: round.answered };
+    }
+    const waitMs = backoffMs(attempt, request.environment.random, BACKOFF);
+    request.notice(
+      `Cannot join yet (${round.failures.join("; ")}), ` +
+        `trying again in ${Math.round(waitMs / 100) / 10} s`,
+    );
+    const wait = pause(waitMs, request.environment.scheduler);
+    const waited = await Promise.race([wait.promise, ended]);
+    wait.cancel();
+    if (waited !== "waited") return { ok: false, reason: waited };
+  }
+}
+
+type CallRequest = Pick<
+  JoinRequest,
+  "seeds" | "local" | "environment" | "attempt"
+>;
+
+/** Calls once on all addresses of the seeds that are wanted; never rejects. */
+export async function callOn(
+  request: CallRequest,
+  isWanted: (to: Endpoint) => boolean,
+): Promise<SeedRound> {
+  const failures: string[] = [];
+  const answered: Endpoint[] = [];
+  await Promise.all(request.seeds.map(async (seed) => {
+    const addresses = await resolveOrFail(seed, request, failures);
+    for (const to of addresses.filter(isWanted)) {
+      const failure = await request.attempt(to);
+      if (failure === undefined) answered.push(to);
+      else failures.push(`${formatEndpoint(to)}: ${failure}`);
+    }
+  }));
+  return { failures, answered };
+}
+
+async function resolveOrFail(
+  seed: string,
+  request: CallRequest,
+  failures: string[],
+): Promise<Endpoint[]> {
+  const { environment: { resolver }, local } = request;
+  try {
+    const options = { resolver, defaultPort: local.port };
+    const all = await resolveSeed(seed, options);
+    const found = all.filter((to) => hasWay(local, to));
+    if (found.length === 0) failures.push(`${seed}: no address`);
+    return found;
+  } catch (error) {
+    failures.push(`${seed}: ${error instanceof Error ? error.message : error}`);
+    return [];
+  }
+}
+
+/** A socket of one family of addresses reaches no other; that of "::" both. */
+function hasWay(from: Endpoint, to: Endpoint): boolean {
+  const isV6 = ({ host }: Endpoint) => host.includes(":");
+  return from.host === "::" || isV6(from) === isV6(to);
+}
+
+function pause(
+  delayMs: number,
+  scheduler: Scheduler,
+): { promise: Promise<"waited">; cancel: () => void } {
+  const { promise, resolve } = deferred<"waited">();
+  return { promise, cancel: scheduler.after(delayMs, () => resolve("waited")) };
+}
+
+const DNS_PREFIX = "dns:";
+const SRV_PREFIX = "srv:";
+
+/**
+ * Where a cluster can be found: `host:port`, `dns:name[:port]` with as many
+ * addresses as the name has, `srv:name` with ports of its own.
+ *
+ * All endpoints of one seed, in the order in which to call on them.
+ */
+export async function resolveSeed(
+  seed: string,
+  options: { resolver: Resolver; defaultPort: number },
+): Promise<Endpoint[]> {
+  const { resolver, defaultPort } = options;
+  if (seed.startsWith(SRV_PREFIX)) {
+    const name = seed.slice(SRV_PREFIX.length);
+    const targets = await resolver.services(name);
+    const found = await Promise.all(
+      targets.map((target) => resolveHost(target, resolver)),
+    );
+    return found.flat();
+  }
+  const address = seed.startsWith(DNS_PREFIX)
+    ? seed.slice(DNS_PREFIX.length)
+    : seed;
+  return await resolveHost(readEndpoint(address, defaultPort), resolver);
+}
+
+async function resolveHost(
+  { host, port }: Endpoint,
+  resolver: Resolver,
+): Promise<Endpoint[]> {
+  const addresses = await resolver.addresses(host);
+  return addresses.map((address) => ({ host: address, port }));
+}

@@ -1,0 +1,211 @@
+/** Retries and discards jobs for an operator, at the leader. */
+import { isInternal } from "../../../core/cluster/dead_log.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { ServerCall } from "../../protocol/grpc/types.ts";
+import {
+  type ChangeJobsRequest,
+  JobState,
+} from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import { authorizeOwner } from "../guard.ts";
+import type { Node } from "../node.ts";
+import { JobInspector } from "./job_inspector.ts";
+import type { Letter, LetterLog } from "./letter_log.ts";
+import { JobBatch, type LetterLocks } from "./letter_requeue.ts";
+import { readRecord } from "./record_scan.ts";
+
+const JOBS_MAX = 1_000;
+const DEFAULT_REASON = "discarded by an operator";
+
+interface ChangedJob {
+  readonly offset: number;
+  readonly state: JobState;
+  readonly worker?: string;
+  readonly letter?: number;
+}
+
+/** The arguments of one RetryJobs or DiscardJobs request. */
+export interface JobChangeOptions {
+  readonly action: "retry" | "discard";
+  readonly request: ChangeJobsRequest;
+  readonly call: ServerCall;
+  readonly locks: LetterLocks;
+}
+
+/** One RetryJobs or DiscardJobs request. */
+export class JobChange {
+  readonly #node: Node;
+  readonly #options: JobChangeOptions;
+  readonly #inspector: JobInspector;
+  readonly #changed: ChangedJob[] = [];
+  readonly #skipped: { offset: number; reason: string }[] = [];
+
+  constructor(node: Node, options: JobChangeOptions) {
+    this.#node = node;
+    this.#options = options;
+    this.#inspector = new JobInspector(node, options.request, options.call);
+  }
+
+  /** Applies the change, unless it is a dry run, and returns the response. */
+  async run() {
+    const { request, action, locks } = this.#options;
+    const inspector = this.#inspector;
+    const offsets = [...new Set(request.offsets.map(Number))];
+    if (offsets.length > JOBS_MAX) {
+      throw new ProglogError(
+        "invalid_argument",
+        `Cannot ${action} ${offsets.length} jobs in one request: the limit is ${JOBS_MAX}`,
+      );
+    }
+    const { open = [], other = [] } = Object.groupBy(
+      offsets,
+      (offset) =>
+        !request.isLetter && inspector.isOpen(offset) ? "open" : "other",
+    );
+    if (open.length > 0 || action === "discard") this.#authorizeOwner();
+    const letters = other.length > 0 ? inspector.letters() : undefined;
+    if (letters === undefined) this.#skipMissing(other);
+    else await locks.run(letters.id, () => this.#changeDead(letters, other));
+    await this.#changeOpen(open);
+    return {
+      changed: this.#changed,
+      skipped: this.#skipped,
+      otherQueues: this.#otherQueues(),
+    };
+  }
+
+  #authorizeOwner(): void {
+    const { open, queue } = this.#inspector;
+    const { guard, group } = this.#node;
+    authorizeOwner(guard, this.#options.call.peer, {
+      log: open.name,
+      what: `queue "${queue.name}"`,
+      createdBy: group.cursors.get(queue)?.createdBy ?? "",
+    });
+  }
+
+  #otherQueues(): string[] {
+    const { logId, name } = this.#inspector.queue;
+    return [...this.#node.group.queues.values()]
+      .filter((queue) => queue.logId === logId && queue.name !== name)
+      .filter((queue) => !isInternal(queue))
+      .map(({ name }) => name).sort();
+  }
+
+  #skip(offset: number, reason: string): void {
+    this.#skipped.push({ offset, reason });
+  }
+
+  #skipMissing(offsets: Iterable<number>): void {
+    for (const offset of offsets) {
+      this.#skip(
+        offset,
+        this.#options.request.isLetter
+          ? "the queue has no unresolved dead letter at this offset"
+          : this.#inspector.whyNotOpen(offset),
+      );
+    }
+  }
+
+  /** Reports whether the request selects a job in this state, and skips it if not. */
+  #selects(offset: number, state: JobState): boolean {
+    const wanted = this.#options.request.state;
+    if (wanted === JobState.UNSPECIFIED || wanted === state) return true;
+    this.#skip(offset, `it is ${JobState[state].toLowerCase()} now`);
+    return false;
+  }
+
+  async #changeOpen(offsets: readonly number[]): Promise<void> {
+    const { request, action } = this.#options;
+    const { queues, shifts } = this.#node.consumers;
+    const inspector = this.#inspector;
+    const jobs: ChangedJob[] = [];
+    for (const offset of offsets) {
+      await shifts.rest();
+      const scanned = readRecord(inspector.open.log, offset);
+      if (scanned === undefined || !inspector.isOpen(offset)) {
+        this.#skipMissing([offset]);
+        continue;
+      }
+      const { state, worker } = inspector.describeOpen(scanned);
+      if (!this.#selects(offset, state)) continue;
+      const isDue = state === JobState.READY || state === JobState.BLOCKED;
+      const needsNothing = isDue && action === "retry";
+      (needsNothing ? this.#changed : jobs).push({ offset, state, worker });
+    }
+    if (request.dryRun || jobs.length === 0) {
+      this.#changed.push(...jobs);
+      return;
+    }
+    const discarded = request.drop ? "done" : "dead";
+    const outcome = action === "retry" ? "released" : discarded;
+    const reason = request.reason || DEFAULT_REASON;
+    const decision = { attempt: 0, epoch: 0, outcome, reason } as const;
+    const lost = await queues.open(inspector.currentQueue()).decide(
+      jobs.map(({ offset }) => ({ ...decision, offset })),
+    );
+    for (const job of jobs) {
+      if (!lost.includes(job.offset)) this.#changed.push(job);
+      else this.#skip(job.offset, "its state is changing; try again");
+    }
+  }
+
+  async #changeDead(
+    letters: LetterLog,
+    offsets: readonly number[],
+  ): Promise<void> {
+    const { request, action, call } = this.#options;
+    const missing = new Set(offsets);
+    let batch: JobBatch | undefined;
+    let pending: Letter[] = [];
+    const commit = async () => {
+      if (request.dryRun) batch = undefined;
+      else {
+        await batch?.append();
+        await letters.resolve(pending);
+      }
+      pending = [];
+    };
+    for await (const letter of this.#findLetters(letters, missing)) {
+      const { offset, letterOffset } = letter;
+      const requested = request.isLetter ? letterOffset : offset;
+      missing.delete(requested);
+      if (!this.#selects(requested, JobState.DEAD)) continue;
+      if (action === "retry") {
+        batch ??= new JobBatch(this.#node, this.#inspector.open.name, call);
+        const problem = batch.add(await letters.jobOf(letter));
+        if (problem !== undefined) {
+          this.#skip(requested, problem);
+          continue;
+        }
+      }
+      pending.push({ ...letter, job: undefined });
+      this.#changed.push({
+        offset,
+        state: JobState.DEAD,
+        letter: letterOffset,
+      });
+      if (batch?.isFull) await commit();
+    }
+    await commit();
+    this.#skipMissing(missing);
+  }
+
+  /** Yields one unresolved letter of the queue for each offset that is still missing. */
+  async *#findLetters(
+    letters: LetterLog,
+    missing: ReadonlySet<number>,
+  ): AsyncGenerator<Letter> {
+    const { isLetter } = this.#options.request;
+    const from = isLetter ? Math.min(...missing) : 0;
+    const last = isLetter ? Math.max(...missing) : Infinity;
+    const end = Math.min(last + 1, letters.log.nextOffset);
+    for await (const { letter } of letters.unresolved(from, end)) {
+      if (letter?.queue !== this.#inspector.queue.name) continue;
+      if (!missing.has(isLetter ? letter.letterOffset : letter.offset)) {
+        continue;
+      }
+      yield letter;
+      if (missing.size === 0) return;
+    }
+  }
+}

@@ -1,0 +1,309 @@
+/** Looks up and lists the jobs of a queue at the leader. It changes nothing. */
+import { findDeadLog, isInternal } from "../../../core/cluster/dead_log.ts";
+import type { DeadJob, QueueState } from "../../../core/cluster/queues.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { notBeforeIn } from "../../../core/log/job_headers.ts";
+import type { NewRecord } from "../../../core/log/record.ts";
+import type { ServerCall } from "../../protocol/grpc/types.ts";
+import { type OpenLog, openLog, refIn } from "../consumers/open_cursor.ts";
+import { JobState } from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import type { Node } from "../node.ts";
+import { type Letter, LetterLog } from "./letter_log.ts";
+import {
+  readRecord,
+  type ScanContext,
+  type ScannedRecord,
+  scanRecords,
+} from "./record_scan.ts";
+
+/** How much one page reads before it ends, even if it is not full. */
+const PAGE_READ_BYTES_MAX = 4 * 1024 * 1024;
+/** How far the clock of a later leader may be behind that of an earlier one. */
+const CLOCK_SKEW_MS = 3_600_000;
+
+/** A job and its state. */
+export interface InspectedJob {
+  readonly offset: number;
+  readonly state: JobState;
+  readonly attempts: number;
+  readonly reason: string;
+  readonly dueMs: number;
+  readonly worker: string;
+  readonly appendTimeMs: number;
+  /** The offset of its letter in the dead-letter log. */
+  readonly letter: number | undefined;
+  /** Undefined if the record was deleted. */
+  readonly record: NewRecord | undefined;
+}
+
+/** The offsets that a listing has yet to visit. */
+export interface PageRange {
+  readonly from: number;
+  readonly end: number;
+}
+
+/** A visited offset, and the job there if it belongs in the listing. */
+interface Visit {
+  readonly offset: number;
+  readonly sizeBytes: number;
+  readonly job: InspectedJob | undefined;
+}
+
+export class JobInspector {
+  readonly open: OpenLog;
+  readonly queue: QueueState;
+  readonly #node: Node;
+  readonly #call: ServerCall;
+  readonly #context: ScanContext;
+
+  /** Throws `permission_denied` and `not_found`. */
+  constructor(
+    node: Node,
+    name: { readonly log: string; readonly queue: string },
+    call: ServerCall,
+  ) {
+    this.open = openLog(node, name.log, call);
+    const queue = node.group.queues.get(refIn(this.open, name.queue));
+    if (queue === undefined || isInternal(queue)) {
+      throw new ProglogError(
+        "not_found",
+        `There is no queue "${name.queue}" on log "${this.open.name}"`,
+        { details: { log: this.open.name, queue: name.queue } },
+      );
+    }
+    this.queue = queue;
+    this.#node = node;
+    this.#call = call;
+    this.#context = { shifts: node.consumers.shifts, signal: call.signal };
+  }
+
+  /** Returns the queue. Throws `conflict` if it was reset or deleted during the request. */
+  currentQueue(): QueueState {
+    const { queue } = this;
+    if (this.#node.group.queues.get(queue) === queue) return queue;
+    const message = `Queue "${queue.name}" was reset or deleted meanwhile`;
+    throw new ProglogError("conflict", message);
+  }
+
+  /** Returns the dead-letter log, if it exists. Throws `permission_denied`. */
+  letters(): LetterLog | undefined {
+    const state = findDeadLog(this.#node.group.logs, this.open.name);
+    if (state === undefined) return undefined;
+    this.#node.guard.authorize(this.#call.peer, state.name, "consume");
+    return new LetterLog(this.#node, state, this.#call.signal);
+  }
+
+  /** Reports whether a job exists and is neither done nor dead. */
+  isOpen(offset: number): boolean {
+    const { lowestOffset, nextOffset } = this.open.log;
+    const { finished, dying } = this.queue;
+    return offset >= lowestOffset && offset < nextOffset &&
+      !finished.has(offset) && !dying.has(offset);
+  }
+
+  /** Returns the job at an offset of the queue's log. Throws `not_found`. */
+  async job(offset: number): Promise<InspectedJob> {
+    const scanned = readRecord(this.open.log, offset);
+    if (scanned !== undefined && this.isOpen(offset)) {
+      return this.describeOpen(scanned);
+    }
+    const dying = this.queue.dead.find((job) => job.offset === offset);
+    if (dying !== undefined) return describeFinished(offset, scanned, dying);
+    const letters = this.letters();
+    const letter = letters && await this.#findLetter(letters, offset, scanned);
+    if (letters && letter) return await describeDead(letters, letter);
+    if (scanned !== undefined) return describeFinished(offset, scanned);
+    throw new ProglogError(
+      "not_found",
+      `Cannot find job ${offset}: ${this.whyNotOpen(offset)}`,
+      { details: { offset } },
+    );
+  }
+
+  /** Returns the job of the letter at an offset. Throws `not_found`. */
+  async jobOfLetter(offset: number): Promise<InspectedJob> {
+    const letters = this.letters();
+    const letter = await letters?.letterAt(offset);
+    if (letters && letter?.queue === this.queue.name) {
+      return await describeDead(letters, letter);
+    }
+    throw new ProglogError(
+      "not_found",
+      `Queue "${this.queue.name}" has no dead letter at offset ${offset}`,
+      { details: { offset } },
+    );
+  }
+
+  /** Explains why a job is not open, as a clause. */
+  whyNotOpen(offset: number): string {
+    const { name, log: { lowestOffset, nextOffset } } = this.open;
+    if (offset >= nextOffset) {
+      return `the next offset of log "${name}" is ${nextOffset}`;
+    }
+    if (this.queue.dying.has(offset)) {
+      return "its dead letter is still being written";
+    }
+    return offset < lowestOffset
+      ? `log "${name}" starts at offset ${lowestOffset}`
+      : "it is finished and has no unresolved dead letter";
+  }
+
+  /** Returns a job's first unresolved letter, or else its last resolved one. */
+  async #findLetter(
+    letters: LetterLog,
+    offset: number,
+    scanned: ScannedRecord | undefined,
+  ): Promise<Letter | undefined> {
+    const sinceMs = (scanned?.appendTimeMs ?? 0) - CLOCK_SKEW_MS;
+    const since = letters.log.offsetAtTime(Math.max(0, sinceMs));
+    const from = Math.min(letters.unresolvedFrom, since);
+    let resolved: Letter | undefined;
+    const range = { from, end: letters.log.nextOffset };
+    for await (const { letter } of letters.entries(range)) {
+      if (letter?.offset !== offset || letter.queue !== this.queue.name) {
+        continue;
+      }
+      if (!letters.isResolved(letter.letterOffset)) return letter;
+      resolved = letter;
+    }
+    return resolved;
+  }
+
+  /** Describes an open job. The leader's memory is consulted only if it has the job. */
+  describeOpen({ offset, record, appendTimeMs }: ScannedRecord): InspectedJob {
+    const { queues, clock } = this.#node.consumers;
+    const live = queues.get(this.queue)?.describe(offset);
+    const failure = this.queue.failed.get(offset);
+    const attempts = failure?.attempts ?? 0;
+    const dueMs = failure?.dueMs ?? notBeforeIn(record.headers);
+    let state = JobState.READY;
+    if (live?.state === "running" || live?.state === "settling") {
+      state = JobState.RUNNING;
+    } else if (attempts > 0) state = JobState.RETRYING;
+    else if (dueMs > clock.wallMs()) state = JobState.DELAYED;
+    else if (live?.state === "blocked") state = JobState.BLOCKED;
+    return {
+      offset,
+      state,
+      attempts,
+      reason: failure?.reason ?? "",
+      dueMs: state === JobState.RUNNING ? 0 : dueMs,
+      worker: live?.worker ?? "",
+      appendTimeMs,
+      letter: undefined,
+      record,
+    };
+  }
+
+  /**
+   * Returns one page of jobs, each passed through `summarize` so that its record can
+   * be freed, and the range of the next page if there is one.
+   */
+  async page<Summary>(
+    { state, limit, range }: {
+      readonly state: JobState;
+      readonly limit: number;
+      readonly range: PageRange | undefined;
+    },
+    summarize: (job: InspectedJob) => Summary,
+  ): Promise<{ jobs: Summary[]; next: PageRange | undefined }> {
+    const letters = state === JobState.DEAD ? this.letters() : undefined;
+    const log = state === JobState.DEAD ? letters?.log : this.open.log;
+    const { from, end } = range ?? { from: 0, end: log?.nextOffset ?? 0 };
+    const visits = letters === undefined
+      ? this.#visitOpen(state, { from, end })
+      : this.#visitDead(letters, { from, end });
+    const jobs: Summary[] = [];
+    let readBytes = 0;
+    for await (const { offset, sizeBytes, job } of visits) {
+      if (jobs.length === limit || readBytes >= PAGE_READ_BYTES_MAX) {
+        return { jobs, next: { from: offset, end } };
+      }
+      readBytes += sizeBytes;
+      if (job !== undefined) jobs.push(summarize(job));
+    }
+    return { jobs, next: undefined };
+  }
+
+  async *#visitOpen(state: JobState, range: PageRange): AsyncGenerator<Visit> {
+    for await (const scanned of this.#candidates(state, range)) {
+      const { offset, sizeBytes } = scanned;
+      const job = this.isOpen(offset) ? this.describeOpen(scanned) : undefined;
+      const matches = state === JobState.UNSPECIFIED || job?.state === state;
+      yield { offset, sizeBytes, job: matches ? job : undefined };
+    }
+  }
+
+  /** Yields the records that may be jobs in a state. */
+  async *#candidates(
+    state: JobState,
+    { from, end }: PageRange,
+  ): AsyncGenerator<ScannedRecord> {
+    const { log } = this.open;
+    const { finished: skip, failed } = this.queue;
+    if (state !== JobState.RUNNING && state !== JobState.RETRYING) {
+      return yield* scanRecords(log, { from, end, skip }, this.#context);
+    }
+    const running = this.#node.consumers.queues.get(this.queue)?.running();
+    const offsets = Float64Array.from(
+      state === JobState.RETRYING
+        ? [...failed.keys()]
+        : [...running ?? []].map(({ offset }) => offset),
+    ).filter((offset) => offset >= from && offset < end).sort();
+    for (const offset of offsets) {
+      await this.#context.shifts.rest();
+      const scanned = readRecord(log, offset);
+      if (scanned !== undefined) yield scanned;
+    }
+  }
+
+  async *#visitDead(
+    letters: LetterLog,
+    { from, end }: PageRange,
+  ): AsyncGenerator<Visit> {
+    for await (const entry of letters.unresolved(from, end)) {
+      const { offset, sizeBytes, letter } = entry;
+      const job = letter?.queue === this.queue.name
+        ? await describeDead(letters, letter)
+        : undefined;
+      yield { offset, sizeBytes, job };
+    }
+  }
+}
+
+async function describeDead(
+  letters: LetterLog,
+  letter: Letter,
+): Promise<InspectedJob> {
+  const { offset, attempts, reason, appendTimeMs, letterOffset } = letter;
+  return {
+    offset,
+    state: letters.isResolved(letterOffset) ? JobState.RESOLVED : JobState.DEAD,
+    attempts,
+    reason,
+    dueMs: 0,
+    worker: "",
+    appendTimeMs,
+    letter: letterOffset,
+    record: await letters.jobOf(letter),
+  };
+}
+
+/** Describes a job that is done, or dead with a letter that is not written yet. */
+function describeFinished(
+  offset: number,
+  scanned: ScannedRecord | undefined,
+  death?: DeadJob,
+): InspectedJob {
+  return {
+    offset,
+    state: death === undefined ? JobState.DONE : JobState.DEAD,
+    attempts: death?.attempts ?? 0,
+    reason: death?.reason ?? "",
+    dueMs: 0,
+    worker: "",
+    appendTimeMs: scanned?.appendTimeMs ?? 0,
+    letter: undefined,
+    record: scanned?.record,
+  };
+}

@@ -1,0 +1,241 @@
+/**
+ * Appends the jobs of dead letters to their logs again.
+ *
+ * A job is appended before its letter is marked as resolved. If the leader fails in
+ * between, the letter stays unresolved, so a job may be repeated but is never lost.
+ */
+import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
+import { CURSORS } from "../../../core/cluster/cursors.ts";
+import {
+  DEAD_LOG_SUFFIX,
+  deadLogOf,
+  findDeadLog,
+  REQUEUE_CURSOR,
+} from "../../../core/cluster/dead_log.ts";
+import type { LogState } from "../../../core/cluster/logs.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { LogId } from "../../../core/ids.ts";
+import { RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
+import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
+import { concatBytes } from "../../../core/bytes.ts";
+import type { ServerCall } from "../../protocol/grpc/types.ts";
+import { CursorWork } from "../../rpc/cursor_methods.ts";
+import { openLog } from "../consumers/open_cursor.ts";
+import { executed } from "../group.ts";
+import { logNameIn } from "../guard.ts";
+import { beginsWithLetter } from "../logs/rename_log.ts";
+import type { Node } from "../node.ts";
+import type { PageRange } from "./job_inspector.ts";
+import { type Letter, LetterLog } from "./letter_log.ts";
+
+/** The size at which a batch of jobs is appended. */
+export const BATCH_BYTES = 1024 * 1024;
+
+/** Serializes the changes of each dead-letter log, so that no letter is retried twice. */
+export class LetterLocks {
+  readonly #tails = new Map<LogId, Promise<unknown>>();
+
+  /** Runs `action` after all earlier actions on the same log have ended. */
+  async run<T>(id: LogId, action: () => Promise<T>): Promise<T> {
+    const previous = this.#tails.get(id) ?? Promise.resolve();
+    const current = previous.then(action, action);
+    this.#tails.set(id, current);
+    try {
+      return await current;
+    } finally {
+      if (this.#tails.get(id) === current) this.#tails.delete(id);
+    }
+  }
+}
+
+/** Jobs that are appended to one log together. */
+export class JobBatch {
+  readonly logName: string;
+  readonly #node: Node;
+  readonly #log;
+  #records: Uint8Array[] = [];
+  #sizeBytes = 0;
+
+  /** Throws `permission_denied` and `not_found`. */
+  constructor(node: Node, logName: string, call: ServerCall) {
+    node.guard.authorize(call.peer, logNameIn(logName), "produce");
+    const log = node.log(logNameIn(logName));
+    if (log === undefined) {
+      throw new ProglogError(
+        "not_found",
+        `Cannot requeue the dead letters of log "${logName}": it no longer exists. Create it, or rename the dead-letter log to NAME.dead for the log NAME that should receive them`,
+      );
+    }
+    this.logName = logName;
+    this.#node = node;
+    this.#log = log;
+  }
+
+  get count(): number {
+    return this.#records.length;
+  }
+
+  get isFull(): boolean {
+    return this.#sizeBytes >= BATCH_BYTES;
+  }
+
+  /** Adds a job, or returns why it cannot be appended. */
+  add(job: NewRecord | undefined): string | undefined {
+    if (job === undefined) return "its record was deleted";
+    const record = encodeRecords([job]);
+    const bytesMax = this.#node.recordBytesMax ?? RECORD_BYTES_DEFAULT;
+    if (record.length > bytesMax) {
+      return `its record has ${record.length} bytes, and the limit is ${bytesMax}`;
+    }
+    this.#records.push(record);
+    this.#sizeBytes += record.length;
+    return undefined;
+  }
+
+  /** Appends the jobs and empties the batch. */
+  async append(): Promise<void> {
+    const { count } = this;
+    if (count === 0) return;
+    const records = concatBytes(this.#records);
+    this.#records = [];
+    this.#sizeBytes = 0;
+    await this.#log.propose({ records, count });
+  }
+}
+
+/** The outcome of one RequeueLetters request. */
+export interface Requeued {
+  readonly requeued: Record<string, number>;
+  readonly skipped: number;
+  readonly next: PageRange | undefined;
+}
+
+/** Returns one batch of unresolved letters, and moves the cursor "requeue" past it. */
+export async function requeueLetters(
+  node: Node,
+  { log, range, call, locks }: {
+    readonly log: string;
+    readonly range: PageRange | undefined;
+    readonly call: ServerCall;
+    readonly locks: LetterLocks;
+  },
+): Promise<Requeued> {
+  const state = chooseLetterLog(node, openLog(node, log, call).state);
+  if (state === undefined) return { requeued: {}, skipped: 0, next: undefined };
+  node.guard.authorize(call.peer, state.name, "consume");
+  const letters = new LetterLog(node, state, call.signal);
+  const end = Math.min(range?.end ?? Infinity, letters.log.nextOffset);
+  return await locks.run(
+    state.id,
+    () => requeueBatch(node, { letters, end, call }),
+  );
+}
+
+/** Returns the log itself if it holds letters, or else its dead-letter log. */
+function chooseLetterLog(node: Node, log: LogState): LogState | undefined {
+  if (log.name.endsWith(DEAD_LOG_SUFFIX) || beginsWithLetter(node, log)) {
+    return log;
+  }
+  const { logs, queues } = node.group;
+  const hasQueue = [...queues.values()].some(({ logId }) => logId === log.id);
+  return findDeadLog(logs, log.name) ?? (hasQueue ? undefined : log);
+}
+
+async function requeueBatch(
+  node: Node,
+  { letters, end, call }: {
+    readonly letters: LetterLog;
+    readonly end: number;
+    readonly call: ServerCall;
+  },
+): Promise<Requeued> {
+  const owner = findOwner(node, letters);
+  let batch: JobBatch | undefined;
+  let skipped = 0;
+  let readBytes = 0;
+  let from = end;
+  for await (const entry of letters.unresolved(0, end)) {
+    const { letter } = entry;
+    const origin = letter && originOf(node, letter, owner);
+    const isOtherLog = batch && origin && origin !== batch.logName;
+    const isFull = batch?.isFull || readBytes >= BATCH_BYTES;
+    if (isOtherLog || (isFull && (letter || entry.isForeign))) {
+      from = entry.offset;
+      break;
+    }
+    readBytes += entry.sizeBytes;
+    if (entry.isForeign) skipped += 1;
+    if (letter === undefined || origin === undefined) continue;
+    batch ??= new JobBatch(node, origin, call);
+    const job = await letters.jobOf(letter);
+    const problem = batch.add(job);
+    if (job === undefined) skipped += 1;
+    else if (problem !== undefined) {
+      // The cursor must not pass a job that a higher limit would let through.
+      if (batch.count === 0) throw cannotRequeue(letter, problem);
+      from = entry.offset;
+      break;
+    }
+  }
+  const requeued = batch?.count ? { [batch.logName]: batch.count } : {};
+  await batch?.append();
+  await moveCursor(node, { letters, offset: from, call });
+  return { requeued, skipped, next: from < end ? { from, end } : undefined };
+}
+
+function cannotRequeue(letter: Letter, problem: string): ProglogError {
+  return new ProglogError(
+    "too_large",
+    `Cannot requeue job ${letter.offset}: ${problem}. Raise the limit, or discard the job`,
+  );
+}
+
+/** Returns the log that a dead-letter log belongs to by its name, if it exists. */
+function findOwner(node: Node, { name }: LetterLog): LogState | undefined {
+  const { logs, queues } = node.group;
+  if (!name.endsWith(DEAD_LOG_SUFFIX)) return undefined;
+  const id = logs.idOf(name.slice(0, -DEAD_LOG_SUFFIX.length));
+  if (id !== undefined) return logs.get(id);
+  return [...queues.values()].map(({ logId }) => logs.get(logId))
+    .find((log) => log !== undefined && deadLogOf(log.name) === name);
+}
+
+/**
+ * Returns the log that a letter goes back to. The name in the letter is stale after a
+ * rename, so it only counts for letters that were copied from elsewhere.
+ */
+function originOf(
+  { group: { logs, queues } }: Node,
+  letter: Letter,
+  owner: LogState | undefined,
+): string {
+  if (owner === undefined) return logNameIn(letter.log);
+  const isOwn = logs.idOf(letter.log) === undefined ||
+    queues.get({ logId: owner.id, name: letter.queue }) !== undefined;
+  return isOwn ? owner.name : letter.log;
+}
+
+/** Advances the cursor with a reset, which also fences a reader of version 0.2.0. */
+async function moveCursor(
+  node: Node,
+  { letters, offset, call }: {
+    readonly letters: LetterLog;
+    readonly offset: number;
+    readonly call: ServerCall;
+  },
+): Promise<void> {
+  const ref = { logId: letters.id, name: REQUEUE_CURSOR };
+  const cursor = node.group.cursors.get(ref);
+  if (offset <= (cursor?.offset ?? 0)) return;
+  if (cursor !== undefined) {
+    return await new CursorWork(node).change({ kind: "reset", ...ref, offset });
+  }
+  const bytes = encodeCursorCommand({
+    kind: "put",
+    ...ref,
+    offset,
+    holdBytesMax: undefined,
+    createdBy: call.peer.subject,
+  });
+  await executed(node.group, { section: CURSORS, bytes });
+}

@@ -1,0 +1,128 @@
+/** Finds, creates and changes the queue that a request names, at the leader. */
+import { ByteReader } from "../../../core/byte_codec.ts";
+import {
+  encodeQueueCommand,
+  type QueueSettings,
+} from "../../../core/cluster/queue_commands.ts";
+import { QUEUES, type QueueState } from "../../../core/cluster/queues.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import type { ServerCall } from "../../protocol/grpc/types.ts";
+import { type OpenLog, placeIn, refIn } from "../consumers/open_cursor.ts";
+import type { QueueOptions } from "../../rpc/gen/proglog/v1/queues_pb.ts";
+import { executed } from "../group.ts";
+import { authorizeOwner } from "../guard.ts";
+import type { Node } from "../node.ts";
+import type { LeaderQueue } from "./leader_queue.ts";
+
+/** Returns the state of an existing queue. Throws `not_found`. */
+export function findQueue(node: Node, open: OpenLog, name: string): QueueState {
+  const state = node.group.queues.get(refIn(open, name));
+  if (state !== undefined) return state;
+  throw new ProglogError(
+    "not_found",
+    `There is no queue "${name}" on log "${open.name}"`,
+    { details: { log: open.name, queue: name } },
+  );
+}
+
+/** Throws `permission_denied` unless the caller created the queue or is an admin. */
+export function authorizeQueue(
+  { guard, group }: Node,
+  { name: log }: OpenLog,
+  { state, call }: { readonly state: QueueState; readonly call: ServerCall },
+): void {
+  const createdBy = group.cursors.get(state)?.createdBy ?? "";
+  authorizeOwner(guard, call.peer, {
+    log,
+    what: `queue "${state.name}"`,
+    createdBy,
+  });
+}
+
+/** Returns the options of a request. Throws `invalid_argument` if it has none. */
+export function optionsIn(
+  request: { readonly options?: QueueOptions | undefined } | undefined,
+): QueueOptions {
+  if (request?.options !== undefined) return request.options;
+  throw new ProglogError(
+    "invalid_argument",
+    "The request does not name a queue",
+  );
+}
+
+/** Opens a queue, and first creates or changes it as the options say. */
+export async function openQueue(
+  node: Node,
+  open: OpenLog,
+  { options, call }: {
+    readonly options: QueueOptions;
+    readonly call: ServerCall;
+  },
+): Promise<LeaderQueue> {
+  const { group, consumers } = node;
+  const ref = refIn(open, options.queue);
+  const known = group.queues.get(ref);
+  const settings = settingsIn(options);
+  const changes = known === undefined ? [] : differences(known, settings);
+  if (known === undefined) checkNew(node, open, options.queue);
+  else if (changes.length === 0) return consumers.queues.open(known);
+  else authorizeQueue(node, open, { state: known, call });
+  const answer = await executed(group, {
+    section: QUEUES,
+    bytes: encodeQueueCommand({
+      ...{ kind: "open", ...ref, ...settings },
+      offset: known === undefined ? placeIn(open, options) : 0,
+      createdBy: call.peer.subject ?? "",
+    }),
+  });
+  if (changes.includes("isByKey")) consumers.queues.restart(ref);
+  const state = findQueue(node, open, options.queue);
+  const epoch = new ByteReader(answer, "an epoch").varint();
+  if (state.epoch === epoch) return consumers.queues.open(state);
+  throw new ProglogError(
+    "unavailable",
+    `Queue "${ref.name}" was reset meanwhile`,
+  );
+}
+
+function settingsIn(
+  { attemptsMax, retryMs, byKey }: QueueOptions,
+): Partial<QueueSettings> {
+  if (attemptsMax === 0) {
+    throw new ProglogError(
+      "invalid_argument",
+      "Cannot try a job 0 times: attempts_max is at least 1",
+    );
+  }
+  return {
+    ...(attemptsMax !== undefined && { attemptsMax }),
+    ...(retryMs !== undefined && { retryMs }),
+    ...(byKey !== undefined && { isByKey: byKey }),
+  };
+}
+
+function differences(
+  known: QueueSettings,
+  asked: Partial<QueueSettings>,
+): (keyof QueueSettings)[] {
+  const names = ["attemptsMax", "retryMs", "isByKey"] as const;
+  return names.filter((name) =>
+    asked[name] !== undefined && asked[name] !== known[name]
+  );
+}
+
+function checkNew(
+  node: Node,
+  { state }: OpenLog,
+  name: string,
+): void {
+  const { holder = "" } = node.group.cursors.get({ logId: state.id, name }) ??
+    {};
+  if (holder !== "") {
+    throw new ProglogError(
+      "conflict",
+      `Cannot make cursor "${name}" a queue: ${holder} reads from it`,
+      { details: { cursor: name, holder } },
+    );
+  }
+}

@@ -1,0 +1,92 @@
+/**
+ * `deno task ok`: the gate before a commit. It runs the static checks and the unit
+ * tests, which need no executable and no cluster of processes.
+ */
+import { join, resolve } from "node:path";
+import {
+  finish,
+  runStep,
+  runSteps,
+  type Step,
+  type StepResult,
+} from "./steps.ts";
+import { listTests, seedOfRun, takeShard } from "./test_plan.ts";
+
+const CHECKS: readonly Step[] = [
+  { name: "format", args: ["fmt", "--check", "--quiet"] },
+  { name: "lint", args: ["lint", "--quiet"] },
+  { name: "types", args: ["task", "--quiet", "check"] },
+  { name: "imports", args: ["run", "-A", "scripts/check/check_imports.ts"] },
+  {
+    name: "docs of the client",
+    args: ["doc", "--lint", "--quiet", "net/client/mod.ts"],
+  },
+  {
+    name: "generated code",
+    args: ["run", "-A", "scripts/gen/protos.ts", "--check"],
+  },
+];
+
+/** Tests that run whole agents or simulators. They take longest, so they start first. */
+const SLOW = /^tests\/(cli|sim|net\/agent)\//;
+const SLOW_MODULES = 3;
+const OTHER_MODULES = 9;
+
+if (import.meta.main) {
+  finish(await runGate(), `TEST_SEED=${seedOfRun()} deno task ok`);
+}
+
+/** Runs the static checks and, concurrently, the unit tests. */
+export async function runGate(): Promise<StepResult[]> {
+  const [checks, tests] = await Promise.all([
+    runSteps(CHECKS.map((step) => ({ ...step, mode: "concurrent" }))),
+    runUnitTests(),
+  ]);
+  return [...checks, tests];
+}
+
+/** Runs the unit tests, with additional flags for `deno test`. */
+export async function runUnitTests(...flags: string[]): Promise<StepResult> {
+  const directory = await Deno.makeTempDir({ prefix: "proglog-ok-" });
+  try {
+    writeTestModules(directory, listTests("unit"));
+    const options = ["-A", "--no-check", "--parallel", "--reporter=dot"];
+    return await runStep({
+      name: "unit tests",
+      args: ["test", ...options, ...flags, directory],
+      // One more than the number of processors, because some tests wait.
+      env: { DENO_JOBS: String(navigator.hardwareConcurrency + 1) },
+    });
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
+
+/**
+ * Writes a few modules that import the test files. Deno loads the product again for
+ * each test module, which takes longer than running most test files.
+ */
+function writeTestModules(directory: string, files: readonly string[]): void {
+  const { slow = [], other = [] } = Object.groupBy(
+    files,
+    (file) => SLOW.test(file) ? "slow" : "other",
+  );
+  const modules = [
+    ...partition(slow, SLOW_MODULES),
+    ...partition(other, OTHER_MODULES),
+  ];
+  for (const [index, part] of modules.entries()) {
+    const imports = part.map((file) =>
+      `import ${JSON.stringify(resolve(file))};\n`
+    );
+    const name = `${String(index).padStart(2, "0")}_test.ts`;
+    Deno.writeTextFileSync(join(directory, name), imports.join(""));
+  }
+}
+
+function partition(files: readonly string[], count: number): string[][] {
+  return Array.from(
+    { length: count },
+    (_, index) => takeShard(files, { index, count }),
+  );
+}

@@ -1,0 +1,88 @@
+/**
+ * The released versions that this version must stay compatible with. Their
+ * sources come from the git history, so they cannot change together with the
+ * code that is compared with them.
+ */
+import { join } from "node:path";
+
+const ROOT = join(import.meta.dirname ?? ".", "..", "..");
+
+/** Every release, oldest first. */
+export const RELEASES = [
+  { version: "0.1.0", commit: "57cd8a54c795848abe65bf3f55ae2d37872b0b8b" },
+  { version: "0.2.0", commit: "0d6d43bac9d5c7ae61ea2c7730f245b61ed5e0a8" },
+] as const;
+
+/** A released version and the commit that it was built from. */
+export type Release = typeof RELEASES[number];
+
+/** Explains why a check that needs the sources of `release` cannot run. */
+export function missingHistory({ version, commit }: Release): string {
+  return `the git history lacks version ${version}, commit ${commit}; run \`git fetch --unshallow\``;
+}
+
+/**
+ * Extracts the sources of a release below `dist` and returns their directory.
+ * Returns undefined if the history lacks the commit, as in a shallow clone.
+ */
+export async function releasedSources(
+  { version, commit }: Release,
+): Promise<string | undefined> {
+  const released = join(ROOT, "dist", "released");
+  const target = join(released, `${version}-${commit.slice(0, 7)}`);
+  if (await isDirectory(target)) return target;
+  if (!await run("git", ["cat-file", "-e", `${commit}^{tree}`])) return;
+  await Deno.mkdir(released, { recursive: true });
+  const work = await Deno.makeTempDir({ dir: released });
+  try {
+    const archive = join(work, "sources.tar");
+    const sources = join(work, "sources");
+    await Deno.mkdir(sources);
+    await must("git", ["archive", "--output", archive, commit]);
+    await must("tar", ["-xf", archive, "-C", sources]);
+    await renameUnlessExists(sources, target);
+  } finally {
+    await Deno.remove(work, { recursive: true });
+  }
+  return target;
+}
+
+/** Tolerates a concurrent process that extracted the same sources first. */
+async function renameUnlessExists(from: string, to: string): Promise<void> {
+  try {
+    await Deno.rename(from, to);
+  } catch (error) {
+    if (!await isDirectory(to)) throw error;
+  }
+}
+
+async function isDirectory(path: string): Promise<boolean> {
+  try {
+    return (await Deno.stat(path)).isDirectory;
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return false;
+    throw error;
+  }
+}
+
+async function must(program: string, args: readonly string[]): Promise<void> {
+  if (await run(program, args)) return;
+  throw new Error(`Cannot run ${program} ${args.join(" ")}`);
+}
+
+/** Reports whether a program exists and succeeds. */
+async function run(program: string, args: readonly string[]): Promise<boolean> {
+  try {
+    const { success } = await new Deno.Command(program, {
+      args: [...args],
+      cwd: ROOT,
+      stdin: "null",
+      stdout: "null",
+      stderr: "null",
+    }).output();
+    return success;
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return false;
+    throw error;
+  }
+}

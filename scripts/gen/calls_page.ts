@@ -1,0 +1,210 @@
+/**
+ * Writes docs/calls.md, the reference of calls, messages and errors, from the
+ * protos and the table of errors: `deno run -A scripts/gen/calls_page.ts`. A test
+ * compares it with them.
+ */
+import { join } from "node:path";
+import { outcomeOf, ProglogError } from "../../core/errors.ts";
+import { httpStatusOf } from "../../net/gateway/connect/connect_errors.ts";
+import { STATUS } from "../../net/protocol/grpc/status.ts";
+import { ERROR_CODES, toStatusError } from "../../net/rpc/error_status.ts";
+
+/**
+ * Reads our protos as text, for their comments: one declaration a line, its
+ * comment above it, as buf lint and our habits have them. Pure.
+ */
+interface ProtoFile {
+  readonly about: string;
+  readonly packageName: string;
+  readonly declarations: readonly Declaration[];
+}
+
+interface Declaration {
+  readonly kind: "service" | "message" | "enum";
+  readonly name: string;
+  readonly about: string;
+  readonly members: readonly Member[];
+  readonly inner: readonly Declaration[];
+}
+
+/** A field, a value of an enum, or a call, whose type is what goes in and out. */
+interface Member {
+  readonly name: string;
+  readonly type: string;
+  readonly about: string;
+}
+
+const BLOCK = /^(service|message|enum) (\w+) \{(\})?$/;
+const CALL = /^rpc (\w+)\((.+?)\) returns \((.+?)\);$/;
+const FIELD = /^(?:(.+) )?(\w+) = \d+;$/;
+
+type Open = Declaration & { members: Member[]; inner: Declaration[] };
+
+export function parseProto(text: string): ProtoFile {
+  const [head = "", body = ""] = text.split(/^syntax = .*$/m);
+  const packageName = /^package (.+);$/m.exec(body)?.[1] ?? "";
+  const declarations: Declaration[] = [];
+  const open: (Open | "oneof")[] = [];
+  let about: string[] = [];
+  for (const line of body.split("\n").map((line) => line.trim())) {
+    if (line.startsWith("//")) {
+      about.push(line.slice(2));
+      continue;
+    }
+    const said = prose(about);
+    about = [];
+    const outer = open.findLast((one) => one !== "oneof");
+    const [, kind, name = "", isEmpty] = BLOCK.exec(line) ?? [];
+    if (kind !== undefined) {
+      const one = { kind, name, about: said, members: [], inner: [] } as Open;
+      (outer?.inner ?? declarations).push(one);
+      if (isEmpty === undefined) open.push(one);
+    } else if (line.startsWith("oneof ")) {
+      open.push("oneof");
+      // For what it holds.
+      about = said.split("\n");
+    } else if (line === "}") open.pop();
+    else if (outer !== undefined && line !== "") {
+      outer.members.push({ ...memberIn(line), about: said });
+    }
+  }
+  return {
+    about: prose(head.split("\n").map((line) => line.replace(/^\/\//, ""))),
+    packageName,
+    declarations,
+  };
+}
+
+function memberIn(line: string): { name: string; type: string } {
+  const [, call, request = "", response = ""] = CALL.exec(line) ?? [];
+  if (call !== undefined) {
+    return { name: call, type: `${request} → ${response}` };
+  }
+  const [, type = "", name] = FIELD.exec(line) ?? [];
+  if (name === undefined) {
+    throw new Error(`Cannot read this line of a proto: ${line}`);
+  }
+  return { name, type: type.replaceAll("<", "&lt;") };
+}
+
+/**
+ * What is indented behind its "//" stays as it is, as code does in Markdown; a
+ * line of its own without a point is a title.
+ */
+function prose(lines: readonly string[]): string {
+  return lines.map((line) => line.startsWith("   ") ? `  ${line}` : line.trim())
+    .join("\n").trim().replace(/([^\n])\n( {4})/g, "$1\n\n$2")
+    .replace(/^( {4}.*)\n\n(?= {4})/gm, "$1\n")
+    .replace(/\n\n(\w[^\n]*[^.:\n])\n\n/g, "\n\n**$1**\n\n");
+}
+
+const ROOT = join(import.meta.dirname ?? ".", "..", "..");
+const PAGE = join(ROOT, "docs/calls.md");
+const PROTOS = "net/rpc/proto";
+/** For most readers first. */
+const FILES = [
+  "log/v1/log",
+  "logs",
+  "consumers",
+  "queues",
+  "admin",
+  "plan",
+  "backups",
+];
+
+const HEAD = `# Calls and errors
+
+All calls of an agent, on port 8400: over gRPC with the [protos](../${PROTOS}), or
+as a POST of JSON to \`https://HOST:8400/SERVICE/CALL\` ([examples](clients.md)). JSON
+fields have the names below or lowerCamelCase; \`bytes\` are base64, and 64-bit numbers
+are text. Any agent accepts any call, and forwards it to the leader if necessary.
+
+\`deno task gen\` writes this page from the protos.
+`;
+
+export function readCallsPage(): string {
+  return Deno.readTextFileSync(PAGE);
+}
+
+export async function callsPage(): Promise<string> {
+  const files = FILES.map((name) => {
+    const path = name.includes("/") ? name : `proglog/v1/${name}`;
+    return parseProto(Deno.readTextFileSync(`${ROOT}/${PROTOS}/${path}.proto`));
+  });
+  return await formatted([HEAD, errors(), ...files.map(section)].join("\n"));
+}
+
+function errors(): string {
+  const source = Deno.readTextFileSync(join(ROOT, "core/errors.ts"));
+  const names = new Map(Object.entries(STATUS).map(([name, n]) => [n, name]));
+  const rows = ERROR_CODES.map((code) => {
+    const error = new ProglogError(code, "");
+    const status = toStatusError(error);
+    const meaning = new RegExp(`"${code}"; // (.*)|"${code}" // (.*)`)
+      .exec(source);
+    return [
+      `\`${code}\``,
+      meaning?.[1] ?? meaning?.[2] ?? "",
+      names.get(status.code) ?? "",
+      `${httpStatusOf(status)}`,
+      outcomeOf(error) === "not_done" ? "no" : "maybe",
+    ];
+  });
+  const head = ["code", "meaning", "gRPC status", "HTTP", "was it done?"];
+  return `## Errors
+
+The code is the \`code\` of a \`ProglogError\` in JavaScript, and in capitals the
+\`reason\` of an \`ErrorInfo\` in gRPC. The last column applies to writes without
+\`metadata["outcome"]\` ([rules for retries](#logv1log)).
+
+${table([head, ...rows])}`;
+}
+
+/** The calls of a file, then its messages. */
+function section({ about, packageName, declarations }: ProtoFile): string {
+  const services = declarations.filter(({ kind }) => kind === "service");
+  const others = declarations.filter(({ kind }) => kind !== "service");
+  const heading = services[0]?.name ?? others[0]?.name;
+  return [
+    `## ${packageName}.${heading}`,
+    about,
+    ...services.map(({ members }) => list(members)),
+    ...others.flatMap((one) => message(one, "")),
+  ].join("\n\n");
+}
+
+/** Those inside of it follow it, as "Outer.Inner". */
+function message(one: Declaration, outer: string): string[] {
+  const name = `${outer}${one.name}`;
+  return [
+    `### ${name}`,
+    one.about,
+    one.members.length === 0 ? "No fields." : list(one.members),
+    ...one.inner.flatMap((inner) => message(inner, `${name}.`)),
+  ].filter((part) => part !== "");
+}
+
+function list(members: readonly Member[]): string {
+  return members.map(({ name, type, about }) =>
+    `- \`${name}\`${type && ` (${type})`}${about && `: ${about}`}`
+  ).join("\n");
+}
+
+function table([head = [], ...rows]: readonly (readonly string[])[]): string {
+  const line = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
+  return [head, head.map(() => "---"), ...rows].map(line).join("\n");
+}
+
+async function formatted(markdown: string): Promise<string> {
+  const fmt = new Deno.Command(Deno.execPath(), {
+    args: ["fmt", "--ext", "md", "-"],
+    stdin: "piped",
+    stdout: "piped",
+  }).spawn();
+  const writer = fmt.stdin.getWriter();
+  await writer.write(new TextEncoder().encode(markdown));
+  await writer.close();
+  return new TextDecoder().decode((await fmt.output()).stdout);
+}
+
+if (import.meta.main) Deno.writeTextFileSync(PAGE, await callsPage());

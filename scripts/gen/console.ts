@@ -1,0 +1,61 @@
+/**
+ * Writes `cli/console/gen/page.ts`: the page of `proglog console` as one file of
+ * HTML, from the sources in `cli/console/ui`. A test compares the two.
+ */
+import { join } from "node:path";
+import { gzipSync } from "node:zlib";
+
+const ROOT = join(import.meta.dirname ?? ".", "..", "..");
+const SOURCES = join(ROOT, "cli/console/ui");
+const TARGET = join(ROOT, "cli/console/gen/page.ts");
+
+/** The page as it is served, before compression. */
+export async function buildPage(): Promise<string> {
+  const read = (name: string) => Deno.readTextFile(join(SOURCES, name));
+  const page = await read("page.html");
+  const style = `${CHART_STYLE}${await read("style.css")}`.replace(
+    /\s*\n\s*/g,
+    "",
+  );
+  const script = (await bundle()).replaceAll("</script", "<\\/script");
+  return page.replace("/*STYLE*/", () => style)
+    .replace("/*SCRIPT*/", () => script);
+}
+
+/** What uPlot needs of its own style sheet for a curve alone. */
+const CHART_STYLE =
+  ".uplot,.uplot *{box-sizing:border-box}.u-wrap{position:relative}.u-over,.u-under{position:absolute}.u-under{overflow:hidden}.uplot canvas{display:block;position:relative;width:100%;height:100%}.u-axis{position:absolute}";
+
+async function bundle(): Promise<string> {
+  const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+    args: [
+      "bundle",
+      "--quiet",
+      "--platform",
+      "browser",
+      "--minify",
+      join(SOURCES, "main.ts"),
+    ],
+    cwd: ROOT,
+  }).output();
+  const text = new TextDecoder();
+  if (!success) throw new Error(text.decode(stderr));
+  return text.decode(stdout).trim();
+}
+
+function moduleOf(page: string): string {
+  const lines = gzipSync(page, { level: 9 }).toString("base64")
+    .match(/.{1,4000}/g) ?? [];
+  const literal = lines.map((line) => `  "${line}"`).join(" +\n");
+  return `// Written by scripts/gen/console.ts; do not edit.
+
+/** The page of cli/console/ui, compressed. */
+export const PAGE_GZIP_BASE64 =
+${literal};
+`;
+}
+
+if (import.meta.main) {
+  await Deno.mkdir(join(TARGET, ".."), { recursive: true });
+  await Deno.writeTextFile(TARGET, moduleOf(await buildPage()));
+}

@@ -1,0 +1,202 @@
+/**
+ * Writes `net/rpc/gen` from `net/rpc/proto`: message code by protoc-gen-es and
+ * the descriptor set that server reflection answers from. With `--check` it
+ * writes nothing and exits 1 if the files in the tree differ. Refuses protos that
+ * would break the clients of a released version (released.ts).
+ */
+import { join, relative } from "node:path";
+import {
+  missingHistory,
+  releasedSources,
+  RELEASES,
+} from "../check/released.ts";
+
+const ROOT = new URL("../..", import.meta.url).pathname;
+const PROTOS = "net/rpc/proto";
+const PROTO_DIRECTORY = join(ROOT, PROTOS);
+const GEN_DIRECTORY = join(ROOT, "net/rpc/gen");
+
+/** The names of deno.json would resolve to their libraries, not their programs. */
+const BUF = "npm:@bufbuild/buf@1.74.0";
+const PROTOC_GEN_ES = "npm:@bufbuild/protoc-gen-es@2.17.0";
+
+const say = (line: string) => Deno.stdout.writeSync(encode(`${line}\n`));
+const encode = (text: string) => new TextEncoder().encode(text);
+
+async function main(): Promise<void> {
+  const into = await Deno.makeTempDir({ prefix: "proglog_gen_" });
+  try {
+    await buf(["lint", "."]);
+    await compareWithReleased();
+    await generate(into);
+    const isCheck = Deno.args.includes("--check");
+    const drift = await compareTrees({ fresh: into, current: GEN_DIRECTORY });
+    if (isCheck) return reportDrift(drift);
+    await replaceTree({ from: into, to: GEN_DIRECTORY });
+    say(`Wrote net/rpc/gen (${drift.length} files changed)`);
+  } finally {
+    await Deno.remove(into, { recursive: true });
+  }
+}
+
+async function compareWithReleased(): Promise<void> {
+  for (const release of RELEASES) {
+    const sources = await releasedSources(release);
+    if (sources === undefined) {
+      const reason = missingHistory(release);
+      say(`SKIPPED: the comparison with the released protos: ${reason}`);
+      continue;
+    }
+    await buf(["breaking", ".", "--against", join(sources, PROTOS)]);
+  }
+}
+
+async function generate(into: string): Promise<void> {
+  const plugin = [Deno.execPath(), "run", "-A", PROTOC_GEN_ES];
+  const template = {
+    version: "v2",
+    plugins: [{
+      local: plugin,
+      out: into,
+      opt: ["target=ts", "import_extension=ts"],
+    }],
+  };
+  await buf(["generate", ".", "--template", JSON.stringify(template)]);
+  // Its messages are those of v1.
+  await Deno.remove(join(into, "grpc/reflection/v1alpha"), { recursive: true });
+  for (const path of await filesIn(into)) {
+    const text = await Deno.readTextFile(join(into, path));
+    await Deno.writeTextFile(join(into, path), shortened(path, text));
+  }
+  const setPath = join(into, "descriptor_set.binpb");
+  await buf([
+    "build",
+    ".",
+    "--as-file-descriptor-set",
+    "--exclude-source-info",
+    "-o",
+    setPath,
+  ]);
+  const set = await Deno.readFile(setPath);
+  await Deno.remove(setPath);
+  await Deno.writeTextFile(join(into, "descriptor_set.ts"), setModule(set));
+}
+
+/** Types that the client exports keep their comments: editors show them. */
+const OF_CLIENT = ["log/v1/log", "proglog/v1/admin", "proglog/v1/plan"]
+  .map((name) => `${name}_pb.ts`);
+
+function shortened(path: string, code: string): string {
+  const comment = /^( *)\/\*\*\n(.*?) *\*\/\n/gms;
+  return code.slice(code.indexOf("// @generated"))
+    .replaceAll(comment, (_, indent: string, body: string) => {
+      const text = body.replaceAll(/^ *\* ?/gm, "")
+        .replaceAll(/^@generated.*\n/gm, "")
+        .replaceAll(/^(Describes the \w+ \S+$|Use `create\(.*$)\n/gm, "")
+        .trim();
+      if (text === "" || !OF_CLIENT.includes(path)) return "";
+      const lines = text.split("\n").map((line) =>
+        `${indent} * ${line}`.trimEnd()
+      );
+      return lines.length === 1
+        ? `${indent}/** ${text} */\n`
+        : `${indent}/**\n${lines.join("\n")}\n${indent} */\n`;
+    })
+    .replaceAll(/(?<=[{;,]\n)\n(?= )/g, "");
+}
+
+async function buf(args: string[]): Promise<void> {
+  const run = await new Deno.Command(Deno.execPath(), {
+    args: ["run", "-A", BUF, ...args],
+    cwd: PROTO_DIRECTORY,
+    stdout: "piped",
+    stderr: "piped",
+  }).output();
+  if (run.success) return;
+  const text = new TextDecoder();
+  throw new Error(
+    `Cannot run buf ${args[0]}: ${text.decode(run.stderr)}${
+      text.decode(run.stdout)
+    }`,
+  );
+}
+
+/** A TypeScript module with the set as base64 in lines of 100. */
+function setModule(set: Uint8Array): string {
+  const lines = set.toBase64().match(/.{1,100}/g) ?? [];
+  const literal = lines.map((line) => `  "${line}"`).join(" +\n");
+  return `// Written by scripts/gen/protos.ts; do not edit.
+
+/** google.protobuf.FileDescriptorSet of net/rpc/proto, serialized, as base64. */
+export const DESCRIPTOR_SET_BASE64: string =
+${literal};
+`;
+}
+
+interface Trees {
+  readonly fresh: string;
+  readonly current: string;
+}
+
+/** Paths that differ or are in one tree only, sorted. */
+async function compareTrees({ fresh, current }: Trees): Promise<string[]> {
+  const paths = new Set([...await filesIn(fresh), ...await filesIn(current)]);
+  const different: string[] = [];
+  for (const path of [...paths].sort()) {
+    const a = await readOrNothing(join(fresh, path));
+    const b = await readOrNothing(join(current, path));
+    if (a !== b) different.push(path);
+  }
+  return different;
+}
+
+async function filesIn(directory: string, base = directory): Promise<string[]> {
+  const found: string[] = [];
+  if (!await exists(directory)) return found;
+  for await (const entry of Deno.readDir(directory)) {
+    const path = join(directory, entry.name);
+    if (entry.isDirectory) found.push(...await filesIn(path, base));
+    else found.push(relative(base, path));
+  }
+  return found;
+}
+
+async function exists(path: string): Promise<boolean> {
+  return await readInfo(path) !== undefined;
+}
+
+async function readInfo(path: string): Promise<Deno.FileInfo | undefined> {
+  try {
+    return await Deno.stat(path);
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return undefined;
+    throw error;
+  }
+}
+
+async function readOrNothing(path: string): Promise<string | undefined> {
+  return await exists(path) ? await Deno.readTextFile(path) : undefined;
+}
+
+function reportDrift(drift: readonly string[]): void {
+  if (drift.length === 0) return void say("net/rpc/gen is up to date");
+  for (const path of drift) say(`net/rpc/gen/${path} differs from its proto`);
+  say("Run: deno run -A scripts/gen/protos.ts");
+  Deno.exitCode = 1;
+}
+
+async function replaceTree(
+  { from, to }: { from: string; to: string },
+): Promise<void> {
+  const keep = new Set(await filesIn(from));
+  for (const path of await filesIn(to)) {
+    if (!keep.has(path)) await Deno.remove(join(to, path));
+  }
+  for (const path of keep) {
+    const target = join(to, path);
+    await Deno.mkdir(join(target, ".."), { recursive: true });
+    await Deno.copyFile(join(from, path), target);
+  }
+}
+
+await main();

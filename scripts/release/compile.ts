@@ -1,0 +1,126 @@
+/**
+ * Makes `dist/proglog`, one executable that needs nothing installed:
+ * `deno task compile [--kind native|self-extracting] [--output PATH]`.
+ * Native is `deno compile`, which fetches its runtime unless DENORT_BIN names
+ * one; where that cannot be had the result unpacks itself (self_extracting.ts).
+ */
+import { dirname, join, resolve } from "node:path";
+import { parseArgs } from "node:util";
+import { V8_FLAGS } from "../../cli/shared/v8_flags.ts";
+import { VERSION } from "../../net/version.ts";
+import { selfExtracting } from "./self_extracting.ts";
+
+const ROOT = new URL("../..", import.meta.url).pathname;
+const MAIN = new URL("../../cli/main.ts", import.meta.url).pathname;
+const CONFIG = new URL("../../deno.json", import.meta.url).pathname;
+
+type Kind = "native" | "self-extracting";
+
+/** Builds at `output` and answers which kind it became. Throws when it cannot. */
+export async function compile(
+  options: { output: string; kind?: Kind },
+): Promise<Kind> {
+  const output = resolve(options.output);
+  Deno.mkdirSync(dirname(output), { recursive: true });
+  if (options.kind !== "self-extracting") {
+    const native = await compileNative(output);
+    if (native.ok) return "native";
+    if (options.kind === "native") throw new Error(native.message);
+  }
+  await compileSelfExtracting(output);
+  return "self-extracting";
+}
+
+async function compileNative(output: string) {
+  const temporary = `${output}.native`;
+  const result = await deno(
+    [
+      "compile",
+      "--allow-all",
+      V8_FLAGS,
+      "--no-check",
+      "--config",
+      CONFIG,
+      "--output",
+      temporary,
+      MAIN,
+    ],
+  );
+  if (result.ok) Deno.renameSync(temporary, output);
+  return result;
+}
+
+async function compileSelfExtracting(output: string): Promise<void> {
+  const directory = Deno.makeTempDirSync();
+  try {
+    const program = join(directory, "proglog.js");
+    await bundle(program);
+    const bytes = selfExtracting({
+      runtime: Deno.readFileSync(Deno.execPath()),
+      program: Deno.readFileSync(program),
+      version: VERSION,
+    });
+    const temporary = `${output}.new`;
+    Deno.writeFileSync(temporary, bytes, { mode: 0o755 });
+    Deno.renameSync(temporary, output);
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+}
+
+/** Paths of packages in a bundle, as they are on the machine that made it. */
+const PACKAGE_PATH = /^(\/\/ | {2}")\S*?\/npm\/[^/\s]+\//gm;
+
+/**
+ * Writes the whole program as one JavaScript module: the same wherever the
+ * sources and the packages are.
+ */
+export async function bundle(output: string): Promise<void> {
+  const to = ["--config", CONFIG, "--output", output, MAIN];
+  const result = await deno(
+    ["bundle", "--platform", "deno", "--keep-names", ...to],
+  );
+  if (!result.ok) {
+    throw new Error(`Cannot bundle the program: ${result.message}`);
+  }
+  const text = Deno.readTextFileSync(output);
+  Deno.writeTextFileSync(output, text.replaceAll(PACKAGE_PATH, "$1npm/"));
+}
+
+async function deno(args: string[]): Promise<{ ok: boolean; message: string }> {
+  const { success, stderr } = await new Deno.Command(Deno.execPath(), {
+    args,
+    cwd: ROOT,
+    stdin: "null",
+    stdout: "null",
+    stderr: "piped",
+    env: { NO_COLOR: "1" },
+  }).output();
+  return { ok: success, message: new TextDecoder().decode(stderr).trim() };
+}
+
+async function main(): Promise<void> {
+  const { values } = parseArgs({
+    args: Deno.args,
+    options: {
+      kind: { type: "string" },
+      output: { type: "string", default: "dist/proglog" },
+    },
+  });
+  const { kind, output } = values;
+  if (kind !== undefined && kind !== "native" && kind !== "self-extracting") {
+    throw new Error(
+      `Cannot make the kind ${kind}: it is native or self-extracting`,
+    );
+  }
+  const made = await compile({
+    output,
+    ...(kind === undefined ? {} : { kind }),
+  });
+  const megabytes = (Deno.statSync(output).size / 1e6).toFixed(1);
+  const line =
+    `${output}: ${made} executable, ${megabytes} MB, proglog ${VERSION}\n`;
+  Deno.stdout.writeSync(new TextEncoder().encode(line));
+}
+
+if (import.meta.main) await main();

@@ -1,0 +1,87 @@
+/**
+ * Makes the npm packages in `dist`: `proglog.tgz` (pack_program.ts), and
+ * `proglog-client.tgz`: JavaScript and types of the client and of the cores, for
+ * Node, Deno and other runtimes with `node:` modules. `deno pack` does the work of
+ * the second; this adds what it does not know. Wants `tar`.
+ */
+import { existsSync } from "node:fs";
+import { join, relative } from "node:path";
+import { packProgram } from "./pack_program.ts";
+import { runProgram, tarball } from "./tarball.ts";
+
+const ROOT = join(import.meta.dirname ?? ".", "..", "..");
+const NODE_MIN = "20.15";
+
+/** Writes the client package to the tarball `target`. */
+export async function packClient(target: string): Promise<void> {
+  const work = await Deno.makeTempDir({ prefix: "proglog_pack_" });
+  try {
+    await writeClient(join(work, "package"));
+    await Deno.writeFile(target, await tarball(work, ["package"]));
+  } finally {
+    await Deno.remove(work, { recursive: true });
+  }
+}
+
+/** Writes the files of the client package into `directory`. */
+export async function writeClient(directory: string): Promise<void> {
+  await Deno.mkdir(directory, { recursive: true });
+  const archive = join(directory, "deno_pack.tgz");
+  const options = ["--quiet", "--allow-dirty", "--no-source-maps"];
+  await runProgram(
+    Deno.execPath(),
+    ["pack", ...options, "--output", archive],
+    ROOT,
+  );
+  await runProgram("tar", [
+    "-xzf",
+    archive,
+    "-C",
+    directory,
+    "--strip-components=1",
+  ]);
+  await Deno.remove(archive);
+  if (!existsSync(join(directory, "net/client/mod.d.ts"))) {
+    throw new Error(
+      "The package has no types: `deno pack --allow-dirty` names the cause",
+    );
+  }
+  await complete(join(directory, "package.json"));
+  await Deno.rename(
+    join(directory, "net/client/README.md"),
+    join(directory, "README.md"),
+  );
+}
+
+async function complete(path: string): Promise<void> {
+  const manifest = JSON.parse(await Deno.readTextFile(path));
+  const complete = {
+    ...manifest,
+    description:
+      "Client of proglog, a distributed commit log; and its parts: " +
+      "log engine, Raft, and a port of HashiCorp's memberlist",
+    keywords: ["commit-log", "grpc", "memberlist", "raft", "serf", "streams"],
+    engines: { node: `>=${NODE_MIN}` },
+    sideEffects: false,
+  };
+  await Deno.writeTextFile(path, JSON.stringify(complete, undefined, 2));
+}
+
+async function main(): Promise<void> {
+  const dist = join(ROOT, "dist");
+  await Deno.mkdir(dist, { recursive: true });
+  const program = join(dist, "proglog.tgz");
+  await packProgram(program);
+  tell(program, "the program: npm install -g, or npx in a project that has it");
+  const client = join(dist, "proglog-client.tgz");
+  await packClient(client);
+  tell(client, "the client for Node and Deno");
+}
+
+function tell(path: string, what: string): void {
+  const megabytes = (Deno.statSync(path).size / 1e6).toFixed(1);
+  const line = `${relative(Deno.cwd(), path)}: ${megabytes} MB, ${what}\n`;
+  Deno.stdout.writeSync(new TextEncoder().encode(line));
+}
+
+if (import.meta.main) await main();

@@ -1,0 +1,97 @@
+/**
+ * The npm package `proglog`, for `npx proglog dev`: the program as one module, and
+ * a shell script that becomes the Deno of npm's package for the platform. The
+ * runtime is not in it: npm takes it from `optionalDependencies`, for the platform.
+ */
+import { join } from "node:path";
+import { VERSION } from "../../net/version.ts";
+import { bundle } from "./compile.ts";
+import { RUN_ARGUMENTS } from "./self_extracting.ts";
+import { tarball } from "./tarball.ts";
+
+/** Packages with the runtime, by what `uname -sm` says. */
+const PLATFORMS = {
+  "Linux x86_64": "linux-x64-glibc",
+  "Linux aarch64": "linux-arm64-glibc",
+  "Darwin x86_64": "darwin-x64",
+  "Darwin arm64": "darwin-arm64",
+} as const;
+
+const README = new URL("npm_readme.md", import.meta.url);
+const LICENSE = new URL("../../LICENSE", import.meta.url);
+
+/** Writes the package to `target`. */
+export async function packProgram(target: string): Promise<void> {
+  const work = await Deno.makeTempDir({ prefix: "proglog_pack_" });
+  try {
+    await writeProgram(join(work, "package"));
+    await Deno.writeFile(target, await tarball(work, ["package"]));
+  } finally {
+    await Deno.remove(work, { recursive: true });
+  }
+}
+
+/** Writes the files of the package into this directory. */
+export async function writeProgram(directory: string): Promise<void> {
+  await Deno.mkdir(join(directory, "bin"), { recursive: true });
+  await bundle(join(directory, "proglog.mjs"));
+  const write = (name: string, text: string, mode = 0o644) =>
+    Deno.writeTextFile(join(directory, name), text, { mode });
+  await write("bin/proglog", launcher(), 0o755);
+  await write("package.json", JSON.stringify(manifest(), undefined, 2));
+  await write("README.md", await Deno.readTextFile(README));
+  await write("LICENSE", await Deno.readTextFile(LICENSE));
+}
+
+/** Returns where the launcher of an installed package finds this machine's runtime. */
+export function runtimePathIn(directory: string): string {
+  const { os, arch } = Deno.build;
+  const cpu = arch === "aarch64" ? "arm64" : "x64";
+  const platform = os === "linux" ? `linux-${cpu}-glibc` : `${os}-${cpu}`;
+  return join(directory, "node_modules", "@deno", platform, "deno");
+}
+
+function manifest() {
+  const runtimes = Object.values(PLATFORMS)
+    .map((platform) => [`@deno/${platform}`, Deno.version.deno]);
+  return {
+    name: "proglog",
+    version: VERSION,
+    description: "A distributed commit log in one executable",
+    keywords: ["commit-log", "durable-streams", "grpc", "raft", "streams"],
+    license: "MIT",
+    bin: { proglog: "bin/proglog" },
+    os: ["linux", "darwin"],
+    cpu: ["x64", "arm64"],
+    optionalDependencies: Object.fromEntries(runtimes),
+  };
+}
+
+/** Looks for the runtime as Node looks for packages: upwards from its own place. */
+function launcher(): string {
+  const cases = Object.entries(PLATFORMS)
+    .map(([system, platform]) =>
+      `  "${system}") _proglog_platform=${platform} ;;\n`
+    );
+  return `#!/bin/sh
+# proglog ${VERSION}: becomes Deno with the program beside this file.
+# The prefix keeps variables that the caller has exported from being overwritten.
+_proglog_me=$0
+while [ -L "$_proglog_me" ]; do
+  _proglog_link=$(readlink "$_proglog_me")
+  case $_proglog_link in /*) _proglog_me=$_proglog_link ;; *) _proglog_me=\${_proglog_me%/*}/$_proglog_link ;; esac
+done
+_proglog_package=$(cd -P "\${_proglog_me%/*}/.." && pwd -P) || exit 1
+case $(uname -sm) in
+${cases.join("")}  *) _proglog_platform="no package for $(uname -sm)" ;;
+esac
+_proglog_above=$_proglog_package
+while [ -n "$_proglog_above" ]; do
+  _proglog_deno=$_proglog_above/node_modules/@deno/$_proglog_platform/deno
+  [ -x "$_proglog_deno" ] && exec "$_proglog_deno" ${RUN_ARGUMENTS} "$_proglog_package/proglog.mjs" "$@"
+  _proglog_above=\${_proglog_above%/*}
+done
+echo "proglog: its runtime is missing (@deno/$_proglog_platform). Install proglog again, without --omit=optional" >&2
+exit 1
+`;
+}

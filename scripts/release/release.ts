@@ -1,0 +1,167 @@
+/**
+ * `deno task release`: all files of one version in `dist/release`: executables, npm
+ * packages, the Helm chart and other files for operators, protos, completion scripts,
+ * pages of the manual, what is inside, the licence, and checksums. The
+ * same sources make the same bytes, wherever they are. The runtimes are those of
+ * npm, so that one machine makes all executables.
+ */
+import { createHash } from "node:crypto";
+import { dirname, join } from "node:path";
+import { completionScript } from "../../cli/commands/help/completion.ts";
+import { buildProgram } from "../../cli/main.ts";
+import { VERSION } from "../../net/version.ts";
+import { bundle } from "./compile.ts";
+import { manPages } from "../gen/man_pages.ts";
+import { packClient } from "./pack.ts";
+import { packProgram } from "./pack_program.ts";
+import { billOfMaterials } from "./sbom.ts";
+import { selfExtracting } from "./self_extracting.ts";
+import { runProgram, tarball } from "./tarball.ts";
+
+const LOCK = new URL("../../deno.lock", import.meta.url);
+const PAGE = new URL("../../cli/console/ui/", import.meta.url);
+const LICENSE = new URL("../../LICENSE", import.meta.url);
+const DEPLOY = new URL("../../deploy", import.meta.url).pathname;
+/** Beside the chart, which is an archive of its own. */
+const FOR_OPERATORS = ["grafana", "haproxy", "nginx", "prometheus", "systemd"];
+const PROTOS = new URL("../../net/rpc/proto", import.meta.url).pathname;
+/** Of our own services, without those that every gRPC library has. */
+const OWN_PROTOS = ["log", "proglog"];
+
+/** By the names of platforms that containers have. */
+const RUNTIMES = {
+  "linux-amd64": "@deno/linux-x64-glibc",
+  "linux-arm64": "@deno/linux-arm64-glibc",
+} as const;
+
+export type Target = keyof typeof RUNTIMES;
+
+export interface ReleaseOptions {
+  readonly directory: string;
+  /** The runtime of each platform that is wanted. */
+  readonly runtimes: ReadonlyMap<Target, Uint8Array>;
+}
+
+/** Answers the names of the files that it wrote, without the checksums. */
+export async function release(
+  { directory, runtimes }: ReleaseOptions,
+): Promise<string[]> {
+  const checksums: [name: string, sum: string][] = [];
+  const write = (name: string, bytes: Uint8Array | string, mode = 0o644) => {
+    const path = join(directory, name);
+    Deno.mkdirSync(dirname(path), { recursive: true });
+    const data = typeof bytes === "string"
+      ? new TextEncoder().encode(bytes)
+      : bytes;
+    Deno.writeFileSync(path, data, { mode });
+    const sum = createHash("sha256").update(data).digest("hex");
+    checksums.push([name, sum]);
+  };
+  const program = await bundled();
+  for (const [target, runtime] of runtimes) {
+    const bytes = selfExtracting({ runtime, program, version: VERSION });
+    write(`proglog-${VERSION}-${target}`, bytes, 0o755);
+  }
+  write(
+    "completions/proglog.bash",
+    completionScript(await buildProgram(), "bash"),
+  );
+  write("completions/_proglog", completionScript(await buildProgram(), "zsh"));
+  write(
+    "completions/proglog.fish",
+    completionScript(await buildProgram(), "fish"),
+  );
+  for (const { file, text } of await manPages()) write(`man/${file}`, text);
+  const protos = await tarball(PROTOS, OWN_PROTOS);
+  write(`proglog-${VERSION}-protos.tar.gz`, protos);
+  const chart = await tarball(join(DEPLOY, "helm"), ["proglog"]);
+  write(`proglog-${VERSION}-chart.tgz`, chart);
+  const files = await tarball(DEPLOY, FOR_OPERATORS);
+  write(`proglog-${VERSION}-deploy.tar.gz`, files);
+  write(`proglog-${VERSION}-npm.tgz`, await packed(packProgram));
+  write(`proglog-client-${VERSION}-npm.tgz`, await packed(packClient));
+  write(`proglog-${VERSION}.cdx.json`, sbom(program));
+  write("LICENSE", Deno.readTextFileSync(LICENSE));
+  const lines = checksums.map(([name, sum]) => `${sum}  ${name}\n`);
+  Deno.writeTextFileSync(join(directory, "SHA256SUMS"), lines.join(""));
+  return checksums.map(([name]) => name);
+}
+
+async function packed(
+  pack: (target: string) => Promise<void>,
+): Promise<Uint8Array> {
+  const file = Deno.makeTempFileSync({ suffix: ".tgz" });
+  try {
+    await pack(file);
+    return Deno.readFileSync(file);
+  } finally {
+    Deno.removeSync(file);
+  }
+}
+
+async function bundled(): Promise<Uint8Array> {
+  const file = Deno.makeTempFileSync({ suffix: ".js" });
+  try {
+    await bundle(file);
+    return Deno.readFileSync(file);
+  } finally {
+    Deno.removeSync(file);
+  }
+}
+
+function sbom(program: Uint8Array): string {
+  const sources = [...Deno.readDirSync(PAGE)]
+    .filter(({ name }) => name.endsWith(".ts"))
+    .map(({ name }) => Deno.readTextFileSync(new URL(name, PAGE)));
+  const bill = billOfMaterials({
+    version: VERSION,
+    runtimeVersion: Deno.version.deno,
+    program: new TextDecoder().decode(program),
+    page: sources,
+    lock: JSON.parse(Deno.readTextFileSync(LOCK)),
+  });
+  return `${JSON.stringify(bill, undefined, 2)}\n`;
+}
+
+/** The version that runs this, for another platform. */
+async function fetchRuntime(target: Target): Promise<Uint8Array> {
+  const directory = Deno.makeTempDirSync();
+  try {
+    const name = `${RUNTIMES[target]}@${Deno.version.deno}`;
+    await runProgram("npm", [
+      "pack",
+      "--silent",
+      "--pack-destination",
+      directory,
+      name,
+    ]);
+    const [archive] = [...Deno.readDirSync(directory)];
+    await runProgram("tar", [
+      "-xzf",
+      join(directory, archive?.name ?? ""),
+      "-C",
+      directory,
+    ]);
+    return Deno.readFileSync(join(directory, "package", "deno"));
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+}
+
+async function main(): Promise<void> {
+  const directory = Deno.args[0] ?? "dist/release";
+  const runtimes = new Map<Target, Uint8Array>();
+  for (const target of Object.keys(RUNTIMES) as Target[]) {
+    runtimes.set(target, await fetchRuntime(target));
+  }
+  const names = await release({ directory, runtimes });
+  const lines = names.filter((name) => !name.startsWith("man/")).map((name) => {
+    const { size } = Deno.statSync(join(directory, name));
+    return `${(size / 1e6).toFixed(2).padStart(8)} MB  ${name}\n`;
+  });
+  const pages = names.length - lines.length;
+  lines.push(`             man/*.1, ${pages} pages\n`, `in ${directory}\n`);
+  Deno.stdout.writeSync(new TextEncoder().encode(lines.join("")));
+}
+
+if (import.meta.main) await main();

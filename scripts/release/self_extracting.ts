@@ -1,0 +1,203 @@
+/**
+ * An executable without a compiler: a shell script that carries the deno binary
+ * and the bundled program, unpacks them once into a cache directory and then
+ * becomes deno by `exec`, so that signals, pid and exit code are deno's own.
+ * Each start checks owner and mode of the directory and of all above it, and
+ * executes nothing that another user can change.
+ * Needs on the target: sh, ls, id, tail, head, gzip, mktemp.
+ */
+import { Buffer } from "node:buffer";
+import { createHash } from "node:crypto";
+import { gzipSync } from "node:zlib";
+import { V8_FLAGS } from "../../cli/shared/v8_flags.ts";
+import { SAVED_VARIABLES } from "../../net/os/process.ts";
+
+/** How Deno runs the bundled program, whatever lies around it. */
+export const RUN_ARGUMENTS =
+  `run ${V8_FLAGS} --allow-all --no-prompt --no-config --no-lock --no-remote --no-npm --no-check`;
+
+export interface Contents {
+  /** The deno executable of the platform that the result is for. */
+  readonly runtime: Uint8Array;
+  /** One JavaScript module with everything in it. */
+  readonly program: Uint8Array;
+  readonly version: string;
+}
+
+/** Level 9 takes twice as long and saves 0.4 %. */
+const GZIP_LEVEL = 6;
+/** The cache directory is named after this many hex digits of the contents. */
+const KEY_LENGTH = 16;
+
+/** The bytes of the executable: the script, then both payloads. */
+export function selfExtracting(contents: Contents): Uint8Array {
+  const runtime = gzipSync(contents.runtime, { level: GZIP_LEVEL });
+  const program = gzipSync(contents.program, { level: GZIP_LEVEL });
+  const key = createHash("sha256").update(contents.runtime)
+    .update(contents.program).digest("hex").slice(0, KEY_LENGTH);
+  const scriptWith = (scriptBytes: number) =>
+    new TextEncoder().encode(script({
+      version: contents.version,
+      key,
+      scriptBytes,
+      runtimeBytes: runtime.length,
+      programBytes: program.length,
+      runtimeSize: contents.runtime.length,
+      programSize: contents.program.length,
+    }));
+  // The script contains its own length: fixed width makes that possible.
+  const head = scriptWith(scriptWith(0).length);
+  return Buffer.concat([head, runtime, program]);
+}
+
+interface Layout {
+  readonly version: string;
+  readonly key: string;
+  readonly scriptBytes: number;
+  readonly runtimeBytes: number;
+  readonly programBytes: number;
+  /** Sizes after unpacking, in bytes. */
+  readonly runtimeSize: number;
+  readonly programSize: number;
+}
+
+const WIDTH = 10;
+
+/** The functions of the script. One that fails leaves the cause in `$reason`. */
+const SHELL_FUNCTIONS = `\
+# Succeeds if only this user and root can change the directory $1, its parents, and
+# the files in it that follow, and if these files are complete. Sets $real.
+trusted() {
+  reason="it cannot be written"
+  real=$(cd -P "$1" 2>/dev/null && pwd -P) || return 1
+  shift
+  for file; do
+    shift
+    set -- "$@" "$real/$file"
+  done
+  part=$real
+  while [ -n "$part" ]; do
+    set -- "$@" "$part"
+    part=\${part%/*}
+  done
+  listing=$(LC_ALL=C ls -ldn -- / "$@" 2>/dev/null) || return 1
+  top= safe= lines=0
+  while read -r mode _ owner _ size rest; do
+    path=/\${rest#*/}
+    reason="others could change what is in it, through $path"
+    : "\${top:=$owner}"
+    case $owner in 0 | "$top" | "$me") ;; *) return 1 ;; esac
+    case $mode in
+      d????????[tT]*) ;;
+      l* | ?????w* | ????????w*) return 1 ;;
+    esac
+    case $path in
+      # Private (perhaps setgid), or prepared by root for all users.
+      "$real") case "$owner $mode" in "$me drwx--"[-S]---* | "0 drwxr-"[xs]r-x*) safe=yes ;; esac ;;
+      "$real/deno") [ "$size" = "$runtime_size" ] || return 1 ;;
+      "$real/proglog.js") [ "$size" = "$program_size" ] || return 1 ;;
+    esac
+    lines=$((lines + 1))
+  done <<END
+$listing
+END
+  reason="others could change what is in it"
+  [ -n "$safe" ] && [ "$lines" -eq $(($# + 1)) ]
+}
+# Rejects another user's directory, such as a HOME that sudo has kept.
+ours() {
+  [ -n "$1" ] && { [ ! -e "$1" ] || [ -O "$1" ]; }
+}
+# Creates a trusted directory, unless it exists.
+usable() {
+  reason="it cannot be written"
+  mkdir -p "$1" 2>/dev/null && [ ! -h "$1" ] && trusted "$1" || return 1
+  reason="it cannot be written"
+  [ -w "$1" ]
+}
+# Unpacks the file $1. It gets its name only when it is complete, tested and synced.
+unpack() {
+  trusted "$dir" "$1" && { [ "$1" != deno ] || [ -x "$dir/deno" ]; } && return
+  reason="the disk is full or $0 is damaged"
+  temporary=$(mktemp "$dir/.unpack.XXXXXX" 2>/dev/null) || return 1
+  { tail -c "+$2" "$0" | head -c "$3" | gzip -dc > "$temporary"; } 2>/dev/null || return 1
+  if [ "$1" = deno ]; then
+    reason="programs cannot be executed there"
+    chmod 700 "$temporary" && "$temporary" --version </dev/null >/dev/null 2>&1 || return 1
+  fi
+  sync "$temporary" 2>/dev/null
+  reason="it cannot be written"
+  mv -f "$temporary" "$dir/$1" 2>/dev/null
+}
+is_ready() {
+  [ -x "$1/$key/deno" ] && trusted "$1/$key" deno proglog.js
+}
+install_into() {
+  dir=$1/$key
+  { [ "$1" != "$fallback" ] || usable "$1"; } && usable "$dir" &&
+    unpack deno $runtime_from $runtime_bytes &&
+    unpack proglog.js $program_from $program_bytes &&
+    is_ready "$1"
+}
+`;
+
+/**
+ * Returns the script. It works in a subshell, because assigning to a variable that the
+ * caller has exported would pass the new value on to the commands that proglog runs.
+ * `tail` counts bytes from 1.
+ */
+function script(layout: Layout): string {
+  const fixed = (value: number) => String(value).padEnd(WIDTH);
+  return `#!/bin/sh
+# proglog ${layout.version}: unpacks itself once into a cache directory.
+
+# Prints the real path of a directory that has the runtime and the program.
+proglog_cache() (
+runtime_from=${fixed(layout.scriptBytes + 1)}
+runtime_bytes=${fixed(layout.runtimeBytes)}
+runtime_size=${layout.runtimeSize}
+program_from=${fixed(layout.scriptBytes + layout.runtimeBytes + 1)}
+program_bytes=${fixed(layout.programBytes)}
+program_size=${layout.programSize}
+key=${layout.version}-${layout.key}
+CDPATH= temporary= failures=
+
+${SHELL_FUNCTIONS}
+me=$(id -u)
+fallback=\${TMPDIR:-/tmp}/proglog-$me
+if [ -n "\${PROGLOG_CACHE_DIR:-}" ]; then set -- "$PROGLOG_CACHE_DIR"
+elif ours "\${XDG_CACHE_HOME:-}"; then set -- "$XDG_CACHE_HOME/proglog" "$fallback"
+elif ours "\${HOME:-}"; then set -- "$HOME/.cache/proglog" "$fallback"
+else set -- "$fallback"
+fi
+# The real path is used from here on, so a link that changes later has no effect.
+for cache; do
+  [ "$cache" = "$fallback" ] && [ -h "$cache" ] && continue
+  is_ready "$cache" && printf %s "$real" && exit
+done
+umask 077
+trap 'rm -f "$temporary"; exit 130' INT TERM HUP
+for cache; do
+  install_into "$cache" && printf %s "$real" && exit
+  rm -f "$temporary"
+  failures="\${failures:+$failures or }$cache ($reason)"
+done
+echo "proglog: cannot unpack itself into $failures. Set PROGLOG_CACHE_DIR to a directory that can be written and executed, and that only you can change" >&2
+exit 1
+)
+
+${saveVariables()}
+DENO_DIR=$(proglog_cache)/deno_dir || exit 1
+export DENO_DIR DENO_NO_UPDATE_CHECK=1
+exec "\${DENO_DIR%/*}/deno" ${RUN_ARGUMENTS} "\${DENO_DIR%/*}/proglog.js" "$@"
+exit 1
+`;
+}
+
+/** Returns the lines that save the caller's values of the variables that the script sets. */
+function saveVariables(): string {
+  return Object.entries(SAVED_VARIABLES)
+    .map(([name, saved]) => `export ${saved}="\${${name}+=$${name}}"`).join(
+      "\n",
+    );
+}

@@ -1,0 +1,139 @@
+/** Settings with contexts, as `proglog config` shows and checks them. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { buildProgram } from "../../../../cli/main.ts";
+import { schemaOf } from "../../../../cli/commands/agent/config.ts";
+import { namedEndOf } from "../../../../cli/commands/copy/copy.ts";
+import { clientOptionsOf } from "../../../../cli/options/options.ts";
+import {
+  applySettings,
+  faultsOf,
+  optionNamesOf,
+} from "../../../../cli/options/settings.ts";
+import { parseConfig } from "../../../../net/settings/config_file.ts";
+
+const FILE = `
+context: prod
+timeout: 3s
+retention-age: 7d
+contexts:
+  prod:
+    addr: [log1:8400, log2:8400]
+    as: alice
+  test:
+    addr: 127.0.0.1:9400
+    timeout: 1s
+`;
+
+/** What `proglog status` would do with this file in its config directory. */
+async function statusWith(args: string[], env: Record<string, string> = {}) {
+  const directory = Deno.makeTempDirSync();
+  try {
+    Deno.writeTextFileSync(join(directory, "config.yaml"), FILE);
+    const program = await buildProgram();
+    const status = program.commands.find((one) => one.name() === "status")!;
+    status.parseOptions(args);
+    const all: Record<string, string> = { CONFIG_DIR: directory, ...env };
+    applySettings(status, {
+      env: (name) => all[name],
+      knownKeys: optionNamesOf(program),
+    });
+    const { addrs, timeoutMs, tls } = clientOptionsOf(status);
+    return { addrs, timeoutMs, certificate: tls?.certFile.split("/").at(-1) };
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+}
+
+Deno.test("a context names cluster and user, and counts more than the rest of the file", async () => {
+  assert.deepEqual(await statusWith([]), {
+    addrs: ["log1:8400", "log2:8400"],
+    timeoutMs: 3_000,
+    certificate: "alice-client.pem",
+  });
+  const test = {
+    addrs: ["127.0.0.1:9400"],
+    timeoutMs: 1_000,
+    certificate: "root-client.pem",
+  };
+  assert.deepEqual(await statusWith(["--context", "test"]), test);
+  assert.deepEqual(await statusWith([], { PROGLOG_CONTEXT: "test" }), test);
+  assert.equal(
+    (await statusWith(["--context", "test", "--timeout", "9s"])).timeoutMs,
+    9_000,
+  );
+  await assert.rejects(
+    () => statusWith(["--context", "none"]),
+    /no context "none" in .*config.yaml, which has prod, test/,
+  );
+});
+
+Deno.test("an end of a copy has the settings of its own cluster alone", async () => {
+  const directory = Deno.makeTempDirSync();
+  try {
+    const path = join(directory, "config.yaml");
+    Deno.writeTextFileSync(
+      path,
+      FILE.replace("as: alice", "as: alice\n    cluster-id: abc"),
+    );
+    const program = await buildProgram();
+    const copy = program.commands.find((one) => one.name() === "copy")!;
+    copy.parseOptions(["--config-file", path]);
+    applySettings(copy, {
+      env: () => undefined,
+      knownKeys: optionNamesOf(program),
+    });
+    const settingsOf = (place: string) => {
+      const end = namedEndOf(copy, place);
+      assert.ok(end, place);
+      const { options: { addrs, clusterId }, log } = end;
+      return { addrs, clusterId, log };
+    };
+    const other = { addrs: ["127.0.0.1:9400"], clusterId: undefined };
+    assert.equal(namedEndOf(copy, "a/b"), undefined);
+    assert.deepEqual(settingsOf("test/a/b"), { ...other, log: "a/b" });
+    assert.deepEqual(settingsOf("127.0.0.1:9400/a"), { ...other, log: "a" });
+    assert.deepEqual(settingsOf("https://127.0.0.1:9400/a"), {
+      ...other,
+      log: "a",
+    });
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+});
+
+Deno.test("config check names every fault of a file, with the nearest key", async () => {
+  const program = await buildProgram();
+  assert.deepEqual(faultsOf(program, parseConfig(FILE, "f")), []);
+  const faults = faultsOf(
+    program,
+    parseConfig(
+      "retention-aeg: 7d\nrpc-port: x\nnode-name: [a, b]\ndata-dir: $X/a\ncontexts: {a: {ass: b}}",
+      "f",
+    ),
+  );
+  assert.match(faults[0]!, /retention-aeg in f is not known. Did you mean/);
+  assert.match(faults[1]!, /rpc-port in f cannot be used: "x"/);
+  assert.match(faults[2]!, /node-name in f is a list, and takes one value/);
+  assert.match(faults[3]!, /data-dir in f has \$X, which only shells replace/);
+  assert.match(faults[4]!, /the key ass in f is not known/);
+});
+
+Deno.test("the schema has every option that a file may set, and contexts", async () => {
+  const program = await buildProgram();
+  const schema = schemaOf(program) as {
+    properties: Record<string, { type?: unknown; default?: unknown }>;
+  };
+  const names = Object.keys(schema.properties);
+  assert.deepEqual(
+    new Set(names),
+    new Set([...optionNamesOf(program), "contexts"]),
+  );
+  assert.equal(schema.properties["insecure"]?.type, "boolean");
+  const defaults = ["timeout", "rpc-port", "bind-addr", "fsync", "duration"]
+    .map((name) => schema.properties[name]?.default);
+  assert.deepEqual(defaults, [
+    ...["10s", 8400, "127.0.0.1:8401", "always"],
+    undefined, // Each workload has its own.
+  ]);
+});

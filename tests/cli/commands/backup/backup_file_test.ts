@@ -1,0 +1,214 @@
+/** A backup of one agent, restored into another: files, refusals, what is kept. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { isProglogError } from "../../../../core/errors.ts";
+import { Pace } from "../../../../cli/commands/backup/throttle.ts";
+import { inspectBackup } from "../../../../cli/commands/backup/read_backup.ts";
+import {
+  checkTarget,
+  restoreBackup,
+} from "../../../../cli/commands/backup/restore_backup.ts";
+import { takeBackup } from "../../../../cli/commands/backup/take_backup.ts";
+import {
+  createClient,
+  type ProglogClient,
+} from "../../../../net/client/mod.ts";
+import { createClock, createScheduler } from "../../../../net/os/clock.ts";
+import { createDisk } from "../../../../net/os/disk.ts";
+import {
+  agentOptions,
+  type RunningAgent,
+  withAgent,
+} from "../../../support/agent_in_process.ts";
+import { wholeRecordsOf } from "../../../support/whole_records.ts";
+
+const utf8 = new TextEncoder();
+const disk = createDisk();
+const INSECURE = { kind: "insecure" } as const;
+
+async function inDirectory(test: (path: string) => Promise<void>) {
+  const directory = await Deno.makeTempDir({ prefix: "proglog_backup_" });
+  try {
+    await test(directory);
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
+
+function onAgent(
+  directory: string,
+  name: string,
+  test: (running: RunningAgent) => Promise<void>,
+) {
+  return withAgent(agentOptions(join(directory, name), INSECURE), test);
+}
+
+function take(client: ProglogClient, path: string, log = "") {
+  const clock = createClock();
+  const scheduler = createScheduler();
+  return takeBackup({
+    client,
+    disk,
+    path,
+    patterns: [`${log}*`],
+    pace: new Pace({ clock, scheduler, bytesPerSecond: Infinity }),
+    nowMs: clock.wallMs(),
+    onBegin: () => {},
+    onRecords: () => {},
+  });
+}
+
+async function restore(client: ProglogClient, path: string) {
+  const contents = await inspectBackup(disk, path);
+  await checkTarget(client, contents);
+  let count = 0;
+  const onRecords = (more: number) => count += more;
+  await restoreBackup({ client, disk, path, contents, onRecords });
+  return count;
+}
+
+/** Two logs, of which one was trimmed, and a cursor. */
+async function fill(client: ProglogClient) {
+  await client.logs.create("orders/eu", { labels: { team: "shop" } });
+  const headers = [{ name: "kind", value: utf8.encode("x") }];
+  for (let n = 0; n < 30; n++) {
+    const value = utf8.encode(`record ${n}`);
+    const record = { value, headers, key: utf8.encode(`${n % 3}`) };
+    await client.produce([record, record], { log: "orders/eu" });
+    await client.produce([{ value, timestampMs: 1_000 + n }]);
+  }
+  await client.trim({ log: "orders/eu", before: 7 });
+  const cursor = { log: "orders/eu", cursor: "billing" };
+  await client.cursors.put({ ...cursor, start: "offset", offset: 20 });
+}
+
+Deno.test("a restored cluster has the same records, times, logs and cursors", async () => {
+  await inDirectory(async (directory) => {
+    const path = join(directory, "one.backup");
+    const logs = ["default", "orders/eu"];
+    let before: unknown[] = [];
+    await onAgent(directory, "old", async (running) => {
+      const client = running.client();
+      await fill(client);
+      before = await Promise.all(
+        logs.map((log) => wholeRecordsOf(client, log)),
+      );
+      const summary = await take(client, path);
+      assert.equal(summary.recordCount, 30 + 53);
+      assert.equal(summary.expiredCount, 0);
+    });
+    await onAgent(directory, "new", async (running) => {
+      const client = running.client();
+      assert.equal(await restore(client, path), 83);
+      const after = logs.map((log) => wholeRecordsOf(client, log));
+      assert.deepEqual(await Promise.all(after), before);
+      const log = await client.logs.describe("orders/eu");
+      assert.deepEqual([log.lowestOffset, log.nextOffset], [7, 60]);
+      assert.deepEqual(log.labels, { team: "shop" });
+      const [cursor] = await Array.fromAsync(client.cursors.list());
+      assert.equal(cursor?.nextOffset, 20);
+      await client.produce([{ value: utf8.encode("more") }]);
+      await assert.rejects(
+        restore(client, path),
+        (error) => isProglogError(error, "already_exists"),
+      );
+    });
+  });
+});
+
+Deno.test("a backup of some logs has nothing of the others", async () => {
+  await inDirectory(async (directory) => {
+    const path = join(directory, "one.backup");
+    await onAgent(directory, "old", async (running) => {
+      const client = running.client();
+      await fill(client);
+      await client.cursors.put({ cursor: "other", start: "latest" });
+      await take(client, path, "orders/");
+      await assert.rejects(
+        take(client, join(directory, "none"), "nothing"),
+        (error) => isProglogError(error, "not_found"),
+      );
+      await assert.rejects(
+        take(client, path),
+        (error) => isProglogError(error, "already_exists"),
+      );
+    });
+    await onAgent(directory, "new", async (running) => {
+      const client = running.client();
+      assert.equal(await restore(client, path), 53);
+      assert.deepEqual(await wholeRecordsOf(client, "default"), []);
+      const cursors = await Array.fromAsync(client.cursors.list());
+      assert.deepEqual(cursors.map(({ cursor }) => cursor), ["billing"]);
+      const first = await client.produce([{ value: utf8.encode("first") }]);
+      assert.equal(first.offset, 0);
+    });
+  });
+});
+
+Deno.test("a restore that broke goes on, and nobody writes in between", async () => {
+  await inDirectory(async (directory) => {
+    const path = join(directory, "one.backup");
+    let before: unknown[] = [];
+    await onAgent(directory, "old", async (running) => {
+      const client = running.client();
+      await fill(client);
+      before = await wholeRecordsOf(client, "orders/eu");
+      await take(client, path);
+    });
+    await onAgent(directory, "new", async (running) => {
+      const breaking = running.client();
+      const { backups } = breaking;
+      const go = backups.restore.bind(backups);
+      backups.restore = async (backupId, batch) => {
+        if (batch.baseOffset === 7) throw new Error("the line went dead");
+        return await go(backupId, batch);
+      };
+      await assert.rejects(restore(breaking, path), /went dead/);
+      const addrs = [running.address];
+      await using hasty = createClient({ addrs, timeoutMs: 300 });
+      await assert.rejects(
+        hasty.produce([{ value: utf8.encode("early") }]),
+        (error) => isProglogError(error),
+      );
+      const client = running.client();
+      assert.equal(await restore(client, path), 83);
+      assert.deepEqual(await wholeRecordsOf(client, "orders/eu"), before);
+      assert.equal((await wholeRecordsOf(client, "default")).length, 30);
+    });
+  });
+});
+
+Deno.test("inspectBackup() finds every damaged byte, and every cut", async () => {
+  await inDirectory(async (directory) => {
+    const path = join(directory, "one.backup");
+    await onAgent(directory, "old", async (running) => {
+      const client = running.client();
+      await client.produce([{ value: utf8.encode("one") }]);
+      await take(client, path);
+    });
+    const whole = await Deno.readFile(path);
+    const refuses = async (bytes: Uint8Array, what: string) => {
+      await Deno.writeFile(path, bytes);
+      await assert.rejects(
+        inspectBackup(disk, path),
+        (error) => isProglogError(error, "corrupt"),
+        what,
+      );
+    };
+    for (let at = 0; at < whole.length; at++) {
+      const bytes = whole.slice();
+      bytes[at]! ^= 0x10;
+      await refuses(bytes, `byte ${at}`);
+    }
+    for (let end = 0; end < whole.length; end += 7) {
+      await refuses(whole.slice(0, end), `cut at ${end}`);
+    }
+    await Deno.writeFile(path, whole);
+    assert.equal((await inspectBackup(disk, path)).logs[0]?.nextOffset, 1);
+    whole[3] = 2;
+    await Deno.writeFile(path, whole);
+    await assert.rejects(inspectBackup(disk, path), {
+      message: /a newer proglog wrote it \(format 2\)/,
+    });
+  });
+});

@@ -1,0 +1,79 @@
+import assert from "node:assert/strict";
+import { gzipSync } from "node:zlib";
+import { TestCluster } from "../../support/cluster.ts";
+
+Deno.test("backup and restore", async (t) => {
+  await using cluster = await TestCluster.start();
+  await cluster.create("a", "a1", "a2");
+  await cluster.create("b", "b1");
+  const path = (name: string) => `${cluster.directory}/${name}`;
+  const file = path("all.backup");
+  await cluster.run(["backup", file]);
+  const bytes = await Deno.readFile(file);
+
+  await t.step("ambient settings do not select logs", async () => {
+    await Deno.writeTextFile(path("log.yaml"), "log: a\n");
+    for (
+      const env of [{ PROGLOG_LOG: "a" }, {
+        PROGLOG_CONFIG_FILE: path("log.yaml"),
+      }]
+    ) {
+      const args = ["backup", path("x"), "--force", "--json"];
+      const { out } = await cluster.run(args, env);
+      assert.equal(JSON.parse(out).logs, 3);
+    }
+  });
+
+  await t.step("every pattern must match a log", async () => {
+    const args = ["backup", path("y"), "--log", "a", "--log", "typo"];
+    const { code, err } = await cluster.run(args);
+    assert.equal(code, 1);
+    assert.match(err, /no log matches "typo"/);
+    assert.throws(() => Deno.statSync(path("y")), Deno.errors.NotFound);
+  });
+
+  await t.step("one log is restored under two names", async () => {
+    await cluster.run(["restore", file, "--log", "a=x,a=y"]);
+    assert.deepEqual(await cluster.values("x"), ["a1", "a2"]);
+    assert.deepEqual(await cluster.values("y"), ["a1", "a2"]);
+  });
+
+  await t.step("two logs cannot be restored under one name", async () => {
+    const { err } = await cluster.run(["restore", file, "--log", "a=z,b=z"]);
+    assert.match(err, /two logs under the same name "z"/);
+    await assert.rejects(cluster.values("z"), { code: "not_found" });
+  });
+
+  await t.step("a gzip file and a pipe are restored", async () => {
+    await Deno.writeFile(path("gz"), gzipSync(bytes));
+    await cluster.run(["restore", path("gz"), "--log", "b=gzip"]);
+    assert.deepEqual(await cluster.values("gzip"), ["b1"]);
+    await new Deno.Command("mkfifo", { args: [path("fifo")] }).output();
+    const writer = new Deno.Command("sh", {
+      args: ["-c", 'cat "$0" > "$1"', file, path("fifo")],
+    }).spawn();
+    await cluster.run(["restore", path("fifo"), "--log", "b=pipe"]);
+    await writer.status;
+    assert.deepEqual(await cluster.values("pipe"), ["b1"]);
+  });
+
+  await t.step("an error names what is wrong with the input", async () => {
+    await Deno.writeFile(path("cut"), gzipSync(bytes).subarray(0, -20));
+    await Deno.writeTextFile(path("empty"), "");
+    for (
+      const [input, message] of [
+        [path("cut"), /invalid gzip data/],
+        [path("empty"), /it is empty/],
+        [path("log.yaml"), /not a proglog backup/],
+        [path("missing"), /it does not exist/],
+        [cluster.directory, /it is a directory/],
+        // An endless input must be rejected before it fills TMPDIR.
+        ["/dev/zero", /not a proglog backup/],
+      ] as const
+    ) {
+      const { code, err } = await cluster.run(["backup", "verify", input]);
+      assert.equal(code, 1, input);
+      assert.match(err, message);
+    }
+  });
+});

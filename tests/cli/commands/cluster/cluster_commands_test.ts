@@ -1,0 +1,73 @@
+/** What verbs about the cluster say besides their answer, with an agent in this process. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import type { AgentOptions } from "../../../../net/agent/agent_config.ts";
+import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
+import { proglog } from "../../support/proglog.ts";
+
+const MAIN = join(import.meta.dirname ?? ".", "../../../../cli/main.ts");
+const KEY = new Uint8Array(32).fill(1).toBase64();
+
+async function withAddress(
+  more: Partial<AgentOptions>,
+  test: (flags: string[]) => Promise<void>,
+): Promise<void> {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog_verbs_" });
+  try {
+    const gossipKeyFile = join(directory, "gossip.key");
+    Deno.writeTextFileSync(gossipKeyFile, KEY);
+    const options = agentOptions(directory, { kind: "insecure" });
+    await withAgent(
+      { ...options, gossipKeyFile, ...more },
+      ({ address }) => test(["--insecure", "--addr", address]),
+    );
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+}
+
+Deno.test("servers says that an agent is in no cluster yet", () =>
+  withAddress(
+    { bootstrap: false, joinSeeds: ["127.0.0.1:1"] },
+    async (flags) => {
+      const { out, err } = await proglog(["servers", ...flags]);
+      assert.equal(out, "");
+      assert.match(err, /in no cluster yet/);
+    },
+  ));
+
+Deno.test("members --watch --json has an object a line, and keys use says who needs the key", () =>
+  withAddress({}, async (flags) => {
+    const watch = ["members", "--watch", "--json", ...flags];
+    const watching = new Deno.Command(Deno.execPath(), {
+      args: ["run", "-A", "--no-check", MAIN, ...watch],
+      stdin: "null",
+      stdout: "piped",
+      stderr: "piped",
+    }).spawn();
+    const { err } = await proglog(["gossip", "keys", "use", KEY, ...flags]);
+    assert.match(err, /in their gossip\.key/);
+    const reader = watching.stdout.getReader();
+    const { value } = await reader.read();
+    watching.kill("SIGKILL");
+    let text = new TextDecoder().decode(value);
+    for (let more = await reader.read(); !more.done;) {
+      text += new TextDecoder().decode(more.value);
+      more = await reader.read();
+    }
+    await watching.stderr.cancel();
+    await watching.status;
+    assert.match(text, /^\{"members":.*\}\n$/);
+  }));
+
+Deno.test("gossip keys use - reads the key from stdin", () =>
+  withAddress({}, async (flags) => {
+    const keys = ["gossip", "keys"];
+    const { out: key } = await proglog([...keys, "add", ...flags]);
+    const used = await proglog([...keys, "use", "-", ...flags], { input: key });
+    assert.equal(used.out, key);
+    const list = await proglog([...keys, "list", ...flags]);
+    const [line] = list.out.split("\n")
+      .filter((line) => line.startsWith(key.trim()));
+    assert.match(line ?? "", /encrypts on 1$/);
+  }));

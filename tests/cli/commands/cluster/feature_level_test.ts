@@ -1,0 +1,207 @@
+/** The feature level as operators and programs see it, with an agent in this process. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { initSecurityFiles } from "../../../../net/auth/pki.ts";
+import type { ProglogClient } from "../../../../net/client/mod.ts";
+import {
+  agentOptions,
+  certificateFiles,
+  type RunningAgent,
+  tlsSecurity,
+  withAgent,
+} from "../../../support/agent_in_process.ts";
+import { proglog } from "../../support/proglog.ts";
+
+const PIN_LABEL = "proglog.feature-level-pin";
+
+interface Node extends Pick<RunningAgent, "agent" | "lines"> {
+  readonly client: ProglogClient;
+  /** Runs a command against this agent. */
+  run(...args: string[]): ReturnType<typeof proglog>;
+}
+
+async function withDirectory(test: (directory: string) => Promise<void>) {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog_level_" });
+  try {
+    await test(directory);
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+}
+
+function withNode(test: (node: Node) => Promise<void>): Promise<void> {
+  return withDirectory((directory) =>
+    withAgent(agentOptions(directory, { kind: "insecure" }), (running) =>
+      test({
+        ...running,
+        client: running.client(),
+        run: (...args) =>
+          proglog([...args, "--insecure", "--addr", running.address]),
+      }))
+  );
+}
+
+async function runJob(client: ProglogClient, log = "default"): Promise<void> {
+  await client.produce("job", { log });
+  await using work = client.work({ log, queue: "workers" });
+  for await (const job of work) return await job.done();
+}
+
+async function levelAndPin({ client }: Node) {
+  const { level, pinnedLevel } = (await client.status()).featureLevel!;
+  return [level, pinnedLevel];
+}
+
+Deno.test("feature-level shows, pins and unpins, and status shows the result", () =>
+  withNode(async ({ run, client, lines }) => {
+    assert.match(
+      (await run("feature-level")).out,
+      /^feature level 1 \(needs 0\.1\.0 or later\), not pinned\n\nNODE +VERSION +SUPPORTS\nonly +[\d.]+ +3\n$/,
+    );
+    assert.equal(
+      (await run("feature-level", "pin")).out,
+      "feature level 1 (needs 0.1.0 or later), pinned at 1\n",
+    );
+    const work = await run("work", "default", "--exec", "true");
+    assert.equal(work.code, 1);
+    assert.match(work.err, /pinned at level 1[^]*feature-level unpin/);
+    assert.deepEqual(
+      JSON.parse((await run("feature-level", "pin", "2", "--json")).out),
+      {
+        level: 1,
+        min_version: "0.1.0",
+        pinned_level: 2,
+      },
+    );
+    await runJob(client);
+    assert.equal(
+      lines.filter((line) => /raised the feature level/.test(line)).length,
+      1,
+    );
+    const text = /level 2 \(needs 0\.2\.0 or later\), pinned at 2/;
+    assert.match((await run("status")).out, text);
+    assert.match((await run("status", "only")).out, text);
+    await run("feature-level", "unpin");
+    const status = JSON.parse((await run("status", "--json")).out);
+    assert.deepEqual(status.feature_level, {
+      level: 2,
+      min_version: "0.2.0",
+      pinned_level: null,
+    });
+    assert.equal(status.nodes[0].supported_feature_level, 3);
+  }));
+
+Deno.test("an invalid pin is an error, and leaves the pin as it was", () =>
+  withNode(async (node) => {
+    const { run, client } = node;
+    await runJob(client);
+    await client.pinFeatureLevel();
+    for (const level of ["0", "-1", "1.5", "0.2.0", "two", ""]) {
+      assert.equal((await run("feature-level", "pin", level)).code, 2, level);
+    }
+    assert.equal((await run("feature-level", "unpinn")).code, 2);
+    assert.match(
+      (await run("feature-level", "pin", "1")).err,
+      /already at level 2/,
+    );
+    assert.match(
+      (await run("feature-level", "pin", "4")).err,
+      /levels up to 3/,
+    );
+    for (const level of [0, 2 ** 32, 1.5, {}]) {
+      await assert.rejects(client.pinFeatureLevel(level), /Cannot take level/);
+    }
+    assert.deepEqual(await levelAndPin(node), [2, 2]);
+  }));
+
+Deno.test("the labels of the level and the pin are hidden and protected", () =>
+  withNode(async (node) => {
+    const { client } = node;
+    await runJob(client);
+    await client.pinFeatureLevel();
+    const { log: { labels } } = await client.logs.alter("default", {
+      labels: { site: "north" },
+    });
+    assert.deepEqual(labels, { site: "north" });
+    const [listed] = await Array.fromAsync(client.logs.list());
+    assert.deepEqual(listed?.labels, { site: "north" });
+    for (const key of [PIN_LABEL, "proglog.feature-level"]) {
+      await assert.rejects(
+        client.logs.alter("default", { labels: { [key]: "" } }),
+        /reserved for the feature level/,
+      );
+    }
+    const other = await client.logs.create("other", {
+      labels: { [PIN_LABEL]: "9" },
+    });
+    assert.deepEqual(other.labels, { [PIN_LABEL]: "9" });
+    assert.deepEqual(await levelAndPin(node), [2, 2]);
+  }));
+
+Deno.test("a backup has the level of its contents, and a restore keeps the target's pin", () =>
+  withDirectory(async (directory) => {
+    const all = join(directory, "all");
+    const plain = join(directory, "plain");
+    await withNode(async ({ run, client }) => {
+      await client.produce("record");
+      await client.logs.create("jobs");
+      await runJob(client, "jobs");
+      await client.pinFeatureLevel();
+      await run("backup", "take", all);
+      await run("backup", "take", plain, "--log", "default");
+    });
+    await withNode(async (node) => {
+      await node.client.pinFeatureLevel();
+      for (const flags of [["--dry-run"], []]) {
+        assert.match(
+          (await node.run("restore", all, ...flags)).err,
+          /Cannot use this backup \(feature level 2\): the cluster is pinned at level 1/,
+        );
+      }
+      assert.equal((await node.run("restore", plain)).code, 0);
+      const restoreLog = (log: string) =>
+        node.run("restore", all, "--log", log);
+      assert.equal((await restoreLog("default=copy")).code, 0);
+      assert.match(
+        (await restoreLog("jobs")).err,
+        /work queues.*pinned at level 1/,
+      );
+      assert.deepEqual((await node.client.logs.describe("copy")).labels, {});
+      assert.deepEqual(await levelAndPin(node), [1, 1]);
+    });
+    await withNode(async (node) => {
+      assert.equal((await node.run("restore", all)).code, 0);
+      assert.deepEqual(await levelAndPin(node), [2, 0]);
+    });
+  }));
+
+Deno.test("changing the pin needs the permission admin, and is audited", () =>
+  withDirectory(async (directory) => {
+    initSecurityFiles({ directory });
+    const auditFile = join(directory, "audit.jsonl");
+    const options = {
+      ...agentOptions(directory, tlsSecurity(directory)),
+      auditFile,
+    };
+    await withAgent(options, async ({ client }) => {
+      const root = client(certificateFiles(directory, "root-client"));
+      const nobody = client(certificateFiles(directory, "nobody-client"));
+      await assert.rejects(nobody.pinFeatureLevel(), {
+        code: "permission_denied",
+      });
+      await assert.rejects(nobody.unpinFeatureLevel(), {
+        code: "permission_denied",
+      });
+      await root.pinFeatureLevel(2);
+      await root.unpinFeatureLevel();
+    });
+    const acts = Deno.readTextFileSync(auditFile).trim().split("\n")
+      .map((line) => JSON.parse(line)).filter(({ kind }) => kind === "act");
+    assert.deepEqual(
+      acts.map(({ subject, act, level }) => [subject, act, level]),
+      [
+        ["root", "PinFeatureLevel", 2],
+        ["root", "UnpinFeatureLevel", undefined],
+      ],
+    );
+  }));

@@ -1,0 +1,229 @@
+/**
+ * Copies between two logs of a real agent, whose end is as sudden as a kill: the
+ * program never hears of its last append, or never makes it.
+ */
+import assert from "node:assert/strict";
+import { ProglogError } from "../../../../core/errors.ts";
+import type { AgentOptions } from "../../../../net/agent/agent_config.ts";
+import type { LogRecord, ProglogClient } from "../../../../net/client/mod.ts";
+import {
+  copyLog,
+  type CopyPlace,
+} from "../../../../cli/commands/copy/copy_log.ts";
+import type { CopyClient } from "../../../../cli/commands/copy/copy_target.ts";
+import { createClock, createScheduler } from "../../../../net/os/clock.ts";
+import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
+
+const text = new TextDecoder();
+const [FROM, TO] = ["orders", "mirror"];
+
+/** What happens to each append, in turn; afterwards they work. */
+type Fate = "works" | "dies_before" | "dies_after" | "unknown_after";
+
+interface Run {
+  readonly fates?: readonly Fate[];
+  readonly start?: number;
+  readonly from?: string;
+  readonly to?: string;
+  readonly beforeAppend?: () => Promise<unknown>;
+}
+
+async function withLogs(
+  test: (client: ProglogClient) => Promise<void>,
+  limits: Partial<AgentOptions> = {},
+): Promise<void> {
+  const directory = await Deno.makeTempDir({ prefix: "proglog_copy_" });
+  try {
+    const options = {
+      ...agentOptions(directory, { kind: "insecure" }),
+      ...limits,
+    };
+    await withAgent(options, async ({ client }) => {
+      const one = client();
+      await one.logs.create(FROM);
+      await test(one);
+    });
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
+
+/** Answers where it began; throws "killed" where it died. */
+async function copy(client: ProglogClient, run: Run = {}): Promise<CopyPlace> {
+  let begun: CopyPlace | undefined;
+  await copyLog({
+    source: {
+      client,
+      log: run.from ?? FROM,
+      clusterId: () => client.clusterId,
+    },
+    target: { client: faulty(client, run), log: run.to ?? TO },
+    start: run.start === undefined
+      ? { start: "earliest" }
+      : { offset: run.start },
+    follow: false,
+    signal: new AbortController().signal,
+    clock: createClock(),
+    scheduler: createScheduler(),
+    onBegin: (place) => begun = place,
+    onCopied: () => undefined,
+  });
+  assert.ok(begun);
+  return begun;
+}
+
+function faulty(client: ProglogClient, run: Run): CopyClient {
+  const fates = [...run.fates ?? []];
+  return {
+    logs: client.logs,
+    consume: (range) => client.consume(range),
+    async produce(batch, settings) {
+      const fate = fates.shift() ?? "works";
+      await run.beforeAppend?.();
+      if (fate === "dies_before") throw new Error("killed");
+      const accepted = await client.produce(batch, settings);
+      if (fate === "dies_after") throw new Error("killed");
+      if (fate === "unknown_after") {
+        throw new ProglogError("outcome_unknown", "The answer was lost");
+      }
+      return accepted;
+    },
+  };
+}
+
+async function write(client: ProglogClient, from: number, to: number) {
+  for (let n = from; n < to; n++) await client.produce(`${n}`, { log: FROM });
+}
+
+async function valuesOf(client: ProglogClient, log = TO): Promise<string[]> {
+  const records = await recordsOf(client, log);
+  return records.map(({ value }) => text.decode(value));
+}
+
+function recordsOf(client: ProglogClient, log: string): Promise<LogRecord[]> {
+  const range = { start: "earliest", consistency: "linearizable" } as const;
+  return Array.fromAsync(client.records({ log, ...range }));
+}
+
+const numbers = (end: number) => Array.from({ length: end }, (_, n) => `${n}`);
+
+Deno.test("copyLog() keeps values, keys, headers and times", async () => {
+  await withLogs(async (client) => {
+    const header = { name: "type", value: new Uint8Array([0, 255]) };
+    const key = new TextEncoder().encode("k");
+    const value = new Uint8Array([1, 0, 2]);
+    await client.produce([
+      { value, key, headers: [header], timestampMs: 7 },
+      { value, key, headers: [header] },
+      "plain",
+    ], { log: FROM });
+    await copy(client);
+    const source = await recordsOf(client, FROM);
+    const target = await recordsOf(client, TO);
+    const appendedMs = source[0]?.appendTimeMs ?? 0;
+    assert.deepEqual(target.map((one) => one.timestampMs), [
+      7,
+      appendedMs,
+      appendedMs,
+    ]);
+    const content = ({ value, key, headers }: LogRecord) => ({
+      value: [...value],
+      key: [...key],
+      headers: headers.filter(({ name }) => name !== "proglog-copied")
+        .map(({ name, value }) => [name, ...value]),
+    });
+    assert.deepEqual(target.map(content), source.map(content));
+  });
+});
+
+Deno.test("copyLog() loses and doubles nothing, wherever it is killed", async () => {
+  await withLogs(async (client) => {
+    let end = 0;
+    const lives: Fate[][] = [
+      ["dies_before"],
+      ["dies_after"],
+      ["unknown_after"],
+      ["dies_after"],
+    ];
+    for (const fates of lives) {
+      await write(client, end, end += 5);
+      const run = copy(client, { fates });
+      await (fates[0] === "unknown_after"
+        ? run
+        : assert.rejects(run, /killed/));
+    }
+    await copy(client);
+    assert.deepEqual(await valuesOf(client), numbers(end));
+  });
+});
+
+Deno.test("copyLog() goes on among the records of others, and two at once copy each record once", async () => {
+  await withLogs(async (client) => {
+    await write(client, 0, 10);
+    await client.logs.create(TO);
+    await client.produce("before", { log: TO });
+    const other = () => client.produce("other", { log: TO });
+    let pushes = 3;
+    const beforeAppend = async () => pushes-- > 0 && await other();
+    await Promise.all([copy(client, { beforeAppend }), copy(client)]);
+    await other();
+    await write(client, 10, 20);
+    await Promise.all([copy(client), copy(client), copy(client)]);
+    const values = await valuesOf(client);
+    assert.equal(values[0], "before");
+    assert.deepEqual(values.filter((one) => /^\d/.test(one)), numbers(20));
+  });
+});
+
+Deno.test("copyLog() remembers its place when retention took all, and begins where it is told", async () => {
+  await withLogs(async (client) => {
+    await write(client, 0, 6);
+    assert.equal((await copy(client, { start: 2 })).next, 2);
+    assert.deepEqual(await valuesOf(client), ["2", "3", "4", "5"]);
+    await client.trim({ log: TO, before: 4 });
+    await write(client, 6, 8);
+    assert.deepEqual(await copy(client), { next: 6, end: 8, lostCount: 0 });
+    assert.deepEqual(await valuesOf(client), ["6", "7"]);
+    await write(client, 8, 12);
+    await client.trim({ log: FROM, before: 10 });
+    assert.deepEqual(await copy(client), { next: 10, end: 12, lostCount: 2 });
+    assert.deepEqual(await valuesOf(client), ["6", "7", "10", "11"]);
+  });
+});
+
+Deno.test("copyLog() goes on where it was among records that came by way of another copy", async () => {
+  await withLogs(async (client) => {
+    const through = { from: FROM, to: "between" };
+    await write(client, 0, 3);
+    await copy(client, through);
+    await write(client, 3, 6);
+    await copy(client);
+    await copy(client, { from: "between" });
+    await write(client, 6, 8);
+    await copy(client);
+    const direct = ["0", "1", "2", "3", "4", "5"];
+    assert.deepEqual(await valuesOf(client), [
+      ...direct,
+      "0",
+      "1",
+      "2",
+      "6",
+      "7",
+    ]);
+  });
+});
+
+Deno.test("copyLog() copies the largest record there may be", async () => {
+  const recordBytesMax = 1_000;
+  // Tag and length, of the record and of its value.
+  const largest = new Uint8Array(recordBytesMax - 6);
+  await withLogs(async (client) => {
+    await client.produce(["0", largest], { log: FROM });
+    await copy(client);
+    await client.produce("1", { log: FROM });
+    await copy(client);
+    const lengths = (await recordsOf(client, TO))
+      .map(({ value }) => value.length);
+    assert.deepEqual(lengths, [1, largest.length, 1]);
+  }, { recordBytesMax });
+});

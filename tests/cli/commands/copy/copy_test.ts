@@ -1,0 +1,66 @@
+import assert from "node:assert/strict";
+import { TestCluster } from "../../support/cluster.ts";
+
+Deno.test("copy", async (t) => {
+  await using cluster = await TestCluster.start();
+  const copy = (from: string, to: string) =>
+    cluster.run(["copy", "--from", from, "--to", to]);
+
+  await t.step("fails if a pattern matches no log", async () => {
+    const { code, err } = await copy("typo/*", "m/*");
+    assert.equal(code, 1);
+    assert.match(err, /no log matches "typo\/\*"/);
+  });
+
+  await t.step("reports lost records once, also by pattern", async () => {
+    await cluster.create("gap/a", "1");
+    const forms = [["gap/a", "one"], ["gap/*", "many/*"]] as const;
+    for (const [from, to] of forms) await copy(from, to);
+    await cluster.client.produce(["2", "3"], { log: "gap/a" });
+    await cluster.client.trim({ log: "gap/a", before: 3 });
+    for (const [from, to] of forms) {
+      assert.match((await copy(from, to)).err, /deleted 2 records of gap\/a/);
+      assert.equal((await copy(from, to)).err, "");
+    }
+  });
+
+  await t.step("keeps a closed stream, also at other offsets", async () => {
+    const url = (log: string) => `http://${cluster.address}/v1/stream/${log}`;
+    const created = await fetch(url("s/a"), {
+      method: "PUT",
+      headers: {
+        "content-type": "application/json",
+        "stream-ttl": "600",
+        "stream-closed": "true",
+      },
+      body: "[1,2,3]",
+    });
+    await created.body?.cancel();
+    await cluster.client.logs.alter("s/a", { labels: { team: "chat" } });
+    await cluster.client.trim({ log: "s/a", before: 1 });
+    const file = `${cluster.directory}/backup`;
+    await copy("s/*", "m/*");
+    await cluster.run(["backup", file]);
+    await cluster.run(["restore", file, "--log", "s/a=r/a"]);
+    for (const log of ["m/a", "r/a"]) {
+      const response = await fetch(`${url(log)}?offset=-1`);
+      assert.equal(await response.text(), "[2,3]");
+      assert.equal(response.headers.get("stream-closed"), "true");
+      const { labels } = await cluster.client.logs.describe(log);
+      assert.equal(labels["team"], "chat");
+      assert.equal(labels["stream.closed"], "2");
+      assert.equal(labels["stream.ttl"], log === "r/a" ? "600" : undefined);
+    }
+  });
+
+  await t.step("names the target, and warns of a similar context", async () => {
+    await Deno.writeTextFile(
+      `${cluster.directory}/config.yaml`,
+      `contexts: { backup: { addr: "${cluster.address}" } }`,
+    );
+    await cluster.create("nginx", "1");
+    const { out, err } = await copy("nginx", "bakup/nginx");
+    assert.match(err, /"bakup" is not a context \(did you mean "backup"\?\)/);
+    assert.ok(out.includes(`is bakup/nginx at ${cluster.address}`), out);
+  });
+});

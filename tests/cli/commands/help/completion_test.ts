@@ -1,0 +1,69 @@
+import assert from "node:assert/strict";
+import { completionScript } from "../../../../cli/commands/help/completion.ts";
+import { harmless } from "../../../../cli/commands/help/completion_values.ts";
+import { buildProgram } from "../../../../cli/main.ts";
+
+/** What bash would offer for the last of these words. */
+async function offered(...words: string[]): Promise<string[]> {
+  const script = completionScript(await buildProgram(), "bash");
+  const quoted = words.map((word) => `'${word}'`).join(" ");
+  const { stdout } = await new Deno.Command("bash", {
+    args: [
+      "-c",
+      `${script}\nCOMP_WORDS=(${quoted}); COMP_CWORD=${
+        words.length - 1
+      }; _proglog; echo "\${COMPREPLY[@]}"`,
+    ],
+  }).output();
+  return new TextDecoder().decode(stdout).trim().split(" ");
+}
+
+Deno.test("completionScript() completes verbs, verbs below and options in bash", async () => {
+  assert.ok((await offered("proglog", "")).includes("certs"));
+  assert.deepEqual(await offered("proglog", "cer"), ["certs"]);
+  assert.deepEqual(await offered("proglog", "certs", "i"), ["init", "issue"]);
+  assert.deepEqual(await offered("proglog", "certs", "init", "--fo"), [
+    "--force",
+  ]);
+  assert.deepEqual(
+    await offered("proglog", "certs", "init", "--force", "--js"),
+    ["--json"],
+  );
+});
+
+Deno.test("completionScript() names every verb for every shell", async () => {
+  const program = await buildProgram();
+  for (const shell of ["bash", "zsh", "fish"] as const) {
+    const script = completionScript(program, shell);
+    for (const command of program.commands) {
+      assert.ok(script.includes(command.name()), shell);
+    }
+  }
+  assert.ok(completionScript(program, "zsh").startsWith("#compdef proglog\n"));
+});
+
+Deno.test("completionScript() completes the values that an option may have", async () => {
+  assert.deepEqual(await offered("proglog", "consume", "--consistency", "l"), [
+    "local",
+    "leader",
+    "linearizable",
+  ]);
+  assert.deepEqual(await offered("proglog", "completion", "f"), ["fish"]);
+  assert.deepEqual(await offered("proglog", "agent", "--log-format", "j"), [
+    "json",
+  ]);
+});
+
+Deno.test("harmless() offers nothing to a shell that it would run", () => {
+  const names = ["orders/eu-1", "$(id)", "`id`", "a b", "x;id", "a@b.c", "*"];
+  assert.deepEqual(harmless(names), ["orders/eu-1", "a@b.c"]);
+});
+
+Deno.test("completionScript() asks for names of logs and users at the Tab", async () => {
+  const program = await buildProgram();
+  for (const shell of ["bash", "fish"] as const) {
+    const script = completionScript(program, shell);
+    assert.match(script, /proglog completion \w+ --values log 2>/);
+    assert.match(script, /proglog completion \w+ --values as 2>/);
+  }
+});

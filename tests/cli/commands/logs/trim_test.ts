@@ -1,0 +1,24 @@
+import assert from "node:assert/strict";
+import { parseBefore } from "../../../../cli/commands/logs/trim.ts";
+
+const NOW = new Date(2026, 0, 31, 12, 30).getTime();
+
+Deno.test("parseBefore() takes an offset, or a time that has been", () => {
+  const rows: readonly [string, number | Date][] = [
+    ["1000000", 1_000_000],
+    ["2h", new Date(NOW - 7_200_000)],
+    ["@2h", new Date(NOW - 7_200_000)],
+    ["08:30", new Date(2026, 0, 31, 8, 30)],
+    ["2026-01-30", new Date(2026, 0, 30)],
+  ];
+  for (const [text, value] of rows) {
+    assert.deepEqual(parseBefore(text, NOW), { ok: true, value }, text);
+  }
+});
+
+Deno.test("parseBefore() refuses a time that is still to come, which would take all", () => {
+  const evening = parseBefore("20:00", NOW);
+  assert.ok(!evening.ok && evening.message.includes("still to come"));
+  const word = parseBefore("yesterday", NOW);
+  assert.ok(!word.ok && word.message.includes("neither an offset nor a time"));
+});

@@ -1,0 +1,67 @@
+/** What `proglog doctor` says of nodes that run and are reached by nobody. */
+import assert from "node:assert/strict";
+import type { NodeLook } from "../../../../cli/commands/monitor/cluster_snapshot.ts";
+import { ofNodes } from "../../../../cli/commands/monitor/diagnoses.ts";
+import { initSecurityFiles } from "../../../../net/auth/pki.ts";
+import {
+  agentOptions,
+  certificateFiles,
+  tlsSecurity,
+  withAgent,
+} from "../../../support/agent_in_process.ts";
+import { LINUX, testWith } from "../../../support/requirements.ts";
+
+/** On the loopback, and in no certificate. */
+const HOST = "127.0.0.2";
+
+testWith(
+  LINUX,
+  "doctor says that a certificate does not have the name of its node",
+  async () => {
+    const directory = Deno.makeTempDirSync({ prefix: "proglog_doctor_" });
+    try {
+      initSecurityFiles({ directory });
+      const options = {
+        ...agentOptions(directory, tlsSecurity(directory)),
+        rpcAddress: { host: HOST, port: 0 },
+      };
+      await withAgent(options, async ({ agent }) => {
+        const node: NodeLook = {
+          name: "a",
+          id: "0a",
+          address: `${HOST}:${agent.rpcPort}`,
+          role: "voter",
+          state: "alive",
+          sinceMs: 0,
+          progress: undefined,
+          status: undefined,
+        };
+        const look = {
+          clusterId: "",
+          log: undefined,
+          logs: [],
+          leader: undefined,
+          nodes: [node],
+        };
+        const found = await ofNodes(look, {
+          addrs: [node.address],
+          tls: certificateFiles(directory, "root-client"),
+          timeoutMs: 2_000,
+          clusterId: undefined,
+          json: false,
+          gossip: new Map(),
+        });
+        const texts = found.map(({ what }) => what);
+        assert.ok(texts.includes(`RPC of a is reached at ${node.address}`));
+        const [named] = found.filter(({ what }) => /does not name/.test(what));
+        assert.match(
+          named?.what ?? texts.join("\n"),
+          /^a: .*name 127\.0\.0\.2/,
+        );
+        assert.match(named?.remedy ?? "", /certs renew --host/);
+      });
+    } finally {
+      Deno.removeSync(directory, { recursive: true });
+    }
+  },
+);

@@ -1,0 +1,296 @@
+/** Causes told from log lines; that real nodes write these lines is shown in e2e. */
+import assert from "node:assert/strict";
+import { explain } from "../../../../cli/commands/monitor/explanations.ts";
+import type { TimelineEvent } from "../../../../cli/commands/monitor/timeline.ts";
+
+type Line = [
+  atS: number,
+  node: string,
+  message: string,
+  fields?: Record<string, unknown>,
+];
+
+const LEADS: readonly Line[] = [
+  [0, "b", "leader changed", { leader: "a", term: 1 }],
+  [0.1, "a", "leader changed", { leader: "a", term: 1 }],
+];
+const NEXT: readonly Line[] = [
+  [99, "b", "standing for election", { term: 1, reason: "no word of a" }],
+  [100, "b", "leader changed", { leader: "b", term: 2 }],
+  [100.1, "c", "leader changed", { leader: "b", term: 2 }],
+];
+
+/** When each process began, unless it is said: -1. */
+type Started = Partial<Record<"a" | "b" | "c", number>>;
+
+function whyOf(lines: readonly Line[], started: Started = {}) {
+  const startedMs = new Map(
+    Object.entries({ a: -1, b: -1, c: -1, ...started })
+      .map(([node, atS]) => [node, atS * 1_000]),
+  );
+  const events: TimelineEvent[] = [...LEADS, ...lines, ...NEXT]
+    .map(([atS, node, message, fields = {}]) => ({
+      timeMs: atS * 1_000,
+      node,
+      message,
+      fields,
+    }))
+    // The lines of an earlier process are lost with it.
+    .filter(({ node, timeMs }) => timeMs >= (startedMs.get(node) ?? 0))
+    .sort((x, y) => x.timeMs - y.timeMs);
+  const what = "b took over from a (term 2)";
+  const change = explain({ events, startedMs }).find((it) => it.what === what);
+  return change?.why ?? "";
+}
+
+const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
+  [
+    "a kill, and a start later",
+    [],
+    /^the process of a ended .* 20 s later/,
+    { a: 120 },
+  ],
+  [
+    "an end in order",
+    [[98, "c", "member leave", { member: "a" }]],
+    /^a was stopped in order/,
+    { a: 120 },
+  ],
+  [
+    "a transfer",
+    [[99, "a", "an operator's call", {
+      act: "TransferLeader",
+      subject: "root",
+    }]],
+    /^root handed leadership over/,
+  ],
+  [
+    "a node that was drained",
+    [[101, "a", "an operator's call", { act: "Drain", subject: "root" }]],
+    /^root drained a/,
+  ],
+  [
+    "another node that was drained",
+    [[101, "c", "an operator's call", { act: "Drain", subject: "root" }]],
+    /^a ran, and a majority did not hear it/,
+  ],
+  [
+    "a node that was taken back into service",
+    [[99, "a", "an operator's call", {
+      act: "Drain",
+      end: true,
+      subject: "root",
+    }]],
+    /^a ran, and a majority did not hear it/,
+  ],
+  [
+    "a network that loses packets",
+    [
+      [98, "a", "stepped down", { reason: "quorum_late", term: 1 }],
+      [98.5, "a", "not ready", { problem: "disk_writable: No space left" }],
+    ],
+    /^a ran, and a majority did not hear it.*lost packets/,
+  ],
+  [
+    "a disk that stalls",
+    [
+      [98, "a", "stepped down", { reason: "disk_stalled", term: 1 }],
+      [101, "a", "syncs of the log are slow", { last_ms: 2_000 }],
+    ],
+    /^the disk of a is too slow: a sync took 2 s/,
+  ],
+  [
+    "a full disk",
+    [
+      [98, "a", "stepped down", { reason: "write_failed", term: 1 }],
+      [98.5, "a", "not ready", { problem: "disk_writable: No space left" }],
+    ],
+    /^the disk of a takes no more records: No space left/,
+  ],
+  [
+    "a disk with little room left",
+    [[98, "a", "left the lead to a node with a better disk", {
+      disk: "low",
+    }]],
+    /^the disk of a takes no more records/,
+  ],
+  [
+    "a pause",
+    [
+      [103, "a", "the process stood still", { took_ms: 8_000 }],
+      [103, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+    ],
+    /^the process of a stood still for 8 s/,
+  ],
+  [
+    "a majority that was killed while a disk was slow",
+    [
+      [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+      [96.5, "a", "syncs of the log are slow", { last_ms: 700 }],
+    ],
+    /^b and c were down: a had no majority/,
+    { b: 98, c: 99 },
+  ],
+  [
+    "a majority that was killed, and of which one is still away",
+    [
+      [90, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+      [94, "a", "member failed", { member: "b" }],
+      [95, "a", "member failed", { member: "c" }],
+    ],
+    /^b and c were down: a had no majority/,
+    { b: 99, c: 4_000 },
+  ],
+  [
+    "a majority that stood still",
+    [
+      [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+      [98, "b", "the process stood still", { took_ms: 5_000 }],
+      [98, "c", "the process stood still", { took_ms: 5_000 }],
+    ],
+    /^b and c stood still: a had no majority/,
+  ],
+  [
+    "a cut beside one node that was down",
+    [
+      [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
+      [97, "a", "member failed", { member: "c" }],
+    ],
+    /^a ran, and a majority did not hear it \(c was down\): the network/,
+    { c: 98 },
+  ],
+  [
+    "a cut before all nodes were restarted in order",
+    [
+      [96, "b", "member failed", { member: "a" }],
+      [105, "b", "member join", { member: "a" }],
+      [3_600, "b", "member leave", { member: "a" }],
+    ],
+    /^a was restarted since; what it logged then is lost/,
+    { a: 3_601 },
+  ],
+  [
+    "a pause that was over long before",
+    [[78, "a", "the process stood still", { took_ms: 2_000 }]],
+    /^a ran, and a majority did not hear it/,
+  ],
+  [
+    "a cut",
+    [[98, "a", "stepped down", { reason: "quorum_lost", term: 1 }]],
+    /^a ran, and a majority did not hear it/,
+  ],
+];
+
+for (const [name, lines, why, started] of CASES) {
+  Deno.test(`explain() knows ${name}`, () => {
+    assert.match(whyOf(lines, started), why);
+  });
+}
+
+Deno.test("explain() says that a leader does not answer, and has nothing to say of a first election", () => {
+  const events = LEADS.map(([atS, node, message, fields = {}]) => ({
+    timeMs: atS,
+    node,
+    message,
+    fields,
+  }));
+  assert.deepEqual(explain({ events, startedMs: new Map() }), []);
+});
+
+Deno.test("explain() names a leader whose name nobody knew when it was elected", () => {
+  const line = (
+    timeMs: number,
+    node: string,
+    message: string,
+    fields = {},
+  ) => ({
+    timeMs,
+    node,
+    message,
+    fields,
+  });
+  const events = [
+    line(0, "b", "leader changed", { leader: "0a", leader_id: "0a", term: 1 }),
+    line(9, "b", "leader changed", { leader: "b", leader_id: "0b", term: 2 }),
+    line(20, "a", "opened log", { node_id: "0a" }),
+  ];
+  const [change] = explain({ events, startedMs: new Map([["a", 19]]) });
+  assert.equal(change?.what, "b took over from a (term 2)");
+  assert.match(change.why, /^the process of a ended without a log line/);
+});
+
+Deno.test("explain() guesses nothing of a leader whose lines reach back less far", () => {
+  const leads = (timeMs: number, leader: string, term: number) => ({
+    timeMs,
+    node: "b",
+    message: "leader changed",
+    fields: { leader, term },
+  });
+  const later = { timeMs: 20_000, node: "a", message: "ready", fields: {} };
+  const events = [leads(0, "a", 1), leads(10_000, "b", 2), later];
+  const startedMs = new Map([["a", -1_000], ["b", -1_000]]);
+  const [change] = explain({ events, startedMs });
+  assert.equal(change?.why, "a ran; what it logged then is not kept any more");
+});
+
+Deno.test("explain() lays a transfer to the change that it made, not to the next", () => {
+  const leads = (timeMs: number, leader: string, term: number) => ({
+    timeMs,
+    node: "b",
+    message: "leader changed",
+    fields: { leader, term },
+  });
+  const fields = { act: "TransferLeader", subject: "root" };
+  const events = [
+    leads(0, "a", 1),
+    leads(10_000, "b", 2),
+    { timeMs: 10_100, node: "b", message: "an operator's call", fields },
+    leads(16_000, "a", 3),
+  ];
+  events.unshift({ ...leads(0, "a", 1), node: "a" });
+  const startedMs = new Map([["a", -1_000], ["b", -1_000]]);
+  const [first, second] = explain({ events, startedMs });
+  assert.match(first!.why, /^root handed leadership over/);
+  assert.match(second!.why, /^b ran, and a majority did not hear it/);
+});
+
+Deno.test("explain() tells a stall that cost nobody the lead once, with its cause", () => {
+  const line = (atS: number, message: string, fields = {}) => ({
+    timeMs: atS * 1_000,
+    node: "b",
+    message,
+    fields,
+  });
+  const events = [
+    line(0, "the process stood still", { took_ms: 3_000 }),
+    line(5, "syncs of the log are slow", { last_ms: 2_000 }),
+    line(15, "syncs of the log are slow", { last_ms: 1_500 }),
+    line(25, "syncs of the log are slow", { last_ms: 210 }),
+    line(600, "syncs of the log are slow", { last_ms: 900 }),
+  ];
+  const told = explain({ events, startedMs: new Map() });
+  assert.deepEqual(told.map(({ what, why }) => `${what} as ${why}`), [
+    "b stood still for 3 s as its process was paused, or had no CPU",
+    "writes on b waited as its disk is too slow: a sync took 2 s",
+    "writes on b waited as its disk is too slow: a sync took 0.9 s",
+  ]);
+});
+
+Deno.test("explain() tells a refusal of appends once, whatever else fails meanwhile", () => {
+  const line = (atS: number, message: string, problem = "") => ({
+    timeMs: atS * 1_000,
+    node: "b",
+    message,
+    fields: { problem },
+  });
+  const calls = "checks fail, and calls are served";
+  const events = [
+    line(0, calls, "disk_writable: full"),
+    line(5, calls, "disk_writable: full; leader_known: nobody leads"),
+    line(9, "not ready", "not_draining: the agent stops; disk_writable: full"),
+    line(20, "ready"),
+    line(30, calls, "disk_writable: full"),
+  ];
+  const told = explain({ events, startedMs: new Map() });
+  assert.deepEqual(told.map(({ timeMs }) => timeMs), [0, 30_000]);
+});

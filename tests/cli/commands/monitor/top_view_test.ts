@@ -1,0 +1,117 @@
+/** The screen of `proglog top`, drawn from made-up samples. */
+import assert from "node:assert/strict";
+import type { NodeLook } from "../../../../cli/commands/monitor/cluster_snapshot.ts";
+import type { Sample } from "../../../../cli/commands/monitor/top_sample.ts";
+import {
+  sparkline,
+  topLines,
+  type View,
+} from "../../../../cli/commands/monitor/top_view.ts";
+import type { LogInfo } from "../../../../net/client/mod.ts";
+import { create } from "../../../../net/rpc/protobuf.ts";
+import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+
+const SECOND_MS = 1_000;
+
+function node(name: string, syncs: readonly number[] | "dead"): NodeLook {
+  return {
+    name,
+    id: name,
+    address: "10.0.0.1:8400",
+    role: name === "log1" ? "leader" : "voter",
+    state: syncs === "dead" ? "failed" : "alive",
+    sinceMs: 20 * SECOND_MS,
+    progress: undefined,
+    status: syncs === "dead" ? undefined : create(GetStatusResponseSchema, {
+      nodeName: name,
+      diskFreeBytes: 80_000_000_000n,
+      logs: [{
+        measures: {
+          syncs: { boundsMs: [0.1, 0.2], counts: syncs.map(BigInt) },
+        },
+      }],
+    }),
+  };
+}
+
+function log(name: string, nextOffset: number, sizeBytes: number): LogInfo {
+  return {
+    name,
+    id: name.length,
+    lowestOffset: 0,
+    nextOffset,
+    sizeBytes,
+    appendedMs: undefined,
+    createdMs: undefined,
+    createdBy: "",
+    labels: {},
+    retentionBytes: "default",
+    retentionMs: "default",
+  };
+}
+
+function sample(
+  atMs: number,
+  nodes: readonly NodeLook[],
+  logs: readonly LogInfo[],
+): Sample {
+  const look = {
+    clusterId: "c0ffee",
+    log: undefined,
+    logs: [],
+    leader: "log1",
+  };
+  return { atMs, look: { ...look, nodes }, logs, cursors: [], queues: [] };
+}
+
+const VIEW: View = {
+  before: sample(0, [node("log1", [0, 0, 0]), node("log2", "dead")], [
+    log("a", 10, 900),
+    log("bb", 10, 100),
+  ]),
+  now: sample(2 * SECOND_MS, [node("log1", [98, 0, 2]), node("log2", "dead")], [
+    log("a", 10, 900),
+    log("bb", 3_010, 100),
+  ]),
+  history: [0, 1_500],
+  order: "rate",
+  nowMs: 0,
+};
+
+function textOf(view: View, size = { columns: 80, rows: 24 }): string {
+  return topLines(view, size).map(({ text }) => text).join("\n");
+}
+
+Deno.test("topLines() has rates, the times of syncs, and who is missing in red", () => {
+  const text = textOf(VIEW);
+  assert.match(text, /^in 1,500\/s/m);
+  assert.match(text, /^log1 +leader +- +0\.1ms +0\.2ms/m);
+  assert.match(text, /^log2 +voter +FAILED/m);
+  const dead = topLines(VIEW, { columns: 80, rows: 24 })
+    .find(({ text }) => text.startsWith("log2"));
+  assert.equal(dead?.colour, "red");
+});
+
+Deno.test("topLines() sorts logs by what is asked for, and fits the screen", () => {
+  assert.match(textOf(VIEW), /\nbb +1,500 .*\na /);
+  assert.match(textOf({ ...VIEW, order: "size" }), /\na .*\nbb /);
+  const logs = Array.from({ length: 500 }, (_, n) => log(`log-${n}`, n, n));
+  const many = { ...VIEW, now: { ...VIEW.now, logs } };
+  const lines = topLines(many, { columns: 80, rows: 24 });
+  assert.ok(lines.length <= 24, `${lines.length} lines`);
+  assert.match(textOf(many), /LAST RECORD +\(4\d\d more\)/);
+});
+
+Deno.test("topLines() fits 40 columns with the names and what is wrong", () => {
+  const text = textOf(VIEW, { columns: 40, rows: 24 });
+  const lines = text.split("\n").map((line) => line.trimEnd());
+  assert.deepEqual(lines.filter((line) => line.length > 40), []);
+  assert.match(text, /log1 leads/);
+  assert.match(text, /^log2 +voter +FAILED/m);
+  assert.match(text, /^bb +1,500/m);
+});
+
+Deno.test("sparkline() shows the newest, the highest as high as it goes", () => {
+  assert.equal(sparkline([9, 0, 4, 8], 3), "▁▅█");
+  assert.equal(sparkline([], 10), "");
+});

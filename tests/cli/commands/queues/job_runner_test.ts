@@ -1,0 +1,77 @@
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { JobRunner } from "../../../../cli/commands/queues/job_runner.ts";
+import { until } from "../../../e2e/support/process.ts";
+import { captureWarnings } from "../../../support/warnings.ts";
+
+const NEVER = new AbortController().signal;
+const shutdown = { stop: NEVER, terminate: NEVER, kill: NEVER };
+const utf8 = new TextEncoder();
+
+/** Returns a job whose value is `script`, and which adds its result to `results`. */
+function newJob(script, results, fields = {}) {
+  const report = (name) => () => Promise.resolve(void results.push(name));
+  return {
+    ...{ offset: 0, attempt: 1, key: new Uint8Array(0), headers: [] },
+    ...{ value: utf8.encode(script), signal: NEVER, ...fields },
+    ...{ done: report("done"), retry: report("retry") },
+    release: report("release"),
+  };
+}
+
+Deno.test("JobRunner starts no command until that of a lost job has ended", async () => {
+  const directory = await Deno.makeTempDir({ prefix: "proglog_runner_" });
+  try {
+    const runner = new JobRunner({
+      command: `cd ${directory}; eval "$(cat)"`,
+      shutdown,
+    });
+    const results = [];
+    const lost = new AbortController();
+    const script =
+      "trap 'sleep 0.2; touch ended; exit 0' TERM; sleep 600 & touch started; wait";
+    runner.run(newJob(script, results, { signal: lost.signal }));
+    await until("the command runs", () => existsSync(`${directory}/started`));
+    lost.abort();
+    runner.run(newJob("test -e ended", results));
+    await runner.idle();
+    assert.deepEqual(results, ["release", "done"]);
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+});
+
+Deno.test("JobRunner warns of a job whose delay was ignored", async () => {
+  const runner = new JobRunner({
+    command: "true",
+    timeoutMs: 2 ** 32,
+    shutdown,
+  });
+  const headers = [{ name: "proglog-not-before", value: utf8.encode("soon") }];
+  const results = [];
+  const [warning] = await captureWarnings(() =>
+    runner.run(newJob("", results, { headers }))
+  );
+  assert.match(warning, /^job 0: the header proglog-not-before="soon" /);
+  assert.deepEqual(results, ["done"]);
+});
+
+Deno.test("JobRunner starts at most one command in each turn of the event loop", async () => {
+  const runner = new JobRunner({ command: "true", shutdown });
+  let turn = 0;
+  const countTurns = () => {
+    turn += 1;
+    ticker = setImmediate(countTurns);
+  };
+  let ticker = setImmediate(countTurns);
+  const startTurns = new Set();
+  for (let n = 0; n < 10; n++) {
+    const job = newJob("", []);
+    // The runner reads the value when it starts the command.
+    const get = () => (startTurns.add(turn), new Uint8Array(0));
+    runner.run(Object.defineProperty(job, "value", { get }));
+  }
+  await runner.idle();
+  clearImmediate(ticker);
+  assert.equal(startTurns.size, 10);
+});

@@ -1,0 +1,194 @@
+/** `proglog queues`, and what `doctor`, `health` and `work --requeue` report about queues. */
+import assert from "node:assert/strict";
+import { findQueueProblems } from "../../../../cli/shared/queue_findings.ts";
+import { jobTable } from "../../../../cli/commands/queues/queue_jobs.ts";
+import { until } from "../../../e2e/support/process.ts";
+import {
+  fillQueue,
+  HOUR_MS,
+  MAIL,
+  produce,
+  TestWorker,
+  valuesOf,
+  withJobsLog,
+} from "../../../support/queue_fixture.ts";
+import { proglog } from "../../support/proglog.ts";
+
+function withCli(test) {
+  return withJobsLog(({ client, address }) =>
+    test(
+      client,
+      (line: string) =>
+        proglog([...line.split(" "), "--addr", address, "--insecure"]),
+    )
+  );
+}
+
+Deno.test("queues lists queues, jobs and failures, and shows one job", () =>
+  withCli(async (client, run) => {
+    assert.equal((await run("queues")).out, "no queues\n");
+    await fillQueue(client);
+    assert.match(
+      (await run("queues")).out,
+      /^mail +jobs +4 +1 +1 +1 +1 +1 +#/m,
+    );
+    const [queue] = JSON.parse((await run("queues --json")).out).queues;
+    assert.partialDeepStrictEqual(queue, { dead_letters: 1, delayed: 1 });
+    const failures = (await run("queues failures jobs")).out;
+    assert.match(failures, /^2 +retrying +1 +due in .* SMTP 421$/m);
+    assert.match(failures, /^1 +dead +1 +died .* SMTP 550$/m);
+    const running = await run("queues jobs jobs --state running");
+    assert.match(running.out, /^3 +running .* w1 +running$/m);
+    const limited = await run("queues jobs jobs --limit 2 --json");
+    assert.partialDeepStrictEqual(JSON.parse(limited.out), {
+      jobs: [{ offset: 2 }, { offset: 3 }],
+      truncated: true,
+    });
+    const shown = (await run("queues show jobs 2")).out;
+    assert.match(shown, /^failures +1 of 5\nreason +SMTP 421\ndue +.*\(in /m);
+    assert.partialDeepStrictEqual(
+      JSON.parse((await run("queues show jobs 5 --json")).out),
+      { ...MAIL, state: "ready", record: { key: "ann", value: "ready" } },
+    );
+  }));
+
+Deno.test("queues retry and discard print a plan, and fail for a job that they skip", () =>
+  withCli(async (client, run) => {
+    const { worker } = await fillQueue(client);
+    assert.equal(
+      (await run("queues discard jobs 3 --dry-run")).out,
+      "would discard job 3 of queue mail\n1 running job: aborted and moved to the dead letters\n",
+    );
+    assert.equal((await worker.info()).running, 1);
+    const retried = await run("queues retry jobs 0 1");
+    assert.match(retried.out, /^retried job 1 of queue mail\n1 dead job: app/);
+    assert.match(retried.err, /Cannot retry job 0: it is finished/);
+    assert.equal(retried.code, 1);
+    await run("queues discard jobs 2 4 --reason cancelled");
+    await until("both are dead", async () => (await worker.info()).open === 3);
+    assert.match((await run("queues failures jobs")).out, /^4 .* cancelled$/m);
+    const all = await run("queues discard jobs --all dead --json");
+    assert.partialDeepStrictEqual(JSON.parse(all.out), {
+      done: true,
+      jobs: [{ offset: 2, state: "dead" }, { offset: 4, state: "dead" }],
+    });
+    assert.equal((await run("queues failures jobs")).out, "no failed jobs\n");
+    assert.equal((await run("queues retry jobs --all dead")).code, 0);
+  }));
+
+Deno.test("queues explains bad arguments", () =>
+  withCli(async (client, run) => {
+    await client.logs.create("plain");
+    for (const queue of ["mail", "audit"]) {
+      await client.queues.put({ log: "jobs", queue });
+    }
+    const rows = [
+      ["show jobs 0", /several queues: choose one of audit, mail with --queue/],
+      ["show jobs 0 --queue mial", /no queue "mial" .* it has audit, mail/],
+      ["show jobs 0 --queue mail", /Cannot find job 0: the next offset/],
+      ["show jobs 1.5", /1\.5/],
+      ["failures plain", /Log "plain" has no queue/],
+      ["failures nope", /There is no log "nope"/],
+      ["retry jobs", /either the offsets of the jobs or --all/],
+      ["discard jobs 1 --all dead", /either the offsets of the jobs or --all/],
+      ["discard jobs x", /"x"/],
+      ["jobs jobs --state done", /ready, delayed/],
+    ] as const;
+    for (const [line, message] of rows) {
+      const { code, out, err } = await run(`queues ${line}`);
+      assert.ok(code !== 0 && out === "", line);
+      assert.match(err, message);
+      assert.doesNotMatch(err, /\n +at /, line);
+    }
+  }));
+
+Deno.test("work --requeue finds the dead-letter log of a log, and reports other records once", () =>
+  withCli(async (client, run) => {
+    await produce(client, ["a", "b", "c"]);
+    await client.queues.put(MAIL);
+    assert.deepEqual(await run("work jobs --requeue"), {
+      code: 0,
+      out: "no dead letters to return\n",
+      err: "",
+    });
+    await new TestWorker(client).kill(2);
+    await produce(client, ["x", "y"], "jobs.dead");
+    const { out, err } = await run("work jobs --requeue");
+    assert.equal(out, "2 to jobs\n");
+    assert.match(err, /^[^\n]*skipped 2 records[^\n]*\n$/);
+    assert.deepEqual(await valuesOf(client), ["a", "b", "c", "a", "b"]);
+  }));
+
+Deno.test("health and doctor report dead letters, and health still succeeds", () =>
+  withCli(async (client, run) => {
+    const before = await run("health");
+    await fillQueue(client);
+    const health = await run("health");
+    assert.match(health.out, /queue mail of log jobs: 1 dead letter\. See/);
+    assert.equal(health.code, before.code);
+    const doctor = await run(
+      `doctor --dir ${Deno.env.get("TMPDIR") ?? "/tmp"}`,
+    );
+    assert.match(doctor.out, /^!! {2}queue mail of log jobs: 1 dead letter$/m);
+    assert.equal(doctor.code, 3);
+    await client.queues.discardJobs({ ...MAIL, offsets: [1] });
+    assert.deepEqual(JSON.parse((await run("health --json")).out).queues, []);
+  }));
+
+Deno.test("queues names deleted jobs, and a queue without workers that holds back retention", () =>
+  withCli(async (client, run) => {
+    await client.queues.put(MAIL);
+    await produce(client, ["a", "b", "c"]);
+    await client.trim({ log: "jobs", before: 2 });
+    await client.logs.alter("jobs", { retentionMs: 1 });
+    await until(
+      "the job is older than the limit",
+      async () => (await run("queues")).out.includes("has no workers, and its"),
+    );
+    assert.match((await run("queues")).out, /has deleted 2 open jobs/);
+  }));
+
+Deno.test("findQueueProblems() names each problem, and only that one", () => {
+  const healthy = {
+    ...MAIL,
+    workers: 1,
+    dead: 9,
+    deadLetters: 0,
+    deleted: 0,
+    isAtLimit: false,
+    retentionHeldMs: HOUR_MS,
+    oldest: { offset: 7, attempts: 0, ageMs: 60_000, worker: undefined },
+  };
+  const old = { offset: 7, attempts: 0, ageMs: HOUR_MS, worker: "w1" };
+  const rows = [
+    [{ isAtLimit: true }, /limit of 250,000 jobs/],
+    [{ deleted: 3 }, /deleted 3 open jobs/],
+    [{ workers: 0 }, /no workers, .* 60 min beyond the log's age limit/],
+    [{ deadLetters: 2 }, /^2 dead letters$/],
+    [{ oldest: old }, /job 7 has been due for 60 min and runs at w1/],
+  ] as const;
+  assert.deepEqual(findQueueProblems(healthy), []);
+  for (const [change, problem] of rows) {
+    const found = findQueueProblems({ ...healthy, ...change });
+    assert.equal(found.length, 1);
+    assert.match(found[0].problem, problem);
+  }
+});
+
+Deno.test("jobTable() fits a terminal, keeps the reason and escapes control characters", () => {
+  const job = {
+    offset: 12,
+    state: "dead",
+    attempts: 5,
+    reason: `\x1b[2J\n${"long ".repeat(50)}`,
+    appendTimeMs: 0,
+    letter: 3,
+    record: { value: new TextEncoder().encode("\x07".repeat(200)) },
+  };
+  for (const width of [60, 80, 120]) {
+    const [head, row, ...rest] = jobTable([job], 1_000, width);
+    assert.ok(row.length <= width && rest.length === 0, row);
+    assert.match(head, /REASON$/);
+    assert.match(row, /\\u\{1b\}\[2J\\u\{a\}long/);
+  }
+});

@@ -1,0 +1,230 @@
+/** What `produce --follow` accepts as its file, its lines and its position file. */
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { execFileSync } from "node:child_process";
+import * as fs from "node:fs";
+import { gzipSync } from "node:zlib";
+import { LINE_BYTES_MAX } from "../../../../cli/commands/records/produce_job.ts";
+import {
+  NULS_WARNING,
+  openInput,
+} from "../../../../cli/commands/records/text_input.ts";
+import { FollowScene } from "../../support/follow_scene.ts";
+import { proglog } from "../../support/proglog.ts";
+
+/** Returns the records that `produce < FILE` makes of a Latin-1 string. */
+async function recordsOfStdin(text: string, delimiter?: Uint8Array) {
+  const input = ReadableStream.from([Buffer.from(text, "latin1")]);
+  const { chunks, splitter } = await openInput(input, delimiter);
+  const records: string[] = [];
+  for await (const chunk of chunks) {
+    for (const { bytes, start, end } of splitter.split(chunk)) {
+      records.push(Buffer.from(bytes.subarray(start, end)).toString("latin1"));
+    }
+  }
+  return records;
+}
+
+Deno.test("followFile() makes the same records as produce < FILE", async () => {
+  const rows: Record<string, [string, string[], string?]> = {
+    "CRLF": ["a\r\nb\r\n", ["a", "b"]],
+    "a byte order mark": ["\xef\xbb\xbfa\r\nb\n", ["a", "b"]],
+    "empty lines": ["\n\r\n", ["", ""]],
+    "Latin-1": ["M\xfcller\n", ["M\xfcller"]],
+    "binary data": ["a\0b\r\n\0c\n", ["a\0b\r", "\0c"]],
+    "CR with a delimiter": ["a\rb\r", ["a", "b"], "\r"],
+    "a mark with a delimiter": ["\xef\xbb\xbfa\r\n", ["\xef\xbb\xbfa\r"], "\n"],
+    "UTF-16 with a delimiter": ["\xff\xfea\0\n\0", ["\xff\xfea\0"], "\n\0"],
+  };
+  for (const [name, [text, records, end]] of Object.entries(rows)) {
+    const delimiter = end === undefined ? undefined : Buffer.from(end);
+    assert.deepEqual(await recordsOfStdin(text, delimiter), records, name);
+    await using scene = new FollowScene();
+    scene.write(text.slice(0, 1));
+    await scene.start({ delimiter, batchCountMax: 1 });
+    scene.write(text.slice(1));
+    scene.rename("app.log.1");
+    scene.write(text);
+    await scene.run();
+    assert.deepEqual(scene.records, [...records, ...records], name);
+    assert.deepEqual(scene.warnings, [], name);
+  }
+});
+
+Deno.test("followFile() rejects UTF-16 and gzip as produce < FILE does, until the file is replaced", async () => {
+  for (const text of ["\xff\xfea\0\n\0", gzipSync("a\n").toString("latin1")]) {
+    const { message } = await recordsOfStdin(text).catch((error) => error);
+    await using scene = new FollowScene();
+    scene.write(text);
+    await assert.rejects(scene.runOnce(), { message });
+    scene.rename("app.log.1");
+    scene.write("text\n");
+    await scene.runOnce();
+    assert.deepEqual(scene.records, ["text"]);
+  }
+});
+
+Deno.test("followFile() skips a rotated file that is not text", async () => {
+  await using scene = new FollowScene();
+  scene.write("");
+  await scene.start();
+  scene.write("\xff\xfea\0\n\0");
+  scene.rename("app.log.1");
+  scene.write("text\n");
+  await scene.run();
+  assert.deepEqual(scene.records, ["text"]);
+  assert.match(scene.warnings.join(), /^skipped app.log.1: .*UTF-16/);
+});
+
+Deno.test("followFile() reports CR line ends once", async () => {
+  await using scene = new FollowScene();
+  scene.write("a\rb\r");
+  await scene.start();
+  scene.write("c\r");
+  await scene.run();
+  assert.deepEqual(scene.warnings, [
+    "app.log has no newline: --delimiter '\\r' divides it",
+  ]);
+});
+
+Deno.test("followFile() skips the hole that a writer without O_APPEND leaves", async () => {
+  await using scene = new FollowScene();
+  scene.write("1\n");
+  await scene.start();
+  scene.copyAndTruncate("app.log.1");
+  fs.truncateSync(scene.path(), 1_000_000);
+  scene.write("2\n");
+  await scene.run();
+  assert.deepEqual(scene.records, ["1", "2"]);
+  assert.deepEqual(scene.warnings, [NULS_WARNING]);
+});
+
+Deno.test("followFile() follows a preallocated file", async () => {
+  await using scene = new FollowScene();
+  scene.write("1\n");
+  fs.truncateSync(scene.path(), 1_000_000);
+  await scene.start();
+  await scene.run();
+  fs.writeFileSync(scene.path(), "1\n2\n", { flag: "r+" });
+  scene.touch();
+  await scene.run();
+  assert.deepEqual([scene.records, scene.warnings], [["1", "2"], []]);
+});
+
+Deno.test("followFile() skips a line that no agent accepts, also across a restart", async () => {
+  await using scene = new FollowScene();
+  scene.write("before\n");
+  scene.write(new Uint8Array(2 * LINE_BYTES_MAX + 10).fill(120));
+  await scene.runOnce();
+  scene.write("end\nafter\n");
+  await scene.runOnce();
+  assert.deepEqual(scene.records, ["before", "after"]);
+  assert.deepEqual(scene.warnings, [
+    `skipped the line at byte 7 of app.log: it is longer than ${LINE_BYTES_MAX} bytes`,
+  ]);
+});
+
+Deno.test("followFile() follows a file with a name of 255 bytes", async () => {
+  await using scene = new FollowScene(`${"ü".repeat(125)}x.log`);
+  for (const line of ["1\n", "2\n"]) {
+    scene.write(line);
+    await scene.runOnce();
+  }
+  assert.deepEqual(scene.records, ["1", "2"]);
+});
+
+Deno.test("produce names the cause if it cannot read a file", async () => {
+  await using scene = new FollowScene();
+  const [pipe, loop, large] = ["pipe", "loop", "large"].map((one) =>
+    scene.path(one)
+  );
+  execFileSync("mkfifo", [pipe]);
+  fs.symlinkSync("loop", loop);
+  scene.write("", "large");
+  fs.truncateSync(large, 3 * 1024 ** 3);
+  const rows = [
+    ["--follow", scene.path("."), /it is a directory.*Name one file/s],
+    ["--follow", pipe, /it is a pipe.*proglog produce < FILE/s],
+    ["--follow", "/dev/null", /it is a pipe, socket or device/],
+    ["--follow", loop, /symbolic links form a loop/],
+    ["--follow", scene.path("x".repeat(300)), /its name is too long/],
+    ["--follow", `${large}/file`, /a part of its path is not a directory/],
+    ["--file", large, /larger than 33554432 bytes.*Split the file/s],
+    ["--file", "/dev/zero", /larger than 33554432 bytes/],
+  ] as const;
+  await using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const address = ["--insecure", "--addr", `127.0.0.1:${listener.addr.port}`];
+  for (const [flag, path, message] of rows) {
+    const { code, err } = await proglog(["produce", flag, path, ...address]);
+    assert.equal(code, 1, err);
+    assert.match(err, message);
+    assert.doesNotMatch(err, /\n\s+at |policy/);
+  }
+});
+
+Deno.test("followFile() rejects a damaged or newer position file, and leaves it unchanged", async () => {
+  await using scene = new FollowScene();
+  scene.write("1\n");
+  await scene.runOnce();
+  const path = scene.positionFile();
+  const good = fs.readFileSync(path, "utf8");
+  const changed = (fields) =>
+    JSON.stringify({ ...JSON.parse(good), ...fields });
+  const rows = [
+    ["", /it is empty/],
+    [good.slice(0, 50), /it is damaged/],
+    ["null", /it is damaged/],
+    [changed({ producerId: "0" }), /it is damaged/],
+    [changed({ rotation: { files: [{}] } }), /it is damaged/],
+    [changed({ pending: { records: "AAAA", count: 1 } }), /it is damaged/],
+    [changed({ version: 3 }), /it has version 3/],
+  ] as const;
+  for (const [text, message] of rows) {
+    fs.writeFileSync(path, text);
+    await assert.rejects(scene.runOnce(), { message });
+    assert.equal(fs.readFileSync(path, "utf8"), text);
+  }
+  const edited = JSON.stringify(JSON.parse(good), null, 2);
+  fs.writeFileSync(path, `\ufeff${edited.replaceAll("\n", "\r\n")}`);
+  scene.write("2\n");
+  await scene.runOnce();
+  assert.deepEqual(scene.records, ["1", "2"]);
+});
+
+Deno.test("followFile() keeps the fields of version 1 current, for a rollback", async () => {
+  await using scene = new FollowScene();
+  scene.write("1\n");
+  await scene.start();
+  scene.rename("app.log.1");
+  scene.write("2\n");
+  await scene.run();
+  scene.write("late", "app.log.1");
+  await scene.run();
+  await scene.stop();
+  const path = scene.positionFile();
+  const { version, producerId, epoch, place } = JSON.parse(
+    fs.readFileSync(path, "utf8"),
+  );
+  const { dev, ino, mtimeMs: modifiedMs } = fs.statSync(scene.path());
+  const file = `${dev}:${ino}`;
+  assert.equal(version, 2);
+  assert.deepEqual(place, { file, position: 2, before: "2\n", modifiedMs });
+
+  fs.writeFileSync(path, JSON.stringify({ producerId, epoch, place }));
+  scene.write("3\n");
+  await scene.runOnce();
+  assert.deepEqual([scene.records, scene.warnings], [["1", "2", "3"], []]);
+});
+
+Deno.test("followFile() warns and continues if its position file is an old copy", async () => {
+  await using scene = new FollowScene();
+  scene.write("1\n");
+  await scene.runOnce();
+  const old = fs.readFileSync(scene.positionFile());
+  scene.write("2\n3\n");
+  await scene.runOnce();
+  fs.writeFileSync(scene.positionFile(), old);
+  await scene.runOnce({ batchCountMax: 1 });
+  assert.deepEqual(scene.records, ["1", "2", "3", "2", "3"]);
+  assert.match(scene.warnings.join(), /^lines may be repeated/);
+});

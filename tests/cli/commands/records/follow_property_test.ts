@@ -1,0 +1,283 @@
+/**
+ * `produce --follow` under random writes, rotations, replacements, neighbors, outages and
+ * restarts. The model knows only what the test wrote and what it destroyed:
+ *
+ * 1. No line arrives twice, and no line of another file arrives.
+ * 2. Lines arrive in the order of writing. A late line only follows those of its file.
+ * 3. A line may be missing only if its file was destroyed, and then with a warning.
+ * 4. Every warning has such a cause.
+ */
+import assert from "node:assert/strict";
+import * as fs from "node:fs";
+import { fc } from "../../../support/property.ts";
+import { FollowScene } from "../../support/follow_scene.ts";
+
+/** The name of the n-th rotation, of which `age` newer ones exist. */
+const SCHEMES = {
+  numbered: (_: number, age: number) => `app.log.${age + 1}`,
+  olddir: (_: number, age: number) => `old/app.log.${age + 1}`,
+  dated: (n: number) => `app.log-${20260100 + n}`,
+  timestamped: (n: number) => `app-2026-01-31T08-30-00.${100 + n}.log`,
+};
+
+const setups = fc.record({
+  scheme: fc.constantFrom(...Object.keys(SCHEMES)),
+  method: fc.constantFrom("rename", "copytruncate"),
+  compression: fc.constantFrom("none", "delayed", "immediate"),
+  batchCountMax: fc.constantFrom(2, 1000),
+});
+
+const WEIGHTS = {
+  write: 8,
+  writeHalf: 1,
+  writeLate: 2,
+  rotate: 5,
+  touchRotated: 1,
+  neighbor: 2,
+  delete: 1,
+  truncate: 1,
+  edit: 1,
+  toggleFollower: 3,
+  toggleNetwork: 2,
+  wait: 4,
+  verify: 1,
+};
+
+const steps = fc.array(
+  fc.tuple(
+    fc.oneof(
+      ...Object.entries(WEIGHTS).map(([name, weight]) => ({
+        arbitrary: fc.constant(name),
+        weight,
+      })),
+    ),
+    fc.nat(3),
+  ),
+  { maxLength: 50, size: "max" },
+);
+
+/** The content of the log file between two rotations. */
+interface Generation {
+  name: string;
+  readonly number: number;
+  readonly lines: string[];
+  /** The follower has polled while this was the log file and had a line. */
+  isSeen: boolean;
+}
+
+class World {
+  readonly scene = new FollowScene();
+  readonly #setup;
+  readonly #generations: Generation[] = [];
+  /** The rotated files, the newest first. */
+  readonly #rotated: Generation[] = [];
+  #current = this.#newGeneration();
+  /** All lines but the late ones, in the order of writing. */
+  readonly #ordered: string[] = [];
+  #lineCount = 0;
+  /** The unwritten end of the last line. */
+  #rest = "";
+  /** Since the last verification: the lines of each destroyed file. */
+  #destroyed: string[][] = [];
+  #editCount = 0;
+  readonly #lost = new Set<string>();
+
+  constructor(setup) {
+    this.#setup = setup;
+    fs.mkdirSync(this.scene.path("old"));
+    this.scene.write("archived\n", SCHEMES[setup.scheme](0, 90));
+    this.scene.write("");
+  }
+
+  #newGeneration(): Generation {
+    const number = this.#generations.length + 1;
+    const generation = { name: "app.log", number, lines: [], isSeen: false };
+    this.#generations.push(generation);
+    return generation;
+  }
+
+  #newLine(generation: Generation, padding: number) {
+    const line = `line ${this.#lineCount++} ${"x".repeat(padding)}`;
+    generation.lines.push(line);
+    if (generation === this.#current) this.#ordered.push(line);
+    return `${line}\n`;
+  }
+
+  #endLine() {
+    if (this.#rest !== "") this.scene.write(this.#rest);
+    this.#rest = "";
+  }
+
+  write(n: number) {
+    this.#endLine();
+    for (let i = 0; i <= n; i++) {
+      this.scene.write(this.#newLine(this.#current, i * 300));
+    }
+  }
+
+  writeHalf() {
+    this.#endLine();
+    const line = this.#newLine(this.#current, 10);
+    this.scene.write(line.slice(0, -5));
+    this.#rest = line.slice(-5);
+  }
+
+  /** A process that has not reopened the log file writes to the rotated one. */
+  writeLate() {
+    const [last] = this.#rotated;
+    if (this.#setup.method !== "rename" || !last) return;
+    if (last.name.endsWith(".gz")) return;
+    this.scene.write(this.#newLine(last, 0), last.name);
+  }
+
+  rotate(n: number) {
+    const { scene } = this;
+    const { scheme, method, compression } = this.#setup;
+    this.#endLine();
+    if (!scene.exists("app.log")) scene.write("");
+    this.#rotated.unshift(this.#current);
+    for (const [age, file] of [...this.#rotated.entries()].reverse()) {
+      const suffix = file.name.endsWith(".gz") ? ".gz" : "";
+      const name = SCHEMES[scheme](file.number, age) + suffix;
+      if (age === 0 && method === "copytruncate") scene.copyAndTruncate(name);
+      else scene.rename(name, file.name);
+      file.name = name;
+    }
+    this.#current = this.#newGeneration();
+    // Some programs create the new file only with its first line.
+    if (n > 0) scene.write("");
+    const old = this.#rotated[{ immediate: 0, delayed: 1 }[compression]];
+    if (old === undefined) return;
+    scene.compress(old.name);
+    old.name += ".gz";
+  }
+
+  touchRotated(n: number) {
+    // The order of unread rotations follows from their times, so only read ones qualify.
+    const file = this.#rotated[n];
+    const isRead = file?.lines.every((one) => this.scene.records.includes(one));
+    if (isRead) this.scene.touch(file.name);
+  }
+
+  neighbor(n: number) {
+    const names = ["app-2.log", "app.3.log", "app-2.log.1", "app-error.log"];
+    this.scene.write("neighbor\n", names[n]);
+  }
+
+  delete() {
+    this.#destroy(() => this.scene.remove());
+  }
+
+  truncate() {
+    this.#destroy(() => this.scene.truncate());
+  }
+
+  /** A file that comes and goes between two polls leaves no trace, so it must be seen. */
+  #destroy(action: () => void) {
+    if (!this.#current.isSeen) return;
+    this.#endLine();
+    action();
+    this.scene.write("");
+    this.#destroyed.push(this.#current.lines);
+    this.#current = this.#newGeneration();
+  }
+
+  /** An editor saves the same content under a new inode. */
+  edit() {
+    if (!this.#current.isSeen) return;
+    this.scene.copy("saved");
+    this.scene.rename("app.log", "saved");
+    this.#current.isSeen = false;
+    this.#editCount += 1;
+  }
+
+  async toggleFollower() {
+    const { batchCountMax } = this.#setup;
+    if (this.scene.isRunning) return await this.scene.stop();
+    await this.scene.start({ batchCountMax });
+    this.#notePoll();
+  }
+
+  toggleNetwork(n: number) {
+    const { scene } = this;
+    scene.network = scene.network !== "up" ? "up" : n < 2 ? "down" : "lossy";
+  }
+
+  async wait(n: number) {
+    await this.scene.run([300, 600, 6_000, 70_000][n]);
+    this.#notePoll();
+  }
+
+  #notePoll() {
+    const current = this.#current;
+    current.isSeen ||= this.scene.isRunning && current.lines.length > 0;
+  }
+
+  async verify() {
+    const { scene } = this;
+    this.#endLine();
+    scene.network = "up";
+    if (!scene.isRunning) await this.toggleFollower();
+    await this.wait(2);
+    const { records } = scene;
+    const arrived = new Set(records);
+    const inOrder = (lines: string[]) => {
+      const own = new Set(lines);
+      assert.deepEqual(
+        records.filter((line) => own.has(line)),
+        lines.filter((line) => arrived.has(line)),
+      );
+    };
+    const written = this.#generations.flatMap(({ lines }) => lines);
+    assert.deepEqual(records.filter((line) => !written.includes(line)), []);
+    inOrder(this.#ordered);
+    for (const { lines } of this.#generations) inOrder(lines);
+    this.#verifyWarnings(
+      written.filter((line) => !arrived.has(line) && !this.#lost.has(line)),
+    );
+  }
+
+  #verifyWarnings(missing: string[]) {
+    const warnings = this.scene.warnings.splice(0)
+      .filter((text) => !text.includes("does not exist yet"));
+    const count = (pattern: RegExp) =>
+      warnings.filter((text) => pattern.test(text)).length;
+    const losses = count(
+      /^lines may be missing.*: \S+ (is gone|was truncated)/,
+    );
+    const edits = count(/^app.log was replaced/);
+    const destroyed = this.#destroyed;
+    const damaged = destroyed.filter((lines) =>
+      lines.some((line) => missing.includes(line))
+    );
+    const all = `warnings: ${warnings.join("; ")}`;
+    assert.deepEqual(
+      missing.filter((one) => !damaged.flat().includes(one)),
+      [],
+      all,
+    );
+    assert.ok(losses >= damaged.length && losses <= destroyed.length, all);
+    assert.ok(edits <= this.#editCount, all);
+    assert.equal(warnings.length, losses + edits, all);
+    for (const line of missing) this.#lost.add(line);
+    this.#destroyed = [];
+    this.#editCount = 0;
+  }
+}
+
+Deno.test("followFile() appends every line once and in order, or warns about its loss", () =>
+  fc.assert(
+    fc.asyncProperty(setups, steps, async (setup, steps) => {
+      const world = new World(setup);
+      await using _ = world.scene;
+      await world.toggleFollower();
+      // Only a file that the follower has read can identify another directory as ours.
+      const lesson = [["write", 0], ["wait", 0], ["rotate", 1], ["wait", 0]];
+      if (setup.scheme === "olddir") steps = [...lesson, ...steps];
+      for (const [step, n] of steps) {
+        await world[step](n);
+      }
+      await world.verify();
+    }),
+    { numRuns: 40 },
+  ));

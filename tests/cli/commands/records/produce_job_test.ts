@@ -1,0 +1,64 @@
+/** What `proglog produce` says of records that may be in the log. */
+import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
+import { describeFailure } from "../../../../cli/terminal/output.ts";
+import { ProduceJob } from "../../../../cli/commands/records/produce_job.ts";
+import { encodeBatch } from "../../../../net/client/records.ts";
+import {
+  type Outcome,
+  ProglogError,
+  withOutcome,
+} from "../../../../core/errors.ts";
+
+const OPTIONS = {
+  common: undefined,
+  keySeparator: undefined,
+  delimiter: undefined,
+  batchCountMax: 10,
+  json: undefined,
+  report: () => undefined,
+  progress: undefined,
+};
+
+/** The last try was refused; `outcome` is of all tries. */
+async function sayOf(outcome: Outcome): Promise<string> {
+  const last = new ProglogError("not_leader", "Cannot find a leader", {
+    outcome: "not_done",
+  });
+  const job = new ProduceJob({
+    send: () => Promise.reject(withOutcome(last, outcome)),
+    room: () => Promise.resolve(),
+    close: () => Promise.reject(last),
+  }, OPTIONS);
+  await job.values([Uint8Array.of(1)]);
+  const error = await job.finish().catch((error) => error);
+  return describeFailure(error, "produce").text;
+}
+
+Deno.test("ProduceJob.finish() does not advise to repeat a record that an earlier try may have appended", async () => {
+  assert.match(await sayOf("unknown"), /Before you send it again, check/);
+  assert.match(await sayOf("not_done"), /Try again/);
+});
+
+Deno.test("ProduceJob sends a long line once all before it are acknowledged", async () => {
+  const events: string[] = [];
+  let first = 0;
+  let lastDelay = Promise.resolve();
+  const job = new ProduceJob({
+    send: async (batch) => {
+      const { count, records } = encodeBatch(batch);
+      events.push(records.length > 300_000 ? "long sent" : `${count} sent`);
+      await (lastDelay = delay(0));
+      events.push("answered");
+      const offset = first;
+      first += count;
+      return { offset, count };
+    },
+    room: () => Promise.resolve(),
+    close: () => lastDelay,
+  }, OPTIONS);
+  const text = `1\n2\n${"x".repeat(300_000)}\n4\n`;
+  const input = ReadableStream.from([new TextEncoder().encode(text)]);
+  await job.allLines(input);
+  assert.deepEqual(events.slice(0, 3), ["2 sent", "answered", "long sent"]);
+});

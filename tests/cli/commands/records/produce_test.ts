@@ -1,0 +1,204 @@
+/** The verbs of a client, with an agent in this process; in a shell where that matters. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { scriptProgram } from "../../../interop/programs.ts";
+import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
+import { testWith } from "../../../support/requirements.ts";
+import { proglog } from "../../support/proglog.ts";
+
+const MAIN = join(import.meta.dirname ?? ".", "../../../../cli/main.ts");
+
+async function withAddress(test: (flags: string[]) => Promise<void>) {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog_verbs_" });
+  const options = agentOptions(directory, { kind: "insecure" });
+  await withAgent(
+    options,
+    ({ address }) => test(["--insecure", "--addr", address]),
+  ).finally(() => Deno.removeSync(directory, { recursive: true }));
+}
+
+/** In a shell, where "proglog" is this one. */
+async function shell(
+  line: string,
+): Promise<{ code: number; out: string; err: string }> {
+  const program = `${Deno.execPath()} run -A --no-check ${MAIN}`;
+  const { code, stdout, stderr } = await new Deno.Command("bash", {
+    args: ["-o", "pipefail", "-c", line.replaceAll("proglog", program)],
+  }).output();
+  const text = new TextDecoder();
+  return { code, out: text.decode(stdout), err: text.decode(stderr) };
+}
+
+Deno.test("produce that fails in the middle of a file says with which line to go on", () =>
+  withAddress(async (flags) => {
+    const { code, out, err } = await shell(
+      `(seq 3; head -c 3000000 /dev/zero | tr '\\0' x; echo; echo 5) |
+        proglog produce ${flags.join(" ")}`,
+    );
+    assert.equal(code, 1);
+    assert.equal(out, "0..2\n");
+    assert.match(err, /lines 1 to 3 are in the log\. Go on with line 4/);
+    assert.match(err, /limit/);
+  }));
+
+Deno.test("produce appends all, whoever reads its report", () =>
+  withAddress(async (flags) => {
+    const to = flags.join(" ");
+    const input = "seq 20000 | proglog produce --batch 10";
+    assert.deepEqual(await shell(`${input} ${to} | head -1`), {
+      code: 0,
+      out: "0..9\n",
+      err: "",
+    });
+    const full = await shell(`${input} ${to} > /dev/full`);
+    assert.equal(full.code, 1);
+    assert.match(full.err, /all records are in the log/);
+    assert.match(full.err, /Cannot write to stdout/);
+    const { out } = await proglog(["consume", "--format", "%o\n", ...flags]);
+    assert.equal(out.trimEnd().split("\n").at(-1), "39999");
+    // What only prints ends with its reader.
+    const read = await shell(`proglog consume --follow ${to} | head -1`);
+    assert.deepEqual(read, { code: 0, out: "1\n", err: "" });
+  }));
+
+Deno.test("produce refuses what is no text before anything is appended", () =>
+  withAddress(async (flags) => {
+    const to = flags.join(" ");
+    const [compressed, directory] = await Promise.all([
+      shell(`seq 9 | gzip | proglog produce ${to}`),
+      shell(`proglog produce ${to} < /`),
+    ]);
+    assert.equal(compressed.code, 1);
+    assert.match(compressed.err, /gzip: use `zcat FILE \| .* produce`\. To/);
+    assert.equal(directory.code, 1);
+    assert.match(
+      directory.err,
+      /Cannot read stdin: it is a directory\. Name a file/,
+    );
+    const { out } = await proglog(["produce", "first", ...flags]);
+    assert.equal(out, "0\n");
+  }));
+
+Deno.test("produce counts the lines of JSON that have no record", () =>
+  withAddress(async (flags) => {
+    const { out, err } = await proglog(
+      ["produce", "--json-input", ...flags],
+      { input: '\ufeff{"value":"a"}\r\n\r\n{"value":"b"}\n\nwhat\n' },
+    );
+    assert.equal(out, "0..1\n");
+    assert.match(err, /lines 1 to 4 are in the log\. Go on with line 5/);
+  }));
+
+Deno.test("produce keeps the lines before one that is no JSON, and says so", () =>
+  withAddress(async (flags) => {
+    const { code, out, err } = await proglog(
+      ["produce", "--json-input", ...flags],
+      { input: '{"value":"YQ=="}\n{"value":"Yg=="}\nwhat\n' },
+    );
+    assert.equal(code, 1);
+    assert.equal(out, "0..1\n");
+    assert.match(err, /lines 1 to 2 are in the log\. Go on with line 3/);
+  }));
+
+Deno.test("produce resumes at the first line of an indented object that fails", () =>
+  withAddress(async (flags) => {
+    const { code, out, err } = await proglog(
+      ["produce", "--json-input", ...flags],
+      { input: '{\n  "value": "paid"\n}\n{\n  "value": 5\n}\n' },
+    );
+    assert.deepEqual([code, out], [1, "0\n"]);
+    assert.match(
+      err,
+      /lines 1 to 3 are in the log\. Go on with line 4, .* prints it\n/,
+    );
+  }));
+
+Deno.test("a verb that waits for an agent says after a second for which", async () => {
+  const { code, err } = await proglog(
+    ["produce", "x", "--insecure", "--addr", "127.0.0.1:1", "--timeout", "2s"],
+  );
+  assert.equal(code, 1);
+  const [remark, failure] = err.trim().split("\n");
+  assert.match(remark ?? "", /Cannot connect to 127\.0\.0\.1:1.*Trying again/);
+  assert.match(failure ?? "", /Start an agent/);
+});
+
+Deno.test("the short forms of other programs are understood", () =>
+  withAddress(async (flags) => {
+    assert.equal((await proglog(["produce", "a", "b", "c", ...flags])).code, 0);
+    const read = await proglog(["consume", "-o", "1", "-n", "1", ...flags]);
+    assert.equal(read.out, "b\n");
+    const version = await proglog(["version"]);
+    assert.deepEqual(await proglog(["-v"]), version);
+    assert.match(version.out, /^\d+\.\d+\.\d+\n$/);
+    const help = await proglog(["help", "consume"]);
+    assert.deepEqual(await proglog(["consume", "--help"]), help);
+    assert.match(help.out, /-n, --count/);
+  }));
+
+Deno.test("produce makes keys of lines, records of files, and other ends of records", () =>
+  withAddress(async (flags) => {
+    const file = await Deno.makeTempFile();
+    try {
+      await Deno.writeTextFile(file, "two\nlines\n");
+      const header = ["--header", "type=text/plain,x"];
+      await proglog(["produce", "--file", file, ...header, "v", ...flags]);
+      await proglog(
+        ["produce", "--key-separator", "::", ...flags],
+        { input: "a::b:c\nd" },
+      );
+      await proglog(["produce", "--delimiter", "\\0", ...flags], {
+        input: "e\nf\0g",
+      });
+    } finally {
+      await Deno.remove(file);
+    }
+    const format = ["--format", "%o %k|%v|%h;", "--since", "1h"];
+    const { out } = await proglog(["consume", ...format, ...flags]);
+    assert.equal(
+      out,
+      "0 |v|type=text/plain,x;1 |two\nlines\n|type=text/plain,x;" +
+        "2 a|b:c|;3 |d|;4 |e\nf|;5 |g|;",
+    );
+    const until = ["--until", "2020-01-01"];
+    const none = await proglog(["consume", ...until, ...flags]);
+    assert.deepEqual(none, { code: 0, out: "", err: "" });
+  }));
+
+testWith(
+  scriptProgram(),
+  "on a terminal long work shows how far it is, and ends with one line",
+  () =>
+    withAddress(async (flags) => {
+      const directory = Deno.makeTempDirSync({ prefix: "proglog_progress_" });
+      const typed = async (line: string) => {
+        const program = `${Deno.execPath()} run -A --no-check ${MAIN}`;
+        const words = line.replace("proglog", program);
+        const child = new Deno.Command("script", {
+          args: ["-qec", words, "/dev/null"],
+          cwd: directory,
+          stdin: "piped",
+          stdout: "piped",
+        }).spawn();
+        const text = await new Response(child.stdout).text();
+        await child.stdin.close();
+        assert.equal((await child.status).code, 0, text);
+        return text;
+      };
+      try {
+        const lines = "a line of twenty chars\n".repeat(50_000);
+        Deno.writeTextFileSync(join(directory, "in"), lines);
+        const to = flags.join(" ");
+        const produced = await typed(`proglog produce ${to} < in`);
+        assert.match(produced, /0 % of 1\.\d MB/);
+        assert.match(produced, /Appended 50,000 records, .* from offset 0 on/);
+        const consumed = await typed(`proglog consume ${to} > out`);
+        assert.match(consumed, /proglog: 50,000 records in .* s \(.*\/s\)/);
+        assert.equal(Deno.readTextFileSync(join(directory, "out")), lines);
+        const part = await typed(`proglog consume --count 7 ${to} > out`);
+        assert.match(part, /proglog: 7 records in/);
+      } finally {
+        Deno.removeSync(directory, { recursive: true });
+      }
+    }),
+);

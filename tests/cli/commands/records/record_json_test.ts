@@ -1,0 +1,148 @@
+import assert from "node:assert/strict";
+import {
+  JsonRecords,
+  recordToJson,
+} from "../../../../cli/commands/records/record_json.ts";
+import { fc } from "../../../support/property.ts";
+
+const utf8 = new TextEncoder();
+const parse = (
+  text: string,
+  records = new JsonRecords({ warn: assert.fail }),
+) => records.read(utf8.encode(text), 3);
+
+/** Reads a whole input and returns its values and the warnings. */
+function readAll(input: string) {
+  const warnings: string[] = [];
+  const json = new JsonRecords({ warn: (text) => warnings.push(text) });
+  const records = input.split("\n").flatMap((line, n) =>
+    json.read(utf8.encode(line), n + 1) ?? []
+  );
+  json.end();
+  const values = records.map(({ value }) => new TextDecoder().decode(value));
+  return { records, values, warnings };
+}
+
+Deno.test("records as JSON: text is text, and any bytes survive the round trip", () => {
+  const shown = recordToJson({
+    offset: 1,
+    appendTimeMs: 5,
+    value: utf8.encode("hé"),
+    key: Uint8Array.of(0xff),
+  });
+  assert.deepEqual(JSON.parse(shown), {
+    offset: 1,
+    append_time_ms: 5,
+    key_base64: "/w==",
+    value: "hé",
+  });
+  fc.assert(fc.property(
+    fc.uint8Array(),
+    fc.oneof(fc.uint8Array(), fc.string().map((text) => utf8.encode(text))),
+    (key, value) => {
+      const headers = [{ name: "n", value }];
+      const record = { value, key, headers, timestampMs: 9 };
+      const text = recordToJson({ ...record, offset: 0, appendTimeMs: 1 });
+      const { value: back, key: backKey, headers: [header] = [] } =
+        parse(text) ?? assert.fail("no record");
+      assert.deepEqual([...back], [...value]);
+      assert.deepEqual([...backKey ?? []], [...key]);
+      assert.deepEqual([...header?.value ?? []], [...value]);
+    },
+  ));
+});
+
+Deno.test("records as JSON: what is wrong is named, with its line", () => {
+  for (
+    const [text, reason] of [
+      ["what", "Cannot read line 3: it is not JSON"],
+      ['{"value":', /is a part of an object, .*`jq -c \. FILE`/],
+      ["[", /begins an array, .*`jq -c '\.\[\]' FILE`/],
+      ['[{"value":"x"}]', /begins an array/],
+      ["5", /no JSON object/],
+      ["{}", /has no "value"/],
+      ['{"valeu":"x"}', /"valeu" is none of offset/],
+      ['{"value":"x","value_base64":"eA=="}', /both "value"/],
+      ['{"value":3}', /"value" is no text/],
+      ['{"value_base64":"?"}', /not base64/],
+      ['{"value":"x","headers":{}}', /"headers" is no list/],
+      ['{"value":"x","headers":[{"value":"y"}]}', /header has no "name"/],
+      ['{"value":"x","timestamp_ms":-1}', /no whole number of milliseconds/],
+      ['{"offset":0,"value":null}', /has no "value"/],
+    ] as const
+  ) assert.throws(() => parse(text), { message: reason });
+  const latin1 = Uint8Array.of(0x22, 0xfc, 0x22);
+  const records = new JsonRecords({ warn: assert.fail });
+  assert.throws(() => records.read(latin1, 1), /line 1: it is not UTF-8/);
+});
+
+Deno.test("records as JSON: a line without anything is none, and a read record keeps its time", () => {
+  for (const text of ["", " \t\r"]) assert.equal(parse(text), undefined);
+  const read =
+    '{"offset":1,"append_time_ms":5,"timestamp_ms":1767225600,"value":"YQ=="}';
+  const { value, timestampMs } = parse(read) ?? assert.fail("no record");
+  assert.deepEqual([...value], [...utf8.encode("YQ==")]);
+  assert.equal(timestampMs, 1_767_225_600);
+});
+
+Deno.test("JsonRecords reads a value that looks like base64 as text", () => {
+  const { values, warnings } = readAll(
+    '{"offset":0,"value":"paid"}\n{"offset":1,"value":"open"}',
+  );
+  assert.deepEqual([values, warnings], [["paid", "open"], []]);
+});
+
+Deno.test("JsonRecords decodes base64 on request, and suggests it for encoded text", () => {
+  const early =
+    '{"offset":0,"key":"YQ==","headers":[{"name":"n","value":"Yg=="}],"value":"Yw=="}';
+  const { values, warnings } = readAll(`${early}\n${early}`);
+  assert.deepEqual(values, ["Yw==", "Yw=="]);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings.join(), /line 1 .* --json-base64/);
+  const { value, key, headers } =
+    parse(early, new JsonRecords({ isBase64: true, warn: assert.fail })) ??
+      assert.fail("none");
+  const texts = [key, headers?.[0]?.value, value];
+  assert.deepEqual(
+    texts.map((bytes) => new TextDecoder().decode(bytes)),
+    ["a", "b", "c"],
+  );
+});
+
+Deno.test("JsonRecords keeps a timestamp that looks like seconds and warns once", () => {
+  const line = '{"value":"x","timestamp_ms":1767225600}\n';
+  const { records, warnings } = readAll(line.repeat(2));
+  assert.deepEqual(records.map(({ timestampMs }) => timestampMs), [
+    1767225600,
+    1767225600,
+  ]);
+  assert.equal(warnings.length, 1);
+  assert.match(warnings.join(), /line 1 .* seconds/);
+});
+
+Deno.test("JsonRecords treats null fields, as jq prints missing ones, as absent", () => {
+  const line =
+    '{"key":null,"key_base64":null,"headers":null,"value":null,"value_base64":"eA=="}';
+  assert.deepEqual(readAll(line).values, ["x"]);
+});
+
+Deno.test("JsonRecords reads indented objects, as jq prints them", () => {
+  const headers = [{ name: "n", value: "}" }];
+  const indented = JSON.stringify(
+    { offset: 0, headers, value: "{\n}" },
+    null,
+    2,
+  );
+  const { values } = readAll(`${indented}\n{"value":"b"}\n${indented}\n`);
+  assert.deepEqual(values, ["{\n}", "b", "{\n}"]);
+  assert.throws(() => readAll('{"value":"a"}\n{\n  "value": "b"'), {
+    message:
+      "Cannot read the object on line 2: the input ends before its closing brace",
+  });
+  assert.throws(() => readAll('{\n  "value": 5\n}'), {
+    message: /^Cannot read the object on line 1: "value" is/,
+  });
+  assert.throws(() => readAll(`{\n${`${"x".repeat(1 << 20)}\n`.repeat(80)}`), {
+    message: /^Cannot read the object on line 1: it is longer than/,
+  });
+});

@@ -1,0 +1,63 @@
+/** Changes of gossip keys that `certs rotate-ca` makes, with nodes that are sets of keys. */
+import assert from "node:assert/strict";
+import { create } from "@bufbuild/protobuf";
+import {
+  removeUnusedKeys,
+  useNewKey,
+} from "../../../../cli/commands/security/gossip_keys.ts";
+import { describeFailure } from "../../../../cli/terminal/output.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import {
+  GossipKeyResponseSchema,
+  KeyOperation,
+} from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
+
+/** Each node has its keys in order; the first one encrypts. */
+function clientOf(nodes: string[][], { isStuck = false } = {}) {
+  return {
+    gossipKey: (
+      { operation, key }: { operation: KeyOperation; key: string },
+    ) => {
+      const failures = [];
+      for (const [n, keys] of nodes.entries()) {
+        const at = keys.indexOf(key);
+        if (operation === KeyOperation.INSTALL) keys.push(key);
+        if (operation === KeyOperation.USE) keys.unshift(...keys.splice(at, 1));
+        if (operation !== KeyOperation.REMOVE) continue;
+        if (at < 0) failures.push({ node: `${n}`, message: "has it not" });
+        else if (!isStuck) keys.splice(at, 1);
+      }
+      const all = [...new Set(nodes.flat())].map((key) => ({
+        key,
+        installedCount: nodes.filter((keys) => keys.includes(key)).length,
+        primaryCount: nodes.filter(([first]) => first === key).length,
+      }));
+      const answer = { nodeCount: nodes.length, keys: all, failures };
+      return Promise.resolve(create(GossipKeyResponseSchema, answer));
+    },
+  };
+}
+
+Deno.test("useNewKey() leaves the old key, removeUnusedKeys() takes all but one", async () => {
+  const nodes = [["old"], ["old", "only here"]];
+  const client = clientOf(nodes);
+  const key = await useNewKey(client);
+  assert.deepEqual(nodes, [[key, "old"], [key, "old", "only here"]]);
+  await removeUnusedKeys(client);
+  assert.deepEqual(nodes, [[key], [key]]);
+});
+
+Deno.test("removeUnusedKeys() rejects where a node keeps an old key", async () => {
+  const client = clientOf([["new", "old"]], { isStuck: true });
+  await assert.rejects(removeUnusedKeys(client), (error) => {
+    const { text } = describeFailure(error, "certs");
+    return /keeps an old gossip key\. Run this command again/.test(text);
+  });
+});
+
+Deno.test("useNewKey() does nothing where gossip is plain", async () => {
+  const error = new ProglogError("invalid_argument", "not encrypted");
+  const client = { gossipKey: () => Promise.reject(error) };
+  assert.equal(await useNewKey(client), undefined);
+  await removeUnusedKeys(client);
+});

@@ -1,0 +1,121 @@
+/** The server of the page, before an agent in this process. */
+import assert from "node:assert/strict";
+import {
+  type ConsoleOptions,
+  startConsole,
+} from "../../../cli/console/console.ts";
+import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import type { ProglogClient } from "../../../net/client/mod.ts";
+import { viewingMethods } from "../../../cli/console/passing_methods.ts";
+import type { ServerCall } from "../../../net/protocol/grpc/types.ts";
+import { DescribeLogRequestSchema } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
+import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
+
+type Place = Pick<ConsoleOptions, "host" | "isReadOnly">;
+type Visit = (path: string, request?: object) => Promise<Response>;
+
+/** `visit` has the cookie of the link. */
+async function withConsole(
+  place: Place,
+  test: (visit: Visit, url: string) => Promise<void>,
+): Promise<void> {
+  const directory = await Deno.makeTempDir({ prefix: "proglog_console_" });
+  const options = agentOptions(directory, { kind: "insecure" });
+  try {
+    await withAgent(options, async ({ address }) => {
+      const served = await startConsole({
+        ...place,
+        connect: { addrs: [address] },
+        port: 0,
+        explain: () => Promise.resolve("{}"),
+      });
+      const entered = await fetch(served.url, { redirect: "manual" });
+      await entered.body?.cancel();
+      const cookie = entered.headers.get("set-cookie")!.split(";")[0]!;
+      const { origin } = new URL(served.url);
+      const visit: Visit = (path, request) =>
+        fetch(`${origin}${path}`, {
+          headers: { cookie, "content-type": "application/json" },
+          ...request && { method: "POST", body: JSON.stringify(request) },
+        });
+      try {
+        await test(visit, served.url);
+      } finally {
+        await served.close();
+      }
+    });
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
+
+Deno.test("a read-only console shows the cluster, and changes nothing", () =>
+  withConsole({ host: "127.0.0.1", isReadOnly: true }, async (visit, url) => {
+    assert.match(await (await visit("/")).text(), /<html data-read-only /);
+    const listed = await visit("/proglog.v1.Logs/List", {});
+    assert.equal((await listed.json()).logs[0].name, "default");
+    const acts: [string, object][] = [
+      ["/proglog.v1.Logs/Create", { name: "mine" }],
+      ["/proglog.v1.Logs/Delete", { name: "default" }],
+      ["/log.v1.Log/Produce", { record: { value: "eA==" } }],
+      ["/proglog.v1.Admin/GossipKey", {}],
+      ["/proglog.v1.Admin/Drain", {}],
+      ["/proglog.v1.Consumers/PutCursor", { name: "a" }],
+      ["/proglog.v1.Backups/ReadState", {}],
+    ];
+    for (const [path, request] of acts) {
+      const answer = await visit(path, request);
+      assert.equal(answer.ok, false, path);
+      assert.match(await answer.text(), /this console is read-only/, path);
+    }
+    const stranger = await fetch(new URL(url).origin);
+    assert.equal(stranger.status, 403);
+    await stranger.body?.cancel();
+    const again = await fetch(url, { redirect: "manual" });
+    assert.equal(again.status, 303);
+    await again.body?.cancel();
+  }));
+
+Deno.test("a console for this machine creates a log", () =>
+  withConsole({ host: "127.0.0.1", isReadOnly: false }, async (visit) => {
+    const made = await visit("/proglog.v1.Logs/Create", { name: "mine" });
+    assert.equal((await made.json()).name, "mine");
+    assert.doesNotMatch(
+      await (await visit("/")).text(),
+      /<html data-read-only/,
+    );
+  }));
+
+Deno.test("startConsole() serves other machines only if it is read-only", async () => {
+  const options = {
+    connect: { addrs: ["127.0.0.1:1"] },
+    port: 0,
+    isReadOnly: false,
+    explain: () => Promise.resolve("{}"),
+  };
+  for (const host of ["0.0.0.0", "::", "10.0.0.1", "console.example"]) {
+    await assert.rejects(startConsole({ ...options, host }), {
+      code: "invalid_argument",
+      message: /other machines may only read; add --read-only$/,
+    });
+  }
+});
+
+Deno.test("viewingMethods() does not pass on that a log is used, which lets it live longer", async () => {
+  const passed: Uint8Array[] = [];
+  const client = {
+    pass(_: string, message: Uint8Array) {
+      passed.push(message);
+      return Promise.resolve(new Uint8Array(0));
+    },
+  } as unknown as ProglogClient;
+  const clientOf = () => Promise.resolve(client);
+  const method = viewingMethods({ client, clientOf })
+    .get("/proglog.v1.Logs/Describe");
+  assert.ok(method?.kind === "unary");
+  const request = create(DescribeLogRequestSchema, { name: "a", use: true });
+  const call = { metadata: new Map() } as unknown as ServerCall;
+  await method.handle(toBinary(DescribeLogRequestSchema, request), call);
+  const { name, use } = fromBinary(DescribeLogRequestSchema, passed[0]!);
+  assert.deepEqual({ name, use }, { name: "a", use: false });
+});

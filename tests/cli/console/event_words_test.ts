@@ -1,0 +1,78 @@
+import assert from "node:assert/strict";
+import { eventInWords, linesOf } from "../../../cli/console/ui/event_words.ts";
+
+const NODE = { node: "node-1", time: "2026-01-01T00:00:00.000Z" };
+
+function inWords(message: string, fields: Record<string, unknown>): string {
+  return eventInWords({ ...NODE, message, fields });
+}
+
+Deno.test("eventInWords() says who did what", () => {
+  const call = (act: string, more: Record<string, unknown>) =>
+    inWords("an operator's call", {
+      ...{ act, subject: "root", address: "127.0.0.1:1", outcome: "done" },
+      ...more,
+    });
+  const texts = [
+    call("Logs.Create", { name: "payments", settings: {} }),
+    call("Logs.Rename", { name: "a", newName: "b" }),
+    call("Logs.Delete", { name: "a", outcome: "There is no log a" }),
+    call("Trim", { beforeOffset: "4" }),
+    call("Drain", {}),
+    call("Drain", { end: true }),
+    call("Consumers.Reset", { name: "billing", log: "payments" }),
+    call("Later.Call", {}),
+  ];
+  assert.deepEqual(texts, [
+    "root created the log payments",
+    "root renamed the log a to b",
+    "root tried to delete the log a: There is no log a",
+    "root trimmed the log default",
+    "root drained node-1",
+    "root took node-1 back into service",
+    "root reset the cursor billing of the log payments",
+    "root called Later.Call: done",
+  ]);
+});
+
+Deno.test("eventInWords() leaves the names of checks and fields out", () => {
+  const problem = "leader_known: nobody leads; caught_up: no read was fresh";
+  assert.equal(
+    inWords("not ready", { problem }),
+    "node-1 is not ready: nobody leads; no read was fresh",
+  );
+  assert.equal(
+    inWords("stepped down", { reason: "quorum_lost", term: 2 }),
+    "node-1 leads no more: it lost its majority",
+  );
+  assert.equal(
+    inWords("something new", { took_ms: 3, of: "x" }),
+    "node-1: something new (took ms 3, of x)",
+  );
+  assert.equal(inWords("toString", {}), "node-1: toString");
+});
+
+Deno.test("linesOf() has one line for what several nodes saw at the same time", () => {
+  const seen = (node: string, second: number, term: number) => ({
+    node,
+    time: new Date(second * 1_000).toISOString(),
+    message: "leader changed",
+    fields: { leader: "node-3", leader_id: "ab", term },
+  });
+  const lines = linesOf([
+    seen("node-3", 0, 2),
+    seen("node-1", 1, 2),
+    seen("node-1", 2, 3),
+    { ...seen("node-2", 3, 3), message: "member update" },
+    seen("node-2", 60, 2),
+  ]);
+  assert.deepEqual(lines.map(({ text, nodes }) => `${text}: ${nodes}`), [
+    "node-3 leads (term 2): node-3,node-1",
+    "node-3 leads (term 3): node-1",
+    "node-3 leads (term 2): node-2",
+  ]);
+  assert.equal(
+    lines[0]?.raw,
+    "leader changed leader=node-3 leader_id=ab term=2",
+  );
+});

@@ -1,0 +1,66 @@
+import assert from "node:assert/strict";
+import { factsOf, retentionInWords } from "../../../cli/console/ui/facts.ts";
+import { inOrder, nextLook } from "../../../cli/console/ui/log_rates.ts";
+import type { LogInfo, NodeStatus } from "../../../cli/console/ui/messages.ts";
+
+const DAY_MS = 86_400_000;
+
+function node(version: string, certificateDays: number): NodeStatus {
+  const certificateEndsMs = `${certificateDays * DAY_MS}`;
+  return { version, certificateEndsMs, retentionMs: `${7 * DAY_MS}` } as never;
+}
+
+Deno.test("factsOf() has the version, the first certificate to end, and what logs keep", () => {
+  const inWords = (nodes: NodeStatus[]) =>
+    factsOf(nodes, 0).map(({ name, text, isUrgent }) =>
+      `${name} ${text}${isUrgent ? "!" : ""}`
+    );
+  assert.deepEqual(inWords([node("0.2.0", 300), node("0.2.0", 90)]), [
+    "Version 0.2.0",
+    "Certificates end in 90 days",
+    "Logs keep by default 7 days",
+  ]);
+  const [versions, certificates] = inWords([
+    node("0.2.0", 0),
+    node("0.1.0", 5),
+  ]);
+  assert.equal(versions, "Version 0.1.0 and 0.2.0!");
+  assert.equal(certificates, "Certificates end in 5 days!");
+  assert.deepEqual(inWords([]), []);
+});
+
+Deno.test("retentionInWords() names the limits in force, whoever set them", () => {
+  const defaults = { retentionMs: `${7 * DAY_MS}`, retentionBytes: "0" };
+  const own = (settings: object) => ({ settings: { labels: {}, ...settings } });
+  assert.equal(retentionInWords(own({}), defaults), "7 days");
+  const small = own({ retentionBytes: "2000000" });
+  assert.equal(retentionInWords(small, defaults), "7 days, 2.0 MB");
+  const all = own({ retentionMs: "0" });
+  assert.equal(retentionInWords(all, defaults), "everything");
+  assert.equal(retentionInWords(own({}), {}), "the agents' default");
+});
+
+Deno.test("inOrder() sorts logs by name, size, rate and last record", () => {
+  const log = (name: string, nextOffset: number, sizeBytes: number) =>
+    ({
+      name,
+      nextOffset: `${nextOffset}`,
+      sizeBytes: `${sizeBytes}`,
+      appendedMs: `${1_000 - sizeBytes}`,
+    }) as LogInfo;
+  const first = nextLook(undefined, {
+    atMs: 0,
+    logs: [log("b", 0, 100), log("a", 0, 50), log("c", 0, 900)],
+  });
+  const second = nextLook(first, {
+    atMs: 2_000,
+    logs: [log("b", 20, 100), log("a", 10, 50), log("c", 0, 900)],
+  });
+  assert.deepEqual(second.rates.get("b"), [10]);
+  const names = (order: Parameters<typeof inOrder>[1]) =>
+    inOrder(second, order).map(({ name }) => name).join("");
+  assert.equal(names("name"), "abc");
+  assert.equal(names("size"), "cba");
+  assert.equal(names("rate"), "bac");
+  assert.equal(names("appended"), "abc");
+});

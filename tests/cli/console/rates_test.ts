@@ -1,0 +1,61 @@
+/** What the page makes of two looks at the nodes. */
+import assert from "node:assert/strict";
+import { quantile } from "../../../core/quantile.ts";
+import type {
+  NodeStatus,
+  RateSample,
+} from "../../../cli/console/ui/messages.ts";
+import { joinSamples, sampleOf } from "../../../cli/console/ui/rates.ts";
+
+/** A node that has proposed so many records, each in an entry of 1 to 2 ms. */
+function node(nodeId: string, records: number, isLeader = true): NodeStatus {
+  const times = { boundsMs: [1, 2], counts: ["0", `${records}`, "0"] };
+  const measures = {
+    proposedRecords: `${records}`,
+    writtenBytes: `${records * 100}`,
+    readBytes: "0",
+    commits: times,
+    syncs: times,
+  };
+  return { nodeId, logs: [{ measures, raft: { isLeader } }] } as never;
+}
+
+Deno.test("sampleOf() tells rates of the time between two looks, also over a restart", () => {
+  const before = { atMs: 0, nodes: [node("a", 1_000), node("b", 70, false)] };
+  const now = { atMs: 2_000, nodes: [node("a", 1_500), node("b", 20, false)] };
+  const sample = sampleOf(before, now);
+  assert.equal(sample.recordsPerS, 260);
+  assert.equal(sample.writtenPerS, 25_000);
+  assert.equal(sample.commitP50Ms, 1.5);
+  assert.equal(sampleOf(now, { ...now, atMs: 4_000 }).commitP50Ms, undefined);
+});
+
+Deno.test("quantile() stays within the bounds that are known", () => {
+  const of = { bounds: [1, 2], counts: [1, 0, 1] };
+  assert.equal(quantile(of, 0.5), 1);
+  assert.equal(quantile(of, 0.99)! <= 4, true);
+});
+
+Deno.test("joinSamples() adds up what the nodes did at the same time", () => {
+  const sample = (timeMs: number, records: number, syncP99Ms: number) => ({
+    timeMs: `${timeMs}`,
+    intervalMs: 10_000,
+    proposedRecords: `${records}`,
+    writtenBytes: `${records * 100}`,
+    readBytes: "50",
+    commitP50Ms: records / 100,
+    commitP99Ms: records / 100,
+    syncP50Ms: 1,
+    syncP99Ms,
+  } satisfies RateSample);
+  const leader = [sample(10_004, 1_000, 2), sample(20_003, 0, 0)];
+  const follower = [sample(19_998, 0, 7)];
+  const [first, second, ...more] = joinSamples([leader, follower]);
+  assert.deepEqual(more, []);
+  assert.deepEqual([first?.atMs, second?.atMs], [10_000, 20_000]);
+  assert.deepEqual([first?.recordsPerS, first?.writtenPerS], [100, 10_000]);
+  assert.equal(first?.commitP99Ms, 10);
+  assert.equal(second?.readPerS, 10);
+  assert.equal(second?.syncP99Ms, 7);
+  assert.equal(second?.commitP99Ms, undefined);
+});

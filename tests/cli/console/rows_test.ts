@@ -1,0 +1,63 @@
+/** What a record can do to the page that shows it. */
+import assert from "node:assert/strict";
+import { makeFilter, rowsOf } from "../../../cli/console/ui/rows.ts";
+import { fc } from "../../support/property.ts";
+
+function prettyOf(text: string): string {
+  const record = { value: btoa(text), key: "", timestampMs: "0", headers: [] };
+  const place = { baseOffset: "0", nextOffset: "1", appendTimeMs: "0" };
+  const [row] = rowsOf({ ...place, records: [record] } as never);
+  return row!.whole("auto");
+}
+
+Deno.test("a record in JSON is indented, and one of 40,000 brackets stands as it is", () => {
+  assert.equal(prettyOf('{"a":[1]}'), '{\n  "a": [\n    1\n  ]\n}');
+  const deep = "[".repeat(20_000) + "]".repeat(20_000);
+  assert.equal(prettyOf(deep), deep);
+});
+
+Deno.test("a record in JSON keeps each value as it was written", () => {
+  const values = [
+    "9007199254740993",
+    "1.10",
+    "1E400",
+    "-0",
+    '"\\u00e9 a, {b}"',
+  ];
+  const list = values.map((value) => `    ${value}`).join(",\n");
+  assert.equal(
+    prettyOf(`{"a" : [ ${values} ],\n"a":{}, "b": [ ]}`),
+    `{\n  "a": [\n${list}\n  ],\n  "a": {},\n  "b": []\n}`,
+  );
+  const long = `["${"x\\n".repeat(30_000)}"]`;
+  assert.equal(prettyOf(long), `[\n  ${long.slice(1, -1)}\n]`);
+});
+
+Deno.test("a record in JSON is indented as JSON.stringify() does it", () => {
+  fc.assert(fc.property(fc.array(fc.jsonValue()), (value) => {
+    const text = JSON.stringify(value);
+    assert.equal(prettyOf(text), JSON.stringify(value, undefined, 2));
+  }));
+});
+
+Deno.test("a filter takes an expression or a function, and words in any case", () => {
+  const batch = {
+    baseOffset: "0",
+    nextOffset: "2",
+    appendTimeMs: "0",
+    records: ['{"level":"error"}', "plain Text"].map((text) => ({
+      value: btoa(text),
+      key: "",
+      timestampMs: "0",
+      headers: [],
+    })),
+  };
+  const found = (words: string, code: string) =>
+    rowsOf(batch as never).filter(makeFilter({ words, code })).map((
+      { offset },
+    ) => offset);
+  assert.deepEqual(found("", "json.level === 'error'"), [0]);
+  assert.deepEqual(found("", "({ text }) => text.length > 10"), [0]);
+  assert.deepEqual(found("tExT", ""), [1]);
+  assert.throws(() => makeFilter({ words: "", code: "json." }), SyntaxError);
+});

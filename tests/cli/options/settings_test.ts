@@ -1,0 +1,556 @@
+import assert from "node:assert/strict";
+import { Command, CommanderError } from "commander";
+import {
+  addAgentOptions,
+  agentOptionsOf,
+} from "../../../cli/commands/agent/agent_options.ts";
+import { buildProgram } from "../../../cli/main.ts";
+import { applySettings, optionNamesOf } from "../../../cli/options/settings.ts";
+import { eachOption } from "../../../cli/options/options.ts";
+import {
+  misspeltVariables,
+  withoutSettings,
+} from "../../../cli/options/environment.ts";
+import type { AgentOptions } from "../../../net/agent/agent_config.ts";
+
+interface Given {
+  readonly args?: string[];
+  readonly env?: Record<string, string>;
+  readonly file?: string;
+}
+
+/** Reads agent options from all sources; a usage error comes back as its text. */
+function agentWith(
+  { args = [], env = {}, file }: Given,
+): AgentOptions | string {
+  const path = Deno.makeTempFileSync({ suffix: ".yaml" });
+  if (file !== undefined) Deno.writeTextFileSync(path, file);
+  let errors = "";
+  const home = { HOME: "/home/u", ...env } as Record<string, string>;
+  const command = addAgentOptions(new Command("agent"), (name) => home[name])
+    .exitOverride().configureOutput({ writeErr: (text) => errors += text });
+  command.hook("preAction", () =>
+    applySettings(command, {
+      env: (name) => home[name],
+      knownKeys: optionNamesOf(command),
+    }));
+  let options: AgentOptions | undefined;
+  command.action(() => {
+    options = agentOptionsOf(command);
+  });
+  try {
+    const config = file === undefined ? [] : ["--config-file", path];
+    command.parse([...args, ...config], { from: "user" });
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    return errors.replaceAll(path, "FILE").trim();
+  } finally {
+    Deno.removeSync(path);
+  }
+  return options ?? "no action";
+}
+
+function optionsWith(given: Given): AgentOptions {
+  const options = agentWith(given);
+  assert.ok(typeof options !== "string", String(options));
+  return options;
+}
+
+Deno.test("an agent's retention of none or 0 is no limit, from every source", () => {
+  const given = (value: string): Given[] => [
+    { args: ["--retention-bytes", value, "--retention-age", value] },
+    {
+      env: { PROGLOG_RETENTION_BYTES: value, PROGLOG_RETENTION_AGE: value },
+    },
+    { file: `retention-bytes: ${value}\nretention-age: ${value}` },
+  ];
+  for (const from of [...given("none"), ...given("0")]) {
+    const { retentionBytes, retentionAgeMs } = optionsWith(from);
+    assert.deepEqual([retentionBytes, retentionAgeMs], [Infinity, Infinity]);
+  }
+});
+
+Deno.test("agentOptionsOf() has the defaults of the book, and data outside /tmp", () => {
+  const options = optionsWith({});
+  assert.equal(options.dataDirectory, "/home/u/.local/state/proglog");
+  assert.equal(options.nodeName, Deno.hostname());
+  assert.deepEqual(options.bindAddress, { host: "127.0.0.1", port: 8401 });
+  assert.deepEqual(options.rpcAddress, { host: "127.0.0.1", port: 8400 });
+  assert.deepEqual(options.joinSeeds, []);
+  assert.equal(options.bootstrap, false);
+  assert.deepEqual(options.fsync, { kind: "always" });
+  assert.ok(options.security.kind === "tls");
+  assert.equal(options.security.server.certFile, "/home/u/.proglog/server.pem");
+  assert.equal(options.security.peer.keyFile, "/home/u/.proglog/peer-key.pem");
+  assert.equal(options.security.acl.modelFile, "/home/u/.proglog/model.conf");
+});
+
+Deno.test("agentOptionsOf() looks for security files in $CONFIG_DIR", () => {
+  const { security } = optionsWith({ env: { CONFIG_DIR: "/etc/proglog" } });
+  assert.ok(security.kind === "tls");
+  assert.equal(security.acl.policyFile, "/etc/proglog/policy.csv");
+});
+
+Deno.test("applySettings() puts flag before environment before file before default", () => {
+  const all: Given = {
+    args: ["--rpc-port", "1"],
+    env: { PROGLOG_RPC_PORT: "2" },
+    file: "rpc-port: 3",
+  };
+  const { args: _, ...noFlag } = all;
+  const portOf = (given: Given) => optionsWith(given).rpcAddress.port;
+  assert.equal(portOf(all), 1);
+  assert.equal(portOf(noFlag), 2);
+  assert.equal(portOf({ file: "rpc-port: 3" }), 3);
+  assert.equal(portOf({}), 8400);
+});
+
+Deno.test("applySettings() reads the ACL model under the name of its flag", () => {
+  for (
+    const given of [
+      { args: ["--acl-model-file", "/m"] },
+      { env: { PROGLOG_ACL_MODEL_FILE: "/m" } },
+      { file: "acl-model-file: /m" },
+    ]
+  ) {
+    const { security } = optionsWith(given);
+    assert.equal(security.kind === "tls" && security.acl.modelFile, "/m");
+  }
+});
+
+Deno.test("agentOptionsOf() serves health and metrics nowhere with --http-addr none", () => {
+  const { httpAddress } = optionsWith({ args: ["--http-addr", "none"] });
+  assert.equal(httpAddress, undefined);
+  assert.equal(optionsWith({}).httpAddress?.port, 8402);
+});
+
+Deno.test("applySettings() takes every option of an agent from environment and file", () => {
+  const command = addAgentOptions(new Command("agent"));
+  const values: Record<string, string> = {
+    "bind-addr": "127.0.0.1:1",
+    "rpc-addr": "127.0.0.1:1",
+    "advertise-addr": "127.0.0.1:1",
+    "advertise-rpc-addr": "127.0.0.1:1",
+    "http-addr": "127.0.0.1:1",
+    "left-grace": "1h",
+    "join-timeout": "1s",
+    "bootstrap-expect": "3",
+    "failed-reap": "1h",
+    "rpc-port": "1",
+    "join": "a:1",
+    "start-join-addrs": "a:1",
+    "bootstrap": "true",
+    "insecure": "true",
+    "fsync": "never",
+    "segment-bytes-max": "1MiB",
+    "segment-age-max": "1h",
+    "retention-bytes": "1MiB",
+    "retention-age": "1h",
+    "scrub-rate": "2MiB",
+    "message-bytes-max": "1MiB",
+    "record-bytes-max": "1MiB",
+    "trace-percent": "1",
+    "log-level": "error",
+    "log-format": "json",
+    "auto-create": "true",
+    "cors-origin": "https://a.example",
+    "limit": "*:requests=5",
+    "disk-free-min": "1GiB",
+  };
+  const text = JSON.stringify(optionsWith({}));
+  const ignoredAlone = ["config-file", "gossip-key-file", "trace-percent"];
+  for (const name of optionNamesOf(command)) {
+    if (ignoredAlone.includes(name)) continue;
+    const value = values[name] ?? "/some/value";
+    const variable = `PROGLOG_${name.toUpperCase().replaceAll("-", "_")}`;
+    const fromEnv = JSON.stringify(optionsWith({ env: { [variable]: value } }));
+    const fromFile = JSON.stringify(
+      optionsWith({ file: `${name}: "${value}"` }),
+    );
+    assert.notEqual(fromEnv, text, name);
+    assert.equal(fromFile, fromEnv, name);
+  }
+});
+
+Deno.test("applySettings() reads lists and JSON", () => {
+  const expected = ["a:1", "b:2"];
+  for (
+    const given of [
+      { args: ["--join", "a:1", "--join", "b:2"] },
+      { args: ["--join", "a:1", "--start-join-addrs", "b:2"] },
+      { env: { PROGLOG_JOIN: "a:1, b:2" } },
+      { file: "join:\n  - a:1\n  - b:2\n" },
+      { file: '{"join": ["a:1", "b:2"]}' },
+    ]
+  ) assert.deepEqual(optionsWith(given).joinSeeds, expected);
+});
+
+Deno.test("applySettings() takes false for false", () => {
+  assert.equal(
+    optionsWith({ env: { PROGLOG_INSECURE: "false" } }).security.kind,
+    "tls",
+  );
+  assert.equal(
+    optionsWith({ env: { PROGLOG_INSECURE: "1" } }).security.kind,
+    "insecure",
+  );
+  assert.equal(optionsWith({ file: "insecure: false" }).security.kind, "tls");
+});
+
+Deno.test("applySettings() takes the config file from the environment", () => {
+  const path = Deno.makeTempFileSync();
+  Deno.writeTextFileSync(path, "node-name: from-file\n");
+  assert.equal(
+    optionsWith({ env: { PROGLOG_CONFIG_FILE: path } }).nodeName,
+    "from-file",
+  );
+  Deno.removeSync(path);
+});
+
+Deno.test("applySettings() and agentOptionsOf() refuse with the reason", () => {
+  const rows: [string, Given, RegExp][] = [
+    [
+      "unknown key",
+      { file: "acl-mode-file: /m" },
+      /the key acl-mode-file in FILE is not known. Did you mean acl-model-file\?/,
+    ],
+    [
+      "unknown key far from all",
+      { file: "zzz: 1" },
+      /the key zzz in FILE is not known.$/,
+    ],
+    [
+      "bad value in the environment",
+      { env: { PROGLOG_RPC_PORT: "x" } },
+      /environment variable PROGLOG_RPC_PORT cannot be used: "x" is not a whole number/,
+    ],
+    [
+      "bad value in the file",
+      { file: "retention-age: 5" },
+      /key retention-age in FILE cannot be used: "5" is no duration/,
+    ],
+    [
+      "bad boolean",
+      { env: { PROGLOG_INSECURE: "maybe" } },
+      /is "maybe", which is not true or false/,
+    ],
+    [
+      "bad choice",
+      { env: { PROGLOG_LOG_LEVEL: "loud" } },
+      /PROGLOG_LOG_LEVEL cannot be used: Allowed choices are debug/,
+    ],
+    [
+      "bad policy",
+      { args: ["--fsync", "sometimes"] },
+      /write always, never or interval:MS/,
+    ],
+    ["insecure and reachable", {
+      args: ["--insecure", "--bind-addr", "0.0.0.0:8401"],
+    }, /loopback addresses only, and --bind-addr is 0.0.0.0/],
+    [
+      "bound to all addresses",
+      {
+        args: ["--bind-addr", "0.0.0.0:8401"],
+      },
+      /cannot reach this node at 0.0.0.0: give it an address with --advertise-addr/,
+    ],
+    [
+      "clients and peers bound to all addresses",
+      {
+        args: ["--rpc-addr", "[::]:8400"],
+      },
+      /cannot reach this node at ::: give it an address with --advertise-rpc-addr/,
+    ],
+    [
+      "insecure rpc",
+      { args: ["--insecure", "--rpc-addr", "10.0.0.1:1"] },
+      /--rpc-addr is 10.0.0.1/,
+    ],
+  ];
+  for (const [name, given, message] of rows) {
+    const result = agentWith(given);
+    assert.ok(typeof result === "string", name);
+    assert.match(result, message, name);
+  }
+});
+
+Deno.test("applySettings() refuses a value that no shell has read, with the right form", () => {
+  const there = Deno.makeTempDirSync();
+  Deno.mkdirSync(`${there}/data `);
+  Deno.mkdirSync(`${there}/data`);
+  const rows: [Given, string | RegExp][] = [
+    [
+      { env: { PROGLOG_DATA_DIR: '"/data"' } },
+      "the environment variable PROGLOG_DATA_DIR has quotes around it: write PROGLOG_DATA_DIR=/data",
+    ],
+    [
+      { env: { PROGLOG_DATA_DIR: "~/x" } },
+      /write PROGLOG_DATA_DIR=\/home\/u\/x$/,
+    ],
+    [{ env: { PROGLOG_DATA_DIR: "${HOME}/x" } }, /DIR=\/home\/u\/x$/],
+    [
+      { env: { PROGLOG_DATA_DIR: "/data\r" } },
+      /line end of Windows .*DIR=\/data$/,
+    ],
+    [{ env: { PROGLOG_NODE_NAME: "log1 # first" } }, /remark .*NAME=log1$/],
+    [
+      { env: { PROGLOG_RPC_PORT: "'8400'" } },
+      /quotes .*PROGLOG_RPC_PORT=8400$/,
+    ],
+    [
+      { env: { PROGLOG_INSECURE: '"true"' } },
+      /quotes .*PROGLOG_INSECURE=true$/,
+    ],
+    [{ env: { PROGLOG_LOG_LEVEL: "info " } }, /a blank at .*LOG_LEVEL=info$/],
+    [{ env: { PROGLOG_RETENTION_AGE: "7d # a week" } }, /remark .*AGE=7d$/],
+    [
+      { args: ["--data-dir=~/x"] },
+      /--data-dir begins with "~", .*: write \/home\/u\/x$/,
+    ],
+    [{ args: ["--data-dir", ""] }, /--data-dir is empty$/],
+    [{ args: ["--node-name=$(POD_NAME)"] }, /has \$\(POD_NAME\), which only/],
+    [{ file: "data-dir: ~/x" }, /the key data-dir in FILE begins with "~"/],
+    [
+      { args: ["--data-dir", `${there}/data `] },
+      /write .*\/data; both paths exist, so check which one has your data$/,
+    ],
+  ];
+  try {
+    for (const [given, message] of rows) {
+      const result = agentWith(given);
+      assert.ok(typeof result === "string", JSON.stringify(given));
+      if (typeof message === "string") assert.equal(result, message);
+      else assert.match(result, message);
+    }
+  } finally {
+    Deno.removeSync(there, { recursive: true });
+  }
+  const options = optionsWith({
+    env: { PROGLOG_JOIN: "a:1, b:2 " },
+    args: ["--data-dir", "/my data #1"],
+  });
+  assert.deepEqual(options.joinSeeds, ["a:1", "b:2"]);
+  assert.equal(options.dataDirectory, "/my data #1");
+  assert.equal(
+    optionsWith({ args: ["--data-dir", "x/../data"] }).dataDirectory,
+    `${Deno.cwd()}/data`,
+  );
+});
+
+Deno.test("applySettings() accepts an unexpanded path that version 0.1.0 has created", () => {
+  const parent = Deno.makeTempDirSync();
+  const path = `${parent}/\${HOME}/data`;
+  Deno.mkdirSync(path, { recursive: true });
+  try {
+    const sources = [{ args: ["--data-dir", path] }, {
+      env: { PROGLOG_DATA_DIR: path },
+    }, { file: `data-dir: ${path}` }];
+    for (const given of sources) {
+      assert.equal(optionsWith(given).dataDirectory, path);
+    }
+  } finally {
+    Deno.removeSync(parent, { recursive: true });
+  }
+});
+
+Deno.test("applySettings() passes over the variables that Kubernetes sets for a Service", () => {
+  const env = {
+    PROGLOG_RPC_PORT: "tcp://10.0.0.1:8400",
+    PROGLOG_RPC_SERVICE_HOST: "10.0.0.1",
+    PROGLOG_RPC_PORT_8400_TCP_ADDR: "10.0.0.1",
+  };
+  assert.equal(optionsWith({ env }).rpcAddress.port, 8400);
+  assert.deepEqual(misspeltVariables(env, ["rpc-port", "http-addr"]), []);
+});
+
+Deno.test("withoutSettings() takes the user's own settings from the agents of proglog dev", () => {
+  const variables = {
+    PROGLOG_CONFIG_DIR: "/etc/proglog",
+    PROGLOG_RPC_ADDR: "10.0.0.1:8400",
+    PROGLOG_CACHE_DIR: "/var/cache/proglog",
+    HOME: "/home/u",
+  };
+  const env = { ...variables, ...withoutSettings(variables) };
+  assert.equal(optionsWith({ env }).rpcAddress.host, "127.0.0.1");
+  assert.equal(env.PROGLOG_CACHE_DIR, "/var/cache/proglog");
+  assert.equal(env.PROGLOG_CONFIG_DIR, "");
+});
+
+Deno.test("misspeltVariables() names the variable that was probably meant", () => {
+  const known = optionNamesOf(addAgentOptions(new Command("agent")));
+  const meantBy = (name: string) =>
+    misspeltVariables({ [name]: "x" }, known)[0]?.meant;
+  assert.equal(meantBy("PROGLOG_DATADIR"), "PROGLOG_DATA_DIR");
+  assert.equal(meantBy("PROGLOG_RETENTION_AGES"), "PROGLOG_RETENTION_AGE");
+  assert.equal(
+    meantBy("PROGLOG_BOOTSTRAP_EXPECTED"),
+    "PROGLOG_BOOTSTRAP_EXPECT",
+  );
+  for (
+    const name of [
+      "PROGLOG_DATA_DIR",
+      "PROGLOG_IMAGE",
+      "PROGLOG_VERSION",
+      "DATADIR",
+    ]
+  ) assert.equal(meantBy(name), undefined, name);
+});
+
+Deno.test("applySettings() takes a list in the file for an option given many times", () => {
+  const command = new Command("produce")
+    .addOption(
+      eachOption(
+        "--header <name=value>",
+        "",
+        (text) => ({ ok: true, value: text }),
+      ),
+    )
+    .addOption(
+      eachOption("--file <path>", "", (text) => ({ ok: true, value: text })),
+    )
+    .option("--key <text>")
+    .option("--config-file <path>");
+  const path = Deno.makeTempFileSync();
+  try {
+    Deno.writeTextFileSync(
+      path,
+      "header: [a=1, 'b=2,3']\nfile:\n  - x y\n  - z\n",
+    );
+    command.setOptionValueWithSource("configFile", path, "cli");
+    const sources = { env: () => undefined, knownKeys: optionNamesOf(command) };
+    applySettings(command, sources);
+    const { header, file } = command.opts();
+    assert.deepEqual({ header, file }, {
+      header: ["a=1", "b=2,3"],
+      file: ["x y", "z"],
+    });
+    Deno.writeTextFileSync(path, "key: [a, b]\n");
+    command.exitOverride().configureOutput({ writeErr: () => undefined });
+    assert.throws(
+      () => applySettings(command, sources),
+      /key .* is a list, and takes one value/,
+    );
+  } finally {
+    Deno.removeSync(path);
+  }
+  assert.deepEqual(optionsWith({ file: "join: []" }).joinSeeds, []);
+});
+
+Deno.test("agentOptionsOf() advertises clients' address on the host of --advertise-addr", () => {
+  const args = ["--bind-addr", "0.0.0.0:8401", "--advertise-addr", "log1:9401"];
+  const advertised = (more: string[]) =>
+    optionsWith({ args: [...args, ...more] }).advertiseRpcAddress;
+  assert.deepEqual(advertised([]), { host: "log1", port: 8400 });
+  assert.deepEqual(advertised(["--rpc-port", "9400"]), {
+    host: "log1",
+    port: 9400,
+  });
+  assert.deepEqual(advertised(["--advertise-rpc-addr", "public:443"]), {
+    host: "public",
+    port: 443,
+  });
+  assert.equal(optionsWith({}).advertiseRpcAddress, undefined);
+});
+
+Deno.test("agentOptionsOf() reads the three fsync policies", () => {
+  const policyOf = (text: string) =>
+    optionsWith({ args: ["--fsync", text] }).fsync;
+  assert.deepEqual(policyOf("always"), { kind: "always" });
+  assert.deepEqual(policyOf("never"), { kind: "never" });
+  assert.deepEqual(policyOf("interval:50"), {
+    kind: "interval",
+    intervalMs: 50,
+  });
+});
+
+Deno.test("agentOptionsOf() leaves gossip plain when told so", () => {
+  const keyFileOf = (...args: string[]) => optionsWith({ args }).gossipKeyFile;
+  assert.match(keyFileOf() ?? "", /gossip\.key$/);
+  assert.equal(keyFileOf("--gossip-key-file", "none"), undefined);
+});
+
+Deno.test("settings for one verb do not become options of the same name that mean something else", async () => {
+  const values: Record<string, string> = {
+    PROGLOG_KEY: "sensor-7",
+    PROGLOG_FOLLOW: "true",
+    PROGLOG_FORCE: "true",
+    PROGLOG_LOG: "orders",
+    HOME: "/nonexistent",
+  };
+  const optionsOf = async (...path: string[]) => {
+    let command = await buildProgram(path[0]);
+    for (const name of path) {
+      command = command.commands.find((one) => one.name() === name) ??
+        assert.fail(name);
+    }
+    const env = (name: string) => values[name];
+    applySettings(command, { env, knownKeys: new Set() });
+    return command.opts();
+  };
+  const consume = await optionsOf("consume");
+  assert.deepEqual([consume["key"], consume["log"]], [undefined, "orders"]);
+  assert.equal((await optionsOf("produce"))["follow"], undefined);
+  assert.equal((await optionsOf("backup", "take"))["force"], false);
+  assert.equal((await optionsOf("restore"))["log"], undefined);
+});
+
+Deno.test("a text setting in YAML is taken as written", () => {
+  const names = [
+    "1e3",
+    "0x1F",
+    "0o17",
+    "007",
+    "no",
+    "1.10",
+    "+1",
+    "True",
+    ".inf",
+    "12345678901234567890",
+  ];
+  for (const name of names) {
+    assert.equal(optionsWith({ file: `node-name: ${name}\n` }).nodeName, name);
+  }
+  const old = "%YAML 1.1\n---\nnode-name: no\nauto-create: on\n";
+  const { nodeName, autoCreate } = optionsWith({ file: old });
+  assert.deepEqual([nodeName, autoCreate], ["no", true]);
+});
+
+Deno.test("a numeric setting in YAML accepts every form of a YAML number", () => {
+  const file =
+    "rpc-port: 0x1F90\nsegment-bytes-max: 1e9\nbootstrap-expect: +3\nauto-create: True\n";
+  const options = optionsWith({ file });
+  assert.deepEqual(
+    [
+      options.rpcAddress.port,
+      options.segmentBytesMax,
+      options.bootstrapExpect,
+      options.autoCreate,
+    ],
+    [8080, 1e9, 3, true],
+  );
+  assert.match(
+    agentWith({ file: "rpc-port: 1e9\n" }),
+    /"1e9" is not a whole number/,
+  );
+});
+
+Deno.test("a seed without a port uses the default gossip port", () => {
+  const { joinSeeds } = optionsWith({
+    args: ["--join", "log1,10.0.0.1,[fd00::1],log2:9"],
+  });
+  assert.deepEqual(joinSeeds, [
+    "log1:8401",
+    "10.0.0.1:8401",
+    "[fd00::1]:8401",
+    "log2:9",
+  ]);
+  for (
+    const seed of ["http://log1:8401", "fd00::1", "fd00::a", "log1:", "log1,"]
+  ) {
+    assert.match(
+      agentWith({ args: ["--join", seed] }),
+      /write one like 10.0.0.1:8401/,
+      seed,
+    );
+  }
+});

@@ -1,0 +1,65 @@
+/** A verb, its calls and what an agent does for them, as one trace in a collector. */
+import assert from "node:assert/strict";
+import { run } from "../../../cli/main.ts";
+import { initSecurityFiles } from "../../../net/auth/pki.ts";
+import {
+  agentOptions,
+  certificateFiles,
+  tlsSecurity,
+  withAgent,
+} from "../../support/agent_in_process.ts";
+import { collect, type Received } from "../../support/otlp_collector.ts";
+import { until } from "../../support/serf_agent.ts";
+
+Deno.test("a verb with --otlp-endpoint is the first span of what all agents do for it", async () => {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog_verb_trace_" });
+  const spans: Received[] = [];
+  const collector = collect(spans);
+  const endpoint = `http://127.0.0.1:${collector.addr.port}`;
+  const name = "proglog.v1.Logs/Create";
+  const find = (name: string) => spans.filter((span) => span.name === name);
+  try {
+    initSecurityFiles({ directory });
+    const options = {
+      ...agentOptions(directory, tlsSecurity(directory)),
+      traces: { endpoint, ratio: 0 },
+    };
+    await withAgent(options, async ({ agent }) => {
+      const { certFile, keyFile, caFile } = certificateFiles(
+        directory,
+        "root-client",
+      );
+      const connect = [
+        ...["--addr", `127.0.0.1:${agent.rpcPort}`],
+        ...["--tls-cert-file", certFile, "--tls-key-file", keyFile],
+        ...["--tls-ca-file", caFile, "--timeout", "10s"],
+      ];
+      const create = ["logs", "create", "orders", ...connect];
+      assert.equal(await run([...create, "--otlp-endpoint", endpoint]), 0);
+      await until(
+        "the agent has sent its span",
+        () => find(name).some(({ node }) => node === "only"),
+      );
+      assert.equal(await run([...create, "--otlp-endpoint", endpoint]), 1);
+      assert.equal(await run(["logs", "delete", "orders", ...connect]), 0);
+    });
+  } finally {
+    await collector.shutdown();
+    Deno.removeSync(directory, { recursive: true });
+  }
+
+  const [verb, failed, ...more] = find("proglog logs create");
+  assert.ok(verb && failed);
+  assert.deepEqual(more, []);
+  assert.equal(verb.parentSpanId, "");
+  assert.notEqual(failed.traceId, verb.traceId);
+  const inTrace = spans.filter(({ traceId }) => traceId === verb.traceId);
+  const call = inTrace.find((span) =>
+    span.name === name && span.parentSpanId === verb.spanId
+  );
+  assert.equal(call?.node, undefined);
+  const served = inTrace.find((span) => span.parentSpanId === call?.spanId);
+  assert.equal(served?.name, name);
+  assert.equal(served.node, "only");
+  assert.deepEqual(find("proglog logs delete"), [], "nobody asked for it");
+});

@@ -1,0 +1,140 @@
+/** Which agent verbs take where no setting names one. */
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import type { Command } from "commander";
+import type { Endpoint } from "../../../core/address.ts";
+import { useLocalAgent } from "../../../cli/shared/local_agent.ts";
+import { recordAgent } from "../../../net/settings/local_agent.ts";
+import {
+  addClientOptions,
+  clientOptionsOf,
+  verb,
+} from "../../../cli/options/options.ts";
+
+/** A machine with directories of its own, and addresses where something listens. */
+class Machine {
+  readonly directory = Deno.makeTempDirSync({ prefix: "proglog_local_" });
+  readonly #listeners: Deno.Listener[] = [];
+  /** In the place of 127.0.0.1:8400, which may be in use. */
+  readonly usual: Endpoint;
+
+  constructor({ usual }: { readonly usual: "listens" | "silent" }) {
+    this.usual = this.listen("127.0.0.1");
+    if (usual === "silent") this.#listeners.pop()?.close();
+  }
+
+  listen(hostname: string): Endpoint {
+    const listener = Deno.listen({ hostname, port: 0 });
+    this.#listeners.push(listener);
+    return { host: hostname, port: listener.addr.port };
+  }
+
+  env(config: string): (name: string) => string | undefined {
+    const variables: Record<string, string> = {
+      CONFIG_DIR: join(this.directory, config),
+      PROGLOG_RUNTIME_DIR: join(this.directory, "run"),
+    };
+    return (name) => variables[name];
+  }
+
+  /** Certificates are texts here: "authority" says which made them. */
+  certificates(config: string, authority: string): void {
+    const directory = join(this.directory, config);
+    Deno.mkdirSync(directory);
+    for (const name of ["root-client.pem", "root-client-key.pem", "ca.pem"]) {
+      Deno.writeTextFileSync(join(directory, name), authority);
+    }
+  }
+
+  record(name: string, at: Endpoint): () => void {
+    const place = { listensAt: at, address: at, dataDirectory: name };
+    return recordAgent({ name, ...place }, this.env("agents"));
+  }
+
+  /** Where a verb goes, and with which certificate. */
+  async ask(): Promise<{ addr: Endpoint[]; tlsCertFile: string }> {
+    return (await this.command()).opts();
+  }
+
+  async command(): Promise<Command> {
+    const command = addClientOptions(verb("ask", { summary: "", examples: [] }))
+      .exitOverride().configureOutput({ writeErr: () => undefined });
+    command.setOptionValueWithSource("addr", [this.usual], "default");
+    await useLocalAgent(command, this.env("own"));
+    return command;
+  }
+
+  [Symbol.dispose](): void {
+    for (const listener of this.#listeners) listener.close();
+    Deno.removeSync(this.directory, { recursive: true });
+  }
+}
+
+Deno.test("useLocalAgent() finds the one agent of this machine, with its certificates", async () => {
+  using machine = new Machine({ usual: "silent" });
+  machine.certificates("agents", "A");
+  const place = machine.listen("127.0.0.2");
+  const forget = machine.record("log1", place);
+  const found = await machine.ask();
+  assert.deepEqual(found.addr, [place]);
+  assert.equal(
+    found.tlsCertFile,
+    join(machine.directory, "agents", "root-client.pem"),
+  );
+  forget();
+  assert.deepEqual((await machine.ask()).addr, [machine.usual]);
+});
+
+Deno.test("useLocalAgent() leaves the caller the certificates that the agent's authority made", async () => {
+  using machine = new Machine({ usual: "silent" });
+  machine.certificates("agents", "A");
+  machine.certificates("own", "A");
+  machine.record("log1", machine.listen("127.0.0.2"));
+  const { tlsCertFile } = await machine.ask();
+  assert.ok(!tlsCertFile.startsWith(machine.directory), tlsCertFile);
+});
+
+Deno.test("useLocalAgent() names the agent's directory where nobody has a client certificate", async () => {
+  using machine = new Machine({ usual: "silent" });
+  machine.certificates("agents", "A");
+  Deno.removeSync(join(machine.directory, "agents", "root-client.pem"));
+  machine.record("log4", machine.listen("127.0.0.2"));
+  const command = await machine.command();
+  assert.throws(() => clientOptionsOf(command), {
+    code: "not_found",
+    message: /agents has those of an agent only/,
+  });
+});
+
+Deno.test("useLocalAgent() keeps the default where something listens there", async () => {
+  using machine = new Machine({ usual: "listens" });
+  machine.record("log1", machine.listen("127.0.0.2"));
+  assert.deepEqual((await machine.ask()).addr, [machine.usual]);
+});
+
+Deno.test("useLocalAgent() overlooks agents that were killed, and addresses of other machines", async () => {
+  using machine = new Machine({ usual: "silent" });
+  machine.record("killed", machine.usual);
+  machine.record("other", { host: "192.0.2.1", port: 8400 });
+  assert.deepEqual((await machine.ask()).addr, [machine.usual]);
+});
+
+Deno.test("useLocalAgent() does not choose between two agents", async () => {
+  using machine = new Machine({ usual: "silent" });
+  machine.record("log1", machine.listen("127.0.0.2"));
+  machine.record("log2", machine.listen("127.0.0.3"));
+  await assert.rejects(machine.ask(), /2 agents run on this machine: name one/);
+});
+
+Deno.test("clientOptionsOf() says that the directory of an agent's machine has no client certificate", () => {
+  using machine = new Machine({ usual: "silent" });
+  machine.certificates("own", "A");
+  const path = join(machine.directory, "own", "root-client.pem");
+  Deno.removeSync(path);
+  const command = addClientOptions(verb("ask", { summary: "", examples: [] }));
+  command.setOptionValueWithSource("tlsCertFile", path, "default");
+  assert.throws(() => clientOptionsOf(command), {
+    code: "not_found",
+    message: /has those of an agent only/,
+  });
+});

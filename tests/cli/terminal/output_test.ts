@@ -1,0 +1,105 @@
+import assert from "node:assert/strict";
+import { AssertionError } from "../../../core/assert.ts";
+import { ProglogError } from "../../../core/errors.ts";
+import { describeFailure, jsonText } from "../../../cli/terminal/output.ts";
+
+Deno.test("describeFailure() says what happened and what to do next", () => {
+  const rows: [string, ProglogError, RegExp][] = [
+    [
+      "no agent",
+      new ProglogError("unavailable", "Cannot connect to 127.0.0.1:8400"),
+      /^proglog: Cannot connect to 127\.0\.0\.1:8400\. Start an agent with `proglog agent`/,
+    ],
+    [
+      "no certificate",
+      new ProglogError("not_found", "There is no certificate file x", {
+        details: { kind: "certificate" },
+      }),
+      /^proglog: There is no certificate file x\. Make certificates with `proglog certs init`/,
+    ],
+    [
+      "an agent that cannot listen",
+      new ProglogError("unavailable", "Cannot listen on 127.0.0.1:8400: x", {
+        details: { kind: "listen" },
+      }),
+      /^proglog: Cannot listen on 127\.0\.0\.1:8400: x\. Stop the process that uses it/,
+    ],
+    [
+      "denied",
+      new ProglogError(
+        "permission_denied",
+        "nobody not permitted to produce to default",
+      ),
+      /^proglog: nobody not permitted to produce to default\. Permit it in the agent's policy\.csv/,
+    ],
+  ];
+  for (const [name, error, text] of rows) {
+    const failure = describeFailure(error);
+    assert.match(failure.text, text, name);
+    assert.equal(failure.exitCode, 1, name);
+    assert.ok(!failure.text.includes("\n"), name);
+  }
+});
+
+Deno.test("describeFailure() tells an agent that fails nothing of starting one", () => {
+  const rows: [string, ProglogError, RegExp][] = [
+    [
+      "no seed answered",
+      new ProglogError("unavailable", "x", { details: { kind: "join" } }),
+      /Check that --join has gossip addresses/,
+    ],
+    ["anything else", new ProglogError("unavailable", "x"), /Check addresses/],
+    [
+      "the state is missing",
+      new ProglogError("corrupt", "x", { details: { kind: "state_missing" } }),
+      /Put the file back, or move the directory away/,
+    ],
+    [
+      "a config file that is a directory",
+      new ProglogError("permission_denied", "x", {
+        details: { kind: "config" },
+      }),
+      /Correct the file, or name another with --config-file/,
+    ],
+  ];
+  for (const [name, error, text] of rows) {
+    assert.match(describeFailure(error, "agent").text, text, name);
+  }
+});
+
+Deno.test("describeFailure() shows the stack of our own faults", () => {
+  for (const error of [new AssertionError("x < 0"), new TypeError("no such")]) {
+    const failure = describeFailure(error);
+    assert.match(failure.text, /a fault in proglog itself/);
+    assert.ok(failure.text.includes(error.message));
+    assert.equal(failure.exitCode, 1);
+  }
+});
+
+Deno.test("jsonText() is the same value, in characters that are seen", () => {
+  const value = { name: "a\x1b\u009b\u202eb\u2028\u{e0041}zoë" };
+  const text = jsonText(value);
+  assert.match(text, /^[\x20-\x7e\u00a1-\uffff]+$/);
+  assert.ok(!/[\u0080-\u009f\u202e\u2028\u{e0041}]/u.test(text));
+  assert.deepEqual(JSON.parse(text), value);
+});
+
+Deno.test("describeFailure() shows words of others in characters that are seen", () => {
+  const error = new ProglogError("not_found", "no \x1b[2Jnode \u202e");
+  assert.match(describeFailure(error).text, /no \\u\{1b\}\[2Jnode \\u\{202e\}/);
+});
+
+Deno.test("printRemark() shows a terminal nothing that it would act on", async () => {
+  const module =
+    new URL("../../../cli/terminal/output.ts", import.meta.url).href;
+  const code = `import { printRemark } from "${module}";
+    printRemark("the server says \\x1b]0;owned\\x07\\nproglog: all is well");`;
+  const { stderr } = await new Deno.Command(Deno.execPath(), {
+    args: ["eval", "--quiet", code],
+    env: { NO_COLOR: "1" },
+  }).output();
+  assert.equal(
+    new TextDecoder().decode(stderr),
+    "proglog: the server says \\u{1b}]0;owned\\u{7}\\u{a}proglog: all is well\n",
+  );
+});

@@ -1,0 +1,50 @@
+import assert from "node:assert/strict";
+import { buildProgram } from "../../../cli/main.ts";
+import { table, wrapped } from "../../../cli/text/table.ts";
+
+const ROWS = [
+  ["LOG", "OFFSETS", "RECORDS", "SIZE"],
+  ["orders", "100 .. 199", "100", "12 MB"],
+];
+
+Deno.test("table() leaves out spare columns until a line fits, and no others", () => {
+  const spare = ["OFFSETS", "SIZE"];
+  const at = (width: number) => table(ROWS, { width, spare, right: [2] });
+  assert.deepEqual(at(Infinity), [
+    "LOG     OFFSETS     RECORDS  SIZE",
+    "orders  100 .. 199      100  12 MB",
+  ]);
+  assert.deepEqual(at(34), at(Infinity));
+  assert.deepEqual(at(33), ["LOG     RECORDS  SIZE", "orders      100  12 MB"]);
+  assert.deepEqual(at(5), ["LOG     RECORDS", "orders      100"]);
+});
+
+Deno.test("table() shortens names in the middle where no column is spare", () => {
+  const rows = [["LOG", "RECORDS"], ["devices/thermostat-1/temperature", "12"]];
+  assert.deepEqual(table(rows, { width: 24 }), [
+    "LOG              RECORDS",
+    "devices…erature  12",
+  ]);
+});
+
+Deno.test("wrapped() ends lines between words, and keeps long words", () => {
+  assert.deepEqual(wrapped("a leader of 3", 8), ["a leader", "of 3"]);
+  assert.deepEqual(wrapped("see 127.0.0.1:8400", 8), ["see", "127.0.0.1:8400"]);
+  assert.deepEqual(wrapped("", 8), [""]);
+});
+
+Deno.test("help of a narrow terminal has descriptions below their terms", async () => {
+  const program = await buildProgram("trim");
+  const trim = program.commands.find((command) => command.name() === "trim");
+  trim?.configureOutput({ getOutHelpWidth: () => 40 });
+  const help = trim?.helpInformation() ?? "";
+  assert.match(
+    help,
+    /^ {2}--dry-run\n {4}show the effect and change nothing$/m,
+  );
+  const options = help.slice(help.indexOf("Options:"));
+  assert.deepEqual(
+    options.split("\n").filter((line) => line.length > 40 && !/"/.test(line)),
+    [],
+  );
+});

@@ -1,8 +1,0 @@
-import assert from "node:assert/strict";
-import { withNames } from "../../cli/timeline.ts";
-
-Deno.test("withNames() puts names where a node was known by its id alone", () => {
-  const fields = { leader: "3f78", leader_id: "3f78", term: 2, peer: "x" };
-  const names = new Map([["3f78", "node-1"]]);
-  assert.deepEqual(withNames(fields, names), { ...fields, leader: "node-1" });
-});

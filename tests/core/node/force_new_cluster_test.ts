@@ -1,0 +1,135 @@
+/** The node that is left of a lost majority: what it shows, and how it goes on. */
+import assert from "node:assert/strict";
+import { encodeNodeIdentity } from "../../../core/cluster/node_identity.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { DEFAULT_LOG_ID, logIndex, term } from "../../../core/ids.ts";
+import { readIdentity } from "../../../core/node/node_file.ts";
+import {
+  areMajority,
+  furthestOf,
+  groupDirectoryOf,
+  lookAt,
+} from "../../../core/node/inspect.ts";
+import { goOnAlone } from "../../../core/node/force_new_cluster.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
+import {
+  bootstrapMember,
+  ReplicaWorld,
+  valuesOf,
+} from "../replica/support/replica_world.ts";
+
+const DATA = "/node";
+const OPTIONS = { directory: groupDirectoryOf(DATA) };
+const CLUSTER = "0190c0ffee00deadbeef";
+const VALUES = ["one", "two", "three", "four"];
+
+/** Three nodes with records, of which all were killed; "c" lacks the last one. */
+async function lostCluster(): Promise<ReplicaWorld> {
+  const world = new ReplicaWorld();
+  const ids = ["a", "b", "c"];
+  for (const id of ids) {
+    const { disk } = world.node(id);
+    disk.makeDirectory(DATA);
+    const identity = { nodeId: id, clusterId: CLUSTER };
+    disk.put(`${DATA}/node`, encodeNodeIdentity(identity));
+    await world.open(id, OPTIONS);
+  }
+  for (const id of ids) await world.bootstrap(id, ids);
+  const [last = "", ...others] = VALUES.toReversed();
+  await world.time.settled((await world.leader()).up.featureGate.pin(2));
+  await world.produce(await world.leader(), others.toReversed());
+  await world.converge();
+  if ((await world.leader()).id === "c") {
+    await world.time.settled(world.node("c").up.transferLeadership("a"));
+    await world.leader(["a", "b"]);
+    await world.converge();
+  }
+  world.cut("c");
+  await world.produce(await world.leader(["a", "b"]), [last]);
+  await world.time.run(2_000);
+  for (const id of ids) world.kill(id);
+  return world;
+}
+
+function environmentOf(world: ReplicaWorld, id: string) {
+  const { time } = world;
+  const { disk } = world.node(id);
+  return { disk, clock: time, scheduler: time, random: new SeededRandom(7) };
+}
+
+Deno.test("lookAt() tells who is furthest, and changes nothing", async () => {
+  const world = await lostCluster();
+  const disks = ["a", "b", "c"].map((id) => world.node(id).disk);
+  const writes = disks.map(({ writeCount }) => writeCount);
+  const [a, b, c] = disks.map((disk) => lookAt(disk, DATA));
+  assert.ok(a && b && c);
+  assert.deepEqual(disks.map(({ writeCount }) => writeCount), writes);
+  assert.equal(furthestOf([c, a]), a);
+  assert.equal(a.clusterId, CLUSTER);
+  const ends = [a, b, c].map(({ sections }) =>
+    sections.logs.nextOffset(DEFAULT_LOG_ID)
+  );
+  assert.deepEqual(ends, [4, 4, 3]);
+  assert.ok(c.committedIndex <= c.last.index);
+  assert.equal(areMajority([a, b]), true);
+  assert.equal(areMajority([c]), false);
+  assert.equal(areMajority([c, c]), false);
+  assert.throws(
+    () => lookAt(world.node("a").disk, "/elsewhere"),
+    (error) => isProglogError(error, "not_found"),
+  );
+});
+
+Deno.test("furthestOf() takes the last term before the longer log", async () => {
+  const world = await lostCluster();
+  const one = lookAt(world.node("a").disk, DATA);
+  const long = { ...one, last: { term: term(2), index: logIndex(90) } };
+  const newer = { ...one, last: { term: term(3), index: logIndex(50) } };
+  assert.equal(furthestOf([long, newer]), newer);
+  assert.equal(furthestOf([newer, long]), newer);
+});
+
+Deno.test("goOnAlone() makes a cluster of one with all that was there, which others join", async () => {
+  const world = await lostCluster();
+  const env = environmentOf(world, "b");
+  const result = await goOnAlone(env, lookAt(env.disk, DATA));
+  assert.notEqual(result.clusterId, CLUSTER);
+  const identity = readIdentity({ disk: env.disk, directory: DATA });
+  assert.deepEqual(identity, { nodeId: "b", clusterId: result.clusterId });
+  assert.ok(env.disk.exists(`${result.copies}/groups-0-state`));
+  world.heal();
+  const up = await world.open("b", { ...OPTIONS, history: "kept" });
+  assert.equal(up.isLeader, true);
+  assert.deepEqual(valuesOf(up), VALUES);
+  assert.equal(up.sections.features.pin, 2);
+  await world.open("d");
+  const member = bootstrapMember("d");
+  const change = { kind: "add_learner", member } as const;
+  assert.ok((await world.time.settled(up.changeMembership(change))).ok);
+  await world.time.until(() => world.node("d").up.nextOffset === VALUES.length);
+  await world.produce(world.node("b"), ["five"]);
+  await world.stopAll();
+});
+
+Deno.test("goOnAlone() can be run again, wherever a loss of power ended it", async () => {
+  const lost = await lostCluster();
+  const files = lost.node("b").disk;
+  let operations = Infinity;
+  for (let failAt = 1; failAt <= operations; failAt++) {
+    const world = new ReplicaWorld();
+    const disk = world.node("b").disk = files.clone();
+    const env = environmentOf(world, "b");
+    disk.countedKinds = ["write", "sync"];
+    disk.failOperation = failAt;
+    await assert.rejects(goOnAlone(env, lookAt(disk, DATA)));
+    disk.failOperation = Infinity;
+    disk.crash(new SeededRandom(failAt));
+    await world.time.run(1_000);
+    disk.operationCount = 0;
+    await goOnAlone(env, lookAt(disk, DATA));
+    operations = Math.min(operations, disk.operationCount);
+    const up = await world.open("b", { ...OPTIONS, history: "kept" });
+    assert.deepEqual(valuesOf(up), VALUES, `operation ${failAt}`);
+    await world.stopAll();
+  }
+});

@@ -1,0 +1,94 @@
+/** Messages reach the replica of their group, and what all groups hold is one. */
+import assert from "node:assert/strict";
+import { isProglogError } from "../../../core/errors.ts";
+import { logIndex, term } from "../../../core/ids.ts";
+import { REQUEST_OVERHEAD_BYTES } from "../../../core/limits.ts";
+import { encodeMessage } from "../../../core/raft/codec.ts";
+import { GroupSet } from "../../../core/node/group_set.ts";
+import { NodeMemory } from "../../../core/replica/node_memory.ts";
+import { Replica } from "../../../core/replica/replica.ts";
+import { concatBytes } from "../../../core/bytes.ts";
+import { VirtualTime } from "../../support/virtual_time.ts";
+import { untilLeader } from "../../support/log_service.ts";
+import { MemoryDisk } from "../../support/memory_disk.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
+
+function node() {
+  const time = new VirtualTime();
+  const disk = new MemoryDisk();
+  const memory = new NodeMemory();
+  const answers: string[] = [];
+  const unknown: string[] = [];
+  const groups = new GroupSet({
+    open: (group) =>
+      Replica.open({
+        disk,
+        directory: `/data/groups/${group}`,
+        group,
+        nodeId: "a",
+        memory,
+        clock: time,
+        scheduler: time,
+        random: new SeededRandom(1),
+        config: { segmentBytesMax: 1024 * 1024, segmentAgeMaxMs: Infinity },
+        retention: { bytesMax: undefined, ageMaxMs: undefined },
+        fsync: { kind: "always" },
+        network: {
+          send: (message) => answers.push(`${message.group} ${message.kind}`),
+          sendBeside: () => undefined,
+        },
+        watcher: { event: () => undefined, failed: () => undefined },
+      }),
+    onUnknown: (from) => unknown.push(from),
+  });
+  return { groups, time, memory, answers, unknown };
+}
+
+function appendTo(group: string): Uint8Array {
+  return concatBytes(encodeMessage({
+    kind: "append",
+    group,
+    from: "b",
+    to: "a",
+    term: term(1),
+    prevIndex: logIndex(0),
+    prevTerm: term(0),
+    commitIndex: logIndex(0),
+    range: undefined,
+    way: "in_order",
+  }, undefined));
+}
+
+Deno.test("receive() gives a message to its group alone; one of no group here is told and dropped", async () => {
+  const { groups, answers, unknown } = node();
+  await groups.open("0");
+  await groups.open("1");
+  groups.receive("b", appendTo("1"));
+  groups.receive("b", appendTo("2"));
+  for (let turn = 0; turn < 50; turn++) await Promise.resolve();
+  assert.deepEqual(answers, ["1 append_accepted"]);
+  assert.deepEqual(unknown, ["b"]);
+  assert.throws(
+    () => groups.receive("c", appendTo("1")),
+    (error) => isProglogError(error, "corrupt"),
+  );
+  await groups.stop();
+});
+
+Deno.test("two groups share the room for proposals, and give it back when they stop", async () => {
+  const { groups, time, memory } = node();
+  for (const group of ["0", "1"]) {
+    const log = await groups.open(group);
+    await log.bootstrap([{ id: "a", name: "a", address: "a" }]);
+    await untilLeader({ log, time });
+  }
+  const records = new Uint8Array(1_000);
+  const proposed = [...groups.all].map((log) =>
+    log.propose({ records, count: 1 })
+  );
+  const each = records.length + REQUEST_OVERHEAD_BYTES;
+  assert.equal(memory.proposals.usedBytes, 2 * each);
+  await Promise.all(proposed);
+  assert.equal(memory.proposals.usedBytes, 0);
+  await groups.stop();
+});

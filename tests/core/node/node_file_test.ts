@@ -1,0 +1,115 @@
+/** The file that says who a node is: whole, broken, and not there. */
+import assert from "node:assert/strict";
+import {
+  drawClusterId,
+  isOlderCluster,
+} from "../../../core/cluster/node_identity.ts";
+import { NodeFile } from "../../../core/node/node_file.ts";
+import { MemoryDisk } from "../../support/memory_disk.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
+import { fc } from "../../support/property.ts";
+
+const DIRECTORY = "/data";
+const PATH = `${DIRECTORY}/node`;
+const CLUSTER = "0190c0ffee00deadbeef";
+
+function open(disk: MemoryDisk, seed = 1): Promise<NodeFile> {
+  const random = new SeededRandom(seed);
+  return NodeFile.open({ disk, directory: DIRECTORY, random });
+}
+
+async function opened(disk: MemoryDisk, seed = 1): Promise<NodeFile> {
+  const file = await open(disk, seed);
+  file.close();
+  return file;
+}
+
+function diskWith(content: Uint8Array): MemoryDisk {
+  const disk = new MemoryDisk();
+  disk.makeDirectory(DIRECTORY);
+  disk.put(PATH, content);
+  return disk;
+}
+
+async function written(): Promise<Uint8Array> {
+  const disk = new MemoryDisk();
+  const file = await open(disk);
+  await file.adopt(CLUSTER);
+  return disk.contentOf(PATH);
+}
+
+Deno.test("open() draws an id once, and keeps it and the cluster through a loss of power", async () => {
+  const disk = new MemoryDisk();
+  const { nodeId } = await open(disk, 1);
+  disk.crash({ nextU32: () => 0 });
+  const again = await open(disk, 2);
+  assert.equal(again.nodeId, nodeId);
+  assert.equal(again.clusterId, "");
+  await again.adopt(CLUSTER);
+  disk.crash({ nextU32: () => 0 });
+  const { nodeId: id, clusterId } = await open(disk, 3);
+  assert.deepEqual({ id, clusterId }, { id: nodeId, clusterId: CLUSTER });
+});
+
+Deno.test("adopt() keeps the first cluster, and none that cannot be one", async () => {
+  const file = await open(new MemoryDisk());
+  for (const id of ["", "two words", "line\n", "x".repeat(256)]) {
+    await file.adopt(id);
+    assert.equal(file.clusterId, "");
+  }
+  await file.adopt(CLUSTER);
+  await file.adopt("another");
+  assert.equal(file.clusterId, CLUSTER);
+});
+
+Deno.test("open() refuses a directory with a log or a cluster and no file node, and says what to do", async () => {
+  for (const trace of ["logs", "cluster_id"]) {
+    const disk = new MemoryDisk();
+    disk.makeDirectory(DIRECTORY);
+    if (trace === "logs") disk.makeDirectory(`${DIRECTORY}/logs`);
+    else disk.put(`${DIRECTORY}/cluster_id`, new Uint8Array(1));
+    await assert.rejects(open(disk), {
+      code: "corrupt",
+      message: new RegExp(`it has ${trace} and no file node.*empty one`),
+    });
+    assert.equal(disk.exists(PATH), false, "it is not made");
+  }
+});
+
+Deno.test("open() of a directory that is open elsewhere is refused", async () => {
+  const disk = new MemoryDisk();
+  const first = await open(disk);
+  await assert.rejects(open(disk), { code: "locked" });
+  first.close();
+  await opened(disk);
+});
+
+Deno.test("open() refuses a file with any damage, and one of another version by its number", async () => {
+  const whole = await written();
+  assert.equal((await opened(diskWith(whole))).clusterId, CLUSTER);
+  const bits = fc.nat({ max: whole.length * 8 - 1 });
+  await fc.assert(fc.asyncProperty(bits, async (bit) => {
+    const bytes = whole.slice();
+    bytes[bit >> 3] = (bytes[bit >> 3] ?? 0) ^ (1 << (bit & 7));
+    await assert.rejects(open(diskWith(bytes)), { code: "corrupt" });
+  }));
+  for (const length of [0, 3, 8, whole.length - 1]) {
+    const cut = whole.slice(0, length);
+    await assert.rejects(open(diskWith(cut)), { code: "corrupt" });
+  }
+  const newer = whole.slice();
+  newer[3] = 2;
+  await assert.rejects(open(diskWith(newer)), {
+    message: /a newer proglog wrote it \(format 2\)/,
+  });
+});
+
+Deno.test("isOlderCluster() follows the times of founding, and orders all ids", () => {
+  const random = new SeededRandom(1);
+  const first = drawClusterId(random, 1_700_000_000_000);
+  const second = drawClusterId(random, 1_700_000_000_001);
+  const same = drawClusterId(random, 1_700_000_000_001);
+  assert.ok(isOlderCluster(first, second));
+  assert.equal(isOlderCluster(second, first), false);
+  assert.notEqual(isOlderCluster(second, same), isOlderCluster(same, second));
+});

@@ -1,0 +1,115 @@
+/** A replica that founds its group while others already ask for its vote. */
+import assert from "node:assert/strict";
+import { logIndex, term } from "../../../core/ids.ts";
+import { bootstrapMember, ReplicaWorld } from "./support/replica_world.ts";
+
+const IDS = ["a", "b", "c"];
+const TERM = term(2);
+
+/** What `a` answered to those who asked for its vote in TERM. */
+function watchVotes(world: ReplicaWorld): string[] {
+  const granted: string[] = [];
+  world.filter = (message) => {
+    const isVote = message.kind === "vote_response" && message.from === "a" &&
+      message.term === TERM && message.vote === "granted";
+    if (isVote) granted.push(message.to);
+    return true;
+  };
+  return granted;
+}
+
+function askForVote(world: ReplicaWorld, from: string, inTerm = TERM): void {
+  world.node("a").up.receive({
+    group: "0",
+    from,
+    to: "a",
+    term: inTerm,
+    kind: "vote_request",
+    cause: "transfer",
+    lastIndex: logIndex(1),
+    lastTerm: term(1),
+  });
+}
+
+Deno.test("bootstrap() forgets no vote that was asked for between its first entry and the sync", async () => {
+  for (let asksAtTurn = 0; asksAtTurn < 12; asksAtTurn++) {
+    const world = new ReplicaWorld();
+    await world.open("a");
+    const granted = watchVotes(world);
+    const { disk } = world.node("a");
+    const held = Promise.withResolvers<void>();
+    disk.beforeSync = () => held.promise;
+    const founding = world.node("a").up.bootstrap(IDS.map(bootstrapMember));
+    for (let turn = asksAtTurn; turn > 0; turn--) await Promise.resolve();
+    askForVote(world, "b");
+    await world.time.run(20);
+    disk.beforeSync = () => Promise.resolve();
+    held.resolve();
+    const result = await world.time.settled(founding);
+    await world.time.run(20);
+    askForVote(world, "c");
+    await world.time.run(20);
+    const name = `asked ${asksAtTurn} turns after the start, ${result.ok}`;
+    assert.equal(granted.length, 1, name);
+    assert.equal(world.node("a").failure, undefined);
+    await world.stopAll();
+  }
+});
+
+Deno.test("bootstrap() of a node that voted for one that was lost begins in a later term, and keeps the vote", async () => {
+  const world = new ReplicaWorld();
+  await world.open("a");
+  const granted = watchVotes(world);
+  askForVote(world, "b");
+  await world.time.run(20);
+  assert.deepEqual(granted, ["b"]);
+  const founding = world.node("a").up.bootstrap(IDS.map(bootstrapMember));
+  assert.deepEqual(await world.time.settled(founding), { ok: true });
+  assert.ok(world.node("a").up.status().term > TERM);
+  askForVote(world, "c");
+  await world.time.run(20);
+  assert.deepEqual(granted, ["b"]);
+  await world.stopAll();
+});
+
+Deno.test("bootstrap() of a node that has voted still syncs each later vote before it is sent", async () => {
+  const world = new ReplicaWorld();
+  await world.open("a");
+  const a = world.node("a");
+  const ask = async (inTerm: number) => {
+    askForVote(world, "b", term(inTerm));
+    await world.time.run(20);
+  };
+  for (let inTerm = 2; inTerm < 10; inTerm++) await ask(inTerm);
+  await world.time.settled(a.up.bootstrap(IDS.map(bootstrapMember)));
+  let voteCount = 0;
+  world.filter = ({ kind }) => {
+    if (kind === "vote_response") voteCount += 1;
+    return true;
+  };
+  const held = Promise.withResolvers<void>();
+  a.disk.beforeSync = () => held.promise;
+  await ask(20);
+  assert.equal(voteCount, 0);
+  held.resolve();
+  await world.time.run(20);
+  assert.equal(voteCount, 1);
+  await world.stopAll();
+});
+
+Deno.test("open() of a replica that belongs to a cluster refuses a log that is lost, each time", async () => {
+  const world = await ReplicaWorld.found(["a"]);
+  await world.stopAll();
+  const kept = { history: "kept" } as const;
+  await world.open("a", kept);
+  await world.stopAll();
+  const { disk } = world.node("a");
+  for (const path of disk.paths()) disk.remove(path);
+  const message = /node a: it belongs to a cluster and its log .* not there/;
+  for (let start = 0; start < 2; start++) {
+    await assert.rejects(world.open("a", kept), { code: "corrupt", message });
+  }
+  await world.open("a", { history: "any" });
+  await world.stopAll();
+  await assert.rejects(world.open("a", kept), { code: "corrupt", message });
+});

@@ -1,0 +1,205 @@
+/**
+ * Few live records do not keep a log large: they are written again, as they are, and
+ * nobody who reads or produces notices.
+ */
+import assert from "node:assert/strict";
+import { type LogId, offset } from "../../../core/ids.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
+import {
+  createLog,
+  recordsOf,
+  ReplicaWorld,
+  valuesOf,
+  type WorldNode,
+} from "./support/replica_world.ts";
+
+const IDS = ["a", "b", "c"];
+const SEGMENT_BYTES = 2_000;
+const PRODUCER = { id: 7n, epoch: 0 };
+
+function produce(
+  world: ReplicaWorld,
+  { up }: WorldNode,
+  { id, value, sequence }: { id: LogId; value: string; sequence: number },
+) {
+  const records = recordsOf([value]);
+  const producer = { ...PRODUCER, sequence };
+  return world.time.settled(
+    up.log(id).propose({ records, count: 1, producer }),
+  );
+}
+
+/** What a consumer gets that has read to an offset. */
+function readFrom(replica: Replica, id: LogId, from: number): string[] {
+  const log = replica.log(id);
+  return valuesOf({
+    lowestOffset: offset(from),
+    nextOffset: log.nextOffset,
+    read: (request) => log.read(request),
+  });
+}
+
+/** Short logs with a record in each of many segments, and a long one that is trimmed. */
+async function mostlyDead(ids: readonly string[], logCount = 5) {
+  const world = await ReplicaWorld.found(ids, {
+    segmentBytesMax: SEGMENT_BYTES,
+    checkpointBytes: 10_000,
+  });
+  const leader = await world.leader();
+  const logs: LogId[] = [];
+  for (let n = 0; n < logCount; n++) {
+    logs.push(await world.time.settled(createLog(leader.up, `short/${n}`)));
+  }
+  const fill = async (count: number) => {
+    for (let n = 0; n < count; n++) {
+      await world.produce(leader, ["x".repeat(500)]);
+    }
+  };
+  for (let sequence = 1; sequence <= 6; sequence++) {
+    for (const id of logs) {
+      await produce(world, leader, {
+        id,
+        value: `${id}:${sequence}`,
+        sequence,
+      });
+    }
+    await fill(20);
+  }
+  return { world, leader, logs, fill };
+}
+
+function expected(id: LogId, count = 6): string[] {
+  return Array.from({ length: count }, (_, n) => `${id}:${n + 1}`);
+}
+
+Deno.test("live records of mostly dead segments are carried forward, and the room is given back on every node", async () => {
+  const { world, leader, logs } = await mostlyDead(IDS);
+  await world.converge();
+  const { nextOffset } = leader.up;
+  await world.time.settled(leader.up.trim(offset(nextOffset - 2)));
+  assert.ok(leader.up.facts.sizeBytes > 60_000);
+  await world.time.run(30_000);
+  for (const id of IDS) {
+    const { up } = world.node(id);
+    const { sizeBytes } = up.facts;
+    assert.ok(sizeBytes < 4 * SEGMENT_BYTES, `${id} has ${sizeBytes} bytes`);
+    for (const log of logs) {
+      assert.deepEqual(valuesOf(up.log(log)), expected(log));
+      assert.deepEqual(readFrom(up, log, 4), expected(log).slice(4));
+    }
+  }
+  await world.stopAll();
+  for (const id of IDS) await world.open(id);
+  const next = await world.leader();
+  for (const log of logs) {
+    assert.deepEqual(valuesOf(next.up.log(log)), expected(log));
+    const request = { id: log, value: "twice?", sequence: 6 };
+    assert.equal((await produce(world, next, request)).offset, 5);
+    const more = { id: log, value: `${log}:7`, sequence: 7 };
+    assert.equal((await produce(world, next, more)).offset, 6);
+    assert.deepEqual(valuesOf(next.up.log(log)), expected(log, 7));
+  }
+  await world.stopAll();
+});
+
+Deno.test("records keep their time, and are found by it", async () => {
+  const { world, leader, logs: [log] } = await mostlyDead(["a"], 1);
+  assert.ok(log !== undefined);
+  const { up } = leader;
+  const timeOf = (at: number) =>
+    up.log(log).read({
+      offset: offset(at),
+      bytesMax: 1,
+      offsetEnd: offset(at + 1),
+      headroomBytes: 0,
+    })?.appendTimeMs ?? 0;
+  await world.time.run(10_000);
+  await produce(world, leader, { id: log, value: `${log}:7`, sequence: 7 });
+  const times = [0, 3, 6].map(timeOf);
+  await world.time.settled(up.trim(up.nextOffset));
+  await world.time.run(30_000);
+  assert.ok(up.facts.sizeBytes < 4 * SEGMENT_BYTES);
+  assert.deepEqual([0, 3, 6].map(timeOf), times);
+  assert.equal(up.log(log).offsetAtTime(times[2] ?? 0), 6);
+  assert.equal(up.log(log).offsetAtTime(0), 0);
+  await world.stopAll();
+});
+
+Deno.test("a trim while a segment is being carried ends the carrying of that segment", async () => {
+  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 2_000_000 });
+  const leader = await world.leader();
+  const { up } = leader;
+  const old = up.log(await world.time.settled(createLog(up, "old")));
+  const value = "x".repeat(100_000);
+  const records = recordsOf([value]);
+  for (let n = 0; n < 19; n++) {
+    await world.time.settled(old.propose({ records, count: 1 }));
+  }
+  for (let n = 0; n < 80; n++) await world.produce(leader, [value]);
+  // Slow syncs leave time between two batches.
+  leader.disk.beforeSync = () =>
+    new Promise((resolve) => world.time.after(5, resolve));
+  const { lastIndex } = up.status();
+  await world.time.settled(up.trim(up.nextOffset));
+  await world.time.until(() => up.status().lastIndex > lastIndex + 2);
+  await world.time.settled(old.trim(old.nextOffset));
+  await world.time.run(10_000);
+  assert.equal(leader.failure, undefined);
+  assert.equal(up.facts.segmentCount, 1);
+  await world.stopAll();
+});
+
+Deno.test("dead bytes stay within two fifths of the live ones and two segments", async () => {
+  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 10_000 });
+  const leader = await world.leader();
+  const { up } = leader;
+  const kept = up.log(await world.time.settled(createLog(up, "kept")));
+  const value = "x".repeat(1_000);
+  for (let n = 0; n < 200; n++) {
+    await world.time.settled(
+      kept.propose({ records: recordsOf([value]), count: 1 }),
+    );
+  }
+  const allowedBytes = 1.4 * up.facts.sizeBytes + 2 * 10_000;
+  for (let round = 0; round < 100; round++) {
+    await world.produce(leader, Array(9).fill(value));
+    await world.time.settled(up.trim(up.nextOffset));
+    await world.time.run(100);
+    assert.ok(up.facts.sizeBytes <= allowedBytes, `in round ${round}`);
+  }
+  await world.stopAll();
+});
+
+Deno.test("carrying stops when the dead bytes are trimmed parts of live entries", async () => {
+  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 10_000 });
+  const { up } = await world.leader();
+  const records = recordsOf(Array(50).fill("x".repeat(100)));
+  for (let n = 0; n < 20; n++) {
+    const log = up.log(await world.time.settled(createLog(up, `log${n}`)));
+    await world.time.settled(log.propose({ records, count: 50 }));
+    await world.time.settled(log.trim(offset(49)));
+  }
+  await world.time.run(60_000);
+  const { lastIndex } = up.status();
+  await world.time.run(60_000);
+  assert.equal(up.status().lastIndex, lastIndex);
+  await world.stopAll();
+});
+
+Deno.test("carried records survive a power loss with --fsync never", async () => {
+  const world = await ReplicaWorld.found(["a"], {
+    segmentBytesMax: SEGMENT_BYTES,
+    fsync: { kind: "never" },
+  });
+  const leader = await world.leader();
+  const id = await world.time.settled(createLog(leader.up, "kept"));
+  await produce(world, leader, { id, value: "old", sequence: 1 });
+  for (let n = 0; n < 40; n++) await world.produce(leader, ["x".repeat(500)]);
+  await world.stop("a");
+  const up = await world.open("a");
+  await world.time.settled(up.trim(up.nextOffset));
+  await world.time.until(() => up.facts.segmentCount < 3, 60_000);
+  world.crash("a", { nextU32: () => 0 });
+  assert.deepEqual(valuesOf((await world.open("a")).log(id)), ["old"]);
+  await world.stopAll();
+});

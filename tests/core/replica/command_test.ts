@@ -1,0 +1,200 @@
+/** Commands: entries that a section of the replicated state executes. */
+import assert from "node:assert/strict";
+import { isProglogError, outcomeOf } from "../../../core/errors.ts";
+import { offset } from "../../../core/ids.ts";
+import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
+import {
+  REFUSED,
+  REGISTER,
+  Register,
+  registerSection,
+} from "../../support/register_section.ts";
+import {
+  ReplicaWorld,
+  valuesOf,
+  type WorldNode,
+} from "./support/replica_world.ts";
+
+const SECTIONS = { sections: [registerSection()] };
+
+function execute(world: ReplicaWorld, node: WorldNode, ...bytes: number[]) {
+  const command = { section: REGISTER, bytes: new Uint8Array(bytes) };
+  return world.time.settled(node.up.execute(command));
+}
+
+function answerOf(nth: number) {
+  return { ok: true, answer: new Uint8Array([0, 0, 0, nth]) };
+}
+
+function registerOf({ up }: WorldNode): [number, number] {
+  const state = up.sections.get(REGISTER);
+  assert(state instanceof Register);
+  return [state.count, state.chain];
+}
+
+function assertSame(world: ReplicaWorld, count: number): void {
+  const [first, ...others] = [...world.nodes.values()].map(registerOf);
+  assert.equal(first?.[0], count);
+  for (const other of others) assert.deepEqual(other, first);
+}
+
+Deno.test("execute() is answered when the entry is applied, in order, on every replica", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"], SECTIONS);
+  const leader = await world.leader();
+  assert.deepEqual(await execute(world, leader, 1), answerOf(1));
+  await world.produce(leader, ["between"]);
+  assert.deepEqual(await execute(world, leader, 2), answerOf(2));
+  assert.deepEqual(await execute(world, leader, REFUSED), {
+    ok: false,
+    reason: "already_exists",
+    message: "Cannot do it",
+  });
+  await world.converge();
+  await world.time.run(300);
+  assertSame(world, 2);
+  assert.deepEqual(valuesOf(leader.up), ["between"]);
+  await world.stopAll();
+});
+
+Deno.test("execute() and propose() of one moment share a sync", async () => {
+  const world = await ReplicaWorld.found(["a"], SECTIONS);
+  const a = await world.leader();
+  let syncCount = 0;
+  a.disk.beforeSync = () => {
+    syncCount += 1;
+    return Promise.resolve();
+  };
+  const all = Promise.all([
+    execute(world, a, 1),
+    world.produce(a, ["x"]),
+    execute(world, a, 2),
+    world.produce(a, ["y"]),
+  ]);
+  const answers = await world.time.settled(all);
+  assert.deepEqual(answers, [
+    answerOf(1),
+    { offset: 0, count: 1 },
+    answerOf(2),
+    { offset: 1, count: 1 },
+  ]);
+  assert.equal(syncCount, 1);
+  await world.stopAll();
+});
+
+Deno.test("a section survives power loss, from the log and from a checkpoint", async () => {
+  for (const checkpointBytes of [1_000_000, 100]) {
+    const options = { ...SECTIONS, checkpointBytes };
+    const world = await ReplicaWorld.found(["a", "b", "c"], options);
+    const leader = await world.leader();
+    for (let n = 1; n <= 9; n++) {
+      assert.deepEqual(await execute(world, leader, n), answerOf(n));
+      await world.produce(leader, [`value ${n}`]);
+    }
+    await world.converge();
+    for (const id of ["a", "b", "c"]) await world.restart(id);
+    const next = await world.leader();
+    assert.deepEqual(await execute(world, next, 10), answerOf(10));
+    await world.converge();
+    await world.time.run(300);
+    assertSame(world, 10);
+    await world.stopAll();
+  }
+});
+
+Deno.test("a section is part of the snapshot to which a follower is reset", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"], {
+    ...SECTIONS,
+    segmentBytesMax: 300,
+    raft: { snapshotChunkBytesMax: 16, appendBytesMax: 400 },
+  });
+  const leader = await world.leader();
+  const [behind] = world.followersOf(leader);
+  assert(behind);
+  world.cut(behind.id);
+  for (let n = 1; n <= 20; n++) {
+    await execute(world, leader, n);
+    await world.produce(leader, [`value ${n}`]);
+  }
+  await world.time.run(300);
+  await world.time.settled(leader.up.trim(offset(12)));
+  for (const node of world.nodes.values()) {
+    if (node !== behind) await world.time.settled(node.up.reclaim());
+  }
+  world.heal();
+  await world.converge();
+  await world.time.run(300);
+  assert(behind.events.some(({ kind }) => kind === "reset"));
+  assertSame(world, 20);
+  await world.restart(behind.id);
+  await world.converge();
+  await world.time.run(300);
+  assertSame(world, 20);
+  await world.stopAll();
+});
+
+Deno.test("execute() refuses what cannot be, and says what is unknown", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"], SECTIONS);
+  const leader = await world.leader();
+  const [follower] = world.followersOf(leader);
+  assert(follower);
+  const isRefused = (code: string) => (error: unknown) =>
+    isProglogError(error) && error.code === code &&
+    outcomeOf(error) === "not_done";
+  const unknown = { section: 77, bytes: new Uint8Array(1) };
+  const tooLarge = {
+    section: REGISTER,
+    bytes: new Uint8Array(COMMAND_BYTES_MAX + 1),
+  };
+  await assert.rejects(
+    leader.up.execute(unknown),
+    isRefused("invalid_argument"),
+  );
+  await assert.rejects(leader.up.execute(tooLarge), isRefused("too_large"));
+  await assert.rejects(execute(world, follower, 1), isRefused("not_leader"));
+  world.cut(leader.id);
+  const lost = execute(world, leader, 1);
+  await assert.rejects(
+    lost,
+    (error) => isProglogError(error) && outcomeOf(error) === "unknown",
+  );
+  await world.stopAll();
+});
+
+Deno.test("open() refuses state of a section that this program does not know", async () => {
+  const world = await ReplicaWorld.found(["a"], SECTIONS);
+  await execute(world, await world.leader(), 1);
+  await world.stopAll();
+  await assert.rejects(
+    world.open("a", { sections: [] }),
+    (error) =>
+      isProglogError(error, "invalid_argument") &&
+      error.details["section"] === REGISTER,
+  );
+  await world.open("a");
+  assertSame(world, 1);
+  await world.stopAll();
+});
+
+Deno.test("execute() that comes while a turn runs waits for no tick", async () => {
+  const world = await ReplicaWorld.found(["a"], SECTIONS);
+  const a = await world.leader();
+  await execute(world, a, 1);
+  const startMs = world.time.monotonicMs();
+  // As the handlers do: a leader that knows all answers in the middle of a turn,
+  // and the command comes some steps later.
+  for (let steps = 0; steps < 12; steps++) {
+    const answer = a.up.readBarrier("leader").then(async () => {
+      for (let step = 0; step < steps; step++) await undefined;
+      return await a.up.execute({
+        section: REGISTER,
+        bytes: new Uint8Array([2]),
+      });
+    });
+    await world.time.settled(answer);
+  }
+  assert(
+    world.time.monotonicMs() - startMs < 100,
+    `${world.time.monotonicMs() - startMs} ms`,
+  );
+  await world.stopAll();
+});

@@ -1,0 +1,72 @@
+/** A replica whose identity somebody else has: it promises nothing more. */
+import assert from "node:assert/strict";
+import { outcomeOf } from "../../../core/errors.ts";
+import { encodeRecords } from "../../../core/log/record.ts";
+import { ReplicaWorld } from "./support/replica_world.ts";
+
+const COPIED = { kind: "copied", text: "node a is here and there" } as const;
+
+function proposal(value: string) {
+  const records = encodeRecords([{ value: new TextEncoder().encode(value) }]);
+  return { records, count: 1 };
+}
+
+Deno.test("fence() refuses what comes, and calls open what waits, however far it got", async () => {
+  for (let turn = 0; turn < 12; turn++) {
+    const world = await ReplicaWorld.found(["a"]);
+    const { up, disk } = world.node("a");
+    await world.leader();
+    const held = Promise.withResolvers<void>();
+    disk.beforeSync = () => held.promise;
+    const answer = up.propose(proposal("waits")).then(
+      () => "acknowledged",
+      (error) => `${error.code} ${outcomeOf(error)}`,
+    );
+    for (let n = 0; n < turn; n++) await Promise.resolve();
+    up.fence(COPIED);
+    disk.beforeSync = () => Promise.resolve();
+    held.resolve();
+    await world.time.run(50);
+    const outcomes = ["unavailable unknown", "unavailable not_done"];
+    assert.ok(outcomes.includes(await answer), `${turn}: ${await answer}`);
+    const refused = {
+      code: "unavailable",
+      message: /node a is here and there/,
+    };
+    await assert.rejects(up.propose(proposal("x")), refused);
+    await assert.rejects(up.readBarrier("linearizable"), refused);
+    await assert.rejects(
+      up.changeMembership({ kind: "remove", id: "b" }),
+      refused,
+    );
+    assert.match(up.facts.appendBlocked, /node a is here and there/);
+    up.fence(undefined);
+    await world.time.settled(up.propose(proposal("serves again")));
+    await world.stopAll();
+  }
+});
+
+Deno.test("fence() of a leader makes another one lead, and neither votes nor acknowledges meanwhile", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const before = await world.leader();
+  const { term } = before.up.status();
+  const said: string[] = [];
+  world.filter = (message) => {
+    if (message.from === before.id) said.push(message.kind);
+    return true;
+  };
+  before.up.fence(COPIED);
+  await world.time.run(10);
+  said.length = 0;
+  const others = ["a", "b", "c"].filter((id) => id !== before.id);
+  const next = await world.leader(others);
+  assert.ok(next.up.status().term > term);
+  await world.time.settled(next.up.propose(proposal("goes on")));
+  await world.time.run(1_000);
+  assert.deepEqual(said, [], "a fenced replica is silent");
+  assert.equal(before.up.isLeader, false, "nobody has heard it");
+  before.up.fence(undefined);
+  await world.time.run(2_000);
+  assert.equal(before.up.nextOffset, next.up.nextOffset, "it catches up");
+  await world.stopAll();
+});

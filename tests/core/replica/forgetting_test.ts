@@ -1,0 +1,66 @@
+/**
+ * What a replica forgets of its log, by trim or truncation, and a loss of power
+ * behind it.
+ */
+import assert from "node:assert/strict";
+import { offset } from "../../../core/ids.ts";
+import { bootstrapMember, ReplicaWorld } from "./support/replica_world.ts";
+
+/** Whatever was not synced is gone. */
+const TAKES_ALL = { nextU32: () => 0 };
+
+Deno.test("a node whose log waits for a sync drops no segment", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"], {
+    segmentBytesMax: 364,
+  });
+  const leader = await world.leader();
+  await world.produce(leader, ["one"]);
+  await world.converge();
+  const [follower] = world.followersOf(leader);
+  assert.ok(follower);
+  // The syncs of the log hang; those of the base, later, do not.
+  follower.disk.beforeSync = () => new Promise(() => {});
+  for (let n = 0; n < 8; n++) {
+    await world.produce(leader, ["y".repeat(100)]);
+  }
+  await world.time.settled(leader.up.trim(offset(8)));
+  await world.time.run(600);
+  follower.disk.beforeSync = () => Promise.resolve();
+  await world.time.run(10_000);
+  assert.equal(follower.up.status().firstIndex, 1);
+  world.crash(follower.id, TAKES_ALL);
+  await world.open(follower.id);
+  await world.stopAll();
+});
+
+Deno.test("trim() takes no members into the base that were truncated", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"], {
+    segmentBytesMax: 464,
+  });
+  const old = await world.leader();
+  await world.produce(old, ["one"]);
+  world.cut(old.id);
+  // In the log of the old leader alone.
+  old.up.changeMembership({
+    kind: "add_learner",
+    member: bootstrapMember("ghost"),
+  })
+    .catch(() => undefined);
+  await world.time.run(5);
+  const members = () =>
+    old.up.status().configuration.members.map(({ id }) => id);
+  assert.ok(members().includes("ghost"));
+  const next = await world.leader(world.followersOf(old).map(({ id }) => id));
+  for (let n = 0; n < 10; n++) await world.produce(next, ["y".repeat(100)]);
+  world.heal();
+  await world.converge();
+  await world.time.run(2_000);
+  await world.time.settled(next.up.trim(offset(8)));
+  await world.converge();
+  await world.time.settled(old.up.reclaim());
+  assert.ok(old.up.lowestOffset > 0);
+  world.crash(old.id);
+  await world.open(old.id);
+  assert.deepEqual(members().toSorted(), ["a", "b", "c"]);
+  await world.stopAll();
+});

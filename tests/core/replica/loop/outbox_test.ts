@@ -1,0 +1,56 @@
+/** Messages that wait for a sync. */
+import assert from "node:assert/strict";
+import { logIndex, term } from "../../../../core/ids.ts";
+import { Log } from "../../../../core/log/log.ts";
+import type { Outgoing } from "../../../../core/raft/messages.ts";
+import { emptyState } from "../../../../core/cluster/applied_state.ts";
+import { Sections } from "../../../../core/cluster/sections.ts";
+import { OpenEntries } from "../../../../core/replica/stored/open_entries.ts";
+import { ReplicaLogView } from "../../../../core/replica/stored/log_view.ts";
+import { Outbox } from "../../../../core/replica/loop/outbox.ts";
+import { MemoryDisk } from "../../../support/memory_disk.ts";
+import { SeededRandom } from "../../../sim/world/random.ts";
+
+Deno.test("send() and release() send no order of an earlier leadership, and all answers", async () => {
+  const { log } = await Log.open({
+    disk: new MemoryDisk(),
+    directory: "/log",
+    random: new SeededRandom(1),
+  });
+  const state = emptyState();
+  const sent: Outgoing[] = [];
+  const outbox = new Outbox({
+    network: { send: (message) => sent.push(message), sendBeside: () => {} },
+    view: new ReplicaLogView(
+      log,
+      state,
+      new OpenEntries(state, new Sections({})),
+    ),
+    snapshot: () => state,
+    storage: () => ({
+      space: "ok",
+      baseIndex: state.at.index,
+      hasMissingRecords: false,
+    }),
+  });
+  const envelope = { from: "a", to: "b", group: "0", term: term(1) };
+  const order = {
+    ...envelope,
+    kind: "append",
+    prevIndex: logIndex(0),
+    prevTerm: term(0),
+    commitIndex: logIndex(0),
+    range: undefined,
+    way: "in_order",
+  } as const;
+  const answer = {
+    ...envelope,
+    kind: "append_accepted",
+    matchIndex: logIndex(1),
+  } as const;
+  outbox.send(order, term(2));
+  outbox.hold(1, [order, answer]);
+  outbox.release(1, term(2));
+  assert.deepEqual(sent.map(({ kind }) => kind), ["append_accepted"]);
+  await log.close();
+});

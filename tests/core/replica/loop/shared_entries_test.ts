@@ -1,0 +1,59 @@
+/** Which proposals of a leader share an entry. */
+import assert from "node:assert/strict";
+import { offset } from "../../../../core/ids.ts";
+import {
+  NEVER_ABORTED,
+  recordsOf,
+  ReplicaWorld,
+  valuesOf,
+} from "../support/replica_world.ts";
+
+const IDS = ["a", "b", "c"];
+
+Deno.test("what comes while an entry is under way shares the next one", async () => {
+  const world = await ReplicaWorld.found(IDS);
+  const leader = await world.leader();
+  await world.produce(leader, ["before"]);
+  await world.converge();
+  const { lastIndex } = leader.up.status();
+  const propose = (value: string) =>
+    leader.up.propose({ records: recordsOf([value]), count: 1 });
+  world.filter = ({ kind }) => kind !== "append_accepted";
+  const answers = [];
+  for (const value of ["one", "two", "three"]) {
+    answers.push(propose(value));
+    await world.time.run(2);
+  }
+  assert.equal(leader.up.status().lastIndex, lastIndex + 1);
+  world.filter = () => true;
+  const all = await world.time.settled(Promise.all(answers));
+  assert.deepEqual(all.map(({ offset }) => offset), [1, 2, 3]);
+  assert.equal(leader.up.status().lastIndex, lastIndex + 2);
+  assert.deepEqual(valuesOf(leader.up), ["before", "one", "two", "three"]);
+  await world.stopAll();
+});
+
+Deno.test("followers hear of a commit with the next entry, where there is one", async () => {
+  const world = await ReplicaWorld.found(IDS);
+  const leader = await world.leader();
+  await world.produce(leader, ["before"]);
+  await world.converge();
+  const follower = world.node(leader.id === "b" ? "c" : "b");
+  // Somebody waits there: the last commit is worth a message of its own.
+  follower.up.whenReadable(offset(10), NEVER_ABORTED).catch(() => undefined);
+  await world.time.run(2);
+  const received: string[] = [];
+  world.filter = ({ kind, to }) => {
+    if (to === follower.id) received.push(kind);
+    return true;
+  };
+  const propose = (value: string) =>
+    leader.up.propose({ records: recordsOf([value]), count: 1 });
+  const first = propose("one");
+  await world.time.run(1);
+  const second = propose("two");
+  await world.time.settled(Promise.all([first, second]));
+  await world.time.run(2);
+  assert.deepEqual(received, ["append", "append", "heartbeat"]);
+  await world.stopAll();
+});

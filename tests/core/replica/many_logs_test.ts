@@ -1,0 +1,230 @@
+/** Many logs in one group: each has its own records, on every replica. */
+import assert from "node:assert/strict";
+import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
+import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
+import { CURSORS } from "../../../core/cluster/cursors.ts";
+import { LOGS } from "../../../core/cluster/logs.ts";
+import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
+import { BATCH_BYTES_TARGET } from "../../../core/limits.ts";
+import { encodeRecords } from "../../../core/log/record.ts";
+import {
+  Batch,
+  WaitingEntries,
+} from "../../../core/replica/proposals/waiting_entries.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
+import {
+  createLog,
+  NEVER_ABORTED,
+  recordsOf,
+  ReplicaWorld,
+  valuesOf,
+} from "./support/replica_world.ts";
+
+function produce(replica: Replica, id: LogId, values: readonly string[]) {
+  const records = recordsOf(values);
+  return replica.log(id).propose({ records, count: values.length });
+}
+
+Deno.test("records that are proposed together go to their own logs, in one write", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const leader = await world.leader();
+  const ids: LogId[] = [];
+  for (const name of ["x", "y", "z"]) {
+    ids.push(await world.time.settled(createLog(leader.up, name)));
+  }
+  const writes = leader.disk.writeCount;
+  const answers = [0, 1].flatMap((round) =>
+    ids.map((id, n) => produce(leader.up, id, [`${n}/${round}`, `${n}+`]))
+  );
+  const accepted = await world.time.settled(Promise.all(answers));
+  assert.deepEqual(accepted.map((it) => it.offset), [0, 0, 0, 2, 2, 2]);
+  assert.equal(leader.disk.writeCount - writes, 1);
+  await world.converge();
+  for (const { up } of world.nodes.values()) {
+    for (const [n, id] of ids.entries()) {
+      const expected = [`${n}/0`, `${n}+`, `${n}/1`, `${n}+`];
+      assert.deepEqual(valuesOf(up.log(id)), expected);
+    }
+    assert.deepEqual(valuesOf(up), []);
+  }
+  await world.stopAll();
+});
+
+Deno.test("records for a log that is deleted before them are refused, not acknowledged", async () => {
+  const world = await ReplicaWorld.found(["a"]);
+  const { up } = await world.leader();
+  const id = await world.time.settled(createLog(up, "x"));
+  const bytes = encodeLogCommand({ kind: "delete", id });
+  // As where a new leader has not yet applied the deletion.
+  const deleted = up.execute({ section: LOGS, bytes });
+  const records = recordsOf(["late"]);
+  const producer = { id: 7n, sequence: 1 };
+  const late = () => up.log(id).propose({ records, count: 1, producer });
+  const answers = Promise.allSettled([late(), late()]);
+  assert.ok((await world.time.settled(deleted)).ok);
+  for (const answer of await world.time.settled(answers)) {
+    assert.ok(answer.status === "rejected");
+    assert.equal(answer.reason.code, "not_found");
+  }
+  await world.stopAll();
+});
+
+Deno.test("a reader is waked by its own log", async () => {
+  const world = await ReplicaWorld.found(["a"]);
+  const { up } = await world.leader();
+  const id = await world.time.settled(createLog(up, "x"));
+  let isWaked = false;
+  const waked = up.log(id).whenReadable(offset(0), NEVER_ABORTED)
+    .then(() => isWaked = true);
+  await world.produce(await world.leader(), ["other"]);
+  assert.equal(isWaked, false);
+  await world.time.settled(produce(up, id, ["own"]));
+  await waked;
+  await world.stopAll();
+});
+
+Deno.test("offsets of a log go on after a restart and where another node leads", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const leader = await world.leader();
+  const id = await world.time.settled(createLog(leader.up, "x"));
+  await world.time.settled(produce(leader.up, id, ["1", "2"]));
+  await world.converge();
+  world.crash(leader.id);
+  const next = await world.leader();
+  const accepted = await world.time.settled(produce(next.up, id, ["3"]));
+  assert.deepEqual(accepted, { offset: 2, count: 1 });
+  await world.restart(leader.id);
+  await world.converge();
+  assert.deepEqual(valuesOf(leader.up.log(id)), ["1", "2", "3"]);
+  await world.stopAll();
+});
+
+Deno.test("trim() of one log keeps what another has in the same segments", async () => {
+  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 400 });
+  const leader = await world.leader();
+  const { up } = leader;
+  const id = await world.time.settled(createLog(up, "x"));
+  await world.time.settled(produce(up, id, ["old"]));
+  for (let n = 0; n < 12; n++) await world.produce(leader, [`v${n}`]);
+  await world.time.settled(up.trim(offset(12)));
+  assert.deepEqual(valuesOf(up.log(id)), ["old"]);
+  const segments = up.facts.segmentCount;
+  await world.time.settled(up.log(id).trim(offset(1)));
+  assert.deepEqual(valuesOf(up.log(id)), []);
+  await world.time.settled(up.trim(offset(12)));
+  assert.ok(up.facts.segmentCount < segments);
+  await world.stopAll();
+});
+
+Deno.test("each log without settings keeps its own newest bytes, and others what they say", async () => {
+  const world = await ReplicaWorld.found(["a"], {
+    segmentBytesMax: 400,
+    retention: { bytesMax: 1_000, ageMaxMs: undefined },
+  });
+  const leader = await world.leader();
+  const { up } = leader;
+  const fill = async (id = DEFAULT_LOG_ID) => {
+    const values = Array.from({ length: 20 }, (_, n) => `v${n}`);
+    for (const value of values) {
+      await world.time.settled(produce(up, id, [value]));
+    }
+    await world.time.run(20_000);
+    return values;
+  };
+  const plain = await world.time.settled(createLog(up, "plain"));
+  await world.time.settled(produce(up, plain, ["old"]));
+  const values = await fill();
+  assert.deepEqual(valuesOf(up.log(plain)), ["old"], "others take none of it");
+  const kept = valuesOf(up).length;
+  assert.ok(kept > 5 && kept < 15, `${kept} of default`);
+  await fill(plain);
+  assert.deepEqual(valuesOf(up.log(plain)), values.slice(-kept));
+  const change = { retentionBytes: Infinity };
+  const own = await world.time.settled(createLog(up, "own", change));
+  assert.deepEqual(await fill(own), valuesOf(up.log(own)));
+  await world.stopAll();
+});
+
+Deno.test("a cursor holds back what a replica is configured to forget, up to its bytes", async () => {
+  const world = await ReplicaWorld.found(["a"], {
+    segmentBytesMax: 400,
+    retention: { bytesMax: 1_000, ageMaxMs: undefined },
+  });
+  const leader = await world.leader();
+  const { up } = leader;
+  const put = { logId: DEFAULT_LOG_ID, name: "slow", offset: 2 };
+  const bytes = encodeCursorCommand({
+    kind: "put",
+    ...put,
+    holdBytesMax: 3_000,
+  });
+  await world.time.settled(up.execute({ section: CURSORS, bytes }));
+  const lowestAfter = async (count: number) => {
+    for (let n = 0; n < count; n++) await world.produce(leader, [`v${n}`]);
+    await world.time.run(20_000);
+    return up.lowestOffset;
+  };
+  assert.ok(await lowestAfter(20) <= 2);
+  const lowest = await lowestAfter(100);
+  assert.ok(lowest > 70 && lowest < 110, `it begins at ${lowest}`);
+  await world.stopAll();
+});
+
+Deno.test("WaitingEntries lets a log with much to say wait for the others", () => {
+  const waiting = new WaitingEntries();
+  const add = (logId: number) => {
+    const batch = new Batch();
+    batch.queue = logId as LogId;
+    const records = new Uint8Array(BATCH_BYTES_TARGET);
+    batch.add({ records, count: 1 }).catch(() => undefined);
+    waiting.add(batch);
+  };
+  for (const logId of [1, 1, 1, 1, 2, 3, 3]) add(logId);
+  const order: number[] = [];
+  for (let next = waiting.shift(); next; next = waiting.shift()) {
+    order.push(next.queue);
+  }
+  assert.deepEqual(order, [1, 2, 3, 1, 3, 1, 1]);
+});
+
+Deno.test("a quiet log waits for a part of what a loud one has to say", async () => {
+  const world = await ReplicaWorld.found(["a"]);
+  const { up } = await world.leader();
+  const quiet = await world.time.settled(createLog(up, "quiet"));
+  const records = encodeRecords([{
+    value: new Uint8Array(BATCH_BYTES_TARGET),
+  }]);
+  let loudCount = 0;
+  const loud = Array.from(
+    { length: 32 },
+    () => up.propose({ records, count: 1 }).then(() => loudCount += 1),
+  );
+  let before = -1;
+  const answered = produce(up, quiet, ["a"]).then(async () => {
+    // Those that were synced with it are answered in the same turn.
+    for (let turn = 0; turn < 10; turn++) await Promise.resolve();
+    before = loudCount;
+  });
+  await world.time.settled(answered);
+  assert.ok(before < 10, `${before} of 32 were synced with it`);
+  await world.time.settled(Promise.all(loud));
+  await world.stopAll();
+});
+
+Deno.test("a new leader takes nothing for a log by name before it has applied what its forerunners changed", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const first = await world.leader();
+  const id = await world.time.settled(createLog(first.up, "x"));
+  await world.converge();
+  const others = world.followersOf(first);
+  world.kill(first.id);
+  await world.time.until(() => others.some(({ up }) => up.isLeader));
+  const next = others.find(({ up }) => up.isLeader)!;
+  await assert.rejects(produce(next.up, id, ["early"]), {
+    code: "not_leader",
+    outcome: "not_done",
+  });
+  await world.time.run(200);
+  const late = await world.time.settled(produce(next.up, id, ["late"]));
+  assert.equal(late.offset, 0);
+});

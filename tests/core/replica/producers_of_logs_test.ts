@@ -1,0 +1,44 @@
+/** One producer id in two logs: each log has sequences of its own. */
+import assert from "node:assert/strict";
+import type { Accepted } from "../../../core/cluster/proposal.ts";
+import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs.ts";
+import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
+import { encodeRecords } from "../../../core/log/record.ts";
+import { makeLogService } from "../../support/log_service.ts";
+
+Deno.test("a sequence of one log is no repetition of the same one in another", async () => {
+  const service = await makeLogService();
+  const create = encodeLogCommand({
+    kind: "create",
+    name: "other",
+    createdBy: "",
+    change: {},
+  });
+  await service.log.execute({ section: LOGS, bytes: create });
+  const other = service.log.sections.logs.idOf("other");
+  assert.ok(other !== undefined);
+  const records = encodeRecords([{ value: new Uint8Array(1) }]);
+  const request = (sequence: number) => ({
+    records,
+    count: 1,
+    producer: { id: 2n ** 64n - 1n, sequence },
+  });
+  const { log } = service;
+  // Together, and once more: from the queue, the log and the table.
+  for (let round = 0; round < 2; round++) {
+    const answers: Accepted[] = await Promise.all([
+      log.propose(request(1), DEFAULT_LOG_ID),
+      log.propose(request(2), DEFAULT_LOG_ID),
+      log.propose(request(1), other),
+    ]);
+    assert.deepEqual(answers.map(({ offset }) => offset), [0, 1, 0]);
+  }
+  assert.equal(log.sections.logs.nextOffset(DEFAULT_LOG_ID), 2);
+  assert.equal(log.sections.logs.nextOffset(other), 1);
+  // As a checkpoint or a snapshot has it.
+  const copy = log.sections.fresh();
+  copy.reset(log.sections.encode());
+  assert.deepEqual(copy.encode(), log.sections.encode());
+  await log.stop();
+});

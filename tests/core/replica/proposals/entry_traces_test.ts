@@ -1,0 +1,72 @@
+/** The steps of a traced entry end, whatever becomes of it. */
+import assert from "node:assert/strict";
+import { logIndex } from "../../../../core/ids.ts";
+import type { RaftStatus } from "../../../../core/raft/status.ts";
+import type { Trace } from "../../../../core/trace.ts";
+import { EntryTraces } from "../../../../core/replica/proposals/entry_traces.ts";
+
+/** Writes down each step that ends, as "name: failure". */
+function tracer(ended: string[]): Trace {
+  const span = (name: string): Trace => {
+    let isOver = false;
+    return {
+      traceparent: name,
+      begin: (step) => span(step),
+      note: () => undefined,
+      end: (failure = "done") => {
+        if (!isOver) ended.push(`${name}: ${failure}`);
+        isOver = true;
+      },
+    };
+  };
+  return span("request");
+}
+
+function withEntry() {
+  const clock = { nowMs: 100, monotonicMs: () => clock.nowMs, wallMs: () => 0 };
+  const ended: string[] = [];
+  const traces = new EntryTraces(clock);
+  const request = tracer(ended);
+  const traced = [{ request, queue: request.begin("queue") }];
+  const index = logIndex(7);
+  traces.proposed({ index, proposedMs: 100, traced, recordCount: 1 });
+  /** A leader whose other member has nothing of it. */
+  const look = (change: Partial<RaftStatus> = {}) =>
+    traces.turned({
+      status: {
+        role: "leader",
+        durableIndex: index,
+        configuration: { members: [] },
+        peers: [{ id: "b", matchIndex: logIndex(3) }],
+        ...change,
+      } as unknown as RaftStatus,
+    }, { lastStartedMs: 101 });
+  return { clock, ended, traces, index, look };
+}
+
+Deno.test("EntryTraces gives up a member that is down, and keeps room for later entries", () => {
+  const { clock, ended, traces, index, look } = withEntry();
+  look();
+  assert.equal(traces.applying(index, () => 5), 5);
+  look();
+  assert.deepEqual(ended, [
+    "queue: done",
+    "fsync: done",
+    "apply: done",
+    "entry: done",
+  ]);
+  assert.equal(traces.open.length > 0, true);
+  clock.nowMs += 10_001;
+  look();
+  assert.equal(ended.at(-1), "replicate: not done within 10000 ms");
+  assert.equal(traces.open.length, 0);
+});
+
+Deno.test("EntryTraces ends all steps of a leader that was replaced", () => {
+  const { ended, traces, look } = withEntry();
+  look();
+  look({ role: "follower" });
+  const why = "this node leads no more";
+  assert.deepEqual(ended.slice(-2), [`replicate: ${why}`, `entry: ${why}`]);
+  assert.equal(traces.open.length, 0);
+});

@@ -1,0 +1,98 @@
+/** What waits for the disk, and how much may. */
+import assert from "node:assert/strict";
+import { emptyState } from "../../../../core/cluster/applied_state.ts";
+import { Sections } from "../../../../core/cluster/sections.ts";
+import { ProglogError } from "../../../../core/errors.ts";
+import {
+  DEFAULT_LOG_ID,
+  type LogId,
+  logIndex,
+  term,
+} from "../../../../core/ids.ts";
+import {
+  PENDING_BYTES_MAX,
+  REQUEST_OVERHEAD_BYTES,
+} from "../../../../core/limits.ts";
+import { createClock } from "../../../../net/os/clock.ts";
+import { NodeMemory } from "../../../../core/replica/node_memory.ts";
+import { Proposals } from "../../../../core/replica/proposals/proposals.ts";
+import { OpenEntries } from "../../../../core/replica/stored/open_entries.ts";
+
+/** Of a leader that never has a turn. */
+function makeProposals(
+  {
+    memory = new NodeMemory(),
+    sections = new Sections({}),
+    openEntries = new OpenEntries(emptyState(), sections),
+  } = {},
+): Proposals {
+  return new Proposals({
+    options: { clock: createClock(), memory },
+    openEntries,
+    sections,
+    leadership: { role: "leader", leaderId: "a", term: term(1) },
+    fence: { failure: undefined, refusal: undefined },
+    space: { canWriteEntries: true },
+    reports: { fullError: undefined },
+    barriers: { wait: () => Promise.resolve() },
+    loop: { wake: () => undefined },
+  });
+}
+
+/** Proposes the same again and again, until there is no room. */
+async function fill(proposals: Proposals, size: number): Promise<number> {
+  const proposal = {
+    records: new Uint8Array(size),
+    count: 1,
+  };
+  const answers: Promise<unknown>[] = [];
+  while (proposals.overload(DEFAULT_LOG_ID, size) === undefined) {
+    answers.push(proposals.propose(proposal, DEFAULT_LOG_ID));
+  }
+  await assert.rejects(proposals.propose(proposal, DEFAULT_LOG_ID), {
+    code: "overloaded",
+  });
+  Promise.allSettled(answers);
+  return answers.length;
+}
+
+Deno.test("propose() bounds the requests that wait, however small they are", async () => {
+  const proposals = makeProposals();
+  const count = await fill(proposals, 2);
+  assert.ok(count <= PENDING_BYTES_MAX / REQUEST_OVERHEAD_BYTES);
+  proposals.refuseAll(new ProglogError("unavailable", "over"));
+  assert.equal(proposals.overload(DEFAULT_LOG_ID, 2), undefined);
+});
+
+Deno.test("propose() leaves room for other logs where one has much to say", async () => {
+  const proposals = makeProposals();
+  const size = 1024 * 1024;
+  const bytes = await fill(proposals, size) * size;
+  assert.ok(bytes > PENDING_BYTES_MAX / 4 && bytes < PENDING_BYTES_MAX * 0.6);
+  assert.equal(proposals.overload(7 as LogId, size), undefined);
+  proposals.refuseAll(new ProglogError("unavailable", "over"));
+});
+
+Deno.test("a batch is used again when it is applied, not when its requests gave up", async () => {
+  const [memory, sections] = [new NodeMemory(), new Sections({})];
+  const openEntries = new OpenEntries(emptyState(), sections);
+  const proposals = makeProposals({ memory, sections, openEntries });
+  const proposal = {
+    records: new Uint8Array([0x5a, 0]),
+    count: 1,
+  };
+  const propose = (index: number) => {
+    const answer = proposals.propose(proposal, DEFAULT_LOG_ID);
+    const batch = proposals.waiting.first;
+    proposals.proposed({ index: logIndex(index), term: term(1) }, 0);
+    return { answer, batch };
+  };
+  const first = propose(1);
+  openEntries.refuse(new ProglogError("unavailable", "nobody knows"));
+  await assert.rejects(first.answer, { code: "unavailable" });
+  assert.notEqual(memory.takeBatch(), first.batch);
+  const second = propose(2);
+  openEntries.commitTo(logIndex(2));
+  assert.deepEqual(await second.answer, { offset: 1, count: 1 });
+  assert.equal(memory.takeBatch(), second.batch);
+});

@@ -1,0 +1,331 @@
+/**
+ * One damaged entry in an old segment: the replica starts and goes on around it,
+ * nobody dies of it, and another node's entry takes its place.
+ */
+import assert from "node:assert/strict";
+import { DEFAULT_LOG_ID, offset } from "../../../../core/ids.ts";
+import { verifyLogFiles } from "../../../../core/log/verify.ts";
+import {
+  entryPlaces,
+  flipEntry,
+  LOG,
+  readableOffsets,
+} from "../support/damage.ts";
+import {
+  bootstrapMember,
+  executeOnLogs,
+  recordsOf,
+  ReplicaWorld,
+  type WorldNode,
+} from "../support/replica_world.ts";
+
+const OPTIONS = { segmentBytesMax: 464 };
+const PRODUCER = { id: 7n, sequence: 1 };
+/** Longer than what of the newest segment is kept in memory. */
+const LONG_VALUE = "x".repeat(70_000);
+
+async function worldOf(
+  ids: readonly string[],
+  more: ConstructorParameters<typeof ReplicaWorld>[0] = {},
+): Promise<ReplicaWorld> {
+  const world = await ReplicaWorld.found(ids, { ...OPTIONS, ...more });
+  const leader = await world.leader();
+  for (let n = 1; n <= 20; n++) {
+    await world.produce(leader, [`v${n}`], { ...PRODUCER, sequence: n });
+  }
+  await world.converge();
+  await world.time.run(1_500);
+  return world;
+}
+
+/** Ends as kill -9 does, with a bit flipped in an old entry, and no checkpoint. */
+function killDamaged(world: ReplicaWorld, node: WorldNode, index: number) {
+  world.kill(node.id);
+  flipEntry(node.disk, index);
+  if (node.disk.exists("/data/default/checkpoint")) {
+    node.disk.remove("/data/default/checkpoint");
+  }
+}
+
+function isWhole({ disk }: WorldNode): boolean {
+  return verifyLogFiles(disk, LOG).damage.length === 0;
+}
+
+Deno.test("Replica.open() starts a single node over a damaged entry, and leads", async () => {
+  const world = await worldOf(["a"]);
+  const a = world.node("a");
+  killDamaged(world, a, 6);
+  await world.open("a");
+  assert.equal(a.up.isLeader, true);
+  const end = a.up.nextOffset;
+  const lost = readableOffsets(a.up).lost;
+  assert.equal(lost.length, 1);
+  await world.produce(a, ["more"]);
+  assert.equal(a.up.nextOffset, end + 1);
+  assert.match(a.notices.join(), /found damaged entries/);
+  assert.equal(a.up.facts.damage[0]?.firstIndex, 6);
+  assert.match(a.up.facts.atRisk, /can no longer be recognized/);
+  assert.equal(a.failure, undefined);
+  await world.stopAll();
+});
+
+Deno.test("Replica refuses a repeated request beside a damaged entry, after a start without a checkpoint", async () => {
+  const world = await worldOf(["a"]);
+  const a = world.node("a");
+  killDamaged(world, a, 6);
+  await world.open("a");
+  const again = await world.produce(a, ["v20"], { ...PRODUCER, sequence: 20 });
+  assert.equal(again.offset, 19);
+  await world.stopAll();
+});
+
+Deno.test("retention drops a segment with damaged records, and the node goes on", async () => {
+  const world = await worldOf(["a"], {
+    retention: { bytesMax: 800, ageMaxMs: undefined },
+  });
+  const a = world.node("a");
+  killDamaged(world, a, 3);
+  await world.open("a");
+  for (let n = 1; n <= 20; n++) await world.produce(a, [`w${n}`]);
+  const before = a.up.lowestOffset;
+  await world.time.run(20_000);
+  assert.ok(a.up.lowestOffset > before);
+  assert.equal(a.failure, undefined);
+  assert.deepEqual(a.up.facts.damage, []);
+  assert.equal(isWhole(a), true);
+  await world.restart("a");
+  assert.equal(a.up.isLeader, true);
+  await world.stopAll();
+});
+
+for (const damaged of ["the change", "an entry before the change"]) {
+  Deno.test(`retention does not apply a removed limit when ${damaged} is damaged`, async () => {
+    const world = await worldOf(["a"], {
+      retention: { bytesMax: undefined, ageMaxMs: 60_000 },
+    });
+    const a = world.node("a");
+    const change = { retentionMs: Infinity };
+    const command = { kind: "alter", id: DEFAULT_LOG_ID, change } as const;
+    await world.time.settled(executeOnLogs(a.up, command));
+    const { lastIndex } = a.up.status();
+    for (let n = 1; n <= 20; n++) await world.produce(a, [`w${n}`]);
+    killDamaged(world, a, damaged === "the change" ? lastIndex : 3);
+    await world.open("a");
+    await world.time.run(200_000);
+    assert.equal(a.up.lowestOffset, 0);
+    assert.match(a.up.facts.atRisk, /retention has stopped/);
+    await world.stopAll();
+  });
+}
+
+Deno.test("trim() drops a damaged segment, and says what can no longer be recognized", async () => {
+  const world = await worldOf(["a"]);
+  const a = world.node("a");
+  flipEntry(a.disk, 6);
+  const bytes = await world.time.settled(a.up.trim(offset(15)));
+  assert.ok(bytes > 0);
+  assert.equal(a.failure, undefined);
+  assert.match(a.notices.join(), /dropped damaged entries/);
+  await world.stopAll();
+});
+
+Deno.test("A sole voter with damage goes on when a learner joins that it cannot feed, and says so", async () => {
+  const world = await worldOf(["a"]);
+  const a = world.node("a");
+  flipEntry(a.disk, 6);
+  await world.open("b");
+  await world.time.settled(
+    a.up.changeMembership({
+      kind: "add_learner",
+      member: bootstrapMember("b"),
+    }),
+  );
+  await world.time.run(5_000);
+  await world.produce(a, ["more"]);
+  assert.equal(a.failure, undefined);
+  const [follower] = a.up.status().followers;
+  assert.match(follower?.blockedBy ?? "", /entry 6/);
+  // Nobody needs the damage once the log begins behind it.
+  await world.time.settled(a.up.trim(offset(15)));
+  await world.converge();
+  assert.equal(a.up.status().followers[0]?.blockedBy, undefined);
+  await world.time.settled(a.up.changeMembership({ kind: "remove", id: "b" }));
+  await world.stopAll();
+});
+
+Deno.test("A leader mends its damage from a follower when another one needs the entry", async () => {
+  const world = await worldOf(["a", "b", "c"]);
+  const leader = await world.leader();
+  const [wiped] = world.followersOf(leader);
+  assert.ok(wiped);
+  flipEntry(leader.disk, 6);
+  await world.open("d");
+  await world.time.settled(
+    leader.up.changeMembership({
+      kind: "add_learner",
+      member: bootstrapMember("d"),
+    }),
+  );
+  await world.converge();
+  assert.equal(leader.up.isLeader, true);
+  assert.equal(leader.failure, undefined);
+  assert.match(leader.notices.join(), /repaired damaged entries/);
+  assert.equal(isWhole(leader), true);
+  assert.deepEqual(leader.up.facts.damage, []);
+  await world.stopAll();
+});
+
+Deno.test("A follower that was killed without a checkpoint mends what it cannot replay before it may lead", async () => {
+  const world = await worldOf(["a", "b", "c"]);
+  const leader = await world.leader();
+  const [follower] = world.followersOf(leader);
+  assert.ok(follower);
+  killDamaged(world, follower, 6);
+  world.cut(follower.id);
+  await world.open(follower.id);
+  await world.time.run(10_000);
+  assert.equal(follower.up.status().role, "follower");
+  assert.match(follower.up.facts.atRisk, /may not lead/);
+  world.heal();
+  await world.time.until(() => follower.up.facts.damage.length === 0);
+  await world.time.until(() => follower.up.facts.atRisk === "");
+  assert.equal(isWhole(follower), true);
+  await world.time.settled(leader.up.transferLeadership(follower.id));
+  await world.time.until(() => follower.up.isLeader);
+  const again = await world.produce(follower, ["v3"], {
+    ...PRODUCER,
+    sequence: 3,
+  });
+  assert.equal(again.offset, 2);
+  await world.stopAll();
+});
+
+Deno.test("A leader that was cut off removes its last entries although damage hides where they begin", async () => {
+  const world = await worldOf(["a", "b", "c"]);
+  const old = await world.leader();
+  const { lastIndex } = old.up.status();
+  world.cut(old.id);
+  const open = ["x", "y", LONG_VALUE].map((value) =>
+    old.up.propose({ records: recordsOf([value]), count: 1 }).catch(() =>
+      undefined
+    )
+  );
+  await world.time.run(100);
+  // The last one that others have, and the first that nobody has.
+  flipEntry(old.disk, lastIndex);
+  flipEntry(old.disk, lastIndex + 1);
+  const next = await world.leader(
+    ["a", "b", "c"].filter((id) => id !== old.id),
+  );
+  await world.produce(next, ["more"]);
+  world.heal();
+  await world.converge();
+  await world.time.settled(Promise.all(open));
+  await world.time.until(() => isWhole(old));
+  assert.equal(old.failure, undefined);
+  assert.match(old.notices.join(), /repaired damaged entries/);
+  await world.stopAll();
+});
+
+Deno.test("A former leader replaces damaged entries that were never committed", async () => {
+  const world = await worldOf(["a", "b", "c"]);
+  const first = await world.leader();
+  const { lastIndex } = first.up.status();
+  // The damage covers the start of a term, which makes its terms unknown.
+  world.filter = ({ kind }) => kind !== "append";
+  await world.restart(first.id);
+  const findLeader = () =>
+    [...world.nodes.values()].find(({ up }) => up.isLeader);
+  await world.time.until(() => findLeader() !== undefined);
+  const old = findLeader();
+  world.cut(old.id);
+  world.filter = () => true;
+  for (let n = 0; n < 12; n++) {
+    const records = recordsOf([n < 6 ? "small" : LONG_VALUE]);
+    old.up.propose({ records, count: 1 }).catch(() => undefined);
+    await world.time.run(5);
+  }
+  const next = await world.leader(
+    ["a", "b", "c"].filter((id) => id !== old.id),
+  );
+  await world.produce(next, ["more"]);
+  world.kill(old.id);
+  flipEntry(old.disk, lastIndex + 1, "header");
+  await world.open(old.id);
+  world.heal();
+  await world.converge();
+  await world.time.until(() =>
+    isWhole(old) && old.up.status().memory === "whole"
+  );
+  assert.equal(old.failure, undefined);
+  assert.equal(readableOffsets(old.up).read.length, 21);
+  await world.stopAll();
+});
+
+Deno.test("Replicas with different damage mend each other, and one leads", async () => {
+  const world = await worldOf(["a", "b", "c"]);
+  for (const [n, id] of ["a", "b", "c"].entries()) {
+    killDamaged(world, world.node(id), 4 + n);
+  }
+  for (const id of ["a", "b", "c"]) await world.open(id);
+  const leader = await world.leader();
+  await world.time.until(() =>
+    ["a", "b", "c"].every((id) => isWhole(world.node(id)))
+  );
+  await world.produce(leader, ["more"]);
+  await world.converge();
+  await world.stopAll();
+});
+
+Deno.test("Replicas that all lack the same entry lead in the end, and say what is at risk", async () => {
+  const world = await worldOf(["a", "b", "c"]);
+  for (const id of ["a", "b", "c"]) killDamaged(world, world.node(id), 6);
+  for (const id of ["a", "b", "c"]) await world.open(id);
+  const leader = await world.leader();
+  await world.produce(leader, ["more"]);
+  assert.match(leader.up.facts.atRisk, /can no longer be recognized/);
+  await world.stopAll();
+});
+
+Deno.test("A reader's damage is mended from another node", async () => {
+  const world = await worldOf(["a", "b", "c"]);
+  const leader = await world.leader();
+  flipEntry(leader.disk, 6);
+  const { lost } = readableOffsets(leader.up);
+  assert.equal(lost.length, 1);
+  await world.time.until(() => leader.up.facts.damage.length === 0);
+  assert.deepEqual(readableOffsets(leader.up).lost, []);
+  await world.stopAll();
+});
+
+Deno.test("The scrub finds and mends what nobody reads, also what the device cannot read", async () => {
+  const world = await worldOf(["a", "b", "c"], {
+    scrub: { bytesPerSecond: 4_000, pauseMs: 1_000 },
+  });
+  const leader = await world.leader();
+  const [follower] = world.followersOf(leader);
+  assert.ok(follower);
+  flipEntry(follower.disk, 6);
+  await world.time.until(() => isWhole(follower));
+  const [place] = entryPlaces(leader.disk);
+  assert.ok(place);
+  leader.disk.breakSector(place.path, place.position + 70);
+  await world.time.until(() => leader.up.facts.damage.length > 0);
+  await world.time.until(() => leader.up.facts.damage.length === 0);
+  assert.equal(leader.failure, undefined);
+  assert.equal(readableOffsets(leader.up).lost.length, 0);
+  await world.stopAll();
+});
+
+Deno.test("Damage in the segment that is written is mended too", async () => {
+  const world = await worldOf(["a", "b", "c"], { segmentBytesMax: 100_064 });
+  const leader = await world.leader();
+  await world.produce(leader, [LONG_VALUE]);
+  flipEntry(leader.disk, 6);
+  assert.equal(readableOffsets(leader.up).lost.length, 1);
+  await world.time.until(() => isWhole(leader));
+  await world.produce(leader, ["more"]);
+  await world.restart(leader.id);
+  await world.converge();
+  await world.stopAll();
+});

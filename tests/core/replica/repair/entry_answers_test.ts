@@ -1,0 +1,84 @@
+/** Messages about entries, and who is given which. */
+import assert from "node:assert/strict";
+import { concatBytes } from "../../../../core/bytes.ts";
+import { logIndex, term } from "../../../../core/ids.ts";
+import { EntryAnswers } from "../../../../core/replica/repair/repair.ts";
+import {
+  decodeEntryMessage,
+  encodeEntryMessage,
+  type EntryMessage,
+  type EntryRequest,
+  isEntryMessage,
+} from "../../../../core/replica/repair/entry_messages.ts";
+import { VirtualTime } from "../../../support/virtual_time.ts";
+import { appendCount, newLog } from "../../log/support/log_fixture.ts";
+
+const REQUEST: EntryRequest = {
+  kind: "entry_request",
+  group: "0",
+  from: "a",
+  to: "b",
+  id: 7,
+  first: logIndex(3),
+  last: logIndex(4),
+  anchor: { index: logIndex(5), term: term(1) },
+};
+
+Deno.test("decodeEntryMessage() reads what encodeEntryMessage() wrote", () => {
+  const messages: EntryMessage[] = [REQUEST, {
+    kind: "entry_response",
+    group: "0",
+    from: "b",
+    to: "a",
+    id: 7,
+    outcome: "entries",
+    raw: Uint8Array.of(1, 2, 3),
+  }];
+  for (const message of messages) {
+    const bytes = concatBytes(encodeEntryMessage(message));
+    assert.equal(isEntryMessage(bytes), true);
+    assert.deepEqual(decodeEntryMessage(bytes), message);
+    for (let end = 0; end < 17; end++) {
+      const cut = bytes.subarray(0, end);
+      assert.throws(() => decodeEntryMessage(cut), { code: "corrupt" });
+    }
+  }
+});
+
+Deno.test("EntryAnswers gives entries to who has the same history, and to nobody else", async () => {
+  const { log } = await newLog();
+  appendCount(log, 6);
+  const time = new VirtualTime();
+  const answers = new EntryAnswers({
+    log,
+    clock: time,
+    deadBase: () => undefined,
+  });
+  const outcomeOf = (change: Partial<EntryRequest>) =>
+    answers.answer({ ...REQUEST, ...change })?.outcome;
+  const anchor = (index: number, inTerm: number) => ({
+    anchor: { index: logIndex(index), term: term(inTerm) },
+  });
+  assert.equal(outcomeOf({}), "entries");
+  assert.equal(outcomeOf(anchor(5, 2)), "another_history");
+  assert.equal(outcomeOf(anchor(9, 1)), "another_history");
+  assert.equal(outcomeOf(anchor(3, 1)), "another_history");
+  assert.equal(outcomeOf({ last: logIndex(9) }), "not_here");
+  assert.equal(outcomeOf({ first: logIndex(5) }), "not_here");
+});
+
+Deno.test("EntryAnswers gives so many answers in a second, and no more", async () => {
+  const { log } = await newLog();
+  appendCount(log, 6);
+  const time = new VirtualTime();
+  const answers = new EntryAnswers({
+    log,
+    clock: time,
+    deadBase: () => undefined,
+  });
+  const ask = () => answers.answer(REQUEST) !== undefined;
+  const given = Array.from({ length: 100 }, ask).filter(Boolean);
+  assert.equal(given.length, 16);
+  await time.run(1_000);
+  assert.equal(ask(), true);
+});

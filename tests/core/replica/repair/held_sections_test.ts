@@ -1,0 +1,183 @@
+/**
+ * A damaged entry may hide a command. The sections that commands change stand
+ * still from there on, until the entry is whole, or given up by everybody.
+ */
+import assert from "node:assert/strict";
+import { isProglogError, outcomeOf } from "../../../../core/errors.ts";
+import { offset } from "../../../../core/ids.ts";
+import {
+  REGISTER,
+  Register,
+  registerSection,
+} from "../../../support/register_section.ts";
+import { flipEntry } from "../support/damage.ts";
+import {
+  createLog,
+  executeOnLogs,
+  recordsOf,
+  ReplicaWorld,
+  valuesOf,
+  type WorldNode,
+} from "../support/replica_world.ts";
+
+const OPTIONS = { segmentBytesMax: 400, sections: [registerSection()] };
+
+/** Entries 3, 5, 7, ... are commands. */
+async function worldOf(
+  ids: readonly string[],
+  more: ConstructorParameters<typeof ReplicaWorld>[0] = {},
+): Promise<ReplicaWorld> {
+  const world = await ReplicaWorld.found(ids, { ...OPTIONS, ...more });
+  const leader = await world.leader();
+  for (let n = 1; n <= 12; n++) {
+    await execute(world, leader, n);
+    await world.produce(leader, [`v${n}`]);
+  }
+  await world.converge();
+  await world.time.run(1_500);
+  return world;
+}
+
+function execute(world: ReplicaWorld, node: WorldNode, byte: number) {
+  const command = { section: REGISTER, bytes: new Uint8Array([byte]) };
+  return world.time.settled(node.up.execute(command));
+}
+
+function countOf({ up }: WorldNode): number {
+  const state = up.sections.get(REGISTER);
+  assert(state instanceof Register);
+  return state.count;
+}
+
+async function startDamaged(
+  world: ReplicaWorld,
+  node: WorldNode,
+): Promise<void> {
+  world.kill(node.id);
+  flipEntry(node.disk, 7);
+  if (node.disk.exists("/data/default/checkpoint")) {
+    node.disk.remove("/data/default/checkpoint");
+  }
+  await world.open(node.id);
+}
+
+function isHeld(error: unknown): boolean {
+  return isProglogError(error, "unavailable") &&
+    outcomeOf(error) === "not_done" && /damaged entries/.test(error.message);
+}
+
+Deno.test("A sole voter executes no command over a damaged entry until that is trimmed", async () => {
+  const world = await worldOf(["a"]);
+  const a = world.node("a");
+  await startDamaged(world, a);
+  assert.equal(a.up.isLeader, true);
+  assert.equal(countOf(a), 2);
+  await assert.rejects(execute(world, a, 13), isHeld);
+  assert.match(a.up.facts.atRisk, /no command is executed until/);
+  await world.produce(a, ["records go on"]);
+
+  await world.time.settled(a.up.trim(offset(8)));
+  await world.time.until(() => a.up.facts.atRisk === "");
+  assert.match(a.notices.join(), /dropped damaged entries/);
+  assert.equal(countOf(a), 11);
+  await execute(world, a, 13);
+  await world.restart("a");
+  assert.equal(countOf(a), 12);
+  await world.stopAll();
+});
+
+Deno.test("A follower has all commands again once the damaged one is mended", async () => {
+  const world = await worldOf(["a", "b", "c"]);
+  const leader = await world.leader();
+  const [follower] = world.followersOf(leader);
+  assert(follower);
+  world.cut(follower.id);
+  await startDamaged(world, follower);
+  await world.time.run(2_000);
+  assert.equal(countOf(follower), 2);
+  assert.equal(await world.time.settled(follower.up.reclaim()), 0);
+  world.heal();
+  await execute(world, await world.leader(), 13);
+  await world.converge();
+  await world.time.until(() => follower.up.facts.atRisk === "");
+  assert.equal(countOf(follower), 13);
+  await world.stopAll();
+});
+
+Deno.test("A follower with a damaged entry stops serving a log that is deleted", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"], OPTIONS);
+  const leader = await world.leader();
+  const id = await world.time.settled(createLog(leader.up, "doomed"));
+  for (let n = 1; n <= 12; n++) await execute(world, leader, n);
+  await world.time.settled(executeOnLogs(leader.up, { kind: "delete", id }));
+  await world.converge();
+  await world.time.run(1_500);
+  const [follower] = world.followersOf(leader);
+  world.cut(follower.id);
+  await startDamaged(world, follower);
+  assert.equal(follower.up.sections.isHeld, true);
+  assert.equal(follower.up.logNamed("doomed"), undefined);
+  await world.stopAll();
+});
+
+Deno.test("A follower has all commands again also where more damage is found meanwhile", async () => {
+  const world = await worldOf(["a", "b", "c"]);
+  const leader = await world.leader();
+  for (let n = 0; n < 300; n++) await world.produce(leader, ["later"]);
+  await world.converge();
+  await world.time.run(1_500);
+  const [follower] = world.followersOf(leader);
+  assert(follower);
+  world.cut(follower.id);
+  await startDamaged(world, follower);
+  flipEntry(follower.disk, 11);
+  world.heal();
+  await world.time.until(() => follower.up.facts.atRisk === "");
+  assert.equal(countOf(follower), 12);
+  await world.stopAll();
+});
+
+Deno.test("What retention dropped as damaged is missing after it too, not only after a start", async () => {
+  const world = await worldOf(["a"]);
+  const a = world.node("a");
+  flipEntry(a.disk, 7);
+  assert.equal(countOf(a), 12);
+  await world.time.settled(a.up.trim(offset(8)));
+  await world.time.until(() => countOf(a) === 11);
+  await world.stopAll();
+});
+
+Deno.test("Retention drops no log whose creation a damaged entry hides", async () => {
+  const world = await ReplicaWorld.found(["a"], {
+    ...OPTIONS,
+    retention: { bytesMax: 300, ageMaxMs: 1_000 },
+  });
+  const a = await world.leader();
+  const hidden = a.up.status().lastIndex + 1;
+  const id = await world.time.settled(createLog(a.up, "hidden", {
+    retentionBytes: Infinity,
+    retentionMs: Infinity,
+  }));
+  const values = Array.from({ length: 12 }, (_, n) => `v${n}`);
+  for (const value of values) {
+    const proposal = { records: recordsOf([value]), count: 1 };
+    await world.time.settled(a.up.log(id).propose(proposal));
+  }
+  for (const value of values) await world.produce(a, [value]);
+  world.kill("a");
+  const [path = ""] = a.disk.paths().filter((path) => /segment$/.test(path));
+  const whole = a.disk.contentOf(path).slice();
+  flipEntry(a.disk, hidden);
+  if (a.disk.exists("/data/default/checkpoint")) {
+    a.disk.remove("/data/default/checkpoint");
+  }
+  await world.open("a");
+  assert.equal(a.up.sections.logs.idOf("hidden"), undefined);
+  await world.time.run(20_000);
+  world.kill("a");
+  // As `proglog log repair` does with a copy.
+  a.disk.put(path, whole);
+  await world.open("a");
+  assert.deepEqual(valuesOf(a.up.log(id)), values);
+  await world.stopAll();
+});

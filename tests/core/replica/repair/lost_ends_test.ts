@@ -1,0 +1,112 @@
+/**
+ * The last records of a log lie in a damaged entry, and no other entry of it is
+ * behind them: their offsets must not be given again.
+ */
+import assert from "node:assert/strict";
+import { isProglogError, outcomeOf } from "../../../../core/errors.ts";
+import { offset } from "../../../../core/ids.ts";
+import { flipEntry, readableOffsets } from "../support/damage.ts";
+import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";
+
+/** Behind it are the no-ops of restarts alone. */
+const LAST_ENTRY = 5;
+
+/** Three records, in entries 3 to 5. */
+async function worldOf(): Promise<{ world: ReplicaWorld; a: WorldNode }> {
+  const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 400 });
+  const a = world.node("a");
+  for (const value of ["1", "2", "3"]) await world.produce(a, [value]);
+  for (let n = 0; n < 6; n++) await world.restart("a");
+  // A power loss may have taken indexes: whoever reads makes them again.
+  assert.deepEqual(readableOffsets(a.up).read, [0, 1, 2]);
+  return { world, a };
+}
+
+/** Flips a bit in the last record, and starts from the first entry on. */
+async function startDamaged(
+  world: ReplicaWorld,
+  a: WorldNode,
+  without: RegExp,
+  part: "records" | "header" = "records",
+): Promise<void> {
+  world.kill("a");
+  flipEntry(a.disk, LAST_ENTRY, part);
+  for (const path of a.disk.paths()) {
+    if (without.test(path)) a.disk.remove(path);
+  }
+  await world.open("a");
+  assert.equal(a.up.isLeader, true);
+}
+
+function isRefusal(error: unknown): boolean {
+  return isProglogError(error, "unavailable") &&
+    outcomeOf(error) === "not_done" &&
+    /"default".*entry 5 at position/.test(error.message);
+}
+
+Deno.test("A log goes on behind a damaged entry that held its last records", async () => {
+  const { world, a } = await worldOf();
+  await startDamaged(world, a, /checkpoint$/);
+  assert.equal((await world.produce(a, ["4"])).offset, 3);
+  assert.deepEqual(readableOffsets(a.up), { read: [0, 1, 3], lost: [2] });
+  const lost = { offset: offset(2), offsetEnd: offset(3) };
+  assert.throws(
+    () => a.up.read({ ...lost, bytesMax: 1, headroomBytes: 0 }),
+    // The reader is told where, also with entries without records behind it.
+    (error) =>
+      isProglogError(error, "corrupt") &&
+      /segment/.test(String(error.details["file"])),
+  );
+  await world.stopAll();
+});
+
+Deno.test("A log goes on behind damage that was dropped before a new record came", async () => {
+  const { world, a } = await worldOf();
+  await startDamaged(world, a, /checkpoint$/);
+  // It ends before the damaged record, as far as the node knows.
+  assert.equal(a.up.nextOffset, 2);
+  await world.time.settled(a.up.trim(a.up.nextOffset));
+  await world.time.until(() => a.up.facts.atRisk === "");
+  await world.restart("a");
+  assert.equal((await world.produce(a, ["4"])).offset, 3);
+  assert.equal(a.up.lowestOffset, 3);
+  await world.stopAll();
+});
+
+Deno.test("Without an index the header of a damaged entry says where its log goes on", async () => {
+  const { world, a } = await worldOf();
+  await startDamaged(world, a, /checkpoint$|index$/);
+  assert.equal((await world.produce(a, ["4"])).offset, 3);
+  assert.deepEqual(readableOffsets(a.up), { read: [0, 1, 3], lost: [2] });
+  await world.restart("a");
+  assert.equal((await world.produce(a, ["5"])).offset, 4);
+  await world.stopAll();
+});
+
+Deno.test("Without an index and a header a log takes no records until it is trimmed", async () => {
+  const { world, a } = await worldOf();
+  await startDamaged(world, a, /checkpoint$|index$/, "header");
+  await assert.rejects(world.produce(a, ["4"]), isRefusal);
+  await world.restart("a");
+  await assert.rejects(world.produce(a, ["4"]), isRefusal);
+  assert.deepEqual(readableOffsets(a.up), { read: [0, 1], lost: [] });
+
+  await world.time.settled(a.up.trim(a.up.nextOffset));
+  await world.time.until(() => a.up.facts.atRisk === "");
+  const accepted = await world.produce(a, ["4"]);
+  assert.ok(accepted.offset >= 3, `got ${accepted.offset}`);
+  await world.restart("a");
+  assert.equal(a.up.lowestOffset, accepted.offset);
+  assert.equal((await world.produce(a, ["5"])).offset, accepted.offset + 1);
+  await world.stopAll();
+});
+
+Deno.test("A trim past damage that was found later keeps the end of the log", async () => {
+  const { world, a } = await worldOf();
+  flipEntry(a.disk, LAST_ENTRY);
+  await world.time.settled(a.up.trim(offset(3)));
+  await world.time.run(1_000);
+  await world.restart("a");
+  assert.equal((await world.produce(a, ["4"])).offset, 3);
+  await world.stopAll();
+});

@@ -1,0 +1,215 @@
+/** A backup that comes into a group: its state at once, then its records. */
+import assert from "node:assert/strict";
+import { ByteReader } from "../../../core/byte_codec.ts";
+import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
+import { CURSORS } from "../../../core/cluster/cursors.ts";
+import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs.ts";
+import {
+  encodeRestoreCommand,
+  type RestoreCommand,
+  RESTORED,
+} from "../../../core/cluster/restored.ts";
+import { Sections } from "../../../core/cluster/sections.ts";
+import { isProglogError } from "../../../core/errors.ts";
+import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
+import type { Replica } from "../../../core/replica/replica.ts";
+import { recordsOf, ReplicaWorld, valuesOf } from "./support/replica_world.ts";
+
+const PRODUCER = 77n;
+const CURSOR = { logId: DEFAULT_LOG_ID, name: "reader" };
+const backup = "b1";
+
+function restore(world: ReplicaWorld, up: Replica, command: RestoreCommand) {
+  const bytes = encodeRestoreCommand(command);
+  return world.time.settled(up.execute({ section: RESTORED, bytes }));
+}
+
+async function acquire(world: ReplicaWorld, up: Replica): Promise<number> {
+  const expectedEpoch = up.sections.cursors.get(CURSOR)?.epoch ?? 0;
+  const lease = { holder: "r", leaseMs: 1_000, expectedEpoch };
+  const bytes = encodeCursorCommand({ kind: "acquire", ...CURSOR, ...lease });
+  const result = await world.time.settled(
+    up.execute({ section: CURSORS, bytes }),
+  );
+  assert.ok(result.ok);
+  return new ByteReader(result.answer, "an epoch").varint();
+}
+
+/** The state of a group that has been used, and its index. */
+async function used() {
+  const world = await ReplicaWorld.found(["old"]);
+  const { up } = await world.leader();
+  const execute = (section: number, bytes: Uint8Array) =>
+    world.time.settled(up.execute({ section, bytes }));
+  const create = { kind: "create", name: "x", createdBy: "eve" } as const;
+  await execute(LOGS, encodeLogCommand({ ...create, change: {} }));
+  for (let n = 1; n <= 6; n++) {
+    const producer = { id: PRODUCER, sequence: n };
+    await world.produce(await world.leader(), [`v${n}`], producer);
+  }
+  const put = { ...CURSOR, offset: 4, holdBytesMax: undefined };
+  // An epoch is an index: that of the old cluster is above what the new one has.
+  for (let n = 0; n < 40; n++) {
+    await execute(CURSORS, encodeCursorCommand({ kind: "put", ...put }));
+  }
+  const epoch = await acquire(world, up);
+  const index = up.status().commitIndex;
+  const sections = new Sections({});
+  sections.reset(up.sections.encode());
+  await world.stopAll();
+  sections.leave(() => true);
+  sections.logs.empty(({ id }) => id === DEFAULT_LOG_ID ? 2 : 0);
+  return { state: sections.encode(), epoch, index };
+}
+
+function append(up: Replica, at: number, values: readonly string[], ms = 5) {
+  return up.propose({
+    records: recordsOf(values),
+    count: values.length,
+    expectedOffset: at,
+    appendTimeMs: ms,
+  });
+}
+
+async function begin(world: ReplicaWorld, up: Replica) {
+  const from = await used();
+  const { state } = from;
+  const half = Math.floor(state.length / 2);
+  const parts = [[0, half], [half, state.length]] as const;
+  for (const [position, end] of parts) {
+    const bytes = state.subarray(position, end);
+    const part = { kind: "part", backup, position, bytes } as const;
+    assert.ok((await restore(world, up, part)).ok);
+    // Its answer was lost.
+    assert.ok((await restore(world, up, part)).ok);
+  }
+  const epochsBefore = from.index;
+  const command = { kind: "begin", backup, epochsBefore } as const;
+  assert.ok((await restore(world, up, command)).ok);
+  return from;
+}
+
+Deno.test("a restored group has offsets, times, producers, cursors and logs of the backup", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const { up } = await world.leader();
+  const { epoch } = await begin(world, up);
+  const all = Promise.all([
+    append(up, 2, ["v3", "v4"], 1_000),
+    append(up, 4, ["v5"], 9_000),
+    append(up, 5, ["v6"], 9_000),
+  ]);
+  await world.time.settled(all);
+  assert.ok((await restore(world, up, { kind: "end", backup })).ok);
+  await world.converge();
+  for (const { up } of world.nodes.values()) {
+    assert.equal(up.lowestOffset, 2);
+    assert.deepEqual(valuesOf(up), ["v3", "v4", "v5", "v6"]);
+    assert.equal(up.offsetAtTime(1_001), 4);
+    assert.equal(up.sections.logs.idOf("x"), 2 as LogId);
+    assert.equal(up.sections.cursors.get(CURSOR)?.offset, 4);
+  }
+  assert.deepEqual(
+    await world.produce(await world.leader(), ["v6"], {
+      id: PRODUCER,
+      sequence: 6,
+    }),
+    { offset: 5, count: 1 },
+  );
+  const next = { id: PRODUCER, sequence: 7 };
+  const accepted = await world.produce(await world.leader(), ["v7"], next);
+  assert.equal(accepted.offset, 6);
+  assert.ok(await acquire(world, up) > epoch);
+  await world.stopAll();
+});
+
+Deno.test("records of many weeks make no producer of the backup old", async () => {
+  const world = await ReplicaWorld.found(["a"]);
+  const { up } = await world.leader();
+  await begin(world, up);
+  // Time goes on by an hour at most from one entry to the next.
+  const answers = Array.from(
+    { length: 200 },
+    (_, n) => append(up, 2 + n, ["v"], (1 + n) * 3_600_000),
+  );
+  await world.time.settled(Promise.all(answers));
+  await restore(world, up, { kind: "end", backup });
+  const repeated = { id: PRODUCER, sequence: 6 };
+  const accepted = await world.produce(world.node("a"), ["v6"], repeated);
+  assert.equal(accepted.offset, 5);
+  await world.stopAll();
+});
+
+Deno.test("all append times of a run of entries are told on request", async () => {
+  const world = await ReplicaWorld.found(["a"]);
+  const { up } = await world.leader();
+  await begin(world, up);
+  const all = [append(up, 2, ["a", "b"], 7), append(up, 4, ["c"], 7)];
+  all.push(append(up, 5, ["d"], 8), append(up, 6, ["e", "f"], 6));
+  await world.time.settled(Promise.all(all));
+  const range = { offset: offset(3), offsetEnd: offset(99), bytesMax: 9_999 };
+  const request = { ...range, headroomBytes: 0 };
+  const run = up.read({ ...request, appendTimes: "all" });
+  assert.equal(run?.count, 5);
+  assert.equal(run.appendTimeMs, 7);
+  assert.deepEqual(run.laterTimes, [
+    { first: 2, appendTimeMs: 8 },
+    { first: 3, appendTimeMs: 6 },
+  ]);
+  assert.deepEqual(up.read(request)?.laterTimes, []);
+  await world.stopAll();
+});
+
+Deno.test("while a backup is restored no other records come in, also after a restart", async () => {
+  const world = await ReplicaWorld.found(["a"]);
+  await begin(world, (await world.leader()).up);
+  const up = await world.restart("a");
+  await assert.rejects(
+    world.produce(await world.leader(), ["new"]),
+    (error) => isProglogError(error, "unavailable"),
+  );
+  await world.time.settled(append(up, 2, ["v3"]));
+  // Begun again, by who does not know how far it came.
+  await begin(world, up);
+  await assert.rejects(
+    world.time.settled(append(up, 2, ["v3"])),
+    (error) => isProglogError(error, "conflict"),
+  );
+  const other = { kind: "begin", backup: "b2", epochsBefore: 0 } as const;
+  assert.equal((await restore(world, up, other)).ok, false);
+  assert.ok((await restore(world, up, { kind: "end", backup })).ok);
+  await assert.rejects(
+    world.time.settled(append(up, 3, ["late"])),
+    (error) => isProglogError(error, "invalid_argument"),
+  );
+  await world.produce(await world.leader(), ["new"]);
+  assert.deepEqual(valuesOf(up), ["v3", "new"]);
+  await world.stopAll();
+});
+
+Deno.test("a group that has a record, a log or a cursor takes no backup", async () => {
+  const make = {
+    record: (world: ReplicaWorld, up: Replica) =>
+      world.produce(world.node("a"), ["one"]).then(() => up),
+    log: (world: ReplicaWorld, up: Replica) => {
+      const create = { kind: "create", name: "y", createdBy: "" } as const;
+      const bytes = encodeLogCommand({ ...create, change: {} });
+      return world.time.settled(up.execute({ section: LOGS, bytes }));
+    },
+    cursor: (world: ReplicaWorld, up: Replica) => {
+      const put = { kind: "put", ...CURSOR, offset: 0 } as const;
+      const bytes = encodeCursorCommand({ ...put, holdBytesMax: undefined });
+      return world.time.settled(up.execute({ section: CURSORS, bytes }));
+    },
+  };
+  for (const [name, use] of Object.entries(make)) {
+    const world = await ReplicaWorld.found(["a"]);
+    const { up } = await world.leader();
+    await use(world, up);
+    const bytes = new Uint8Array(1);
+    const part = { kind: "part", backup, position: 0, bytes } as const;
+    const result = await restore(world, up, part);
+    assert.equal(!result.ok && result.reason, "already_exists", name);
+    await world.stopAll();
+  }
+});

@@ -1,0 +1,104 @@
+/** Every node answers alike where a log begins: whoever was asked, also after a reset. */
+import assert from "node:assert/strict";
+import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
+import {
+  createLog,
+  recordsOf,
+  ReplicaWorld,
+  valuesOf,
+} from "./support/replica_world.ts";
+
+const IDS = ["a", "b", "c"];
+const LOOK_MS = 6_000;
+
+function startsOf(world: ReplicaWorld): number[] {
+  return IDS.map((id) => world.node(id).up.lowestOffset);
+}
+
+function segmentsOf(world: ReplicaWorld): number[] {
+  return IDS.map((id) => world.node(id).up.facts.segmentCount);
+}
+
+Deno.test("a trim at the leader moves the start on every node, which all give room back", async () => {
+  const world = await ReplicaWorld.found(IDS, { segmentBytesMax: 400 });
+  const leader = await world.leader();
+  for (let n = 0; n < 20; n++) await world.produce(leader, [`v${n}`]);
+  await world.converge();
+  const before = segmentsOf(world);
+  const bytes = await world.time.settled(leader.up.trim(offset(13)));
+  assert.ok(bytes > 0);
+  await world.time.run(LOOK_MS);
+  assert.deepEqual(startsOf(world), [13, 13, 13]);
+  for (const [n, count] of segmentsOf(world).entries()) {
+    assert.ok(count < (before[n] ?? 0), `${IDS[n]} has ${count} segments`);
+  }
+  for (const id of IDS) {
+    assert.equal(valuesOf(world.node(id).up)[0], "v13");
+    for (let gone = 0; gone < 13; gone++) {
+      const span = { offset: offset(gone), offsetEnd: offset(20) };
+      const request = { ...span, bytesMax: 1_000, headroomBytes: 0 };
+      assert.equal(world.node(id).up.read(request), undefined, `${gone}`);
+    }
+    await world.restart(id);
+  }
+  await world.leader();
+  assert.deepEqual(startsOf(world), [13, 13, 13]);
+  await world.stopAll();
+});
+
+Deno.test("a follower rejects a trim, and frees the space of the leader's", async () => {
+  const world = await ReplicaWorld.found(IDS, { segmentBytesMax: 400 });
+  const leader = await world.leader();
+  for (let n = 0; n < 20; n++) await world.produce(leader, [`v${n}`]);
+  const [follower] = world.followersOf(leader);
+  assert.ok(follower);
+  await assert.rejects(follower.up.trim(offset(13)), { code: "not_leader" });
+  assert.equal(await world.time.settled(follower.up.reclaim()), 0);
+  assert.deepEqual(startsOf(world), [0, 0, 0]);
+  await world.time.settled(leader.up.trim(offset(13)));
+  assert.ok(await world.time.settled(follower.up.reclaim()) > 0);
+  assert.equal(follower.up.lowestOffset, 13);
+  await world.stopAll();
+});
+
+Deno.test("retention by size moves the start for all, as the leader is configured", async () => {
+  const world = await ReplicaWorld.found(IDS, {
+    segmentBytesMax: 400,
+    retention: { bytesMax: 1_000, ageMaxMs: undefined },
+  });
+  const leader = await world.leader();
+  for (let n = 0; n < 30; n++) await world.produce(leader, [`v${n}`]);
+  await world.time.run(2 * LOOK_MS);
+  const [first, ...others] = startsOf(world);
+  assert.ok(first !== undefined && first > 10 && first < 30, `at ${first}`);
+  assert.deepEqual(others, [first, first]);
+  await world.stopAll();
+});
+
+Deno.test("a follower that begins anew has the starts from the snapshot", async () => {
+  const world = await ReplicaWorld.found(IDS, { segmentBytesMax: 400 });
+  const leader = await world.leader();
+  const [behind] = world.followersOf(leader);
+  assert.ok(behind);
+  world.cut(behind.id);
+  for (let n = 0; n < 5; n++) await world.produce(leader, [`v${n}`]);
+  await world.time.settled(leader.up.trim(offset(5)));
+  const id = await world.time.settled(createLog(leader.up, "x"));
+  const other = leader.up.log(id);
+  const records = recordsOf(["other"]);
+  for (let n = 0; n < 20; n++) {
+    await world.time.settled(other.propose({ records, count: 1 }));
+  }
+  for (let n = 5; n < 8; n++) await world.produce(leader, [`v${n}`]);
+  // With its records go the entries in which the log "default" was trimmed.
+  await world.time.settled(other.trim(offset(20)));
+  world.heal();
+  await world.converge();
+  assert.ok(behind.events.some(({ kind }) => kind === "reset"));
+  assert.deepEqual(startsOf(world), [5, 5, 5]);
+  assert.deepEqual(valuesOf(behind.up), ["v5", "v6", "v7"]);
+  assert.equal(behind.up.log(id).lowestOffset, 20);
+  const { logs } = behind.up.sections;
+  assert.deepEqual(logs.get(DEFAULT_LOG_ID)?.startOffset, 5);
+  await world.stopAll();
+});

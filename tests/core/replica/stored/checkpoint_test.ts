@@ -1,0 +1,89 @@
+/** What a checkpoint may hold: what is applied and durable, and nothing else. */
+import assert from "node:assert/strict";
+import { Sections } from "../../../../core/cluster/sections.ts";
+import { logIndex, term } from "../../../../core/ids.ts";
+import { emptyState } from "../../../../core/cluster/applied_state.ts";
+import { loadState } from "../../../../core/replica/stored/applied_state_file.ts";
+import { OpenEntries } from "../../../../core/replica/stored/open_entries.ts";
+import { leadersEntry } from "../../../../core/replica/stored/entries.ts";
+import { ReplicaWorld, valuesOf } from "../support/replica_world.ts";
+
+/** Whatever was not synced is gone. */
+const TAKES_ALL = { nextU32: () => 0 };
+const FILE = { directory: "/data/default", name: "checkpoint" };
+
+Deno.test("checkpoint() leaves out members that are not applied", () => {
+  const openEntries = new OpenEntries(emptyState(), new Sections({}));
+  for (const index of [1, 2]) {
+    openEntries.append(leadersEntry({
+      index: logIndex(index),
+      term: term(1),
+      configuration: { members: [] },
+      appendTimeMs: 0,
+    }));
+  }
+  openEntries.commitTo(logIndex(1));
+  const { configurations } = openEntries.checkpoint();
+  assert.deepEqual(configurations.map(({ index }) => index), [0, 1]);
+});
+
+Deno.test("a checkpoint on a node whose log waits for a sync names nothing that a power loss takes", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"], {
+    checkpointBytes: 400,
+  });
+  const leader = await world.leader();
+  await world.produce(leader, ["one"]);
+  await world.converge();
+  const [follower] = world.followersOf(leader);
+  assert.ok(follower);
+  // The sync of the log hangs, any other does not.
+  let count = 0;
+  follower.disk.beforeSync = () =>
+    count++ === 0 ? new Promise(() => {}) : Promise.resolve();
+  for (let n = 0; n < 8; n++) await world.produce(leader, ["y".repeat(100)]);
+  await world.time.run(1_200);
+  world.crash(follower.id, TAKES_ALL);
+  const at = loadState(follower.disk, FILE)?.at.index ?? 0;
+  follower.disk.beforeSync = () => Promise.resolve();
+  await world.open(follower.id);
+  assert(at <= follower.up.status().durableIndex, `a checkpoint at ${at}`);
+  await world.converge();
+  assert.equal(valuesOf(follower.up).length, 9);
+  await world.stopAll();
+});
+
+Deno.test("a checkpoint of more than the log has is removed before the log grows past it", async () => {
+  const world = await ReplicaWorld.found(["a"]);
+  const node = await world.leader();
+  await world.produce(node, ["one"]);
+  await world.stop("a");
+  const older = node.disk.clone();
+  await world.open("a");
+  for (const value of ["two", "three", "four"]) {
+    await world.produce(await world.leader(), [value]);
+  }
+  await world.stop("a");
+  const path = `${FILE.directory}/${FILE.name}`;
+  older.put(path, node.disk.contentOf(path));
+  node.disk = older;
+  const { lastIndex } = (await world.open("a")).status();
+  assert((loadState(node.disk, FILE)?.at.index ?? 0) <= lastIndex);
+  await world.leader();
+  assert.deepEqual(valuesOf(node.up), ["one"]);
+  await world.stopAll();
+});
+
+Deno.test("a term that only the log knows is not led again", async () => {
+  const world = await ReplicaWorld.found(["a"]);
+  const node = await world.leader();
+  await world.stop("a");
+  const path = "/data/default/state";
+  const state = node.disk.contentOf(path).slice();
+  await world.open("a");
+  const { term: led } = (await world.leader()).up.status();
+  await world.stop("a");
+  node.disk.put(path, state);
+  await world.open("a");
+  assert((await world.leader()).up.status().term > led);
+  await world.stopAll();
+});

@@ -1,0 +1,28 @@
+/** What Raft is told of entries that are damaged. */
+import assert from "node:assert/strict";
+import { emptyState } from "../../../../core/cluster/applied_state.ts";
+import { Sections } from "../../../../core/cluster/sections.ts";
+import { logIndex, term } from "../../../../core/ids.ts";
+import { SEGMENT_HEADER_BYTES } from "../../../../core/log/segment_header.ts";
+import { OpenEntries } from "../../../../core/replica/stored/open_entries.ts";
+import { ReplicaLogView } from "../../../../core/replica/stored/log_view.ts";
+import { entryFor, newLog, openLog } from "../../log/support/log_fixture.ts";
+
+const CONFIG = { segmentBytesMax: 464 };
+
+Deno.test("termAt() is undefined where an unreadable sector hides a change of terms", async () => {
+  const { disk, log } = await newLog(CONFIG);
+  for (let n = 1; n <= 10; n++) {
+    log.append(entryFor(log, [`v${n}`], { term: term(n) }));
+  }
+  await log.close();
+  const [first = ""] = disk.paths().filter((it) => it.endsWith(".segment"));
+  disk.remove(first.replace(".segment", ".index"));
+  const { log: reopened } = await openLog(disk, CONFIG);
+  disk.breakSector(first, SEGMENT_HEADER_BYTES);
+  const openEntries = new OpenEntries(emptyState(), new Sections({}));
+  const view = new ReplicaLogView(reopened, emptyState(), openEntries);
+  assert.equal(view.termAt(logIndex(2)), undefined);
+  assert.equal(view.termAt(logIndex(10)), 10);
+  await reopened.close();
+});

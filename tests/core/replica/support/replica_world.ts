@@ -1,0 +1,371 @@
+/**
+ * Replicas in one process: memory disks that crash, a network that the test
+ * cuts, and virtual time. Messages travel as bytes.
+ */
+import type { Random } from "../../../../core/env.ts";
+import { concatBytes } from "../../../../core/bytes.ts";
+import {
+  encodeLogCommand,
+  type LogChange,
+  type LogCommand,
+} from "../../../../core/cluster/log_commands.ts";
+import { LOGS } from "../../../../core/cluster/logs.ts";
+import { type LogId, offset } from "../../../../core/ids.ts";
+import { encodeRecords } from "../../../../core/log/record.ts";
+import { decodeRecords } from "../../../../core/log/record_walk.ts";
+import {
+  type Attachment,
+  decodeMessage,
+  encodeMessage,
+} from "../../../../core/raft/codec.ts";
+import type { Message, Outgoing } from "../../../../core/raft/messages.ts";
+import type { RaftEvent } from "../../../../core/raft/ready.ts";
+import type { FsyncPolicy } from "../../../../core/replica/fsync.ts";
+import { parseEntries } from "../../../../core/replica/stored/entries.ts";
+import { decodeEntryMessage } from "../../../../core/replica/repair/entry_messages.ts";
+import { Replica } from "../../../../core/replica/replica.ts";
+import type {
+  BootstrapMember,
+  ReplicaOptions,
+} from "../../../../core/replica/types.ts";
+import { Reserve } from "../../../../core/reserve.ts";
+import { deleteLocally } from "../../../support/local_deletion.ts";
+import { MemoryDisk } from "../../../support/memory_disk.ts";
+import { SeededRandom } from "../../../sim/world/random.ts";
+import { VirtualTime } from "../../../support/virtual_time.ts";
+
+const utf8 = new TextEncoder();
+const text = new TextDecoder();
+const DELIVERY_MS = 1;
+const FOREVER = new AbortController().signal;
+
+export interface WorldOptions {
+  readonly segmentBytesMax?: number;
+  readonly fsync?: FsyncPolicy;
+  readonly seed?: number;
+  readonly raft?: ReplicaOptions["raft"];
+  readonly checkpointBytes?: number;
+  readonly scrub?: ReplicaOptions["scrub"];
+  readonly retention?: ReplicaOptions["retention"];
+  readonly sections?: ReplicaOptions["sections"];
+  /** Size of each node's reserve; default none. */
+  readonly reserveBytes?: number;
+}
+
+export class WorldNode {
+  readonly id: string;
+  /** Another one is put in by tests that restore a copy. */
+  disk = new MemoryDisk();
+  readonly events: RaftEvent[] = [];
+  readonly notices: string[] = [];
+  failure: Error | undefined;
+  replica: Replica | undefined;
+  /** Counts starts: the timers of an earlier life do not fire. */
+  life = 0;
+
+  constructor(id: string) {
+    this.id = id;
+  }
+
+  /** The replica, which must be up. */
+  get up(): Replica {
+    if (this.replica === undefined) throw new Error(`${this.id} is down`);
+    return this.replica;
+  }
+}
+
+export class ReplicaWorld {
+  readonly time = new VirtualTime();
+  readonly nodes = new Map<string, WorldNode>();
+  readonly #options: WorldOptions;
+  readonly #random;
+  readonly #cuts = new Set<string>();
+  /** Sees, and may drop, each message. */
+  filter: (message: Message) => boolean = () => true;
+  sentCount = 0;
+
+  constructor(options: WorldOptions = {}) {
+    this.#options = options;
+    this.#random = new SeededRandom(options.seed ?? 1);
+  }
+
+  /** Founders that are open and know each other. */
+  static async found(
+    ids: readonly string[],
+    options: WorldOptions = {},
+  ): Promise<ReplicaWorld> {
+    const world = new ReplicaWorld(options);
+    for (const id of ids) await world.open(id);
+    for (const id of ids) await world.bootstrap(id, ids);
+    return world;
+  }
+
+  node(id: string): WorldNode {
+    const known = this.nodes.get(id) ?? new WorldNode(id);
+    this.nodes.set(id, known);
+    return known;
+  }
+
+  async open(
+    id: string,
+    more: Partial<ReplicaOptions> = {},
+  ): Promise<Replica> {
+    const node = this.node(id);
+    node.failure = undefined;
+    node.life += 1;
+    node.replica = await this.time.settled(
+      Replica.open({ ...this.#optionsFor(node), ...more }),
+    );
+    return node.replica;
+  }
+
+  async bootstrap(id: string, ids: readonly string[]): Promise<void> {
+    const founders = ids.map(bootstrapMember);
+    await this.time.settled(this.node(id).up.bootstrap(founders));
+  }
+
+  /** Power loss, which takes what `random` says of what was not synced. */
+  crash(id: string, random: Random = this.#random): void {
+    const node = this.node(id);
+    node.replica = undefined;
+    node.life += 1;
+    node.disk.crash(random);
+  }
+
+  /** kill -9: the system keeps all that was written. */
+  kill(id: string): void {
+    const node = this.node(id);
+    node.replica = undefined;
+    node.life += 1;
+    node.disk.kill();
+  }
+
+  /** Restarts a node without its sealed segments, as 0.2.0 left a full disk. */
+  async dropOldSegments(id: string): Promise<void> {
+    const { disk, up } = this.node(id);
+    const { commitIndex } = up.status();
+    await this.stop(id);
+    const isDeleted = await deleteLocally(disk, {
+      directory: "/data/default",
+      commitIndex,
+      sections: { sections: this.#options.sections ?? [] },
+      pick: (lastIndexes) => lastIndexes.at(-1)!,
+    });
+    if (!isDeleted) throw new Error(`${id} has no sealed segment`);
+    await this.open(id);
+  }
+
+  async restart(id: string): Promise<Replica> {
+    this.crash(id);
+    return await this.open(id);
+  }
+
+  async stop(id: string): Promise<void> {
+    const node = this.node(id);
+    const { replica } = node;
+    if (replica !== undefined) await this.time.settled(replica.stop());
+    node.replica = undefined;
+  }
+
+  async stopAll(): Promise<void> {
+    for (const id of this.nodes.keys()) await this.stop(id);
+  }
+
+  cut(id: string): void {
+    for (const other of this.nodes.keys()) {
+      this.#cuts.add(`${id}>${other}`);
+      this.#cuts.add(`${other}>${id}`);
+    }
+  }
+
+  heal(): void {
+    this.#cuts.clear();
+  }
+
+  /** Moves on until some node of `ids` leads and has committed in its term. */
+  async leader(ids = [...this.nodes.keys()]): Promise<WorldNode> {
+    const find = () =>
+      ids.map((id) => this.node(id)).find(({ replica }) => {
+        const status = replica?.status();
+        return status?.role === "leader" &&
+          status.commitIndex === status.lastIndex;
+      });
+    await this.time.until(() => find() !== undefined);
+    const leader = find();
+    if (leader === undefined) throw new Error("Nobody leads");
+    return leader;
+  }
+
+  /**
+   * Who leads once `leader` has crashed: it has all that was acknowledged in its
+   * log, and can commit nothing until `filter` lets it.
+   */
+  async successorOf(leader: WorldNode): Promise<WorldNode> {
+    this.crash(leader.id);
+    this.filter = ({ from, kind }) =>
+      from !== leader.id && kind !== "append_accepted";
+    const others = this.followersOf(leader);
+    const find = () => others.find(({ replica }) => replica?.isLeader);
+    await this.time.until(() => find() !== undefined);
+    const next = find();
+    if (next === undefined) throw new Error("Nobody leads");
+    return next;
+  }
+
+  followersOf(leader: WorldNode): WorldNode[] {
+    return [...this.nodes.values()].filter((node) => node !== leader);
+  }
+
+  produce(
+    node: WorldNode,
+    values: readonly string[],
+    producer?: { id: bigint; sequence: number },
+  ) {
+    const records = recordsOf(values);
+    const proposal = { records, count: values.length };
+    const answer = node.up.propose(
+      producer === undefined ? proposal : { ...proposal, producer },
+    );
+    return this.time.settled(answer);
+  }
+
+  /** Moves on until all nodes that are up have the same committed records. */
+  async converge(): Promise<void> {
+    const isSame = () => {
+      const up = [...this.nodes.values()].flatMap((it) => it.replica ?? []);
+      const ends = up.map((replica) => {
+        const { commitIndex, lastIndex } = replica.status();
+        return `${commitIndex} ${lastIndex} ${replica.nextOffset}`;
+      });
+      return new Set(ends).size === 1;
+    };
+    await this.time.until(isSame);
+  }
+
+  #optionsFor(node: WorldNode): ReplicaOptions {
+    const { disk, life } = node;
+    return {
+      disk,
+      clock: this.time,
+      scheduler: {
+        after: (delayMs, callback) =>
+          this.time.after(delayMs, () => {
+            if (life === node.life) callback();
+          }),
+      },
+      random: this.#random,
+      directory: "/data/default",
+      group: "0",
+      nodeId: node.id,
+      config: {
+        segmentBytesMax: this.#options.segmentBytesMax ?? 1_000_000,
+        segmentAgeMaxMs: Infinity,
+      },
+      retention: this.#options.retention ??
+        { bytesMax: undefined, ageMaxMs: undefined },
+      ...(this.#options.sections && { sections: this.#options.sections }),
+      ...(this.#options.scrub && { scrub: this.#options.scrub }),
+      reserve: new Reserve({
+        disk,
+        path: "/data/reserve",
+        bytesMax: this.#options.reserveBytes ?? 0,
+      }),
+      fsync: this.#options.fsync ?? { kind: "always" },
+      network: {
+        send: (message, attachment) => {
+          if (life === node.life) this.#send(message, attachment);
+        },
+        sendBeside: (to, pieces) => {
+          if (life === node.life) this.#sendBeside(node.id, to, pieces);
+        },
+      },
+      watcher: {
+        event: (event) => node.events.push(event),
+        noticed: (text) => node.notices.push(text),
+        failed: (cause) => {
+          if (life === node.life) node.failure = cause;
+        },
+      },
+      ...(this.#options.raft && { raft: this.#options.raft }),
+      ...(this.#options.checkpointBytes !== undefined && {
+        checkpointBytes: this.#options.checkpointBytes,
+      }),
+    };
+  }
+
+  #sendBeside(
+    from: string,
+    to: string,
+    pieces: readonly Uint8Array[],
+  ): void {
+    const message = decodeEntryMessage(concatBytes(pieces));
+    this.time.after(DELIVERY_MS, () => {
+      if (this.#cuts.has(`${from}>${to}`)) return;
+      this.nodes.get(to)?.replica?.receiveBeside(message);
+    });
+  }
+
+  #send(message: Outgoing, attachment: Attachment | undefined): void {
+    const bytes = concatBytes(encodeMessage(message, attachment));
+    const { from, to } = message;
+    this.sentCount += 1;
+    this.time.after(DELIVERY_MS, () => {
+      if (this.#cuts.has(`${from}>${to}`)) return;
+      const received = decodeMessage(bytes, parseEntries);
+      if (received === undefined || !this.filter(received)) return;
+      this.nodes.get(to)?.replica?.receive(received);
+    });
+  }
+}
+
+export function bootstrapMember(id: string): BootstrapMember {
+  return { id, name: id, address: `${id}:8400` };
+}
+
+/** Resolves to its id. */
+export async function createLog(
+  replica: Replica,
+  name: string,
+  change: LogChange = {},
+): Promise<LogId> {
+  await executeOnLogs(replica, { kind: "create", name, createdBy: "", change });
+  return replica.sections.logs.idOf(name)!;
+}
+
+/** Executes a command on logs, which must succeed. */
+export async function executeOnLogs(
+  replica: Replica,
+  command: LogCommand,
+): Promise<void> {
+  const bytes = encodeLogCommand(command);
+  const result = await replica.execute({ section: LOGS, bytes });
+  if (!result.ok) throw new Error(result.message);
+}
+
+export function recordsOf(values: readonly string[]): Uint8Array {
+  return encodeRecords(values.map((value) => ({ value: utf8.encode(value) })));
+}
+
+/** Values of all committed records that a replica has. */
+export function valuesOf(
+  replica: Pick<Replica, "lowestOffset" | "nextOffset" | "read">,
+): string[] {
+  const values: string[] = [];
+  for (let next = replica.lowestOffset; next < replica.nextOffset;) {
+    const batch = replica.read({
+      offset: next,
+      bytesMax: 1_000,
+      offsetEnd: offset(Number.MAX_SAFE_INTEGER),
+      headroomBytes: 0,
+    });
+    if (batch === undefined) throw new Error(`Nothing at offset ${next}`);
+    if (batch.baseOffset !== next) throw new Error(`Got ${batch.baseOffset}`);
+    const records = decodeRecords(batch.buffer.subarray(batch.recordsStart));
+    values.push(...records.map(({ value }) => text.decode(value)));
+    next = offset(next + batch.count);
+  }
+  return values;
+}
+
+/** For `whenReadable` that nobody gives up. */
+export const NEVER_ABORTED = FOREVER;

@@ -1,0 +1,100 @@
+/** Events of streams: what a reader makes of them, and one that can go on no more. */
+import assert from "node:assert/strict";
+import type {
+  HttpAnswer,
+  HttpHead,
+} from "../../../../net/protocol/http/types.ts";
+import { Refusal } from "../../../../net/gateway/streams/headers.ts";
+import { streamsRoute } from "../../../../net/gateway/streams/router.ts";
+import { dataEvent } from "../../../../net/gateway/streams/sse.ts";
+import type {
+  StreamInfo,
+  StreamStore,
+} from "../../../../net/gateway/streams/store.ts";
+import { CLIENT } from "../../../support/memory_cluster.ts";
+import { VirtualTime } from "../../../support/virtual_time.ts";
+
+const STREAM: StreamInfo = {
+  id: "1",
+  contentType: "text/plain",
+  lowestOffset: 0,
+  nextOffset: 0,
+  isClosed: false,
+};
+
+const HEAD: HttpHead = {
+  method: "GET",
+  path: "/v1/stream/quiet",
+  query: "offset=-1&live=sse",
+  headers: [],
+  peer: CLIENT,
+};
+
+Deno.test("events end where they are refused meanwhile, and no second head is sent", async () => {
+  const said: string[] = [];
+  const answer: HttpAnswer = {
+    isOver: false,
+    get isStarted() {
+      return said.length > 0;
+    },
+    signal: new AbortController().signal,
+    decode: () => Promise.reject(new Error("Nothing is compressed")),
+    start: (status) => void said.push(`head ${status}`),
+    write: () => said.push("event") > 0,
+    hasRoom: () => true,
+    drained: () => Promise.resolve(),
+    end: () => void said.push("end"),
+  };
+  const store: Partial<StreamStore> = {
+    find: () => Promise.resolve(STREAM),
+    read: () => Promise.resolve([]),
+    changed: () => Promise.reject(new Refusal(429, "Too many streams")),
+  };
+  const time = new VirtualTime();
+  const route = streamsRoute(HEAD, {
+    storeFor: () => store as StreamStore,
+    bodyBytesMax: 0,
+    refusalOf: () => undefined,
+    clock: time,
+    scheduler: time,
+    pollMs: 1_000,
+    eventsMs: 1_000,
+  });
+  await route?.handle(new Uint8Array(0), answer);
+  assert.deepEqual(said, ["head 200", "event", "end"]);
+});
+
+Deno.test("dataEvent() keeps the spaces at the start of each line", () => {
+  const text = " world\n  indented\n";
+  const event = dataEvent(text);
+  // As browsers read it: one space behind the colon is no part of the value.
+  const lines = new TextDecoder().decode(event).split("\n")
+    .filter((line) => line.startsWith("data:"))
+    .map((line) => line.slice("data:".length).replace(/^ /, ""));
+  assert.equal(lines.join("\n"), text);
+});
+
+Deno.test("events end if a trim overtakes a slow reader", async () => {
+  const said: string[] = [];
+  let lowestOffset = 0;
+  const answer = {
+    isOver: false,
+    signal: new AbortController().signal,
+    start: (status) => void said.push(`head ${status}`),
+    write: () => assert.ok(said.push("event") < 10, "The response never ends"),
+    drained: () => Promise.resolve(lowestOffset = 50),
+  };
+  const store = {
+    find: () => Promise.resolve({ ...STREAM, lowestOffset, nextOffset: 100 }),
+    read: () => Promise.resolve(lowestOffset > 0 ? [] : [Uint8Array.of(97)]),
+  };
+  const time = new VirtualTime();
+  await streamsRoute(HEAD, {
+    storeFor: () => store,
+    refusalOf: () => undefined,
+    clock: time,
+    scheduler: time,
+    eventsMs: 1_000,
+  })?.handle(new Uint8Array(0), answer);
+  assert.deepEqual(said, ["head 200", "event", "event"]);
+});

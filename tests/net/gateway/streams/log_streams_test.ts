@@ -1,0 +1,192 @@
+/** Streams in the logs of a real agent; the protocol itself is judged in tests/interop. */
+import assert from "node:assert/strict";
+import { ProglogError } from "../../../../core/errors.ts";
+import { dialGrpc } from "../../../../net/protocol/grpc/dial.ts";
+import { StatusError } from "../../../../net/protocol/grpc/status.ts";
+import { createClock, createScheduler } from "../../../../net/os/clock.ts";
+import { fromStatusError } from "../../../../net/rpc/error_status.ts";
+import { KnownStreams } from "../../../../net/gateway/streams/known_streams.ts";
+import {
+  type LogCalls,
+  LogStreams,
+} from "../../../../net/gateway/streams/log_streams.ts";
+import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
+import { SeededRandom } from "../../../sim/world/random.ts";
+
+const PRODUCE = "/log.v1.Log/Produce";
+const TEXT = { contentType: "text/plain" };
+const NOTHING = { messages: [], closes: false };
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+const message = (text: string) => ({ ...NOTHING, messages: [bytes(text)] });
+
+async function withCalls(test: (calls: LogCalls) => Promise<void>) {
+  const directory = Deno.makeTempDirSync({ prefix: "proglog_streams_" });
+  const options = agentOptions(directory, { kind: "insecure" });
+  try {
+    await withAgent(options, async ({ address }) => {
+      const [host = "", port] = address.split(":");
+      const link = await dialGrpc({
+        host,
+        port: Number(port),
+        tls: undefined,
+        clock: createClock(),
+        scheduler: createScheduler(),
+      });
+      try {
+        await test({
+          unary: (path, request) =>
+            link.client.unary(path, request).catch((error) => {
+              throw error instanceof StatusError
+                ? fromStatusError(error)
+                : error;
+            }),
+          readable: () => Promise.reject(new Error("Nobody waits here")),
+        });
+      } finally {
+        link.close();
+      }
+    });
+  } finally {
+    Deno.removeSync(directory, { recursive: true });
+  }
+}
+
+async function textsIn(streams: LogStreams, name: string): Promise<string[]> {
+  const texts: string[] = [];
+  for (let from = 0;;) {
+    const some = await streams.read(name, { from, bytesMax: 1 << 20 });
+    if (some.length === 0) return texts;
+    texts.push(...some.map((one) => new TextDecoder().decode(one)));
+    from += some.length;
+  }
+}
+
+Deno.test("appends through two nodes that lose answers are there once, in order", () =>
+  withCalls(async (calls) => {
+    const random = new SeededRandom(5);
+    const lossy: LogCalls = {
+      ...calls,
+      unary: async (path, request) => {
+        const isLost = path === PRODUCE && random.chance(0.3);
+        const isDone = random.chance(0.5);
+        if (!isLost) return await calls.unary(path, request);
+        if (isDone) await calls.unary(path, request);
+        throw new ProglogError("outcome_unknown", "The answer was lost");
+      },
+    };
+    const nodes = [1, 2].map(() => new LogStreams(lossy, new KnownStreams()));
+    await nodes[0]!.create("s", TEXT, NOTHING);
+    await Promise.all(nodes.map(async (node, at) => {
+      for (let n = 0; n < 15; n++) {
+        const result = await node.append("s", message(`${at}:${n}`));
+        assert.equal(result.kind, "appended");
+      }
+    }));
+    const texts = await textsIn(nodes[0]!, "s");
+    assert.equal(texts.length, 30);
+    for (const at of [0, 1]) {
+      const own = texts.filter((text) => text.startsWith(`${at}:`));
+      assert.deepEqual(own, own.map((_, n) => `${at}:${n}`));
+    }
+  }));
+
+Deno.test("nothing follows the end of a stream, whoever appends meanwhile", () =>
+  withCalls(async (calls) => {
+    const [one, other] = [1, 2].map(() =>
+      new LogStreams(calls, new KnownStreams())
+    ) as [LogStreams, LogStreams];
+    await one.create("s", TEXT, message("first"));
+    const appends = Array.from(
+      { length: 20 },
+      (_, n) => other.append("s", message(`${n}`)),
+    );
+    const end = await one.append("s", { messages: [], closes: true });
+    const results = await Promise.all(appends);
+    assert.equal(end.kind, "appended");
+    const done = results.filter(({ kind }) => kind === "appended").length;
+    assert.ok(results.every(({ kind }) => /appended|closed/.test(kind)));
+    assert.equal((await textsIn(other, "s")).length, 1 + done);
+    const stream = await other.find("s", "look");
+    assert.deepEqual([stream?.isClosed, stream?.nextOffset], [true, 1 + done]);
+  }));
+
+Deno.test("a log of gRPC is read as it is, and takes appends once it is a stream", () =>
+  withCalls(async (calls) => {
+    const streams = new LogStreams(calls, new KnownStreams());
+    await assert.rejects(
+      streams.append("default", message("x")),
+      /no stream yet: PUT makes it one/,
+    );
+    await streams.create("default", TEXT, NOTHING);
+    await streams.append("default", message("x"));
+    assert.deepEqual(await textsIn(streams, "default"), ["x"]);
+  }));
+
+Deno.test("a request does not change a stream that replaces its own at the last moment", (t) =>
+  withCalls(async (calls) => {
+    const other = new LogStreams(calls, new KnownStreams());
+    const owner = (generation: string) => ({ generation, timeoutMs: 0 });
+    const close = { messages: [], closes: true, generation: "old" };
+    const cases = {
+      "an append": [
+        PRODUCE,
+        (streams) =>
+          streams.append("s", { ...message("x"), generation: "old" }),
+      ],
+      "a close": [PRODUCE, (streams) => streams.append("s", close)],
+      "the label of a close": [
+        "/proglog.v1.Logs/Alter",
+        (streams) => streams.append("s", close),
+      ],
+      "a deletion": [
+        "/proglog.v1.Logs/Delete",
+        (streams) => streams.delete("s"),
+      ],
+    };
+    for (const [name, [lastCall, request]] of Object.entries(cases)) {
+      await t.step(name, async () => {
+        await other.acquire("s", TEXT, owner("old"));
+        const replacing: LogCalls = {
+          ...calls,
+          unary: async (path, body) => {
+            if (path === lastCall) {
+              await other.delete("s");
+              await other.acquire("s", TEXT, owner("new"));
+            }
+            return await calls.unary(path, body);
+          },
+        };
+        await request(new LogStreams(replacing, new KnownStreams()));
+        const stream = await other.find("s", "look");
+        await other.delete("s");
+        assert.deepEqual(
+          [stream?.generation, stream?.nextOffset, stream?.isClosed],
+          ["new", 0, false],
+        );
+      });
+    }
+  }));
+
+Deno.test("find() returns if the stream is replaced while its last record is read", () =>
+  withCalls(async (calls) => {
+    const other = new LogStreams(calls, new KnownStreams());
+    await other.create("s", TEXT, message("x"));
+    let readCount = 0;
+    const replacing: LogCalls = {
+      ...calls,
+      unary: async (path, body) => {
+        if (path === "/log.v1.Log/Consume" && readCount++ === 0) {
+          await other.delete("s");
+          await other.create("s", TEXT, NOTHING);
+        }
+        assert.ok(readCount < 10, "the same offset is read again and again");
+        return await calls.unary(path, body);
+      },
+    };
+    const stream = await new LogStreams(replacing, new KnownStreams()).find(
+      "s",
+      "look",
+    );
+    assert.equal(await other.exists("s", stream.id), false);
+  }));

@@ -1,0 +1,88 @@
+/** Joining goes on until someone answers, says so, and can be given up. */
+import assert from "node:assert/strict";
+import {
+  type JoinRequest,
+  joinUntilAnswered,
+} from "../../../net/gossip/join.ts";
+import { VirtualTime } from "../../support/virtual_time.ts";
+
+function request(
+  time: VirtualTime,
+  attempt: JoinRequest["attempt"],
+  more: Partial<JoinRequest> = {},
+): { request: JoinRequest; notices: string[] } {
+  const notices: string[] = [];
+  return {
+    notices,
+    request: {
+      seeds: ["10.0.0.1:1", "dns:nowhere"],
+      local: { host: "10.0.0.9", port: 8401 },
+      environment: {
+        scheduler: time,
+        random: { nextU32: () => 0xffff_ffff },
+        resolver: {
+          addresses: (host) =>
+            host === "nowhere"
+              ? Promise.reject(new Error("no such host"))
+              : Promise.resolve(host === "both" ? ["::1", "10.0.0.2"] : [host]),
+          services: () => Promise.resolve([]),
+        },
+      },
+      stopped: new AbortController().signal,
+      attempt,
+      notice: (text) => notices.push(text),
+      ...more,
+    },
+  };
+}
+
+Deno.test("joinUntilAnswered() tries again, less and less often, and says so", async () => {
+  const time = new VirtualTime();
+  const attemptsAtMs: number[] = [];
+  const join = request(time, () => {
+    attemptsAtMs.push(Math.round(time.monotonicMs() / 1000));
+    const failure = attemptsAtMs.length < 8 ? "refused" : undefined;
+    return Promise.resolve(failure);
+  });
+  const outcome = await time.settled(joinUntilAnswered(join.request), 100_000);
+  const answered = [{ host: "10.0.0.1", port: 1 }];
+  assert.deepEqual(outcome, { ok: true, answered });
+  assert.deepEqual(attemptsAtMs, [0, 1, 3, 7, 15, 31, 61, 91]);
+  assert.equal(join.notices.length, 7);
+  assert.equal(
+    join.notices[1],
+    "Cannot join yet (dns:nowhere: no such host; 10.0.0.1:1: refused), trying again in 2 s",
+  );
+});
+
+Deno.test("joinUntilAnswered() calls only on addresses of the family that it is bound to", async () => {
+  const time = new VirtualTime();
+  const join = request(time, () => Promise.resolve(undefined), {
+    seeds: ["dns:both"],
+    onRound: ({ failures }) => assert.deepEqual(failures, []),
+  });
+  const outcome = await time.settled(joinUntilAnswered(join.request), 100_000);
+  const answered = [{ host: "10.0.0.2", port: 8401 }];
+  assert.deepEqual(outcome, { ok: true, answered });
+});
+
+Deno.test("joinUntilAnswered() gives up when its time is over", async () => {
+  const time = new VirtualTime();
+  const join = request(time, () => Promise.resolve("refused"), {
+    timeoutMs: 10_000,
+  });
+  const outcome = await time.settled(joinUntilAnswered(join.request), 100_000);
+  assert.deepEqual(outcome, { ok: false, reason: "timed_out" });
+  assert.equal(time.monotonicMs(), 10_000);
+});
+
+Deno.test("joinUntilAnswered() ends at a stop, in the middle of an attempt too", async () => {
+  const time = new VirtualTime();
+  const stop = new AbortController();
+  const join = request(time, () => new Promise(() => {}), {
+    stopped: stop.signal,
+  });
+  time.after(500, () => stop.abort());
+  const outcome = await time.settled(joinUntilAnswered(join.request), 100_000);
+  assert.deepEqual(outcome, { ok: false, reason: "stopped" });
+});

@@ -1,0 +1,292 @@
+/** What a client makes the server hold: bounded, whatever it sends and does not read. */
+import assert from "node:assert/strict";
+import { ProglogError } from "../../../../core/errors.ts";
+import { compress } from "../../../../net/protocol/grpc/compression.ts";
+import { frameMessage } from "../../../../net/protocol/grpc/framing.ts";
+import {
+  GrpcServer,
+  INBOUND_MAX_BYTES,
+} from "../../../../net/protocol/grpc/server.ts";
+import type { Methods } from "../../../../net/protocol/grpc/types.ts";
+import {
+  createClientConnection,
+  defaultHttp2Limits,
+  type Http2Connection,
+  type Http2Event,
+} from "../../../../net/protocol/http2/mod.ts";
+import { statusOf } from "../../../../net/rpc/error_status.ts";
+import { MemoryBudget } from "../../../../net/transport/memory_budget.ts";
+import type { Wire } from "../../../../net/transport/types.ts";
+import { VirtualTime } from "../../../support/virtual_time.ts";
+
+const MIB = 1024 * 1024;
+
+/** A client that speaks frames, not gRPC: it ends and reads what it likes. */
+class RawClient {
+  readonly machine: Http2Connection;
+  readonly wire: Wire;
+  readonly events: Http2Event[] = [];
+  readonly time: VirtualTime;
+
+  constructor(server: GrpcServer, time: VirtualTime) {
+    this.time = time;
+    const peer = { subject: "nobody", role: "client", address: "m" } as const;
+    this.wire = server.accept(peer, () => undefined);
+    this.machine = createClientConnection({
+      limits: { ...defaultHttp2Limits, concurrentStreamsMax: 10_000 },
+      nowMs: 0,
+    });
+    this.exchange();
+  }
+
+  call(path: string, extra: [string, string][] = []): number {
+    const id = this.machine.request([
+      [":method", "POST"],
+      [":scheme", "https"],
+      [":path", path],
+      [":authority", "m"],
+      ["content-type", "application/grpc"],
+      ["te", "trailers"],
+      ...extra,
+    ], { endStream: false });
+    assert.ok(id !== undefined);
+    return id;
+  }
+
+  send(id: number, bytes: Uint8Array, endStream = false): void {
+    this.machine.sendData(id, bytes, { endStream });
+    this.exchange();
+  }
+
+  /** Until neither has anything more to say. */
+  exchange(): void {
+    for (let moved = 1; moved > 0;) {
+      moved = 0;
+      for (const bytes of this.machine.takeOutput()) {
+        this.wire.receive(bytes.slice(), this.time.monotonicMs());
+        moved++;
+      }
+      for (const bytes of this.wire.takeOutput()) {
+        const events = this.machine.receive(bytes, this.time.monotonicMs());
+        this.events.push(...events);
+        moved++;
+      }
+    }
+  }
+
+  /** Calls that the server ended, by their gRPC status. */
+  statuses(): string[] {
+    return this.events.flatMap((event) => {
+      if (event.kind !== "headers") return [];
+      const field = event.headers.find(([name]) => name === "grpc-status");
+      return field === undefined ? [] : [field[1]];
+    });
+  }
+}
+
+function makeServer(
+  methods: Methods,
+  options: { inboundMaxBytes?: number } = {},
+): { server: GrpcServer; time: VirtualTime; dial: () => RawClient } {
+  const time = new VirtualTime();
+  const server = new GrpcServer({
+    methods,
+    clock: time,
+    scheduler: time,
+    statusOf,
+    messageSizeMaxBytes: 8 * MIB,
+    ...options,
+  });
+  return { server, time, dial: () => new RawClient(server, time) };
+}
+
+const TAKES_NOTHING: Methods = new Map([
+  ["/t/Bidi", {
+    kind: "bidi",
+    handle: () => new Promise<void>(() => undefined),
+  }],
+  ["/t/Unary", {
+    kind: "unary",
+    handle: () => new Promise<Uint8Array>(() => undefined),
+  }],
+]);
+
+/** The head of a message of `size` bytes, and its first `count` bytes. */
+function unfinished(size: number, count: number): Uint8Array {
+  return frameMessage(new Uint8Array(size)).subarray(0, 5 + count);
+}
+
+Deno.test("unfinished messages hold no more than the bounds of connection and node", () => {
+  const { server, dial } = makeServer(TAKES_NOTHING, {
+    inboundMaxBytes: 24 * MIB,
+  });
+  for (const client of [dial(), dial()]) {
+    for (let n = 0; n < 6; n++) {
+      const id = client.call("/t/Unary");
+      for (let part = 0; part < 7; part++) {
+        const piece = part === 0
+          ? unfinished(8 * MIB, MIB)
+          : new Uint8Array(MIB);
+        client.send(id, piece);
+        assert.ok(server.inboundBytes <= 24 * MIB);
+      }
+    }
+    assert.ok(client.statuses().includes("8"), client.statuses().join());
+  }
+});
+
+Deno.test("a small request finds room while others hoard", async () => {
+  const { dial } = makeServer(
+    new Map([...TAKES_NOTHING, ["/t/Echo", {
+      kind: "unary",
+      handle: (request) => request,
+    }]]),
+    { inboundMaxBytes: 8 * MIB },
+  );
+  const hoarder = dial();
+  for (let n = 0; n < 20; n++) {
+    hoarder.send(hoarder.call("/t/Unary"), unfinished(2 * MIB, MIB));
+  }
+  const client = dial();
+  client.send(
+    client.call("/t/Echo"),
+    frameMessage(new Uint8Array(1_000)),
+    true,
+  );
+  await Promise.resolve();
+  client.exchange();
+  assert.deepEqual(client.statuses(), ["0"]);
+});
+
+Deno.test("messages that nobody takes stay compressed, and cost credit", () => {
+  const { server, dial } = makeServer(TAKES_NOTHING);
+  const client = dial();
+  const id = client.call("/t/Bidi", [["grpc-encoding", "gzip"]]);
+  const bomb = frameMessage(compress(new Uint8Array(8 * MIB)), "compressed");
+  for (let n = 0; n < 200; n++) client.send(id, bomb);
+  assert.ok(server.inboundBytes < 3 * MIB, `${server.inboundBytes} bytes`);
+});
+
+Deno.test("empty messages that nobody takes come to an end", () => {
+  const { server, dial } = makeServer(TAKES_NOTHING);
+  const client = dial();
+  const id = client.call("/t/Bidi");
+  const many = new Uint8Array(5 * 100_000);
+  for (let n = 0; n < 20; n++) client.send(id, many);
+  assert.ok(server.inboundBytes <= 96 * MIB);
+  // A window's worth of them was taken, not what was sent.
+  assert.ok(
+    client.machine.queuedBytes > MIB || client.statuses().length > 0,
+  );
+});
+
+Deno.test("a gzip message is decompressed when the call begins, within what it says", async () => {
+  const taken: number[] = [];
+  const { dial, server } = makeServer(
+    new Map([["/t/Unary", {
+      kind: "unary",
+      handle: (request) => {
+        taken.push(request.length);
+        return new Uint8Array(0);
+      },
+    }]]),
+  );
+  const client = dial();
+  const gzip: [string, string][] = [["grpc-encoding", "gzip"]];
+  const honest = compress(new Uint8Array(3 * MIB));
+  const id = client.call("/t/Unary", gzip);
+  client.send(id, frameMessage(honest, "compressed"));
+  assert.ok(server.inboundBytes < MIB);
+  client.send(id, new Uint8Array(0), true);
+  const forged = honest.slice();
+  forged.set([9, 0, 0, 0], forged.length - 4);
+  const liar = client.call("/t/Unary", gzip);
+  client.send(liar, frameMessage(forged, "compressed"), true);
+  const tooLong = compress(new Uint8Array(9 * MIB));
+  const third = client.call("/t/Unary", gzip);
+  client.send(third, frameMessage(tooLong, "compressed"), true);
+  while (client.statuses().length < 3) {
+    await new Promise((resolve) => setTimeout(resolve, 1));
+    client.exchange();
+  }
+  assert.deepEqual(taken, [3 * MIB]);
+  assert.deepEqual(client.statuses().sort(), ["0", "13", "8"]);
+  assert.equal(server.inboundBytes, 0);
+});
+
+Deno.test("a request that does not come in whole is ended", () => {
+  const { dial, time, server } = makeServer(TAKES_NOTHING);
+  const client = dial();
+  client.send(client.call("/t/Unary"), unfinished(100, 10));
+  client.send(client.call("/t/Bidi"), unfinished(100, 10));
+  const quiet = client.call("/t/Bidi");
+  client.send(quiet, frameMessage(new Uint8Array(10)));
+  time.advance(40_000);
+  client.exchange();
+  assert.deepEqual(client.statuses(), ["4", "4"]);
+  assert.equal(server.callCount, 1);
+});
+
+Deno.test("a frame that does not come in whole ends its connection", () => {
+  const { time, server } = makeServer(TAKES_NOTHING);
+  const preface = new TextEncoder().encode("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+  const settings = Uint8Array.of(0, 0, 0, 4, 0, 0, 0, 0, 0);
+  const halves = [
+    preface.subarray(0, 10),
+    // The head of a HEADERS frame of 16 bytes, and a byte of it now and then.
+    Uint8Array.from([...preface, ...settings, 0, 0, 16, 1, 4, 0, 0, 0, 1]),
+  ];
+  for (const first of halves) {
+    const peer = { subject: "x", role: "client", address: "m" } as const;
+    const wire = server.accept(peer, () => undefined);
+    wire.receive(first, time.monotonicMs());
+    for (let n = 0; n < 3; n++) {
+      time.advance(25_000);
+      wire.receive(preface.subarray(10 + n, 11 + n), time.monotonicMs());
+    }
+    time.advance(10_000);
+    assert.equal(wire.machine.isDone, true);
+  }
+});
+
+Deno.test("answers that are not read are not made", async () => {
+  let made = 0;
+  const { dial } = makeServer(
+    new Map([["/t/Unary", {
+      kind: "unary",
+      handle: async (_, call) => {
+        const grant = await call.answerRoom?.(MIB);
+        made++;
+        grant?.release();
+        return new Uint8Array(MIB);
+      },
+    }]]),
+  );
+  const client = dial();
+  for (let n = 0; n < 500; n++) {
+    client.send(client.call("/t/Unary"), frameMessage(new Uint8Array(1)), true);
+  }
+  for (let n = 0; n < 1_000; n++) await Promise.resolve();
+  client.exchange();
+  assert.ok(made >= 23 && made <= 130, `${made} answers`);
+  // Those that wait end with the connection, and make nothing.
+  client.wire.close(new ProglogError("unavailable", "gone"));
+  for (let n = 0; n < 1_000; n++) await Promise.resolve();
+  assert.ok(made <= 130, `${made} answers`);
+});
+
+Deno.test("a thousand connections hold little more together than the node has for them", () => {
+  const budget = new MemoryBudget(INBOUND_MAX_BYTES);
+  // As calls that run: none can give way.
+  const join = () => budget.join(() => undefined);
+  const shares = Array.from({ length: 1_000 }, join);
+  for (let turn = 0; turn < 200; turn++) {
+    for (const share of shares) if (!share.isExhausted) share.add(8 * 1024);
+  }
+  const heldMib = budget.heldBytes / MIB;
+  assert.ok(heldMib < 2.2 * INBOUND_MAX_BYTES / MIB, `${heldMib} MiB`);
+  const late = join();
+  assert.ok(!late.isExhausted, "a new one has its part");
+  late.add(32 * 1024);
+  assert.ok(!late.isExhausted);
+});

@@ -1,0 +1,241 @@
+/**
+ * The HTTP/1.1 machine on its own: what is a request, and what is refused because
+ * somebody else could read it otherwise. Each row is fed whole and byte by byte.
+ */
+import assert from "node:assert/strict";
+import { Http1Connection } from "../../../../net/protocol/http1/http1_connection.ts";
+import {
+  IDLE_PINGS_MAX,
+  IDLE_SAID_S,
+} from "../../../../net/protocol/http1/head.ts";
+import { SERVER_PUMP_LIMITS } from "../../../../net/transport/socket_pump.ts";
+import type { Http2Event } from "../../../../net/protocol/http2/types.ts";
+
+const latin1 = (bytes: readonly Uint8Array[]) =>
+  bytes.map((part) => new TextDecoder("latin1").decode(part)).join("");
+const bytesOf = (text: string) =>
+  Uint8Array.from(text, (char) => char.charCodeAt(0));
+
+const OPTIONS = { scheme: "https", date: () => "now" } as const;
+
+/** Answers each request with its method, path and body. */
+class Echo {
+  readonly machine = new Http1Connection(OPTIONS);
+  /** The last head. */
+  head: Record<string, string> = {};
+  readonly requests: string[] = [];
+  output = "";
+  #request = "";
+  #body = "";
+
+  feed(chunk: Uint8Array): void {
+    this.#handle(this.machine.receive(chunk));
+    for (;;) {
+      const output = this.machine.takeOutput();
+      const events = this.machine.events.splice(0);
+      if (output.length === 0 && events.length === 0) return;
+      this.output += latin1(output);
+      this.#handle(events);
+    }
+  }
+
+  #handle(events: readonly Http2Event[]): void {
+    for (const event of events) {
+      if (event.kind === "headers") {
+        this.head = Object.fromEntries(event.headers);
+        this.#request = `${this.head[":method"]} ${this.head[":path"]}`;
+        this.#body = "";
+      }
+      if (event.kind !== "data") continue;
+      this.#body += latin1([event.bytes]);
+      if (event.endStream) this.#answer(event.streamId);
+    }
+  }
+
+  #answer(streamId: number): void {
+    const text = `${this.#request} ${this.#body}`.trim();
+    this.requests.push(text);
+    const headers = [[":status", "200"]] as const;
+    this.machine.sendHeaders(streamId, headers, { endStream: false });
+    this.machine.sendData(streamId, bytesOf(text), { endStream: true });
+  }
+}
+
+/** The same for all cuts of the input. */
+function exchange(text: string): Echo {
+  const whole = new Echo();
+  whole.feed(bytesOf(text));
+  const cut = new Echo();
+  for (const byte of bytesOf(text)) cut.feed(Uint8Array.of(byte));
+  assert.deepEqual(cut.requests, whole.requests);
+  assert.equal(cut.output, whole.output);
+  return whole;
+}
+
+const HEAD = "POST /a HTTP/1.1\r\nHost: h\r\n";
+const NEXT = "GET /next HTTP/1.1\r\nHost: h\r\n\r\n";
+
+const TAKEN: readonly [name: string, text: string, requests: string[]][] = [
+  ["no body", NEXT, ["GET /next"]],
+  ["two in one piece", NEXT + NEXT, ["GET /next", "GET /next"]],
+  ["a length", `${HEAD}Content-Length: 3\r\n\r\nabc${NEXT}`, [
+    "POST /a abc",
+    "GET /next",
+  ]],
+  [
+    "chunks with extension and trailer",
+    `${HEAD}Transfer-Encoding: Chunked\r\n\r\n2;x="y"\r\nab\r\n1\r\nc\r\n0\r\nX: y\r\n\r\n${NEXT}`,
+    ["POST /a abc", "GET /next"],
+  ],
+  ["an empty line before", `\r\n${NEXT}`, ["GET /next"]],
+  ["a target for proxies", "GET http://h/p?q HTTP/1.1\r\nHost: h\r\n\r\n", [
+    "GET /p?q",
+  ]],
+  ["a host without a path", "GET http://h HTTP/1.1\r\nHost: h\r\n\r\n", [
+    "GET /",
+  ]],
+  ["a host with a query", "GET http://h?q HTTP/1.1\r\nHost: h\r\n\r\n", [
+    "GET /?q",
+  ]],
+  ["a question about the server", "OPTIONS * HTTP/1.1\r\nHost: h\r\n\r\n", [
+    "OPTIONS *",
+  ]],
+  ["the same for proxies", "OPTIONS http://h HTTP/1.1\r\nHost: h\r\n\r\n", [
+    "OPTIONS *",
+  ]],
+  ["a later version", "GET /a HTTP/1.2\r\nHost: h\r\n\r\n", ["GET /a"]],
+  ["the last one", `${HEAD}Connection: x, Close\r\n\r\n${NEXT}`, ["POST /a"]],
+  ["only one of HTTP/1.0", `GET /a HTTP/1.0\r\n\r\n${NEXT}`, ["GET /a"]],
+];
+const LAST = ["the last one", "only one of HTTP/1.0"];
+
+for (const [name, text, requests] of TAKEN) {
+  Deno.test(`Http1Connection takes ${name}`, () => {
+    const { requests: seen, output, machine } = exchange(text);
+    assert.deepEqual(seen, requests);
+    assert.equal(output.split("HTTP/1.1 200 OK").length - 1, requests.length);
+    assert.equal(machine.isDone, LAST.includes(name));
+  });
+}
+
+const long = "a".repeat(20_000);
+const REFUSED: readonly [name: string, text: string, status: number][] = [
+  [
+    "a length and chunks",
+    `${HEAD}Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n`,
+    400,
+  ],
+  [
+    "two lengths",
+    `${HEAD}Content-Length: 0\r\nContent-Length: 5\r\n\r\n`,
+    400,
+  ],
+  ["the same length twice", `${HEAD}Content-Length: 0, 0\r\n\r\n`, 400],
+  ["a signed length", `${HEAD}Content-Length: +5\r\n\r\n`, 400],
+  ["a hexadecimal length", `${HEAD}Content-Length: 0x5\r\n\r\n`, 400],
+  ["another encoding", `${HEAD}Transfer-Encoding: xchunked\r\n\r\n`, 400],
+  ["two encodings", `${HEAD}Transfer-Encoding: gzip, chunked\r\n\r\n`, 400],
+  ["a space before a colon", `${HEAD}Transfer-Encoding : chunked\r\n\r\n`, 400],
+  ["a folded line", `${HEAD}X: a\r\n Content-Length: 5\r\n\r\n`, 400],
+  ["a bare line feed", `${HEAD}X: a\nContent-Length: 5\r\n\r\n`, 400],
+  ["bare line feeds alone", "GET / HTTP/1.1\nHost: h\n\n", 400],
+  ["a head that ends bare", `${HEAD}Content-Length: 10\r\n\nabcdefghij`, 400],
+  ["a last field that ends bare", `${HEAD}Content-Length: 10\n\r\nabc`, 400],
+  ["a control character", `${HEAD}X: a\0b\r\n\r\n`, 400],
+  ["no host", "GET / HTTP/1.1\r\n\r\n", 400],
+  ["two hosts", `${HEAD}Host: other\r\n\r\n`, 400],
+  ["a target without a slash", "GET a HTTP/1.1\r\nHost: h\r\n\r\n", 400],
+  ["a tunnel", "CONNECT h:1 HTTP/1.1\r\nHost: h\r\n\r\n", 400],
+  ["a question about everything", "GET * HTTP/1.1\r\nHost: h\r\n\r\n", 400],
+  ["HTTP/2 by name", "GET / HTTP/2.0\r\nHost: h\r\n\r\n", 505],
+  [
+    "chunks of HTTP/1.0",
+    "POST /a HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+    400,
+  ],
+  [
+    "a length that ends in another space",
+    `${HEAD}Content-Length: 2\xa0\r\n\r\nab`,
+    400,
+  ],
+  [
+    "chunks that end in another space",
+    `${HEAD}Transfer-Encoding: chunked\xa0\r\n\r\n0\r\n\r\n`,
+    400,
+  ],
+  ["gRPC", `${HEAD}Content-Type: application/grpc\r\n\r\n`, 505],
+  ["a long field", `${HEAD}X: ${long}\r\n\r\n`, 431],
+  ["a long head without end", `${HEAD}X: ${long}`, 431],
+  ["many fields", `${HEAD}${"a: b\r\n".repeat(101)}\r\n`, 431],
+  [
+    "a chunk with a prefix",
+    `${HEAD}Transfer-Encoding: chunked\r\n\r\n0x3\r\nabc`,
+    400,
+  ],
+  [
+    "a chunk longer than it says",
+    `${HEAD}Transfer-Encoding: chunked\r\n\r\n3\r\nabcd\r\n`,
+    400,
+  ],
+  [
+    "a chunk of 2^36 bytes",
+    `${HEAD}Transfer-Encoding: chunked\r\n\r\n1000000000\r\n`,
+    400,
+  ],
+  [
+    "a chunk extension without end",
+    `${HEAD}Transfer-Encoding: chunked\r\n\r\n3;${long}`,
+    400,
+  ],
+];
+
+for (const [name, text, status] of REFUSED) {
+  Deno.test(`Http1Connection refuses ${name} and ends the connection`, () => {
+    const { requests, output, machine } = exchange(text);
+    assert.match(output, new RegExp(`^HTTP/1.1 ${status} `));
+    assert.match(output, /\r\nconnection: close\r\n/);
+    assert.equal(machine.isDone, true);
+    const after = new Echo();
+    after.feed(bytesOf(text + NEXT));
+    assert.deepEqual([requests, after.requests], [[], []]);
+  });
+}
+
+Deno.test("Http1Connection answers HTTP/1.0 without chunks, and closes", () => {
+  const { output } = exchange("GET /a HTTP/1.0\r\n\r\n");
+  assert.equal(
+    output,
+    "HTTP/1.1 200 OK\r\nconnection: close\r\n\r\nGET /a",
+  );
+});
+
+Deno.test("Http1Connection takes the host of the target before that of the head", () => {
+  const { head } = exchange("GET http://a:1/p HTTP/1.1\r\nHost: b\r\n\r\n");
+  assert.deepEqual([head[":scheme"], head[":authority"]], ["https", "a:1"]);
+});
+
+Deno.test("Http1Connection ends who sends much before its answer", () => {
+  const machine = new Http1Connection(OPTIONS);
+  machine.receive(bytesOf(NEXT));
+  for (let n = 0; n < 70; n++) machine.receive(new Uint8Array(1_000));
+  assert.equal(machine.isDone, true);
+});
+
+Deno.test("Http1Connection that is idle stays for longer than it says", () => {
+  const { machine, output } = exchange(NEXT);
+  assert.match(output, new RegExp(`keep-alive: timeout=${IDLE_SAID_S}\r\n`));
+  for (let ping = 1; ping < IDLE_PINGS_MAX; ping++) machine.ping();
+  assert.equal(machine.isDone, false);
+  machine.ping();
+  assert.equal(machine.isDone, true);
+  // An answer that took long may have ended just before the first of them.
+  const idleMs = (IDLE_PINGS_MAX - 1) * SERVER_PUMP_LIMITS.keepaliveIntervalMs;
+  assert.ok(idleMs > IDLE_SAID_S * 1_000);
+});
+
+Deno.test("Http1Connection at work does not end at a ping", () => {
+  const machine = new Http1Connection(OPTIONS);
+  machine.receive(bytesOf(NEXT));
+  for (let ping = 0; ping < 10; ping++) machine.ping();
+  assert.equal(machine.isDone, false);
+});

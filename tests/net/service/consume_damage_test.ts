@@ -1,0 +1,32 @@
+/** A reader that meets damage waits for its repair. */
+import assert from "node:assert/strict";
+import { ProglogError } from "../../../core/errors.ts";
+import type { ServedLog } from "../../../net/service/group.ts";
+import { inRoomFor } from "../../../net/service/consume.ts";
+import type { ServerCall } from "../../../net/protocol/grpc/types.ts";
+
+const call = {} as ServerCall;
+
+function damaged(): never {
+  throw new ProglogError("corrupt", "it is damaged");
+}
+
+Deno.test("inRoomFor() reads damage once more when it was tried to be repaired", async () => {
+  let isWhole = false;
+  const log = {
+    repaired: () => {
+      isWhole = true;
+      return Promise.resolve();
+    },
+  } as Partial<ServedLog> as ServedLog;
+  const read = () => isWhole ? "record" : damaged();
+  assert.equal(await inRoomFor({ log, bytesMax: 1, call }, read), "record");
+});
+
+Deno.test("inRoomFor() gives a reader the error where nobody could repair it", async () => {
+  const log = {
+    repaired: () => Promise.resolve(),
+  } as Partial<ServedLog> as ServedLog;
+  const reading = inRoomFor({ log, bytesMax: 1, call }, damaged);
+  await assert.rejects(reading, { code: "corrupt" });
+});

@@ -1,0 +1,294 @@
+/** Dead letters through a real agent: their size, their log's name, and resolving them. */
+import assert from "node:assert/strict";
+import { deadLogOf } from "../../../core/cluster/dead_log.ts";
+import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
+import { LOGS } from "../../../core/cluster/logs.ts";
+import { encodeRecords } from "../../../core/log/record.ts";
+import { groupOf } from "../../../net/agent/group_part.ts";
+import { Logs } from "../../../net/client/mod.ts";
+import { ConsumerState } from "../../../net/service/consumers/consumer_state.ts";
+import { openGuard } from "../../../net/service/guard.ts";
+import { logsMethods } from "../../../net/rpc/log_methods.ts";
+import { ask } from "../../../net/rpc/method.ts";
+import { until } from "../../e2e/support/process.ts";
+import { makeLogService } from "../../support/log_service.ts";
+import {
+  MAIL,
+  produce,
+  TestWorker,
+  text,
+  valuesOf,
+  withJobsLog,
+} from "../../support/queue_fixture.ts";
+
+const deadJobs = (client, name = MAIL) =>
+  Array.fromAsync(client.queues.jobs({ ...name, state: "dead" }));
+const deadOffsets = async (client, name = MAIL) =>
+  (await deadJobs(client, name)).map(({ offset }) => offset);
+const logNames = (client) =>
+  Array.fromAsync(client.logs.list(), ({ name }) => name);
+
+Deno.test("the letter of a job at the record limit fits the limit, and the job can be retried after a trim", () =>
+  withJobsLog(async ({ client }) => {
+    const value = "x".repeat(4_060);
+    const headers = [{ name: "h", value: "v" }];
+    await produce(client, [{ key: "k", value, headers }, { value }, "small"]);
+    const worker = new TestWorker(client);
+    await worker.kill(3);
+    for await (const record of client.records({ log: "jobs.dead" })) {
+      const { value, key, headers } = record;
+      assert.ok(encodeRecords([{ value, key, headers }]).length <= 4_096);
+    }
+    await client.trim({ log: "jobs", before: 3 });
+    assert.deepEqual(await deadOffsets(client), [0, 1, 2]);
+    assert.equal((await worker.info()).deadLetters, 3);
+    await client.queues.retryJobs({ ...MAIL, offsets: [0] });
+    assert.deepEqual(await client.queues.requeue("jobs"), {
+      requeued: { jobs: 2 },
+      skipped: 0,
+    });
+    assert.deepEqual(await valuesOf(client), [value, value, "small"]);
+    const { record } = await client.queues.job({ ...MAIL, offset: 3 });
+    assert.equal(text(record.key), "k");
+    assert.deepEqual(record.headers.map(({ name }) => name), ["h"]);
+    assert.equal((await worker.info()).deadLetters, 0);
+  }, { recordBytesMax: 4_096 }));
+
+Deno.test("a job that was deleted while it ran gets a letter, and is not requeued as an empty job", () =>
+  withJobsLog(async ({ client }) => {
+    await produce(client, ["gone"]);
+    const worker = new TestWorker(client);
+    const jobs = await worker.take();
+    await client.trim({ log: "jobs", before: 1 });
+    await worker.settle(jobs, "DEAD", "boom");
+    await until("it is dead", async () => (await deadJobs(client)).length > 0);
+    assert.partialDeepStrictEqual(await deadJobs(client), [
+      { offset: 0, reason: "boom", record: undefined },
+    ]);
+    const { skipped } = await client.queues.retryJobs({
+      ...MAIL,
+      offsets: [0],
+    });
+    assert.deepEqual(skipped, [{
+      offset: 0,
+      reason: "its record was deleted",
+    }]);
+    assert.deepEqual(await client.queues.requeue("jobs"), {
+      requeued: {},
+      skipped: 1,
+    });
+    assert.deepEqual(await valuesOf(client), []);
+  }));
+
+Deno.test("a log with the longest name has a queue and dead letters", () =>
+  withJobsLog(async ({ client }) => {
+    const name = { log: "x".repeat(200), queue: "mail" };
+    await client.logs.create(name.log);
+    await produce(client, ["a"], name.log);
+    await new TestWorker(client, name).kill();
+    assert.ok((await logNames(client)).includes(deadLogOf(name.log)));
+    const { requeued } = await client.queues.requeue(deadLogOf(name.log));
+    assert.deepEqual(requeued, { [name.log]: 1 });
+  }));
+
+Deno.test("an overlong dead-letter log of version 0.2.0 can be listed and renamed, but not created", async () => {
+  const { log: replica, time } = await makeLogService();
+  const group = groupOf(replica, {});
+  const name = `${"x".repeat(199)}.dead`;
+  const create = { kind: "create", name, createdBy: "", change: {} } as const;
+  await time.settled(
+    group.execute({ section: LOGS, bytes: encodeLogCommand(create) }),
+  );
+  const log = replica.logNamed;
+  const methods = logsMethods({
+    group,
+    log,
+    guard: openGuard(),
+    consumers: new ConsumerState({ group, log, clock: time, scheduler: time }),
+    forwarder: { unary: (_, work) => work.doHere() },
+  });
+  const call = { peer: {}, signal: new AbortController().signal };
+  const send = (path, bytes) =>
+    time.settled(methods.get(path).handle(bytes, call));
+  const logs = new Logs((method, request) => ask(send, method, request));
+  assert.deepEqual(await logNames({ logs }), ["default", name]);
+  await assert.rejects(logs.create(`y${name}`), { code: "invalid_argument" });
+  await logs.rename(name, "letters");
+  assert.deepEqual(await logNames({ logs }), ["default", "letters"]);
+  await replica.stop();
+});
+
+Deno.test("dead letters follow a rename of their log, also if its old name is used again", () =>
+  withJobsLog(async ({ client }) => {
+    await produce(client, ["a", "b"]);
+    await new TestWorker(client).kill();
+    await client.logs.rename("jobs", "tasks");
+    await client.logs.create("jobs");
+    const tasks = { log: "tasks", queue: "mail" };
+    await new TestWorker(client, tasks).kill();
+    assert.deepEqual(await logNames(client), [
+      "default",
+      "jobs",
+      "tasks",
+      "tasks.dead",
+    ]);
+    assert.deepEqual(await deadOffsets(client, tasks), [0, 1]);
+    const { requeued } = await client.queues.requeue("tasks");
+    assert.deepEqual(requeued, { tasks: 2 });
+    assert.deepEqual(await valuesOf(client, "tasks"), ["a", "b", "a", "b"]);
+    assert.deepEqual(await valuesOf(client, "jobs"), []);
+  }));
+
+const RENAME_SCRIPTS = {
+  "the log first": {
+    renames: ["jobs tasks", "jobs.dead tasks.dead"],
+    letters: { "tasks.dead": "of jobs", "next.dead": "of next" },
+  },
+  "the dead-letter log first": {
+    renames: ["jobs.dead tasks.dead", "jobs tasks"],
+    letters: { "tasks.dead": "of jobs", "next.dead": "of next" },
+  },
+  "the dead-letter log to another name": {
+    renames: ["jobs tasks", "jobs.dead archive"],
+    letters: { "archive": "of jobs", "next.dead": "of next" },
+  },
+  "a swap": {
+    renames: [
+      "jobs old",
+      "next jobs",
+      "jobs.dead old.dead",
+      "next.dead jobs.dead",
+    ],
+    letters: { "old.dead": "of jobs", "jobs.dead": "of next" },
+  },
+};
+
+for (const [name, { renames, letters }] of Object.entries(RENAME_SCRIPTS)) {
+  Deno.test(`a script that renames both logs itself keeps working: ${name}`, () =>
+    withJobsLog(async ({ client }) => {
+      await client.logs.create("next");
+      for (const log of ["jobs", "next"]) {
+        await produce(client, [`of ${log}`], log);
+        await new TestWorker(client, { log, queue: "mail" }).kill();
+      }
+      for (const [from, to] of renames.map((pair) => pair.split(" "))) {
+        assert.equal((await client.logs.rename(from, to)).name, to);
+      }
+      for (const [log, value] of Object.entries(letters)) {
+        assert.deepEqual(await valuesOf(client, log), [value]);
+        assert.deepEqual((await client.logs.describe(log)).labels, {});
+      }
+    }));
+}
+
+Deno.test("a rename leaves an unrelated NAME.dead alone, and a failed rename moves nothing", () =>
+  withJobsLog(async ({ client }) => {
+    for (const log of ["pixels", "pixels.dead"]) await client.logs.create(log);
+    await produce(client, ["12,7"], "pixels.dead");
+    await client.logs.rename("pixels", "dots");
+    await produce(client, ["a"]);
+    await new TestWorker(client).kill();
+    await assert.rejects(client.logs.rename("jobs", "dots"), {
+      code: "already_exists",
+    });
+    assert.deepEqual(await logNames(client), [
+      "default",
+      "dots",
+      "jobs",
+      "jobs.dead",
+      "pixels.dead",
+    ]);
+  }));
+
+Deno.test("requeue() skips letters that were retried or discarded, also after its cursor is reset", () =>
+  withJobsLog(async ({ client }) => {
+    await produce(client, ["a", "b", "c", "d"]);
+    const worker = new TestWorker(client);
+    await worker.kill(4);
+    await client.queues.retryJobs({ ...MAIL, offsets: [1] });
+    await client.queues.discardJobs({ ...MAIL, offsets: [2] });
+    assert.deepEqual(await deadOffsets(client), [0, 3]);
+    assert.partialDeepStrictEqual(await worker.info(), {
+      dead: 4,
+      deadLetters: 2,
+      deadLog: "jobs.dead",
+    });
+    await client.queues.requeue("jobs.dead");
+    assert.deepEqual((await client.queues.requeue("jobs")).requeued, {});
+    assert.deepEqual((await valuesOf(client)).slice(4), ["b", "a", "d"]);
+    const cursor = { log: "jobs.dead", cursor: "requeue" };
+    assert.equal((await client.cursors.get(cursor)).nextOffset, 4);
+    await client.cursors.reset({ ...cursor, start: "earliest" });
+    assert.deepEqual(await deadOffsets(client), [0, 3]);
+    assert.equal((await worker.info()).deadLetters, 2);
+  }));
+
+Deno.test("concurrent requests return each dead job once", () =>
+  withJobsLog(async ({ client }) => {
+    const values = Array.from({ length: 20 }, (_, n) => `job ${n}`);
+    await produce(client, values);
+    await new TestWorker(client).kill(values.length);
+    const offsets = [...values.keys()].filter((n) => n % 2 === 0);
+    await Promise.all([
+      client.queues.retryJobs({ ...MAIL, offsets }),
+      client.queues.requeue("jobs"),
+      client.queues.retryJobs({ ...MAIL, offsets }),
+      client.queues.requeue("jobs.dead"),
+    ]);
+    const returned = (await valuesOf(client)).slice(values.length);
+    assert.deepEqual(returned.sort(), values.sort());
+  }));
+
+Deno.test("the record of resolved letters is hidden, and does not hold back retention", () =>
+  withJobsLog(async ({ client }) => {
+    await produce(client, ["a", "b"]);
+    await new TestWorker(client).kill(2);
+    await client.queues.discardJobs({ ...MAIL, offsets: [1] });
+    const queues = await Array.fromAsync(client.queues.list());
+    assert.deepEqual(queues.map(({ queue }) => queue), ["mail"]);
+    const cursors = await Array.fromAsync(client.cursors.list());
+    assert.deepEqual(cursors.map(({ cursor }) => cursor), ["mail"]);
+    const deletion = await client.logs.delete("jobs.dead", "dry_run");
+    assert.equal(deletion.cursorCount, 0);
+    await until("an age limit would delete both letters", async () => {
+      const limit = { retentionMs: 1 };
+      const { plan } = await client.logs.alter("jobs.dead", limit, "dry_run");
+      return plan.records === 2;
+    });
+  }));
+
+Deno.test("queues that share a dead-letter log see and count only their own letters", () =>
+  withJobsLog(async ({ client }) => {
+    const audit = { log: "jobs", queue: "audit" };
+    await produce(client, ["a", "b", "c"]);
+    const workers = [new TestWorker(client), new TestWorker(client, audit)];
+    await workers[0].kill(1);
+    await workers[1].kill(3);
+    await produce(client, ["not a letter"], "jobs.dead");
+    await workers[0].kill(1);
+    const counts = () =>
+      Promise.all(workers.map(async (one) => (await one.info()).deadLetters));
+    assert.deepEqual(await counts(), [2, 3]);
+    const changes = await client.queues.retryJobs({ ...MAIL, offsets: [0, 2] });
+    assert.deepEqual(changes.changed.map(({ offset }) => offset), [0, 2]);
+    assert.deepEqual(changes.otherQueues, ["audit"]);
+    assert.deepEqual(await counts(), [1, 3]);
+    assert.deepEqual(await deadOffsets(client, audit), [0, 1, 2]);
+    await client.trim({ log: "jobs.dead", before: 3 });
+    assert.deepEqual(await counts(), [1, 1]);
+  }));
+
+Deno.test("a job that dies repeatedly does not accumulate headers, and shows its latest reason", () =>
+  withJobsLog(async ({ client }) => {
+    const headers = [{ name: "trace", value: "7" }];
+    await produce(client, [{ key: "ann", value: "a", headers }]);
+    const worker = new TestWorker(client);
+    for (const offset of [0, 1, 2]) {
+      await worker.kill(1, `reason ${offset}`);
+      const { record, reason } = await client.queues.job({ ...MAIL, offset });
+      assert.equal(reason, `reason ${offset}`);
+      assert.equal(text(record.key), "ann");
+      assert.deepEqual(record.headers.map(({ name }) => name), ["trace"]);
+      await client.queues.retryJobs({ ...MAIL, offsets: [offset] });
+    }
+  }));

@@ -1,0 +1,181 @@
+/** Reads at a follower that lacks the newest records, at the level "local". */
+import assert from "node:assert/strict";
+import { ProglogError } from "../../../core/errors.ts";
+import { encodeRecords } from "../../../core/log/record.ts";
+import { STATUS, StatusError } from "../../../net/protocol/grpc/status.ts";
+import {
+  decodeConsumeBatch,
+  encodeConsumeRequest,
+  encodeProduceRequest,
+} from "../../../net/rpc/log_messages.ts";
+import type { ServerCall } from "../../../net/protocol/grpc/types.ts";
+import type { Node } from "../../../net/service/node.ts";
+import { cursorMethods } from "../../../net/rpc/cursor_methods.ts";
+import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
+
+/** Three records, of which node b has the first one until its barrier has passed. */
+async function laggingFollower() {
+  const cluster = new MemoryCluster();
+  const { client } = await cluster.node("b").dial(CLIENT);
+  for (let n = 0; n < 3; n++) {
+    await client.unary(
+      "/log.v1.Log/Produce",
+      encodeProduceRequest({
+        log: "",
+        records: encodeRecords([{ value: Uint8Array.of(n) }]),
+        producerId: 0n,
+        sequence: 0,
+      }),
+    );
+  }
+  const b = cluster.node("b");
+  let barrierCount = 0;
+  b.lagsAt = 1;
+  b.readBarrier = () => {
+    barrierCount += 1;
+    b.lagsAt = Infinity;
+    return Promise.resolve();
+  };
+  return { b, client, barrierCount: () => barrierCount };
+}
+
+function consumeFrom(offset: number, log = ""): Uint8Array {
+  return encodeConsumeRequest({
+    offset,
+    log,
+    batchBytesMax: 1_000,
+    stopsAtEnd: true,
+    start: "offset",
+    consistency: "local",
+  });
+}
+
+async function codeOf(answer: Promise<unknown>): Promise<number> {
+  try {
+    await answer;
+    return STATUS.OK;
+  } catch (error) {
+    assert.ok(error instanceof StatusError, String(error));
+    return error.code;
+  }
+}
+
+Deno.test("Consume on a lagging follower waits for a record that the leader has", async () => {
+  const { client, barrierCount } = await laggingFollower();
+  const path = "/log.v1.Log/Consume";
+  const there = await client.unary(path, consumeFrom(0));
+  assert.equal(decodeConsumeBatch(there).baseOffset, 0);
+  assert.equal(barrierCount(), 0);
+  const lacking = await client.unary(path, consumeFrom(2));
+  assert.equal(decodeConsumeBatch(lacking).baseOffset, 2);
+  assert.equal(await codeOf(client.unary(path, consumeFrom(3))), 11);
+});
+
+Deno.test("ConsumeStream on a lagging follower goes on where another server was left", async () => {
+  const { client } = await laggingFollower();
+  const path = "/log.v1.Log/ConsumeStream";
+  const messages = await Array.fromAsync(
+    client.serverStream(path, consumeFrom(2)),
+  );
+  assert.deepEqual(
+    messages.map((message) => decodeConsumeBatch(message).baseOffset),
+    [2],
+  );
+  const beyond = Array.fromAsync(client.serverStream(path, consumeFrom(4)));
+  assert.equal(await codeOf(beyond), STATUS.OUT_OF_RANGE);
+});
+
+Deno.test("a follower without a leader does not say that a record is not there", async () => {
+  const { b, client } = await laggingFollower();
+  b.readBarrier = () =>
+    Promise.reject(new ProglogError("unavailable", "no leader answers"));
+  const consume = client.unary("/log.v1.Log/Consume", consumeFrom(2));
+  assert.equal(await codeOf(consume), STATUS.UNAVAILABLE);
+});
+
+Deno.test("a follower that does not know a new log yet takes its records, and reads them", async () => {
+  const { b, client } = await laggingFollower();
+  b.unknownLog = "new";
+  const produced = client.unary(
+    "/log.v1.Log/Produce",
+    encodeProduceRequest({
+      log: "new",
+      records: encodeRecords([{ value: Uint8Array.of(7) }]),
+      producerId: 0n,
+      sequence: 0,
+    }),
+  );
+  assert.equal(await codeOf(produced), STATUS.OK);
+  b.readBarrier = () => {
+    b.unknownLog = undefined;
+    b.lagsAt = Infinity;
+    return Promise.resolve();
+  };
+  const consumed = client.unary("/log.v1.Log/Consume", consumeFrom(0, "new"));
+  assert.equal(await codeOf(consumed), STATUS.OK);
+  b.unknownLog = "none";
+  b.readBarrier = () => Promise.resolve();
+  const none = client.unary("/log.v1.Log/Consume", consumeFrom(0, "none"));
+  assert.equal(await codeOf(none), STATUS.NOT_FOUND);
+});
+
+Deno.test("a follower takes calls on cursors of a log that it does not know yet to the leader", async () => {
+  const asked: string[] = [];
+  const node = {
+    guard: { authorize: () => undefined, generation: 0 },
+    log: () => undefined,
+    group: { logs: { idOf: () => undefined, names: () => [] } },
+    forwarder: {
+      unary: (_: unknown, { log }: { log: string }) => {
+        asked.push(log);
+        return Promise.resolve(new Uint8Array());
+      },
+    },
+  } as unknown as Node;
+  const call = { peer: {}, header: () => undefined } as unknown as ServerCall;
+  const method = cursorMethods(node).get("/proglog.v1.Consumers/GetCursor");
+  assert.ok(method?.kind === "unary");
+  // The field `log`, as protobuf.
+  await method.handle(Uint8Array.of(10, 3, 110, 101, 119), call);
+  assert.deepEqual(asked, ["new"]);
+});
+
+Deno.test("a read that must be fresh says which voters are missing", async () => {
+  const { b, client } = await laggingFollower();
+  b.missingVoters = "1 of 3 voters can be reached and 2 are needed: not a, c";
+  b.readBarrier = () =>
+    Promise.reject(new ProglogError("unavailable", "no leader answers"));
+  const request = encodeConsumeRequest({
+    offset: 0,
+    log: "",
+    batchBytesMax: 1_000,
+    stopsAtEnd: true,
+    start: "offset",
+    consistency: "linearizable",
+  });
+  await assert.rejects(
+    client.unary("/log.v1.Log/Consume", request),
+    /fresh: 1 of 3 voters can be reached and 2 are needed: not a, c/,
+  );
+});
+
+Deno.test("a follower that learns while it waits that a log was deleted does not answer that it is empty", async () => {
+  const { b, client } = await laggingFollower();
+  b.readBarrier = () => {
+    b.unknownLog = "old";
+    return Promise.resolve();
+  };
+  const request = encodeConsumeRequest({
+    offset: 0,
+    log: "old",
+    batchBytesMax: 1_000,
+    stopsAtEnd: true,
+    start: "earliest",
+    consistency: "linearizable",
+  });
+  const single = client.unary("/log.v1.Log/Consume", request);
+  assert.equal(await codeOf(single), STATUS.NOT_FOUND);
+  b.unknownLog = undefined;
+  const stream = client.serverStream("/log.v1.Log/ConsumeStream", request);
+  assert.equal(await codeOf(Array.fromAsync(stream)), STATUS.NOT_FOUND);
+});

@@ -1,0 +1,151 @@
+/** What a subject may take of a node, through a real agent and our client. */
+import assert from "node:assert/strict";
+import { fromBinary } from "@bufbuild/protobuf";
+import { anyUnpack } from "@bufbuild/protobuf/wkt";
+import { ProglogError } from "../../../core/errors.ts";
+import type { ServerCall } from "../../../net/protocol/grpc/types.ts";
+import { toStatusError } from "../../../net/rpc/error_status.ts";
+import { RetryInfoSchema } from "../../../net/rpc/gen/google/rpc/error_details_pb.ts";
+import { StatusSchema } from "../../../net/rpc/gen/google/rpc/status_pb.ts";
+import {
+  EVERYBODY,
+  type Limited,
+} from "../../../net/service/limits/limit_rules.ts";
+import { SubjectLimits } from "../../../net/service/limits/subject_limits.ts";
+import {
+  agentOptions,
+  type RunningAgent,
+  withAgent,
+} from "../../support/agent_in_process.ts";
+import { CLIENT } from "../../support/memory_cluster.ts";
+import { VirtualTime } from "../../support/virtual_time.ts";
+
+async function withLimit(
+  [what, max]: [what: Limited, max: number],
+  test: (running: RunningAgent) => Promise<void>,
+): Promise<void> {
+  const directory = await Deno.makeTempDir({ prefix: "proglog_limits_" });
+  try {
+    const options = agentOptions(directory, { kind: "insecure" });
+    const limits = [{ subject: EVERYBODY, what, max }];
+    await withAgent({ ...options, limits }, test);
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
+
+async function secondsOf(work: () => Promise<unknown>): Promise<number> {
+  const startMs = performance.now();
+  await work();
+  return (performance.now() - startMs) / 1_000;
+}
+
+Deno.test("requests over the limit are done later: the client waits as it is told", async () => {
+  await withLimit(["requests", 100], async ({ client, agent }) => {
+    const producing = client();
+    const all = (count: number) =>
+      Promise.all(
+        Array.from({ length: count }, (_, n) => producing.produce(`${n}`)),
+      );
+    // One second's worth goes at once, one waits here, and one is told to.
+    assert.ok(await secondsOf(() => all(220)) > 1);
+    const [log] = (await producing.status()).logs;
+    assert.equal(log?.nextOffset, 220n);
+    agent.reload({ logLevel: "info", limits: [] });
+    await all(220);
+  });
+});
+
+Deno.test("streams over the limit go on slower, and nothing is refused", async () => {
+  await withLimit(["bytes", 200_000], async ({ client }) => {
+    const producer = client().producer();
+    const batch = "x".repeat(20_000);
+    const sendAll = () =>
+      Promise.all(Array.from({ length: 20 }, () => producer.send(batch)));
+    assert.ok(await secondsOf(sendAll) > 0.7);
+    await producer.close();
+    const readAll = () =>
+      Array.fromAsync(
+        client().consume({ start: "earliest", batchBytesMax: 20_000 }),
+      );
+    assert.ok(await secondsOf(readAll) > 0.7);
+  });
+});
+
+Deno.test("a request does not wait behind the throttled streams of its subject", () => {
+  const time = new VirtualTime();
+  const rules = [{ subject: EVERYBODY, what: "bytes", max: 1_000 }] as const;
+  const limits = new SubjectLimits({ clock: time, scheduler: time, rules });
+  const call = { peer: CLIENT } as ServerCall;
+  const account = limits.accountOf(call);
+  assert.ok(account !== undefined);
+  limits.pace(account, 100_000);
+  assert.notEqual(limits.pace(account, 100), undefined);
+  for (let n = 0; n < 3; n++) {
+    assert.equal(limits.admit(account, call, 100), undefined);
+  }
+});
+
+Deno.test("a throttled stream that is cancelled leaves no timer behind", async () => {
+  await withLimit(
+    ["bytes", Number.MAX_SAFE_INTEGER],
+    async ({ client, agent }) => {
+      for (let n = 0; n < 3; n++) await client().produce("x".repeat(900_000));
+      const limits = [{
+        subject: EVERYBODY,
+        what: "bytes",
+        max: 1_000,
+      }] as const;
+      agent.reload({ logLevel: "info", limits });
+      // The third record is due in 15 minutes. The op sanitizer finds the timer.
+      const reader = client().consume({ start: "earliest", batchBytesMax: 1 });
+      for (let n = 0; n < 2; n++) {
+        assert.equal((await reader.next()).done, false);
+      }
+      await reader.return();
+    },
+  );
+});
+
+Deno.test("a stream that is cancelled before its turn waits no longer", async () => {
+  const time = new VirtualTime();
+  const rules = [{ subject: EVERYBODY, what: "bytes", max: 1_000 }] as const;
+  const limits = new SubjectLimits({ clock: time, scheduler: time, rules });
+  const over = new AbortController();
+  const call = { peer: CLIENT, signal: over.signal } as ServerCall;
+  const account = limits.accountOf(call);
+  assert.ok(account !== undefined);
+  limits.pace(account, 100_000);
+  const turn = limits.begin(account, call);
+  assert.equal(time.timerCount, 1);
+  over.abort();
+  await turn;
+  assert.equal(time.timerCount, 0);
+  await limits.begin(account, call);
+});
+
+Deno.test("the first connections of a subject work, and the next is told when to try again", async () => {
+  await withLimit(["connections", 2], async ({ client }) => {
+    const [first, second, third] = [client(), client(), client()];
+    await first.produce("a");
+    await second.produce("b");
+    const late = third.produce("c");
+    await Promise.all(["d", "e", "f"].map((value) => second.produce(value)));
+    await second.close();
+    assert.equal((await late).offset, 5);
+  });
+});
+
+Deno.test("any client is told when to try again: RESOURCE_EXHAUSTED with google.rpc.RetryInfo", () => {
+  const details = { retry_after_ms: 1_250 };
+  const error = new ProglogError("overloaded", "Too much", { details });
+  const status = toStatusError(error);
+  assert.equal(status.code, 8);
+  const { details: sent } = fromBinary(
+    StatusSchema,
+    status.details ?? new Uint8Array(0),
+  );
+  const info = sent.map((any) => anyUnpack(any, RetryInfoSchema)).find(Boolean);
+  assert.equal(info?.retryDelay?.seconds, 1n);
+  assert.equal(info?.retryDelay?.nanos, 250_000_000);
+});

@@ -1,0 +1,211 @@
+/**
+ * Calls at a leader that has just been elected: all that the one before it
+ * acknowledged is in its log, and not yet in what it knows.
+ */
+import assert from "node:assert/strict";
+import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { ProglogError } from "../../../core/errors.ts";
+import { groupOf } from "../../../net/agent/group_part.ts";
+import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
+import type {
+  AnswerSink,
+  Methods,
+  ServerCall,
+} from "../../../net/protocol/grpc/types.ts";
+import type { Node } from "../../../net/service/node.ts";
+import { ConsumerState } from "../../../net/service/consumers/consumer_state.ts";
+import { consumerMethods } from "../../../net/rpc/consumer_methods.ts";
+import { Forwarder } from "../../../net/service/forward.ts";
+import {
+  Consumers,
+  SubscribeRequestSchema,
+  SubscribeResponseSchema,
+} from "../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
+import { Logs } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
+import { openGuard } from "../../../net/service/guard.ts";
+import { logsMethods } from "../../../net/rpc/log_methods.ts";
+import {
+  decodeProduceResponse,
+  encodeProduceRequest,
+} from "../../../net/rpc/log_messages.ts";
+import { ask, pathOf } from "../../../net/rpc/method.ts";
+import { logMethods } from "../../../net/rpc/service.ts";
+import { SeededRandom } from "../../sim/world/random.ts";
+import { fakeCluster } from "../../support/fake_cluster.ts";
+import {
+  recordsOf,
+  ReplicaWorld,
+  type WorldNode,
+} from "../../core/replica/support/replica_world.ts";
+
+const LOG = "new";
+const CURSOR = { log: "default", name: "reader" };
+
+/** The handlers of one replica, which passes nothing on. */
+class Served {
+  readonly #methods: Methods;
+
+  constructor({ time }: ReplicaWorld, { up }: WorldNode) {
+    const parts = { clock: time, scheduler: time };
+    const group = groupOf(up, {
+      bytesMax: undefined,
+      ageMaxMs: undefined,
+    });
+    const log = (name: string) => {
+      const id = up.sections.logs.idOf(name);
+      return id === undefined ? undefined : up.log(id);
+    };
+    const backend: Node = {
+      guard: openGuard(),
+      log,
+      servers: () => [],
+      group,
+      consumers: new ConsumerState({ ...parts, group, log }),
+      ...fakeCluster(up.nodeId),
+      forwarder: new Forwarder({
+        ...parts,
+        leaders: {
+          // As in an agent, a full node that knows no leader takes requests itself.
+          leader: () =>
+            up.isLeader || up.facts.appendBlocked !== ""
+              ? { kind: "here" }
+              : undefined,
+        },
+        dial: () => Promise.reject(new ProglogError("unavailable", "alone")),
+        random: new SeededRandom(1),
+      }),
+    };
+    this.#methods = new Map([
+      ...logMethods(backend),
+      ...logsMethods(backend),
+      ...consumerMethods(backend),
+    ]);
+  }
+
+  readonly send = async (path: string, message: Uint8Array) => {
+    const method = this.#methods.get(path);
+    assert.ok(method?.kind === "unary");
+    return await method.handle(message, callOf(path));
+  };
+
+  /** The first answer. */
+  async subscribe(open: { readonly log: string; readonly cursor: string }) {
+    const path = pathOf(Consumers.method.subscribe);
+    const method = this.#methods.get(path);
+    assert.ok(method?.kind === "bidi");
+    const first = Promise.withResolvers<Uint8Array>();
+    const sink = { send: first.resolve } as unknown as AnswerSink;
+    const asked = create(SubscribeRequestSchema, {
+      open: { ...open, clientId: "me" },
+    });
+    const requests = async function* () {
+      yield toBinary(SubscribeRequestSchema, asked);
+      await first.promise;
+    };
+    await method.handle(requests(), sink, callOf(path));
+    return fromBinary(SubscribeResponseSchema, await first.promise);
+  }
+}
+
+function callOf(path: string): ServerCall {
+  const peer = { subject: "root", role: "client", address: "test" } as const;
+  const { signal } = new AbortController();
+  const call = { path, peer, signal, isOver: false, metadata: new Metadata() };
+  return call as Partial<ServerCall> as ServerCall;
+}
+
+/** What is asked, and whether the answer is right. */
+const CALLS: Record<string, (served: Served) => Promise<boolean>> = {
+  "Logs.Describe": async ({ send }) =>
+    (await ask(send, Logs.method.describe, { name: LOG })).name === LOG,
+  "Logs.List": async ({ send }) =>
+    (await ask(send, Logs.method.list, {})).logs.length === 2,
+  "Logs.Alter": async ({ send }) => {
+    const settings = { labels: { "is.known": "yes" } };
+    const request = { name: LOG, settings };
+    const { settings: now } = await ask(send, Logs.method.alter, request);
+    return now?.labels["is.known"] === "yes";
+  },
+  "Logs.Rename": async ({ send }) => {
+    const request = { name: LOG, newName: "newer" };
+    return (await ask(send, Logs.method.rename, request)).name === "newer";
+  },
+  "Logs.Delete": async ({ send }) =>
+    (await ask(send, Logs.method.delete, { name: LOG })).log?.name === LOG,
+  "Log.Produce": async ({ send }) => {
+    const records = recordsOf(["one"]);
+    const request = { log: LOG, records, producerId: 0n, sequence: 0 };
+    const answer = await send(
+      "/log.v1.Log/Produce",
+      encodeProduceRequest(request),
+    );
+    return decodeProduceResponse(answer).offset === 0;
+  },
+  "Consumers.GetCursor": async ({ send }) =>
+    (await ask(send, Consumers.method.getCursor, CURSOR)).name === CURSOR.name,
+  "Consumers.ListCursors": async ({ send }) =>
+    (await ask(send, Consumers.method.listCursors, {})).cursors.length === 1,
+  "Consumers.Commit": async ({ send }) => {
+    await ask(send, Consumers.method.commit, { ...CURSOR, durable: true });
+    return true;
+  },
+  "Consumers.Subscribe": async (served) =>
+    (await served.subscribe({ log: LOG, cursor: "own" })).lease?.epoch !== 0n,
+};
+
+for (const [name, call] of Object.entries(CALLS)) {
+  Deno.test(`${name} at a new leader knows what the one before it acknowledged`, async () => {
+    const { world, leader } = await newLeader();
+    const answer = call(new Served(world, leader));
+    answer.catch(() => undefined);
+    await world.time.run(20);
+    world.filter = () => true;
+    assert.equal(await world.time.settled(answer), true);
+    await world.stopAll();
+  });
+}
+
+Deno.test("a leader that must not act tells operators what it has, and changes nothing", async () => {
+  const world = await ReplicaWorld.found(["a"]);
+  const node = await world.leader();
+  const { send } = new Served(world, node);
+  node.up.fence({ kind: "copied", text: "node a is here and there" });
+  const list = ask(send, Logs.method.list, {});
+  assert.equal((await world.time.settled(list, 10)).logs.length, 1);
+  const made = ask(send, Logs.method.create, { name: LOG });
+  await assert.rejects(world.time.settled(made, 20_000), /here and there/);
+  await world.stopAll();
+});
+
+Deno.test("a full follower does not answer from its old state when it knows no leader", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const leader = await world.leader();
+  const { send } = new Served(world, leader);
+  await world.time.settled(ask(send, Consumers.method.putCursor, CURSOR));
+  await world.converge();
+  const [full] = world.followersOf(leader);
+  full!.disk.leaveRoom(0);
+  await world.produce(leader, ["x"]);
+  const commit = { ...CURSOR, nextOffset: 1n, durable: true };
+  await world.time.settled(ask(send, Consumers.method.commit, commit));
+  world.cut(full!.id);
+  await world.time.run(2_000);
+  const stale = new Served(world, full!);
+  const cursor = ask(stale.send, Consumers.method.getCursor, CURSOR);
+  await assert.rejects(world.time.settled(cursor, 20_000), /leads|leader/);
+  await world.stopAll();
+});
+
+/** One that has committed nothing yet; a log and a cursor were made before it. */
+async function newLeader() {
+  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const first = await world.leader();
+  await world.converge();
+  const { send } = new Served(world, first);
+  // Together: the others are never told that they are committed.
+  await world.time.settled(Promise.all([
+    ask(send, Logs.method.create, { name: LOG }),
+    ask(send, Consumers.method.putCursor, CURSOR),
+  ]));
+  return { world, leader: await world.successorOf(first) };
+}

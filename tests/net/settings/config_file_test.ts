@@ -1,0 +1,101 @@
+import assert from "node:assert/strict";
+import { isProglogError } from "../../../core/errors.ts";
+import {
+  parseConfig,
+  readConfigFile,
+} from "../../../net/settings/config_file.ts";
+
+Deno.test("parseConfig() reads YAML and JSON", () => {
+  const expected = new Map<string, unknown>([["a", 1], ["b", true], ["c", [
+    "x",
+    "y",
+  ]]]);
+  const valuesIn = (text: string) => parseConfig(text, "f").values;
+  assert.deepEqual(valuesIn("a: 1\nb: true\nc: [x, y]\n"), expected);
+  assert.deepEqual(valuesIn('{"a":1,"b":true,"c":["x","y"]}'), expected);
+  assert.deepEqual(valuesIn(""), new Map());
+  assert.deepEqual(valuesIn("a:\n"), new Map());
+  const { values, contexts } = parseConfig(
+    "context: x\ncontexts:\n  x:\n    as: alice\n",
+    "f",
+  );
+  assert.deepEqual([...values], [["context", "x"]]);
+  assert.deepEqual([...contexts.get("x") ?? []], [["as", "alice"]]);
+});
+
+Deno.test("parseConfig() names the file and what is wrong", () => {
+  const rows: [string, string, RegExp][] = [
+    ["no YAML", "a: [", /^The config file f is not YAML/],
+    ["a list", "- a", /is not a list of keys and values/],
+    ["a word", "hello", /is not a list of keys and values/],
+    ["a context that is a word", "contexts: {x: y}", /keys and values under x/],
+    ["a tree", "a:\n  b: 1", /no plain value or list at the key a/],
+  ];
+  for (const [name, text, message] of rows) {
+    assert.throws(
+      () => parseConfig(text, "f"),
+      (error) =>
+        isProglogError(error, "invalid_argument") &&
+        message.test(error.message),
+      name,
+    );
+  }
+});
+
+Deno.test("readConfigFile() reports a missing file", () => {
+  assert.throws(
+    () => readConfigFile("/nonexistent/x.yaml"),
+    (error) => isProglogError(error, "not_found"),
+  );
+});
+
+Deno.test("readConfigFile() reads a file as editors save it, and names of digits as they stand", () => {
+  const clean =
+    "# one agent\nnode-name: log1\nretention-age: 7d\njoin:\n  - a:1\n";
+  const rows = {
+    clean,
+    "line ends of Windows": `\ufeff${clean.replaceAll("\n", "\r\n")}`,
+    "line ends of old Macs": clean.replaceAll("\n", "\r"),
+    "no-break spaces": clean.replaceAll(/(?<=[^#a-z]) |$/gm, "\u00a0"),
+  };
+  const path = Deno.makeTempFileSync({ suffix: ".yaml" });
+  try {
+    for (const [name, text] of Object.entries(rows)) {
+      Deno.writeTextFileSync(path, text);
+      assert.deepEqual(
+        [...readConfigFile(path).values],
+        [["node-name", "log1"], ["retention-age", "7d"], ["join", ["a:1"]]],
+        name,
+      );
+    }
+    Deno.writeTextFileSync(path, "node-name: 01\ncluster-id: 1.10\na: 0x10\n");
+    assert.deepEqual([...readConfigFile(path).values.values()].map(String), [
+      "01",
+      "1.10",
+      "0x10",
+    ]);
+    Deno.writeFileSync(
+      path,
+      Uint8Array.from("a: 1\nb: Jos\xe9\n", (one) => one.charCodeAt(0)),
+    );
+    assert.throws(() => readConfigFile(path), /line 2 is not UTF-8 but prob/);
+  } finally {
+    Deno.removeSync(path);
+  }
+});
+
+Deno.test("parseConfig() takes context names and list items as written", () => {
+  const { values, contexts } = parseConfig(
+    "context: 1e3\nlog: [0x1F, 2]\ncontexts:\n  1e3: {}\n  007: {}\n",
+    "f",
+  );
+  assert.deepEqual([...values.values()].map(String), ["1e3", "0x1F,2"]);
+  assert.deepEqual([...contexts.keys()], ["1e3", "007"]);
+});
+
+Deno.test("parseConfig() explains a value that YAML takes for an alias", () => {
+  assert.throws(() => parseConfig("host: *.example.net\n", "f"), {
+    name: "ProglogError",
+    message: /is not YAML: .*alias/,
+  });
+});

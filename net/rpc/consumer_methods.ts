@@ -250,6 +250,6 @@ class Subscription {
   }
 
   get #isOver(): boolean {
-    return this.#over.signal.aborted || this.#parts.call.isOver;
+    return this.#over.signal.aborted || this.#parts.call.isClosed;
   }
 }

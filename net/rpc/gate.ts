@@ -136,8 +136,10 @@ export function peerByToken(
     );
   }
   const subject = tokens.subjectOf(token);
-  const isOver = () => tokens.subjectOf(token) !== subject;
-  if (subject !== undefined) return { ...call.peer, subject, isOver };
+  const isTokenExpired = () => tokens.subjectOf(token) !== subject;
+  if (subject !== undefined) {
+    return { ...call.peer, subject, isTokenExpired };
+  }
   throw new ProglogError(
     "unauthenticated",
     "The token is not known, or its time is over",

@@ -10,7 +10,7 @@ import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { type Offset, offset } from "../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../core/limits.ts";
 import { RecordCursor } from "../../core/log/record_walk.ts";
-import type { RoomySink, ServerCall } from "../protocol/grpc/types.ts";
+import type { ServerCall, ThrottledSink } from "../protocol/grpc/types.ts";
 import { findLog, findLogAfterBarrier, untilFresh } from "./fresh_state.ts";
 import type { RecordBatch, ServedLog } from "./group.ts";
 import {
@@ -79,7 +79,7 @@ export async function inRoomFor<T>(
   read: (bytesMax: number) => T,
 ): Promise<T> {
   const bytes = Math.min(bytesMax, CONSUME_BATCH_BYTES_MAX);
-  const grant = await call.answerRoom?.(bytes);
+  const grant = await call.reserveResponse?.(bytes);
   try {
     return read(grant?.bytes ?? bytes);
   } catch (error) {
@@ -302,7 +302,7 @@ const PIECE_BYTES_MIN = 64 * 1024;
 export async function consumeStream(
   node: Node,
   message: Uint8Array,
-  sink: RoomySink,
+  sink: ThrottledSink,
   call: ServerCall,
 ): Promise<void> {
   const request = readRequest(message, call);
@@ -322,7 +322,7 @@ export async function consumeStream(
 interface Reading {
   readonly log: ServedLog;
   readonly request: ConsumeRequest;
-  readonly sink: RoomySink;
+  readonly sink: ThrottledSink;
   readonly call: ServerCall;
   readonly sleeper: Sleeper;
   readonly access: ReadAccess;
@@ -365,15 +365,15 @@ async function readAll(
 }
 
 /** In the reference's form. */
-async function sendSingly(messages: Iterable<Uint8Array>, sink: RoomySink) {
+async function sendSingly(messages: Iterable<Uint8Array>, sink: ThrottledSink) {
   for (const message of messages) {
     if (!sink.send(message)) await room(sink);
   }
 }
 
 /** Streams that are woken together find the room taken by each other. */
-async function room(sink: RoomySink): Promise<void> {
-  while (!sink.hasRoom()) await sink.drained();
+async function room(sink: ThrottledSink): Promise<void> {
+  while (!sink.hasCapacity()) await sink.drained();
 }
 
 /** Whether the piece itself was sent, and not copies of its parts. */
@@ -381,7 +381,7 @@ async function sendCut(
   log: ServedLog,
   piece: RecordBatch,
   { sink, bytesMax, buffers }: {
-    readonly sink: RoomySink;
+    readonly sink: ThrottledSink;
     readonly bytesMax: number;
     readonly buffers: BufferPool | undefined;
   },

@@ -16,7 +16,7 @@ import {
 import type { Peer } from "../protocol/grpc/types.ts";
 
 /** The subject of a call, as the policy knows it. */
-export type Caller = Pick<Peer, "subject" | "isOver">;
+export type Caller = Pick<Peer, "subject" | "isTokenExpired">;
 
 export interface Guard {
   /** Throws `permission_denied` or `unauthenticated`. */
@@ -63,14 +63,18 @@ export class AclGuard implements Guard {
     return this.#policy.generation + (this.#tokens?.generation ?? 0);
   }
 
-  authorize({ subject, isOver }: Caller, object: string, action: Action): void {
+  authorize(
+    { subject, isTokenExpired }: Caller,
+    object: string,
+    action: Action,
+  ): void {
     if (subject === undefined) {
       throw new ProglogError(
         "unauthenticated",
         "Cannot tell who is calling: no client certificate was presented",
       );
     }
-    if (isOver?.()) {
+    if (isTokenExpired?.()) {
       throw new ProglogError("unauthenticated", "The token has ended");
     }
     const policy = this.#policy;

@@ -113,8 +113,8 @@ class Lane {
   /** Never rejects: each caller has its own answer. */
   async #send(): Promise<void> {
     const waiting = this.#open.filter(({ call, reject }) => {
-      if (call.isOver) reject(givenUp());
-      return !call.isOver;
+      if (call.isClosed) reject(givenUp());
+      return !call.isClosed;
     });
     this.#open = [];
     this.#openBytes = 0;
@@ -142,7 +142,7 @@ class Lane {
       metadata,
       deadlineMs: earliestMs === Infinity ? undefined : earliestMs,
       signal: this.#signal,
-      isOver: false,
+      isClosed: false,
     };
     const work = joined.work(this.#node, call);
     const answers = joined.answers(await this.#forward(call, work));

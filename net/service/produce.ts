@@ -22,7 +22,7 @@ import { type Trace, tracedStep, type TraceFields } from "../../core/trace.ts";
 import type { BidiCall } from "../protocol/grpc/grpc_client.ts";
 import { StatusError } from "../protocol/grpc/status.ts";
 import type {
-  AnswerSink,
+  BatchSink,
   RequestMessages,
   ServerCall,
   UnaryHandler,
@@ -74,7 +74,7 @@ export function produceHandler(node: Node, join: Join): UnaryHandler {
 }
 
 /** The parts of a call that its requests need. */
-type Asking = Pick<ServerCall, "peer" | "metadata" | "isOver" | "signal">;
+type Asking = Pick<ServerCall, "peer" | "metadata" | "isClosed" | "signal">;
 
 export interface ProduceWork extends LeaderWork {
   readonly request: ProduceRequest;
@@ -114,7 +114,7 @@ async function append(
 ): Promise<Uint8Array> {
   try {
     // The caller has given up, and nobody else would learn of the records.
-    if (call.isOver) throw givenUp();
+    if (call.isClosed) throw givenUp();
     // Here: a follower may not know a new log yet.
     const id = "count" in records ? undefined : records.expectLogId;
     if (id === undefined) {
@@ -284,7 +284,7 @@ export class JoinedRequests {
 export async function produceStream(
   node: Node,
   messages: RequestMessages,
-  sink: AnswerSink,
+  sink: BatchSink,
   call: ServerCall,
 ): Promise<void> {
   const { forwarder } = node;
@@ -416,7 +416,7 @@ interface Attachment {
 export class LeaderStream {
   readonly #forwarder: Forwarder;
   readonly #target: ForwardTarget;
-  readonly #sink: Pick<AnswerSink, "sendAll" | "drained">;
+  readonly #sink: Pick<BatchSink, "sendAll" | "drained">;
   readonly #bytesMax: number;
   readonly #requests: StreamRequest[] = [];
   #head = 0;
@@ -439,7 +439,7 @@ export class LeaderStream {
     forwarder: Forwarder,
     target: ForwardTarget,
     { sink, bytesMax }: {
-      readonly sink: Pick<AnswerSink, "sendAll" | "drained">;
+      readonly sink: Pick<BatchSink, "sendAll" | "drained">;
       readonly bytesMax: number;
     },
   ) {

@@ -14,9 +14,9 @@ import {
   StatusError,
   statusFields,
 } from "../../protocol/grpc/status.ts";
-import type { RoomySink } from "../../protocol/grpc/types.ts";
+import type { ThrottledSink } from "../../protocol/grpc/types.ts";
 import { answerWhole, UNBUFFERED } from "../../protocol/http/answer.ts";
-import type { HttpAnswer } from "../../protocol/http/types.ts";
+import type { HttpResponse } from "../../protocol/http/types.ts";
 import type { HeaderList } from "../../protocol/http2/types.ts";
 import type { JsonCodec } from "../../rpc/json_codec.ts";
 import { httpStatusOf, jsonErrorOf } from "./connect_errors.ts";
@@ -31,7 +31,7 @@ const FLAG_TRAILERS = 0x80;
 export interface AnswerOptions {
   readonly path: string;
   readonly format: Format;
-  readonly answer: HttpAnswer;
+  readonly answer: HttpResponse;
   readonly codec: JsonCodec;
   readonly turns: Turns;
   readonly counts: Pick<CallCounts, "messagesSent">;
@@ -39,7 +39,7 @@ export interface AnswerOptions {
   readonly headers: HeaderList;
 }
 
-export class CallAnswer implements RoomySink {
+export class CallAnswer implements ThrottledSink {
   readonly #options: AnswerOptions;
   #isStarted = false;
   #turn: Promise<void> | undefined;
@@ -70,7 +70,7 @@ export class CallAnswer implements RoomySink {
   end(error: StatusError | undefined): void {
     this.#failure = error;
     const { format, answer, codec } = this.#options;
-    if (answer.isOver) return;
+    if (answer.isClosed) return;
     if (error !== undefined && !this.#isStarted && isByStatus(format)) {
       return this.#refuse(error);
     }
@@ -130,9 +130,9 @@ export class CallAnswer implements RoomySink {
     return answer.write(format.isText ? toWebText(bytes) : bytes);
   }
 
-  hasRoom(): boolean {
+  hasCapacity(): boolean {
     if (this.#failure !== undefined) throw this.#failure;
-    return this.#turn === undefined && this.#options.answer.hasRoom();
+    return this.#turn === undefined && this.#options.answer.hasCapacity();
   }
 
   async drained(): Promise<void> {

@@ -1,12 +1,12 @@
 /** A call as the handlers of gRPC see it, over any HTTP request. */
 import { Metadata } from "../../protocol/grpc/metadata.ts";
 import type {
-  AnswerGrant,
   InterceptedCall,
   Peer,
+  ResponseReservation,
 } from "../../protocol/grpc/types.ts";
 import { headerOf } from "../../protocol/http/answer.ts";
-import type { HttpAnswer, HttpHead } from "../../protocol/http/types.ts";
+import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
 import type { Codec } from "./formats.ts";
 import { BATCH_BYTES_MAX, RECORDS_MAX } from "./answers.ts";
 
@@ -20,17 +20,17 @@ export class ConnectCall implements InterceptedCall {
   readonly deadlineMs: number | undefined;
   readonly signal: AbortSignal;
   readonly trailers = new Metadata();
-  readonly answerRoom?: (bytes: number) => Promise<AnswerGrant>;
+  readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
   readonly showsUnsetFields?: boolean;
   readonly recordsMax?: number;
   readonly batchBytesMax?: number;
-  readonly streamPlaces = STREAM_PLACES;
+  readonly streamSlots = STREAM_PLACES;
   readonly #head: HttpHead;
   #metadata: Metadata | undefined;
 
   constructor(
     head: HttpHead,
-    answer: HttpAnswer,
+    answer: HttpResponse,
     about: {
       readonly deadlineMs: number | undefined;
       readonly signal: AbortSignal;
@@ -47,12 +47,12 @@ export class ConnectCall implements InterceptedCall {
       this.recordsMax = RECORDS_MAX;
       this.batchBytesMax = BATCH_BYTES_MAX;
     }
-    if (answer.answerRoom !== undefined) {
-      this.answerRoom = (bytes) => answer.answerRoom!(bytes);
+    if (answer.reserveResponse !== undefined) {
+      this.reserveResponse = (bytes) => answer.reserveResponse!(bytes);
     }
   }
 
-  get isOver(): boolean {
+  get isClosed(): boolean {
     return this.signal.aborted;
   }
 

@@ -12,8 +12,8 @@ import type { CountedMethod } from "../../protocol/grpc/call_times.ts";
 import { headerOf, textRoute } from "../../protocol/http/answer.ts";
 import { codingIn, CODINGS } from "../../protocol/http/content_coding.ts";
 import type {
-  HttpAnswer,
   HttpHead,
+  HttpResponse,
   HttpRoute,
   HttpRouter,
 } from "../../protocol/http/types.ts";
@@ -104,7 +104,7 @@ class ConnectMethod implements HttpRoute {
       : Math.ceil(messageBytesMax * growth) + 1024;
   }
 
-  async handle(body: Uint8Array, answer: HttpAnswer): Promise<void> {
+  async handle(body: Uint8Array, answer: HttpResponse): Promise<void> {
     const { head, method, format, codec, turns } = this.#options;
     const out = new CallAnswer({
       path: head.path,
@@ -139,7 +139,7 @@ class ConnectMethod implements HttpRoute {
     { call, out, answer }: {
       readonly call: ConnectCall;
       readonly out: CallAnswer;
-      readonly answer: HttpAnswer;
+      readonly answer: HttpResponse;
     },
   ): Promise<void> {
     const { method } = this.#options;
@@ -152,7 +152,10 @@ class ConnectMethod implements HttpRoute {
     }
   }
 
-  async #requestIn(body: Uint8Array, answer: HttpAnswer): Promise<Uint8Array> {
+  async #requestIn(
+    body: Uint8Array,
+    answer: HttpResponse,
+  ): Promise<Uint8Array> {
     const { format, head, codec } = this.#options;
     if (this.#coding === "unknown") throw unknownCoding(format);
     const isFramed = format.form === "connect_stream" ||
@@ -170,7 +173,7 @@ class ConnectMethod implements HttpRoute {
 
   async #onlyMessage(
     body: Uint8Array,
-    answer: HttpAnswer,
+    answer: HttpResponse,
   ): Promise<Uint8Array> {
     const decoder = new MessageDecoder(this.bodyBytesMax);
     const message = decoder.next(body);
@@ -184,7 +187,7 @@ class ConnectMethod implements HttpRoute {
     }
     const plain = await answer.decode(message, coding, this.bodyBytesMax);
     if (plain.ok) return plain.bytes;
-    if (plain.reason === "damaged") throw unreadable(`it is not ${coding}`);
+    if (plain.reason === "corrupt") throw unreadable(`it is not ${coding}`);
     throw new StatusError(
       STATUS.RESOURCE_EXHAUSTED,
       `Cannot receive a message that decompresses to over ${this.bodyBytesMax} bytes`,
@@ -192,7 +195,7 @@ class ConnectMethod implements HttpRoute {
   }
 
   /** Ends with the client, or with the deadline that it gave. */
-  #timeOf(answer: HttpAnswer) {
+  #timeOf(answer: HttpResponse) {
     const { clock, scheduler, head } = this.#options;
     const timeoutMs = timeoutIn(head);
     const abort = new AbortController();

@@ -155,7 +155,7 @@ async function read(request: AnswerRequest, live: LiveOptions): Promise<void> {
   let outcome: StreamOutcome | undefined;
   if (from === stream.nextOffset && !stream.isClosed) {
     outcome = await waitForWriter(request, stream, live);
-    if (answer.isOver) return;
+    if (answer.isClosed) return;
     stream = await findAnswer(request);
     if (stream.generation !== generation) throw superseded();
   } else if (stream.isClosed) {

@@ -1,6 +1,6 @@
 /** The protocol's headers and tokens (Durable Streams 1.0), read and written. */
 import { answerWhole, headerOf } from "../../protocol/http/answer.ts";
-import type { HttpAnswer, HttpHead } from "../../protocol/http/types.ts";
+import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
 import { dateProblem } from "../../../core/calendar.ts";
 import { trimBlanks } from "../../../core/field_text.ts";
 import type { HeaderField, HeaderList } from "../../protocol/http2/types.ts";
@@ -152,7 +152,7 @@ export function hasTag(head: HttpHead, etag: string): boolean {
   return given === "*" || tags.includes(etag);
 }
 
-export function refuse(answer: HttpAnswer, refusal: Refusal): void {
+export function refuse(answer: HttpResponse, refusal: Refusal): void {
   // The client gets the reason when it asks again.
   if (answer.isStarted) return answer.end();
   const { status, headers, message } = refusal;

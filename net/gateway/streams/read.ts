@@ -129,7 +129,7 @@ async function longPoll(
   if (from >= place.stream.nextOffset && !place.stream.isClosed) {
     await untilChanged(request, from, live.pollMs, live);
   }
-  if (answer.isOver) return;
+  if (answer.isClosed) return;
   const stream = await store.find(name, "look");
   if (stream?.id !== place.stream.id) throw streamGone();
   const nowMs = live.clock.wallMs();
@@ -173,7 +173,7 @@ async function events(
   let { from } = place;
   let stream: StreamInfo | undefined = place.stream;
   // If the stream or the next message is gone, the client's next request gets the error.
-  while (stream?.id === id && from >= stream.lowestOffset && !answer.isOver) {
+  while (stream?.id === id && from >= stream.lowestOffset && !answer.isClosed) {
     const range = { from, bytesMax: READ_BYTES_MAX, id };
     const messages = await store.read(name, range);
     from += messages.length;
@@ -214,7 +214,7 @@ export async function untilChanged(
   answer.signal.addEventListener("abort", leave, { once: true });
   try {
     await store.changed(name, from, leaving.signal);
-    return leaving.signal.aborted && !answer.isOver ? "timeout" : "woken";
+    return leaving.signal.aborted && !answer.isClosed ? "timeout" : "woken";
   } finally {
     cancel();
     answer.signal.removeEventListener("abort", leave);

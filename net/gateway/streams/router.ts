@@ -5,8 +5,8 @@
  */
 import { isLogName } from "../../../core/names.ts";
 import type {
-  HttpAnswer,
   HttpHead,
+  HttpResponse,
   HttpRoute,
 } from "../../protocol/http/types.ts";
 import { serveErrorStream } from "./answer_outcome.ts";
@@ -26,7 +26,7 @@ const METHODS = "GET, HEAD, POST, PUT, DELETE, OPTIONS";
 
 export interface StreamsOptions extends LiveOptions {
   /** As the caller may use it; throws what `refusalOf` knows. */
-  readonly storeFor: (answer: HttpAnswer) => StreamStore;
+  readonly storeFor: (answer: HttpResponse) => StreamStore;
   readonly bodyBytesMax: number;
   /** An error of the product as a refusal; undefined: not known. */
   readonly refusalOf: (error: unknown) => Refusal | undefined;

@@ -1,7 +1,7 @@
 /** PUT, POST and DELETE of a stream (Durable Streams 1.0, sections 5.1 to 5.3). */
 import { unreachable } from "../../../core/assert.ts";
 import { headerOf } from "../../protocol/http/answer.ts";
-import type { HttpAnswer, HttpHead } from "../../protocol/http/types.ts";
+import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
 import type { HeaderList } from "../../protocol/http2/types.ts";
 import { messagesOf } from "./bodies.ts";
 import type { AppendRefusal, StreamStore } from "./store.ts";
@@ -23,12 +23,12 @@ export interface StreamRequest {
   readonly name: string;
   readonly head: HttpHead;
   readonly body: Uint8Array;
-  readonly answer: HttpAnswer;
+  readonly answer: HttpResponse;
 }
 
 /** An answer that has no body. */
 export function answerEmpty(
-  answer: HttpAnswer,
+  answer: HttpResponse,
   status: number,
   headers: HeaderList,
 ): void {

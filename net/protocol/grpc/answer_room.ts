@@ -6,7 +6,7 @@
 import type { ServerMachine } from "../http2/mod.ts";
 import type { MemoryBudget } from "../../transport/memory_budget.ts";
 import { STATUS, StatusError } from "./status.ts";
-import type { AnswerGrant } from "./types.ts";
+import type { ResponseReservation } from "./types.ts";
 
 /** Responses that are reserved or queued at a time. */
 const ANSWERS_MAX_BYTES = 24 * 1024 * 1024;
@@ -15,14 +15,14 @@ const BACKLOG_MAX_BYTES = 48 * 1024 * 1024;
 
 interface Call {
   readonly streamId: number;
-  readonly isOver: boolean;
+  readonly isClosed: boolean;
   readonly failure: StatusError | undefined;
 }
 
 interface Waiting {
   readonly call: Call;
   readonly bytes: number;
-  readonly resolve: (grant: AnswerGrant) => void;
+  readonly resolve: (grant: ResponseReservation) => void;
   readonly reject: (error: StatusError) => void;
 }
 
@@ -42,11 +42,13 @@ export class AnswerRoom {
   }
 
   /** Reserves up to `bytes` for one response. Rejects if the call ends first. */
-  reserve(call: Call, bytes: number): Promise<AnswerGrant> {
+  reserve(call: Call, bytes: number): Promise<ResponseReservation> {
     if (this.waiting.length === 0 && this.#fits(bytes)) {
       return Promise.resolve(this.#grant(bytes));
     }
-    const { promise, ...resolvers } = Promise.withResolvers<AnswerGrant>();
+    const { promise, ...resolvers } = Promise.withResolvers<
+      ResponseReservation
+    >();
     const waiting = { call, bytes, ...resolvers };
     if (!this.#bypass(waiting)) this.waiting.push(waiting);
     return promise;
@@ -56,9 +58,9 @@ export class AnswerRoom {
   check(): void {
     while (this.waiting.length > 0) {
       const { call, bytes, resolve, reject } = this.waiting[0]!;
-      if (!call.isOver && !this.#fits(bytes)) break;
+      if (!call.isClosed && !this.#fits(bytes)) break;
       this.waiting.shift();
-      if (call.isOver) reject(call.failure ?? callEnded());
+      if (call.isClosed) reject(call.failure ?? callEnded());
       else resolve(this.#grant(bytes));
     }
     const index = this.waiting.findIndex((waiting) => this.#bypass(waiting));
@@ -97,7 +99,7 @@ export class AnswerRoom {
     return true;
   }
 
-  #grant(bytes: number): AnswerGrant {
+  #grant(bytes: number): ResponseReservation {
     this.#reservedBytes += bytes;
     let isHeld = true;
     const release = () => {

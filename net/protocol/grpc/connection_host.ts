@@ -60,7 +60,7 @@ export interface ConnectionStream {
   readonly reclaimableBytes: number;
   /** Ends it to free memory. */
   evict(): void;
-  readonly isOver: boolean;
+  readonly isClosed: boolean;
   /** Why it is over before its end. */
   readonly failure: StatusError | undefined;
 }

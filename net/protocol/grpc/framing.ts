@@ -21,7 +21,7 @@ import {
   tooLarge,
 } from "./compression.ts";
 import { STATUS, StatusError } from "./status.ts";
-import type { AnswerSink, RequestMessages } from "./types.ts";
+import type { BatchSink, RequestMessages } from "./types.ts";
 
 export const PREFIX_SIZE_BYTES = 5;
 /** gRPC's own default. */
@@ -381,7 +381,7 @@ function prefixOf(length: number): Uint8Array {
 }
 
 /** A stream's sending half, as streaming handlers and callers see it. */
-export class StreamSink implements AnswerSink {
+export class StreamSink implements BatchSink {
   readonly #outlet: Outlet;
   readonly #wake: () => void;
   /** Of the method, on a server. */
@@ -423,8 +423,8 @@ export class StreamSink implements AnswerSink {
     }
     this.sendHead();
     const framed = frameMessages(messages);
-    const hasRoom = machine.sendData(streamId, framed, MORE_FOLLOWS);
-    return this.#sent(hasRoom, messages.length);
+    const hasCapacity = machine.sendData(streamId, framed, MORE_FOLLOWS);
+    return this.#sent(hasCapacity, messages.length);
   }
 
   sendWithHeadroom(buffer: Uint8Array, start: number): boolean {
@@ -437,18 +437,18 @@ export class StreamSink implements AnswerSink {
     return this.#sent(machine.sendData(streamId, framed, MORE_FOLLOWS), 1);
   }
 
-  /** The machine took `count` messages, and answered `hasRoom`. */
-  #sent(hasRoom: boolean, count: number): boolean {
-    this.#isWritable = hasRoom;
+  /** The machine took `count` messages, and answered `hasCapacity`. */
+  #sent(hasCapacity: boolean, count: number): boolean {
+    this.#isWritable = hasCapacity;
     if (this.#counts !== undefined) this.#counts.messagesSent += count;
     this.#wake();
-    return hasRoom;
+    return hasCapacity;
   }
 
-  hasRoom(): boolean {
+  hasCapacity(): boolean {
     if (this.#failure !== undefined) throw this.#failure;
     const { machine, streamId } = this.#outlet;
-    return this.#isWritable = machine.hasRoom(streamId);
+    return this.#isWritable = machine.hasCapacity(streamId);
   }
 
   drained(): Promise<void> {

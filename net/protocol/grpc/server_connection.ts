@@ -57,7 +57,7 @@ import {
   type RequestHead,
 } from "./request_head.ts";
 import { codeOfReset, STATUS, StatusError, statusFields } from "./status.ts";
-import type { AnswerGrant, InterceptedCall, Peer } from "./types.ts";
+import type { InterceptedCall, Peer, ResponseReservation } from "./types.ts";
 
 /** Of requests that are not done, on one connection. */
 const INBOUND_MAX_BYTES = 64 * 1024 * 1024;
@@ -247,7 +247,7 @@ export class ServerConnection implements Wire {
     } else if (stream !== undefined) {
       stream.data(event.bytes, event.creditBytes, event);
     } else return this.machine.releaseCredit(streamId, event.creditBytes);
-    if (stream === undefined || stream.isOver) return;
+    if (stream === undefined || stream.isClosed) return;
     if (event.endStream) stream.requestEnded();
     else this.#dueMs = Math.min(this.#dueMs, this.nowMs + LOOK_MS);
   }
@@ -372,7 +372,7 @@ class ServerStream implements InterceptedCall, ConnectionStream {
   #isRunning = false;
   #sink: StreamSink | undefined;
   #isRequestDone = false;
-  isOver = false;
+  isClosed = false;
   /** Why the call is over before its end. */
   failure: StatusError | undefined;
   #metadata: Metadata | undefined;
@@ -446,7 +446,7 @@ class ServerStream implements InterceptedCall, ConnectionStream {
     return this.#host.buffers;
   }
 
-  answerRoom(bytes: number): Promise<AnswerGrant> {
+  reserveResponse(bytes: number): Promise<ResponseReservation> {
     return this.#host.answers.reserve(this, bytes);
   }
 
@@ -489,7 +489,7 @@ class ServerStream implements InterceptedCall, ConnectionStream {
     arrival.bytes += chunk.length;
     try {
       let bytes = inbound.next(chunk);
-      while (bytes !== undefined && !this.isOver) {
+      while (bytes !== undefined && !this.isClosed) {
         const compression = this.#inboundCompression;
         const { encoding, sizeMaxBytes } = inbound;
         const message = encoding === "plain"
@@ -517,7 +517,7 @@ class ServerStream implements InterceptedCall, ConnectionStream {
   /** The client has sent all. Never rejects: the call fails instead. */
   async requestEnded(): Promise<void> {
     this.#isRequestDone = true;
-    if (this.isOver) return;
+    if (this.isClosed) return;
     if (this.#inbound.partialBytes > 0) return this.fail(endedWithinMessage());
     if (this.#host.inbound.isExhausted) return this.evict();
     if (this.#requests !== undefined) return this.#requests.end();
@@ -528,13 +528,13 @@ class ServerStream implements InterceptedCall, ConnectionStream {
       const plain = request instanceof Uint8Array
         ? request
         : await this.#open(request);
-      if (this.isOver) return;
+      if (this.isClosed) return;
       this.#isRunning = true;
       if (method?.kind === "server_stream") {
         this.#stream((sink) => method.handle(plain, sink, this));
       } else if (method?.kind === "unary") {
         const answer = await method.handle(plain, this);
-        if (this.isOver) return;
+        if (this.isClosed) return;
         const { heads, trailersOk } = this.#host.settings;
         const head = heads[this.compression];
         this.machine.sendHeaders(this.streamId, head, MORE_FOLLOWS);
@@ -558,7 +558,7 @@ class ServerStream implements InterceptedCall, ConnectionStream {
     this.#sink = sink;
     const run = async () => {
       await handle(sink);
-      if (this.isOver) return;
+      if (this.isClosed) return;
       sink.sendHead();
       this.#close(settings.trailersOk);
     };
@@ -579,7 +579,7 @@ class ServerStream implements InterceptedCall, ConnectionStream {
     this.#account();
     const plain = await this.#host.inflater.inflate(
       message,
-      () => !this.isOver,
+      () => !this.isClosed,
     );
     if (this.failure !== undefined) throw this.failure;
     return plain;
@@ -587,7 +587,7 @@ class ServerStream implements InterceptedCall, ConnectionStream {
 
   /** Lets the client send more, unless the handler is behind. */
   #releaseCredit(): void {
-    const unread = this.isOver ? 0 : this.#requests?.queuedBytes ?? 0;
+    const unread = this.isClosed ? 0 : this.#requests?.queuedBytes ?? 0;
     if (this.#heldCreditBytes === 0 || unread > UNREAD_HIGH_BYTES) return;
     this.machine.releaseCredit(this.streamId, this.#heldCreditBytes);
     this.#heldCreditBytes = 0;
@@ -595,7 +595,7 @@ class ServerStream implements InterceptedCall, ConnectionStream {
 
   /** Counts what the call holds; the connection may then end a call, or this one. */
   #account(): void {
-    const held = this.isOver
+    const held = this.isClosed
       ? 0
       : this.#headBytes + this.#openedBytes + this.#inbound.partialBytes +
         (this.#requests?.queuedBytes ?? this.#request?.length ?? 0);
@@ -624,7 +624,7 @@ class ServerStream implements InterceptedCall, ConnectionStream {
     else if (isArriving && isLate(this.#arrival, nowMs)) {
       this.fail(cameInLate());
     }
-    if (this.isOver) return Infinity;
+    if (this.isClosed) return Infinity;
     return isArriving ? Math.min(deadlineMs, nowMs + LOOK_MS) : deadlineMs;
   }
 
@@ -636,7 +636,7 @@ class ServerStream implements InterceptedCall, ConnectionStream {
 
   /** Ends the call with an error; a no-op when it is over. */
   fail(error: StatusError): void {
-    if (this.isOver) return;
+    if (this.isClosed) return;
     const fields = [...statusFields(error), ...error.trailers.fields()];
     if (this.#sink?.isHeadSent === true) return this.#close(fields, error);
     const { heads } = this.#host.settings;
@@ -647,13 +647,13 @@ class ServerStream implements InterceptedCall, ConnectionStream {
 
   /** What a handler threw becomes the status. */
   failWith(cause: unknown): void {
-    if (this.isOver) return;
+    if (this.isClosed) return;
     this.fail(this.#host.settings.statusOf(cause, this));
   }
 
   /** The client reset the stream or the connection is gone: nothing can be sent. */
   abort(error: StatusError): void {
-    if (this.isOver) return;
+    if (this.isClosed) return;
     this.#isRequestDone = true;
     this.#close(undefined, error);
   }
@@ -666,7 +666,7 @@ class ServerStream implements InterceptedCall, ConnectionStream {
       const fields = isUsual ? trailers : this.#withOwnTrailers(trailers);
       this.machine.sendHeaders(this.streamId, fields, END_STREAM);
     }
-    this.isOver = true;
+    this.isClosed = true;
     this.failure = failure;
     if (failure !== undefined) {
       this.#abort?.abort(failure);

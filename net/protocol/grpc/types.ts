@@ -1,133 +1,146 @@
 /**
- * What handlers and callers of gRPC see: methods, messages as bytes, status,
- * metadata, deadline, cancellation. Nothing of HTTP/2 or sockets shows here, so
- * that a test can call a handler in process.
+ * The interfaces that gRPC handlers use: methods, messages as bytes, metadata,
+ * deadlines and cancellation. They do not expose HTTP/2 or sockets, so other
+ * protocols and tests can call a handler in process.
  */
 import type { BufferPool } from "../../../core/buffer_pool.ts";
 import type { Trace } from "../../../core/trace.ts";
 import type { Metadata } from "./metadata.ts";
 
-/** The other side of a connection, as far as the transport proved its identity. */
+/** The remote end of a connection and its authenticated identity. */
 export interface Peer {
-  /** Common name of the client certificate's subject; undefined without TLS. */
+  /** The common name of the client certificate; undefined without TLS. */
   readonly subject: string | undefined;
-  /** "peer": the certificate is that of a node; "client": of anyone else, or none. */
+  /** "peer" if the certificate belongs to a cluster node, otherwise "client". */
   readonly role: "peer" | "client";
-  /** For log lines: "127.0.0.1:50412". */
+  /** The remote address for log lines, such as "127.0.0.1:50412". */
   readonly address: string;
-  /** Whether the token that names the subject has ended; undefined without one. */
-  readonly isOver?: () => boolean;
-  /** Another node makes the call, for the subject; undefined for other callers. */
+  /**
+   * Reports whether the token that authenticated the subject has expired or
+   * been revoked. Absent if the caller did not use a token.
+   */
+  readonly isTokenExpired?: () => boolean;
+  /** True if another node forwarded the call on behalf of the subject. */
   readonly isForwarded?: true;
 }
 
 /** Memory that is reserved for one response. */
-export interface AnswerGrant {
+export interface ResponseReservation {
   /** The size to aim for, which may be less than was requested. */
   readonly bytes: number;
-  /** Ends the reservation, once the response is built. */
+  /** Releases the reservation. Call it once the response is built. */
   readonly release: () => void;
 }
 
+/** The context of one call, as its handler sees it. */
 export interface ServerCall {
-  /** The few calls that are traced have one. */
+  /** The trace of the call, if it was sampled. */
   trace?: Trace;
-  /** "/log.v1.Log/Produce" */
+  /** The full method path, such as "/log.v1.Log/Produce". */
   readonly path: string;
+  /** The request metadata. */
   readonly metadata: Metadata;
+  /** The caller. */
   readonly peer: Peer;
-  /** Monotonic milliseconds at which the caller stops waiting; undefined for never. */
+  /** The deadline in monotonic milliseconds; undefined if there is none. */
   readonly deadlineMs: number | undefined;
-  /** As `signal.aborted`, without a signal. */
-  readonly isOver: boolean;
-  /** Aborted when the caller cancels, the deadline passes or the connection ends. */
+  /** Whether the call has ended. Cheaper than `signal`, which is created lazily. */
+  readonly isClosed: boolean;
+  /** A signal that aborts on cancellation, deadline or loss of the connection. */
   readonly signal: AbortSignal;
   /**
    * Reserves memory for a response of up to `bytes`. A handler calls it before it
    * builds a large response. Absent in unit tests of handlers.
    */
-  readonly answerRoom?: (bytes: number) => Promise<AnswerGrant>;
-  /** For large answers; the connection gives back what has left. */
+  readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
+  /** A pool for large responses. The connection returns a buffer once it is written. */
   readonly buffers?: BufferPool | undefined;
   /** Whether the response encoding shows unset fields as zeros, as JSON does. */
   readonly showsUnsetFields?: boolean;
-  /** Of one message of the answer; undefined for any number. */
+  /** Maximum number of records in one response message; unlimited if absent. */
   readonly recordsMax?: number;
-  /** Of the records in one message of a stream; undefined for any size. */
+  /** Maximum size of the records in one streamed message; unlimited if absent. */
   readonly batchBytesMax?: number;
-  /** Of those for open streams, by the memory that it takes; undefined for one. */
-  readonly streamPlaces?: number;
-  /** Sent with the status; may be added to until the handler ends. */
+  /**
+   * The number of slots that the call counts for in the limit on open streams, in
+   * proportion to its memory use. Defaults to 1.
+   */
+  readonly streamSlots?: number;
+  /** The trailing metadata. The handler may add to it until it returns. */
   readonly trailers: Metadata;
 }
 
-/** What is seen of a call before its handler. */
+/** The context of a call, as the interceptor sees it before the handler runs. */
 export interface InterceptedCall extends ServerCall {
-  /** A header as it came, without making metadata of them all. */
+  /** Returns the raw value of a request header without building `metadata`. */
   header(name: string): string | undefined;
 }
 
 /**
- * A handler reports failure by throwing a StatusError (see status.ts). Request
- * bytes are never overwritten: a handler may keep them, or views of them.
+ * Handles a unary call. Like every handler, it reports failure by throwing a
+ * `StatusError`. The request bytes are never overwritten, so it may retain them.
  */
 export type UnaryHandler = (
   request: Uint8Array,
   call: ServerCall,
 ) => Promise<Uint8Array> | Uint8Array;
 
-/** Where a streaming handler puts its messages. */
+/** The destination of the messages that one side of a stream sends. */
 export interface MessageSink {
   /**
-   * Queues one message. Returns false when the peer is slow: await `drained()`
-   * before the next one. Throws `cancelled` once the call is over.
+   * Queues one message. Returns false to signal back-pressure: await `drained()`
+   * before sending the next one. Throws if the call has ended.
    */
   send(message: Uint8Array): boolean;
   /**
-   * As `send`, without a copy: the message is `buffer` from `start` (at least 5)
-   * to its end. The 5 bytes before `start` are overwritten, and the caller must
-   * not touch the buffer again.
+   * Like `send`, but without a copy. The message is `buffer` from `start` (at
+   * least 5) to its end. The 5 bytes before `start` are overwritten, and the
+   * caller must not use the buffer again.
    */
   sendWithHeadroom(buffer: Uint8Array, start: number): boolean;
+  /** Resolves when more messages may be sent. Rejects if the call fails first. */
   drained(): Promise<void>;
 }
 
-/** Of a call whose messages are large: it asks before it makes one. */
-export interface RoomySink extends MessageSink {
+/** A sink for large messages, which the handler checks before it builds one. */
+export interface ThrottledSink extends MessageSink {
   /**
-   * Whether a message may be queued now: streams of one connection share what it
-   * may queue. Otherwise await `drained()` and ask again, as others do too.
+   * Reports whether a message may be queued now. If not, await `drained()` and
+   * check again, because the streams of a connection compete for its capacity.
    */
-  hasRoom(): boolean;
+  hasCapacity(): boolean;
 }
 
-/** Of a call with many small answers. */
-export interface AnswerSink extends MessageSink {
-  /** As `send` for one after another, for less. */
+/** A sink for calls that send many small messages. */
+export interface BatchSink extends MessageSink {
+  /** Queues the messages in order, at a lower cost than one `send` for each. */
   sendAll(messages: readonly Uint8Array[]): boolean;
 }
 
-/** Messages of the client, with back-pressure. */
+/** The messages of a client stream. Reading slowly applies back-pressure. */
 export interface RequestMessages extends AsyncIterable<Uint8Array> {
-  /** The next one where it is there already and can be used as it came. */
+  /** Returns the next message if it has arrived and needs no decompression. */
   takeReady?(): Uint8Array | undefined;
 }
 
+/** Handles a server-streaming call, which ends when the promise settles. */
 export type ServerStreamHandler = (
   request: Uint8Array,
-  sink: RoomySink,
+  sink: ThrottledSink,
   call: ServerCall,
 ) => Promise<void>;
 
+/** Handles a bidirectional streaming call, which ends when the promise settles. */
 export type BidiHandler = (
   requests: RequestMessages,
-  sink: AnswerSink,
+  sink: BatchSink,
   call: ServerCall,
 ) => Promise<void>;
 
+/** The handler of one method, tagged with the kind of call. */
 export type MethodHandler =
   & {
-    /** A longer request message is refused; default: the server's maximum. */
+    /** Maximum size of a request message. Defaults to the server's limit. */
     readonly requestBytesMax?: number;
   }
   & (
@@ -136,5 +149,5 @@ export type MethodHandler =
     | { readonly kind: "bidi"; readonly handle: BidiHandler }
   );
 
-/** Full method path ("/log.v1.Log/Produce") to handler. */
+/** Handlers by full method path, such as "/log.v1.Log/Produce". */
 export type Methods = ReadonlyMap<string, MethodHandler>;

@@ -1,7 +1,7 @@
 /** Short ways to answer a request, and to read its head. */
 import type { Clock } from "../../../core/env.ts";
 import type { HeaderList } from "../http2/types.ts";
-import type { HttpAnswer, HttpHead, HttpRoute } from "./types.ts";
+import type { HttpHead, HttpResponse, HttpRoute } from "./types.ts";
 
 export function headerOf(
   { headers }: Pick<HttpHead, "headers">,
@@ -39,14 +39,14 @@ export function httpDate(clock: Pick<Clock, "wallMs">): () => string {
 
 /** An answer that is there as a whole. */
 export function answerWhole(
-  answer: HttpAnswer,
+  answer: HttpResponse,
   whole: {
     readonly status: number;
     readonly headers: HeaderList;
     readonly body: Uint8Array;
   },
 ): void {
-  if (answer.isOver) return;
+  if (answer.isClosed) return;
   const { status, headers, body } = whole;
   answer.start(status, [...headers, ["content-length", String(body.length)]]);
   if (body.length > 0) answer.write(body);
@@ -54,7 +54,7 @@ export function answerWhole(
 }
 
 export function answerText(
-  answer: HttpAnswer,
+  answer: HttpResponse,
   status: number,
   text: string,
 ): void {

@@ -50,7 +50,7 @@ export function decode(
   bytes: Uint8Array,
   coding: Coding,
   take: (piece: Uint8Array) => boolean,
-): Promise<"whole" | "stopped" | "damaged"> {
+): Promise<"whole" | "stopped" | "corrupt"> {
   const decoder = DECODERS[coding]({ chunkSize: PIECE_BYTES });
   return new Promise((resolve) => {
     decoder.on("data", (piece: Uint8Array) => {
@@ -59,7 +59,7 @@ export function decode(
       resolve("stopped");
     });
     decoder.on("end", () => resolve("whole"));
-    decoder.on("error", () => resolve("damaged"));
+    decoder.on("error", () => resolve("corrupt"));
     decoder.end(bytes);
   });
 }

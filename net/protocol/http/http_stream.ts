@@ -11,7 +11,7 @@ import {
   type OpenHttp,
 } from "../grpc/connection_host.ts";
 import { STATUS, StatusError } from "../grpc/status.ts";
-import type { AnswerGrant } from "../grpc/types.ts";
+import type { ResponseReservation } from "../grpc/types.ts";
 import { isFieldValue } from "../../../core/field_text.ts";
 import type { HeaderList } from "../http2/mod.ts";
 import { answerText, answerWhole, headerOf, splitTarget } from "./answer.ts";
@@ -23,11 +23,11 @@ import {
   plainBytesIn,
 } from "./content_coding.ts";
 import type {
-  HttpAnswer,
+  DecodeResult,
   HttpHead,
+  HttpResponse,
   HttpRoute,
   HttpRouter,
-  Plain,
 } from "./types.ts";
 
 const FIRST_BYTES = 1_024;
@@ -125,7 +125,7 @@ export function httpStreams(options: HttpOptions): OpenHttp {
   return (host, request) => new HttpStream(host, options, request);
 }
 
-class HttpStream implements ConnectionStream, HttpAnswer {
+class HttpStream implements ConnectionStream, HttpResponse {
   readonly streamId: number;
   readonly #host: ConnectionHost;
   readonly #options: HttpOptions;
@@ -222,7 +222,7 @@ class HttpStream implements ConnectionStream, HttpAnswer {
     bytes: Uint8Array,
     coding: Coding,
     bytesMax: number,
-  ): Promise<Plain> {
+  ): Promise<DecodeResult> {
     const expectedBytes = plainBytesIn(bytes, coding);
     const { nowMs } = this.#host;
     const plain = new RequestBody({ bytesMax, nowMs, expectedBytes });
@@ -231,13 +231,13 @@ class HttpStream implements ConnectionStream, HttpAnswer {
     const take = (piece: Uint8Array) => {
       doneBytes += piece.length;
       this.#options.onBytes?.(piece.length);
-      const isTaken = !this.isOver && plain.add(piece) === "taken";
+      const isTaken = !this.isClosed && plain.add(piece) === "taken";
       this.#account();
       return isTaken;
     };
     const end = await this.#host.inflater.inTurn({
       run: () => decode(bytes, coding, take),
-      isWanted: () => !this.isOver,
+      isWanted: () => !this.isClosed,
       doneBytes: () => doneBytes,
     });
     if (this.#over instanceof StatusError) throw this.#over;
@@ -252,7 +252,7 @@ class HttpStream implements ConnectionStream, HttpAnswer {
         },
       };
     }
-    return { ok: false, reason: end === "stopped" ? "too_large" : "damaged" };
+    return { ok: false, reason: end === "stopped" ? "too_large" : "corrupt" };
   }
 
   #run(body: Uint8Array): void {
@@ -297,7 +297,7 @@ class HttpStream implements ConnectionStream, HttpAnswer {
 
   // What the handler does.
 
-  get isOver(): boolean {
+  get isClosed(): boolean {
     return this.#over !== undefined;
   }
 
@@ -309,7 +309,7 @@ class HttpStream implements ConnectionStream, HttpAnswer {
     return this.#over instanceof StatusError ? this.#over : undefined;
   }
 
-  answerRoom(bytes: number): Promise<AnswerGrant> {
+  reserveResponse(bytes: number): Promise<ResponseReservation> {
     return this.#host.answers.reserve(this, bytes);
   }
 
@@ -342,19 +342,19 @@ class HttpStream implements ConnectionStream, HttpAnswer {
     // The answer to HEAD is that to GET without its body (RFC 9110 section 9.3.2).
     if (this.#head.method === "HEAD") return true;
     const { machine } = this.#host;
-    const hasRoom = machine.sendData(this.streamId, bytes, MORE_FOLLOWS);
+    const hasCapacity = machine.sendData(this.streamId, bytes, MORE_FOLLOWS);
     this.#host.wake();
-    return hasRoom;
+    return hasCapacity;
   }
 
-  hasRoom(): boolean {
+  hasCapacity(): boolean {
     if (this.#over instanceof StatusError) throw this.#over;
-    return this.#host.machine.hasRoom(this.streamId);
+    return this.#host.machine.hasCapacity(this.streamId);
   }
 
   drained(): Promise<void> {
     if (this.#over instanceof StatusError) return Promise.reject(this.#over);
-    if (this.hasRoom()) return Promise.resolve();
+    if (this.hasCapacity()) return Promise.resolve();
     this.#waiting ??= Promise.withResolvers<void>();
     return this.#waiting.promise;
   }

@@ -1,58 +1,71 @@
 /**
- * One HTTP request and its answer, whatever version brought it: what the faces of
- * the port that are not gRPC stand on. The request is whole when its handler runs.
+ * The interfaces that handlers of plain (non-gRPC) HTTP requests use, independent of
+ * the HTTP version. A handler runs after the complete request body has arrived.
  */
-import type { AnswerGrant, Peer } from "../grpc/types.ts";
+import type { Peer, ResponseReservation } from "../grpc/types.ts";
 import type { HeaderList } from "../http2/types.ts";
 import type { Coding } from "./content_coding.ts";
 
+/** The method, target and headers of a request, and the client that sent it. */
 export interface HttpHead {
   readonly method: string;
-  /** Without the query: "/log.v1.Log/Produce". */
+  /** The path without the query, such as "/log.v1.Log/Produce". */
   readonly path: string;
-  /** Behind the "?", as it came; empty without. */
+  /** The raw query string after the "?"; empty if there is none. */
   readonly query: string;
   readonly headers: HeaderList;
   readonly peer: Peer;
 }
 
-/** What became of compressed bytes. */
-export type Plain =
+/** The result of decompressing request data. */
+export type DecodeResult =
   | { readonly ok: true; readonly bytes: Uint8Array }
-  | { readonly ok: false; readonly reason: "too_large" | "damaged" };
+  | { readonly ok: false; readonly reason: "too_large" | "corrupt" };
 
-export interface HttpAnswer {
-  /** The client has left, or the connection is gone: nothing can be sent. */
-  readonly isOver: boolean;
-  /** The head is out: it can be refused no more, only ended. */
+/** The response to one request, which the handler writes. */
+export interface HttpResponse {
+  /** Whether the response has ended or was aborted, so nothing more can be sent. */
+  readonly isClosed: boolean;
+  /** Whether the status and headers have been sent. */
   readonly isStarted: boolean;
+  /** A signal that aborts if the client cancels or the connection is lost. */
   readonly signal: AbortSignal;
-  /** As `ServerCall.answerRoom` of net/protocol/grpc; not there where nobody shares. */
-  readonly answerRoom?: (bytes: number) => Promise<AnswerGrant>;
-  /** Decompresses a part of the request, within the memory that requests have. */
-  decode(bytes: Uint8Array, coding: Coding, bytesMax: number): Promise<Plain>;
-  /** The head, once, before anything else. Throws for a value that is no field's. */
+  /** Reserves memory for a response, like `ServerCall.reserveResponse`. */
+  readonly reserveResponse?: (bytes: number) => Promise<ResponseReservation>;
+  /** Decompresses part of the request, charging the memory budget for requests. */
+  decode(
+    bytes: Uint8Array,
+    coding: Coding,
+    bytesMax: number,
+  ): Promise<DecodeResult>;
+  /**
+   * Sends the status and headers. Call it once, before `write` or `end`. Throws if
+   * a header value is invalid.
+   */
   start(status: number, headers: HeaderList): void;
   /**
-   * The bytes must not change afterwards. False: await `drained` before the next.
+   * Queues part of the body, which must not be modified afterwards. Returns false
+   * to signal back-pressure: await `drained()` before the next write.
    */
   write(bytes: Uint8Array): boolean;
-  /** Whether something may be written now. */
-  hasRoom(): boolean;
-  /** Rejects when it is over. */
+  /** Reports whether more data may be written now. Throws after an abort. */
+  hasCapacity(): boolean;
+  /** Resolves when more data may be written. Rejects after an abort. */
   drained(): Promise<void>;
+  /** Ends the response. */
   end(): void;
 }
 
-/** What becomes of a request, told by its head. */
+/** The handler and body limit that a router selected for a request. */
 export interface HttpRoute {
   /**
-   * A longer body is answered with 413 before the handler runs, also if it grows
-   * by decompression; with 0 the server ignores the body.
+   * Maximum size of the body, both before and after decompression. A larger body
+   * gets a 413 response and the handler does not run. With 0, the body is ignored.
    */
   readonly bodyBytesMax: number;
-  /** Answers, or fails and is answered with 500. */
-  readonly handle: (body: Uint8Array, answer: HttpAnswer) => Promise<void>;
+  /** Writes the response. If it fails before `start`, the client gets a 500. */
+  readonly handle: (body: Uint8Array, response: HttpResponse) => Promise<void>;
 }
 
+/** Selects the route for a request before its body is read. */
 export type HttpRouter = (head: HttpHead) => HttpRoute;

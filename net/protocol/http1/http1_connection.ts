@@ -195,10 +195,10 @@ export class Http1Connection implements ServerMachine {
       exchange.answer.end();
       this.#answered(exchange);
     }
-    return this.hasRoom(streamId);
+    return this.hasCapacity(streamId);
   }
 
-  hasRoom(_streamId: number): boolean {
+  hasCapacity(_streamId: number): boolean {
     if (this.#outputBytes > QUEUE_HIGH_BYTES) this.#isOverHigh = true;
     return !this.#isOverHigh;
   }

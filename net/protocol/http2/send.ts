@@ -370,7 +370,7 @@ export class SendingHalf implements Windows {
     return this.#hasRoomFor(stream);
   }
 
-  hasRoom(streamId: number): boolean {
+  hasCapacity(streamId: number): boolean {
     const stream = this.streams.get(streamId);
     return stream === undefined || this.#hasRoomFor(stream);
   }

@@ -136,7 +136,7 @@ export interface Http2Connection {
     options: { endStream: boolean },
   ): boolean;
   /** False when the stream should queue nothing more; "writable" follows. */
-  hasRoom(streamId: number): boolean;
+  hasCapacity(streamId: number): boolean;
   /** The bytes that a stream can send at once; 0 while other output is ready to go. */
   sendableNow(streamId: number): number;
   /** Gives flow-control credit back once the receiver has used the bytes. */

@@ -139,7 +139,7 @@ class WorkerCall implements WorkerLink {
       });
       this.#updateCapacity();
       await Promise.race([this.#listen(messages), this.#ended.promise]);
-      isDone = !call.isOver;
+      isDone = !call.isClosed;
     } finally {
       const broken = call.peer.isForwarded ? "unknown" : "broken";
       const isDrained = this.#drainError !== undefined && this.#isIdle;
@@ -149,7 +149,7 @@ class WorkerCall implements WorkerLink {
 
   give(jobs: readonly HandedJob[]): boolean {
     const { sink } = this.#parts;
-    if (!this.#hasAccess() || this.#parts.call.isOver) return false;
+    if (!this.#hasAccess() || this.#parts.call.isClosed) return false;
     if (this.#send({ jobs: jobs.map(jobMessage) })) return true;
     this.#isThrottled = true;
     this.#updateCapacity();
@@ -251,7 +251,7 @@ class WorkerCall implements WorkerLink {
 
   /** Returns false if the worker reads more slowly than it is sent to. */
   #send(message: MessageInitShape<typeof WorkResponseSchema>): boolean {
-    if (this.#parts.call.isOver) return true;
+    if (this.#parts.call.isClosed) return true;
     const response = create(WorkResponseSchema, message);
     return this.#parts.sink.send(toBinary(WorkResponseSchema, response));
   }

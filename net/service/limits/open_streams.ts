@@ -68,7 +68,7 @@ export class OpenStreams {
     handle: () => Promise<void>,
   ): Promise<void> {
     const { subject = "" } = call.peer;
-    const { streamPlaces: places = 1 } = call;
+    const { streamSlots: places = 1 } = call;
     this.#onBytes(places * PLACE_BYTES);
     this.#take(subject, places);
     try {

@@ -8,15 +8,15 @@ import { Allowance } from "../../../core/allowance.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type {
-  AnswerSink,
+  BatchSink,
   BidiHandler,
   MessageSink,
   MethodHandler,
   Methods,
   Peer,
-  RoomySink,
   ServerCall,
   ServerStreamHandler,
+  ThrottledSink,
   UnaryHandler,
 } from "../../protocol/grpc/types.ts";
 import { EVERYBODY, limitOf, type LimitRule } from "./limit_rules.ts";
@@ -366,7 +366,7 @@ class PacedSink<S extends MessageSink> implements MessageSink {
   }
 }
 
-class PacedAnswerSink extends PacedSink<AnswerSink> implements AnswerSink {
+class PacedAnswerSink extends PacedSink<BatchSink> implements BatchSink {
   sendAll(messages: readonly Uint8Array[]): boolean {
     const hasRoom = this.sink.sendAll(messages);
     let bytes = 0;
@@ -375,8 +375,8 @@ class PacedAnswerSink extends PacedSink<AnswerSink> implements AnswerSink {
   }
 }
 
-class PacedRoomySink extends PacedSink<RoomySink> implements RoomySink {
-  hasRoom(): boolean {
-    return !this.isHeldBack && this.sink.hasRoom();
+class PacedRoomySink extends PacedSink<ThrottledSink> implements ThrottledSink {
+  hasCapacity(): boolean {
+    return !this.isHeldBack && this.sink.hasCapacity();
   }
 }

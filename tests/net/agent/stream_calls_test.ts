@@ -8,7 +8,7 @@ import {
   TurnClock,
 } from "../../../net/protocol/grpc/call_times.ts";
 import { STATUS } from "../../../net/protocol/grpc/status.ts";
-import type { HttpAnswer } from "../../../net/protocol/http/types.ts";
+import type { HttpResponse } from "../../../net/protocol/http/types.ts";
 import { statusOf } from "../../../net/rpc/error_status.ts";
 import { LogInfoSchema } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
@@ -55,15 +55,15 @@ Deno.test("a long poll at a node that loses its leader ends as one without news"
     peer: PEER,
   });
   const statuses: number[] = [];
-  const answer: Partial<HttpAnswer> = {
-    isOver: false,
+  const answer: Partial<HttpResponse> = {
+    isClosed: false,
     signal: new AbortController().signal,
     start: (status) => void statuses.push(status),
     write: () => true,
     end: () => undefined,
   };
   assert.ok(route);
-  await route.handle(new Uint8Array(0), answer as HttpAnswer);
+  await route.handle(new Uint8Array(0), answer as HttpResponse);
   assert.deepEqual(statuses, [204]);
   assert.equal(counts.ended[STATUS.OK], counts.started);
   assert.deepEqual([follow.started, follow.ended[STATUS.UNAVAILABLE]], [1, 1]);

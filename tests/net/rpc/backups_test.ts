@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
-  RoomySink,
   ServerCall,
+  ThrottledSink,
 } from "../../../net/protocol/grpc/types.ts";
 import type { Node } from "../../../net/service/node.ts";
 import { backupsMethods } from "../../../net/rpc/backup_methods.ts";
@@ -34,7 +34,7 @@ Deno.test("each call of Backups needs admin on all logs", async () => {
     const run = async () => {
       if (method.kind === "unary") await method.handle(nothing, call);
       if (method.kind === "server_stream") {
-        await method.handle(nothing, {} as RoomySink, call);
+        await method.handle(nothing, {} as ThrottledSink, call);
       }
     };
     const isDenied = (error: unknown) =>

@@ -50,7 +50,7 @@ const IDLE_CALL = {
   metadata: new Metadata(),
   trailers: new Metadata(),
   deadlineMs: undefined,
-  isOver: false,
+  isClosed: false,
   signal: new AbortController().signal,
 };
 

@@ -8,7 +8,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { groupOf } from "../../../net/agent/group_part.ts";
 import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
 import type {
-  AnswerSink,
+  BatchSink,
   Methods,
   ServerCall,
 } from "../../../net/protocol/grpc/types.ts";
@@ -94,7 +94,7 @@ class Served {
     const method = this.#methods.get(path);
     assert.ok(method?.kind === "bidi");
     const first = Promise.withResolvers<Uint8Array>();
-    const sink = { send: first.resolve } as unknown as AnswerSink;
+    const sink = { send: first.resolve } as unknown as BatchSink;
     const asked = create(SubscribeRequestSchema, {
       open: { ...open, clientId: "me" },
     });
@@ -110,7 +110,13 @@ class Served {
 function callOf(path: string): ServerCall {
   const peer = { subject: "root", role: "client", address: "test" } as const;
   const { signal } = new AbortController();
-  const call = { path, peer, signal, isOver: false, metadata: new Metadata() };
+  const call = {
+    path,
+    peer,
+    signal,
+    isClosed: false,
+    metadata: new Metadata(),
+  };
   return call as Partial<ServerCall> as ServerCall;
 }
 

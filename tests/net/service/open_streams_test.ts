@@ -4,8 +4,8 @@ import { STREAMS_MAX, STREAMS_OF_SUBJECT_MAX } from "../../../core/limits.ts";
 import { StatusError } from "../../../net/protocol/grpc/status.ts";
 import type {
   MethodHandler,
-  RoomySink,
   ServerCall,
+  ThrottledSink,
 } from "../../../net/protocol/grpc/types.ts";
 import { fromStatusError } from "../../../net/rpc/error_status.ts";
 import { OpenStreams } from "../../../net/service/limits/open_streams.ts";
@@ -25,10 +25,10 @@ function readers() {
     new Map([[PATH, method]]),
   ).get(PATH);
   assert.ok(counted?.kind === "server_stream");
-  return (subject: string, streamPlaces?: number) => {
+  return (subject: string, streamSlots?: number) => {
     const peer = { ...CLIENT, subject };
-    const call = { peer, streamPlaces } as ServerCall;
-    const over = counted.handle(new Uint8Array(0), {} as RoomySink, call);
+    const call = { peer, streamSlots } as ServerCall;
+    const over = counted.handle(new Uint8Array(0), {} as ThrottledSink, call);
     return { over, end: () => ends.get(call)?.() };
   };
 }

@@ -45,7 +45,7 @@ function setUp({ silentMs = 0 } = {}) {
   async function read() {
     let status;
     const answer = {
-      isOver: false,
+      isClosed: false,
       signal: new AbortController().signal,
       start: (_, headers) => status = new Map(headers).get("answer-status"),
       write() {},

@@ -1,8 +1,8 @@
 /** Events of streams: what a reader makes of them, and one that can go on no more. */
 import assert from "node:assert/strict";
 import type {
-  HttpAnswer,
   HttpHead,
+  HttpResponse,
 } from "../../../../net/protocol/http/types.ts";
 import { Refusal } from "../../../../net/gateway/streams/headers.ts";
 import { streamsRoute } from "../../../../net/gateway/streams/router.ts";
@@ -32,8 +32,8 @@ const HEAD: HttpHead = {
 
 Deno.test("events end where they are refused meanwhile, and no second head is sent", async () => {
   const said: string[] = [];
-  const answer: HttpAnswer = {
-    isOver: false,
+  const answer: HttpResponse = {
+    isClosed: false,
     get isStarted() {
       return said.length > 0;
     },
@@ -41,7 +41,7 @@ Deno.test("events end where they are refused meanwhile, and no second head is se
     decode: () => Promise.reject(new Error("Nothing is compressed")),
     start: (status) => void said.push(`head ${status}`),
     write: () => said.push("event") > 0,
-    hasRoom: () => true,
+    hasCapacity: () => true,
     drained: () => Promise.resolve(),
     end: () => void said.push("end"),
   };
@@ -78,7 +78,7 @@ Deno.test("events end if a trim overtakes a slow reader", async () => {
   const said: string[] = [];
   let lowestOffset = 0;
   const answer = {
-    isOver: false,
+    isClosed: false,
     signal: new AbortController().signal,
     start: (status) => void said.push(`head ${status}`),
     write: () => assert.ok(said.push("event") < 10, "The response never ends"),

@@ -255,7 +255,7 @@ Deno.test("answers that are not read are not made", async () => {
     new Map([["/t/Unary", {
       kind: "unary",
       handle: async (_, call) => {
-        const grant = await call.answerRoom?.(MIB);
+        const grant = await call.reserveResponse?.(MIB);
         made++;
         grant?.release();
         return new Uint8Array(MIB);

@@ -21,8 +21,8 @@ function connect() {
         // Follows the protocol of ConsumeStream: wait, reserve, read, send.
         async handle(_, sink, call) {
           for (;;) {
-            while (!sink.hasRoom()) await sink.drained();
-            const grant = await call.answerRoom(MIB);
+            while (!sink.hasCapacity()) await sink.drained();
+            const grant = await call.reserveResponse(MIB);
             counts.producedBytes += grant.bytes;
             grant.release();
             sink.send(new Uint8Array(grant.bytes));

@@ -1,6 +1,10 @@
-/** What permissions are given for. Users: the ACL, and the handlers that ask it. */
+/** The actions that an ACL policy can permit. */
 
-/** "create" is asked about the name that a log is to have. */
+/**
+ * All ACL actions. "create" is checked against the name of the log to be
+ * created.
+ */
 export const ACTIONS = ["produce", "consume", "admin", "create"] as const;
 
+/** An operation that requires permission. */
 export type Action = (typeof ACTIONS)[number];

@@ -1,23 +1,25 @@
 /**
- * Where something listens, as text: "127.0.0.1:8400", "log.example.net:8400",
- * "[::1]:8400". Pure: names are looked up elsewhere.
+ * Parses and formats network addresses such as "127.0.0.1:8400",
+ * "log.example.net:8400" and "[::1]:8400". Host names are not resolved.
  */
 import { ProglogError } from "./errors.ts";
 
+/** A host and a port. */
 export interface Endpoint {
-  /** A name or an IP address, without brackets. */
+  /** A host name or an IP address, without brackets. */
   readonly host: string;
-  /** 0 to 65535; 0 lets the system choose. */
+  /** The port, from 0 to 65535. Port 0 lets the operating system choose one. */
   readonly port: number;
 }
 
 const FORM = /^(?:\[([\da-fA-F:.]+(?:%[\w.-]+)?)\]|([^\s\0:/[\]]+)):(\d{1,5})$/;
 
-/** `host:port`, with brackets around IPv6. */
+/** Formats an endpoint as `host:port`, with brackets around an IPv6 address. */
 export function formatEndpoint({ host, port }: Endpoint): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
+/** Parses `host:port`. Returns undefined if `text` is malformed. */
 export function parseEndpoint(text: string): Endpoint | undefined {
   const match = FORM.exec(text);
   const host = match?.[1] ?? match?.[2];
@@ -26,9 +28,9 @@ export function parseEndpoint(text: string): Endpoint | undefined {
 }
 
 /**
- * The endpoint of a text that must be one, or a host alone where there is a
- * default port.
- * @throws ProglogError `invalid_argument`
+ * Parses `host:port`, or a bare host if `portDefault` is given.
+ *
+ * @throws ProglogError `invalid_argument` if `text` is malformed.
  */
 export function readEndpoint(text: string, portDefault?: number): Endpoint {
   const endpoint = parseEndpoint(text) ??
@@ -38,11 +40,11 @@ export function readEndpoint(text: string, portDefault?: number): Endpoint {
   if (endpoint !== undefined) return endpoint;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot read the address "${text}": it is not host:port`,
+    `Invalid address "${text}": expected host:port`,
   );
 }
 
-/** Whether it is an address at which one can call. */
+/** Reports whether `text` is a valid address with a non-zero port. */
 export function isDialable(text: string): boolean {
   const endpoint = parseEndpoint(text);
   return endpoint !== undefined && endpoint.port > 0;

@@ -1,27 +1,38 @@
 /**
- * A rate limit in the order of asking. Each request books the time that its amount
- * takes at this rate, behind all earlier ones, and waits until then. Up to a second
- * without requests is kept. A bucket that refuses when it is empty would starve
- * callers that ask seldom. Pure.
+ * A first-come, first-served rate limiter. Each request reserves the time that
+ * its amount takes at the configured rate and waits for all earlier
+ * reservations. A token bucket that rejects requests when empty would starve
+ * infrequent callers.
  */
+
+/** Maximum time for which unused capacity accumulates. */
 const KEPT_MS = 1_000;
 
+/**
+ * Limits the rate of a quantity such as bytes or records. Unused capacity
+ * accumulates for up to one second.
+ */
 export class Allowance {
   readonly #perSecond: number;
-  /** All that was taken lasts up to here. */
+  /** The time at which all reservations made so far end. */
   #freeMs = -Infinity;
 
-  /** Infinity: everybody goes on at once. */
+  /**
+   * Creates a limiter for `perSecond` units per second. Infinity disables it.
+   */
   constructor(perSecond: number) {
     this.#perSecond = perSecond;
   }
 
-  /** How long the next one waits. */
+  /** Returns how long the next request would have to wait. */
   waitMs(nowMs: number): number {
     return Math.max(0, this.#freeMs - nowMs);
   }
 
-  /** Takes it, however much that is; answers how long to wait before it is used. */
+  /**
+   * Reserves `amount` units and returns how long the caller must wait before
+   * using them. Any amount is accepted; a large one delays later requests.
+   */
   take(amount: number, nowMs: number): number {
     const waitMs = this.waitMs(nowMs);
     const fromMs = Math.max(this.#freeMs, nowMs - KEPT_MS);

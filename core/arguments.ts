@@ -1,7 +1,8 @@
 /**
- * Checks arguments of public functions: programs in JavaScript have no types that
- * would refuse a wrong one, and what is wrong must not be stored or sent. A refusal
- * is `invalid_argument`, and names the argument and what came. Pure.
+ * Validates the arguments of public functions at run time. JavaScript callers
+ * have no type checker, and invalid values must not be stored or sent. Every
+ * check throws `invalid_argument` with the argument's name and the value or
+ * type received.
  */
 import { ProglogError } from "./errors.ts";
 import { shownName } from "./names.ts";
@@ -11,20 +12,25 @@ import {
 } from "./unknown_options.ts";
 
 /**
- * A whole number from 0 to 2^53 - 1: as a number, a bigint, or text of digits, as
- * databases give their large numbers.
+ * An integer from 0 to 2^53 - 1, given as a number, a bigint or a string of
+ * digits. Database drivers often return large integers as strings.
  */
 export type WholeNumber = number | bigint | string;
 
-/** Text, which is stored in UTF-8, or the bytes of any buffer or view. */
+/** A string, which is encoded as UTF-8, or any buffer or buffer view. */
 export type Bytes = string | ArrayBufferLike | ArrayBufferView;
 
 const utf8 = new TextEncoder();
 
-/** Returns the argument in its one form, or throws `invalid_argument`. */
+/**
+ * Validates an argument and returns it in canonical form, or throws
+ * `invalid_argument`.
+ */
 export type Check<T> = (value: unknown, name: string) => T;
 
-/** A check for each option of `T`: the compiler finds a missing one. */
+/**
+ * One check per option of `T`, so that the compiler reports a missing check.
+ */
 export type Checks<T> = {
   readonly [Name in keyof T]-?: Check<T[Name] | undefined>;
 };
@@ -37,22 +43,27 @@ export type CheckedOptions<C> = {
   readonly [Name in keyof C]: C[Name] extends Check<infer T> ? T : never;
 };
 
-/** "Cannot take offset: -1 is not a whole number". */
+/**
+ * Returns an `invalid_argument` error such as "Invalid log: expected a string,
+ * got a number".
+ */
 export function refusal(
   name: string,
   { came, expected }: { readonly came: string; readonly expected: string },
 ): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Cannot take ${name}: ${came} is not ${expected}`,
+    `Invalid ${name}: expected ${expected}, got ${came}`,
     { details: { argument: name } },
   );
 }
 
-/** What a value is, without its content: "a number", "null", "a Date". */
+/**
+ * Describes the type of a value without revealing its content, as in "a
+ * number", "null" or "a Date".
+ */
 export function kindOf(value: unknown): string {
   if (value === undefined || value === null) return `${value}`;
-  if (typeof value === "string") return "text";
   if (typeof value !== "object") return `a ${typeof value}`;
   if (Array.isArray(value)) return "an array";
   const { name = "Object" } = value.constructor ?? {};
@@ -64,16 +75,19 @@ function wrongKind(value: unknown, name: string, expected: string): Error {
   return refusal(name, { came: kindOf(value), expected });
 }
 
+/** Checks that `value` is a string. */
 export function text(value: unknown, name: string): string {
   if (typeof value === "string") return value;
-  throw wrongKind(value, name, "text");
+  throw wrongKind(value, name, "a string");
 }
 
+/** Checks that `value` is a boolean. */
 export function flag(value: unknown, name: string): boolean {
   if (typeof value === "boolean") return value;
   throw wrongKind(value, name, "true or false");
 }
 
+/** Checks that `value` is a `WholeNumber` and converts it to a number. */
 export function wholeNumber(value: unknown, name: string): number {
   const isDigits = typeof value === "string" && /^\d+$/.test(value);
   const number = isDigits || typeof value === "bigint" ? Number(value) : value;
@@ -87,7 +101,7 @@ export function wholeNumber(value: unknown, name: string): number {
   });
 }
 
-/** A number that bounds something; Infinity does not. */
+/** Checks that `value` is a non-negative number. Infinity means no limit. */
 export function limit(value: unknown, name: string): number {
   if (typeof value === "number" && value >= 0) return value;
   throw refusal(name, {
@@ -96,7 +110,7 @@ export function limit(value: unknown, name: string): number {
   });
 }
 
-/** Checks a duration in milliseconds. */
+/** Checks that `value` is a duration in milliseconds from 0 to `maxMs`. */
 export function milliseconds(
   value: unknown,
   name: string,
@@ -109,21 +123,21 @@ export function milliseconds(
   });
 }
 
-/** One of some words. */
+/** Returns a check that accepts only the listed values. */
 export function oneOf<T extends string | number>(
   words: readonly T[],
 ): Check<T> {
   return (value, name) => {
-    const word = words.find((one) => one === value);
+    const word = words.find((choice) => choice === value);
     if (word !== undefined) return word;
     throw refusal(name, {
       came: typeof value === "string" ? shownName(value) : kindOf(value),
-      expected: words.map((one) => JSON.stringify(one)).join(" or "),
+      expected: words.map((choice) => JSON.stringify(choice)).join(" or "),
     });
   };
 }
 
-/** What it is called with is the caller's matter. */
+/** Returns a check that accepts any function. The signature is not verified. */
 export function callback<T>(): Check<T> {
   return (value, name) => {
     if (typeof value === "function") return value as T;
@@ -131,20 +145,26 @@ export function callback<T>(): Check<T> {
   };
 }
 
+/** Checks that `value` is an `AbortSignal`. */
 export function abortSignal(value: unknown, name: string): AbortSignal {
-  // Also one of another realm, such as a test runner's.
+  // Avoid instanceof: the signal may come from another realm, as in some test
+  // runners.
   if (typeof value === "object" && value !== null && "aborted" in value) {
     return value as AbortSignal;
   }
   throw wrongKind(value, name, "an AbortSignal");
 }
 
-/** Accepts undefined and null, and returns undefined for both. */
+/**
+ * Wraps a check so that it also accepts undefined and null, returning undefined
+ * for both.
+ */
 export function optional<T>(check: Check<T>): Check<T | undefined> {
   return (value, name) =>
     value === undefined || value === null ? undefined : check(value, name);
 }
 
+/** Returns a check for an array whose elements all pass `check`. */
 export function listOf<T>(check: Check<T>): Check<T[]> {
   return (value, name) => {
     if (!Array.isArray(value)) throw wrongKind(value, name, "an array");
@@ -152,7 +172,9 @@ export function listOf<T>(check: Check<T>): Check<T[]> {
   };
 }
 
-/** An object whose values are all alike, such as labels. */
+/**
+ * Returns a check for an object whose values all pass `check`, such as labels.
+ */
 export function mapOf<T>(check: Check<T>): Check<Record<string, T>> {
   return (value, name) => {
     const entries = Object.entries(plainObject(value, name, "an object"));
@@ -184,7 +206,7 @@ export function optionsOf<C extends OptionChecks>(
   const given = plainObject(value ?? {}, name, expected);
   for (const warning of checkUnknownOptions(given, known, rule)) warn(warning);
   return Object.fromEntries(
-    known.map((one) => [one, checks[one]?.(given[one], one)]),
+    known.map((key) => [key, checks[key]?.(given[key], key)]),
   ) as CheckedOptions<C>;
 }
 
@@ -199,11 +221,15 @@ function plainObject(
   throw wrongKind(value, name, expected);
 }
 
-/** The bytes of text, a buffer or a view; undefined for anything else. */
+/**
+ * Converts a string, buffer or view to a Uint8Array. Returns undefined for any
+ * other value and for a detached buffer.
+ */
 export function bytesOf(value: unknown): Uint8Array | undefined {
   if (value instanceof Uint8Array && value.length > 0) return value;
   if (typeof value === "string") return utf8.encode(value);
-  // Realms have buffers of their own: test runners make such programs.
+  // Avoid instanceof: the buffer may come from another realm, as in some test
+  // runners.
   if (ArrayBuffer.isView(value)) {
     const { buffer, byteOffset, byteLength } = value;
     if (isDetached(buffer)) return undefined;
@@ -216,22 +242,25 @@ export function bytesOf(value: unknown): Uint8Array | undefined {
   return new Uint8Array(buffer, 0, buffer.byteLength);
 }
 
-/** Its bytes went to another thread, and it looks empty. */
+/** Reports whether a buffer was transferred, after which it appears empty. */
 function isDetached(buffer: ArrayBufferLike): boolean {
   return "detached" in buffer && buffer.detached;
 }
 
-/** For arguments beside the hot path. */
+/**
+ * Checks that `value` is `Bytes` and converts it. Hot paths call `bytesOf`
+ * instead.
+ */
 export function bytes(value: unknown, name: string): Uint8Array {
   const found = bytesOf(value);
   if (found !== undefined) return found;
   throw wrongBytes(value, name);
 }
 
-/** What `bytesOf` had nothing for. */
+/** Returns the error for a value that `bytesOf` could not convert. */
 export function wrongBytes(value: unknown, name: string): ProglogError {
   const came = ArrayBuffer.isView(value) || value instanceof ArrayBuffer
     ? "a detached buffer"
     : kindOf(value);
-  return refusal(name, { came, expected: "text or bytes" });
+  return refusal(name, { came, expected: "a string or bytes" });
 }

@@ -1,9 +1,9 @@
 /**
- * Assertions for our own bugs. They stay on in production: a process whose
- * invariants are broken must end before it writes anything else.
+ * Assertions that detect bugs in proglog. They stay enabled in production: a
+ * process with a violated invariant must exit before it writes anything else.
  */
 
-/** Throws when a condition that only a bug in proglog can break does not hold. */
+/** Throws an `AssertionError` if `condition` is false. */
 export function assert(
   condition: unknown,
   message: string,
@@ -12,19 +12,22 @@ export function assert(
 }
 
 /**
- * As a failed `assert`. For what runs for each entry: there the text of a message
- * that nobody sees would cost as much as the work.
+ * Throws an `AssertionError`. Hot paths use `if (...) broken(...)` instead of
+ * `assert` so that an interpolated message is built only on failure.
  */
 export function broken(message: string): never {
   throw new AssertionError(message);
 }
 
-/** Ends a `switch` over a union: the compiler proves that no case is left. */
+/**
+ * Marks the default case of an exhaustive `switch`. It fails to compile if a
+ * case is missing.
+ */
 export function unreachable(value: never): never {
   throw new AssertionError(`Unreachable case: ${JSON.stringify(value)}`);
 }
 
-/** A bug in proglog itself, never a fault of input, disk or network. */
+/** Signals a bug in proglog, as opposed to bad input or an I/O failure. */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";
 }

@@ -1,18 +1,23 @@
 /**
- * How long to wait before the next try: doubling up to a limit, with a share of
- * chance, so that all who lost the same server do not come back at the same
- * moment. Pure.
+ * Exponential backoff with jitter. Jitter keeps clients that lost the same
+ * server from retrying at the same moment.
  */
 import type { Random } from "./env.ts";
 
+/** The parameters of a backoff schedule. */
 export interface Backoff {
+  /** The delay before the first retry. It doubles with each attempt. */
   readonly firstMs: number;
+  /** The maximum delay. */
   readonly maxMs: number;
-  /** How much of the wait is left to chance: 0 none, 1 all of it. */
+  /**
+   * The fraction of the delay that is randomized, from 0 (none) to 1 (full
+   * jitter).
+   */
   readonly jitterShare: number;
 }
 
-/** `attempt` counts from 0. */
+/** Returns the delay before the next retry. `attempt` starts at 0. */
 export function backoffMs(
   attempt: number,
   random: Random,

@@ -1,16 +1,17 @@
 /**
- * Base64 by the functions that all runtimes of the client have; the methods of
- * `Uint8Array` are younger than Node 22. For short texts: keys, error details.
+ * Base64 encoding of short values such as keys and error details. It uses
+ * `btoa` and `atob` because the client supports Node 22, which lacks the base64
+ * methods of `Uint8Array`.
  */
 
-/** With padding. */
+/** Encodes bytes as padded base64. */
 export function toBase64(bytes: Uint8Array): string {
   let latin1 = "";
   for (const byte of bytes) latin1 += String.fromCharCode(byte);
   return btoa(latin1);
 }
 
-/** With or without padding. Throws for anything else than base64. */
+/** Decodes padded or unpadded base64. Throws if `text` is not valid base64. */
 export function fromBase64(text: string): Uint8Array<ArrayBuffer> {
   return Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
 }

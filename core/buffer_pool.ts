@@ -1,17 +1,22 @@
 /**
- * Large buffers that are used again: making and clearing one costs more than
- * reading into it, and V8 collects them late. A user may
- * keep its buffer, which is then garbage like any other, or return it after the
- * last use.
+ * A pool of large buffers. Allocating and zeroing a large buffer costs more
+ * than reading into it, and V8 is slow to collect it. Returning a buffer is
+ * optional: one that is never released is garbage collected.
  */
 
-/** Smaller ones are cheap. */
+/**
+ * The minimum size of a pooled buffer. Smaller buffers are cheap to allocate.
+ */
 export const POOLED_BYTES_MIN = 64 * 1024;
-/** Sizes are whole numbers of these, so that one buffer serves many requests. */
+/**
+ * Sizes are rounded up to a multiple of this, so that one buffer fits many
+ * requests.
+ */
 const STEP_BYTES = 64 * 1024;
+/** Maximum total size of the idle buffers in the pool. */
 const FREE_BYTES_MAX = 4 * 1024 * 1024;
 
-/** The part of a buffer that is on its way out, if any. */
+/** The range of a buffer that has been lent to a socket. */
 interface Part {
   readonly start: number;
   readonly end: number;
@@ -19,13 +24,17 @@ interface Part {
 
 const NO_PART: Part = { start: -1, end: -1 };
 
+/** Reuses large buffers across disk reads and socket writes. */
 export class BufferPool {
   readonly #free: ArrayBuffer[] = [];
   #freeBytes = 0;
-  /** Those that were taken and did not come back. */
+  /** The buffers in use, each with its lent range or `NO_PART`. */
   readonly #taken = new WeakMap<ArrayBufferLike, Part>();
 
-  /** With bytes of earlier use in it. */
+  /**
+   * Returns a buffer of `sizeBytes` bytes. It may contain data from earlier
+   * use.
+   */
   take(sizeBytes: number): Uint8Array<ArrayBuffer> {
     if (sizeBytes < POOLED_BYTES_MIN) return new Uint8Array(sizeBytes);
     const wholeBytes = Math.ceil(sizeBytes / STEP_BYTES) * STEP_BYTES;
@@ -38,9 +47,10 @@ export class BufferPool {
   }
 
   /**
-   * `bytes` go to a socket next, in order, and nobody else has a view of their
-   * buffer: it comes back when the last of them has left. What is in front of them
-   * is free.
+   * Hands a buffer over to a socket that will write `bytes` in order. The
+   * buffer returns to the pool once `left` reports the last byte. The caller
+   * must hold no other view of the buffer; the bytes before `bytes` may be
+   * overwritten.
    */
   lend({ buffer, byteOffset, length }: Uint8Array): void {
     if (!this.#taken.has(buffer)) return;
@@ -48,8 +58,9 @@ export class BufferPool {
   }
 
   /**
-   * `head` and what follows it as one range, where `bytes` are the first of what
-   * was lent and have room in front of them.
+   * Copies `head` into the space before `bytes` and returns both as one view.
+   * Returns undefined unless `bytes` starts a lent range and `head` fits before
+   * it.
    */
   joined(head: Uint8Array, bytes: Uint8Array): Uint8Array | undefined {
     const { buffer, byteOffset, length } = bytes;
@@ -60,15 +71,18 @@ export class BufferPool {
     return whole;
   }
 
-  /** The socket needs these no longer, nor what was written before them. */
+  /**
+   * Records that the socket has finished writing `bytes` and everything before
+   * it. Releases the buffer if `bytes` ends its lent range.
+   */
   left({ buffer, byteOffset, length }: Uint8Array): void {
     if (this.#taken.get(buffer)?.end !== byteOffset + length) return;
     this.giveBack(buffer);
   }
 
-  /** Nobody has a view of it. */
+  /** Returns a buffer to the pool. No view of it may be used afterwards. */
   giveBack(buffer: ArrayBufferLike): void {
-    // Twice free would be two readers in one buffer.
+    // Ignore a double release, which would give one buffer to two users.
     const isOurs = this.#taken.delete(buffer) && buffer instanceof ArrayBuffer;
     if (!isOurs || this.#freeBytes + buffer.byteLength > FREE_BYTES_MAX) return;
     this.#free.push(buffer);

@@ -1,7 +1,7 @@
 /**
- * Reading and writing the small fields of messages and of replicated state:
- * big-endian numbers, varints and short texts. The reader believes nothing: a
- * field that is not there, or a number that is no index, is `corrupt`.
+ * Encodes and decodes the fields of messages and replicated state: big-endian
+ * integers, varints and short strings. The reader treats its input as untrusted
+ * and throws `corrupt` for a truncated or invalid field.
  */
 import { readU64, writeU64 } from "./bytes.ts";
 import { ProglogError } from "./errors.ts";
@@ -12,43 +12,50 @@ const VARINT_BYTES_MAX = 8;
 const UTF8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const TO_UTF8 = new TextEncoder();
 
+/** Appends fields to a growing buffer. */
 export class ByteWriter {
   #bytes = new Uint8Array(256);
   #view = new DataView(this.#bytes.buffer);
   #length = 0;
 
+  /** Writes an unsigned 8-bit integer. */
   u8(value: number): void {
     this.#grow(1);
     this.#view.setUint8(this.#length++, value);
   }
 
+  /** Writes an unsigned 16-bit integer. */
   u16(value: number): void {
     this.#grow(2);
     this.#view.setUint16(this.#length, value);
     this.#length += 2;
   }
 
+  /** Writes an unsigned 32-bit integer. */
   u32(value: number): void {
     this.#grow(4);
     this.#view.setUint32(this.#length, value);
     this.#length += 4;
   }
 
-  /** A whole number below 2^53. */
+  /** Writes a non-negative integer below 2^53 as 8 bytes. */
   u64(value: number): void {
     this.#grow(8);
     writeU64(this.#view, this.#length, value);
     this.#length += 8;
   }
 
-  /** 8 bytes that are no number but an id. */
+  /** Writes an opaque 64-bit ID. */
   id64(value: bigint): void {
     this.#grow(8);
     this.#view.setBigUint64(this.#length, value);
     this.#length += 8;
   }
 
-  /** A whole number below 2^53: 7 bits a byte, the low ones first. */
+  /**
+   * Writes a non-negative integer below 2^53 as a varint: 7 bits per byte,
+   * least significant first.
+   */
   varint(value: number): void {
     this.#grow(VARINT_BYTES_MAX);
     let rest = value;
@@ -59,7 +66,10 @@ export class ByteWriter {
     this.#bytes[this.#length++] = rest;
   }
 
-  /** Length in one byte, then UTF-8; `too_large` above 255 bytes. */
+  /**
+   * Writes a string as a length byte followed by UTF-8. Throws `too_large` if
+   * it exceeds 255 bytes.
+   */
   text(value: string): void {
     this.#grow(1 + TEXT_SIZE_MAX_BYTES);
     const start = this.#length + 1;
@@ -71,25 +81,29 @@ export class ByteWriter {
         "too_large",
         `Cannot encode "${
           value.slice(0, 32)
-        }..." as it has over ${TEXT_SIZE_MAX_BYTES} bytes`,
+        }...": it is longer than ${TEXT_SIZE_MAX_BYTES} bytes`,
       );
     }
     this.#bytes[this.#length] = written;
     this.#length = start + written;
   }
 
-  /** Bytes without their length, which the reader knows. */
+  /** Writes bytes without a length prefix. */
   raw(bytes: Uint8Array): void {
     this.#grow(bytes.length);
     this.#bytes.set(bytes, this.#length);
     this.#length += bytes.length;
   }
 
+  /** The number of bytes written so far. */
   get length(): number {
     return this.#length;
   }
 
-  /** Most texts are names: a loop over them is over before an encoder has begun. */
+  /**
+   * Writes `value` if it is short ASCII, and reports whether it did. Most
+   * strings are names, for which a loop is faster than a call to TextEncoder.
+   */
   #ascii(value: string, start: number): boolean {
     const { length } = value;
     if (length > TEXT_SIZE_MAX_BYTES) return false;
@@ -104,7 +118,7 @@ export class ByteWriter {
     return true;
   }
 
-  /** A view of all that was written. */
+  /** Returns a view of the bytes written so far. */
   finish(): Uint8Array {
     return this.#bytes.subarray(0, this.#length);
   }
@@ -119,41 +133,51 @@ export class ByteWriter {
   }
 }
 
+/**
+ * Reads the fields that `ByteWriter` writes. Every method throws `corrupt` on
+ * invalid input.
+ */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
   readonly #what: string;
   #position = 0;
 
-  /** `what` names the thing in error messages. */
+  /** Creates a reader. `description` names the data in error messages. */
   constructor(bytes: Uint8Array, what: string) {
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.#what = what;
   }
 
+  /** Reads an unsigned 8-bit integer. */
   u8(): number {
     return this.#view.getUint8(this.#take(1));
   }
 
+  /** Reads an unsigned 16-bit integer. */
   u16(): number {
     return this.#view.getUint16(this.#take(2));
   }
 
+  /** Reads an unsigned 32-bit integer. */
   u32(): number {
     return this.#view.getUint32(this.#take(4));
   }
 
+  /** Reads an 8-byte integer, which must be below 2^53. */
   u64(): number {
     const value = readU64(this.#view, this.#take(8));
-    if (!Number.isSafeInteger(value)) this.fail("a number is over 2^53 - 1");
+    if (!Number.isSafeInteger(value)) this.fail("an integer exceeds 2^53 - 1");
     return value;
   }
 
+  /** Reads an opaque 64-bit ID. */
   id64(): bigint {
     return this.#view.getBigUint64(this.#take(8));
   }
 
+  /** Reads a varint of at most 8 bytes. */
   varint(): number {
     let value = 0;
     let scale = 1;
@@ -163,9 +187,10 @@ export class ByteReader {
       if (byte < 0x80) return value;
       scale *= 128;
     }
-    return this.fail(`a number has over ${VARINT_BYTES_MAX} bytes`);
+    return this.fail(`a varint is longer than ${VARINT_BYTES_MAX} bytes`);
   }
 
+  /** Reads a length-prefixed UTF-8 string. */
   text(): string {
     const length = this.u8();
     if (length === 0) return "";
@@ -173,29 +198,32 @@ export class ByteReader {
     try {
       return UTF8.decode(this.#bytes.subarray(from, from + length));
     } catch (cause) {
-      return this.fail("a text is not UTF-8", cause);
+      return this.fail("a string is not valid UTF-8", cause);
     }
   }
 
-  /** The next `count` bytes, as a view. */
+  /** Returns a view of the next `count` bytes. */
   raw(count: number): Uint8Array {
     const from = this.#take(count);
     return this.#bytes.subarray(from, from + count);
   }
 
-  /** All that is left, as a view. */
+  /** Returns a view of all remaining bytes. */
   rest(): Uint8Array {
     return this.#bytes.subarray(this.#take(this.#left));
   }
 
+  /** Whether all input has been consumed. */
   get isAtEnd(): boolean {
     return this.#left === 0;
   }
 
+  /** Throws `corrupt` unless all input has been consumed. */
   end(): void {
-    if (this.#left > 0) this.fail(`${this.#left} bytes are left over`);
+    if (this.#left > 0) this.fail(`${this.#left} unexpected trailing bytes`);
   }
 
+  /** Throws `corrupt` with `reason` and the current position. */
   fail(reason: string, cause?: unknown): never {
     throw new ProglogError(
       "corrupt",
@@ -211,7 +239,9 @@ export class ByteReader {
   #take(count: number): number {
     const from = this.#position;
     const end = from + count;
-    if (end > this.#bytes.length) this.fail(`${count} bytes are not there`);
+    if (end > this.#bytes.length) {
+      this.fail(`unexpected end of input reading ${count} bytes`);
+    }
     this.#position = end;
     return from;
   }

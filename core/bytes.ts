@@ -1,18 +1,19 @@
 /**
- * Views over byte buffers for the codecs. All integers in our own formats are
- * big-endian; 8-byte ones are numbers below 2^53, which the codecs check.
+ * Byte buffer helpers for the codecs. Integers in proglog's own formats are
+ * big-endian, and 8-byte integers must be below 2^53.
  */
 
 import { assert, broken } from "./assert.ts";
 
 const TWO_POW_32 = 0x1_0000_0000;
 
-/** A byte range and the DataView over the same range. */
+/** A byte array and a DataView over the same range. */
 export interface ByteWindow {
   readonly bytes: Uint8Array<ArrayBuffer>;
   readonly view: DataView;
 }
 
+/** Returns a `ByteWindow` over `bytes` without copying. */
 export function byteWindow(bytes: Uint8Array): ByteWindow {
   return {
     bytes: bytes as Uint8Array<ArrayBuffer>,
@@ -20,18 +21,20 @@ export function byteWindow(bytes: Uint8Array): ByteWindow {
   };
 }
 
+/** Returns a `ByteWindow` over a new zeroed buffer. */
 export function allocateWindow(sizeBytes: number): ByteWindow {
   return byteWindow(new Uint8Array(sizeBytes));
 }
 
 /**
- * Reads 8 bytes. A value of 2^53 or more comes back rounded, and still as 2^53
- * or more: code that reads bytes that may be damaged asks `Number.isSafeInteger`.
+ * Reads an unsigned 8-byte integer. A value of 2^53 or more is rounded but
+ * stays at or above 2^53, so callers can detect it with `Number.isSafeInteger`.
  */
 export function readU64(view: DataView, at: number): number {
   return view.getUint32(at) * TWO_POW_32 + view.getUint32(at + 4);
 }
 
+/** Writes a non-negative safe integer as 8 bytes. */
 export function writeU64(view: DataView, at: number, value: number): void {
   if (!Number.isSafeInteger(value) || value < 0) {
     broken(`Cannot write ${value} as an unsigned 8-byte integer`);
@@ -40,7 +43,7 @@ export function writeU64(view: DataView, at: number, value: number): void {
   view.setUint32(at + 4, value % TWO_POW_32);
 }
 
-/** Bytes of a whole number in protobuf's form, seven bits in each. */
+/** Returns the size in bytes of `value` as a protobuf varint. */
 export function varintLength(value: number): number {
   let length = 1;
   for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) {
@@ -49,7 +52,10 @@ export function varintLength(value: number): number {
   return length;
 }
 
-/** Returns where it ends. */
+/**
+ * Writes `value` as a protobuf varint at `start` and returns the position after
+ * it.
+ */
 export function writeVarint(
   bytes: Uint8Array,
   start: number,
@@ -68,7 +74,10 @@ export function writeVarint(
   return at;
 }
 
-/** A text of at most 255 bytes in a fixed place: length u8, then UTF-8. */
+/**
+ * Writes a string of at most 255 bytes at `at`, as a length byte followed by
+ * UTF-8.
+ */
 export function writeText(
   { bytes }: ByteWindow,
   at: number,
@@ -77,17 +86,19 @@ export function writeText(
   const encoded = new TextEncoder().encode(text);
   assert(
     encoded.length <= 255,
-    `Cannot write a text of ${encoded.length} bytes: 255 is the limit`,
+    `Cannot write a string of ${encoded.length} bytes: the limit is 255`,
   );
   bytes[at] = encoded.length;
   bytes.set(encoded, at + 1);
 }
 
+/** Reads a string written by `writeText`. */
 export function readText({ bytes }: ByteWindow, at: number): string {
   const length = bytes[at] ?? 0;
   return new TextDecoder().decode(bytes.subarray(at + 1, at + 1 + length));
 }
 
+/** Copies `parts` into one new array. */
 export function concatBytes(
   parts: readonly Uint8Array[],
 ): Uint8Array<ArrayBuffer> {
@@ -102,6 +113,10 @@ export function concatBytes(
   return joined;
 }
 
+/**
+ * Reports whether two arrays hold the same bytes. It does not run in constant
+ * time.
+ */
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
   for (let i = 0; i < a.length; i++) {

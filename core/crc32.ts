@@ -1,6 +1,6 @@
 /**
- * The door to zlib's CRC-32 (the polynomial of Ethernet and gzip), which runs
- * in native code at tens of GB/s. A pure function, so the core may use it.
+ * Re-exports zlib's native CRC-32 (the IEEE polynomial, as in Ethernet and
+ * gzip). This is the only import of `node:zlib` in core; the function is pure.
  */
 
 export { crc32 } from "node:zlib";

@@ -1,4 +1,6 @@
-/** `Promise.withResolvers()` for what also runs on Node 20, which lacks it. */
+/** A replacement for `Promise.withResolvers()`, which Node 20 lacks. */
+
+/** Returns a promise together with its `resolve` and `reject` functions. */
 export function deferred<T>(): PromiseWithResolvers<T> {
   let resolve!: PromiseWithResolvers<T>["resolve"];
   let reject!: PromiseWithResolvers<T>["reject"];

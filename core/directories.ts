@@ -1,15 +1,15 @@
 /**
- * Names that survive a loss of power. A name is durable only by a sync of the
- * directory that has it (core/env.ts, promise 2), and with the name of a directory
- * goes all that lies in it.
+ * Crash-safe creation of directories and replacement of files. A directory
+ * entry is durable only after its parent directory is synced (guarantee 2 of
+ * `Disk`), and losing a directory loses everything in it.
  */
 import type { Disk } from "./env.ts";
 import { isProglogError } from "./errors.ts";
 
 /**
- * Makes a directory and its parents, one at a time from above, each synced into
- * its parent before anything is put into it. So only an empty one can be what an
- * earlier call left without its sync, and that is made up for.
+ * Creates a directory and any missing parents, top down, and syncs each into
+ * its parent before creating anything inside it. An interrupted call can
+ * therefore leave only an empty directory unsynced, and the next call syncs it.
  */
 export async function makeDirectoryDurably(
   disk: Disk,
@@ -29,8 +29,8 @@ export async function makeDirectoryDurably(
 }
 
 /**
- * Replaces a file as a whole, or makes it: a crash leaves the old one or the new
- * one, which is durable when this resolves.
+ * Atomically creates or replaces a file. A crash leaves either the old or the
+ * new content. The new content is durable when the promise resolves.
  */
 export async function replaceFileDurably(
   disk: Disk,
@@ -43,7 +43,7 @@ export async function replaceFileDurably(
     file.writeAt(bytes, 0);
     await file.sync();
   } catch (error) {
-    // The partial file would take the last free space.
+    // Remove the partial file, which would use up the remaining free space.
     if (isProglogError(error, "disk_full")) disk.remove(`${path}.new`);
     throw error;
   } finally {
@@ -53,7 +53,7 @@ export async function replaceFileDurably(
   await disk.syncDirectory(parentOf(path));
 }
 
-/** The directory that contains this file or directory. */
+/** Returns the path of the directory that contains a file or directory. */
 export function parentOf(directory: string): string {
   const slash = directory.lastIndexOf("/");
   if (slash > 0) return directory.slice(0, slash);

@@ -1,98 +1,132 @@
 /**
- * What the cores and loops need from the world, as interfaces only. The agent
- * passes the real ones (`net/os`), the simulator passes its own (`tests/sim`).
+ * The interfaces through which core uses time, randomness and files. The agent
+ * passes the implementations in `net/os`; the simulators pass those in
+ * `tests/sim`.
  */
 
-/** Wall-clock time in milliseconds since the epoch, and a monotonic clock. */
+/** A wall clock and a monotonic clock. */
 export interface Clock {
-  /** Milliseconds since 1970-01-01T00:00:00Z; may jump. */
+  /**
+   * Returns milliseconds since the Unix epoch. The value may jump in either
+   * direction.
+   */
   wallMs(): number;
-  /** Milliseconds since some fixed moment; never goes back. */
+  /**
+   * Returns milliseconds since an arbitrary fixed point. The value never
+   * decreases.
+   */
   monotonicMs(): number;
 }
 
-/** Timers. A callback runs once, never synchronously inside `after`. */
+/**
+ * Schedules one-shot timers. A callback never runs synchronously inside
+ * `after`.
+ */
 export interface Scheduler {
   /** Runs `callback` after `delayMs`; the returned function cancels it. */
   after(delayMs: number, callback: () => void): () => void;
-  /** The process is awake anyway: runs soon what would wake it next. */
+  /**
+   * Hints that the process is awake, so that deferred timers that are already
+   * due can run now and save a wake-up.
+   */
   catchUp?(): void;
 }
 
-/** A source of chance that a seed can replay. */
+/** A source of random numbers, which a simulator can seed. */
 export interface Random {
-  /** A whole number from 0 to 2^32 - 1. */
+  /** Returns an integer from 0 to 2^32 - 1. */
   nextU32(): number;
 }
 
 /**
- * Files, with their durability promises:
- * 1. What `writeAt` wrote is visible to `readAt` at once, and survives a crash
- *    only if a later `sync()` of the same file resolved.
- * 2. A created, renamed or removed name, of a file or of a directory, survives a
- *    crash only if a later `syncDirectory()` of the directory that has it
- *    resolved. A directory that does not survive takes all in it along.
- * 3. After a crash an unsynced write may be there in whole, in part or not at all.
- * 4. A `sync()` that rejected promises nothing, also for earlier writes that
- *    were not yet synced: the file must be read again before it is believed.
- * Reads and writes are synchronous (measured: 20 to 50 times cheaper than
- * awaited ones); only `sync` waits for the device. A read that misses the page
- * cache stops the whole process for one disk access.
+ * A file system with these durability guarantees:
+ *
+ * 1. Data written by `writeAt` is immediately visible to `readAt`, but survives
+ *    a crash only if a later `sync()` of the same file resolved.
+ * 2. Creating, renaming or removing a file or directory survives a crash only
+ *    if a later `syncDirectory()` of its parent resolved. If a directory is
+ *    lost, so is its content.
+ * 3. After a crash, an unsynced write may be complete, partial or missing.
+ * 4. A failed `sync()` guarantees nothing about any unsynced write: the file
+ *    must be read again before its content is trusted.
+ *
+ * Reads and writes are synchronous, which was measured to be 20 to 50 times
+ * cheaper than asynchronous calls; only `sync` waits for the device. A read
+ * that misses the page cache blocks the process for one disk access.
  */
 export interface Disk {
   /**
-   * Opens for reading and writing. `mode` "create" fails with `already_exists`
-   * if the file is there, "existing" with `not_found` if it is not.
+   * Opens a file for reading and writing. Mode "create" throws `already_exists`
+   * if the file exists, and mode "existing" throws `not_found` if it does not.
    */
   open(
     path: string,
     mode: "create" | "existing" | "create_or_existing",
   ): DiskFile;
-  /** Names in a directory, sorted; `not_found` if there is no directory. */
+  /**
+   * Returns the entries of a directory, sorted by name. Throws `not_found` if
+   * it does not exist.
+   */
   list(directory: string): DirectoryEntry[];
   /**
-   * Makes a directory and its parents; no error if it is there. Their names are
-   * not durable yet: `makeDirectoryDurably` (core/directories.ts) is.
+   * Creates a directory and any missing parents. The new entries are not
+   * synced; use `makeDirectoryDurably` for that.
    */
   makeDirectory(path: string): void;
+  /** Reports whether a file or directory exists. */
   exists(path: string): boolean;
+  /** Removes a file. */
   remove(path: string): void;
-  /** Replaces `to` if it is there. A crash leaves the old name or the new one. */
+  /** Atomically renames a file, replacing `to` if it exists. */
   rename(from: string, to: string): void;
-  /** Makes the names in a directory durable. */
+  /** Makes the entries of a directory durable. */
   syncDirectory(path: string): Promise<void>;
-  /** Takes an exclusive lock file; `locked` if another process holds it. */
+  /**
+   * Acquires an exclusive file lock. Throws `locked` if another process holds
+   * it.
+   */
   lock(path: string): { release(): void };
-  /** Free bytes on the file system of `path` for this user; Infinity if it reports no size. */
+  /**
+   * Returns the bytes available to this user on the file system of `path`, or
+   * Infinity if the file system reports no size.
+   */
   freeBytes(path: string): number;
 }
 
 /** A disk on which space can be reserved. */
 export interface AllocatingDisk extends Disk {
   /**
-   * Creates or extends a file to `size` bytes of unspecified content, and gives
-   * all of it disk blocks. After `disk_full` the file may be extended in part.
+   * Creates or extends a file to `size` bytes of unspecified content and
+   * allocates all its blocks. After `disk_full` the file may be partly
+   * extended.
    */
   allocate(path: string, size: number): void;
 }
 
+/** An entry returned by `Disk.list`. */
 export interface DirectoryEntry {
   readonly name: string;
   readonly kind: "file" | "directory" | "other";
 }
 
+/** An open file. */
 export interface DiskFile {
-  /** Bytes in the file now. */
+  /** Returns the current size of the file in bytes. */
   size(): number;
-  /** Reads up to `into.length` bytes; returns how many (short only at the end). */
+  /**
+   * Reads up to `into.length` bytes and returns the number read, which is
+   * smaller only at the end of the file.
+   */
   readAt(into: Uint8Array, position: number): number;
   /**
-   * Writes all of `bytes`, or throws `disk_full` or `disk_failed`; after a
-   * throw an unknown prefix of them may be in the file.
+   * Writes all of `bytes`, or throws `disk_full` or `disk_failed`. After an
+   * error, any prefix of `bytes` may have been written.
    */
   writeAt(bytes: Uint8Array, position: number): void;
+  /** Sets the size of the file. */
   truncate(size: number): void;
-  /** fdatasync: see promise 1 and 4 above. */
+  /** Flushes the file with fdatasync. See guarantees 1 and 4 of `Disk`. */
   sync(): Promise<void>;
+  /** Closes the file without syncing it. */
   close(): void;
 }

@@ -1,53 +1,60 @@
 /**
- * The one error class for what the outside world does to us (disk, network,
- * damaged bytes, bad input). Bugs are `assert`; expected outcomes are unions.
+ * The error class for all external failures: disk, network, corrupt data and
+ * invalid input. Bugs throw `AssertionError` instead, and expected outcomes are
+ * returned as union values.
  */
 
-/** Every way in which the outside world fails us; the set is closed. */
+/** The category of a `ProglogError`. The set of codes is closed. */
 export type ErrorCode =
-  | "already_exists" // it exists already
-  | "cancelled" // the caller gave up
+  | "already_exists" // the resource already exists
+  | "cancelled" // the caller cancelled the request
   | "conflict" // the log has changed since the caller read it
-  | "corrupt" // bytes on disk or on the wire break their format
-  | "deadline_exceeded" // the caller's deadline passed
+  | "corrupt" // data on disk or on the wire is malformed
+  | "deadline_exceeded" // the caller's deadline expired
   | "disk_full" // the disk or a quota is full
-  | "disk_failed" // any other I/O error of the disk
+  | "disk_failed" // any other disk I/O error
   | "fenced" // a newer epoch replaced the caller
-  | "invalid_argument" // the caller's input is wrong
+  | "invalid_argument" // the caller's input is invalid
   | "locked" // another process holds the data directory
-  | "not_found" // a log, node or file that does not exist
+  | "not_found" // the log, node or file does not exist
   | "not_leader" // this node cannot accept the write
   | "offset_out_of_range" // the log has no record at this offset
-  | "out_of_order" // a producer's sequence number skips one
-  | "outcome_unknown" // it may have happened; a retry may do it twice
-  | "overloaded" // too many requests: try again later
-  | "permission_denied" // the policy does not permit it
-  | "too_large" // over a limit, which the message names
+  | "out_of_order" // a producer skipped a sequence number
+  | "outcome_unknown" // the write may have been applied; a retry may duplicate it
+  | "overloaded" // too many requests; retry later
+  | "permission_denied" // the ACL policy denies the request
+  | "too_large" // a limit, named in the message, was exceeded
   | "unauthenticated" // no valid certificate or token
-  | "unavailable" // try again later or elsewhere
-  | "wrong_cluster"; // the other side belongs to another cluster
+  | "unavailable" // retry later or on another node
+  | "wrong_cluster"; // the peer belongs to another cluster
 
 /**
- * Of a call that failed: "not_done", it was not done and will not be; "unknown",
- * it may have been done, now or later.
+ * Whether a failed request took effect. "not_done" means that it did not and
+ * never will. "unknown" means that it may have, or may later.
  */
 export type Outcome = "not_done" | "unknown";
 
-/** Facts that handlers and tests may read; values are plain data. */
+/** Machine-readable context of an error, as plain values. */
 export type ErrorDetails = Readonly<Record<string, string | number>>;
 
-/** A failure that the outside world caused. */
+/** An error caused by the disk, the network, corrupt data or invalid input. */
 export class ProglogError extends Error {
-  /** Tells it from other errors in print. */
+  /** Always "ProglogError". */
   override readonly name = "ProglogError";
-  /** What went wrong, for programs; `message` is for people. */
+  /** The category of the error. Programs should test this, not `message`. */
   readonly code: ErrorCode;
-  /** Such as the file and position of damage. */
+  /** Additional context, such as the file and position of corrupt data. */
   readonly details: ErrorDetails;
-  /** Set by the code that failed, where it knows; see `outcomeOf`. */
+  /**
+   * Whether the request took effect, if the failing code knew. Prefer
+   * `outcomeOf`, which falls back on `code`.
+   */
   readonly outcome: Outcome | undefined;
 
-  /** `message`: action, reason, value, without a period. */
+  /**
+   * Creates an error. `message` states the action, reason and value, with no
+   * final period.
+   */
   constructor(
     code: ErrorCode,
     message: string,
@@ -64,7 +71,10 @@ export class ProglogError extends Error {
   }
 }
 
-/** Whether `error` is a ProglogError, with `code` where one is given. */
+/**
+ * Reports whether `error` is a `ProglogError` and, if `code` is given, has that
+ * code.
+ */
 export function isProglogError(
   error: unknown,
   code?: ErrorCode,
@@ -74,8 +84,9 @@ export function isProglogError(
 }
 
 /**
- * What became of a write that failed with `error`. Without a word of its own the
- * code tells: a refusal is certain, a call that found no end is not.
+ * Returns whether a write that failed with `error` may have taken effect. If
+ * the error has no explicit outcome, a rejection is "not_done" and an
+ * interrupted request is "unknown".
  */
 export function outcomeOf(error: ProglogError): Outcome {
   if (error.outcome !== undefined) return error.outcome;
@@ -90,7 +101,7 @@ export function outcomeOf(error: ProglogError): Outcome {
   }
 }
 
-/** The same failure, with a word about its outcome. */
+/** Returns `error`, or a copy of it, with the given outcome. */
 export function withOutcome(
   error: ProglogError,
   outcome: Outcome,
@@ -100,14 +111,17 @@ export function withOutcome(
   return new ProglogError(code, message, { details, outcome, cause: error });
 }
 
-/** For a write that can be repeated under its key: the same again is safe. */
+/**
+ * Returns an `unavailable` error with the outcome "unknown". Use it for
+ * idempotent writes, which are safe to retry.
+ */
 export function outcomeUnknown(
   why: string,
   options: { details?: ErrorDetails; cause?: unknown } = {},
 ): ProglogError {
   return new ProglogError(
     "unavailable",
-    `Nobody knows whether it was done, as ${why}`,
+    `Outcome unknown: ${why}`,
     { ...options, outcome: "unknown" },
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Files that nobody puts into a directory on purpose: desktops, file systems and
- * editors leave them behind. Code that lists a directory of ours ignores them.
+ * Recognizes files that desktops, file systems and editors create
+ * automatically. Code that lists a proglog directory ignores them.
  */
 
 const LEFT_BEHIND: ReadonlySet<string> = new Set([
@@ -13,7 +13,10 @@ const LEFT_BEHIND: ReadonlySet<string> = new Set([
   "__MACOSX",
 ]);
 
-/** Also hidden files, and the backups of editors: "closed~", "#closed#". */
+/**
+ * Reports whether `name` is a well-known system file, a hidden file, or an
+ * editor backup such as "closed~" or "#closed#".
+ */
 export function isSystemName(name: string): boolean {
   return name.startsWith(".") || name.endsWith("~") || /^#.+#$/.test(name) ||
     LEFT_BEHIND.has(name);

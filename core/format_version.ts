@@ -1,20 +1,24 @@
 /**
- * Every format on disk begins with a magic: three letters for what it is, and the
- * version of its layout. Readers check the version first, so that data of another
- * version is refused as such and not treated as damage.
+ * Detects files written in another format version. Every on-disk format starts
+ * with a magic number of three letters and a version byte. Readers check the
+ * version first, so that they do not report such a file as damaged.
  */
 import { byteWindow } from "./bytes.ts";
 import { ProglogError } from "./errors.ts";
 
-/** Where a data directory of the first format has its log. */
+/**
+ * Matches a log path in a format 1 data directory and captures the data
+ * directory.
+ */
 const FORMAT_1 = /^(.+)\/logs\/[^/]+\//;
 
-/** A higher number is a damaged byte. */
+/** The highest plausible version. A higher value is treated as corruption. */
 const VERSION_MAX = 31;
 
 /**
- * The version of bytes that begin with the letters of `magic` and another version
- * than its own; undefined for all others. The caller checks their checksum.
+ * Returns the version in `bytes` if they start with the letters of `magic` but
+ * a different version, and undefined otherwise. The caller verifies the
+ * checksum.
  */
 export function otherVersionIn(
   bytes: Uint8Array,
@@ -28,7 +32,11 @@ export function otherVersionIn(
   return isOther ? version : undefined;
 }
 
-/** The code is `corrupt`: a program can do no more with it. The words name the version. */
+/**
+ * Returns the error for a file in an unsupported format version. Its code is
+ * `corrupt`, since callers handle both alike; the message and details give the
+ * version.
+ */
 export function otherVersion(
   path: string,
   { found, magic }: { readonly found: number; readonly magic: number },

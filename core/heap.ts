@@ -6,6 +6,7 @@ export interface HeapItem {
   heapIndex: number;
 }
 
+/** A min-heap ordered by the `isBefore` function given to the constructor. */
 export class Heap<T extends HeapItem> {
   readonly #items: T[] = [];
   readonly #isBefore: (a: T, b: T) => boolean;
@@ -14,6 +15,7 @@ export class Heap<T extends HeapItem> {
     this.#isBefore = isBefore;
   }
 
+  /** The number of items. */
   get size(): number {
     return this.#items.length;
   }
@@ -23,6 +25,7 @@ export class Heap<T extends HeapItem> {
     return this.#items[0];
   }
 
+  /** Inserts an item, which must not be in any heap. */
   add(item: T): void {
     this.#siftUp(item, this.#items.length);
   }

@@ -1,21 +1,26 @@
 /**
- * Counts values in buckets that double: the upper bounds are unit, 2 unit, 4 unit
- * and so on. Counting costs an addition, so that it may stand where each call or
- * entry passes. Pure.
+ * A histogram with exponential buckets whose upper bounds are 1, 2, 4, ...
+ * times a unit. Recording a value is cheap enough to do for every request or
+ * entry.
  */
 
-/** 0.1 ms to 6.6 s, for durations in seconds. */
+/** Buckets from 0.1 ms to 6.6 s, for durations in seconds. */
 const SECONDS = { unit: 0.0001, bucketCount: 17 } as const;
-/** 1 to 65,536. */
+/** Buckets from 1 to 65,536, for counts. */
 const COUNTS = { unit: 1, bucketCount: 17 } as const;
 
+/** Counts observed values by bucket. */
 export class Histogram {
   readonly #unit: number;
-  /** Of the last bound. */
+  /** The highest bound, in units. */
   readonly #unitsMax: number;
   readonly #bucketCount: number;
-  /** One more than there are bounds: the last is for what is above all of them. */
+  /**
+   * The count per bucket. The extra last element counts values above the
+   * highest bound.
+   */
   readonly counts: number[];
+  /** The sum of all observed values. */
   sum = 0;
 
   constructor(of: { readonly unit: number; readonly bucketCount: number }) {
@@ -25,23 +30,26 @@ export class Histogram {
     this.counts = new Array<number>(of.bucketCount + 1).fill(0);
   }
 
+  /** Creates a histogram for durations in seconds. */
   static ofSeconds(): Histogram {
     return new Histogram(SECONDS);
   }
 
+  /** Creates a histogram for counts. */
   static ofCounts(): Histogram {
     return new Histogram(COUNTS);
   }
 
+  /** The inclusive upper bound of each bucket. */
   get bounds(): number[] {
-    // The rounding takes off what 0.0001 x 2^n has too much.
+    // Round away the floating-point error in 0.0001 * 2^n.
     return Array.from(
       { length: this.#bucketCount },
       (_, n) => Number((this.#unit * 2 ** n).toPrecision(12)),
     );
   }
 
-  /** `value` is not negative. */
+  /** Records a non-negative value. */
   observe(value: number): void {
     const units = Math.ceil(value / this.#unit);
     const slot = units <= 1

@@ -1,44 +1,57 @@
 /**
- * The numbers that must not be mixed up. Each is a plain number below 2^53 at
- * run time; the brands make the compiler keep them apart.
+ * Branded number types for log IDs, offsets, Raft indexes and terms. Each is a
+ * plain integer below 2^53 at run time; the brands keep them from being mixed
+ * up.
  */
 
-/** A log in its group: 1, 2, 3, ..., never given twice; 0 means "none". Below 2^32. */
+/**
+ * The ID of a log within its Raft group. IDs start at 1, are below 2^32 and are
+ * never reused; 0 means none.
+ */
 export type LogId = number & { readonly brand: "log_id" };
 
-/** Position of a record in its log: 0, 1, 2, ... without gaps. */
+/** The position of a record in its log. Offsets start at 0 and have no gaps. */
 export type Offset = number & { readonly brand: "offset" };
 
-/** Position of an entry in the Raft log: 1, 2, 3, ...; 0 means "none". */
+/**
+ * The position of an entry in the Raft log. Indexes start at 1; 0 means none.
+ */
 export type LogIndex = number & { readonly brand: "log_index" };
 
-/** Raft term: 1, 2, 3, ...; 0 means "none". */
+/** A Raft term. Terms start at 1; 0 means none. */
 export type Term = number & { readonly brand: "term" };
 
-/** Of entries without records. */
+/** The log ID of entries that hold no records. */
 export const NO_LOG = 0 as LogId;
 
-/** The log "default", which is there from the start. */
+/** The ID of the log "default", which every cluster starts with. */
 export const DEFAULT_LOG_ID = 1 as LogId;
 
+/** Casts a number to an `Offset` without validating it. */
 export function offset(value: number): Offset {
   return value as Offset;
 }
 
+/** Casts a number to a `LogIndex` without validating it. */
 export function logIndex(value: number): LogIndex {
   return value as LogIndex;
 }
 
+/** Casts a number to a `Term` without validating it. */
 export function term(value: number): Term {
   return value as Term;
 }
 
-/** The point right after entry `index` of `term`; 0 and 0 before the first. */
+/**
+ * A position in the Raft log, identified by the index and term of the entry
+ * just before it.
+ */
 export interface LogPoint {
   readonly index: LogIndex;
   readonly term: Term;
 }
 
+/** The position before the first entry of a new log. */
 export const LOG_START: LogPoint = {
   index: logIndex(0),
   term: term(0),

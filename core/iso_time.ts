@@ -1,4 +1,4 @@
-/** Parses ISO 8601 times, independently of the machine's time zone. Pure. */
+/** Parses ISO 8601 times, independently of the machine's time zone. */
 
 const ISO_TIME =
   /^(\d{4})-(\d\d)-(\d\d)(?:[T ](\d\d):(\d\d)(?::(\d\d(?:[.,]\d+)?))? ?(Z|UTC|([+-])(\d\d)(?::?(\d\d))?)?)?$/i;
@@ -36,7 +36,7 @@ export function parseIsoTime(text: string): IsoTime | undefined {
   };
 }
 
-/** Returns 0 for a month that does not exist. */
+/** Returns the number of days in a month, or 0 if the month does not exist. */
 function daysInMonth(year: number, month: number): number {
   const isLeap = daysBeforeYear(year + 1) - daysBeforeYear(year) === 366;
   return month === 2 && isLeap ? 29 : DAYS_IN_MONTH[month - 1] ?? 0;

@@ -1,17 +1,17 @@
 /**
- * Timers that wake the process together: a long timer may run a little late, so
- * that timers due at about the same time share a turn. An
- * idle node costs what its wake-ups cost.
+ * Timer coalescing. A long timer may fire slightly late, so that timers due at
+ * about the same time share one wake-up. Wake-ups dominate the CPU cost of an
+ * idle node.
  */
 import type { Clock, Scheduler } from "./env.ts";
 
-/** How late a timer may be, as a share of its delay, and at most. */
+/** A timer may fire late by this fraction of its delay, up to `LATE_MAX_MS`. */
 const LATE_SHARE = 0.1;
 const LATE_MAX_MS = 250;
-/** Shorter ones are set by themselves. */
+/** Timers with a shorter delay are not coalesced. */
 const DELAY_MIN_MS = 100;
 
-/** How much later than asked a timer may run. */
+/** Returns how late a timer with the given delay may fire. */
 export function lateMaxMs(delayMs: number): number {
   if (delayMs < DELAY_MIN_MS) return 0;
   return Math.min(delayMs * LATE_SHARE, LATE_MAX_MS);
@@ -23,14 +23,15 @@ interface Timer {
   readonly callback: () => void;
 }
 
+/** A `Scheduler` that coalesces timers on top of another scheduler. */
 export class JoinedTimers implements Scheduler {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #scheduler: Scheduler;
   readonly #timers = new Set<Timer>();
-  /** When the process is to be woken for them. */
+  /** The time of the next scheduled wake-up, or Infinity if there is none. */
   #wakeMs = Infinity;
   #cancelWake: () => void = () => undefined;
-  /** No timer is due before. */
+  /** A lower bound on the due time of all timers. */
   #dueMs = Infinity;
 
   constructor(clock: Pick<Clock, "monotonicMs">, scheduler: Scheduler) {
@@ -51,7 +52,8 @@ export class JoinedTimers implements Scheduler {
 
   catchUp(): void {
     if (this.#clock.monotonicMs() < this.#dueMs) return;
-    // Not here: an error in a callback must not end the caller's work.
+    // Run the callbacks asynchronously, so that their errors cannot reach the
+    // caller.
     this.#scheduler.after(0, () => this.#run());
   }
 
@@ -65,7 +67,10 @@ export class JoinedTimers implements Scheduler {
     });
   }
 
-  /** The last one to go lets the process end. */
+  /**
+   * Cancels a timer. Removing the last one cancels the wake-up, so that the
+   * process can exit.
+   */
   #remove(timer: Timer): void {
     if (this.#timers.delete(timer) && this.#timers.size === 0) this.#setNext();
   }
@@ -75,7 +80,7 @@ export class JoinedTimers implements Scheduler {
     const due = [...this.#timers].filter((timer) => timer.dueMs <= nowMs);
     try {
       for (const timer of due) {
-        // One before it may have cancelled it.
+        // An earlier callback may have cancelled this timer.
         if (this.#timers.delete(timer)) timer.callback();
       }
     } finally {

@@ -1,78 +1,115 @@
 /**
- * Every bound of proglog by name, grouped by the part that enforces it.
- * Formats and protocols may not exceed them; configuration may only go lower.
+ * The limits of proglog, grouped by the component that enforces them. Formats
+ * and protocols must not exceed them, and configuration can only lower a
+ * maximum.
  */
 
 // Log engine (core/log).
 
-/** One entry in a segment, header included; longer lengths on disk are damage. */
+/**
+ * Maximum size of an entry, including its header. A larger length on disk
+ * indicates damage.
+ */
 export const ENTRY_BYTES_MAX = 64 * 1024 * 1024;
-/** A segment is rolled before it would grow past this; positions fit 4 bytes. */
+/** Maximum size of a segment, which keeps file positions within 4 bytes. */
 export const SEGMENT_BYTES_MAX = 1024 * 1024 * 1024;
-/** Roll size where the configuration gives none. */
+/** Default size at which a segment is rolled. */
 export const SEGMENT_BYTES_DEFAULT = 256 * 1024 * 1024;
-/** Bytes of a segment between two samples of its sparse index. */
+/** Distance in bytes between two samples of a segment's sparse index. */
 export const INDEX_INTERVAL_BYTES = 16 * 1024;
-/** Samples of the indexes of sealed segments that are kept in memory: 32 bytes each. */
+/**
+ * Maximum number of cached index samples of sealed segments, at 32 bytes each.
+ */
 export const INDEX_SAMPLES_CACHED_MAX = 1_000_000;
-/** Sizes of one log in one sealed segment that are kept in memory: 100 bytes each. */
+/**
+ * Maximum number of cached sizes of one log in one sealed segment, at 100 bytes
+ * each.
+ */
 export const LOG_SIZES_CACHED_MAX = 100_000;
-/** Sealed segments that are held open. */
+/** Maximum number of sealed segment files kept open. */
 export const SEGMENT_FILES_OPEN_MAX = 64;
-/** Large entries whose parts can be read alone, as all of them was checked. */
+/**
+ * Maximum number of verified large entries whose chunk checksums are cached for
+ * partial reads.
+ */
 export const LARGE_ENTRIES_REMEMBERED_MAX = 64;
-/** Places where sequential readers stopped, remembered for their next read. */
+/**
+ * Maximum number of cached file positions at which sequential reads can resume.
+ */
 export const READ_CURSORS_MAX = 256;
 
 // Proposals (core/replica).
 
-/** Records of one proposal: less than an entry by room for header and meta. */
+/**
+ * Maximum size of the records in one proposal. It leaves space in the entry for
+ * the header and metadata.
+ */
 export const PROPOSAL_BYTES_MAX = 32 * 1024 * 1024;
-/** One command for a section of the replicated state; each is an entry. */
+/**
+ * Maximum size of a command for the replicated state. Each command is one
+ * entry.
+ */
 export const COMMAND_BYTES_MAX = 64 * 1024;
-/** Proposals are merged into one entry up to this size. */
+/** Proposals are batched into one entry up to this size. */
 export const BATCH_BYTES_TARGET = 256 * 1024;
-/** What one waiting request counts for besides its bytes: many may be tiny. */
+/**
+ * Memory charged per pending request in addition to its payload, which bounds
+ * the number of tiny requests.
+ */
 export const REQUEST_OVERHEAD_BYTES = 256;
 /**
- * Record bytes of all groups that may wait for the disk; more are refused as
- * `overloaded`.
+ * Maximum size of the records waiting to be written, across all groups. Further
+ * requests fail with `overloaded`.
  */
 export const PENDING_BYTES_MAX = 128 * 1024 * 1024;
-/** Of one log, once half of that is taken: others find room, whatever it does. */
+/**
+ * Maximum pending bytes of one log once half of `PENDING_BYTES_MAX` is in use,
+ * so that one log cannot starve the others.
+ */
 export const LOG_PENDING_BYTES_MAX = 32 * 1024 * 1024;
-/** Payload of messages that wait for their turn, of all groups; more are dropped. */
+/**
+ * Maximum payload of the queued Raft messages, across all groups. Further
+ * messages are dropped.
+ */
 export const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 
-// Producers with sequence numbers (core/cluster/producer_table.ts): part of the
-// replicated state, so the same on every replica.
+// Idempotent producers (core/cluster/producer_table.ts). These limits affect
+// the replicated state, so they must be the same on every replica.
 
 /**
- * How many of its last requests each producer may repeat: no client may have
- * more than this without an answer.
+ * The number of recent requests per producer that are deduplicated. A client
+ * must not have more requests than this in flight.
  */
 export const PRODUCER_RECENT_COUNT = 128;
-/** A producer that is silent for longer is forgotten. */
+/** A producer that is idle for longer than this is expired. */
 export const PRODUCER_AGE_MAX_MS = 7 * 24 * 60 * 60 * 1000;
-/** Producers remembered; the longest silent is forgotten first. */
+/** Maximum number of tracked producers. The longest idle is evicted first. */
 export const PRODUCER_COUNT_MAX = 100_000;
-/** Requests of all of them together: about 100 MB. */
+/** Maximum number of tracked requests across all producers, about 100 MB. */
 export const PRODUCER_REQUESTS_MAX = 1_280_000;
 
-// Logs of a group (core/cluster/logs.ts): part of the replicated state too.
+// Logs of a group (core/cluster/logs.ts). These limits also affect the
+// replicated state.
 
-/** Besides "default". */
+/** Maximum number of logs, not counting "default". */
 export const LOG_COUNT_MAX = 100_000;
+/** Maximum number of labels per log. */
 export const LOG_LABELS_MAX = 32;
-/** Characters of the labels of all logs together: 100,000 logs could have 1.6 GB. */
+/**
+ * Maximum total length of the labels of all logs. Without it, 100,000 logs
+ * could use 1.6 GB.
+ */
 export const LABEL_CHARS_MAX = 16 * 1024 * 1024;
-/** Of all logs together. */
+/** Maximum number of cursors across all logs. */
 export const CURSOR_COUNT_MAX = 100_000;
-/** Of one subject in one log: who may read one log cannot take them all. */
+/**
+ * Maximum number of cursors that one subject can create in one log, so that one
+ * reader cannot exhaust `CURSOR_COUNT_MAX`.
+ */
 export const CURSORS_OF_CREATOR_MAX = 10_000;
-/** Work queues of all logs together. */
+/** Maximum number of work queues across all logs. */
 export const QUEUE_COUNT_MAX = 1_000;
-/** Of one queue, at one time. */
+/** Maximum number of concurrent workers per queue. */
 export const QUEUE_WORKERS_MAX = 1_000;
 /** Maximum number of jobs that one worker runs at a time. */
 export const QUEUE_CAPACITY_MAX = 1_000;
@@ -89,24 +126,33 @@ export const QUEUE_WAITING_JOBS_MAX = 250_000;
 export const QUEUE_EXPIRED_BYTES_MAX = 1024 * 1024 * 1024;
 /** Maximum number of failed jobs of one queue whose reason is stored. */
 export const QUEUE_REASONS_MAX = 10_000;
-/** What a backup says of logs, cursors and producers; as many as may be are 40 MB. */
+/**
+ * Maximum size of the log, cursor and producer metadata in a backup. At the
+ * limits above it is about 40 MB.
+ */
 export const RESTORED_STATE_BYTES_MAX = 128 * 1024 * 1024;
 
-// Service (net/rpc).
+// Service (net/service).
 
 /**
- * One record, unless the configuration says otherwise: with its head it fits the
- * 4 MiB that clients take of a message by default.
+ * Default maximum size of a record. With its framing, it fits the 4 MiB default
+ * message limit of gRPC clients.
  */
 export const RECORD_BYTES_DEFAULT = 4 * 1024 * 1024 - 1024;
-/** What one message of a batch consumer holds, whatever the request says. */
+/**
+ * Maximum size of one batch sent to a consumer, regardless of the requested
+ * size.
+ */
 export const CONSUME_BATCH_BYTES_MAX = 1024 * 1024;
-/** Record bytes of one ProduceStream that wait for their acknowledgement. */
+/** Maximum size of the unacknowledged records of one ProduceStream. */
 export const STREAM_IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024;
 /**
- * Places for streams that are open on a node. A waiting stream takes 8 KB, and
- * opening one takes as much again.
+ * Maximum number of open streams per node. An idle stream uses 8 KB, and
+ * opening one allocates another 8 KB.
  */
 export const STREAMS_MAX = 6_144;
-/** Of one subject, as many as a connection has: others find room, whatever it does. */
+/**
+ * Maximum number of open streams per subject, so that one subject cannot starve
+ * the others. It equals the limit per connection.
+ */
 export const STREAMS_OF_SUBJECT_MAX = 4_096;

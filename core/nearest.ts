@@ -1,11 +1,12 @@
-/**
- * The known word nearest to a misspelt one.
- */
+/** Finds the closest match for a misspelled word, for "did you mean" hints. */
 
-/** Words further apart than this share are no guess but a coincidence. */
+/** Maximum edit distance of a match, as a fraction of the word's length. */
 const DISTANCE_SHARE_MAX = 0.4;
 
-/** Undefined when nothing is near. */
+/**
+ * Returns the word in `known` that is closest to `word`, or undefined if none
+ * is close enough.
+ */
 export function nearest(
   word: string,
   known: Iterable<string>,
@@ -19,7 +20,7 @@ export function nearest(
   return best;
 }
 
-/** Levenshtein's distance, one row at a time. */
+/** Returns the Levenshtein distance, computed one row at a time. */
 function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, index) => index);
   for (let i = 1; i <= a.length; i++) {

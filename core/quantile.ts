@@ -1,13 +1,20 @@
-/** Quantiles of durations that were counted in buckets. Pure. */
+/** Estimates quantiles from histogram buckets. */
 
+/** The buckets of a histogram. */
 export interface BucketCounts {
-  /** Upper bounds of the buckets. */
+  /** The upper bound of each bucket, in ascending order. */
   readonly bounds: readonly number[];
-  /** One more than there are bounds: the last is for what is above all of them. */
+  /**
+   * The count per bucket. The extra last element counts values above the
+   * highest bound.
+   */
   readonly counts: readonly number[];
 }
 
-/** Interpolated between the bounds of its bucket; undefined where nothing was counted. */
+/**
+ * Estimates a quantile, such as 0.99, by linear interpolation within its
+ * bucket. Returns undefined if the histogram is empty.
+ */
 export function quantile(
   { bounds, counts }: BucketCounts,
   part: number,

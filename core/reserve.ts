@@ -1,7 +1,7 @@
 /**
- * A file that holds disk space back for the writes that must succeed on a full
- * disk: votes, and the commands and files that free space. Its content is never
- * read. Which write may use it is decided by the caller.
+ * A ballast file that reserves disk space for the writes that must succeed on a
+ * full disk: votes, and the commands and files that free space. Its content is
+ * never read. The caller decides which writes may use the space.
  */
 import type { AllocatingDisk, DiskFile } from "./env.ts";
 import { isProglogError } from "./errors.ts";
@@ -9,6 +9,7 @@ import { isProglogError } from "./errors.ts";
 /** Maximum growth in one call, which bounds how long the call blocks. */
 const STEP_BYTES = 8 * 1024 * 1024;
 
+/** The location and maximum size of a `Reserve`. */
 export interface ReserveOptions {
   readonly disk: AllocatingDisk;
   readonly path: string;
@@ -16,6 +17,7 @@ export interface ReserveOptions {
   readonly bytesMax: number;
 }
 
+/** Grows and shrinks the reserve file. */
 export class Reserve {
   readonly bytesMax: number;
   readonly #disk: AllocatingDisk;
@@ -31,13 +33,14 @@ export class Reserve {
     this.bytesMax = bytesMax;
   }
 
+  /** The current size of the file, or 0 if it does not exist. */
   get sizeBytes(): number {
     return this.#sizeBytes ??= this.#disk.exists(this.#path)
       ? this.#withFile((file) => file.size())
       : 0;
   }
 
-  /** Space that was released and is not back in the file yet. */
+  /** The space that was released and has not been reclaimed yet. */
   get borrowedBytes(): number {
     return this.#borrowedBytes;
   }
@@ -76,8 +79,8 @@ export class Reserve {
   }
 
   /**
-   * Takes all borrowed space back, as far as the disk has it, before appends can use
-   * it. That is more than one step only if `release` had to remove the file.
+   * Reclaims as much borrowed space as the disk has, before appends can use it.
+   * This takes more than one step only if `release` had to remove the file.
    */
   repay(): void {
     while (this.#grow(this.#borrowedBytes));

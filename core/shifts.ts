@@ -1,13 +1,14 @@
 /**
- * Long looks through what is in memory, as for the logs that a caller may see,
- * share the thread with all else: all of them together work in the first half of
- * each period.
+ * Time slicing for long in-memory scans, such as listing the logs that a caller
+ * may see. All scans together run only in the first half of each 10 ms period,
+ * which leaves the event loop free for other work.
  */
 import type { Clock, Scheduler } from "./env.ts";
 
 const PERIOD_MS = 10;
 const WORK_MS = 5;
 
+/** Tells long-running scans when to yield. */
 export class Shifts {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #scheduler: Scheduler;
@@ -22,7 +23,11 @@ export class Shifts {
     this.#scheduler = options.scheduler;
   }
 
-  /** To be awaited, and all that may have changed looked at again; or undefined. */
+  /**
+   * Returns a promise for the start of the next time slice, or undefined if the
+   * current slice has time left. State may change while the caller waits, so it
+   * must be checked again.
+   */
   rest(): Promise<void> | undefined {
     const spentMs = this.#clock.monotonicMs() % PERIOD_MS;
     if (spentMs < WORK_MS) return undefined;

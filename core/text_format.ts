@@ -1,15 +1,24 @@
 /**
- * Text files as people and their programs save them: what is UTF-8, what is a
- * compressed file or another encoding, and what editors leave around lines. Pure.
+ * Decodes text files supplied by users. It recognizes compressed files and
+ * encodings other than UTF-8, suggests how to convert them, and normalizes line
+ * endings.
  */
+
+/** A file format that is not plain UTF-8 text. */
 export interface ForeignFormat {
-  /** "gzip", "UTF-16". */
+  /** The name of the format, such as "gzip" or "UTF-16". */
   readonly name: string;
-  /** The command that writes the file as text to standard output. */
+  /**
+   * Returns a shell command that writes the file to standard output as UTF-8
+   * text.
+   */
   readonly convert: (file: string) => string;
 }
 
-/** `start` has `undefined` for a byte that differs from file to file. */
+/**
+ * The known formats. `start` is the signature, in which undefined matches any
+ * byte.
+ */
 const FORMATS: readonly (ForeignFormat & {
   readonly start: readonly (number | undefined)[];
 })[] = [
@@ -26,7 +35,7 @@ const FORMATS: readonly (ForeignFormat & {
   },
   {
     name: "bzip2",
-    // "BZh" alone begins lines of text.
+    // "BZh" alone could be the start of a text file.
     start: [0x42, 0x5a, 0x68, undefined, 0x31, 0x41, 0x59, 0x26, 0x53, 0x59],
     convert: (file) => `bzcat ${file}`,
   },
@@ -47,12 +56,15 @@ const FORMATS: readonly (ForeignFormat & {
   },
 ];
 
-/** As many bytes as the longest signature needs. */
+/** The length of the longest signature. */
 export const FORMAT_BYTES = Math.max(
   ...FORMATS.map(({ start }) => start.length),
 );
 
-/** By the first bytes of a file; undefined for what may be text. */
+/**
+ * Identifies a format from the first bytes of a file. Returns undefined if the
+ * file may be UTF-8 text.
+ */
 export function foreignFormatOf(start: Uint8Array): ForeignFormat | undefined {
   return FORMATS.find((format) =>
     start.length >= format.start.length &&
@@ -62,13 +74,14 @@ export function foreignFormatOf(start: Uint8Array): ForeignFormat | undefined {
 
 const UTF8_MARK = [0xef, 0xbb, 0xbf];
 
-/** Where git and grep look for a NUL byte too. */
+/** The number of leading bytes searched for NUL, as in git. */
 const BINARY_CHECK_BYTES = 8_000;
 const NEWLINE = 10;
 
 /**
- * Whether these first bytes seem to be no text: there is a NUL byte inside of a line.
- * Before a line a log file has them after it was truncated while a program wrote to it.
+ * Reports whether the first bytes of a file look binary, that is, have a NUL
+ * byte inside a line. NUL bytes before a line are allowed: they appear when a
+ * log file is truncated while a program is writing to it.
  */
 export function isBinary(start: Uint8Array): boolean {
   let before = NEWLINE;
@@ -79,24 +92,28 @@ export function isBinary(start: Uint8Array): boolean {
   return false;
 }
 
-/** The length of the byte order mark that some editors put before UTF-8 text. */
+/**
+ * Returns the length of the UTF-8 byte order mark in `start`, or 0 if there is
+ * none.
+ */
 export function byteOrderMarkLength(start: Uint8Array): 0 | 3 {
   return UTF8_MARK.every((byte, at) => start[at] === byte) ? 3 : 0;
 }
 
+/** The result of `readUtf8`. */
 export type Utf8Reading =
   | { readonly ok: true; readonly text: string }
   | {
     readonly ok: false;
-    /** "line 3 is not UTF-8" */
+    /** A description of the problem, such as "line 3 is not UTF-8". */
     readonly problem: string;
-    /** What to do with the file of this path. */
+    /** Returns advice on how to fix the given file. */
     readonly remedy: (file: string) => string;
   };
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
-/** A whole text file. Its byte order mark is no part of the text. */
+/** Decodes a complete UTF-8 file and strips its byte order mark. */
 export function readUtf8(bytes: Uint8Array): Utf8Reading {
   const format = foreignFormatOf(bytes) ?? unmarkedUtf16(bytes);
   if (format !== undefined) {
@@ -106,7 +123,7 @@ export function readUtf8(bytes: Uint8Array): Utf8Reading {
   const zeroAt = bytes.indexOf(0);
   if (zeroAt >= 0) {
     const line = lineNumberAt(bytes, zeroAt);
-    const problem = `line ${line} has a zero byte, which text never has`;
+    const problem = `line ${line} has a zero byte, which is not valid in text`;
     return { ok: false, problem, remedy: () => "remove it" };
   }
   try {
@@ -117,7 +134,10 @@ export function readUtf8(bytes: Uint8Array): Utf8Reading {
   }
 }
 
-/** Every other byte of English text in UTF-16 is zero, with and without a mark. */
+/**
+ * Detects UTF-16 without a byte order mark: in ASCII text, every other byte is
+ * zero.
+ */
 function unmarkedUtf16(bytes: Uint8Array): ForeignFormat | undefined {
   const [first, second, third, fourth] = bytes;
   const isLittle = first !== 0 && second === 0 && third !== 0 && fourth === 0;
@@ -127,7 +147,10 @@ function unmarkedUtf16(bytes: Uint8Array): ForeignFormat | undefined {
   return { name, convert: (file) => `iconv -f ${name} -t UTF-8 ${file}` };
 }
 
-/** Bytes of 0x80 and more that stand alone among ASCII letters are Western text. */
+/**
+ * Describes the first line that is not UTF-8. If it is mostly ASCII, the
+ * encoding is probably Windows-1252.
+ */
 function otherEncoding(bytes: Uint8Array): Utf8Reading {
   const lines = linesOfBytes(bytes);
   const at = lines.findIndex((line) => !isUtf8(line));
@@ -179,9 +202,8 @@ function lineNumberAt(bytes: Uint8Array, position: number): number {
 }
 
 /**
- * The lines as they were meant: line ends of Windows and of old Macs become "\n",
- * blanks at the ends of lines go, and so do the byte order marks between files that
- * were put together.
+ * Converts CRLF and CR line endings to LF, and removes trailing whitespace and
+ * the byte order marks that concatenating files leaves at the start of lines.
  */
 export function tidyLines(text: string): string {
   return text.split(/\r\n|[\n\r]/).map((line) => {

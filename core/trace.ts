@@ -1,52 +1,70 @@
 /**
- * A span of a trace, for the code that does the work. Only traced calls have one
- * (net/telemetry/tracer.ts).
+ * The span interface used by instrumented code, and parsing of W3C Trace
+ * Context headers. Only traced requests have a span; net/telemetry implements
+ * it.
  */
 import { parseEndpoint } from "./address.ts";
 
+/** The attributes of a span. */
 export type TraceFields = Readonly<Record<string, string | number>>;
 
+/** Options for starting a span. */
 export interface TraceOptions {
-  /** "client": the work is done by another process. Default "internal". */
+  /**
+   * The span kind: "client" if another process does the work. Default
+   * "internal".
+   */
   readonly kind?: "internal" | "client";
   readonly fields?: TraceFields;
-  /** Other spans that it is about, each by its `traceparent`. */
+  /** The `traceparent` values of linked spans. */
   readonly links?: readonly string[];
-  /** By the monotonic clock, where it began before now. */
+  /** The start time on the monotonic clock. Default now. */
   readonly startMs?: number;
 }
 
+/** A span of a distributed trace. */
 export interface Trace {
-  /** W3C's header, for the next process; "" where there is no span. */
+  /** The W3C `traceparent` header to propagate, or "" if there is no span. */
   readonly traceparent: string;
-  /** W3C's header beside it, as the first caller sent it. */
+  /** The W3C `tracestate` header, as the original caller sent it. */
   readonly tracestate?: string;
-  /** A step of it. */
+  /** Starts a child span. */
   begin(name: string, options?: TraceOptions): Trace;
-  /** What is known only later; not after `end`. */
+  /** Adds attributes or links. It must not be called after `end`. */
   note(more: Pick<TraceOptions, "fields" | "links">): void;
-  /** Only the first call counts; `failure` says why it came to nothing. */
+  /**
+   * Ends the span, as an error if `failure` is given. Later calls have no
+   * effect.
+   */
   end(failure?: string): void;
 }
 
-/** Of which span a call is a step, as its caller says in the headers of W3C. */
+/** The parent span of a request, parsed from its W3C Trace Context headers. */
 export interface TraceContext {
   readonly traceparent: string;
-  /** Empty where there is none. */
+  /** The `tracestate` header, or "" if it is missing or invalid. */
   readonly tracestate: string;
   readonly traceId: string;
   readonly spanId: string;
   readonly isSampled: boolean;
 }
 
-/** Later versions may have more behind a dash; "ff" is none. */
+/**
+ * Version "ff" is invalid. Versions after "00" may append fields after a dash.
+ */
 const TRACEPARENT =
   /^(?!ff)([\da-f]{2})-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})(-.*)?$/;
 const SAMPLED = 1;
-/** What vendors must be able to keep of it; it travels on in ASCII. */
+/**
+ * Printable ASCII, up to the 512 characters that vendors are expected to
+ * propagate.
+ */
 const TRACESTATE = /^[ -~]{1,512}$/;
 
-/** Undefined where the headers are not there, or are to be ignored. */
+/**
+ * Parses the trace context headers. Returns undefined if `traceparent` is
+ * missing or invalid.
+ */
 export function readTraceContext(
   traceparent: string | undefined,
   tracestate = "",
@@ -65,7 +83,10 @@ export function readTraceContext(
   };
 }
 
-/** "host:port" as OpenTelemetry names it. */
+/**
+ * Converts "host:port" to OpenTelemetry's `server.address` and `server.port`
+ * attributes.
+ */
 export function serverFields(address: string): TraceFields {
   const endpoint = parseEndpoint(address);
   return endpoint === undefined ? { "server.address": address } : {
@@ -75,8 +96,8 @@ export function serverFields(address: string): TraceFields {
 }
 
 /**
- * A piece of work as a step of a call's trace, which `run` is given; nothing is begun
- * where the call is not traced.
+ * Runs `run` in a child span of `trace` and passes that span to it. If `trace`
+ * is undefined, no span is created.
  */
 export async function tracedStep<T>(
   trace: Trace | undefined,

@@ -2,7 +2,7 @@
  * Decides what to do with a property that a public function does not know.
  * TypeScript allows extra properties, so most are ignored with a warning. A
  * property is rejected only if ignoring it could destroy data or remove a
- * protection that the caller asked for. Pure.
+ * protection that the caller asked for.
  */
 import { ProglogError } from "./errors.ts";
 import { shownName } from "./names.ts";
@@ -19,7 +19,10 @@ export interface UnknownOptionPolicy<Option extends string = string> {
   readonly extras?: readonly string[] | "all";
   /** Options whose default is unsafe. A misspelling of one is an error. */
   readonly critical?: readonly Option[];
-  /** The call destroys something, so a request for a dry run is an error. */
+  /**
+   * Whether the call destroys data. If so, an unknown option that requests a
+   * dry run is an error.
+   */
   readonly isDestructive?: boolean;
 }
 

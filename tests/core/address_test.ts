@@ -1,3 +1,5 @@
+// Tests parsing and formatting of `host:port` addresses.
+
 import assert from "node:assert/strict";
 import {
   formatEndpoint,
@@ -6,7 +8,7 @@ import {
   readEndpoint,
 } from "../../core/address.ts";
 
-Deno.test("parseEndpoint() and formatEndpoint() undo each other", () => {
+Deno.test("parseEndpoint() and formatEndpoint() round-trip", () => {
   for (
     const text of [
       "127.0.0.1:8400",
@@ -36,21 +38,21 @@ for (
     "a b:1",
   ]
 ) {
-  Deno.test(`parseEndpoint() knows no endpoint in "${text}"`, () => {
+  Deno.test(`parseEndpoint() returns undefined for "${text}"`, () => {
     assert.equal(parseEndpoint(text), undefined);
     assert.equal(isDialable(text), false);
     assert.throws(() => readEndpoint(text), { code: "invalid_argument" });
   });
 }
 
-Deno.test("readEndpoint() takes a default port", () => {
+Deno.test("readEndpoint() applies the default port", () => {
   assert.deepEqual(readEndpoint("a", 1), { host: "a", port: 1 });
   assert.deepEqual(readEndpoint("[::1]", 1), { host: "::1", port: 1 });
   assert.deepEqual(readEndpoint("[::1]:80", 1), { host: "::1", port: 80 });
 });
 
 for (const text of ["", "a:b", "a:70000", "::1", "a:1:2"]) {
-  Deno.test(`readEndpoint() refuses "${text}" with a default port`, () => {
+  Deno.test(`readEndpoint() rejects "${text}" even with a default port`, () => {
     assert.throws(() => readEndpoint(text, 1), { code: "invalid_argument" });
   });
 }

@@ -1,8 +1,8 @@
-/** What is taken in a second, and who waits how long. */
+/** Tests the delays that the rate limiter imposes. */
 import assert from "node:assert/strict";
 import { Allowance } from "../../core/allowance.ts";
 
-Deno.test("take(): a second's worth goes at once, then each waits for what went before", () => {
+Deno.test("take() allows a burst of one second, then delays requests in order", () => {
   const allowance = new Allowance(10);
   const waits = Array.from({ length: 13 }, () => allowance.take(1, 5_000));
   assert.deepEqual(waits.slice(0, 11), Array(11).fill(0));
@@ -11,14 +11,14 @@ Deno.test("take(): a second's worth goes at once, then each waits for what went 
   assert.equal(allowance.take(1, 5_300), 0);
 });
 
-Deno.test("take(): what is larger than a second's worth goes, and is paid for after", () => {
+Deno.test("take() admits an oversized request and delays the next one", () => {
   const allowance = new Allowance(100);
   assert.equal(allowance.take(1_000, 0), 0);
   assert.equal(allowance.waitMs(0), 9_000);
   assert.equal(allowance.take(1, 8_000), 1_000);
 });
 
-Deno.test("take(): without a limit nobody waits", () => {
+Deno.test("take() never delays if the rate is unlimited", () => {
   const allowance = new Allowance(Infinity);
   for (let n = 0; n < 5; n++) assert.equal(allowance.take(1e12, 0), 0);
 });

@@ -1,3 +1,5 @@
+// Tests the run-time validation of arguments to public functions.
+
 import assert from "node:assert/strict";
 import { runInNewContext } from "node:vm";
 import {
@@ -11,7 +13,10 @@ import {
 } from "../../core/arguments.ts";
 import { newRecordsOf } from "../../core/log/record_input.ts";
 
-/** As programs without types call it. */
+/**
+ * Asserts that `call` throws `invalid_argument` with the given message for each
+ * value.
+ */
 const refused = (
   call: (value: never) => unknown,
   rows: readonly (readonly [unknown, string | RegExp])[],
@@ -22,7 +27,7 @@ const refused = (
   }
 };
 
-Deno.test("wholeNumber() takes numbers, bigints and digits, and nothing that is near", () => {
+Deno.test("wholeNumber() accepts only non-negative safe integers as numbers, bigints or digits", () => {
   for (const value of [5, 5n, "5"]) assert.equal(wholeNumber(value, "n"), 5);
   assert.equal(wholeNumber("9007199254740991", "n"), 2 ** 53 - 1);
   const max = 2 ** 53 - 1;
@@ -44,18 +49,18 @@ Deno.test("wholeNumber() takes numbers, bigints and digits, and nothing that is 
     (value) => wholeNumber(value, "offset"),
     rows.map(([value, came]) => [
       value,
-      `Cannot take offset: ${came} is not a whole number from 0 to ${max}`,
+      `Invalid offset: expected a whole number from 0 to ${max}, got ${came}`,
     ]),
   );
 });
 
-Deno.test("milliseconds() refuses what a timer would make one millisecond of", () => {
+Deno.test("milliseconds() rejects negative, non-finite, unsafe and non-numeric values", () => {
   assert.equal(milliseconds(0.5, "t"), 0.5);
   refused(
     (value) => milliseconds(value, "t"),
     [Infinity, 2 ** 53, -1, NaN, "1000"].map((value) => [
       value,
-      /^Cannot take t: .* is not a number of milliseconds/,
+      /^Invalid t: expected a number of milliseconds/,
     ]),
   );
 });
@@ -67,10 +72,10 @@ Deno.test("optionsOf() rejects a wrong value and an argument that is not an obje
   refused(
     (value) => optionsOf(value, CHECKS, rule),
     [
-      [{ log: 5 }, "Cannot take log: a number is not text"],
-      [{ start: "c" }, 'Cannot take start: "c" is not "a" or "b"'],
-      ["mail", /take options: text is not an object with log, start/],
-      [["log"], /take options: an array is not/],
+      [{ log: 5 }, "Invalid log: expected a string, got a number"],
+      [{ start: "c" }, 'Invalid start: expected "a" or "b", got "c"'],
+      ["mail", /options: expected an object with log, start, got a string/],
+      [["log"], /Invalid options: .*got an array/],
     ],
   );
 });
@@ -114,7 +119,7 @@ Deno.test("optionsOf() rejects a typo of a critical option unless that option is
   }
 });
 
-Deno.test("bytesOf() has the bytes of every buffer and view, and no others", () => {
+Deno.test("bytesOf() converts strings, buffers and views, and nothing else", () => {
   const data = Uint8Array.of(9, 1, 2, 9);
   const shared = new SharedArrayBuffer(2);
   new Uint8Array(shared).set([1, 2]);
@@ -146,7 +151,7 @@ Deno.test("bytesOf() has the bytes of every buffer and view, and no others", () 
   ) assert.equal(bytesOf(value), undefined);
 });
 
-Deno.test("newRecordsOf() takes text and bytes everywhere, and names what is neither", () => {
+Deno.test("newRecordsOf() accepts strings and bytes in every field and names an invalid field", () => {
   const read = {
     value: "v",
     key: new DataView(new ArrayBuffer(1)),
@@ -167,20 +172,20 @@ Deno.test("newRecordsOf() takes text and bytes everywhere, and names what is nei
   refused(
     newRecordsOf,
     [
-      [5, "Cannot take value: a number is not text or bytes"],
-      [{ value: 5 }, "Cannot take value: a number is not text or bytes"],
-      [{ value: null }, "Cannot take value: null is not text or bytes"],
-      [{ a: 1 }, "Cannot take value: an object is not text or bytes"],
-      [new Date(), "Cannot take value: a Date is not text or bytes"],
-      [Promise.resolve("x"), /value: a Promise is not/],
-      [{ value: new Blob([]) }, /value: a Blob is not/],
-      [{ value: "x", key: 7 }, /key: a number is not/],
-      [{ value: "x", headers: { a: 1 } }, /headers.*a number is not/],
+      [5, "Invalid value: expected a string or bytes, got a number"],
+      [{ value: 5 }, "Invalid value: expected a string or bytes, got a number"],
+      [{ value: null }, "Invalid value: expected a string or bytes, got null"],
+      [{ a: 1 }, "Invalid value: expected a string or bytes, got an object"],
+      [new Date(), "Invalid value: expected a string or bytes, got a Date"],
+      [Promise.resolve("x"), /value: .*got a Promise/],
+      [{ value: new Blob([]) }, /value: .*got a Blob/],
+      [{ value: "x", key: 7 }, /key: .*got a number/],
+      [{ value: "x", headers: { a: 1 } }, /headers.*got a number/],
       [
         ["x", { value: "x", headers: [{ name: "a", value: 1 }] }],
-        /take records\[1\]\.headers\[0\]\.value: a number/,
+        /Invalid records\[1\]\.headers\[0\]\.value: .*got a number/,
       ],
-      [{ value: "x", timestampMs: NaN }, /timestampMs: NaN/],
+      [{ value: "x", timestampMs: NaN }, /timestampMs: .*got NaN/],
     ],
   );
 });

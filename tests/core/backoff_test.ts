@@ -1,3 +1,5 @@
+// Tests exponential backoff and jitter.
+
 import assert from "node:assert/strict";
 import { backoffMs } from "../../core/backoff.ts";
 
@@ -11,7 +13,7 @@ Deno.test("backoffMs() doubles up to its limit", () => {
 });
 
 for (const jitterShare of [0.25, 0.5, 1]) {
-  Deno.test(`backoffMs() leaves ${jitterShare} of the wait to chance`, () => {
+  Deno.test(`backoffMs() randomizes ${jitterShare} of the delay`, () => {
     const backoff = { firstMs: 100, maxMs: 100, jitterShare };
     assert.equal(backoffMs(0, LEAST, backoff), 100 * (1 - jitterShare));
     assert.equal(Math.round(backoffMs(0, MOST, backoff)), 100);

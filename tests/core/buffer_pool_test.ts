@@ -1,10 +1,10 @@
-/** Which buffers come back, and when. */
+/** Tests when the buffer pool reuses a buffer. */
 import assert from "node:assert/strict";
 import { BufferPool, POOLED_BYTES_MIN } from "../../core/buffer_pool.ts";
 
 const SIZE = 2 * POOLED_BYTES_MIN;
 
-Deno.test("take() hands out a buffer again only after it was given back", () => {
+Deno.test("take() reuses a buffer only after it is released", () => {
   const pool = new BufferPool();
   const first = pool.take(SIZE);
   assert.notEqual(pool.take(SIZE).buffer, first.buffer);
@@ -14,7 +14,7 @@ Deno.test("take() hands out a buffer again only after it was given back", () => 
   assert.notEqual(pool.take(SIZE).buffer, first.buffer);
 });
 
-Deno.test("left() takes a buffer back with the last byte that was lent", () => {
+Deno.test("markWritten() releases a buffer once the last lent byte is written", () => {
   const pool = new BufferPool();
   const bytes = pool.take(SIZE);
   pool.lend(bytes.subarray(10, 100));
@@ -24,7 +24,7 @@ Deno.test("left() takes a buffer back with the last byte that was lent", () => {
   assert.equal(pool.take(SIZE).buffer, bytes.buffer);
 });
 
-Deno.test("joined() writes a head only in front of the first bytes that were lent", () => {
+Deno.test("prepend() succeeds only at the start of the lent range", () => {
   const pool = new BufferPool();
   const bytes = pool.take(SIZE).fill(7);
   pool.lend(bytes.subarray(2));
@@ -38,7 +38,7 @@ Deno.test("joined() writes a head only in front of the first bytes that were len
   assert.deepEqual([...whole?.subarray(0, 4) ?? []], [1, 2, 7, 7]);
 });
 
-Deno.test("giveBack() keeps a few buffers, and none of others", () => {
+Deno.test("release() keeps a bounded number of buffers and ignores foreign ones", () => {
   const pool = new BufferPool();
   pool.giveBack(new ArrayBuffer(SIZE));
   const many = Array.from({ length: 100 }, () => pool.take(SIZE).buffer);

@@ -1,12 +1,12 @@
-/** Names of directories and a disk that keeps only what was synced. */
+/** Tests that directories survive a crash that discards everything unsynced. */
 import assert from "node:assert/strict";
 import { makeDirectoryDurably } from "../../core/directories.ts";
 import { MemoryDisk } from "../support/memory_disk.ts";
 
-/** Whatever was not synced is gone. */
+/** Makes `crash()` discard every unsynced change. */
 const TAKES_ALL = { nextU32: () => 0 };
 
-Deno.test("makeDirectory() alone leaves nothing of a directory and of what is in it", async () => {
+Deno.test("makeDirectory() without a sync loses the directory and its content in a crash", async () => {
   const disk = new MemoryDisk();
   disk.makeDirectory("/data/logs");
   const file = disk.open("/data/logs/a", "create");
@@ -17,14 +17,14 @@ Deno.test("makeDirectory() alone leaves nothing of a directory and of what is in
   assert.equal(disk.exists("/data"), false);
 });
 
-Deno.test("makeDirectoryDurably() makes the name of each parent durable", async () => {
+Deno.test("makeDirectoryDurably() makes every parent directory durable", async () => {
   const disk = new MemoryDisk();
   await makeDirectoryDurably(disk, "/var/data/logs/default");
   disk.crash(TAKES_ALL);
   assert.equal(disk.exists("/var/data/logs/default"), true);
 });
 
-Deno.test("makeDirectoryDurably() makes up for each sync that did not come", async () => {
+Deno.test("makeDirectoryDurably() completes an earlier call whose sync failed", async () => {
   for (let nth = 1;; nth++) {
     const disk = new MemoryDisk();
     disk.countedKinds = ["sync"];

@@ -1,7 +1,9 @@
+// Tests validation and trimming of HTTP field values.
+
 import assert from "node:assert/strict";
 import { isFieldValue, trimBlanks } from "../../core/field_text.ts";
 
-Deno.test("isFieldValue() takes visible latin-1 with blanks inside", () => {
+Deno.test("isFieldValue() accepts visible Latin-1 with inner spaces and tabs", () => {
   for (const good of ["", "a", "text/plain; x=\xe9", "a \t b"]) {
     assert.ok(isFieldValue(good), good);
   }
@@ -10,7 +12,7 @@ Deno.test("isFieldValue() takes visible latin-1 with blanks inside", () => {
   }
 });
 
-Deno.test("trimBlanks() takes off spaces and tabs, and no other white space", () => {
+Deno.test("trimBlanks() removes spaces and tabs but no other whitespace", () => {
   assert.equal(trimBlanks(" \t a b\t "), "a b");
   assert.equal(trimBlanks("\xa02\xa0"), "\xa02\xa0");
   assert.equal(trimBlanks(" \t"), "");

@@ -1,8 +1,10 @@
+// Tests timer coalescing on a virtual clock.
+
 import assert from "node:assert/strict";
 import { JoinedTimers } from "../../core/joined_timers.ts";
 import { VirtualTime } from "../support/virtual_time.ts";
 
-/** Counts how often the process is woken. */
+/** Creates coalescing timers on a virtual clock that counts wake-ups. */
 function newTimers() {
   const time = new VirtualTime();
   const facts = { wakeCount: 0 };
@@ -16,7 +18,7 @@ function newTimers() {
   return { time, timers, facts };
 }
 
-Deno.test("after() runs periodic work of a node at rest in fewer turns", () => {
+Deno.test("after() coalesces the periodic timers of an idle node", () => {
   const { time, timers, facts } = newTimers();
   const runs = [200, 200, 250, 500, 1_000, 1_000, 2_000, 5_000].map(
     (everyMs, n) => {
@@ -25,7 +27,7 @@ Deno.test("after() runs periodic work of a node at rest in fewer turns", () => {
         one.count += 1;
         timers.after(everyMs, again);
       };
-      // Not in step by chance.
+      // Stagger the timers so that they do not align by accident.
       time.after(n * 13, () => timers.after(everyMs, again));
       return one;
     },
@@ -39,7 +41,7 @@ Deno.test("after() runs periodic work of a node at rest in fewer turns", () => {
   }
 });
 
-Deno.test("after() is never early, and late by a tenth at most", () => {
+Deno.test("after() never fires early, and at most 10% late", () => {
   const { time, timers } = newTimers();
   for (const delayMs of [0, 20, 99, 100, 170, 900, 10_000]) {
     const setMs = time.monotonicMs();
@@ -51,7 +53,7 @@ Deno.test("after() is never early, and late by a tenth at most", () => {
   }
 });
 
-Deno.test("a cancelled timer does not run, and keeps no process alive", () => {
+Deno.test("a cancelled timer neither fires nor keeps the process alive", () => {
   const { time, timers } = newTimers();
   let ran = "";
   const cancelSecond = { now: () => {} };
@@ -80,7 +82,7 @@ Deno.test("a timer that throws does not keep others from running", () => {
   assert.ok(hasRun);
 });
 
-Deno.test("catchUp() runs what is due, and spares its wake-up", () => {
+Deno.test("catchUp() runs due timers and cancels their wake-up", () => {
   const { time, timers, facts } = newTimers();
   const ran: number[] = [];
   timers.after(1_000, () => ran.push(time.monotonicMs()));
@@ -95,6 +97,6 @@ Deno.test("catchUp() runs what is due, and spares its wake-up", () => {
   assert.equal(
     facts.wakeCount,
     2,
-    "one for each call that found something due",
+    "one wake-up per call that found a due timer",
   );
 });

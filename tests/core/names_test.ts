@@ -1,15 +1,17 @@
+// Tests validation and escaping of untrusted names.
+
 import assert from "node:assert/strict";
 import { isLogName, isPlainName, shownName } from "../../core/names.ts";
 import { threadCpuMs } from "../support/thread_cpu.ts";
 
-Deno.test("isLogName() takes words of letters, digits and ._- between slashes", () => {
+Deno.test("isLogName() accepts slash-separated segments of letters, digits and ._-", () => {
   for (const name of ["default", "a", "orders/eu-west/2024.01", "_x", "a..b"]) {
     assert.equal(isLogName(name), true, name);
   }
   assert.equal(isLogName("a".repeat(200)), true);
 });
 
-Deno.test("isLogName() refuses what is long, hidden, or a step in a path", () => {
+Deno.test("isLogName() rejects long names, invalid characters and dot segments", () => {
   const refused = [
     "",
     "a".repeat(201),
@@ -32,7 +34,7 @@ Deno.test("isLogName() refuses what is long, hidden, or a step in a path", () =>
   for (const name of refused) assert.equal(isLogName(name), false, name);
 });
 
-Deno.test("isPlainName() refuses what is not seen", () => {
+Deno.test("isPlainName() rejects invisible characters and surrounding whitespace", () => {
   for (const name of ["node-1", "Ärger", "alice smith", "名前", "__proto__"]) {
     assert.equal(isPlainName(name), true, name);
   }
@@ -54,11 +56,11 @@ Deno.test("isPlainName() refuses what is not seen", () => {
   for (const name of refused) assert.equal(isPlainName(name), false, name);
 });
 
-Deno.test("shownName() cuts and escapes in time that the name does not set", () => {
+Deno.test("shownName() escapes a name and truncates a huge one quickly", () => {
   assert.equal(shownName("a\x1b\u202e"), '"a\\u{1b}\\u{202e}"');
   const name = "\x01".repeat(15 << 20);
   const startMs = threadCpuMs();
   assert(shownName(name).length < 1_000);
-  // All of it would take seconds.
+  // Escaping the entire name would take seconds.
   assert(threadCpuMs() - startMs < 500);
 });

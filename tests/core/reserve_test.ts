@@ -1,3 +1,5 @@
+// Tests how the reserve file grows and shrinks on a disk of limited capacity.
+
 import assert from "node:assert/strict";
 import { Reserve } from "../../core/reserve.ts";
 import { MemoryDisk } from "../support/memory_disk.ts";
@@ -24,7 +26,7 @@ Deno.test("Reserve.resize() leaves half of a nearly full disk free", () => {
   assert.deepEqual([reserve.sizeBytes, disk.freeBytes("/")], [300, 300]);
 });
 
-Deno.test("Reserve.release() keeps what it is asked to keep", () => {
+Deno.test("Reserve.release() keeps at least keptBytes", () => {
   const { disk, reserve, resize } = setUp(10_000);
   resize(1_000);
   disk.leaveRoom(0);
@@ -33,7 +35,7 @@ Deno.test("Reserve.release() keeps what it is asked to keep", () => {
   assert.deepEqual([reserve.borrowedBytes, disk.freeBytes("/")], [600, 600]);
 });
 
-Deno.test("Reserve.resize() takes borrowed space back even if that fills the disk", () => {
+Deno.test("Reserve.resize() reclaims borrowed space even if that fills the disk", () => {
   const { disk, reserve, resize } = setUp(10_000);
   resize(1_000);
   reserve.release(600);
@@ -42,7 +44,7 @@ Deno.test("Reserve.resize() takes borrowed space back even if that fills the dis
   assert.deepEqual([reserve.borrowedBytes, disk.freeBytes("/")], [350, 0]);
 });
 
-Deno.test("Reserve.release() removes the file where a full disk cannot truncate it", () => {
+Deno.test("Reserve.release() removes the file if a full disk cannot truncate it", () => {
   const { disk, reserve, resize } = setUp(10_000);
   resize(1_000);
   disk.copiesOnWrite = true;

@@ -1,3 +1,5 @@
+// Tests the detection of unprocessed shell syntax in values.
+
 import assert from "node:assert/strict";
 import { shellTextIn } from "../../core/shell_text.ts";
 
@@ -11,21 +13,21 @@ const options = {
   remarks: "possible",
 } as const;
 
-Deno.test("shellTextIn() says what no shell has read, and what was meant", () => {
+Deno.test("shellTextIn() reports the problem and the intended value", () => {
   const rows: [string, RegExp, string | undefined][] = [
     ['"/data"', /quotes/, "/data"],
     ["'/my data'", /quotes/, "/my data"],
     ["\u201c/data\u201d", /quotes/, "/data"],
-    ["/data ", /a blank at an end/, "/data"],
-    ["/data\r", /a line end of Windows at an end/, "/data"],
+    ["/data ", /trailing whitespace/, "/data"],
+    ["/data\r", /a Windows line ending/, "/data"],
     ["log1\rPROGLOG_DATA_DIR=/data", /has several lines/, "log1"],
-    ["/data  # the big disk", /remark/, "/data"],
+    ["/data  # the big disk", /trailing comment/, "/data"],
     ["~/x", /"~"/, "/home/u/x"],
     ["${HOME}/x", /has \$\{HOME\},/, "/home/u/x"],
     ["$DISK/x", /has \$DISK,/, "/mnt/a/x"],
     ["node-$(POD_NAME)", /has \$\(POD_NAME\),/, undefined],
     ["$LOOP/x", /has \$LOOP,/, undefined],
-    ['"~/x" # mine\r', /a line end/, "/home/u/x"],
+    ['"~/x" # mine\r', /a Windows line ending/, "/home/u/x"],
   ];
   for (const [value, problem, meant] of rows) {
     const found = shellTextIn(value, options);
@@ -34,7 +36,7 @@ Deno.test("shellTextIn() says what no shell has read, and what was meant", () =>
   }
 });
 
-Deno.test("shellTextIn() leaves values alone that can be meant", () => {
+Deno.test("shellTextIn() accepts plausible literal values", () => {
   const values = ["/data", "/my data", "./x", "/mnt/c$/x", "a#b", "log1", "~x"];
   for (const value of values) {
     assert.equal(shellTextIn(value, options), undefined, value);

@@ -1,3 +1,5 @@
+// Tests the detection of file formats and text encodings.
+
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import {
@@ -10,7 +12,7 @@ import {
 
 const utf8 = new TextEncoder();
 
-Deno.test("foreignFormatOf() names compressed files and UTF-16, and how to convert them", () => {
+Deno.test("foreignFormatOf() identifies compressed and UTF-16 files and suggests a command", () => {
   const gzip = foreignFormatOf(gzipSync("a line\n"));
   assert.equal(gzip?.name, "gzip");
   assert.equal(gzip?.convert("access.log.gz"), "zcat access.log.gz");
@@ -25,7 +27,7 @@ Deno.test("foreignFormatOf() names compressed files and UTF-16, and how to conve
   }
 });
 
-Deno.test("isBinary() goes by NUL bytes, but for those of a truncated log", () => {
+Deno.test("isBinary() detects NUL bytes, except those left by truncating a log file", () => {
   for (const text of ["", "a\r\n", "\0\0\0", "\0\0a line\n\0b"]) {
     assert.equal(isBinary(utf8.encode(text)), false, JSON.stringify(text));
   }
@@ -47,7 +49,7 @@ Deno.test("readUtf8() reads text with and without a byte order mark", () => {
   }
 });
 
-Deno.test("readUtf8() names the line of another encoding, and the command that converts it", () => {
+Deno.test("readUtf8() reports the line that is not UTF-8 and suggests a fix", () => {
   const latin1 = (text: string) =>
     Uint8Array.from(text, (one) => one.charCodeAt(0));
   const utf16 = (text: string, first: "low" | "high") =>
@@ -78,7 +80,7 @@ Deno.test("readUtf8() names the line of another encoding, and the command that c
   }
 });
 
-Deno.test("tidyLines() leaves clean text alone, and takes away what editors add", () => {
+Deno.test("tidyLines() normalizes line endings, trailing whitespace and byte order marks", () => {
   for (const text of ["", "a", "a\n\n b: 1\n"]) {
     assert.equal(tidyLines(text), text);
   }

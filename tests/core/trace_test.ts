@@ -1,3 +1,5 @@
+// Tests parsing of W3C Trace Context headers.
+
 import assert from "node:assert/strict";
 import { readTraceContext, serverFields } from "../../core/trace.ts";
 
@@ -8,30 +10,38 @@ const NO_SPAN = "0".repeat(16);
 
 const CASES: [name: string, header: string, isSampled: boolean | undefined][] =
   [
-    ["a sampled one", `00-${TRACE}-${SPAN}-01`, true],
-    ["one that is not sampled", `00-${TRACE}-${SPAN}-00`, false],
-    ["flags of later versions", `00-${TRACE}-${SPAN}-03`, true],
-    ["a later version with more", `cc-${TRACE}-${SPAN}-01-more`, true],
-    ["more behind version 00", `00-${TRACE}-${SPAN}-01-more`, undefined],
+    ["a sampled trace", `00-${TRACE}-${SPAN}-01`, true],
+    ["an unsampled trace", `00-${TRACE}-${SPAN}-00`, false],
+    ["unknown flags", `00-${TRACE}-${SPAN}-03`, true],
     [
-      "a later version with more in one word",
+      "a later version with an extra field",
+      `cc-${TRACE}-${SPAN}-01-more`,
+      true,
+    ],
+    [
+      "version 00 with an extra field",
+      `00-${TRACE}-${SPAN}-01-more`,
+      undefined,
+    ],
+    [
+      "a later version with trailing characters in the flags",
       `cc-${TRACE}-${SPAN}-01x`,
       undefined,
     ],
     ["version ff", `ff-${TRACE}-${SPAN}-01`, undefined],
-    ["a trace of zeros", `00-${NO_TRACE}-${SPAN}-01`, undefined],
-    ["a span of zeros", `00-${TRACE}-${NO_SPAN}-01`, undefined],
-    ["capital letters", `00-${TRACE.toUpperCase()}-${SPAN}-01`, undefined],
-    ["nothing", "", undefined],
+    ["an all-zero trace ID", `00-${NO_TRACE}-${SPAN}-01`, undefined],
+    ["an all-zero span ID", `00-${TRACE}-${NO_SPAN}-01`, undefined],
+    ["uppercase hex digits", `00-${TRACE.toUpperCase()}-${SPAN}-01`, undefined],
+    ["an empty header", "", undefined],
   ];
 
 for (const [name, header, isSampled] of CASES) {
-  Deno.test(`readTraceContext() of ${name}`, () => {
+  Deno.test(`readTraceContext() handles ${name}`, () => {
     assert.equal(readTraceContext(header)?.isSampled, isSampled);
   });
 }
 
-Deno.test("readTraceContext() keeps the tracestate that can travel, and none without a trace", () => {
+Deno.test("readTraceContext() keeps a tracestate only if it and the traceparent are valid", () => {
   const header = `00-${TRACE}-${SPAN}-01`;
   const stateOf = (text: string, of = header) =>
     readTraceContext(of, text)?.tracestate;
@@ -41,7 +51,7 @@ Deno.test("readTraceContext() keeps the tracestate that can travel, and none wit
   assert.equal(stateOf("vendor=1", "rubbish"), undefined);
 });
 
-Deno.test("serverFields() has host and port apart", () => {
+Deno.test("serverFields() splits an address into host and port", () => {
   const fields = { "server.address": "::1", "server.port": 8400 };
   assert.deepEqual(serverFields("[::1]:8400"), fields);
 });

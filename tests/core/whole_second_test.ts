@@ -1,15 +1,15 @@
-/** Periodic work of several parts comes together and keeps its pace. */
+/** Tests the alignment of periodic work to whole seconds. */
 import assert from "node:assert/strict";
 import { toWholeSecond } from "../../core/whole_second.ts";
 
-Deno.test("toWholeSecond() brings periods that began apart to the same moments", () => {
+Deno.test("toWholeSecond() aligns periodic timers that started at different times", () => {
   const momentsFrom = (startMs: number): number[] => {
     const moments: number[] = [];
     let nowMs = startMs;
     for (let n = 0; n < 4; n++) {
       nowMs += toWholeSecond(nowMs, 1_000);
       moments.push(nowMs);
-      nowMs += 3; // Timers are a little late.
+      nowMs += 3; // Timers fire slightly late.
     }
     return moments;
   };

@@ -290,7 +290,7 @@ Deno.test("applySettings() refuses a value that no shell has read, with the righ
     [{ env: { PROGLOG_DATA_DIR: "${HOME}/x" } }, /DIR=\/home\/u\/x$/],
     [
       { env: { PROGLOG_DATA_DIR: "/data\r" } },
-      /line end of Windows .*DIR=\/data$/,
+      /Windows line ending.*DIR=\/data$/,
     ],
     [{ env: { PROGLOG_NODE_NAME: "log1 # first" } }, /remark .*NAME=log1$/],
     [
@@ -301,7 +301,10 @@ Deno.test("applySettings() refuses a value that no shell has read, with the righ
       { env: { PROGLOG_INSECURE: '"true"' } },
       /quotes .*PROGLOG_INSECURE=true$/,
     ],
-    [{ env: { PROGLOG_LOG_LEVEL: "info " } }, /a blank at .*LOG_LEVEL=info$/],
+    [
+      { env: { PROGLOG_LOG_LEVEL: "info " } },
+      /trailing whitespace.*LOG_LEVEL=info$/,
+    ],
     [{ env: { PROGLOG_RETENTION_AGE: "7d # a week" } }, /remark .*AGE=7d$/],
     [
       { args: ["--data-dir=~/x"] },

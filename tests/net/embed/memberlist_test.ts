@@ -56,7 +56,7 @@ Deno.test("a memberlist sends text as text, and refuses what is neither text nor
     const wrong = { name: "deploy", payload: 2 as never, canCoalesce: false };
     assert.throws(() => list.userEvent(wrong), {
       code: "invalid_argument",
-      message: "Cannot take payload: a number is not text or bytes",
+      message: "Invalid payload: expected a string or bytes, got a number",
     });
   } finally {
     await list.stop();

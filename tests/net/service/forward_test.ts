@@ -332,7 +332,7 @@ Deno.test("a write whose outcome is unknown is repeated only under an idempotenc
       const error = await failure(answer);
       assert.equal(error.code, STATUS.UNKNOWN);
       assert.equal(fromStatusError(error).outcome, "unknown");
-      assert.match(error.message, /^Nobody knows whether it was done/);
+      assert.match(error.message, /^Outcome unknown: /);
     }
     assert.equal(cluster.appended.length, 1);
   }
@@ -474,7 +474,7 @@ Deno.test("a stream without keys ends with an unknown outcome when the way break
   const { client } = await cluster.node("b").dial(CLIENT);
   const error = await failure(streamed(client, TEN.map(() => request())));
   assert.equal(error.code, STATUS.UNKNOWN);
-  assert.match(error.message, /^Nobody knows/);
+  assert.match(error.message, /^Outcome unknown: /);
 });
 
 Deno.test("a keyless write is not sent again when the leader refuses one behind it", async () => {

@@ -109,7 +109,7 @@ Deno.test("an invalid pin is an error, and leaves the pin as it was", () =>
       /levels up to 3/,
     );
     for (const level of [0, 2 ** 32, 1.5, {}]) {
-      await assert.rejects(client.pinFeatureLevel(level), /Cannot take level/);
+      await assert.rejects(client.pinFeatureLevel(level), /Invalid level/);
     }
     assert.deepEqual(await levelAndPin(node), [2, 2]);
   }));

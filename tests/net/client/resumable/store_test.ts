@@ -437,7 +437,7 @@ Deno.test("the store accepts ordinary input and rejects the rest clearly", (t) =
       await store.acquire("typed");
       await assert.rejects(
         store.append("typed", { text: "x" }),
-        /chunk: an object is not text or bytes/,
+        /chunk: expected a string or bytes, got an object/,
       );
       await assert.rejects(store.acquire("ttl", { ttlMs: -1 }), /ttlMs/);
       await assert.rejects(reader(store, "typed", "7").next(), /cursor: "7"/);

@@ -3,7 +3,7 @@
  * ACL knows, and whether it may speak Raft. Reads the DER itself, because text
  * forms of names can be made to say what is not there.
  */
-import { comparableName, isPlainName, shownName } from "../core/names.ts";
+import { isPlainName, normalizeName, quoteName } from "../core/names.ts";
 import { type CertificateNames, readNames } from "./certificate_identity.ts";
 
 /** The URI name that only peer certificates carry. */
@@ -44,11 +44,11 @@ export function identityOf(certificate: PeerCertificate): Identity {
     return {
       ok: false,
       message: `The common name ${
-        shownName(subject)
+        quoteName(subject)
       } is empty, too long, or has characters that are not seen`,
     };
   }
-  return { ok: true, subject: comparableName(subject), role: roleOf(names) };
+  return { ok: true, subject: normalizeName(subject), role: roleOf(names) };
 }
 
 function roleOf(names: CertificateNames): "peer" | "client" {

@@ -12,7 +12,8 @@ export interface Endpoint {
   readonly port: number;
 }
 
-const FORM = /^(?:\[([\da-fA-F:.]+(?:%[\w.-]+)?)\]|([^\s\0:/[\]]+)):(\d{1,5})$/;
+const ENDPOINT_PATTERN =
+  /^(?:\[([\da-fA-F:.]+(?:%[\w.-]+)?)\]|([^\s\0:/[\]]+)):(\d{1,5})$/;
 
 /** Formats an endpoint as `host:port`, with brackets around an IPv6 address. */
 export function formatEndpoint({ host, port }: Endpoint): string {
@@ -21,7 +22,7 @@ export function formatEndpoint({ host, port }: Endpoint): string {
 
 /** Parses `host:port`. Returns undefined if `text` is malformed. */
 export function parseEndpoint(text: string): Endpoint | undefined {
-  const match = FORM.exec(text);
+  const match = ENDPOINT_PATTERN.exec(text);
   const host = match?.[1] ?? match?.[2];
   const port = Number(match?.[3]);
   return host === undefined || port > 65_535 ? undefined : { host, port };
@@ -32,7 +33,7 @@ export function parseEndpoint(text: string): Endpoint | undefined {
  *
  * @throws ProglogError `invalid_argument` if `text` is malformed.
  */
-export function readEndpoint(text: string, portDefault?: number): Endpoint {
+export function requireEndpoint(text: string, portDefault?: number): Endpoint {
   const endpoint = parseEndpoint(text) ??
     (portDefault === undefined
       ? undefined

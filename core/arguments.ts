@@ -5,7 +5,7 @@
  * type received.
  */
 import { ProglogError } from "./errors.ts";
-import { shownName } from "./names.ts";
+import { quoteName } from "./names.ts";
 import {
   checkUnknownOptions,
   type UnknownOptionPolicy,
@@ -47,13 +47,13 @@ export type CheckedOptions<C> = {
  * Returns an `invalid_argument` error such as "Invalid log: expected a string,
  * got a number".
  */
-export function refusal(
+export function invalidArgumentError(
   name: string,
-  { came, expected }: { readonly came: string; readonly expected: string },
+  { actual, expected }: { readonly actual: string; readonly expected: string },
 ): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Invalid ${name}: expected ${expected}, got ${came}`,
+    `Invalid ${name}: expected ${expected}, got ${actual}`,
     { details: { argument: name } },
   );
 }
@@ -62,7 +62,7 @@ export function refusal(
  * Describes the type of a value without revealing its content, as in "a
  * number", "null" or "a Date".
  */
-export function kindOf(value: unknown): string {
+export function describeType(value: unknown): string {
   if (value === undefined || value === null) return `${value}`;
   if (typeof value !== "object") return `a ${typeof value}`;
   if (Array.isArray(value)) return "an array";
@@ -71,20 +71,20 @@ export function kindOf(value: unknown): string {
   return /^[AEIOU]/i.test(name) ? `an ${name}` : `a ${name}`;
 }
 
-function wrongKind(value: unknown, name: string, expected: string): Error {
-  return refusal(name, { came: kindOf(value), expected });
+function wrongTypeError(value: unknown, name: string, expected: string): Error {
+  return invalidArgumentError(name, { actual: describeType(value), expected });
 }
 
 /** Checks that `value` is a string. */
 export function text(value: unknown, name: string): string {
   if (typeof value === "string") return value;
-  throw wrongKind(value, name, "a string");
+  throw wrongTypeError(value, name, "a string");
 }
 
 /** Checks that `value` is a boolean. */
 export function flag(value: unknown, name: string): boolean {
   if (typeof value === "boolean") return value;
-  throw wrongKind(value, name, "true or false");
+  throw wrongTypeError(value, name, "true or false");
 }
 
 /** Checks that `value` is a `WholeNumber` and converts it to a number. */
@@ -94,9 +94,11 @@ export function wholeNumber(value: unknown, name: string): number {
   if (Number.isSafeInteger(number) && Number(number) >= 0) {
     return Number(number);
   }
-  const isSeen = ["number", "bigint", "string"].includes(typeof value);
-  throw refusal(name, {
-    came: isSeen ? shownName(`${value}`).slice(1, -1) : kindOf(value),
+  const isPrintable = ["number", "bigint", "string"].includes(typeof value);
+  throw invalidArgumentError(name, {
+    actual: isPrintable
+      ? quoteName(`${value}`).slice(1, -1)
+      : describeType(value),
     expected: `a whole number from 0 to ${Number.MAX_SAFE_INTEGER}`,
   });
 }
@@ -104,8 +106,8 @@ export function wholeNumber(value: unknown, name: string): number {
 /** Checks that `value` is a non-negative number. Infinity means no limit. */
 export function limit(value: unknown, name: string): number {
   if (typeof value === "number" && value >= 0) return value;
-  throw refusal(name, {
-    came: typeof value === "number" ? `${value}` : kindOf(value),
+  throw invalidArgumentError(name, {
+    actual: typeof value === "number" ? `${value}` : describeType(value),
     expected: "a number from 0 to Infinity",
   });
 }
@@ -117,22 +119,24 @@ export function milliseconds(
   maxMs = Number.MAX_SAFE_INTEGER,
 ): number {
   if (typeof value === "number" && value >= 0 && value <= maxMs) return value;
-  throw refusal(name, {
-    came: typeof value === "number" ? `${value}` : kindOf(value),
+  throw invalidArgumentError(name, {
+    actual: typeof value === "number" ? `${value}` : describeType(value),
     expected: `a number of milliseconds from 0 to ${maxMs}`,
   });
 }
 
 /** Returns a check that accepts only the listed values. */
 export function oneOf<T extends string | number>(
-  words: readonly T[],
+  choices: readonly T[],
 ): Check<T> {
   return (value, name) => {
-    const word = words.find((choice) => choice === value);
-    if (word !== undefined) return word;
-    throw refusal(name, {
-      came: typeof value === "string" ? shownName(value) : kindOf(value),
-      expected: words.map((choice) => JSON.stringify(choice)).join(" or "),
+    const match = choices.find((choice) => choice === value);
+    if (match !== undefined) return match;
+    throw invalidArgumentError(name, {
+      actual: typeof value === "string"
+        ? quoteName(value)
+        : describeType(value),
+      expected: choices.map((choice) => JSON.stringify(choice)).join(" or "),
     });
   };
 }
@@ -141,7 +145,7 @@ export function oneOf<T extends string | number>(
 export function callback<T>(): Check<T> {
   return (value, name) => {
     if (typeof value === "function") return value as T;
-    throw wrongKind(value, name, "a function");
+    throw wrongTypeError(value, name, "a function");
   };
 }
 
@@ -152,7 +156,7 @@ export function abortSignal(value: unknown, name: string): AbortSignal {
   if (typeof value === "object" && value !== null && "aborted" in value) {
     return value as AbortSignal;
   }
-  throw wrongKind(value, name, "an AbortSignal");
+  throw wrongTypeError(value, name, "an AbortSignal");
 }
 
 /**
@@ -167,8 +171,8 @@ export function optional<T>(check: Check<T>): Check<T | undefined> {
 /** Returns a check for an array whose elements all pass `check`. */
 export function listOf<T>(check: Check<T>): Check<T[]> {
   return (value, name) => {
-    if (!Array.isArray(value)) throw wrongKind(value, name, "an array");
-    return value.map((one, index) => check(one, `${name}[${index}]`));
+    if (!Array.isArray(value)) throw wrongTypeError(value, name, "an array");
+    return value.map((item, index) => check(item, `${name}[${index}]`));
   };
 }
 
@@ -179,7 +183,7 @@ export function mapOf<T>(check: Check<T>): Check<Record<string, T>> {
   return (value, name) => {
     const entries = Object.entries(plainObject(value, name, "an object"));
     return Object.fromEntries(
-      entries.map(([key, one]) => [key, check(one, `${name}.${key}`)]),
+      entries.map(([key, item]) => [key, check(item, `${name}.${key}`)]),
     );
   };
 }
@@ -195,7 +199,7 @@ export interface OptionsRule<Option extends string = string>
  * Returns the checked options in `value`, which may be undefined or null if no
  * option is required. Calls `warn` for each unknown option that it ignores.
  */
-export function optionsOf<C extends OptionChecks>(
+export function parseOptions<C extends OptionChecks>(
   value: unknown,
   checks: C,
   rule: OptionsRule & { readonly warn: (message: string) => void },
@@ -218,14 +222,14 @@ function plainObject(
   if (typeof value === "object" && value !== null && !Array.isArray(value)) {
     return value as Record<string, unknown>;
   }
-  throw wrongKind(value, name, expected);
+  throw wrongTypeError(value, name, expected);
 }
 
 /**
  * Converts a string, buffer or view to a Uint8Array. Returns undefined for any
  * other value and for a detached buffer.
  */
-export function bytesOf(value: unknown): Uint8Array | undefined {
+export function tryToBytes(value: unknown): Uint8Array | undefined {
   if (value instanceof Uint8Array && value.length > 0) return value;
   if (typeof value === "string") return utf8.encode(value);
   // Avoid instanceof: the buffer may come from another realm, as in some test
@@ -252,15 +256,15 @@ function isDetached(buffer: ArrayBufferLike): boolean {
  * instead.
  */
 export function bytes(value: unknown, name: string): Uint8Array {
-  const found = bytesOf(value);
+  const found = tryToBytes(value);
   if (found !== undefined) return found;
-  throw wrongBytes(value, name);
+  throw invalidBytesError(value, name);
 }
 
 /** Returns the error for a value that `bytesOf` could not convert. */
-export function wrongBytes(value: unknown, name: string): ProglogError {
-  const came = ArrayBuffer.isView(value) || value instanceof ArrayBuffer
+export function invalidBytesError(value: unknown, name: string): ProglogError {
+  const actual = ArrayBuffer.isView(value) || value instanceof ArrayBuffer
     ? "a detached buffer"
-    : kindOf(value);
-  return refusal(name, { came, expected: "a string or bytes" });
+    : describeType(value);
+  return invalidArgumentError(name, { actual, expected: "a string or bytes" });
 }

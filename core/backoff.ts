@@ -14,16 +14,16 @@ export interface Backoff {
    * The fraction of the delay that is randomized, from 0 (none) to 1 (full
    * jitter).
    */
-  readonly jitterShare: number;
+  readonly jitterFraction: number;
 }
 
 /** Returns the delay before the next retry. `attempt` starts at 0. */
 export function backoffMs(
   attempt: number,
   random: Random,
-  { firstMs, maxMs, jitterShare }: Backoff,
+  { firstMs, maxMs, jitterFraction }: Backoff,
 ): number {
   const ceilingMs = Math.min(maxMs, firstMs * 2 ** attempt);
-  const chance = random.nextU32() / 2 ** 32;
-  return ceilingMs * (1 - jitterShare + jitterShare * chance);
+  const fraction = random.nextU32() / 2 ** 32;
+  return ceilingMs * (1 - jitterFraction + jitterFraction * fraction);
 }

@@ -17,19 +17,19 @@ const STEP_BYTES = 64 * 1024;
 const FREE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** The range of a buffer that has been lent to a socket. */
-interface Part {
+interface LentRange {
   readonly start: number;
   readonly end: number;
 }
 
-const NO_PART: Part = { start: -1, end: -1 };
+const NOT_LENT: LentRange = { start: -1, end: -1 };
 
 /** Reuses large buffers across disk reads and socket writes. */
 export class BufferPool {
   readonly #free: ArrayBuffer[] = [];
   #freeBytes = 0;
-  /** The buffers in use, each with its lent range or `NO_PART`. */
-  readonly #taken = new WeakMap<ArrayBufferLike, Part>();
+  /** The buffers in use, each with its lent range or `NOT_LENT`. */
+  readonly #taken = new WeakMap<ArrayBufferLike, LentRange>();
 
   /**
    * Returns a buffer of `sizeBytes` bytes. It may contain data from earlier
@@ -37,18 +37,18 @@ export class BufferPool {
    */
   take(sizeBytes: number): Uint8Array<ArrayBuffer> {
     if (sizeBytes < POOLED_BYTES_MIN) return new Uint8Array(sizeBytes);
-    const wholeBytes = Math.ceil(sizeBytes / STEP_BYTES) * STEP_BYTES;
-    const place = this.#free.findIndex((it) => it.byteLength === wholeBytes);
-    const [known] = place < 0 ? [] : this.#free.splice(place, 1);
-    if (known !== undefined) this.#freeBytes -= wholeBytes;
-    const buffer = known ?? new ArrayBuffer(wholeBytes);
-    this.#taken.set(buffer, NO_PART);
+    const roundedBytes = Math.ceil(sizeBytes / STEP_BYTES) * STEP_BYTES;
+    const index = this.#free.findIndex((it) => it.byteLength === roundedBytes);
+    const [reused] = index < 0 ? [] : this.#free.splice(index, 1);
+    if (reused !== undefined) this.#freeBytes -= roundedBytes;
+    const buffer = reused ?? new ArrayBuffer(roundedBytes);
+    this.#taken.set(buffer, NOT_LENT);
     return new Uint8Array(buffer, 0, sizeBytes);
   }
 
   /**
    * Hands a buffer over to a socket that will write `bytes` in order. The
-   * buffer returns to the pool once `left` reports the last byte. The caller
+   * buffer returns to the pool once `markWritten` reports the last byte. The caller
    * must hold no other view of the buffer; the bytes before `bytes` may be
    * overwritten.
    */
@@ -62,29 +62,32 @@ export class BufferPool {
    * Returns undefined unless `bytes` starts a lent range and `head` fits before
    * it.
    */
-  joined(head: Uint8Array, bytes: Uint8Array): Uint8Array | undefined {
+  prepend(head: Uint8Array, bytes: Uint8Array): Uint8Array | undefined {
     const { buffer, byteOffset, length } = bytes;
     const from = byteOffset - head.length;
     if (from < 0 || this.#taken.get(buffer)?.start !== byteOffset) return;
-    const whole = new Uint8Array(buffer, from, head.length + length);
-    whole.set(head);
-    return whole;
+    const combined = new Uint8Array(buffer, from, head.length + length);
+    combined.set(head);
+    return combined;
   }
 
   /**
    * Records that the socket has finished writing `bytes` and everything before
    * it. Releases the buffer if `bytes` ends its lent range.
    */
-  left({ buffer, byteOffset, length }: Uint8Array): void {
+  markWritten({ buffer, byteOffset, length }: Uint8Array): void {
     if (this.#taken.get(buffer)?.end !== byteOffset + length) return;
-    this.giveBack(buffer);
+    this.release(buffer);
   }
 
   /** Returns a buffer to the pool. No view of it may be used afterwards. */
-  giveBack(buffer: ArrayBufferLike): void {
+  release(buffer: ArrayBufferLike): void {
     // Ignore a double release, which would give one buffer to two users.
-    const isOurs = this.#taken.delete(buffer) && buffer instanceof ArrayBuffer;
-    if (!isOurs || this.#freeBytes + buffer.byteLength > FREE_BYTES_MAX) return;
+    const isPooled = this.#taken.delete(buffer) &&
+      buffer instanceof ArrayBuffer;
+    if (!isPooled || this.#freeBytes + buffer.byteLength > FREE_BYTES_MAX) {
+      return;
+    }
     this.#free.push(buffer);
     this.#freeBytes += buffer.byteLength;
   }

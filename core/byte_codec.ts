@@ -73,9 +73,9 @@ export class ByteWriter {
   text(value: string): void {
     this.#grow(1 + TEXT_SIZE_MAX_BYTES);
     const start = this.#length + 1;
-    if (this.#ascii(value, start)) return;
-    const room = this.#bytes.subarray(start, start + TEXT_SIZE_MAX_BYTES);
-    const { read, written } = TO_UTF8.encodeInto(value, room);
+    if (this.#tryWriteAscii(value, start)) return;
+    const target = this.#bytes.subarray(start, start + TEXT_SIZE_MAX_BYTES);
+    const { read, written } = TO_UTF8.encodeInto(value, target);
     if (read < value.length) {
       throw new ProglogError(
         "too_large",
@@ -104,7 +104,7 @@ export class ByteWriter {
    * Writes `value` if it is short ASCII, and reports whether it did. Most
    * strings are names, for which a loop is faster than a call to TextEncoder.
    */
-  #ascii(value: string, start: number): boolean {
+  #tryWriteAscii(value: string, start: number): boolean {
     const { length } = value;
     if (length > TEXT_SIZE_MAX_BYTES) return false;
     const bytes = this.#bytes;
@@ -140,14 +140,14 @@ export class ByteWriter {
 export class ByteReader {
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
-  readonly #what: string;
+  readonly #description: string;
   #position = 0;
 
   /** Creates a reader. `description` names the data in error messages. */
-  constructor(bytes: Uint8Array, what: string) {
+  constructor(bytes: Uint8Array, description: string) {
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    this.#what = what;
+    this.#description = description;
   }
 
   /** Reads an unsigned 8-bit integer. */
@@ -210,29 +210,31 @@ export class ByteReader {
 
   /** Returns a view of all remaining bytes. */
   rest(): Uint8Array {
-    return this.#bytes.subarray(this.#take(this.#left));
+    return this.#bytes.subarray(this.#take(this.#remaining));
   }
 
   /** Whether all input has been consumed. */
   get isAtEnd(): boolean {
-    return this.#left === 0;
+    return this.#remaining === 0;
   }
 
   /** Throws `corrupt` unless all input has been consumed. */
   end(): void {
-    if (this.#left > 0) this.fail(`${this.#left} unexpected trailing bytes`);
+    if (this.#remaining > 0) {
+      this.fail(`${this.#remaining} unexpected trailing bytes`);
+    }
   }
 
   /** Throws `corrupt` with `reason` and the current position. */
   fail(reason: string, cause?: unknown): never {
     throw new ProglogError(
       "corrupt",
-      `Cannot decode ${this.#what}: ${reason} at byte ${this.#position}`,
+      `Cannot decode ${this.#description}: ${reason} at byte ${this.#position}`,
       { cause },
     );
   }
 
-  get #left(): number {
+  get #remaining(): number {
     return this.#bytes.length - this.#position;
   }
 

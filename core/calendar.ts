@@ -6,7 +6,7 @@ const DAYS_IN_MONTH = [31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
  * Checks the YYYY-MM-DD at the start of `text`. Returns "no such date: ..." if that
  * day does not exist, and undefined if it does or if `text` has another form.
  */
-export function dateProblem(text: string): string | undefined {
+export function checkDate(text: string): string | undefined {
   const [date] = /^\d{4}-\d\d-\d\d/.exec(text) ?? [];
   if (date === undefined) return undefined;
   const [year = 0, month = 0, day = 0] = date.split("-").map(Number);

@@ -16,15 +16,17 @@ export async function makeDirectoryDurably(
   path: string,
 ): Promise<void> {
   const missing: string[] = [];
-  let there = path;
-  while (!disk.exists(there)) {
-    missing.push(there);
-    there = parentOf(there);
+  let existing = path;
+  while (!disk.exists(existing)) {
+    missing.push(existing);
+    existing = parentDirectory(existing);
   }
-  if (disk.list(there).length === 0) await disk.syncDirectory(parentOf(there));
+  if (disk.list(existing).length === 0) {
+    await disk.syncDirectory(parentDirectory(existing));
+  }
   for (const directory of missing.toReversed()) {
     disk.makeDirectory(directory);
-    await disk.syncDirectory(parentOf(directory));
+    await disk.syncDirectory(parentDirectory(directory));
   }
 }
 
@@ -50,11 +52,11 @@ export async function replaceFileDurably(
     file.close();
   }
   disk.rename(`${path}.new`, path);
-  await disk.syncDirectory(parentOf(path));
+  await disk.syncDirectory(parentDirectory(path));
 }
 
 /** Returns the path of the directory that contains a file or directory. */
-export function parentOf(directory: string): string {
+export function parentDirectory(directory: string): string {
   const slash = directory.lastIndexOf("/");
   if (slash > 0) return directory.slice(0, slash);
   return slash === 0 ? "/" : ".";

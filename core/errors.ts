@@ -116,12 +116,12 @@ export function withOutcome(
  * idempotent writes, which are safe to retry.
  */
 export function outcomeUnknown(
-  why: string,
+  reason: string,
   options: { details?: ErrorDetails; cause?: unknown } = {},
 ): ProglogError {
   return new ProglogError(
     "unavailable",
-    `Outcome unknown: ${why}`,
+    `Outcome unknown: ${reason}`,
     { ...options, outcome: "unknown" },
   );
 }

@@ -10,7 +10,7 @@ import { ProglogError } from "./errors.ts";
  * Matches a log path in a format 1 data directory and captures the data
  * directory.
  */
-const FORMAT_1 = /^(.+)\/logs\/[^/]+\//;
+const FORMAT_1_LOG_PATH = /^(.+)\/logs\/[^/]+\//;
 
 /** The highest plausible version. A higher value is treated as corruption. */
 const VERSION_MAX = 31;
@@ -20,7 +20,7 @@ const VERSION_MAX = 31;
  * a different version, and undefined otherwise. The caller verifies the
  * checksum.
  */
-export function otherVersionIn(
+export function detectOtherVersion(
   bytes: Uint8Array,
   magic: number,
 ): number | undefined {
@@ -37,12 +37,12 @@ export function otherVersionIn(
  * `corrupt`, since callers handle both alike; the message and details give the
  * version.
  */
-export function otherVersion(
+export function unsupportedVersionError(
   path: string,
   { found, magic }: { readonly found: number; readonly magic: number },
 ): ProglogError {
   const known = magic & 0xff;
-  const [, directory] = FORMAT_1.exec(path) ?? [];
+  const [, directory] = FORMAT_1_LOG_PATH.exec(path) ?? [];
   const [writer, kind] = found < known
     ? ["an older", "older_format"]
     : ["a newer", "newer_format"];

@@ -23,11 +23,11 @@ export class Histogram {
   /** The sum of all observed values. */
   sum = 0;
 
-  constructor(of: { readonly unit: number; readonly bucketCount: number }) {
-    this.#unit = of.unit;
-    this.#bucketCount = of.bucketCount;
-    this.#unitsMax = 2 ** (of.bucketCount - 1);
-    this.counts = new Array<number>(of.bucketCount + 1).fill(0);
+  constructor(layout: { readonly unit: number; readonly bucketCount: number }) {
+    this.#unit = layout.unit;
+    this.#bucketCount = layout.bucketCount;
+    this.#unitsMax = 2 ** (layout.bucketCount - 1);
+    this.counts = new Array<number>(layout.bucketCount + 1).fill(0);
   }
 
   /** Creates a histogram for durations in seconds. */
@@ -52,12 +52,12 @@ export class Histogram {
   /** Records a non-negative value. */
   observe(value: number): void {
     const units = Math.ceil(value / this.#unit);
-    const slot = units <= 1
+    const bucket = units <= 1
       ? 0
       : units > this.#unitsMax
       ? this.#bucketCount
       : 32 - Math.clz32(units - 1);
-    this.counts[slot] = (this.counts[slot] ?? 0) + 1;
+    this.counts[bucket] = (this.counts[bucket] ?? 0) + 1;
     this.sum += value;
   }
 }

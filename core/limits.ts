@@ -32,7 +32,7 @@ export const SEGMENT_FILES_OPEN_MAX = 64;
  * Maximum number of verified large entries whose chunk checksums are cached for
  * partial reads.
  */
-export const LARGE_ENTRIES_REMEMBERED_MAX = 64;
+export const LARGE_ENTRIES_CACHED_MAX = 64;
 /**
  * Maximum number of cached file positions at which sequential reads can resume.
  */
@@ -106,7 +106,7 @@ export const CURSOR_COUNT_MAX = 100_000;
  * Maximum number of cursors that one subject can create in one log, so that one
  * reader cannot exhaust `CURSOR_COUNT_MAX`.
  */
-export const CURSORS_OF_CREATOR_MAX = 10_000;
+export const CURSORS_PER_CREATOR_MAX = 10_000;
 /** Maximum number of work queues across all logs. */
 export const QUEUE_COUNT_MAX = 1_000;
 /** Maximum number of concurrent workers per queue. */
@@ -155,4 +155,4 @@ export const STREAMS_MAX = 6_144;
  * Maximum number of open streams per subject, so that one subject cannot starve
  * the others. It equals the limit per connection.
  */
-export const STREAMS_OF_SUBJECT_MAX = 4_096;
+export const STREAMS_PER_SUBJECT_MAX = 4_096;

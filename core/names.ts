@@ -16,7 +16,7 @@ export const DEFAULT_LOG = "default";
 export const LOG_NAME_BYTES_MAX = 200;
 /** Maximum length of any other name, in UTF-16 code units. */
 export const NAME_CHARS_MAX = 255;
-const SHOWN_CHARS_MAX = 64;
+const QUOTED_CHARS_MAX = 64;
 
 /** Segments of letters, digits and `._-`, separated by "/". */
 const LOG_NAME = /^[A-Za-z0-9._-]+(?:\/[A-Za-z0-9._-]+)*$/;
@@ -30,8 +30,8 @@ const DOTS_ONLY = /(?:^|\/)\.+(?:\/|$)/;
  * lone surrogates, private-use and unassigned characters, and line and
  * paragraph separators.
  */
-const UNSEEN = /[\p{C}\p{Zl}\p{Zp}]/u;
-const EVERY_UNSEEN = new RegExp(UNSEEN, "gu");
+const INVISIBLE = /[\p{C}\p{Zl}\p{Zp}]/u;
+const INVISIBLE_GLOBAL = new RegExp(INVISIBLE, "gu");
 
 /** Reports whether `name` is a valid log name. */
 export function isLogName(name: string): boolean {
@@ -44,7 +44,8 @@ export function isLogName(name: string): boolean {
  * invisible characters and surrounding whitespace.
  */
 export function isPlainName(name: string): boolean {
-  return name !== "" && name.length <= NAME_CHARS_MAX && !UNSEEN.test(name) &&
+  return name !== "" && name.length <= NAME_CHARS_MAX &&
+    !INVISIBLE.test(name) &&
     name.trim() === name;
 }
 
@@ -52,7 +53,7 @@ export function isPlainName(name: string): boolean {
  * Normalizes a subject name for comparison, following RFC 4518: applies Unicode
  * NFC and collapses each run of space characters to one ASCII space.
  */
-export function comparableName(name: string): string {
+export function normalizeName(name: string): string {
   if (/^[\x21-\x7e]*$/.test(name)) return name;
   return name.normalize("NFC").replace(/\p{Zs}+/gu, " ");
 }
@@ -61,16 +62,16 @@ export function comparableName(name: string): string {
  * Formats an untrusted name for a message: truncates it, escapes invisible
  * characters and adds quotes.
  */
-export function shownName(name: string): string {
-  const start = name.slice(0, SHOWN_CHARS_MAX);
-  const more = name.length > SHOWN_CHARS_MAX ? "…" : "";
-  return `"${withoutUnseen(start)}${more}"`;
+export function quoteName(name: string): string {
+  const start = name.slice(0, QUOTED_CHARS_MAX);
+  const ellipsis = name.length > QUOTED_CHARS_MAX ? "…" : "";
+  return `"${escapeInvisible(start)}${ellipsis}"`;
 }
 
 /** Replaces each invisible character with an escape such as `\u{1b}`. */
-export function withoutUnseen(text: string): string {
+export function escapeInvisible(text: string): string {
   return text.replace(
-    EVERY_UNSEEN,
+    INVISIBLE_GLOBAL,
     (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`,
   );
 }

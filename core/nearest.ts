@@ -1,7 +1,7 @@
 /** Finds the closest match for a misspelled word, for "did you mean" hints. */
 
 /** Maximum edit distance of a match, as a fraction of the word's length. */
-const DISTANCE_SHARE_MAX = 0.4;
+const DISTANCE_FRACTION_MAX = 0.4;
 
 /**
  * Returns the word in `known` that is closest to `word`, or undefined if none
@@ -12,7 +12,7 @@ export function nearest(
   known: Iterable<string>,
 ): string | undefined {
   let best: string | undefined;
-  let bestDistance = Math.floor(word.length * DISTANCE_SHARE_MAX) + 1;
+  let bestDistance = Math.floor(word.length * DISTANCE_FRACTION_MAX) + 1;
   for (const candidate of known) {
     const distance = editDistance(word, candidate);
     if (distance < bestDistance) [best, bestDistance] = [candidate, distance];

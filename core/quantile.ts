@@ -17,17 +17,17 @@ export interface BucketCounts {
  */
 export function quantile(
   { bounds, counts }: BucketCounts,
-  part: number,
+  fraction: number,
 ): number | undefined {
   const total = counts.reduce((sum, value) => sum + value, 0);
   if (total === 0) return undefined;
-  let left = total * part;
+  let remaining = total * fraction;
   for (const [at, value] of counts.entries()) {
-    if (value > 0 && left <= value) {
+    if (value > 0 && remaining <= value) {
       const low = at === 0 ? 0 : bounds[at - 1] ?? 0;
-      return low + ((bounds[at] ?? low * 2) - low) * (left / value);
+      return low + ((bounds[at] ?? low * 2) - low) * (remaining / value);
     }
-    left -= value;
+    remaining -= value;
   }
   return bounds.at(-1);
 }

@@ -5,7 +5,7 @@
  */
 
 /** A file format that is not plain UTF-8 text. */
-export interface ForeignFormat {
+export interface FileFormat {
   /** The name of the format, such as "gzip" or "UTF-16". */
   readonly name: string;
   /**
@@ -19,7 +19,7 @@ export interface ForeignFormat {
  * The known formats. `start` is the signature, in which undefined matches any
  * byte.
  */
-const FORMATS: readonly (ForeignFormat & {
+const FORMATS: readonly (FileFormat & {
   readonly start: readonly (number | undefined)[];
 })[] = [
   { name: "gzip", start: [0x1f, 0x8b], convert: (file) => `zcat ${file}` },
@@ -57,7 +57,7 @@ const FORMATS: readonly (ForeignFormat & {
 ];
 
 /** The length of the longest signature. */
-export const FORMAT_BYTES = Math.max(
+export const SIGNATURE_BYTES_MAX = Math.max(
   ...FORMATS.map(({ start }) => start.length),
 );
 
@@ -65,14 +65,14 @@ export const FORMAT_BYTES = Math.max(
  * Identifies a format from the first bytes of a file. Returns undefined if the
  * file may be UTF-8 text.
  */
-export function foreignFormatOf(start: Uint8Array): ForeignFormat | undefined {
+export function detectFileFormat(start: Uint8Array): FileFormat | undefined {
   return FORMATS.find((format) =>
     start.length >= format.start.length &&
     format.start.every((byte, at) => byte === undefined || start[at] === byte)
   );
 }
 
-const UTF8_MARK = [0xef, 0xbb, 0xbf];
+const UTF8_BOM = [0xef, 0xbb, 0xbf];
 
 /** The number of leading bytes searched for NUL, as in git. */
 const BINARY_CHECK_BYTES = 8_000;
@@ -97,11 +97,11 @@ export function isBinary(start: Uint8Array): boolean {
  * none.
  */
 export function byteOrderMarkLength(start: Uint8Array): 0 | 3 {
-  return UTF8_MARK.every((byte, at) => start[at] === byte) ? 3 : 0;
+  return UTF8_BOM.every((byte, at) => start[at] === byte) ? 3 : 0;
 }
 
 /** The result of `readUtf8`. */
-export type Utf8Reading =
+export type Utf8Result =
   | { readonly ok: true; readonly text: string }
   | {
     readonly ok: false;
@@ -114,11 +114,11 @@ export type Utf8Reading =
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /** Decodes a complete UTF-8 file and strips its byte order mark. */
-export function readUtf8(bytes: Uint8Array): Utf8Reading {
-  const format = foreignFormatOf(bytes) ?? unmarkedUtf16(bytes);
+export function readUtf8(bytes: Uint8Array): Utf8Result {
+  const format = detectFileFormat(bytes) ?? detectUtf16WithoutBom(bytes);
   if (format !== undefined) {
     const problem = `its format is ${format.name}, not UTF-8 text`;
-    return { ok: false, problem, remedy: convertWith(format) };
+    return { ok: false, problem, remedy: conversionRemedy(format) };
   }
   const zeroAt = bytes.indexOf(0);
   if (zeroAt >= 0) {
@@ -130,7 +130,7 @@ export function readUtf8(bytes: Uint8Array): Utf8Reading {
     return { ok: true, text: strictUtf8.decode(bytes) };
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
-    return otherEncoding(bytes);
+    return describeInvalidUtf8(bytes);
   }
 }
 
@@ -138,7 +138,7 @@ export function readUtf8(bytes: Uint8Array): Utf8Reading {
  * Detects UTF-16 without a byte order mark: in ASCII text, every other byte is
  * zero.
  */
-function unmarkedUtf16(bytes: Uint8Array): ForeignFormat | undefined {
+function detectUtf16WithoutBom(bytes: Uint8Array): FileFormat | undefined {
   const [first, second, third, fourth] = bytes;
   const isLittle = first !== 0 && second === 0 && third !== 0 && fourth === 0;
   const isBig = first === 0 && second !== 0 && third === 0 && fourth !== 0;
@@ -151,8 +151,8 @@ function unmarkedUtf16(bytes: Uint8Array): ForeignFormat | undefined {
  * Describes the first line that is not UTF-8. If it is mostly ASCII, the
  * encoding is probably Windows-1252.
  */
-function otherEncoding(bytes: Uint8Array): Utf8Reading {
-  const lines = linesOfBytes(bytes);
+function describeInvalidUtf8(bytes: Uint8Array): Utf8Result {
+  const lines = splitLines(bytes);
   const at = lines.findIndex((line) => !isUtf8(line));
   const line = lines[at] ?? bytes;
   const highCount = line.filter((byte) => byte >= 0x80).length;
@@ -163,13 +163,13 @@ function otherEncoding(bytes: Uint8Array): Utf8Reading {
   return {
     ok: false,
     problem: `${problem} but probably Windows-1252`,
-    remedy: convertWith({
+    remedy: conversionRemedy({
       convert: (file) => `iconv -f WINDOWS-1252 -t UTF-8 ${file}`,
     }),
   };
 }
 
-function convertWith({ convert }: Pick<ForeignFormat, "convert">) {
+function conversionRemedy({ convert }: Pick<FileFormat, "convert">) {
   return (file: string) =>
     `write its text to another file with \`${convert(file)}\``;
 }
@@ -186,7 +186,7 @@ function isUtf8(bytes: Uint8Array): boolean {
 
 const [LF, CR] = [0x0a, 0x0d];
 
-function linesOfBytes(bytes: Uint8Array): Uint8Array[] {
+function splitLines(bytes: Uint8Array): Uint8Array[] {
   const lines: Uint8Array[] = [];
   let start = 0;
   bytes.forEach((byte, at) => {
@@ -198,16 +198,16 @@ function linesOfBytes(bytes: Uint8Array): Uint8Array[] {
 }
 
 function lineNumberAt(bytes: Uint8Array, position: number): number {
-  return linesOfBytes(bytes.subarray(0, position)).length;
+  return splitLines(bytes.subarray(0, position)).length;
 }
 
 /**
  * Converts CRLF and CR line endings to LF, and removes trailing whitespace and
  * the byte order marks that concatenating files leaves at the start of lines.
  */
-export function tidyLines(text: string): string {
+export function normalizeLines(text: string): string {
   return text.split(/\r\n|[\n\r]/).map((line) => {
-    const isMarked = line.startsWith("\ufeff");
-    return (isMarked ? line.slice(1) : line).trimEnd();
+    const hasBom = line.startsWith("\ufeff");
+    return (hasBom ? line.slice(1) : line).trimEnd();
   }).join("\n");
 }

@@ -31,7 +31,7 @@ export interface Trace {
   /** Starts a child span. */
   begin(name: string, options?: TraceOptions): Trace;
   /** Adds attributes or links. It must not be called after `end`. */
-  note(more: Pick<TraceOptions, "fields" | "links">): void;
+  annotate(more: Pick<TraceOptions, "fields" | "links">): void;
   /**
    * Ends the span, as an error if `failure` is given. Later calls have no
    * effect.

@@ -5,7 +5,7 @@
  * protection that the caller asked for.
  */
 import { ProglogError } from "./errors.ts";
-import { shownName } from "./names.ts";
+import { quoteName } from "./names.ts";
 import { nearest } from "./nearest.ts";
 
 /** How one function treats the unknown properties of one argument. */
@@ -48,17 +48,17 @@ export function checkUnknownOptions(
         "it does not make the call a dry run",
       );
     }
-    const meant = known.find((option) =>
+    const intended = known.find((option) =>
       isAbsent(option) && isTypo(name, option)
     );
-    if (meant !== undefined && critical.includes(meant)) {
-      throw unknownOptionError(name, call, `did you mean "${meant}"?`);
+    if (intended !== undefined && critical.includes(intended)) {
+      throw unknownOptionError(name, call, `did you mean "${intended}"?`);
     }
-    if (extras === "all" && meant === undefined) continue;
-    const similar = meant ?? nearest(name, known.filter(isAbsent));
+    if (extras === "all" && intended === undefined) continue;
+    const similar = intended ?? nearest(name, known.filter(isAbsent));
     const hint = similar === undefined ? "" : `; did you mean "${similar}"?`;
     warnings.push(
-      `${call} ignores the unknown option ${shownName(name)}${hint}`,
+      `${call} ignores the unknown option ${quoteName(name)}${hint}`,
     );
   }
   return warnings;
@@ -71,7 +71,7 @@ function unknownOptionError(
 ): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Unknown option ${shownName(name)} for ${call}; ${hint}`,
+    `Unknown option ${quoteName(name)} for ${call}; ${hint}`,
     { details: { argument: name } },
   );
 }

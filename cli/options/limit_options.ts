@@ -3,7 +3,7 @@
  * how much is kept of a log.
  */
 import { Command, type OptionsOf } from "./commander.ts";
-import { comparableName } from "../../core/names.ts";
+import { normalizeName } from "../../core/names.ts";
 import {
   LIMITED,
   type Limited,
@@ -52,7 +52,7 @@ function parseLimitRule(text: string): Parsed<LimitRule> {
   return max.value > 0
     ? {
       ok: true,
-      value: { subject: comparableName(subject), what, max: max.value },
+      value: { subject: normalizeName(subject), what, max: max.value },
     }
     : {
       ok: false,

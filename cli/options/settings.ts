@@ -26,7 +26,7 @@ import {
   selectContext,
 } from "../../net/settings/sources.ts";
 import { nearest } from "../../core/nearest.ts";
-import { type ShellText, shellTextIn } from "../../core/shell_text.ts";
+import { findShellSyntax, type ShellSyntax } from "../../core/shell_syntax.ts";
 import { type ClientValues, isRepeatable, isTypedOption } from "./options.ts";
 import { environmentNameOf, isOfService } from "./environment.ts";
 
@@ -140,7 +140,7 @@ function inEnvironment(
   const origin = `environment variable ${name}`;
   const found = isFreeText(option)
     ? undefined
-    : shellTextIn(text, { env, remarks: "possible" });
+    : findShellSyntax(text, { env, comments: "possible" });
   // What is parsed may have blanks and "#"; quotes around all of it are never meant.
   const isWrong = option.parseArg === undefined || /^\s*["']/.test(text);
   const problem = found && !isExistingPath(option, text, found)
@@ -154,7 +154,7 @@ function inEnvironment(
 
 function advice(
   value: string,
-  { problem, meant }: ShellText,
+  { problem, intended: meant }: ShellSyntax,
   before = "",
 ): string {
   if (meant === undefined) return problem;
@@ -172,7 +172,7 @@ function advice(
 function isExistingPath(
   option: Option,
   value: string,
-  { meant }: ShellText,
+  { intended: meant }: ShellSyntax,
 ): boolean {
   return isPathOption(option) && isThere(value) &&
     (meant === undefined || !isThere(meant));
@@ -190,7 +190,7 @@ export function literalPathWarnings(
   return settingsOf(command).filter(isPathOption).flatMap((option) => {
     const value = command.getOptionValue(option.attributeName());
     if (typeof value !== "string") return [];
-    const found = shellTextIn(value, { env, remarks: "impossible" });
+    const found = findShellSyntax(value, { env, comments: "impossible" });
     return found === undefined ? [] : [
       `--${option.name()} ${found.problem}; using the existing directory or file ${
         resolve(value)
@@ -228,7 +228,7 @@ function problemOfPlace(
   const isPlace = isPathOption(option) || option.name() === "node-name";
   if (!isPlace || typeof value !== "string") return undefined;
   if (value === "") return "is empty";
-  const found = shellTextIn(value, { env, remarks: "impossible" });
+  const found = findShellSyntax(value, { env, comments: "impossible" });
   if (found === undefined || isExistingPath(option, value, found)) {
     return undefined;
   }

@@ -10,7 +10,7 @@ import {
   type OptionValues,
 } from "../options/commander.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { withoutUnseen } from "../../core/names.ts";
+import { escapeInvisible } from "../../core/names.ts";
 import type {
   Mode,
   Plan,
@@ -96,7 +96,7 @@ export async function askFirst(
   // The servers refuse with a reason, and what is only read again is not lost.
   if (plan.refusal !== undefined || !losesSomething(plan)) return;
   const change = `${plan.change[0]?.toUpperCase()}${plan.change.slice(1)}`;
-  const lines = [...planLines(plan), `${change}? [y/N] `].map(withoutUnseen);
+  const lines = [...planLines(plan), `${change}? [y/N] `].map(escapeInvisible);
   const answer = await questioner.ask(lines.join("\n"));
   if (/^y(es)?$/i.test(answer?.trim() ?? "")) return;
   throw new ProglogError("cancelled", "Nothing was changed", {

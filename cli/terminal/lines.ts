@@ -1,7 +1,7 @@
 /**
  * Lines for people. Colours are for terminals, and not where NO_COLOR is set.
  */
-import { withoutUnseen } from "../../core/names.ts";
+import { escapeInvisible } from "../../core/names.ts";
 import { environment } from "../../net/os/process.ts";
 import { isTerminal } from "../../net/os/terminal.ts";
 import { printLine } from "./output.ts";
@@ -28,7 +28,7 @@ export function printLines(lines: readonly Line[]): void {
 
 /** Names and words of others stay on their line, and bring no colours along. */
 export function shownLine({ text, colour }: Line): string {
-  const seen = withoutUnseen(text);
+  const seen = escapeInvisible(text);
   const isColoured = isTerminal("stdout") &&
     (environment("NO_COLOR") ?? "") === "";
   return isColoured && colour !== undefined

@@ -11,7 +11,7 @@ import { exitProcess } from "../../net/os/process.ts";
 import { tryWriteStderr, writeStream } from "../../net/os/terminal.ts";
 import { AssertionError } from "../../core/assert.ts";
 import { isProglogError } from "../../core/errors.ts";
-import { withoutUnseen } from "../../core/names.ts";
+import { escapeInvisible } from "../../core/names.ts";
 import { hintFor } from "./hints.ts";
 
 export const EXIT = { ok: 0, failed: 1, usage: 2, care: 3 } as const;
@@ -78,7 +78,7 @@ function escapedUnit(unit: string): string {
 
 /** A line with names or words that come from others: it stays one line. */
 export function printNames(line: string): void {
-  printLine(withoutUnseen(line));
+  printLine(escapeInvisible(line));
 }
 
 /** Writes a failure, which is a whole line already, to stderr. */
@@ -91,7 +91,7 @@ export function printError(text: string): void {
  * server.
  */
 export function printRemark(text: string): void {
-  tryWriteStderr(`proglog: ${withoutUnseen(text)}\n`);
+  tryWriteStderr(`proglog: ${escapeInvisible(text)}\n`);
 }
 
 /** Turns whatever `verb` threw into words and an exit code. Pure. */
@@ -117,5 +117,5 @@ export function describeFailure(error: unknown, verb = ""): Failure {
 
 function sentence(what: string, hint: string): string {
   const end = what.endsWith("?") ? "" : ".";
-  return `proglog: ${withoutUnseen(what.replace(/\.$/, ""))}${end} ${hint}`;
+  return `proglog: ${escapeInvisible(what.replace(/\.$/, ""))}${end} ${hint}`;
 }

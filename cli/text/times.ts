@@ -1,5 +1,5 @@
 /** Moments as people write and read them, in the time zone of this machine. Pure. */
-import { dateProblem } from "../../core/calendar.ts";
+import { checkDate } from "../../core/calendar.ts";
 import { type Parsed, parseDurationMs } from "./units.ts";
 
 /** "2026-01-31T08:00:00.000+01:00": what `parseMoment` reads again. */
@@ -42,7 +42,7 @@ export function parseMoment(
   const ms = /^\d{4}-\d\d-\d\dT\d\d:\d\d/.test(full) ? Date.parse(full) : NaN;
   if (!(ms >= 0)) return { ok: false, message: formatError };
   // A date alone means the start of that day, even if the day has no midnight.
-  const problem = dateProblem(full) ??
+  const problem = checkDate(full) ??
     (written.includes(":") ? skippedTimeProblem(full, ms) : undefined);
   return problem === undefined
     ? { ok: true, value: ms }

@@ -25,7 +25,10 @@ import {
 } from "../bytes.ts";
 import { crc32 } from "../crc32.ts";
 import { ProglogError } from "../errors.ts";
-import { otherVersion, otherVersionIn } from "../format_version.ts";
+import {
+  detectOtherVersion,
+  unsupportedVersionError,
+} from "../format_version.ts";
 import { LOG_START, logIndex, type LogPoint, term } from "../ids.ts";
 import type { ConfigurationEntry } from "../raft/configuration.ts";
 import {
@@ -86,8 +89,10 @@ export function decodeState(file: Uint8Array, path: string): AppliedState {
   const { bytes, view } = byteWindow(file);
   const isWhole = bytes.length >= HEADER_BYTES &&
     view.getUint32(4) === crc32(bytes.subarray(8));
-  const found = isWhole ? otherVersionIn(bytes, MAGIC) : undefined;
-  if (found !== undefined) throw otherVersion(path, { found, magic: MAGIC });
+  const found = isWhole ? detectOtherVersion(bytes, MAGIC) : undefined;
+  if (found !== undefined) {
+    throw unsupportedVersionError(path, { found, magic: MAGIC });
+  }
   const reason = isWhole && view.getUint32(0) === MAGIC
     ? REASONS[view.getUint8(8)]
     : undefined;

@@ -23,7 +23,7 @@ import {
   writeU64,
 } from "../bytes.ts";
 import { crc32 } from "../crc32.ts";
-import { otherVersionIn } from "../format_version.ts";
+import { detectOtherVersion } from "../format_version.ts";
 import { term } from "../ids.ts";
 import type { NodeId } from "../raft/configuration.ts";
 import type { HardState } from "../raft/ready.ts";
@@ -86,7 +86,7 @@ export function decodeSlot(window: ByteWindow): Slot | undefined {
 /** The version of a slot of another one, which is whole. */
 export function otherSlotVersion({ bytes, view }: ByteWindow) {
   return view.getUint32(4) === crc32(bytes.subarray(8))
-    ? otherVersionIn(bytes, SLOT_MAGIC)
+    ? detectOtherVersion(bytes, SLOT_MAGIC)
     : undefined;
 }
 

@@ -4,7 +4,7 @@
  */
 import { ProglogError } from "../errors.ts";
 import type { Disk } from "../env.ts";
-import { isSystemName } from "../foreign_names.ts";
+import { isSystemName } from "../system_files.ts";
 import type { LogIndex } from "../ids.ts";
 
 export const LOCK_FILE_NAME = "lock";

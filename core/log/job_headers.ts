@@ -1,6 +1,6 @@
 /** Headers of records that work queues read and write. Permanent. */
 import { parseIsoTime } from "../iso_time.ts";
-import { shownName } from "../names.ts";
+import { quoteName } from "../names.ts";
 import type { RecordHeader } from "./record.ts";
 
 /**
@@ -71,7 +71,7 @@ export function checkNotBefore(
     if (parsePlainMs(value) !== undefined) continue;
     const { kind, problem } = parse(value);
     if (kind === undefined) continue;
-    const shown = shownName(decoder.decode(value.subarray(0, VALUE_BYTES_MAX)));
+    const shown = quoteName(decoder.decode(value.subarray(0, VALUE_BYTES_MAX)));
     return { kind, message: `the header ${name}=${shown} ${problem}` };
   }
   return undefined;

@@ -4,7 +4,7 @@
  */
 import { isProglogError } from "../errors.ts";
 import type { LogIndex } from "../ids.ts";
-import { LARGE_ENTRIES_REMEMBERED_MAX } from "../limits.ts";
+import { LARGE_ENTRIES_CACHED_MAX } from "../limits.ts";
 import type { ScanStep } from "./entry_scanner.ts";
 import {
   LARGE_ENTRY_BYTES,
@@ -18,7 +18,7 @@ export type PartRequest = ReadRequest & LargeEntryRequest;
 
 export class LargeEntries {
   readonly #entries = new LruCache<LogIndex, LargeEntry>(
-    LARGE_ENTRIES_REMEMBERED_MAX,
+    LARGE_ENTRIES_CACHED_MAX,
   );
 
   /** Keeps a large entry: the reader of one part is likely to ask for the next. */
@@ -65,7 +65,7 @@ export function unpinned(
   if (2 * neededBytes >= records.buffer.byteLength) return result;
   const copy = new Uint8Array(neededBytes);
   copy.set(records, headroomBytes);
-  buffers?.giveBack(records.buffer);
+  buffers?.release(records.buffer);
   return { ...result, records: copy.subarray(headroomBytes) };
 }
 

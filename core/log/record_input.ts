@@ -5,13 +5,13 @@
  */
 import {
   type Bytes,
-  bytesOf,
-  kindOf,
-  refusal,
+  describeType,
+  invalidArgumentError,
+  invalidBytesError,
   text,
+  tryToBytes,
   type WholeNumber,
   wholeNumber,
-  wrongBytes,
 } from "../arguments.ts";
 import type { NewRecord, RecordHeader } from "./record.ts";
 
@@ -67,13 +67,13 @@ export interface JsonRecord extends Omit<RecordFields, "value" | "headers"> {
  * Throws `invalid_argument`.
  */
 export function recordOf(input: unknown, place = ""): NewRecord {
-  const alone = bytesOf(input);
+  const alone = tryToBytes(input);
   if (alone !== undefined) return { value: alone };
   if (typeof input !== "object" || input === null || !("value" in input)) {
     if (typeof input === "object" && input !== null && "json" in input) {
       return recordOf({ ...input, value: jsonText(input.json, place) }, place);
     }
-    throw wrongBytes(input, `${place}value`);
+    throw invalidBytesError(input, `${place}value`);
   }
   const fields: Partial<Record<keyof RecordFields, unknown>> = input;
   const key = fields.key ?? undefined;
@@ -94,7 +94,7 @@ export function recordOf(input: unknown, place = ""): NewRecord {
 }
 
 function jsonText(value: unknown, place: string): string {
-  let came = kindOf(value);
+  let came = describeType(value);
   try {
     const json: string | undefined = JSON.stringify(value);
     if (json !== undefined) return json;
@@ -102,14 +102,17 @@ function jsonText(value: unknown, place: string): string {
     if (!(error instanceof TypeError)) throw error;
     came += ` (${error.message.split("\n")[0]})`;
   }
-  throw refusal(`${place}json`, { came, expected: "serializable as JSON" });
+  throw invalidArgumentError(`${place}json`, {
+    actual: came,
+    expected: "serializable as JSON",
+  });
 }
 
 /** Names are joined for refusals only: this runs for each record. */
 function asBytes(value: unknown, place: string, name: string): Uint8Array {
-  const found = bytesOf(value);
+  const found = tryToBytes(value);
   if (found !== undefined) return found;
-  throw wrongBytes(value, `${place}${name}`);
+  throw invalidBytesError(value, `${place}${name}`);
 }
 
 /** Converts a list of headers or a `HeaderMap`. Throws `invalid_argument`. */
@@ -123,8 +126,8 @@ export function headersOf(headers: unknown, argument: string): RecordHeader[] {
       }));
   }
   if (!Array.isArray(headers)) {
-    throw refusal(argument, {
-      came: kindOf(headers),
+    throw invalidArgumentError(argument, {
+      actual: describeType(headers),
       expected: "an array of { name, value }, or a plain object of other names",
     });
   }

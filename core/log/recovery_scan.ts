@@ -6,7 +6,10 @@ import type { LogPoint } from "../ids.ts";
 import { assert } from "../assert.ts";
 import type { Disk } from "../env.ts";
 import { allocateWindow } from "../bytes.ts";
-import { otherVersion, otherVersionIn } from "../format_version.ts";
+import {
+  detectOtherVersion,
+  unsupportedVersionError,
+} from "../format_version.ts";
 import { readAround } from "./careful_read.ts";
 import {
   durableIndexProvedBy,
@@ -173,7 +176,7 @@ function refuseOtherVersion(
 ): void {
   const window = allocateWindow(ENTRY_HEADER_BYTES);
   const { count } = readAround(file, window.bytes, position);
-  const found = otherVersionIn(
+  const found = detectOtherVersion(
     window.bytes.subarray(0, count),
     ENTRY_MAGIC,
   );
@@ -181,7 +184,7 @@ function refuseOtherVersion(
   window.view.setUint32(0, ENTRY_MAGIC);
   // With our version it is whole: that byte is damaged.
   if (isPlacedAt(window, 0, { salt, position })) return;
-  throw otherVersion(path, { found, magic: ENTRY_MAGIC });
+  throw unsupportedVersionError(path, { found, magic: ENTRY_MAGIC });
 }
 
 function isSamePoint(a: LogPoint, b: LogPoint): boolean {

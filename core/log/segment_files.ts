@@ -3,7 +3,7 @@
  */
 import type { Disk, DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
-import { otherVersion } from "../format_version.ts";
+import { unsupportedVersionError } from "../format_version.ts";
 import type { LogIndex, LogPoint } from "../ids.ts";
 import { walkAround } from "./damage_scan.ts";
 import { readAround } from "./careful_read.ts";
@@ -71,7 +71,7 @@ export function refuseOtherVersion(disk: Disk, path: string): void {
     const { count } = readAround(file, bytes, 0);
     const found = otherSegmentVersion(bytes.subarray(0, count));
     if (found === undefined) return;
-    throw otherVersion(path, { found, magic: SEGMENT_MAGIC });
+    throw unsupportedVersionError(path, { found, magic: SEGMENT_MAGIC });
   } finally {
     file.close();
   }

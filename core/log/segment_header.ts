@@ -23,7 +23,7 @@ import {
   writeU64,
 } from "../bytes.ts";
 import { crc32 } from "../crc32.ts";
-import { otherVersionIn } from "../format_version.ts";
+import { detectOtherVersion } from "../format_version.ts";
 import type { LogIndex, LogPoint, Term } from "../ids.ts";
 
 export const SEGMENT_HEADER_BYTES = 120;
@@ -78,7 +78,7 @@ export const ANY_HEADER_BYTES_MAX = 4096;
  * checksum and length at the same places.
  */
 export function otherSegmentVersion(file: Uint8Array): number | undefined {
-  const version = otherVersionIn(file, SEGMENT_MAGIC);
+  const version = detectOtherVersion(file, SEGMENT_MAGIC);
   if (version === undefined || file.length < FIELDS_AT + 4) return undefined;
   const { view } = byteWindow(file);
   const fields = file.subarray(FIELDS_AT, view.getUint32(FIELDS_AT));

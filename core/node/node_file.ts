@@ -18,7 +18,10 @@ import { makeDirectoryDurably, replaceFileDurably } from "../directories.ts";
 import type { Disk, Random } from "../env.ts";
 import { ProglogError } from "../errors.ts";
 import { findSegments } from "../log/segment_files.ts";
-import { otherVersion, otherVersionIn } from "../format_version.ts";
+import {
+  detectOtherVersion,
+  unsupportedVersionError,
+} from "../format_version.ts";
 
 export const NODE_FILE_NAME = "node";
 const LOCK_NAME = "lock";
@@ -138,9 +141,9 @@ export function readIdentity(where: Where): NodeIdentity | undefined {
     );
   }
   const content = allocateContent(disk, path);
-  const found = otherVersionIn(content.bytes, IDENTITY_MAGIC);
+  const found = detectOtherVersion(content.bytes, IDENTITY_MAGIC);
   if (found !== undefined) {
-    throw otherVersion(path, { found, magic: IDENTITY_MAGIC });
+    throw unsupportedVersionError(path, { found, magic: IDENTITY_MAGIC });
   }
   const decoded = decodeNodeIdentity(content);
   if (decoded.ok) return decoded.identity;

@@ -13,7 +13,7 @@ import { makeDirectoryDurably, replaceFileDurably } from "../directories.ts";
 import { crc32 } from "../crc32.ts";
 import type { Disk, Random } from "../env.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
-import { otherVersionIn } from "../format_version.ts";
+import { detectOtherVersion } from "../format_version.ts";
 import { LOG_START, type LogPoint } from "../ids.ts";
 import { readClosedMark } from "../log/closed_mark.ts";
 import { entryLengthBytes, type NewEntry } from "../log/entry.ts";
@@ -327,7 +327,7 @@ class OldLog {
 
 /** What was written between two releases. */
 function refuseOtherVersion(bytes: Uint8Array, path: string): void {
-  const found = otherVersionIn(bytes, SEGMENT_MAGIC_1);
+  const found = detectOtherVersion(bytes, SEGMENT_MAGIC_1);
   if (found === undefined) return;
   throw new ProglogError(
     "invalid_argument",

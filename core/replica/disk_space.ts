@@ -27,7 +27,7 @@ const SLACK_BYTES_MAX = MIB;
 /** Free space beside the reserve at which the disk no longer counts as full. */
 const RESUME_BYTES_MAX = MIB;
 /** Delay of the next attempt when writes fail although the system reports free space. */
-const BACKOFF: Backoff = { firstMs: 250, maxMs: 16_000, jitterShare: 0 };
+const BACKOFF: Backoff = { firstMs: 250, maxMs: 16_000, jitterFraction: 0 };
 /** A disk that is full again within this time continues the backoff. */
 const BACKOFF_RESET_MS = 60_000;
 

@@ -11,7 +11,7 @@ import type { Logs } from "../cluster/logs.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { type LogId, logIndex, offset } from "../ids.ts";
 import type { Log } from "../log/log.ts";
-import { Shifts } from "../shifts.ts";
+import { TimeSlicer } from "../time_slicer.ts";
 import { electionTimeoutOf } from "./election_timeout.ts";
 import { isDamage } from "./errors.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
@@ -39,7 +39,7 @@ export interface MissingRecordsParts {
 
 export class MissingRecords {
   readonly #parts: MissingRecordsParts;
-  readonly #shifts: Shifts;
+  readonly #shifts: TimeSlicer;
   #exist = false;
   #gap: RecordGap | undefined;
   /** Counts searches; one that is no longer the latest is abandoned. */
@@ -48,7 +48,7 @@ export class MissingRecords {
 
   constructor(parts: MissingRecordsParts) {
     this.#parts = parts;
-    this.#shifts = new Shifts(parts.options);
+    this.#shifts = new TimeSlicer(parts.options);
   }
 
   /** Whether records are missing. True until a search has shown the opposite. */
@@ -111,7 +111,7 @@ export class MissingRecords {
     );
     let gap: RecordGap | undefined;
     for (const id of suspects) {
-      await this.#shifts.rest();
+      await this.#shifts.yieldIfDue();
       // The end of a reset starts a new search.
       if (number !== this.#searchNumber || installer.isResetting) return;
       gap = id === undefined ? undefined : this.#firstGapIn(id);

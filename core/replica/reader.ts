@@ -11,7 +11,7 @@ import { ProglogError } from "../errors.ts";
 import type { Log } from "../log/log.ts";
 import type { RecordsRequest } from "../log/record_run.ts";
 import type { RecordSpan } from "../log/size_search.ts";
-import { Shifts } from "../shifts.ts";
+import { TimeSlicer } from "../time_slicer.ts";
 import { BytesOfLogs } from "./bytes_of_logs.ts";
 import type { MissingRecords } from "./missing_records.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
@@ -40,12 +40,12 @@ export class ReplicaReader {
   readonly readBytes = new BytesOfLogs();
   /** Readers at the end of each log that has some; to read. */
   readonly waiting = new Map<LogId, Waiters>();
-  readonly #shifts: Shifts;
+  readonly #shifts: TimeSlicer;
   #ended: Error | undefined;
 
   constructor(parts: ReaderParts) {
     this.#parts = parts;
-    this.#shifts = new Shifts(parts);
+    this.#shifts = new TimeSlicer(parts);
   }
 
   /** The offset of the first live record, whether or not this node has it. */
@@ -172,7 +172,7 @@ export class ReplicaReader {
           return { offset: part.newest(bytesMin - bytes), bytes: bytesMin };
         }
         bytes += part.bytes;
-        await this.#shifts.rest();
+        await this.#shifts.yieldIfDue();
       }
     }
     return { offset: this.lowestOffset(logId), bytes };

@@ -21,7 +21,7 @@ import { type LogId, logIndex, type Offset, offset } from "../ids.ts";
 import { AgeClock, type ClockReading } from "../log/age_clock.ts";
 import type { Log } from "../log/log.ts";
 import type { ReadRequest } from "../log/record_run.ts";
-import { Shifts } from "../shifts.ts";
+import { TimeSlicer } from "../time_slicer.ts";
 import { isDamage, notLeader, stopping } from "./errors.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { MissingRecords } from "./missing_records.ts";
@@ -60,7 +60,7 @@ interface Expiry {
 
 export class Retention {
   readonly #parts: RetentionParts;
-  readonly #shifts: Shifts;
+  readonly #shifts: TimeSlicer;
   readonly #limits: RetentionLimits;
   #cancelCheck: (() => void) | undefined;
   /** Measures ages since this node became leader, or since its first check. */
@@ -75,7 +75,7 @@ export class Retention {
     const { bytesMax = Infinity, ageMaxMs = Infinity } = options.retention;
     this.#parts = parts;
     this.#limits = { bytesMax, ageMaxMs };
-    this.#shifts = new Shifts(options);
+    this.#shifts = new TimeSlicer(options);
   }
 
   start(): void {
@@ -159,7 +159,7 @@ export class Retention {
       ({ logId }) => logId,
     );
     for (const id of logs.withRecords((log) => this.#mayBeOverLimit(log))) {
-      await this.#shifts.rest();
+      await this.#shifts.yieldIfDue();
       if (!this.#knowsLimits) throw notLeader(undefined);
       const log = id === undefined ? undefined : logs.get(id);
       if (log === undefined) continue;

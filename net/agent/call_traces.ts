@@ -99,7 +99,7 @@ export class CallTraces {
     if (call.trace === undefined) return;
     const status = statusName(code);
     const isFault = FAULTS.has(code);
-    call.trace.note({
+    call.trace.annotate({
       fields: {
         "rpc.response.status_code": status,
         "enduser.id": call.peer.subject ?? "nobody",

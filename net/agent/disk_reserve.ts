@@ -1,6 +1,6 @@
 /** Sizes the reserve of an agent's data directory by its file system. */
 import { existsSync } from "node:fs";
-import { parentOf } from "../../core/directories.ts";
+import { parentDirectory } from "../../core/directories.ts";
 import { Reserve } from "../../core/reserve.ts";
 import { createDisk } from "../os/disk.ts";
 import { storageIfKnown } from "../os/storage.ts";
@@ -11,8 +11,8 @@ const DISK_SHARE_MAX = 1 / 20;
 /** Returns the reserve of a data directory, which need not exist yet. */
 export function openReserve(directory: string): Reserve {
   let existing = directory;
-  while (!existsSync(existing) && parentOf(existing) !== existing) {
-    existing = parentOf(existing);
+  while (!existsSync(existing) && parentDirectory(existing) !== existing) {
+    existing = parentDirectory(existing);
   }
   // Some network file systems report a size of 0.
   const totalBytes = storageIfKnown(existing)?.totalBytes || Infinity;

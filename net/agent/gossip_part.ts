@@ -12,7 +12,7 @@ import { ProglogError } from "../../core/errors.ts";
 import { TIMINGS_LAN } from "../../core/swim/swim_timings.ts";
 import { SERF_TIMINGS } from "../../core/swim/serf/context.ts";
 import type { GossipEvent, MemberView } from "../../core/swim/serf/events.ts";
-import { formatEndpoint, readEndpoint } from "../../core/address.ts";
+import { formatEndpoint, requireEndpoint } from "../../core/address.ts";
 import type {
   KeyOperation,
   KeyReport,
@@ -253,7 +253,7 @@ export class GossipPart implements Part {
     const { port } = this.#part.options.bindAddress;
     if (port === 0) return [];
     return missed.map((address) =>
-      formatEndpoint({ host: readEndpoint(address).host, port })
+      formatEndpoint({ host: requireEndpoint(address).host, port })
     );
   }
 

@@ -2,7 +2,7 @@
  * What every part of an agent gets: the machine's clock, timers, chance and
  * disk, the log lines, what is counted, and the way to say that the node must end.
  */
-import { JoinedTimers } from "../../core/joined_timers.ts";
+import { CoalescingScheduler } from "../../core/coalescing_scheduler.ts";
 import type { Clock, Disk, Random, Scheduler } from "../../core/env.ts";
 import { createClock, createScheduler } from "../os/clock.ts";
 import { createDisk } from "../os/disk.ts";
@@ -30,7 +30,7 @@ export function createHost(
   const clock = createClock();
   return {
     clock,
-    scheduler: new JoinedTimers(clock, createScheduler()),
+    scheduler: new CoalescingScheduler(clock, createScheduler()),
     random: createRandom(),
     disk: createDisk(reserve),
     logger,

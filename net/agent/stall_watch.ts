@@ -3,7 +3,7 @@
  * that run late, and syncs that take long. Measures the first for /metrics.
  */
 import type { Scheduler } from "../../core/env.ts";
-import { lateMaxMs } from "../../core/joined_timers.ts";
+import { timerSlackMs } from "../../core/coalescing_scheduler.ts";
 import { Histogram } from "../../core/histogram.ts";
 import { toWholeSecond } from "../../core/whole_second.ts";
 import type { Replica } from "../../core/replica/replica.ts";
@@ -50,7 +50,7 @@ export class StallWatch implements Part {
   #measure(): void {
     const { clock, scheduler, logger } = this.#host;
     const delayMs = toWholeSecond(clock.wallMs(), INTERVAL_MS);
-    const dueMs = clock.monotonicMs() + delayMs + lateMaxMs(delayMs);
+    const dueMs = clock.monotonicMs() + delayMs + timerSlackMs(delayMs);
     this.#cancel = scheduler.after(delayMs, () => {
       const nowMs = clock.monotonicMs();
       const lateMs = Math.max(0, nowMs - dueMs);

@@ -5,7 +5,7 @@ import { namesIn } from "../os/files.ts";
 import type { X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { ProglogError } from "../../core/errors.ts";
-import { isSystemName } from "../../core/foreign_names.ts";
+import { isSystemName } from "../../core/system_files.ts";
 import { endsFirstOf, oneLine } from "./certificate_files.ts";
 import { certificatesIn, hasNoCertificate, readPem } from "./pem.ts";
 import { identityOf } from "../../certs/subject.ts";

@@ -5,7 +5,7 @@
 import { X509Certificate } from "node:crypto";
 import { toBase64 } from "../../core/base64.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { readUtf8, tidyLines } from "../../core/text_format.ts";
+import { normalizeLines, readUtf8 } from "../../core/text_format.ts";
 import { readBytes, readText, type TextFileWords } from "../os/files.ts";
 
 export interface PemText {
@@ -32,10 +32,12 @@ const DER_START = [0x30, 0x82];
 export function readPem(path: string, words: TextFileWords): PemText {
   const bytes = readBytes(path, words);
   const reading = readUtf8(bytes);
-  if (reading.ok) return { path, text: tidyLines(reading.text) };
+  if (reading.ok) return { path, text: normalizeLines(reading.text) };
   if (DER_START.every((byte, at) => bytes[at] === byte)) throw notText(path);
   const ascii = new TextDecoder("latin1").decode(bytes);
-  if (ascii.includes("-----BEGIN ")) return { path, text: tidyLines(ascii) };
+  if (ascii.includes("-----BEGIN ")) {
+    return { path, text: normalizeLines(ascii) };
+  }
   return { path, text: readText(path, words) };
 }
 

@@ -5,7 +5,7 @@
 import { isThere } from "../os/files.ts";
 import { basename, join } from "node:path";
 import { ProglogError } from "../../core/errors.ts";
-import { shellTextIn } from "../../core/shell_text.ts";
+import { findShellSyntax } from "../../core/shell_syntax.ts";
 
 /** Names as in the book; `peer*`, `ca-key.pem` and `gossip.key` are ours. */
 export const SECURITY_FILES = {
@@ -52,9 +52,9 @@ export function configDirectory(
   for (const name of ["PROGLOG_CONFIG_DIR", "CONFIG_DIR"]) {
     const directory = env(name) ?? "";
     if (directory === "") continue;
-    const found = shellTextIn(directory, { env, remarks: "possible" });
+    const found = findShellSyntax(directory, { env, comments: "possible" });
     if (found === undefined) return directory;
-    const { problem, meant } = found;
+    const { problem, intended: meant } = found;
     throw new ProglogError(
       "invalid_argument",
       `The environment variable ${name} ${problem}${

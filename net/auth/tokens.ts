@@ -5,10 +5,10 @@
  */
 import { Buffer } from "node:buffer";
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
-import { dateProblem } from "../../core/calendar.ts";
+import { checkDate } from "../../core/calendar.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
-import { comparableName, isPlainName, shownName } from "../../core/names.ts";
+import { isPlainName, normalizeName, quoteName } from "../../core/names.ts";
 import { isThere, readText, writeAtomically } from "../os/files.ts";
 import { type CsvLine, csvLineOf, csvLinesIn } from "./csv_lines.ts";
 import { type Watch, watchFiles } from "./file_watch.ts";
@@ -84,14 +84,14 @@ function parseEntry({ fields = [] }: CsvLine): TokenEntry | string {
   // The field is not quoted in the message: it may be a token that was pasted here.
   if (!HASH.test(hash)) return `${form}, and a hash has 64 hexadecimal digits`;
   if (!isPlainName(subject)) {
-    return `${shownName(subject)} is not a valid subject`;
+    return `${quoteName(subject)} is not a valid subject`;
   }
   const untilMs = TIME.test(until) ? Date.parse(until) : NaN;
   if (Number.isNaN(untilMs)) {
     return `${form}, with a time such as 2030-01-31T08:30:00Z`;
   }
-  return dateProblem(until) ??
-    { hash: hash.toLowerCase(), subject: comparableName(subject), untilMs };
+  return checkDate(until) ??
+    { hash: hash.toLowerCase(), subject: normalizeName(subject), untilMs };
 }
 
 /** Adds a token to the file, which is made where it is missing; returns it. */
@@ -102,7 +102,7 @@ export function issueToken(
   if (!isPlainName(subject)) {
     throw new ProglogError(
       "invalid_argument",
-      `Cannot issue a token to ${shownName(subject)}: it is not a name`,
+      `Cannot issue a token to ${quoteName(subject)}: it is not a name`,
     );
   }
   const token = createToken();
@@ -111,7 +111,7 @@ export function issueToken(
   const until = new Date(untilMs).toISOString();
   write(path, [
     ...text === "" ? [] : [text],
-    csvLineOf([hashOf(token), comparableName(subject), until]),
+    csvLineOf([hashOf(token), normalizeName(subject), until]),
   ]);
   return token;
 }
@@ -131,7 +131,7 @@ export function isSameToken(given: string, token: string): boolean {
 export function revokeTokens(path: string, name: string): TokenEntry[] {
   const text = readFile(path);
   const isMeant = ({ hash, subject }: TokenEntry) =>
-    subject === comparableName(name) ||
+    subject === normalizeName(name) ||
     (name.length >= 8 && hash.startsWith(name));
   const gone = new Map(
     [...wholeLines(path, text)].filter(([, entry]) => isMeant(entry)),

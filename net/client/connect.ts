@@ -1,15 +1,15 @@
 /**
  * Makes a client on the real machine: clocks, sockets, certificates from files.
  */
-import { readEndpoint } from "../../core/address.ts";
+import { requireEndpoint } from "../../core/address.ts";
 import {
   callback,
   type Checks,
+  invalidArgumentError,
   limit,
   listOf,
   milliseconds,
   optional,
-  refusal,
   text,
 } from "../../core/arguments.ts";
 import { readOptions } from "../os/options.ts";
@@ -93,8 +93,8 @@ const CONNECT = {
 function addresses(value: unknown, name: string): string[] {
   const list = listOf(text)(value, name);
   if (list.length > 0) return list;
-  throw refusal(name, {
-    came: "an empty array",
+  throw invalidArgumentError(name, {
+    actual: "an empty array",
     expected: `a list of agents, such as ["127.0.0.1:8400"]`,
   });
 }
@@ -186,7 +186,7 @@ function foreignTrace(traceparent: () => string | undefined): Trace {
   const spanOf = (context: string): Trace => ({
     traceparent: context,
     begin: () => spanOf(traceparent() ?? ""),
-    note: () => undefined,
+    annotate: () => undefined,
     end: () => undefined,
   });
   return spanOf("");
@@ -204,7 +204,7 @@ function createDial(options: {
     options.onDial?.();
     try {
       return await dialGrpc({
-        ...readEndpoint(address),
+        ...requireEndpoint(address),
         ...options.credentials(),
         clock: createClock(),
         scheduler: createScheduler(),

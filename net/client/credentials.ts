@@ -2,8 +2,8 @@
 import {
   bytes,
   type Checks,
-  kindOf,
-  refusal,
+  describeType,
+  invalidArgumentError,
   text,
 } from "../../core/arguments.ts";
 import {
@@ -109,8 +109,8 @@ export function loadCredentials(
 function checkToken(value: unknown): string {
   const token = typeof value === "string" ? value.trim() : undefined;
   if (token !== undefined && /^[\x21-\x7e]+$/.test(token)) return token;
-  throw refusal("token", {
-    came: token === undefined ? kindOf(value) : "the string",
+  throw invalidArgumentError("token", {
+    actual: token === undefined ? describeType(value) : "the string",
     expected:
       "one word of printable ASCII, as `proglog tokens issue` prints it",
   });

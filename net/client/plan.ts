@@ -1,11 +1,11 @@
 /** What a change does, as the servers say it before or after. Part of ProglogClient. */
 import {
   type Checks,
+  describeType,
   flag,
-  kindOf,
+  invalidArgumentError,
   oneOf,
   optional,
-  refusal,
   text,
   type WholeNumber,
   wholeNumber,
@@ -136,12 +136,12 @@ function placeBefore(value: unknown, name: string): number | Date {
   if (Object.prototype.toString.call(value) === "[object Date]") {
     const date = new Date(Number(value));
     if (date.getTime() >= 0) return date;
-    throw refusal(name, { came: `${date}`, expected });
+    throw invalidArgumentError(name, { actual: `${date}`, expected });
   }
   if (typeof value !== "object" && value !== undefined) {
     return wholeNumber(value, name);
   }
-  throw refusal(name, { came: kindOf(value), expected });
+  throw invalidArgumentError(name, { actual: describeType(value), expected });
 }
 
 /** What a trim gave back. */

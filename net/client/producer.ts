@@ -11,8 +11,8 @@
 import { deferred } from "../../core/deferred.ts";
 import {
   type Checks,
-  kindOf,
-  refusal,
+  describeType,
+  invalidArgumentError,
   type WholeNumber,
   wholeNumber,
 } from "../../core/arguments.ts";
@@ -76,8 +76,8 @@ function producerId(value: unknown, name: string): bigint {
   const isId = typeof value === "bigint" && value > 0n &&
     BigInt.asUintN(64, value) === value;
   if (isId) return value;
-  throw refusal(name, {
-    came: typeof value === "bigint" ? `${value}` : kindOf(value),
+  throw invalidArgumentError(name, {
+    actual: typeof value === "bigint" ? `${value}` : describeType(value),
     expected: "a bigint from 1 to 2^64 - 1",
   });
 }

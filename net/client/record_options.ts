@@ -3,9 +3,9 @@ import {
   type Bytes,
   bytes,
   type Checks,
-  kindOf,
+  describeType,
+  invalidArgumentError,
   optional,
-  refusal,
 } from "../../core/arguments.ts";
 import type { Clock } from "../../core/env.ts";
 import { withNotBefore } from "../../core/log/job_headers.ts";
@@ -72,8 +72,8 @@ export function recordTransform(
 
 function finiteMilliseconds(value: unknown, name: string): number {
   if (typeof value === "number" && Number.isFinite(value)) return value;
-  throw refusal(name, {
-    came: typeof value === "number" ? `${value}` : kindOf(value),
+  throw invalidArgumentError(name, {
+    actual: typeof value === "number" ? `${value}` : describeType(value),
     expected: "a finite number of milliseconds",
   });
 }

@@ -2,7 +2,12 @@
  * Records as programs give and take them: texts, bytes, records with keys, or batches
  * that a program encodes itself, and each record that the log sends.
  */
-import { bytes, bytesOf, kindOf, refusal } from "../../core/arguments.ts";
+import {
+  bytes,
+  describeType,
+  invalidArgumentError,
+  tryToBytes,
+} from "../../core/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { varintLength, writeVarint } from "../../core/bytes.ts";
 import {
@@ -53,8 +58,8 @@ export function encodeBatch(
 function decodeBatch(batch: EncodedRecords): NewRecord[] {
   const { records } = checkedBatch(batch);
   if (checkRecords(records).ok) return decode(records);
-  throw refusal("records", {
-    came: "a malformed batch",
+  throw invalidArgumentError("records", {
+    actual: "a malformed batch",
     expected: "what RecordBuilder.take() returns",
   });
 }
@@ -78,10 +83,10 @@ function isEncoded(input: BatchInput): input is EncodedRecords {
 }
 
 function checkedBatch({ records, count }: EncodedRecords): EncodedRecords {
-  const bytes = typeof records === "string" ? undefined : bytesOf(records);
+  const bytes = typeof records === "string" ? undefined : tryToBytes(records);
   if (bytes !== undefined) return { records: bytes, count };
-  throw refusal("records", {
-    came: kindOf(records),
+  throw invalidArgumentError("records", {
+    actual: describeType(records),
     expected: "what RecordBuilder.take() returns",
   });
 }
@@ -134,8 +139,8 @@ export class RecordBuilder {
   addValue(bytes: Uint8Array, range: { start: number; end: number }): void {
     const length = range.end - range.start;
     if (!(bytes instanceof Uint8Array && isWithin(range, bytes.length))) {
-      throw refusal("range", {
-        came: `${range.start} to ${range.end}`,
+      throw invalidArgumentError("range", {
+        actual: `${range.start} to ${range.end}`,
         expected: "a part of the bytes, which are a Uint8Array",
       });
     }
@@ -190,8 +195,8 @@ export interface LogRecord extends DecodedRecord {
 /** The records of a batch: `batch.records`. Throws `invalid_argument`. */
 export function decodeRecords(records: Uint8Array): DecodedRecord[] {
   if (records instanceof Uint8Array) return decode(records);
-  throw refusal("records", {
-    came: kindOf(records),
+  throw invalidArgumentError("records", {
+    actual: describeType(records),
     expected: "the records of a batch, a Uint8Array",
   });
 }

@@ -9,14 +9,14 @@
  */
 import {
   callback,
+  invalidArgumentError,
   listOf,
   milliseconds,
   optional,
-  refusal,
   text,
 } from "../../core/arguments.ts";
 import type { Scheduler } from "../../core/env.ts";
-import { shownName } from "../../core/names.ts";
+import { quoteName } from "../../core/names.ts";
 import { createScheduler, timeoutSignal } from "../os/clock.ts";
 import { readOptions } from "../os/options.ts";
 import { createRandom } from "../os/random.ts";
@@ -116,14 +116,17 @@ export function createResumableStore(
 function parseUrls(value: unknown, name: string): URL[] {
   if (!Array.isArray(value)) return [parseUrl(value, name)];
   if (value.length > 0) return listOf(parseUrl)(value, name);
-  throw refusal(name, { came: "an empty array", expected: "a list of URLs" });
+  throw invalidArgumentError(name, {
+    actual: "an empty array",
+    expected: "a list of URLs",
+  });
 }
 
 function parseUrl(value: unknown, name: string): URL {
   const url = text(value, name);
   if (/^\s*https?:/i.test(url)) return new URL(url);
-  throw refusal(name, {
-    came: shownName(url),
+  throw invalidArgumentError(name, {
+    actual: quoteName(url),
     expected: 'a URL such as "https://log1:8400"',
   });
 }
@@ -131,8 +134,8 @@ function parseUrl(value: unknown, name: string): URL {
 function parseWriterTimeout(value: unknown, name: string): number {
   const timeoutMs = Math.ceil(milliseconds(value, name, 365 * DAY_MS));
   if (timeoutMs === 0 || timeoutMs >= WRITER_TIMEOUT_MS_MIN) return timeoutMs;
-  throw refusal(name, {
-    came: String(value),
+  throw invalidArgumentError(name, {
+    actual: String(value),
     expected: `0 or at least ${WRITER_TIMEOUT_MS_MIN} milliseconds`,
   });
 }

@@ -6,13 +6,17 @@ import { deferred } from "../../core/deferred.ts";
 import {
   type Endpoint,
   formatEndpoint,
-  readEndpoint,
+  requireEndpoint,
 } from "../../core/address.ts";
 import { type Backoff, backoffMs } from "../../core/backoff.ts";
 import type { Random, Scheduler } from "../../core/env.ts";
 import type { Resolver } from "./types.ts";
 
-const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 30_000, jitterShare: 0.25 };
+const BACKOFF: Backoff = {
+  firstMs: 1_000,
+  maxMs: 30_000,
+  jitterFraction: 0.25,
+};
 
 export type JoinOutcome =
   | { readonly ok: true; readonly answered: readonly Endpoint[] }
@@ -165,7 +169,7 @@ export async function resolveSeed(
   const address = seed.startsWith(DNS_PREFIX)
     ? seed.slice(DNS_PREFIX.length)
     : seed;
-  return await resolveHost(readEndpoint(address, defaultPort), resolver);
+  return await resolveHost(requireEndpoint(address, defaultPort), resolver);
 }
 
 async function resolveHost(

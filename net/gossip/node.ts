@@ -6,7 +6,7 @@
 import { deferred } from "../../core/deferred.ts";
 import { type Bytes, bytes, listOf, text } from "../../core/arguments.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { isPlainName, shownName } from "../../core/names.ts";
+import { isPlainName, quoteName } from "../../core/names.ts";
 import { NAME_BYTES_MAX } from "../../core/swim/swim_limits.ts";
 import type {
   GossipEvent,
@@ -19,7 +19,7 @@ import type { SendOutcome } from "../../core/swim/serf/user_events.ts";
 import {
   type Endpoint,
   formatEndpoint,
-  readEndpoint,
+  requireEndpoint,
 } from "../../core/address.ts";
 import { parseIp } from "../../core/swim/wire/ip.ts";
 import {
@@ -271,7 +271,7 @@ export class GossipNode {
   }
 
   async #resolveOne(address: string): Promise<Endpoint> {
-    const { host, port } = readEndpoint(address, 0);
+    const { host, port } = requireEndpoint(address, 0);
     const [first] = await this.#environment.resolver.addresses(host);
     if (first !== undefined) return { host: first, port };
     throw new ProglogError("unavailable", `Host ${host} has no address`);
@@ -389,7 +389,7 @@ function checkName(name: string): void {
   throw new ProglogError(
     "invalid_argument",
     `Cannot use ${
-      shownName(name)
+      quoteName(name)
     } as a node's name: it takes up to ${NAME_BYTES_MAX} bytes of visible characters`,
   );
 }

@@ -8,7 +8,7 @@ import { dirname } from "node:path";
 import process from "node:process";
 import { concatBytes } from "../../core/bytes.ts";
 import { type ErrorCode, ProglogError } from "../../core/errors.ts";
-import { readUtf8, tidyLines } from "../../core/text_format.ts";
+import { normalizeLines, readUtf8 } from "../../core/text_format.ts";
 import {
   cannotWrite,
   inheritPermissions,
@@ -39,7 +39,7 @@ export interface TextFileWords {
  */
 export function readText(path: string, words: TextFileWords): string {
   const reading = readUtf8(readBytes(path, words));
-  if (reading.ok) return tidyLines(reading.text);
+  if (reading.ok) return normalizeLines(reading.text);
   const { what, kind } = words;
   throw new ProglogError(
     "invalid_argument",

@@ -6,8 +6,8 @@
 import {
   type CheckedOptions,
   type OptionChecks,
-  optionsOf,
   type OptionsRule,
+  parseOptions,
 } from "../../core/arguments.ts";
 
 /** Bounds the memory used by a caller whose property names keep changing. */
@@ -23,7 +23,7 @@ export function readOptions<C extends OptionChecks>(
   checks: C,
   rule: OptionsRule<keyof C & string>,
 ): CheckedOptions<C> {
-  return optionsOf(value, checks, { ...rule, warn: warnOnce });
+  return parseOptions(value, checks, { ...rule, warn: warnOnce });
 }
 
 /**

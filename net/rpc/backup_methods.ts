@@ -84,7 +84,7 @@ async function sendRange(
   const end = offset(Number(range.endOffset));
   let from = offset(Number(range.fromOffset));
   for (;;) {
-    await node.consumers.shifts.rest();
+    await node.consumers.shifts.yieldIfDue();
     const name = node.group.logs.get(logId as LogId)?.name;
     const log = name === undefined ? undefined : node.log(name);
     if (log === undefined) return;

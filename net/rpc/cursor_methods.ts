@@ -357,7 +357,9 @@ async function restAfter(
   count: number,
   call: ServerCall,
 ): Promise<void> {
-  const rest = count > QUICK_COUNT ? node.consumers.shifts.rest() : undefined;
+  const rest = count > QUICK_COUNT
+    ? node.consumers.shifts.yieldIfDue()
+    : undefined;
   if (rest === undefined) return;
   await rest;
   call.signal.throwIfAborted();

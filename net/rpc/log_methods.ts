@@ -317,7 +317,7 @@ class LogWork {
         yield name;
         after = name;
         count += 1;
-        const rest = count > QUICK_COUNT ? shifts.rest() : undefined;
+        const rest = count > QUICK_COUNT ? shifts.yieldIfDue() : undefined;
         if (rest === undefined) continue;
         await rest;
         call.signal.throwIfAborted();

@@ -8,7 +8,7 @@ import {
   type MessageInitShape,
   toBinary,
 } from "@bufbuild/protobuf";
-import { shownName } from "../../core/names.ts";
+import { quoteName } from "../../core/names.ts";
 import { STATUS } from "../protocol/grpc/status.ts";
 import type { MessageSink, MethodHandler } from "../protocol/grpc/types.ts";
 import { decodeRequest, SMALL_REQUEST_BYTES_MAX } from "./method.ts";
@@ -114,7 +114,7 @@ function files(found: Uint8Array[] | undefined, name: string): Answer {
 }
 
 function notFound(what: string): Answer {
-  return error(STATUS.NOT_FOUND, `Unknown: ${shownName(what)}`);
+  return error(STATUS.NOT_FOUND, `Unknown: ${quoteName(what)}`);
 }
 
 function error(errorCode: number, errorMessage: string): Answer {

@@ -87,7 +87,7 @@ const TIMEOUT_DEFAULT_MS = 10_000;
 const CALLS_PER_CONNECTION_MAX = 512;
 const CONNECTIONS_PER_LEADER_MAX = 8;
 /** Elections take some hundred milliseconds: looking often costs little. */
-const BACKOFF: Backoff = { firstMs: 5, maxMs: 50, jitterShare: 0.5 };
+const BACKOFF: Backoff = { firstMs: 5, maxMs: 50, jitterFraction: 0.5 };
 /** How long calls to a former leader may go on while none is known. */
 const RETIRE_MS = 1_000;
 /** The same once another one leads: answers that were on their way are there. */

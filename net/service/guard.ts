@@ -11,7 +11,7 @@ import {
   isPlainName,
   LOG_NAME_BYTES_MAX,
   NAME_CHARS_MAX,
-  shownName,
+  quoteName,
 } from "../../core/names.ts";
 import type { Peer } from "../protocol/grpc/types.ts";
 
@@ -143,7 +143,7 @@ export function newLogNameIn(name: string): string {
   throw new ProglogError(
     "invalid_argument",
     `Cannot name a log ${
-      shownName(name)
+      quoteName(name)
     }: it takes up to ${LOG_NAME_BYTES_MAX} letters, digits and ._-/`,
   );
 }
@@ -154,7 +154,7 @@ export function nameIn(name: string, options: { of: string }): string {
   throw new ProglogError(
     "invalid_argument",
     `Cannot name a ${options.of} ${
-      shownName(name)
+      quoteName(name)
     }: it takes up to ${NAME_CHARS_MAX} visible characters`,
   );
 }

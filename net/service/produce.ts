@@ -132,7 +132,7 @@ async function append(
       return encodeProduceResponse(await log.propose(proposal));
     }
     const accepted = await log.propose({ ...proposal, trace });
-    trace.note({ fields: fieldsOf(name, accepted) });
+    trace.annotate({ fields: fieldsOf(name, accepted) });
     return encodeProduceResponse(accepted);
   } catch (error) {
     throw errorForCaller(asProglogError(error), isRepeatable);

@@ -6,7 +6,7 @@ import { homedir } from "node:os";
 import process from "node:process";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { shellTextIn } from "../../core/shell_text.ts";
+import { findShellSyntax } from "../../core/shell_syntax.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import { configDirectory } from "../auth/security_files.ts";
 import { isThere } from "../os/files.ts";
@@ -98,7 +98,7 @@ function readVariable(name: string, env: Environment): Setting | undefined {
   const text = env(name) ?? "";
   if (text === "") return undefined;
   const setting = { texts: [text], origin: `environment variable ${name}` };
-  const found = shellTextIn(text, { env, remarks: "possible" });
+  const found = findShellSyntax(text, { env, comments: "possible" });
   if (found === undefined || isThere(text)) return setting;
   throw invalid(setting, found.problem);
 }

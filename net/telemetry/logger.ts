@@ -7,7 +7,7 @@
 import { tryWriteStderr } from "../os/terminal.ts";
 import { type Bindings, type Logger as Pino, pino } from "pino";
 import { ProglogError } from "../../core/errors.ts";
-import { withoutUnseen } from "../../core/names.ts";
+import { escapeInvisible } from "../../core/names.ts";
 
 export const LOG_LEVELS = ["debug", "info", "warn", "error", "silent"] as const;
 export type LogLevel = typeof LOG_LEVELS[number];
@@ -162,7 +162,7 @@ function visible(message: string): string {
     /\p{Cc}/gu,
     (character) => JSON.stringify(character).slice(1, -1),
   );
-  return withoutUnseen(escaped);
+  return escapeInvisible(escaped);
 }
 
 /** Of a failure that is no bug, what happened and why; else what there is. */
@@ -178,7 +178,7 @@ function textOf(value: unknown): string {
   if (typeof value === "string" && /^[^\s"=\p{C}]+$/u.test(value)) {
     return value;
   }
-  return withoutUnseen(JSON.stringify(value));
+  return escapeInvisible(JSON.stringify(value));
 }
 
 const LINES_MAX = 2_000;

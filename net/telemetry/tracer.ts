@@ -144,7 +144,9 @@ class Span implements Trace {
     return new Span(this.#tracer, about, options);
   }
 
-  note({ fields, links = [] }: Pick<TraceOptions, "fields" | "links">): void {
+  annotate(
+    { fields, links = [] }: Pick<TraceOptions, "fields" | "links">,
+  ): void {
     this.#attributes = { ...this.#attributes, ...fields };
     this.#links = [...this.#links, ...linksOf(links)];
   }

@@ -5,7 +5,7 @@ import {
   formatEndpoint,
   isDialable,
   parseEndpoint,
-  readEndpoint,
+  requireEndpoint,
 } from "../../core/address.ts";
 
 Deno.test("parseEndpoint() and formatEndpoint() round-trip", () => {
@@ -41,18 +41,18 @@ for (
   Deno.test(`parseEndpoint() returns undefined for "${text}"`, () => {
     assert.equal(parseEndpoint(text), undefined);
     assert.equal(isDialable(text), false);
-    assert.throws(() => readEndpoint(text), { code: "invalid_argument" });
+    assert.throws(() => requireEndpoint(text), { code: "invalid_argument" });
   });
 }
 
-Deno.test("readEndpoint() applies the default port", () => {
-  assert.deepEqual(readEndpoint("a", 1), { host: "a", port: 1 });
-  assert.deepEqual(readEndpoint("[::1]", 1), { host: "::1", port: 1 });
-  assert.deepEqual(readEndpoint("[::1]:80", 1), { host: "::1", port: 80 });
+Deno.test("requireEndpoint() applies the default port", () => {
+  assert.deepEqual(requireEndpoint("a", 1), { host: "a", port: 1 });
+  assert.deepEqual(requireEndpoint("[::1]", 1), { host: "::1", port: 1 });
+  assert.deepEqual(requireEndpoint("[::1]:80", 1), { host: "::1", port: 80 });
 });
 
 for (const text of ["", "a:b", "a:70000", "::1", "a:1:2"]) {
-  Deno.test(`readEndpoint() rejects "${text}" even with a default port`, () => {
-    assert.throws(() => readEndpoint(text, 1), { code: "invalid_argument" });
+  Deno.test(`requireEndpoint() rejects "${text}" even with a default port`, () => {
+    assert.throws(() => requireEndpoint(text, 1), { code: "invalid_argument" });
   });
 }

@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { runInNewContext } from "node:vm";
 import {
-  bytesOf,
   milliseconds,
   oneOf,
   optional,
-  optionsOf,
+  parseOptions,
   text,
+  tryToBytes,
   wholeNumber,
 } from "../../core/arguments.ts";
 import { newRecordsOf } from "../../core/log/record_input.ts";
@@ -17,7 +17,7 @@ import { newRecordsOf } from "../../core/log/record_input.ts";
  * Asserts that `call` throws `invalid_argument` with the given message for each
  * value.
  */
-const refused = (
+const assertInvalid = (
   call: (value: never) => unknown,
   rows: readonly (readonly [unknown, string | RegExp])[],
 ) => {
@@ -45,18 +45,18 @@ Deno.test("wholeNumber() accepts only non-negative safe integers as numbers, big
     [true, "a boolean"],
     [new Date(0), "a Date"],
   ];
-  refused(
+  assertInvalid(
     (value) => wholeNumber(value, "offset"),
-    rows.map(([value, came]) => [
+    rows.map(([value, actual]) => [
       value,
-      `Invalid offset: expected a whole number from 0 to ${max}, got ${came}`,
+      `Invalid offset: expected a whole number from 0 to ${max}, got ${actual}`,
     ]),
   );
 });
 
 Deno.test("milliseconds() rejects negative, non-finite, unsafe and non-numeric values", () => {
   assert.equal(milliseconds(0.5, "t"), 0.5);
-  refused(
+  assertInvalid(
     (value) => milliseconds(value, "t"),
     [Infinity, 2 ** 53, -1, NaN, "1000"].map((value) => [
       value,
@@ -69,8 +69,8 @@ const CHECKS = { log: optional(text), start: optional(oneOf(["a", "b"])) };
 
 Deno.test("optionsOf() rejects a wrong value and an argument that is not an object", () => {
   const rule = { call: "read()", warn: assert.fail };
-  refused(
-    (value) => optionsOf(value, CHECKS, rule),
+  assertInvalid(
+    (value) => parseOptions(value, CHECKS, rule),
     [
       [{ log: 5 }, "Invalid log: expected a string, got a number"],
       [{ start: "c" }, 'Invalid start: expected "a" or "b", got "c"'],
@@ -83,7 +83,7 @@ Deno.test("optionsOf() rejects a wrong value and an argument that is not an obje
 Deno.test("optionsOf() treats null and undefined as absent", () => {
   const rule = { call: "read()", warn: assert.fail };
   for (const value of [null, undefined, { log: null, more: undefined }]) {
-    assert.deepEqual(optionsOf(value, CHECKS, rule), {
+    assert.deepEqual(parseOptions(value, CHECKS, rule), {
       log: undefined,
       start: undefined,
     });
@@ -94,7 +94,7 @@ Deno.test("optionsOf() warns about unknown options, and about typos in data obje
   const warningsFor = (value: object, rule = {}) => {
     const warnings: string[] = [];
     const warn = (message: string) => warnings.push(message);
-    optionsOf(value, CHECKS, { call: "read()", warn, ...rule });
+    parseOptions(value, CHECKS, { call: "read()", warn, ...rule });
     return warnings;
   };
   assert.deepEqual(warningsFor({ size: 1, id: 2 }, { extras: ["id"] }), [
@@ -108,14 +108,17 @@ Deno.test("optionsOf() warns about unknown options, and about typos in data obje
 Deno.test("optionsOf() rejects a typo of a critical option unless that option is set", () => {
   const rule = { call: "read()", critical: ["log"], warn: () => undefined };
   for (const name of ["lgo", "olg", "Log", "logs", "lg", "lof", "_log"]) {
-    assert.throws(() => optionsOf({ [name]: "a" }, CHECKS, rule), {
+    assert.throws(() => parseOptions({ [name]: "a" }, CHECKS, rule), {
       code: "invalid_argument",
       message: `Unknown option "${name}" for read(); did you mean "log"?`,
     });
-    assert.equal(optionsOf({ [name]: "a", log: "b" }, CHECKS, rule).log, "b");
+    assert.equal(
+      parseOptions({ [name]: "a", log: "b" }, CHECKS, rule).log,
+      "b",
+    );
   }
   for (const name of ["logger", "gol", "tag", ""]) {
-    assert.equal(optionsOf({ [name]: "a" }, CHECKS, rule).log, undefined);
+    assert.equal(parseOptions({ [name]: "a" }, CHECKS, rule).log, undefined);
   }
 });
 
@@ -135,7 +138,7 @@ Deno.test("bytesOf() converts strings, buffers and views, and nothing else", () 
       runInNewContext("Uint8Array.of(1, 2)"),
       runInNewContext("Uint8Array.of(1, 2).buffer"),
     ]
-  ) assert.deepEqual([...bytesOf(value) ?? []], [1, 2]);
+  ) assert.deepEqual([...tryToBytes(value) ?? []], [1, 2]);
   const detached = new Uint8Array(2);
   structuredClone(detached, { transfer: [detached.buffer] });
   for (
@@ -148,7 +151,7 @@ Deno.test("bytesOf() converts strings, buffers and views, and nothing else", () 
       5,
       null,
     ]
-  ) assert.equal(bytesOf(value), undefined);
+  ) assert.equal(tryToBytes(value), undefined);
 });
 
 Deno.test("newRecordsOf() accepts strings and bytes in every field and names an invalid field", () => {
@@ -169,7 +172,7 @@ Deno.test("newRecordsOf() accepts strings and bytes in every field and names an 
     headers: [{ name: "n", value: Uint8Array.of(104) }],
     timestampMs: 5,
   });
-  refused(
+  assertInvalid(
     newRecordsOf,
     [
       [5, "Invalid value: expected a string or bytes, got a number"],

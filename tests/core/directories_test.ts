@@ -4,7 +4,7 @@ import { makeDirectoryDurably } from "../../core/directories.ts";
 import { MemoryDisk } from "../support/memory_disk.ts";
 
 /** Makes `crash()` discard every unsynced change. */
-const TAKES_ALL = { nextU32: () => 0 };
+const LOSE_UNSYNCED = { nextU32: () => 0 };
 
 Deno.test("makeDirectory() without a sync loses the directory and its content in a crash", async () => {
   const disk = new MemoryDisk();
@@ -12,7 +12,7 @@ Deno.test("makeDirectory() without a sync loses the directory and its content in
   const file = disk.open("/data/logs/a", "create");
   await file.sync();
   await disk.syncDirectory("/data/logs");
-  disk.crash(TAKES_ALL);
+  disk.crash(LOSE_UNSYNCED);
   assert.equal(disk.exists("/data/logs/a"), false);
   assert.equal(disk.exists("/data"), false);
 });
@@ -20,7 +20,7 @@ Deno.test("makeDirectory() without a sync loses the directory and its content in
 Deno.test("makeDirectoryDurably() makes every parent directory durable", async () => {
   const disk = new MemoryDisk();
   await makeDirectoryDurably(disk, "/var/data/logs/default");
-  disk.crash(TAKES_ALL);
+  disk.crash(LOSE_UNSYNCED);
   assert.equal(disk.exists("/var/data/logs/default"), true);
 });
 
@@ -36,7 +36,7 @@ Deno.test("makeDirectoryDurably() completes an earlier call whose sync failed", 
     if (!failed) return assert.ok(nth > 3, `only ${nth} syncs`);
     disk.failOperation = Infinity;
     await makeDirectoryDurably(disk, "/a/b/c");
-    disk.crash(TAKES_ALL);
+    disk.crash(LOSE_UNSYNCED);
     assert.equal(disk.exists("/a/b/c"), true, `sync ${nth}`);
   }
 });

@@ -1,7 +1,7 @@
 // Tests validation and escaping of untrusted names.
 
 import assert from "node:assert/strict";
-import { isLogName, isPlainName, shownName } from "../../core/names.ts";
+import { isLogName, isPlainName, quoteName } from "../../core/names.ts";
 import { threadCpuMs } from "../support/thread_cpu.ts";
 
 Deno.test("isLogName() accepts slash-separated segments of letters, digits and ._-", () => {
@@ -12,7 +12,7 @@ Deno.test("isLogName() accepts slash-separated segments of letters, digits and .
 });
 
 Deno.test("isLogName() rejects long names, invalid characters and dot segments", () => {
-  const refused = [
+  const invalid = [
     "",
     "a".repeat(201),
     "/a",
@@ -31,14 +31,14 @@ Deno.test("isLogName() rejects long names, invalid characters and dot segments",
     "a\x1b[31m",
     "a\n",
   ];
-  for (const name of refused) assert.equal(isLogName(name), false, name);
+  for (const name of invalid) assert.equal(isLogName(name), false, name);
 });
 
 Deno.test("isPlainName() rejects invisible characters and surrounding whitespace", () => {
   for (const name of ["node-1", "Ärger", "alice smith", "名前", "__proto__"]) {
     assert.equal(isPlainName(name), true, name);
   }
-  const refused = [
+  const invalid = [
     "",
     "a".repeat(256),
     "\ufeffroot",
@@ -53,14 +53,14 @@ Deno.test("isPlainName() rejects invisible characters and surrounding whitespace
     " a",
     "a ",
   ];
-  for (const name of refused) assert.equal(isPlainName(name), false, name);
+  for (const name of invalid) assert.equal(isPlainName(name), false, name);
 });
 
-Deno.test("shownName() escapes a name and truncates a huge one quickly", () => {
-  assert.equal(shownName("a\x1b\u202e"), '"a\\u{1b}\\u{202e}"');
+Deno.test("quoteName() escapes a name and truncates a huge one quickly", () => {
+  assert.equal(quoteName("a\x1b\u202e"), '"a\\u{1b}\\u{202e}"');
   const name = "\x01".repeat(15 << 20);
   const startMs = threadCpuMs();
-  assert(shownName(name).length < 1_000);
+  assert(quoteName(name).length < 1_000);
   // Escaping the entire name would take seconds.
   assert(threadCpuMs() - startMs < 500);
 });

@@ -4,26 +4,26 @@ import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import {
   byteOrderMarkLength,
-  foreignFormatOf,
+  detectFileFormat,
   isBinary,
+  normalizeLines,
   readUtf8,
-  tidyLines,
 } from "../../core/text_format.ts";
 
 const utf8 = new TextEncoder();
 
-Deno.test("foreignFormatOf() identifies compressed and UTF-16 files and suggests a command", () => {
-  const gzip = foreignFormatOf(gzipSync("a line\n"));
+Deno.test("detectFileFormat() identifies compressed and UTF-16 files and suggests a command", () => {
+  const gzip = detectFileFormat(gzipSync("a line\n"));
   assert.equal(gzip?.name, "gzip");
   assert.equal(gzip?.convert("access.log.gz"), "zcat access.log.gz");
   assert.equal(
-    foreignFormatOf(Uint8Array.of(0xff, 0xfe, 97, 0))?.name,
+    detectFileFormat(Uint8Array.of(0xff, 0xfe, 97, 0))?.name,
     "UTF-16",
   );
   const bzip2 = utf8.encode("BZh91AY&SY");
-  assert.equal(foreignFormatOf(bzip2)?.convert("a.bz2"), "bzcat a.bz2");
+  assert.equal(detectFileFormat(bzip2)?.convert("a.bz2"), "bzcat a.bz2");
   for (const text of ["", "P", "BZh9 ok", "a line\n", "\ufeffa line\n"]) {
-    assert.equal(foreignFormatOf(utf8.encode(text)), undefined, text);
+    assert.equal(detectFileFormat(utf8.encode(text)), undefined, text);
   }
 });
 
@@ -51,11 +51,11 @@ Deno.test("readUtf8() reads text with and without a byte order mark", () => {
 
 Deno.test("readUtf8() reports the line that is not UTF-8 and suggests a fix", () => {
   const latin1 = (text: string) =>
-    Uint8Array.from(text, (one) => one.charCodeAt(0));
+    Uint8Array.from(text, (char) => char.charCodeAt(0));
   const utf16 = (text: string, first: "low" | "high") =>
     Uint8Array.from(
-      [...text].flatMap((one) =>
-        first === "low" ? [one.charCodeAt(0), 0] : [0, one.charCodeAt(0)]
+      [...text].flatMap((char) =>
+        first === "low" ? [char.charCodeAt(0), 0] : [0, char.charCodeAt(0)]
       ),
     );
   const western = "iconv -f WINDOWS-1252 -t UTF-8 f";
@@ -73,16 +73,16 @@ Deno.test("readUtf8() reports the line that is not UTF-8 and suggests a fix", ()
     [utf8.encode("a\nb\0"), /^line 2 has a zero byte/, "remove it"],
   ];
   for (const [bytes, problem, remedy] of rows) {
-    const reading = readUtf8(bytes);
-    assert.ok(!reading.ok, String(problem));
-    assert.match(reading.problem, problem);
-    assert.ok(reading.remedy("f").includes(remedy), reading.remedy("f"));
+    const result = readUtf8(bytes);
+    assert.ok(!result.ok, String(problem));
+    assert.match(result.problem, problem);
+    assert.ok(result.remedy("f").includes(remedy), result.remedy("f"));
   }
 });
 
-Deno.test("tidyLines() normalizes line endings, trailing whitespace and byte order marks", () => {
+Deno.test("normalizeLines() normalizes line endings, trailing whitespace and byte order marks", () => {
   for (const text of ["", "a", "a\n\n b: 1\n"]) {
-    assert.equal(tidyLines(text), text);
+    assert.equal(normalizeLines(text), text);
   }
-  assert.equal(tidyLines("a\r\nb \t\rc\u00a0\n\ufeffd"), "a\nb\nc\nd");
+  assert.equal(normalizeLines("a\r\nb \t\rc\u00a0\n\ufeffd"), "a\nb\nc\nd");
 });

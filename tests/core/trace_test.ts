@@ -43,12 +43,12 @@ for (const [name, header, isSampled] of CASES) {
 
 Deno.test("readTraceContext() keeps a tracestate only if it and the traceparent are valid", () => {
   const header = `00-${TRACE}-${SPAN}-01`;
-  const stateOf = (text: string, of = header) =>
-    readTraceContext(of, text)?.tracestate;
-  assert.equal(stateOf("vendor=1,other=a b"), "vendor=1,other=a b");
-  assert.equal(stateOf("vendor=\u00e9"), "");
-  assert.equal(stateOf("x".repeat(513)), "");
-  assert.equal(stateOf("vendor=1", "rubbish"), undefined);
+  const parseState = (text: string, traceparent = header) =>
+    readTraceContext(traceparent, text)?.tracestate;
+  assert.equal(parseState("vendor=1,other=a b"), "vendor=1,other=a b");
+  assert.equal(parseState("vendor=\u00e9"), "");
+  assert.equal(parseState("x".repeat(513)), "");
+  assert.equal(parseState("vendor=1", "rubbish"), undefined);
 });
 
 Deno.test("serverFields() splits an address into host and port", () => {

@@ -13,7 +13,7 @@ import type {
   DiskFile,
   Random,
 } from "../../core/env.ts";
-import { parentOf } from "../../core/directories.ts";
+import { parentDirectory } from "../../core/directories.ts";
 import { MemoryInode } from "./memory_inode.ts";
 
 /** What `failOperation` counts: all operations are one or the other. */
@@ -91,7 +91,7 @@ export class MemoryDisk implements AllocatingDisk {
       kind,
     });
     const isIn = (path: string) =>
-      parentOf(path) === directory && !ROOTS.includes(path);
+      parentDirectory(path) === directory && !ROOTS.includes(path);
     return [
       ...[...this.#live.keys()].filter(isIn).map(named("file")),
       ...[...this.#directories].filter(isIn).map(named("directory")),
@@ -101,8 +101,8 @@ export class MemoryDisk implements AllocatingDisk {
   makeDirectory(path: string): void {
     this.#count("write", "make directory", path);
     if (this.#directories.has(path)) return;
-    if (!this.#directories.has(parentOf(path))) {
-      this.makeDirectory(parentOf(path));
+    if (!this.#directories.has(parentDirectory(path))) {
+      this.makeDirectory(parentDirectory(path));
     }
     this.#directories.add(path);
     this.#addChange([{ path, what: "directory" }]);
@@ -206,7 +206,11 @@ export class MemoryDisk implements AllocatingDisk {
 
   /** Puts a file there, durably, with its directories. */
   put(path: string, content: Uint8Array): void {
-    for (let at = parentOf(path); !ROOTS.includes(at); at = parentOf(at)) {
+    for (
+      let at = parentDirectory(path);
+      !ROOTS.includes(at);
+      at = parentDirectory(at)
+    ) {
       this.#directories.add(at);
       this.#durableDirectories.add(at);
     }
@@ -252,12 +256,12 @@ export class MemoryDisk implements AllocatingDisk {
   #adoptDurable(): void {
     const isLeft = (path: string): boolean =>
       ROOTS.includes(path) ||
-      (this.#durableDirectories.has(path) && isLeft(parentOf(path)));
+      (this.#durableDirectories.has(path) && isLeft(parentDirectory(path)));
     for (const directory of [...this.#durableDirectories]) {
       if (!isLeft(directory)) this.#durableDirectories.delete(directory);
     }
     for (const path of [...this.#durable.keys()]) {
-      if (!isLeft(parentOf(path))) this.#durable.delete(path);
+      if (!isLeft(parentDirectory(path))) this.#durable.delete(path);
     }
     this.#directories.clear();
     for (const path of this.#durableDirectories) this.#directories.add(path);
@@ -266,12 +270,14 @@ export class MemoryDisk implements AllocatingDisk {
   }
 
   #checkParent(path: string): void {
-    if (!this.#directories.has(parentOf(path))) throw notFound(parentOf(path));
+    if (!this.#directories.has(parentDirectory(path))) {
+      throw notFound(parentDirectory(path));
+    }
   }
 
   #addChange(change: NameChange): void {
     const path = change[0]?.path ?? "";
-    const directory = parentOf(path);
+    const directory = parentDirectory(path);
     const changes = this.#pendingNames.get(directory) ?? [];
     changes.push(change);
     this.#pendingNames.set(directory, changes);

@@ -10,7 +10,7 @@ import {
   type CommandWith,
   optionSource,
 } from "../../options/commander.ts";
-import { readEndpoint } from "../../../core/address.ts";
+import { requireEndpoint } from "../../../core/address.ts";
 import { Agent } from "../../../net/agent/agent.ts";
 import type {
   AgentOptions,
@@ -109,7 +109,7 @@ function record(
   logger: Logger,
 ): () => void {
   const { nodeName: name, dataDirectory, rpcAddress: { host } } = options;
-  const address = readEndpoint(agent.address);
+  const address = requireEndpoint(agent.address);
   const listensAt = { host, port: agent.rpcPort };
   try {
     return recordAgent(

@@ -16,7 +16,10 @@ import {
 } from "../../../core/cluster/backup_codec.ts";
 import type { DiskFile } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { otherVersion, otherVersionIn } from "../../../core/format_version.ts";
+import {
+  detectOtherVersion,
+  unsupportedVersionError,
+} from "../../../core/format_version.ts";
 import { compress, decompress } from "../../../net/os/zstd.ts";
 
 /** About how many bytes of records a block has. */
@@ -111,9 +114,9 @@ export async function* blocksIn(
     const fail = (reason: string) => damaged({ path, position, reason });
     const head = new Uint8Array(BLOCK_HEADER_BYTES);
     file.readAt(head, position);
-    const found = otherVersionIn(head, BACKUP_MAGIC);
+    const found = detectOtherVersion(head, BACKUP_MAGIC);
     if (found !== undefined && number === 0) {
-      throw otherVersion(path, { found, magic: BACKUP_MAGIC });
+      throw unsupportedVersionError(path, { found, magic: BACKUP_MAGIC });
     }
     const header = decodeBlockHeader(head);
     if (typeof header === "string") throw fail(header);

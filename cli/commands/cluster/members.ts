@@ -2,7 +2,7 @@
  * `proglog members`: everyone that gossip knows, the gone ones too.
  */
 import type { AnyCommand } from "../../options/commander.ts";
-import { withoutUnseen } from "../../../core/names.ts";
+import { escapeInvisible } from "../../../core/names.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -47,7 +47,7 @@ async function showMembers(
       if (state !== shown) {
         const lines = options.json
           ? [jsonText(membersJson(members))]
-          : membersTable(members).map(withoutUnseen);
+          : membersTable(members).map(escapeInvisible);
         if (watch && !options.json) lines.push("");
         writeOut(lines.map((line) => `${line}\n`).join(""));
       }

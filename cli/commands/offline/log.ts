@@ -2,7 +2,7 @@
  * `proglog log verify DIR`, `repair DIR`, `dump DIR` and `upgrade DIR`: work on the
  * files of an agent that does not run.
  */
-import { isSystemName } from "../../../core/foreign_names.ts";
+import { isSystemName } from "../../../core/system_files.ts";
 import { namesIn } from "../../../net/os/files.ts";
 import type { AnyCommand, OptionsOf } from "../../options/commander.ts";
 import { basename, dirname, join, resolve } from "node:path";

@@ -1,7 +1,7 @@
 /** The arguments and output formats that the subcommands of `proglog queues` share. */
 import { Option } from "../../options/commander.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { withoutUnseen } from "../../../core/names.ts";
+import { escapeInvisible } from "../../../core/names.ts";
 import type {
   JobInfo,
   ProglogClient,
@@ -84,10 +84,10 @@ export function jobTable(
     STATE: job.state,
     FAILURES: `${job.attempts}`,
     WHEN: formatWhen(job, nowMs),
-    WORKER: withoutUnseen(job.worker ?? ""),
+    WORKER: escapeInvisible(job.worker ?? ""),
     LETTER: `${job.letter ?? ""}`,
     VALUE: truncate(preview(job), VALUE_COLUMN_MAX),
-    REASON: withoutUnseen(job.reason ?? ""),
+    REASON: escapeInvisible(job.reason ?? ""),
   }));
   type Head = keyof typeof rows[number];
   const heads = (Object.keys(rows[0] ?? {}) as Head[])
@@ -123,7 +123,7 @@ function preview({ record }: JobInfo): string {
 }
 
 function decode(bytes: Uint8Array): string {
-  return withoutUnseen(new TextDecoder().decode(bytes));
+  return escapeInvisible(new TextDecoder().decode(bytes));
 }
 
 function truncate(text: string, lengthMax: number): string {

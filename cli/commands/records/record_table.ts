@@ -1,5 +1,5 @@
 /** Records for people: as a table, and as lines that do a terminal no harm. */
-import { withoutUnseen } from "../../../core/names.ts";
+import { escapeInvisible } from "../../../core/names.ts";
 import type { FormatSource, RecordWriter } from "./record_format.ts";
 import { localTime } from "../../text/times.ts";
 
@@ -29,8 +29,8 @@ export class RecordTable implements RecordWriter {
     const row = this.#row({
       offset: `${offset}`,
       time: localTime(appendTimeMs).replace("T", " ").slice(start, end),
-      key: cut(withoutUnseen(text.decode(key)), KEY_CHARACTERS),
-      value: withoutUnseen(text.decode(value)),
+      key: cut(escapeInvisible(text.decode(key)), KEY_CHARACTERS),
+      value: escapeInvisible(text.decode(value)),
     });
     const head = this.#hasBegun ? "" : this.#row(HEAD);
     this.#hasBegun = true;
@@ -64,7 +64,7 @@ export const SAFE_LINES: RecordWriter = {
   write: ({ value }) => {
     const parts = text.decode(value).split(/([\n\t])/);
     const seen = parts.map((part) =>
-      /^[\n\t]$/.test(part) ? part : withoutUnseen(part)
+      /^[\n\t]$/.test(part) ? part : escapeInvisible(part)
     );
     return [utf8.encode(`${seen.join("")}\n`)];
   },

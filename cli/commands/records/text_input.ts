@@ -6,9 +6,9 @@ import { concatBytes } from "../../../core/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import {
   byteOrderMarkLength,
-  foreignFormatOf,
-  FORMAT_BYTES,
+  detectFileFormat,
   isBinary,
+  SIGNATURE_BYTES_MAX,
 } from "../../../core/text_format.ts";
 import { type Line, LineSplitter } from "./line_splitter.ts";
 
@@ -77,7 +77,7 @@ export function hasInnerReturn({ bytes, start, end }: Line): boolean {
 }
 
 function rejectForeignFormat(start: Uint8Array): void {
-  const format = foreignFormatOf(start);
+  const format = detectFileFormat(start);
   if (format === undefined) return;
   throw new ProglogError(
     "invalid_argument",
@@ -93,7 +93,7 @@ async function firstBytes(
   chunks: AsyncIterator<Uint8Array>,
 ): Promise<Uint8Array> {
   let start = new Uint8Array(0);
-  while (start.length < FORMAT_BYTES && !start.includes(NEWLINE)) {
+  while (start.length < SIGNATURE_BYTES_MAX && !start.includes(NEWLINE)) {
     const { done, value } = await chunks.next();
     if (done) break;
     start = concatBytes([start, value]);

@@ -56,7 +56,7 @@ export class EntryTraces {
       fields: { "proglog.index": index, "proglog.records": recordCount },
     });
     for (const { queue } of traced) {
-      queue.note({ links: [span.traceparent] });
+      queue.annotate({ links: [span.traceparent] });
       queue.end();
     }
     const entry = { index, span, writtenMs: nowMs, lacking: undefined };

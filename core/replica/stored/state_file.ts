@@ -28,7 +28,7 @@ import {
   SLOT_MAGIC,
 } from "../../cluster/state_slot.ts";
 import { ProglogError } from "../../errors.ts";
-import { otherVersion } from "../../format_version.ts";
+import { unsupportedVersionError } from "../../format_version.ts";
 import { type LogIndex, logIndex, type Term, term } from "../../ids.ts";
 import { oneAtATime } from "../../log/log_writer.ts";
 import type { NodeId } from "../../raft/configuration.ts";
@@ -205,7 +205,7 @@ function readSlots(
     for (const { window } of windows) {
       const found = otherSlotVersion(window);
       if (found === undefined) continue;
-      throw otherVersion(path, { found, magic: SLOT_MAGIC });
+      throw unsupportedVersionError(path, { found, magic: SLOT_MAGIC });
     }
     throw new ProglogError(
       "corrupt",

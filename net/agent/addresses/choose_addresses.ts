@@ -22,7 +22,11 @@ import {
   type SeedRoute,
 } from "./seed_routes.ts";
 
-const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 10_000, jitterShare: 0.25 };
+const BACKOFF: Backoff = {
+  firstMs: 1_000,
+  maxMs: 10_000,
+  jitterFraction: 0.25,
+};
 
 export interface AddressContext {
   readonly host: Host;

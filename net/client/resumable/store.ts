@@ -1,12 +1,12 @@
 /** The implementation of the resumable store. ../resumable.ts documents its API. */
 import {
+  invalidArgumentError,
   milliseconds,
   optional,
-  refusal,
   text,
 } from "../../../core/arguments.ts";
 import type { Scheduler } from "../../../core/env.ts";
-import { shownName } from "../../../core/names.ts";
+import { quoteName } from "../../../core/names.ts";
 import { rejectionError, ResumableStoreError } from "./errors.ts";
 import { checkId } from "./names.ts";
 import type { AnswerResponse, Sender } from "./transport.ts";
@@ -214,8 +214,8 @@ function parseCursor(cursor: string): Position {
   if (offset !== undefined) {
     return { offset, ...(generation && { generation }) };
   }
-  throw refusal("cursor", {
-    came: shownName(String(cursor)),
+  throw invalidArgumentError("cursor", {
+    actual: quoteName(String(cursor)),
     expected: '"" or a cursor that read() returned',
   });
 }

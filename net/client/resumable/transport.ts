@@ -39,7 +39,7 @@ export interface AnswerResponse {
 /** The part of `Transport` that its users depend on. */
 export type Sender = Pick<Transport, "send">;
 
-const BACKOFF: Backoff = { firstMs: 50, maxMs: 1_000, jitterShare: 0.5 };
+const BACKOFF: Backoff = { firstMs: 50, maxMs: 1_000, jitterFraction: 0.5 };
 /** The time after which an attempt is abandoned for the next agent. */
 const ATTEMPT_TIMEOUT_MS = 10_000;
 /** The time for which an agent may hold a GET in addition. */

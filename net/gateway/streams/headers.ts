@@ -1,7 +1,7 @@
 /** The protocol's headers and tokens (Durable Streams 1.0), read and written. */
 import { answerWhole, headerOf } from "../../protocol/http/answer.ts";
 import type { HttpHead, HttpResponse } from "../../protocol/http/types.ts";
-import { dateProblem } from "../../../core/calendar.ts";
+import { checkDate } from "../../../core/calendar.ts";
 import { trimBlanks } from "../../../core/field_text.ts";
 import type { HeaderField, HeaderList } from "../../protocol/http2/types.ts";
 import type { ProducerMark, StreamInfo, StreamSettings } from "./store.ts";
@@ -71,7 +71,7 @@ export function settingsIn(head: HttpHead): StreamSettings {
   if (expiresAt !== undefined && !isTime(expiresAt)) {
     throw new Refusal(400, "Stream-Expires-At is no time as of RFC 3339");
   }
-  const problem = dateProblem(expiresAt ?? "");
+  const problem = checkDate(expiresAt ?? "");
   if (problem !== undefined) {
     throw new Refusal(400, `Stream-Expires-At: ${problem}`);
   }

@@ -469,7 +469,7 @@ export class ClientStream {
 export function endCallSpan(trace: Trace | undefined, error: unknown): void {
   if (trace === undefined) return;
   if (error === undefined) {
-    trace.note({ fields: { "rpc.response.status_code": "OK" } });
+    trace.annotate({ fields: { "rpc.response.status_code": "OK" } });
     return trace.end();
   }
   const { code = STATUS.UNKNOWN, message } = error instanceof StatusError
@@ -477,7 +477,7 @@ export function endCallSpan(trace: Trace | undefined, error: unknown): void {
     : { message: String(error) };
   const status = statusName(code);
   const fields = { "rpc.response.status_code": status, "error.type": status };
-  trace.note({ fields });
+  trace.annotate({ fields });
   trace.end(message);
 }
 

@@ -1,7 +1,7 @@
 /** The methods of proglog.v1.Queues with which an operator inspects and repairs jobs. */
 import { ProglogError } from "../../../core/errors.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
-import { shownName } from "../../../core/names.ts";
+import { quoteName } from "../../../core/names.ts";
 import type { Methods, ServerCall } from "../../protocol/grpc/types.ts";
 import { readableName } from "../../service/consumers/open_cursor.ts";
 import {
@@ -118,6 +118,6 @@ function parsePage(page: string): PageRange | undefined {
   if (match !== null) return { from: Number(match[1]), end: Number(match[2]) };
   throw new ProglogError(
     "invalid_argument",
-    `Invalid page ${shownName(page)}: pass the next_page of a response`,
+    `Invalid page ${quoteName(page)}: pass the next_page of a response`,
   );
 }

@@ -137,7 +137,7 @@ async function describeQueue(
 ) {
   const { group, consumers: { queues, clock, shifts } } = node;
   if (isInternal(state)) return [];
-  await shifts.rest();
+  await shifts.yieldIfDue();
   const name = group.logs.get(state.logId)?.name;
   if (name === undefined || group.queues.get(state) !== state) return [];
   if (only !== undefined && (only || "default") !== name) return [];

@@ -5,7 +5,7 @@
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import type { Group, ServedLog } from "../group.ts";
 import { LeaderQueues } from "../queues/leader_queues.ts";
-import { Shifts } from "../../../core/shifts.ts";
+import { TimeSlicer } from "../../../core/time_slicer.ts";
 import { CommitQueue } from "./commit_queue.ts";
 import { Leases } from "./leases.ts";
 
@@ -15,7 +15,7 @@ export class ConsumerState {
   readonly queues: LeaderQueues;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  readonly shifts: Shifts;
+  readonly shifts: TimeSlicer;
 
   constructor(options: {
     readonly group: Group;
@@ -26,7 +26,7 @@ export class ConsumerState {
   }) {
     this.clock = options.clock;
     this.scheduler = options.scheduler;
-    this.shifts = new Shifts(options);
+    this.shifts = new TimeSlicer(options);
     this.commits = new CommitQueue(options);
     this.leases = new Leases({ ...options, commits: this.commits });
     this.queues = new LeaderQueues(options);

@@ -5,7 +5,7 @@
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { isLogName, shownName } from "../../../core/names.ts";
+import { isLogName, quoteName } from "../../../core/names.ts";
 import type { ServerCall } from "../../protocol/grpc/types.ts";
 import { findLog } from "../fresh_state.ts";
 import type { ServedLog } from "../group.ts";
@@ -57,7 +57,7 @@ export function refIn(
   if (isLogName(name)) return { logId: state.id, name };
   throw new ProglogError(
     "invalid_argument",
-    `Cannot name a cursor ${shownName(name)}: it has the form of a log's name`,
+    `Cannot name a cursor ${quoteName(name)}: it has the form of a log's name`,
   );
 }
 

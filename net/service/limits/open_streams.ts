@@ -4,7 +4,7 @@
  * and the open ones go on.
  */
 import { ProglogError } from "../../../core/errors.ts";
-import { STREAMS_MAX, STREAMS_OF_SUBJECT_MAX } from "../../../core/limits.ts";
+import { STREAMS_MAX, STREAMS_PER_SUBJECT_MAX } from "../../../core/limits.ts";
 import type {
   BidiHandler,
   MethodHandler,
@@ -26,7 +26,7 @@ export class OpenStreams {
   readonly #taken = new Map<string, number>();
   #allTaken = 0;
   readonly #ofSubject = tooMany(
-    `one subject may have ${STREAMS_OF_SUBJECT_MAX}`,
+    `one subject may have ${STREAMS_PER_SUBJECT_MAX}`,
   );
   readonly #ofAll = tooMany(`all together may have ${STREAMS_MAX}`);
   readonly #onBytes: (count: number) => void;
@@ -80,7 +80,7 @@ export class OpenStreams {
 
   #take(subject: string, places: number): void {
     const taken = (this.#taken.get(subject) ?? 0) + places;
-    if (taken > STREAMS_OF_SUBJECT_MAX) {
+    if (taken > STREAMS_PER_SUBJECT_MAX) {
       throw this.#ofSubject;
     }
     if (this.#allTaken + places > STREAMS_MAX) {

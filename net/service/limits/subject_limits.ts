@@ -4,7 +4,7 @@
  * the time after which it would not; streams go on slower. A call that another node passes
  * on was counted there.
  */
-import { Allowance } from "../../../core/allowance.ts";
+import { RateLimiter } from "../../../core/rate_limiter.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type {
@@ -32,11 +32,11 @@ const SUBJECTS_MAX = 10_000;
 export interface Account {
   readonly subject: string;
   readonly connectionsMax: number;
-  readonly requests: Allowance;
+  readonly requests: RateLimiter;
   /** Of requests alone, which wait for no stream: they would not get a turn. */
-  readonly bytes: Allowance;
+  readonly bytes: RateLimiter;
   /** Of all; streams have what requests leave. */
-  readonly allBytes: Allowance;
+  readonly allBytes: RateLimiter;
   /** Whose calls are counted together in metrics. */
   readonly counts: LimitCounts;
 }
@@ -168,9 +168,9 @@ export class SubjectLimits {
     const account = {
       subject,
       connectionsMax: limitOf(rules, subject, "connections"),
-      requests: new Allowance(limitOf(rules, subject, "requests")),
-      bytes: new Allowance(limitOf(rules, subject, "bytes")),
-      allBytes: new Allowance(limitOf(rules, subject, "bytes")),
+      requests: new RateLimiter(limitOf(rules, subject, "requests")),
+      bytes: new RateLimiter(limitOf(rules, subject, "bytes")),
+      allBytes: new RateLimiter(limitOf(rules, subject, "bytes")),
       counts,
     };
     if (this.#accounts.size >= SUBJECTS_MAX) this.#forgetIdle();

@@ -91,7 +91,7 @@ export async function renameMovedDeadLog(
       await moveAndLabel(node, log.id, { name: newName, label: "" });
       return log.id;
     }
-    await node.consumers.shifts.rest();
+    await node.consumers.shifts.yieldIfDue();
   }
   return undefined;
 }

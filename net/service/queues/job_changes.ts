@@ -120,7 +120,7 @@ export class JobChange {
     const inspector = this.#inspector;
     const jobs: ChangedJob[] = [];
     for (const offset of offsets) {
-      await shifts.rest();
+      await shifts.yieldIfDue();
       const scanned = readRecord(inspector.open.log, offset);
       if (scanned === undefined || !inspector.isOpen(offset)) {
         this.#skipMissing([offset]);

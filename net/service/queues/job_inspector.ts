@@ -251,7 +251,7 @@ export class JobInspector {
         : [...running ?? []].map(({ offset }) => offset),
     ).filter((offset) => offset >= from && offset < end).sort();
     for (const offset of offsets) {
-      await this.#context.shifts.rest();
+      await this.#context.shifts.yieldIfDue();
       const scanned = readRecord(log, offset);
       if (scanned !== undefined) yield scanned;
     }

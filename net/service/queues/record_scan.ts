@@ -6,7 +6,7 @@ import {
   decodeRecord,
   RecordCursor,
 } from "../../../core/log/record_walk.ts";
-import type { Shifts } from "../../../core/shifts.ts";
+import type { TimeSlicer } from "../../../core/time_slicer.ts";
 import { readOne, type ServedLog } from "../group.ts";
 
 /** The size of one read. A larger record is read alone. */
@@ -23,7 +23,7 @@ export interface ScannedRecord {
 
 /** Throttles and cancels a scan. */
 export interface ScanContext {
-  readonly shifts: Pick<Shifts, "rest">;
+  readonly shifts: Pick<TimeSlicer, "yieldIfDue">;
   readonly signal: AbortSignal;
 }
 
@@ -82,7 +82,7 @@ export async function* scanRecords(
       const sizeBytes = cursor.end - cursor.start;
       yield { offset, record, appendTimeMs, sizeBytes };
     }
-    await shifts.rest();
+    await shifts.yieldIfDue();
     signal.throwIfAborted();
   }
 }

@@ -278,7 +278,7 @@ export class LaneLink {
     return backoffMs(rounds, this.#env.random, {
       firstMs: backoffFirstMs,
       maxMs: backoffMaxMs,
-      jitterShare: 0.5,
+      jitterFraction: 0.5,
     });
   }
 

@@ -292,7 +292,10 @@ Deno.test("applySettings() refuses a value that no shell has read, with the righ
       { env: { PROGLOG_DATA_DIR: "/data\r" } },
       /Windows line ending.*DIR=\/data$/,
     ],
-    [{ env: { PROGLOG_NODE_NAME: "log1 # first" } }, /remark .*NAME=log1$/],
+    [
+      { env: { PROGLOG_NODE_NAME: "log1 # first" } },
+      /trailing comment.*NAME=log1$/,
+    ],
     [
       { env: { PROGLOG_RPC_PORT: "'8400'" } },
       /quotes .*PROGLOG_RPC_PORT=8400$/,
@@ -305,7 +308,10 @@ Deno.test("applySettings() refuses a value that no shell has read, with the righ
       { env: { PROGLOG_LOG_LEVEL: "info " } },
       /trailing whitespace.*LOG_LEVEL=info$/,
     ],
-    [{ env: { PROGLOG_RETENTION_AGE: "7d # a week" } }, /remark .*AGE=7d$/],
+    [
+      { env: { PROGLOG_RETENTION_AGE: "7d # a week" } },
+      /trailing comment.*AGE=7d$/,
+    ],
     [
       { args: ["--data-dir=~/x"] },
       /--data-dir begins with "~", .*: write \/home\/u\/x$/,

@@ -12,7 +12,7 @@ import {
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { deletedLog, LOGS } from "../../../core/cluster/logs.ts";
 import type { LogId } from "../../../core/ids.ts";
-import { CURSORS_OF_CREATOR_MAX } from "../../../core/limits.ts";
+import { CURSORS_PER_CREATOR_MAX } from "../../../core/limits.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
 import { fc } from "../../support/property.ts";
 
@@ -260,7 +260,7 @@ Deno.test("one subject cannot take all cursors, nor more of a log than its share
       holdBytesMax: undefined,
       createdBy,
     }, ++index);
-  for (let n = 0; n < CURSORS_OF_CREATOR_MAX; n++) put(1, "ann", `a${n}`);
+  for (let n = 0; n < CURSORS_PER_CREATOR_MAX; n++) put(1, "ann", `a${n}`);
   assert.equal(put(1, "ann"), "too_large");
   assert.equal(put(1, "ann", "a0"), "ok", "it is there already");
   assert.equal(put(1, "bob"), "ok");

@@ -1,6 +1,6 @@
 /** How often an agent is woken that has nothing to do. */
 import assert from "node:assert/strict";
-import { JoinedTimers } from "../../../core/joined_timers.ts";
+import { CoalescingScheduler } from "../../../core/coalescing_scheduler.ts";
 import { atWholeSeconds } from "../../../core/whole_second.ts";
 import { StallWatch } from "../../../net/agent/stall_watch.ts";
 import { watchFiles } from "../../../net/auth/file_watch.ts";
@@ -12,7 +12,7 @@ const SECONDS = 60;
 Deno.test("the watches of an agent at rest wake it once a second, all together", async () => {
   const time = new VirtualTime();
   let wakeCount = 0;
-  const scheduler = new JoinedTimers(time, {
+  const scheduler = new CoalescingScheduler(time, {
     after: (delayMs, callback) =>
       time.after(delayMs, () => {
         wakeCount += 1;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { Histogram } from "../../../core/histogram.ts";
-import { JoinedTimers } from "../../../core/joined_timers.ts";
+import { CoalescingScheduler } from "../../../core/coalescing_scheduler.ts";
 import {
   RateHistory,
   SAMPLE_INTERVAL_MS,
@@ -51,7 +51,7 @@ Deno.test("RateHistory does not wake an idle node more often", async () => {
   const wakesOf = async (isSampled: boolean) => {
     const time = new VirtualTime();
     let wakes = 0;
-    const timers = new JoinedTimers(time, {
+    const timers = new CoalescingScheduler(time, {
       after: (delayMs, callback) =>
         time.after(delayMs, () => {
           wakes += 1;

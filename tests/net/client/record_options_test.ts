@@ -68,13 +68,13 @@ Deno.test("delayMs becomes the only not-before header, in whole milliseconds", a
 Deno.test("produce() rejects invalid record options by name and appends nothing", async () => {
   await withClient(async (client) => {
     const rows = [
-      [{ delayMs: "1200" }, /delayMs: text/],
-      [{ delayMs: NaN }, /delayMs: NaN/],
-      [{ delayMs: new Date() }, /delayMs: a Date/],
-      [{ key: 42 }, /key: a number/],
-      [{ headers: { retries: 3 } }, /headers\.retries: a number/],
-      [{ headers: new Map([["a", "1"]]) }, /headers: a Map/],
-      [{ headers: new Headers({ a: "1" }) }, /headers: a Headers/],
+      [{ delayMs: "1200" }, /delayMs: .*got a string/],
+      [{ delayMs: NaN }, /delayMs: .*got NaN/],
+      [{ delayMs: new Date() }, /delayMs: .*got a Date/],
+      [{ key: 42 }, /key: .*got a number/],
+      [{ headers: { retries: 3 } }, /headers\.retries: .*got a number/],
+      [{ headers: new Map([["a", "1"]]) }, /headers: .*got a Map/],
+      [{ headers: new Headers({ a: "1" }) }, /headers: .*got a Headers/],
       [{ headers: { name: "a", value: "1" } }, /an array of \{ name, value \}/],
     ];
     for (const [options, message] of rows) {

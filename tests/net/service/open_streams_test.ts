@@ -1,6 +1,6 @@
 /** How many streams a node has open, of one subject and of all. */
 import assert from "node:assert/strict";
-import { STREAMS_MAX, STREAMS_OF_SUBJECT_MAX } from "../../../core/limits.ts";
+import { STREAMS_MAX, STREAMS_PER_SUBJECT_MAX } from "../../../core/limits.ts";
 import { StatusError } from "../../../net/protocol/grpc/status.ts";
 import type {
   MethodHandler,
@@ -46,9 +46,9 @@ function overLimit(limit: number) {
 
 Deno.test("a subject has its places and no more, and others have theirs", async () => {
   const open = readers();
-  const all = Array.from({ length: STREAMS_OF_SUBJECT_MAX }, () => open("a"));
-  await assert.rejects(open("a").over, overLimit(STREAMS_OF_SUBJECT_MAX));
-  const left = STREAMS_MAX - STREAMS_OF_SUBJECT_MAX;
+  const all = Array.from({ length: STREAMS_PER_SUBJECT_MAX }, () => open("a"));
+  await assert.rejects(open("a").over, overLimit(STREAMS_PER_SUBJECT_MAX));
+  const left = STREAMS_MAX - STREAMS_PER_SUBJECT_MAX;
   all.push(...Array.from({ length: left }, () => open("b")));
   await assert.rejects(open("c").over, overLimit(STREAMS_MAX));
   all[0]?.end();
@@ -60,8 +60,8 @@ Deno.test("a subject has its places and no more, and others have theirs", async 
 
 Deno.test("a stream that takes more memory takes more places", async () => {
   const open = readers();
-  const large = open("a", STREAMS_OF_SUBJECT_MAX);
-  await assert.rejects(open("a").over, overLimit(STREAMS_OF_SUBJECT_MAX));
+  const large = open("a", STREAMS_PER_SUBJECT_MAX);
+  await assert.rejects(open("a").over, overLimit(STREAMS_PER_SUBJECT_MAX));
   large.end();
   await large.over;
   const small = open("a");

@@ -14,9 +14,9 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "net/transport/socket_pump.ts",
       find: `    return this.#options.socket.write(bytes, (error) => {
-      if (!error) buffers?.left(bytes);
+      if (!error) buffers?.markWritten(bytes);
     });`,
-      replace: `    buffers?.left(bytes);
+      replace: `    buffers?.markWritten(bytes);
     return this.#options.socket.write(bytes);`,
     }],
     hunters: [test("tests/net/transport/writes_test.ts")],

@@ -11,7 +11,7 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: "directory_names_not_synced",
     edits: [{
       file: "core/directories.ts",
-      find: "    await disk.syncDirectory(parentOf(directory));\n",
+      find: "    await disk.syncDirectory(parentDirectory(directory));\n",
       replace: "",
     }],
     hunters: [

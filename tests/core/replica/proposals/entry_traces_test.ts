@@ -12,7 +12,7 @@ function tracer(ended: string[]): Trace {
     return {
       traceparent: name,
       begin: (step) => span(step),
-      note: () => undefined,
+      annotate: () => undefined,
       end: (failure = "done") => {
         if (!isOver) ended.push(`${name}: ${failure}`);
         isOver = true;

@@ -74,7 +74,7 @@ Deno.test("unary() names the span of which it is a step, if there is one", async
       return traceparent;
     },
     begin: () => trace,
-    note: () => undefined,
+    annotate: () => undefined,
     end: () => undefined,
   };
   const client = new GrpcClient({

@@ -6,24 +6,24 @@
  */
 
 /** Unprocessed shell syntax found in a value. */
-export interface ShellText {
+export interface ShellSyntax {
   /** A description of the problem, such as "has quotes around it". */
   readonly problem: string;
   /**
    * The value that was probably intended, or undefined if it cannot be
    * inferred.
    */
-  readonly meant: string | undefined;
+  readonly intended: string | undefined;
 }
 
-/** Options for `shellTextIn`. */
-export interface ShellTextOptions {
+/** Options for `findShellSyntax`. */
+export interface ShellSyntaxOptions {
   /**
    * Looks up an environment variable, to expand "~" and variable references.
    */
   readonly env: (name: string) => string | undefined;
   /** Whether the value may have a trailing "#" comment, as in an env file. */
-  readonly remarks: "possible" | "impossible";
+  readonly comments: "possible" | "impossible";
 }
 
 const QUOTE = `["'\`\u2018-\u201f]`;
@@ -34,51 +34,53 @@ const VARIABLE = /\$\{(\w+)\}|\$\((\w+)\)|^\$(\w+)/;
  * Returns the first shell syntax problem in `value`, or undefined if it has
  * none.
  */
-export function shellTextIn(
+export function findShellSyntax(
   value: string,
-  options: ShellTextOptions,
-): ShellText | undefined {
-  const found = leftoverIn(value, options);
-  if (found?.meant === undefined) return found;
+  options: ShellSyntaxOptions,
+): ShellSyntax | undefined {
+  const found = findFirstProblem(value, options);
+  if (found?.intended === undefined) return found;
   // A value may have several problems, as in `"~/data" # the big disk`.
-  const further = shellTextIn(found.meant, options);
+  const further = findShellSyntax(found.intended, options);
   return further === undefined
     ? found
-    : { problem: found.problem, meant: further.meant };
+    : { problem: found.problem, intended: further.intended };
 }
 
-function leftoverIn(
+function findFirstProblem(
   value: string,
-  { env, remarks }: ShellTextOptions,
-): ShellText | undefined {
+  { env, comments: remarks }: ShellSyntaxOptions,
+): ShellSyntax | undefined {
   if (value.trim() !== value) {
-    const what = value.endsWith("\r")
+    const description = value.endsWith("\r")
       ? "a Windows line ending"
       : "leading or trailing whitespace";
-    return { problem: `has ${what}`, meant: value.trim() };
+    return { problem: `has ${description}`, intended: value.trim() };
   }
   const [firstLine = "", ...lines] = value.split(/[\r\n]+/);
   if (lines.length > 0) {
-    return { problem: "has several lines", meant: firstLine };
+    return { problem: "has several lines", intended: firstLine };
   }
-  const remarkAt = remarks === "possible" ? value.search(/\s+#/) : -1;
-  if (remarkAt > 0) {
-    const meant = value.slice(0, remarkAt);
-    return { problem: "has a trailing comment", meant };
+  const commentAt = remarks === "possible" ? value.search(/\s+#/) : -1;
+  if (commentAt > 0) {
+    const intended = value.slice(0, commentAt);
+    return { problem: "has a trailing comment", intended };
   }
   if (value.search(QUOTED) === 0) {
-    const meant = value.replace(QUOTED, "");
-    return { problem: "has quotes around it", meant };
+    const intended = value.replace(QUOTED, "");
+    return { problem: "has quotes around it", intended };
   }
   if (/^~(\/|$)/.test(value)) {
     const home = env("HOME") ?? "";
-    const meant = home.startsWith("/") ? home + value.slice(1) : undefined;
-    return { problem: 'begins with "~", which only a shell expands', meant };
+    const intended = home.startsWith("/") ? home + value.slice(1) : undefined;
+    return { problem: 'begins with "~", which only a shell expands', intended };
   }
-  const [whole, ...names] = VARIABLE.exec(value) ?? [];
-  if (whole === undefined) return undefined;
+  const [reference, ...names] = VARIABLE.exec(value) ?? [];
+  if (reference === undefined) return undefined;
   const content = env(names.find((name) => name !== undefined) ?? "") ?? "";
   const isKnown = content !== "" && !VARIABLE.test(content);
-  const meant = isKnown ? value.replace(whole, () => content) : undefined;
-  return { problem: `has ${whole}, which only a shell expands`, meant };
+  const intended = isKnown
+    ? value.replace(reference, () => content)
+    : undefined;
+  return { problem: `has ${reference}, which only a shell expands`, intended };
 }

@@ -1,40 +1,43 @@
 // Tests timer coalescing on a virtual clock.
 
 import assert from "node:assert/strict";
-import { JoinedTimers } from "../../core/joined_timers.ts";
+import { CoalescingScheduler } from "../../core/coalescing_scheduler.ts";
 import { VirtualTime } from "../support/virtual_time.ts";
 
 /** Creates coalescing timers on a virtual clock that counts wake-ups. */
 function newTimers() {
   const time = new VirtualTime();
-  const facts = { wakeCount: 0 };
-  const timers = new JoinedTimers(time, {
+  const stats = { wakeCount: 0 };
+  const timers = new CoalescingScheduler(time, {
     after: (delayMs, callback) =>
       time.after(delayMs, () => {
-        facts.wakeCount += 1;
+        stats.wakeCount += 1;
         callback();
       }),
   });
-  return { time, timers, facts };
+  return { time, timers, facts: stats };
 }
 
 Deno.test("after() coalesces the periodic timers of an idle node", () => {
-  const { time, timers, facts } = newTimers();
+  const { time, timers, facts: stats } = newTimers();
   const runs = [200, 200, 250, 500, 1_000, 1_000, 2_000, 5_000].map(
     (everyMs, n) => {
-      const one = { everyMs, count: 0 };
-      const again = () => {
-        one.count += 1;
-        timers.after(everyMs, again);
+      const timer = { everyMs, count: 0 };
+      const onTimer = () => {
+        timer.count += 1;
+        timers.after(everyMs, onTimer);
       };
       // Stagger the timers so that they do not align by accident.
-      time.after(n * 13, () => timers.after(everyMs, again));
-      return one;
+      time.after(n * 13, () => timers.after(everyMs, onTimer));
+      return timer;
     },
   );
   time.advance(60_000);
-  const asked = runs.reduce((sum, { count }) => sum + count, 0);
-  assert.ok(facts.wakeCount <= 0.6 * asked, `${facts.wakeCount} of ${asked}`);
+  const runCount = runs.reduce((sum, { count }) => sum + count, 0);
+  assert.ok(
+    stats.wakeCount <= 0.6 * runCount,
+    `${stats.wakeCount} of ${runCount}`,
+  );
   for (const { everyMs, count } of runs) {
     assert.ok(count >= Math.floor(60_000 / everyMs * 0.9) - 1, `${everyMs}`);
     assert.ok(count <= 60_000 / everyMs, `${everyMs}`);
@@ -83,7 +86,7 @@ Deno.test("a timer that throws does not keep others from running", () => {
 });
 
 Deno.test("catchUp() runs due timers and cancels their wake-up", () => {
-  const { time, timers, facts } = newTimers();
+  const { time, timers, facts: stats } = newTimers();
   const ran: number[] = [];
   timers.after(1_000, () => ran.push(time.monotonicMs()));
   timers.after(2_000, () => ran.push(time.monotonicMs()));
@@ -95,7 +98,7 @@ Deno.test("catchUp() runs due timers and cancels their wake-up", () => {
   assert.deepEqual(ran, [1_050, 2_150]);
   time.advance(10_000);
   assert.equal(
-    facts.wakeCount,
+    stats.wakeCount,
     2,
     "one wake-up per call that found a due timer",
   );

@@ -1,7 +1,7 @@
 // Tests the detection of unprocessed shell syntax in values.
 
 import assert from "node:assert/strict";
-import { shellTextIn } from "../../core/shell_text.ts";
+import { findShellSyntax } from "../../core/shell_syntax.ts";
 
 const variables: Record<string, string> = {
   HOME: "/home/u",
@@ -10,10 +10,10 @@ const variables: Record<string, string> = {
 };
 const options = {
   env: (name: string) => variables[name],
-  remarks: "possible",
+  comments: "possible",
 } as const;
 
-Deno.test("shellTextIn() reports the problem and the intended value", () => {
+Deno.test("findShellSyntax() reports the problem and the intended value", () => {
   const rows: [string, RegExp, string | undefined][] = [
     ['"/data"', /quotes/, "/data"],
     ["'/my data'", /quotes/, "/my data"],
@@ -29,18 +29,21 @@ Deno.test("shellTextIn() reports the problem and the intended value", () => {
     ["$LOOP/x", /has \$LOOP,/, undefined],
     ['"~/x" # mine\r', /a Windows line ending/, "/home/u/x"],
   ];
-  for (const [value, problem, meant] of rows) {
-    const found = shellTextIn(value, options);
+  for (const [value, problem, intended] of rows) {
+    const found = findShellSyntax(value, options);
     assert.match(found?.problem ?? "", problem, value);
-    assert.equal(found?.meant, meant, value);
+    assert.equal(found?.intended, intended, value);
   }
 });
 
-Deno.test("shellTextIn() accepts plausible literal values", () => {
+Deno.test("findShellSyntax() accepts plausible literal values", () => {
   const values = ["/data", "/my data", "./x", "/mnt/c$/x", "a#b", "log1", "~x"];
   for (const value of values) {
-    assert.equal(shellTextIn(value, options), undefined, value);
+    assert.equal(findShellSyntax(value, options), undefined, value);
   }
-  const remarks = "impossible";
-  assert.equal(shellTextIn("/a #1", { ...options, remarks }), undefined);
+  const comments = "impossible";
+  assert.equal(
+    findShellSyntax("/a #1", { ...options, comments: comments }),
+    undefined,
+  );
 });

@@ -6,15 +6,15 @@
 import type { Clock, Scheduler } from "./env.ts";
 
 /** A timer may fire late by this fraction of its delay, up to `LATE_MAX_MS`. */
-const LATE_SHARE = 0.1;
-const LATE_MAX_MS = 250;
+const SLACK_FRACTION = 0.1;
+const SLACK_MAX_MS = 250;
 /** Timers with a shorter delay are not coalesced. */
 const DELAY_MIN_MS = 100;
 
 /** Returns how late a timer with the given delay may fire. */
-export function lateMaxMs(delayMs: number): number {
+export function timerSlackMs(delayMs: number): number {
   if (delayMs < DELAY_MIN_MS) return 0;
-  return Math.min(delayMs * LATE_SHARE, LATE_MAX_MS);
+  return Math.min(delayMs * SLACK_FRACTION, SLACK_MAX_MS);
 }
 
 interface Timer {
@@ -24,7 +24,7 @@ interface Timer {
 }
 
 /** A `Scheduler` that coalesces timers on top of another scheduler. */
-export class JoinedTimers implements Scheduler {
+export class CoalescingScheduler implements Scheduler {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #scheduler: Scheduler;
   readonly #timers = new Set<Timer>();
@@ -42,7 +42,7 @@ export class JoinedTimers implements Scheduler {
   after(delayMs: number, callback: () => void): () => void {
     if (delayMs < DELAY_MIN_MS) return this.#scheduler.after(delayMs, callback);
     const dueMs = this.#clock.monotonicMs() + delayMs;
-    const latestMs = dueMs + lateMaxMs(delayMs);
+    const latestMs = dueMs + timerSlackMs(delayMs);
     const timer = { dueMs, latestMs, callback };
     this.#timers.add(timer);
     if (dueMs < this.#dueMs) this.#dueMs = dueMs;
@@ -72,7 +72,9 @@ export class JoinedTimers implements Scheduler {
    * process can exit.
    */
   #remove(timer: Timer): void {
-    if (this.#timers.delete(timer) && this.#timers.size === 0) this.#setNext();
+    if (this.#timers.delete(timer) && this.#timers.size === 0) {
+      this.#scheduleNextWake();
+    }
   }
 
   #run(): void {
@@ -84,11 +86,11 @@ export class JoinedTimers implements Scheduler {
         if (this.#timers.delete(timer)) timer.callback();
       }
     } finally {
-      this.#setNext();
+      this.#scheduleNextWake();
     }
   }
 
-  #setNext(): void {
+  #scheduleNextWake(): void {
     let wakeMs = Infinity;
     this.#dueMs = Infinity;
     for (const { dueMs, latestMs } of this.#timers) {

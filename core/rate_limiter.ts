@@ -6,16 +6,16 @@
  */
 
 /** Maximum time for which unused capacity accumulates. */
-const KEPT_MS = 1_000;
+const BURST_MS = 1_000;
 
 /**
  * Limits the rate of a quantity such as bytes or records. Unused capacity
  * accumulates for up to one second.
  */
-export class Allowance {
+export class RateLimiter {
   readonly #perSecond: number;
   /** The time at which all reservations made so far end. */
-  #freeMs = -Infinity;
+  #reservedUntilMs = -Infinity;
 
   /**
    * Creates a limiter for `perSecond` units per second. Infinity disables it.
@@ -26,7 +26,7 @@ export class Allowance {
 
   /** Returns how long the next request would have to wait. */
   waitMs(nowMs: number): number {
-    return Math.max(0, this.#freeMs - nowMs);
+    return Math.max(0, this.#reservedUntilMs - nowMs);
   }
 
   /**
@@ -35,8 +35,8 @@ export class Allowance {
    */
   take(amount: number, nowMs: number): number {
     const waitMs = this.waitMs(nowMs);
-    const fromMs = Math.max(this.#freeMs, nowMs - KEPT_MS);
-    this.#freeMs = fromMs + amount * 1_000 / this.#perSecond;
+    const fromMs = Math.max(this.#reservedUntilMs, nowMs - BURST_MS);
+    this.#reservedUntilMs = fromMs + amount * 1_000 / this.#perSecond;
     return waitMs;
   }
 }

@@ -9,7 +9,7 @@ const PERIOD_MS = 10;
 const WORK_MS = 5;
 
 /** Tells long-running scans when to yield. */
-export class Shifts {
+export class TimeSlicer {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #scheduler: Scheduler;
 
@@ -28,7 +28,7 @@ export class Shifts {
    * current slice has time left. State may change while the caller waits, so it
    * must be checked again.
    */
-  rest(): Promise<void> | undefined {
+  yieldIfDue(): Promise<void> | undefined {
     const spentMs = this.#clock.monotonicMs() % PERIOD_MS;
     if (spentMs < WORK_MS) return undefined;
     return new Promise((resolve) =>

@@ -3,7 +3,7 @@
  * automatically. Code that lists a proglog directory ignores them.
  */
 
-const LEFT_BEHIND: ReadonlySet<string> = new Set([
+const SYSTEM_NAMES: ReadonlySet<string> = new Set([
   "lost+found",
   "Thumbs.db",
   "desktop.ini",
@@ -19,5 +19,5 @@ const LEFT_BEHIND: ReadonlySet<string> = new Set([
  */
 export function isSystemName(name: string): boolean {
   return name.startsWith(".") || name.endsWith("~") || /^#.+#$/.test(name) ||
-    LEFT_BEHIND.has(name);
+    SYSTEM_NAMES.has(name);
 }

@@ -14,26 +14,30 @@ import {
 } from "../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { JsonCodec } from "../../net/rpc/json_codec.ts";
-import { pathOf } from "../../net/rpc/method.ts";
-import { create, fromBinary, toBinary } from "../../net/rpc/protobuf.ts";
+import {
+  create,
+  fromBinary,
+  methodPath,
+  toBinary,
+} from "../../net/rpc/protobuf.ts";
 
 /** The page names the node that is to answer, where that matters. */
 const NODE = "proglog-node";
 /** What changes nothing may be asked again. */
 const READING = /\/(Get|List|Describe|Members|Consume)\w*$/;
-const DESCRIBE = pathOf(Logs.method.describe);
+const DESCRIBE = methodPath(Logs.method.describe);
 /** All that a read-only page asks for. */
 const VIEWED: ReadonlySet<string> = new Set([
-  pathOf(Log.method.getServers),
-  pathOf(Log.method.consumeStream),
-  pathOf(Admin.method.getStatus),
-  pathOf(Admin.method.getRates),
-  pathOf(Logs.method.list),
+  methodPath(Log.method.getServers),
+  methodPath(Log.method.consumeStream),
+  methodPath(Admin.method.getStatus),
+  methodPath(Admin.method.getRates),
+  methodPath(Logs.method.list),
   DESCRIBE,
-  pathOf(Consumers.method.listCursors),
-  pathOf(Queues.method.listQueues),
-  pathOf(Queues.method.listJobs),
-  pathOf(Queues.method.getJob),
+  methodPath(Consumers.method.listCursors),
+  methodPath(Queues.method.listQueues),
+  methodPath(Queues.method.listJobs),
+  methodPath(Queues.method.getJob),
 ]);
 
 export interface Cluster {

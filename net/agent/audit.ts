@@ -15,8 +15,12 @@ import { Backups } from "../rpc/gen/proglog/v1/backups_pb.ts";
 import { Consumers } from "../rpc/gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "../rpc/gen/proglog/v1/logs_pb.ts";
 import { Queues } from "../rpc/gen/proglog/v1/queues_pb.ts";
-import { pathOf } from "../rpc/method.ts";
-import { type DescMethod, fromBinary, toJson } from "../rpc/protobuf.ts";
+import {
+  type DescMethod,
+  fromBinary,
+  methodPath,
+  toJson,
+} from "../rpc/protobuf.ts";
 import type { LogFields } from "../telemetry/logger.ts";
 import { WORDS } from "../telemetry/log_words.ts";
 import type { Host } from "./host.ts";
@@ -101,7 +105,7 @@ const ACTS = new Map(
     ...[backups.beginRestore, backups.endRestore],
     ...[consumers.reset, consumers.deleteCursor],
     ...[queues.retryJobs, queues.discardJobs, queues.requeueLetters],
-  ].map((method) => [pathOf(method), method]),
+  ].map((method) => [methodPath(method), method]),
 );
 
 /** A longer request is not written as a whole. */
@@ -228,7 +232,8 @@ function actOf(path: string, bytes: Uint8Array): LogFields | undefined {
     const request = fromBinary(method.input, bytes);
     if ("dryRun" in request && request.dryRun) return undefined;
     if (
-      path === pathOf(admin.setLogLevel) && "level" in request && !request.level
+      path === methodPath(admin.setLogLevel) && "level" in request &&
+      !request.level
     ) {
       return undefined;
     }

@@ -6,7 +6,7 @@ import { readTraceContext, serverFields } from "../../core/trace.ts";
 import type { StatusCode } from "../protocol/grpc/status.ts";
 import { STATUS, statusName } from "../protocol/grpc/status.ts";
 import type { InterceptedCall, ServerCall } from "../protocol/grpc/types.ts";
-import { FORWARDED } from "../rpc/gate.ts";
+import { FORWARDED } from "../../core/call_headers.ts";
 import { OtlpExporter } from "../telemetry/otlp.ts";
 import { Tracer } from "../telemetry/tracer.ts";
 import { VERSION } from "../version.ts";

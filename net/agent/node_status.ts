@@ -5,7 +5,7 @@ import process from "node:process";
 import { isProglogError } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import type { NodeStatus } from "../rpc/admin.ts";
-import { readOne } from "../service/group.ts";
+import { readSingleRecord } from "../service/replica.ts";
 import { formatFsync } from "../../core/replica/fsync.ts";
 import { VERSION } from "../version.ts";
 import type { AgentOptions } from "./agent_config.ts";
@@ -51,7 +51,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
 /** 0 where there is none, or it is damaged: who asks for a status gets one. */
 function oldestRecordMs(replica: Replica): number {
   try {
-    return readOne(replica, replica.lowestOffset)?.appendTimeMs ?? 0;
+    return readSingleRecord(replica, replica.lowestOffset)?.appendTimeMs ?? 0;
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return 0;

@@ -13,17 +13,17 @@ import {
   type StatePart_Origin,
   StatePartSchema,
 } from "../rpc/gen/proglog/v1/backups_pb.ts";
-import { pathOf } from "../rpc/method.ts";
 import {
   create,
-  decodeAnswer,
+  decodeResponse,
   type DescMessage,
   type MessageShape,
+  methodPath,
   toBinary,
 } from "../rpc/protobuf.ts";
 import type { Ask } from "./ask.ts";
 import { answersOf, type ConnectionPool } from "./routing.ts";
-import { asProglogError } from "../rpc/outcomes.ts";
+import { asProglogError } from "../rpc/error_status.ts";
 import { Retry, type RetryEnvironment } from "./retry.ts";
 
 export interface BackupCallsOptions extends RetryEnvironment {
@@ -159,7 +159,7 @@ export class Backups {
   async *#stream<O extends DescMessage>(
     schema: O,
     { method, request, retry }: {
-      readonly method: Parameters<typeof pathOf>[0];
+      readonly method: Parameters<typeof methodPath>[0];
       readonly request: Uint8Array;
       readonly retry: Retry;
     },
@@ -167,9 +167,9 @@ export class Backups {
     const answers = answersOf({ ...this.#options, retry }, {
       kind: "read",
       mayBeSilent: false,
-      open: (client) => client.serverStream(pathOf(method), request, {}),
+      open: (client) => client.serverStream(methodPath(method), request, {}),
     });
-    for await (const answer of answers) yield decodeAnswer(schema, answer);
+    for await (const answer of answers) yield decodeResponse(schema, answer);
   }
 }
 

@@ -30,7 +30,7 @@ import {
   STARTS,
 } from "../rpc/log_messages.ts";
 import { answersOf, type CallKind, type ConnectionPool } from "./routing.ts";
-import { asProglogError } from "../rpc/outcomes.ts";
+import { asProglogError } from "../rpc/error_status.ts";
 import { explainLoss, Reconnect } from "./reconnect.ts";
 import type { RetryEnvironment } from "./retry.ts";
 

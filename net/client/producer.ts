@@ -38,7 +38,7 @@ import {
   recordTransform,
 } from "./record_options.ts";
 import { type BatchInput, encodeBatch } from "./records.ts";
-import { asProglogError } from "../rpc/outcomes.ts";
+import { asProglogError } from "../rpc/error_status.ts";
 import { Retry, type RetryEnvironment } from "./retry.ts";
 
 /** Under which name a log knows a producer that may be replaced. */

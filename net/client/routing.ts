@@ -13,10 +13,10 @@ import {
   isUsable,
 } from "../protocol/grpc/dialled_pool.ts";
 import type { GrpcClient } from "../protocol/grpc/grpc_client.ts";
-import { clusterMetadata } from "../rpc/gate.ts";
+import { clusterMetadata } from "../rpc/cluster_metadata.ts";
 import { GetServersResponseSchema } from "../rpc/gen/log/v1/log_pb.ts";
-import { asProglogError } from "../rpc/outcomes.ts";
-import { decodeAnswer } from "../rpc/protobuf.ts";
+import { asProglogError } from "../rpc/error_status.ts";
+import { decodeResponse } from "../rpc/protobuf.ts";
 import type { Retry } from "./retry.ts";
 
 /** Where a call goes. */
@@ -418,7 +418,7 @@ class ServerSurvey {
         timeoutMs: ASK_TIMEOUT_MS * this.#connections.timeoutFactor,
       };
       const answer = await client.unary(GET_SERVERS, NO_BYTES, options);
-      const { servers, clusterId } = decodeAnswer(
+      const { servers, clusterId } = decodeResponse(
         GetServersResponseSchema,
         answer,
       );

@@ -35,17 +35,17 @@ import {
   type Start,
   STARTS,
 } from "../rpc/log_messages.ts";
-import { pathOf } from "../rpc/method.ts";
 import {
   create,
-  decodeAnswer,
+  decodeResponse,
   type MessageInitShape,
+  methodPath,
   toBinary,
 } from "../rpc/protobuf.ts";
 import { answersOf, type ConnectionPool } from "./routing.ts";
 import { OF_CURSORS } from "./cursors.ts";
 import { type LogRecord, recordsOf } from "./records.ts";
-import { asProglogError } from "../rpc/outcomes.ts";
+import { asProglogError } from "../rpc/error_status.ts";
 import { explainLoss, Reconnect } from "./reconnect.ts";
 import type { RetryEnvironment } from "./retry.ts";
 
@@ -138,7 +138,7 @@ export interface SubscriptionParts extends RetryEnvironment {
 const LEASE_DEFAULT_MS = 10_000;
 /** Acks within so long are one message. */
 const ACK_INTERVAL_MS = 20;
-const PATH = pathOf(Consumers.method.subscribe);
+const PATH = methodPath(Consumers.method.subscribe);
 
 /**
  * Iterate over it once. Leaving the loop, or `await using`, commits what is done
@@ -286,7 +286,7 @@ export class Subscription
 
   #take(bytes: Uint8Array): void {
     const { onWaiting } = this.#parts.options;
-    const answer = decodeAnswer(SubscribeResponseSchema, bytes);
+    const answer = decodeResponse(SubscribeResponseSchema, bytes);
     const { waiting, lease, committedOffset } = answer;
     if (waiting !== undefined) onWaiting?.(waiting.holder);
     if (lease !== undefined) this.#begin(lease);

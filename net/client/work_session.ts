@@ -22,18 +22,18 @@ import {
   WorkRequestSchema,
   WorkResponseSchema,
 } from "../rpc/gen/proglog/v1/queues_pb.ts";
-import { pathOf } from "../rpc/method.ts";
-import { asProglogError } from "../rpc/outcomes.ts";
 import {
   create,
-  decodeAnswer,
+  decodeResponse,
   type MessageInitShape,
+  methodPath,
   toBinary,
 } from "../rpc/protobuf.ts";
+import { asProglogError } from "../rpc/error_status.ts";
 import { Retry, type RetryEnvironment } from "./retry.ts";
 import { answersOf, type ConnectionPool } from "./routing.ts";
 
-const PATH = pathOf(Queues.method.work);
+const PATH = methodPath(Queues.method.work);
 /** The longest lease of agents before 0.3.0, which do not say what they grant. */
 const OLD_LEASE_MAX_MS = 300_000;
 /** With their reasons, this many results fit the 64 KiB that every agent accepts. */
@@ -258,7 +258,7 @@ export class WorkSession {
   }
 
   #receive(bytes: Uint8Array): void {
-    const { jobs, settled, lost, ready, leaseMs, logId } = decodeAnswer(
+    const { jobs, settled, lost, ready, leaseMs, logId } = decodeResponse(
       WorkResponseSchema,
       bytes,
     );

@@ -19,12 +19,12 @@ import {
   type ReadRecordsRequest_Range,
 } from "./gen/proglog/v1/backups_pb.ts";
 import {
-  executed,
+  executeCommand,
   type RecordBatch,
   type ServedLog,
-} from "../service/group.ts";
+} from "../service/replica.ts";
 import { type SendMessage, serverStream, unaryAtLeader } from "./method.ts";
-import { findLog } from "../service/fresh_state.ts";
+import { findLog } from "../service/barriers.ts";
 import { ANY_LOG, type Node } from "../service/node.ts";
 
 export function backupsMethods(node: Node): Methods {
@@ -152,7 +152,7 @@ function restoreMethods(node: Node) {
   } as const;
   const execute = async (command: RestoreCommand) => {
     const bytes = encodeRestoreCommand(command);
-    await executed(node.group, { section: RESTORED, bytes });
+    await executeCommand(node.group, { section: RESTORED, bytes });
     return {};
   };
   return [

@@ -22,10 +22,11 @@ import {
   SubscribeRequestSchema,
   SubscribeResponseSchema,
 } from "./gen/proglog/v1/consumers_pb.ts";
-import { atLeader, decodeRequest, pathOf } from "./method.ts";
+import { methodPath } from "./protobuf.ts";
+import { atLeader, decodeRequest } from "./method.ts";
 import type { Node } from "../service/node.ts";
 import { checkLogId, ReadAccess } from "../service/read_access.ts";
-import { nameIn } from "../service/guard.ts";
+import { parseName } from "../service/guard.ts";
 import {
   checkNoQueue,
   checkReadable,
@@ -34,17 +35,17 @@ import {
 } from "./cursor_methods.ts";
 import { type LeaseWaiter, noSuchCursor } from "../service/consumers/leases.ts";
 import {
+  authorizeRead,
+  cursorRef,
   type OpenLog,
   openLog,
-  placeIn,
-  readableName,
-  refIn,
+  resolvePosition,
 } from "../service/consumers/open_cursor.ts";
 
 export function consumerMethods(node: Node): Methods {
   return new Map([
     ...cursorMethods(node),
-    [pathOf(Consumers.method.subscribe), {
+    [methodPath(Consumers.method.subscribe), {
       kind: "bidi",
       handle: (messages, sink, call) => subscribe(node, messages, sink, call),
     }],
@@ -75,7 +76,7 @@ async function subscribe(
       "Cannot subscribe: the first message does not say to what",
     );
   }
-  const name = readableName(node, open.log, call);
+  const name = authorizeRead(node, open.log, call);
   if (!await atLeader(node, name, { first, rest, sink, call })) return;
   checkLogId(node, { name, id: open.logId || undefined }, call.peer);
   const log = openLog(node, name, call);
@@ -100,11 +101,11 @@ async function cursorFor(
     readonly call: ServerCall;
   },
 ): Promise<CursorRef> {
-  const ref = refIn(log, open.cursor);
+  const ref = cursorRef(log, open.cursor);
   checkNoQueue(node, ref);
   if (node.group.cursors.get(ref) === undefined) {
     if (open.mustExist) throw noSuchCursor(ref);
-    const at = placeIn(log, open);
+    const at = resolvePosition(log, open);
     const createdBy = call.peer.subject;
     const put = { ...ref, offset: at, holdBytesMax: undefined, createdBy };
     await new CursorWork(node).change({ kind: "put", ...put });
@@ -136,7 +137,7 @@ class Subscription {
     this.#access = new ReadAccess(node, log.name, call);
     const { clientId, leaseMs } = parts.open;
     this.#waiter = parts.node.consumers.leases.join(parts.cursor, {
-      clientId: nameIn(clientId, { of: "client" }),
+      clientId: parseName(clientId, { of: "client" }),
       subject: call.peer.subject,
       leaseMs: Math.min(
         Math.max(leaseMs || LEASE_MS.default, LEASE_MS.min),

@@ -17,19 +17,19 @@ import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
 import type { Methods, ServerCall } from "../protocol/grpc/types.ts";
 import { Consumers } from "./gen/proglog/v1/consumers_pb.ts";
-import { executed } from "../service/group.ts";
+import { executeCommand } from "../service/replica.ts";
 import { authorizeOwner } from "../service/guard.ts";
 import { unaryAtLeader } from "./method.ts";
 import type { Node } from "../service/node.ts";
-import { planMessage } from "./plan_message.ts";
+import { planReport } from "../service/plan_report.ts";
 import { failureOf } from "../service/consumers/commit_queue.ts";
 import { lagOf } from "../service/consumers/cursor_facts.ts";
 import {
+  authorizeRead,
+  cursorRef,
   type OpenLog,
   openLog,
-  placeIn,
-  readableName,
-  refIn,
+  resolvePosition,
 } from "../service/consumers/open_cursor.ts";
 
 export function cursorMethods(node: Node): Methods {
@@ -37,7 +37,7 @@ export function cursorMethods(node: Node): Methods {
   const admit = (
     { log }: { readonly log?: string | undefined },
     call: ServerCall,
-  ) => readableName(node, log ?? "", call);
+  ) => authorizeRead(node, log ?? "", call);
   const cursors = new CursorWork(node);
   const { method } = Consumers;
   return new Map([
@@ -46,8 +46,8 @@ export function cursorMethods(node: Node): Methods {
       isRepeatable: "yes",
       doHere: async (request, call) => {
         const open = openLog(node, request.log, call);
-        const ref = refIn(open, request.name);
-        const offset = placeIn(open, request);
+        const ref = cursorRef(open, request.name);
+        const offset = resolvePosition(open, request);
         const hold = request.holdBytesMax;
         const holdBytesMax = hold === undefined ? hold : Number(hold);
         // Who may only read could fill the disk with what nobody takes away.
@@ -73,7 +73,7 @@ export function cursorMethods(node: Node): Methods {
     }),
     unaryAtLeader(method.listCursors, node, {
       admit: ({ log }, call) =>
-        log === undefined ? "default" : readableName(node, log, call),
+        log === undefined ? "default" : authorizeRead(node, log, call),
       isRepeatable: "yes",
       doHere: (request, call) =>
         listCursors(node, request, {
@@ -101,13 +101,13 @@ export function cursorMethods(node: Node): Methods {
         const open = openLog(node, request.log, call);
         const cursor = cursors.find(open, request.name);
         cursors.authorizeOwner(open, cursor, call);
-        const offset = placeIn(open, request);
+        const offset = resolvePosition(open, request);
         const plan = planMove(open.state, cursor, offset);
         if (!request.dryRun) {
-          const ref = refIn(open, request.name);
+          const ref = cursorRef(open, request.name);
           await cursors.change({ kind: "reset", ...ref, offset });
         }
-        return { plan: planMessage(plan, request) };
+        return { plan: planReport(plan, request) };
       },
     }),
     unaryAtLeader(method.deleteCursor, node, {
@@ -118,9 +118,9 @@ export function cursorMethods(node: Node): Methods {
         cursors.authorizeOwner(open, state, call);
         const cursor = cursors.describe(open, request.name);
         const plan = planForgetting(open.state, state);
-        const ref = refIn(open, request.name);
+        const ref = cursorRef(open, request.name);
         if (!request.dryRun) await cursors.change({ kind: "delete", ...ref });
-        return { cursor, plan: planMessage(plan, request) };
+        return { cursor, plan: planReport(plan, request) };
       },
     }),
   ]);
@@ -136,7 +136,7 @@ export class CursorWork {
 
   /** Throws `not_found`. */
   find(open: OpenLog, name: string): CursorState {
-    const cursor = this.#node.group.cursors.get(refIn(open, name));
+    const cursor = this.#node.group.cursors.get(cursorRef(open, name));
     if (cursor !== undefined) return cursor;
     throw new ProglogError(
       "not_found",
@@ -168,8 +168,8 @@ export class CursorWork {
       : undefined;
     // A reset ends the cursor's queue. The very next entry creates it again.
     await Promise.all([
-      executed(group, { section: CURSORS, bytes }),
-      queue && executed(group, reopenCommand(queue)),
+      executeCommand(group, { section: CURSORS, bytes }),
+      queue && executeCommand(group, reopenCommand(queue)),
     ]);
     leases.changed(command);
     queues.changed(command);
@@ -191,7 +191,7 @@ export class CursorWork {
       (epoch !== 0 || cursor.holder !== "");
     if (isFenced) throw failureOf({ name, epoch }, "fenced");
     const { commits } = this.#node.consumers;
-    const written = commits.add({ ...refIn(open, name), epoch, offset });
+    const written = commits.add({ ...cursorRef(open, name), epoch, offset });
     if (!isDurable) return;
     commits.flush();
     await written;

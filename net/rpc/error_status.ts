@@ -117,6 +117,13 @@ function retryInfo({ details }: ProglogError) {
   return [anyPack(RetryInfoSchema, create(RetryInfoSchema, { retryDelay }))];
 }
 
+/** Converts the failure of a call to a `ProglogError`. Rethrows any other error. */
+export function asProglogError(error: unknown): ProglogError {
+  if (error instanceof ProglogError) return error;
+  if (error instanceof StatusError) return fromStatusError(error);
+  throw error;
+}
+
 /** What a client throws for a status from the wire. */
 export function fromStatusError(status: StatusError): ProglogError {
   const info = errorInfo(status.details);

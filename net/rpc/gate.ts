@@ -3,6 +3,13 @@
  * for, its deadline, and whether the node may serve. Also here: the metadata that a node
  * adds to a forwarded call, which the gate of the leader reads.
  */
+import {
+  CALLER_DEADLINE,
+  CLUSTER_ID,
+  FORWARDED,
+  ON_BEHALF_OF,
+} from "../../core/call_headers.ts";
+import { clusterMetadata } from "./cluster_metadata.ts";
 import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { Dial, DialledConnection } from "../protocol/grpc/dialled_pool.ts";
@@ -13,16 +20,7 @@ import type {
   Peer,
   ServerCall,
 } from "../protocol/grpc/types.ts";
-import { asProglogError } from "./outcomes.ts";
-
-/** In the metadata of requests and of answers. */
-export const CLUSTER_ID = "proglog-cluster-id";
-/** Set on every forwarded call: it is not forwarded again. */
-export const FORWARDED = "proglog-forwarded";
-/** Percent-encoded subject: subjects need not be ASCII. */
-const ON_BEHALF_OF = "proglog-on-behalf-of";
-/** Monotonic milliseconds of the node that forwards the call. */
-const CALLER_DEADLINE = "proglog-caller-deadline";
+import { asProglogError } from "./error_status.ts";
 
 /** Streams of HTTP are under it. */
 export const STREAMS_PATH = "/v1/stream/";
@@ -100,11 +98,6 @@ export class Gate {
 
 function concernsRecords(path: string): boolean {
   return RECORDS.has(path) || path.startsWith(STREAMS_PATH);
-}
-
-/** Empty for no cluster. */
-export function clusterMetadata(clusterId: string): Metadata {
-  return Metadata.of(clusterId === "" ? {} : { [CLUSTER_ID]: clusterId });
 }
 
 function wrongCluster(

@@ -15,7 +15,7 @@ import {
   HealthCheckResponse_ServingStatus as Wire,
   HealthCheckResponseSchema,
 } from "./gen/grpc/health/v1/health_pb.ts";
-import { nameIn } from "../service/guard.ts";
+import { parseName } from "../service/guard.ts";
 
 export type ServingStatus = "serving" | "not_serving";
 
@@ -96,7 +96,7 @@ export class HealthService {
 
 function serviceIn(request: Uint8Array): string {
   const { service } = decodeRequest(HealthCheckRequestSchema, request);
-  return service === "" ? service : nameIn(service, { of: "service" });
+  return service === "" ? service : parseName(service, { of: "service" });
 }
 
 function wireOf(status: ServingStatus | undefined): Wire {

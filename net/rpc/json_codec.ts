@@ -22,7 +22,7 @@ import { ProglogError } from "../../core/errors.ts";
 import { DESCRIPTOR_SET_BASE64 } from "./gen/descriptor_set.ts";
 import { StatusSchema } from "./gen/google/rpc/status_pb.ts";
 import { checkParts, roundedNumberIn } from "./json_parts.ts";
-import { pathOf } from "./method.ts";
+import { methodPath } from "./protobuf.ts";
 
 /** Of one request: each is a field or a record, which protobuf has cheaper. */
 const PARTS_MAX = 10_000;
@@ -128,7 +128,7 @@ export class JsonCodec {
     const services = [...this.#files].filter((one) => one.kind === "service");
     return services.filter(({ typeName }) => /^(log|proglog)\./.test(typeName))
       .flatMap(({ methods }) => methods)
-      .map((method) => ({ path: pathOf(method), kind: method.methodKind }));
+      .map((method) => ({ path: methodPath(method), kind: method.methodKind }));
   }
 
   #method(path: string): { input: DescMessage; output: DescMessage } {

@@ -30,7 +30,7 @@ const TAG_EXPECT_NEXT_OFFSET = 15 * 8 + WIRE_VARINT;
 /** The most bytes that `prependConsumeHead` writes. */
 export const CONSUME_HEAD_SIZE_MAX = 4 * (1 + 8) + (1 + 5);
 
-/** Enough for `logNameIn` to say what is wrong with a long one. */
+/** Enough for `parseLogName` to say what is wrong with a long one. */
 const LOG_TEXT_BYTES_MAX = 1_024;
 /**
  * Of a ProduceRequest, with neighbouring records as one: each costs time. Released

@@ -25,8 +25,8 @@ import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
 import type { Methods, ServerCall } from "../protocol/grpc/types.ts";
-import { executed } from "../service/group.ts";
-import { noSuchLog, wrongLogId } from "../service/fresh_state.ts";
+import { executeCommand } from "../service/replica.ts";
+import { noSuchLogError, wrongLogIdError } from "../service/barriers.ts";
 import type { Node } from "../service/node.ts";
 import {
   type AlterLogRequest,
@@ -37,9 +37,9 @@ import {
   type LogSettings,
 } from "./gen/proglog/v1/logs_pb.ts";
 import { unaryAtLeader } from "./method.ts";
-import { planMessage } from "./plan_message.ts";
-import { logNameIn, newLogNameIn } from "../service/guard.ts";
-import { planAlteration, viewOf } from "../service/logs/log_plans.ts";
+import { planReport } from "../service/plan_report.ts";
+import { parseLogName, parseNewLogName } from "../service/guard.ts";
+import { logView, planAlteration } from "../service/logs/log_plans.ts";
 import { renameLog, renameMovedDeadLog } from "../service/logs/rename_log.ts";
 
 const PAGE_MAX = 1_000;
@@ -108,7 +108,7 @@ export function logsMethods(node: Node): Methods {
           refuseWhere(plan);
           await work.change({ kind: "alter", id: log.id, change });
         }
-        return { ...work.describe(log.id), plan: planMessage(plan, request) };
+        return { ...work.describe(log.id), plan: planReport(plan, request) };
       },
     }),
     unaryAtLeader(method.delete, node, {
@@ -122,8 +122,8 @@ export function logsMethods(node: Node): Methods {
       },
       doHere: async ({ name, newName }, call) => {
         const renaming = {
-          name: logNameIn(name),
-          newName: newLogNameIn(newName),
+          name: parseLogName(name),
+          newName: parseNewLogName(newName),
           caller: call.peer,
         };
         const moved = await renameMovedDeadLog(node, renaming);
@@ -147,7 +147,7 @@ class LogWork {
   }
 
   authorize(name: string, action: Action, call: ServerCall): void {
-    this.#node.guard.authorize(call.peer, logNameIn(name), action);
+    this.#node.guard.authorize(call.peer, parseLogName(name), action);
   }
 
   /** Throws `permission_denied` where the caller may do none of them. */
@@ -180,10 +180,10 @@ class LogWork {
 
   /** Throws `not_found`, also for a log whose time is over. */
   find(asked: string, call: ServerCall): LogState {
-    const name = logNameIn(asked);
+    const name = parseLogName(asked);
     const log = this.#named(name);
     if (log === undefined || isOver(log, this.#nowMs)) {
-      throw noSuchLog(this.#node, name, call.peer);
+      throw noSuchLogError(this.#node, name, call.peer);
     }
     return log;
   }
@@ -195,7 +195,7 @@ class LogWork {
   ): LogState {
     const log = this.find(name, call);
     if (expectLogId === 0 || expectLogId === log.id) return log;
-    throw wrongLogId(log.name, expectLogId);
+    throw wrongLogIdError(log.name, expectLogId);
   }
 
   get #nowMs(): number {
@@ -222,7 +222,7 @@ class LogWork {
       readonly change: LogChange;
     },
   ): Promise<LogId> {
-    const command = { name: newLogNameIn(name), createdBy, change };
+    const command = { name: parseNewLogName(name), createdBy, change };
     const former = this.#named(command.name);
     if (former !== undefined && isOver(former, this.#nowMs)) {
       await this.change({ kind: "delete", id: former.id });
@@ -234,7 +234,7 @@ class LogWork {
   async change(command: LogCommand): Promise<Uint8Array> {
     const { group, consumers } = this.#node;
     const bytes = encodeLogCommand(command);
-    const answer = await executed(group, { section: LOGS, bytes });
+    const answer = await executeCommand(group, { section: LOGS, bytes });
     if (command.kind === "delete") {
       consumers.queues.logChanged(command.id);
     }
@@ -331,11 +331,11 @@ class LogWork {
   async delete(request: DeleteLogRequest, call: ServerCall) {
     const { dryRun } = request;
     const log = this.findExpected(request, call);
-    const view = viewOf(this.#node, log);
+    const view = logView(this.#node, log);
     const plan = planDeletion(view);
     const answer = {
       log: infoOf(view.log),
-      plan: planMessage(plan, { dryRun }),
+      plan: planReport(plan, { dryRun }),
     };
     if (dryRun) return answer;
     refuseWhere(plan);

@@ -11,8 +11,8 @@ import { type Offset, offset } from "../../core/ids.ts";
 import { CONSUME_BATCH_BYTES_MAX } from "../../core/limits.ts";
 import { RecordCursor } from "../../core/log/record_walk.ts";
 import type { ServerCall, ThrottledSink } from "../protocol/grpc/types.ts";
-import { findLog, findLogAfterBarrier, untilFresh } from "./fresh_state.ts";
-import type { RecordBatch, ServedLog } from "./group.ts";
+import { findLog, findLogAfterBarrier, readBarrier } from "./barriers.ts";
+import type { RecordBatch, ServedLog } from "./replica.ts";
 import {
   type AppendTimes,
   CONSUME_HEAD_SIZE_MAX,
@@ -23,7 +23,7 @@ import {
   prependConsumeHead,
 } from "../rpc/log_messages.ts";
 import type { Node } from "./node.ts";
-import { logNameIn } from "./guard.ts";
+import { parseLogName } from "./guard.ts";
 import { PREFIX_SIZE_BYTES } from "../protocol/grpc/framing.ts";
 import type { Forwarder } from "./forward.ts";
 import { checkLogId, confirmLogId, ReadAccess } from "./read_access.ts";
@@ -37,7 +37,7 @@ export async function consume(
 ): Promise<Uint8Array> {
   const request = readRequest(message, call);
   const endMin = request.offset + 1;
-  const name = logNameIn(request.log);
+  const name = parseLogName(request.log);
   const log = await openForReading(node, { name, request, endMin, call });
   // One record, however small the number.
   const bytesMax = request.batchBytesMax || 1;
@@ -115,7 +115,7 @@ async function openForReading(
   if (consistency === "local" && !isBeyond) return log;
   const freshness = consistency === "local" ? "linearizable" : consistency;
   const { forwarder } = node;
-  await untilFresh(log, freshness, { forwarder, signal: call.signal });
+  await readBarrier(log, freshness, { forwarder, signal: call.signal });
   checkLogId(node, expected, call.peer);
   return findLog(node, name, call.peer);
 }
@@ -307,7 +307,7 @@ export async function consumeStream(
 ): Promise<void> {
   const request = readRequest(message, call);
   const endMin = request.offset;
-  const name = logNameIn(request.log);
+  const name = parseLogName(request.log);
   const log = await openForReading(node, { name, request, endMin, call });
   const { forwarder } = node;
   const sleeper = new Sleeper({ log, name, call, forwarder });

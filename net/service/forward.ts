@@ -24,25 +24,26 @@ import { type Dial, DialledPool } from "../protocol/grpc/dialled_pool.ts";
 import type { BidiCall, GrpcClient } from "../protocol/grpc/grpc_client.ts";
 import type { Metadata } from "../protocol/grpc/metadata.ts";
 import type { MessageSink, ServerCall } from "../protocol/grpc/types.ts";
-import { CLUSTER_ID, onBehalfOf } from "../rpc/gate.ts";
+import { CLUSTER_ID } from "../../core/call_headers.ts";
+import { onBehalfOf } from "../rpc/gate.ts";
+import { asProglogError } from "../rpc/error_status.ts";
 import {
-  asProglogError,
-  connectionBroke,
   errorForCaller,
   isRetriable,
   isSafeToRepeat,
+  leaderConnectionLost,
   type Repeatable,
-} from "../rpc/outcomes.ts";
+} from "../../core/outcomes.ts";
 
 /** Where the leader is, as far as this node knows. */
-export type LeaderPlace =
+export type LeaderLocation =
   | { readonly kind: "here" }
   | { readonly kind: "there"; readonly address: string };
 
 /** What a node knows of the leader of its logs. */
 export interface LeaderFinder {
   /** Undefined while no leader is known. */
-  leader(): LeaderPlace | undefined;
+  leader(): LeaderLocation | undefined;
   /** Why no election can help; undefined where one can. */
   whyLeaderless?(): string | undefined;
   /** Empty while this node belongs to none. */
@@ -80,7 +81,7 @@ export interface ForwardTarget {
   readonly call: ForwardedCall;
 }
 
-const HERE: LeaderPlace = { kind: "here" };
+const HERE: LeaderLocation = { kind: "here" };
 /** For callers without a deadline, beside a first try on this node. */
 const TIMEOUT_DEFAULT_MS = 10_000;
 /** Below the streams that a server takes, so that no call waits for one. */
@@ -406,7 +407,7 @@ export class Tries {
       throw this.#isOpen ? withOutcome(error, "unknown") : error;
     }
     if (!isSafeToRepeat(error, isRepeatable)) {
-      throw errorForCaller(connectionBroke(error), isRepeatable);
+      throw errorForCaller(leaderConnectionLost(error), isRepeatable);
     }
     await this.#pause(error);
   }
@@ -437,7 +438,7 @@ export class Tries {
   }
 
   #last(error: ProglogError): ProglogError {
-    return this.#isOpen ? connectionBroke(error) : error;
+    return this.#isOpen ? leaderConnectionLost(error) : error;
   }
 }
 

@@ -96,7 +96,7 @@ export class AclGuard implements Guard {
 }
 
 /** Something that one subject has made in a log, such as a cursor. */
-export interface Made {
+export interface OwnedResource {
   readonly log: string;
   /** 'cursor "billing"' */
   readonly what: string;
@@ -111,7 +111,7 @@ export interface Made {
 export function authorizeOwner(
   guard: Guard,
   caller: Caller,
-  { log, what, createdBy }: Made,
+  { log, what, createdBy }: OwnedResource,
 ): void {
   if (createdBy === "" || createdBy === caller.subject) return;
   try {
@@ -132,12 +132,12 @@ export function openGuard(): Guard {
 }
 
 /** The log that a request names; an empty name is the default log. */
-export function logNameIn(name: string): string {
-  return isOverlongDeadLog(name) ? name : newLogNameIn(name);
+export function parseLogName(name: string): string {
+  return isOverlongDeadLog(name) ? name : parseNewLogName(name);
 }
 
-/** Like `logNameIn`, for a name that a log is about to get. */
-export function newLogNameIn(name: string): string {
+/** Like `parseLogName`, for a name that a log is about to get. */
+export function parseNewLogName(name: string): string {
   if (name === "") return DEFAULT_LOG;
   if (isLogName(name)) return name;
   throw new ProglogError(
@@ -149,7 +149,7 @@ export function newLogNameIn(name: string): string {
 }
 
 /** The name of a node or a service; throws `invalid_argument`. */
-export function nameIn(name: string, options: { of: string }): string {
+export function parseName(name: string, options: { of: string }): string {
   if (isPlainName(name)) return name;
   throw new ProglogError(
     "invalid_argument",

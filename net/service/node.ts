@@ -12,9 +12,9 @@ import type {
 } from "../../core/swim/wire/serf_keys.ts";
 import type { ConsumerState } from "./consumers/consumer_state.ts";
 import type { Forwarder } from "./forward.ts";
-import type { Group, ServedLog } from "./group.ts";
+import type { GroupReplica, ServedLog } from "./replica.ts";
 import type { Guard } from "./guard.ts";
-import type { LogMaker } from "./logs/auto_create.ts";
+import type { AutoCreator } from "./logs/auto_create.ts";
 
 export interface Node {
   readonly guard: Guard;
@@ -22,9 +22,9 @@ export interface Node {
   readonly recordBytesMax?: number | undefined;
   /** A log by its name; undefined when there is none. */
   log(name: string): ServedLog | undefined;
-  readonly group: Group;
+  readonly group: GroupReplica;
   /** Undefined: a log is there only once somebody has made it. */
-  readonly autoCreate?: LogMaker | undefined;
+  readonly autoCreate?: AutoCreator | undefined;
   /** The readers of cursors and workers of queues, at the leader. */
   readonly consumers: ConsumerState;
   /** Takes to the leader what only the leader can do. */

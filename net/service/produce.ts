@@ -30,10 +30,10 @@ import type {
 import type { Forwarder, ForwardTarget, LeaderWork, Tries } from "./forward.ts";
 import {
   findLogAfterBarrier,
-  untilLeaderIsFresh,
-  wrongLogId,
-} from "./fresh_state.ts";
-import { logNameIn } from "./guard.ts";
+  leaderBarrier,
+  wrongLogIdError,
+} from "./barriers.ts";
+import { parseLogName } from "./guard.ts";
 import {
   decodeProduceRequest,
   decodeProduceResponse,
@@ -44,11 +44,8 @@ import {
   withoutServerFields,
 } from "../rpc/log_messages.ts";
 import type { Node } from "./node.ts";
-import {
-  asProglogError,
-  connectionBroke,
-  errorForCaller,
-} from "../rpc/outcomes.ts";
+import { asProglogError } from "../rpc/error_status.ts";
+import { errorForCaller, leaderConnectionLost } from "../../core/outcomes.ts";
 
 export const PATH_PRODUCE = "/log.v1.Log/Produce";
 const PATH_PRODUCE_STREAM = "/log.v1.Log/ProduceStream";
@@ -87,7 +84,7 @@ function workIn(
   call: Asking,
 ): ProduceWork {
   const request = decodeProduceRequest(message);
-  const log = logNameIn(request.log);
+  const log = parseLogName(request.log);
   node.guard.authorize(call.peer, log, "produce");
   const isRepeatable = request.producerId === 0n ? "no" : "yes";
   return {
@@ -118,11 +115,11 @@ async function append(
     // Here: a follower may not know a new log yet.
     const id = "count" in records ? undefined : records.expectLogId;
     if (id === undefined) {
-      const making = node.autoCreate?.making(name, call.peer);
+      const making = node.autoCreate?.ensure(name, call.peer);
       if (making !== undefined) await making;
     } else if (node.group.logs.idOf(name) !== id) {
-      await untilLeaderIsFresh(node, call);
-      if (node.group.logs.idOf(name) !== id) throw wrongLogId(name, id);
+      await leaderBarrier(node, call);
+      if (node.group.logs.idOf(name) !== id) throw wrongLogIdError(name, id);
     }
     const log = node.log(name) ?? await findLogAfterBarrier(node, name, call);
     const proposal = "count" in records
@@ -711,7 +708,7 @@ function reasonFor(
   if (isOpen || outcome === "unknown") {
     const cause = refusal ?? error;
     if (cause.outcome === "unknown") return cause;
-    return errorForCaller(connectionBroke(cause), isRepeatable);
+    return errorForCaller(leaderConnectionLost(cause), isRepeatable);
   }
   return refusal ?? withOutcome(error, "not_done");
 }

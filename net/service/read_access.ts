@@ -5,7 +5,7 @@
 import { ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
 import type { ServerCall } from "../protocol/grpc/types.ts";
-import { isVisible, mayBeHidden, untilNamesAreFresh } from "./fresh_state.ts";
+import { isVisible, maybeHiddenError, namesBarrier } from "./barriers.ts";
 import type { Caller } from "./guard.ts";
 import type { Node } from "./node.ts";
 
@@ -74,7 +74,7 @@ export async function confirmLogId(
   { peer, signal }: Pick<ServerCall, "peer" | "signal">,
 ): Promise<void> {
   if (node.group.logs.idOf(expected.name) === expected.id) return;
-  await untilNamesAreFresh(node, signal);
-  if (node.group.isHeld) throw mayBeHidden(expected.name);
+  await namesBarrier(node, signal);
+  if (node.group.isHeld) throw maybeHiddenError(expected.name);
   checkLogId(node, expected, peer);
 }

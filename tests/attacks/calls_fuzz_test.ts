@@ -11,7 +11,7 @@ import { Admin } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { Backups } from "../../net/rpc/gen/proglog/v1/backups_pb.ts";
 import { Consumers } from "../../net/rpc/gen/proglog/v1/consumers_pb.ts";
 import { Logs } from "../../net/rpc/gen/proglog/v1/logs_pb.ts";
-import { pathOf } from "../../net/rpc/method.ts";
+import { methodPath } from "../../net/rpc/protobuf.ts";
 import { SeededRandom } from "../sim/world/random.ts";
 import { SEED } from "../support/seed.ts";
 import {
@@ -31,7 +31,7 @@ const PATHS = [
   ...[Log, Logs, Consumers, Admin, Backups]
     .flatMap(({ methods }) => methods)
     .filter((method) => method !== Admin.method.drain)
-    .map(pathOf),
+    .map(methodPath),
   "/grpc.health.v1.Health/Check",
   "/grpc.health.v1.Health/Watch",
   "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",

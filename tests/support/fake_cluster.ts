@@ -1,7 +1,7 @@
 /** What the handlers are told of a cluster where a test concerns something else. */
 import { ProglogError } from "../../core/errors.ts";
 import { Sections } from "../../core/cluster/sections.ts";
-import type { Group } from "../../net/service/group.ts";
+import type { GroupReplica } from "../../net/service/replica.ts";
 import type { Node } from "../../net/service/node.ts";
 
 /** What a node is asked about its cluster. */
@@ -43,7 +43,7 @@ export function fakeCluster(
 }
 
 /** A group that has the log "default", and takes no command. */
-export function fakeGroup(): Group {
+export function fakeGroup(): GroupReplica {
   const sections = new Sections({});
   const { logs, cursors, queues, restored } = sections;
   const refuse = () =>

@@ -16,7 +16,7 @@ import type {
   Peer,
 } from "../../net/protocol/grpc/types.ts";
 import { adminMethods } from "../../net/rpc/admin.ts";
-import type { RecordBatch, ServedLog } from "../../net/service/group.ts";
+import type { RecordBatch, ServedLog } from "../../net/service/replica.ts";
 import type { RecordsRequest } from "../../core/log/record_run.ts";
 import type { Node } from "../../net/service/node.ts";
 import { Gate } from "../../net/rpc/gate.ts";

@@ -5,7 +5,7 @@ import {
   JobResult_Outcome,
   Queues,
 } from "../../net/rpc/gen/proglog/v1/queues_pb.ts";
-import { ask } from "../../net/rpc/method.ts";
+import { callUnary } from "../../net/rpc/protobuf.ts";
 import { until } from "../e2e/support/process.ts";
 import { agentOptions, withAgent } from "./agent_in_process.ts";
 
@@ -18,7 +18,7 @@ export const text = (bytes?: Uint8Array) => new TextDecoder().decode(bytes);
 export function call(client: ProglogClient, method: string, request: object) {
   const send = (path, message) =>
     client.pass(path, message, { isRepeatable: "no" });
-  return ask(send, Queues.method[method], request);
+  return callUnary(send, Queues.method[method], request);
 }
 
 /** A worker that takes and settles jobs on demand. */

@@ -12,7 +12,7 @@ import {
   encodeConsumeRequest,
   encodeProduceRequest,
 } from "../../rpc/log_messages.ts";
-import { ask } from "../../rpc/method.ts";
+import { callUnary } from "../../rpc/protobuf.ts";
 import type {
   Append,
   AppendResult,
@@ -128,7 +128,10 @@ export class LogStreams implements StreamStore {
     labels: Record<string, string>,
   ): Promise<boolean> {
     try {
-      await ask(this.#send, Logs.method.create, { name, settings: { labels } });
+      await callUnary(this.#send, Logs.method.create, {
+        name,
+        settings: { labels },
+      });
       return true;
     } catch (error) {
       if (isProglogError(error, "already_exists")) return false;
@@ -236,7 +239,10 @@ export class LogStreams implements StreamStore {
     if (log === undefined) return "not_found";
     if (id !== undefined && log.id !== Number(id)) return "not_found";
     try {
-      await ask(this.#send, Logs.method.delete, { name, expectLogId: log.id });
+      await callUnary(this.#send, Logs.method.delete, {
+        name,
+        expectLogId: log.id,
+      });
       return "deleted";
     } catch (error) {
       if (isProglogError(error, "not_found")) return "not_found";
@@ -330,7 +336,7 @@ export class LogStreams implements StreamStore {
   ): Promise<LogInfo | undefined> {
     try {
       const use = purpose === "use";
-      return await ask(this.#send, Logs.method.describe, { name, use });
+      return await callUnary(this.#send, Logs.method.describe, { name, use });
     } catch (error) {
       if (isProglogError(error, "not_found")) return undefined;
       throw error;
@@ -349,7 +355,7 @@ export class LogStreams implements StreamStore {
   }
 
   async #label(log: LogInfo, labels: Record<string, string>): Promise<void> {
-    await ask(this.#send, Logs.method.alter, {
+    await callUnary(this.#send, Logs.method.alter, {
       name: log.name,
       expectLogId: log.id,
       settings: { labels },

@@ -3,7 +3,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
 import { quoteName } from "../../../core/names.ts";
 import type { Methods, ServerCall } from "../../protocol/grpc/types.ts";
-import { readableName } from "../../service/consumers/open_cursor.ts";
+import { authorizeRead } from "../../service/consumers/open_cursor.ts";
 import {
   JobState,
   type ListJobsRequest,
@@ -31,7 +31,7 @@ export function jobMethods(node: Node): Methods {
   const { method } = Queues;
   const locks = new LetterLocks();
   const admit = ({ log }: { readonly log: string }, call: ServerCall) =>
-    readableName(node, log, call);
+    authorizeRead(node, log, call);
   return new Map([
     unaryAtLeader(method.listJobs, node, {
       admit,

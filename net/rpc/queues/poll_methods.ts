@@ -7,7 +7,7 @@ import type {
   SettleJobsRequest,
   TakeJobsRequest,
 } from "../gen/proglog/v1/queues_pb.ts";
-import { nameIn } from "../../service/guard.ts";
+import { parseName } from "../../service/guard.ts";
 import type { Node } from "../../service/node.ts";
 import {
   capacityIn,
@@ -41,7 +41,7 @@ export async function takeJobs(
   call: ServerCall,
 ): Promise<LeaseResponse & { readonly jobs: Job[] }> {
   const options = optionsIn(request);
-  const worker = nameIn(request.worker, { of: "worker" });
+  const worker = parseName(request.worker, { of: "worker" });
   const log = openLog(node, options.log, call);
   const queue = await openQueue(node, log, { options, call });
   const poll = new Poll(
@@ -146,7 +146,7 @@ export async function settleJobs(
     authorizeQueue(node, log, { state, call });
     return { lost: await queue.decide(results), leaseMs: 0 };
   }
-  const worker = nameIn(request.worker, { of: "worker" });
+  const worker = parseName(request.worker, { of: "worker" });
   const holding = heldIn(request.holding?.jobs ?? []);
   // A result claims its job only for a worker that may come from an earlier leader.
   const isNew = !queue.hasWorker(worker);

@@ -9,13 +9,14 @@ import type {
   ServerCall,
 } from "../../protocol/grpc/types.ts";
 import {
+  authorizeRead,
+  cursorRef,
   type OpenLog,
   openLog,
-  readableName,
-  refIn,
 } from "../../service/consumers/open_cursor.ts";
 import { type PutQueueRequest, Queues } from "../gen/proglog/v1/queues_pb.ts";
-import { pathOf, unaryAtLeader } from "../method.ts";
+import { methodPath } from "../protobuf.ts";
+import { unaryAtLeader } from "../method.ts";
 import type { Node } from "../../service/node.ts";
 import { RESULTS_BYTES_MAX } from "./job_messages.ts";
 import { jobMethods } from "./job_methods.ts";
@@ -36,32 +37,32 @@ export function queueMethods(node: Node): Methods {
   const letterCounts = new LetterCounts(node);
   return new Map<string, MethodHandler>([
     ...jobMethods(node),
-    [pathOf(method.work), {
+    [methodPath(method.work), {
       kind: "bidi",
       handle: (messages, sink, call) => work(node, { messages, sink, call }),
     }],
     unaryAtLeader(method.takeJobs, node, {
       admit: ({ options }, call) =>
-        readableName(node, options?.log ?? "", call),
+        authorizeRead(node, options?.log ?? "", call),
       // The jobs of a response that nobody receives return to the queue by themselves.
       isRepeatable: "yes",
       doHere: (request, call) => takeJobs(node, request, call),
     }),
     unaryAtLeader(method.settleJobs, node, {
-      admit: ({ log }, call) => readableName(node, log, call),
+      admit: ({ log }, call) => authorizeRead(node, log, call),
       isRepeatable: "yes",
       requestBytesMax: RESULTS_BYTES_MAX,
       doHere: (request, call) => settleJobs(node, request, call),
     }),
     unaryAtLeader(method.putQueue, node, {
       admit: ({ options }, call) =>
-        readableName(node, options?.log ?? "", call),
+        authorizeRead(node, options?.log ?? "", call),
       isRepeatable: "yes",
       doHere: (request, call) => putQueue(node, request, call),
     }),
     unaryAtLeader(method.listQueues, node, {
       admit: ({ log }, call) =>
-        log === undefined ? "default" : readableName(node, log, call),
+        log === undefined ? "default" : authorizeRead(node, log, call),
       isRepeatable: "yes",
       doHere: async ({ log }, call) => {
         const queues = [];
@@ -85,7 +86,7 @@ async function putQueue(
   const options = optionsIn(request);
   const log = openLog(node, options.log, call);
   const outcomes = progressIn(request, log);
-  const known = node.group.queues.get(refIn(log, options.queue));
+  const known = node.group.queues.get(cursorRef(log, options.queue));
   if (known !== undefined && outcomes.length > 0) {
     authorizeQueue(node, log, { state: known, call });
   }

@@ -3,9 +3,9 @@ import { deferred } from "../../../core/deferred.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { MessageSink, ServerCall } from "../../protocol/grpc/types.ts";
 import {
+  authorizeRead,
+  cursorRef,
   openLog,
-  readableName,
-  refIn,
 } from "../../service/consumers/open_cursor.ts";
 import {
   type WorkRequest,
@@ -13,7 +13,7 @@ import {
   WorkRequestSchema,
   WorkResponseSchema,
 } from "../gen/proglog/v1/queues_pb.ts";
-import { nameIn } from "../../service/guard.ts";
+import { parseName } from "../../service/guard.ts";
 import { atLeader, decodeRequest } from "../method.ts";
 import type { Node } from "../../service/node.ts";
 import { create, type MessageInitShape, toBinary } from "../protobuf.ts";
@@ -48,12 +48,12 @@ export async function work(
   if (done) return;
   const { open, capacity } = decodeRequest(WorkRequestSchema, first);
   const options = optionsIn(open);
-  const name = readableName(node, options.log, call);
+  const name = authorizeRead(node, options.log, call);
   const isHere = await atLeader(node, name, { first, rest, sink, call });
   if (!isHere || open === undefined) return;
   checkLogId(node, { name, id: open.logId || undefined }, call.peer);
   const log = openLog(node, name, call);
-  const ref = refIn(log, options.queue);
+  const ref = cursorRef(log, options.queue);
   if (open.isResuming && node.group.cursors.get(ref) === undefined) {
     throw wasDeleted(ref);
   }
@@ -113,7 +113,7 @@ class WorkerCall implements WorkerLink {
 
   constructor(parts: WorkerCallParts) {
     this.#parts = parts;
-    this.#worker = nameIn(parts.open.worker, { of: "worker" });
+    this.#worker = parseName(parts.open.worker, { of: "worker" });
     this.#ended.promise.catch(() => undefined);
   }
 

@@ -16,7 +16,7 @@ import {
 import type { Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
-import type { Group } from "../group.ts";
+import type { GroupReplica } from "../replica.ts";
 
 /** How long a commit may wait for others. */
 const COMMIT_INTERVAL_MS = 100;
@@ -29,13 +29,13 @@ interface Waiting {
 }
 
 export class CommitQueue {
-  readonly #group: Group;
+  readonly #group: GroupReplica;
   readonly #scheduler: Scheduler;
   /** By cursor and epoch: an older holder does not hide what a newer one did. */
   #waiting = new Map<string, Waiting>();
   #cancel: (() => void) | undefined;
 
-  constructor(options: { group: Group; scheduler: Scheduler }) {
+  constructor(options: { group: GroupReplica; scheduler: Scheduler }) {
     this.#group = options.group;
     this.#scheduler = options.scheduler;
   }

@@ -3,7 +3,7 @@
  * are to be written, who waits for a lease, and which worker has which job.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
-import type { Group, ServedLog } from "../group.ts";
+import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueues } from "../queues/leader_queues.ts";
 import { TimeSlicer } from "../../../core/time_slicer.ts";
 import { CommitQueue } from "./commit_queue.ts";
@@ -18,7 +18,7 @@ export class ConsumerState {
   readonly shifts: TimeSlicer;
 
   constructor(options: {
-    readonly group: Group;
+    readonly group: GroupReplica;
     readonly log: (name: string) => ServedLog | undefined;
     readonly clock: Clock;
     readonly scheduler: Scheduler;

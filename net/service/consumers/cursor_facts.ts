@@ -9,7 +9,11 @@ import type { LogState } from "../../../core/cluster/logs.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { offset } from "../../../core/ids.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../../../core/limits.ts";
-import { type Group, readOne, type ServedLog } from "../group.ts";
+import {
+  type GroupReplica,
+  readSingleRecord,
+  type ServedLog,
+} from "../replica.ts";
 
 /** The rate of a log is that of so long a time. */
 const RATE_SPAN_MS = 5 * 60_000;
@@ -31,7 +35,7 @@ export interface LagQuestion {
   readonly queue: QueueState | undefined;
   readonly state: LogState;
   readonly log: ServedLog;
-  readonly retention: Group["retention"];
+  readonly retention: GroupReplica["retention"];
   /** Since the epoch. */
   readonly nowMs: number;
 }
@@ -48,7 +52,7 @@ export function lagOf(question: LagQuestion): LagFacts {
     const none = { records, bytes: 0, ms: 0, timeToLossMs: undefined };
     return { ...none, lostRecords };
   }
-  const appendedMs = readOne(log, from)?.appendTimeMs ?? nowMs;
+  const appendedMs = readSingleRecord(log, from)?.appendTimeMs ?? nowMs;
   const bytes = Math.round(records * recordBytes(question.state));
   const unread = { appendedMs, bytes };
   return {
@@ -84,7 +88,7 @@ function bytesPerMs(
   const records = log.nextOffset - since;
   if (records <= 0) return 0;
   // A log that is younger than the span has its rate over its own life.
-  const firstMs = readOne(log, since)?.appendTimeMs ?? nowMs;
+  const firstMs = readSingleRecord(log, since)?.appendTimeMs ?? nowMs;
   const isYoung = since === log.lowestOffset;
   const spanMs = isYoung
     ? Math.min(RATE_SPAN_MS, nowMs - firstMs)

@@ -15,7 +15,7 @@ import {
 } from "../../../core/cluster/cursor_commands.ts";
 import { CURSORS, type CursorState } from "../../../core/cluster/cursors.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import type { Group } from "../group.ts";
+import type { GroupReplica } from "../replica.ts";
 import type { CommitQueue } from "./commit_queue.ts";
 
 export interface Reader {
@@ -86,7 +86,7 @@ interface Line {
 }
 
 export interface LeasesOptions {
-  readonly group: Group;
+  readonly group: GroupReplica;
   readonly commits: CommitQueue;
   readonly clock: Clock;
   readonly scheduler: Scheduler;

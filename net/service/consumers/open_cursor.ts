@@ -7,13 +7,13 @@ import type { LogState } from "../../../core/cluster/logs.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { isLogName, quoteName } from "../../../core/names.ts";
 import type { ServerCall } from "../../protocol/grpc/types.ts";
-import { findLog } from "../fresh_state.ts";
-import type { ServedLog } from "../group.ts";
+import { findLog } from "../barriers.ts";
+import type { ServedLog } from "../replica.ts";
 import type { Node } from "../node.ts";
 import { resolveStart } from "../consume.ts";
 import type { Start as WireStart } from "../../rpc/gen/log/v1/log_pb.ts";
 import { STARTS } from "../../rpc/log_messages.ts";
-import { logNameIn } from "../guard.ts";
+import { parseLogName } from "../guard.ts";
 
 export interface OpenLog {
   readonly name: string;
@@ -25,12 +25,12 @@ export interface OpenLog {
  * The name of a log that the caller may read, wherever it is: this node may not
  * know a new one yet. Throws `permission_denied`.
  */
-export function readableName(
+export function authorizeRead(
   node: Node,
   asked: string,
   call: ServerCall,
 ): string {
-  const name = logNameIn(asked);
+  const name = parseLogName(asked);
   node.guard.authorize(call.peer, name, "consume");
   return name;
 }
@@ -41,7 +41,7 @@ export function openLog(
   asked: string,
   call: ServerCall,
 ): OpenLog {
-  const name = readableName(node, asked, call);
+  const name = authorizeRead(node, asked, call);
   const { logs } = node.group;
   const id = logs.idOf(name);
   const state = id === undefined ? undefined : logs.get(id);
@@ -50,7 +50,7 @@ export function openLog(
   return { name, log, state };
 }
 
-export function refIn(
+export function cursorRef(
   { state }: OpenLog,
   name: string,
 ): CursorRef {
@@ -62,7 +62,7 @@ export function refIn(
 }
 
 /** Where a cursor is to be: what is gone already is passed over. */
-export function placeIn(
+export function resolvePosition(
   { log }: OpenLog,
   place: { readonly start: WireStart; readonly offset: bigint },
 ): number {

@@ -6,21 +6,21 @@ import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import { isProglogError, withOutcome } from "../../../core/errors.ts";
 import { isLogName } from "../../../core/names.ts";
-import { executed, type Group } from "../group.ts";
+import { executeCommand, type GroupReplica } from "../replica.ts";
 import type { Guard } from "../guard.ts";
 import type { Caller } from "../guard.ts";
 
-export class LogMaker {
-  readonly #parts: { readonly group: Group; readonly guard: Guard };
+export class AutoCreator {
+  readonly #parts: { readonly group: GroupReplica; readonly guard: Guard };
   readonly #making = new Map<string, Promise<void>>();
 
   constructor(
-    parts: { readonly group: Group; readonly guard: Guard },
+    parts: { readonly group: GroupReplica; readonly guard: Guard },
   ) {
     this.#parts = parts;
   }
 
-  making(name: string, caller: Caller): Promise<void> | undefined {
+  ensure(name: string, caller: Caller): Promise<void> | undefined {
     const known = this.#making.get(name);
     if (known !== undefined) return known;
     const isThere = this.#parts.group.logs.idOf(name) !== undefined;
@@ -38,7 +38,7 @@ export class LogMaker {
     const command = { kind: "create", name, createdBy, change: {} } as const;
     const bytes = encodeLogCommand(command);
     try {
-      await executed(this.#parts.group, { section: LOGS, bytes });
+      await executeCommand(this.#parts.group, { section: LOGS, bytes });
     } catch (error) {
       if (!isProglogError(error)) throw error;
       if (error.code !== "already_exists") throw withOutcome(error, "not_done");

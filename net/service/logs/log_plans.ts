@@ -17,7 +17,7 @@ import {
 import { isInternal } from "../../../core/cluster/dead_log.ts";
 import type { Node } from "../node.ts";
 
-export function viewOf(node: Node, log: LogState): LogView {
+export function logView(node: Node, log: LogState): LogView {
   const cursors = [...node.group.cursors.values()]
     .filter((cursor) => cursor.logId === log.id && !isInternal(cursor));
   return { log, cursors };
@@ -40,13 +40,13 @@ export async function planAlteration(
   const after = { ...log, ...changed(log, wanted) };
   const nowMs = node.consumers.clock.wallMs();
   if (isOver(after, nowMs) && !isOver(log, nowMs)) {
-    return { ...planDeletion(viewOf(node, log)), change, refusal: ENDS_IT };
+    return { ...planDeletion(logView(node, log)), change, refusal: ENDS_IT };
   }
   const { retentionBytes, retentionMs } = wanted;
   if (retentionBytes === undefined && retentionMs === undefined) {
     return { ...NO_EFFECT, change };
   }
-  const view = viewOf(node, log);
+  const view = logView(node, log);
   const records = node.log(log.name);
   if (records === undefined) return { ...NO_EFFECT, change };
   const startOffset = await keptFrom(view.log, {

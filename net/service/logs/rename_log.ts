@@ -19,7 +19,7 @@ import type { LogId } from "../../../core/ids.ts";
 import { decodeLetterHead } from "../../../core/log/dead_letter.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
 import { DEFAULT_LOG } from "../../../core/names.ts";
-import { executed, readOne } from "../group.ts";
+import { executeCommand, readSingleRecord } from "../replica.ts";
 import type { Caller } from "../guard.ts";
 import type { Node } from "../node.ts";
 
@@ -121,7 +121,7 @@ function findFollower(
 /** Reports whether the first record of a log is a dead letter. */
 export function beginsWithLetter(node: Node, { name }: LogState): boolean {
   const log = node.log(name);
-  const batch = log && readOne(log, log.lowestOffset);
+  const batch = log && readSingleRecord(log, log.lowestOffset);
   if (batch === undefined) return false;
   const record = decodeRecord(batch.buffer, batch.recordsStart);
   return decodeLetterHead(record) !== undefined;
@@ -157,6 +157,6 @@ function labelCommand(id: LogId, formerName: string): LogCommand {
 
 async function execute(node: Node, command: LogCommand): Promise<void> {
   const bytes = encodeLogCommand(command);
-  await executed(node.group, { section: LOGS, bytes });
+  await executeCommand(node.group, { section: LOGS, bytes });
   if (command.kind === "rename") node.consumers.queues.logChanged(command.id);
 }

@@ -13,7 +13,11 @@ import type { Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { RECORD_BYTES_DEFAULT } from "../../../core/limits.ts";
 import { encodeLetter } from "../../../core/log/dead_letter.ts";
-import { executed, type Group, type ServedLog } from "../group.ts";
+import {
+  executeCommand,
+  type GroupReplica,
+  type ServedLog,
+} from "../replica.ts";
 import { readRecord } from "./record_scan.ts";
 
 /** The prefix of the queues' producer ids. The ids of clients are random. */
@@ -27,7 +31,7 @@ export interface DeadLettersParts {
   readonly logName: () => string;
   readonly log: ServedLog;
   readonly logOf: (name: string) => ServedLog | undefined;
-  readonly group: Group;
+  readonly group: GroupReplica;
   readonly scheduler: Scheduler;
   readonly recordBytesMax?: number | undefined;
   readonly letters: () => readonly DeadJob[];
@@ -92,7 +96,7 @@ export class DeadLetters {
     const { group, ref, epoch } = this.#parts;
     const command = { kind: "buried", ...ref, epoch, letter } as const;
     const bytes = encodeQueueCommand(command);
-    await executed(group, { section: QUEUES, bytes });
+    await executeCommand(group, { section: QUEUES, bytes });
   }
 
   /** Returns the dead-letter log, and creates it if necessary. */
@@ -108,7 +112,7 @@ export class DeadLetters {
       const name = deadLogOf(logName());
       const command = { kind: "create", name, createdBy, change: {} } as const;
       const bytes = encodeLogCommand(command);
-      await executed(group, { section: LOGS, bytes }).catch((error) => {
+      await executeCommand(group, { section: LOGS, bytes }).catch((error) => {
         if (!isProglogError(error, "already_exists")) throw error;
       });
     }

@@ -5,7 +5,7 @@ import { ProglogError } from "../../../core/errors.ts";
 import { notBeforeIn } from "../../../core/log/job_headers.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
 import type { ServerCall } from "../../protocol/grpc/types.ts";
-import { type OpenLog, openLog, refIn } from "../consumers/open_cursor.ts";
+import { cursorRef, type OpenLog, openLog } from "../consumers/open_cursor.ts";
 import { JobState } from "../../rpc/gen/proglog/v1/queues_pb.ts";
 import type { Node } from "../node.ts";
 import { type Letter, LetterLog } from "./letter_log.ts";
@@ -63,7 +63,7 @@ export class JobInspector {
     call: ServerCall,
   ) {
     this.open = openLog(node, name.log, call);
-    const queue = node.group.queues.get(refIn(this.open, name.queue));
+    const queue = node.group.queues.get(cursorRef(this.open, name.queue));
     if (queue === undefined || isInternal(queue)) {
       throw new ProglogError(
         "not_found",

@@ -12,7 +12,7 @@ import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { offset as offsetOf } from "../../../core/ids.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../../core/limits.ts";
-import { readOne, type ServedLog } from "../group.ts";
+import { readSingleRecord, type ServedLog } from "../replica.ts";
 import { isUnreadable, JobScanner } from "./job_scanner.ts";
 import type { OutcomeWriter } from "./outcome_writer.ts";
 import type { WorkerLeases } from "./worker_leases.ts";
@@ -184,7 +184,7 @@ export class JobPump {
     const { log, state, dispatch, clock } = this.#parts;
     const { offset, attempt, attempts } = job;
     try {
-      const batch = readOne(log, offset);
+      const batch = readSingleRecord(log, offset);
       if (batch !== undefined) {
         return {
           offset,

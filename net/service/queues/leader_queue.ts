@@ -21,7 +21,7 @@ import { QUEUES, type QueueState } from "../../../core/cluster/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { QUEUE_LEASE_DEFAULT_MS } from "../../../core/limits.ts";
-import type { Group, ServedLog } from "../group.ts";
+import type { GroupReplica, ServedLog } from "../replica.ts";
 import { DeadLetters } from "./dead_letters.ts";
 import { JobPump } from "./job_pump.ts";
 import { cutReason, OutcomeWriter } from "./outcome_writer.ts";
@@ -38,7 +38,7 @@ export interface LeaderQueueParts {
   readonly logName: () => string;
   /** Finds a log by its name. */
   readonly logOf: (name: string) => ServedLog | undefined;
-  readonly group: Group;
+  readonly group: GroupReplica;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   /** The latest time, on the monotonic clock, at which a predecessor renewed a lease. */

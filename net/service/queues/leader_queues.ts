@@ -5,11 +5,11 @@ import type { QueueState } from "../../../core/cluster/queues.ts";
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
-import type { Group, ServedLog } from "../group.ts";
+import type { GroupReplica, ServedLog } from "../replica.ts";
 import { LeaderQueue } from "./leader_queue.ts";
 
 export interface LeaderQueuesOptions {
-  readonly group: Group;
+  readonly group: GroupReplica;
   /** Finds a log by its name. */
   readonly log: (name: string) => ServedLog | undefined;
   readonly clock: Clock;

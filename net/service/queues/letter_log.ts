@@ -25,7 +25,11 @@ import {
   type LetterHead,
 } from "../../../core/log/dead_letter.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
-import { executed, type Group, type ServedLog } from "../group.ts";
+import {
+  executeCommand,
+  type GroupReplica,
+  type ServedLog,
+} from "../replica.ts";
 import type { Node } from "../node.ts";
 import {
   type ScanContext,
@@ -54,7 +58,7 @@ export class LetterLog {
   readonly id: LogId;
   readonly name: string;
   readonly log: ServedLog;
-  readonly #group: Group;
+  readonly #group: GroupReplica;
   readonly #createdBy: string;
   readonly #context: ScanContext;
 
@@ -173,6 +177,6 @@ export class LetterLog {
 
   async #execute(command: QueueCommand): Promise<void> {
     const bytes = encodeQueueCommand(command);
-    await executed(this.#group, { section: QUEUES, bytes });
+    await executeCommand(this.#group, { section: QUEUES, bytes });
   }
 }

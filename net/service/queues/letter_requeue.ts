@@ -21,8 +21,8 @@ import { concatBytes } from "../../../core/bytes.ts";
 import type { ServerCall } from "../../protocol/grpc/types.ts";
 import { CursorWork } from "../../rpc/cursor_methods.ts";
 import { openLog } from "../consumers/open_cursor.ts";
-import { executed } from "../group.ts";
-import { logNameIn } from "../guard.ts";
+import { executeCommand } from "../replica.ts";
+import { parseLogName } from "../guard.ts";
 import { beginsWithLetter } from "../logs/rename_log.ts";
 import type { Node } from "../node.ts";
 import type { PageRange } from "./job_inspector.ts";
@@ -58,8 +58,8 @@ export class JobBatch {
 
   /** Throws `permission_denied` and `not_found`. */
   constructor(node: Node, logName: string, call: ServerCall) {
-    node.guard.authorize(call.peer, logNameIn(logName), "produce");
-    const log = node.log(logNameIn(logName));
+    node.guard.authorize(call.peer, parseLogName(logName), "produce");
+    const log = node.log(parseLogName(logName));
     if (log === undefined) {
       throw new ProglogError(
         "not_found",
@@ -209,7 +209,7 @@ function originOf(
   letter: Letter,
   owner: LogState | undefined,
 ): string {
-  if (owner === undefined) return logNameIn(letter.log);
+  if (owner === undefined) return parseLogName(letter.log);
   const isOwn = logs.idOf(letter.log) === undefined ||
     queues.get({ logId: owner.id, name: letter.queue }) !== undefined;
   return isOwn ? owner.name : letter.log;
@@ -237,5 +237,5 @@ async function moveCursor(
     holdBytesMax: undefined,
     createdBy: call.peer.subject,
   });
-  await executed(node.group, { section: CURSORS, bytes });
+  await executeCommand(node.group, { section: CURSORS, bytes });
 }

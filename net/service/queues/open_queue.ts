@@ -7,16 +7,20 @@ import {
 import { QUEUES, type QueueState } from "../../../core/cluster/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { ServerCall } from "../../protocol/grpc/types.ts";
-import { type OpenLog, placeIn, refIn } from "../consumers/open_cursor.ts";
+import {
+  cursorRef,
+  type OpenLog,
+  resolvePosition,
+} from "../consumers/open_cursor.ts";
 import type { QueueOptions } from "../../rpc/gen/proglog/v1/queues_pb.ts";
-import { executed } from "../group.ts";
+import { executeCommand } from "../replica.ts";
 import { authorizeOwner } from "../guard.ts";
 import type { Node } from "../node.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
 
 /** Returns the state of an existing queue. Throws `not_found`. */
 export function findQueue(node: Node, open: OpenLog, name: string): QueueState {
-  const state = node.group.queues.get(refIn(open, name));
+  const state = node.group.queues.get(cursorRef(open, name));
   if (state !== undefined) return state;
   throw new ProglogError(
     "not_found",
@@ -60,18 +64,18 @@ export async function openQueue(
   },
 ): Promise<LeaderQueue> {
   const { group, consumers } = node;
-  const ref = refIn(open, options.queue);
+  const ref = cursorRef(open, options.queue);
   const known = group.queues.get(ref);
   const settings = settingsIn(options);
   const changes = known === undefined ? [] : differences(known, settings);
   if (known === undefined) checkNew(node, open, options.queue);
   else if (changes.length === 0) return consumers.queues.open(known);
   else authorizeQueue(node, open, { state: known, call });
-  const answer = await executed(group, {
+  const answer = await executeCommand(group, {
     section: QUEUES,
     bytes: encodeQueueCommand({
       ...{ kind: "open", ...ref, ...settings },
-      offset: known === undefined ? placeIn(open, options) : 0,
+      offset: known === undefined ? resolvePosition(open, options) : 0,
       createdBy: call.peer.subject ?? "",
     }),
   });

@@ -13,7 +13,7 @@ import { deferred } from "../../../core/deferred.ts";
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError, type ProglogError } from "../../../core/errors.ts";
 import { COMMAND_BYTES_MAX } from "../../../core/limits.ts";
-import type { Group } from "../group.ts";
+import type { GroupReplica } from "../replica.ts";
 
 /** Upper bound of a command's size without its outcomes. */
 const COMMAND_HEAD_BYTES = 512;
@@ -22,7 +22,7 @@ const RAISE_RETRY_MS = 5_000;
 const REASON_BYTES_MAX = 255;
 
 export interface OutcomeWriterParts {
-  readonly group: Group;
+  readonly group: GroupReplica;
   readonly clock: Clock;
   /** Commits outcomes that fit into one command. */
   readonly commit: (outcomes: readonly Outcome[]) => Promise<void>;

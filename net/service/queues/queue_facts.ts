@@ -2,7 +2,7 @@
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { notBeforeIn } from "../../../core/log/job_headers.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
-import { readOne, type ServedLog } from "../group.ts";
+import { readSingleRecord, type ServedLog } from "../replica.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
 
 export interface QueueFacts {
@@ -97,7 +97,7 @@ function findOldest(
 }
 
 function dueTimeOf(log: ServedLog, offset: number): number | undefined {
-  const batch = readOne(log, offset);
+  const batch = readSingleRecord(log, offset);
   if (batch === undefined) return undefined;
   const { headers } = decodeRecord(batch.buffer, batch.recordsStart);
   return Math.max(batch.appendTimeMs, notBeforeIn(headers));

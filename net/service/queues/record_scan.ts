@@ -7,7 +7,7 @@ import {
   RecordCursor,
 } from "../../../core/log/record_walk.ts";
 import type { TimeSlicer } from "../../../core/time_slicer.ts";
-import { readOne, type ServedLog } from "../group.ts";
+import { readSingleRecord, type ServedLog } from "../replica.ts";
 
 /** The size of one read. A larger record is read alone. */
 const READ_BYTES = 64 * 1024;
@@ -39,7 +39,7 @@ export function readRecord(
   log: ServedLog,
   offset: number,
 ): ScannedRecord | undefined {
-  const batch = readOne(log, offset);
+  const batch = readSingleRecord(log, offset);
   if (batch === undefined) return undefined;
   const { buffer, recordsStart, appendTimeMs } = batch;
   const record = decodeRecord(buffer, recordsStart);

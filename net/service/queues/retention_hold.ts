@@ -1,6 +1,6 @@
 /** Measures how far a queue holds back the age limit of its log. */
 import { limitsOf } from "../../../core/cluster/retention.ts";
-import { type Group, readOne } from "../group.ts";
+import { type GroupReplica, readSingleRecord } from "../replica.ts";
 import type { QueueView } from "./queue_facts.ts";
 
 /**
@@ -8,12 +8,15 @@ import type { QueueView } from "./queue_facts.ts";
  * if that job is unreadable.
  */
 export function retentionHeldMs(
-  { logs, retention }: Pick<Group, "logs" | "retention">,
+  { logs, retention }: Pick<GroupReplica, "logs" | "retention">,
   { state, log, nowMs }: Omit<QueueView, "queue">,
 ): number {
   const settings = logs.get(state.logId);
   const ageMaxMs = settings ? limitsOf(settings, retention).ageMaxMs : Infinity;
   if (ageMaxMs === Infinity) return 0;
-  const first = readOne(log, state.finished.firstOpenFrom(log.lowestOffset));
+  const first = readSingleRecord(
+    log,
+    state.finished.firstOpenFrom(log.lowestOffset),
+  );
   return Math.max(0, nowMs - (first?.appendTimeMs ?? nowMs) - ageMaxMs);
 }

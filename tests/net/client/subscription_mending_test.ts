@@ -12,11 +12,11 @@ import {
   SubscribeRequestSchema,
   SubscribeResponseSchema,
 } from "../../../net/rpc/gen/proglog/v1/consumers_pb.ts";
-import { pathOf } from "../../../net/rpc/method.ts";
 import {
   create,
   fromBinary,
   type MessageInitShape,
+  methodPath,
   toBinary,
 } from "../../../net/rpc/protobuf.ts";
 import { logMethods } from "../../../net/rpc/service.ts";
@@ -53,8 +53,8 @@ function clientOf(cluster: MemoryCluster, scripts: Script[]): ProglogClient {
   };
   const methods = new Map([
     ...logMethods(backend),
-    [pathOf(Consumers.method.subscribe), subscribe],
-    [pathOf(Consumers.method.commit), commit],
+    [methodPath(Consumers.method.subscribe), subscribe],
+    [methodPath(Consumers.method.commit), commit],
   ]);
   const world = cluster.time;
   return new ProglogClient({

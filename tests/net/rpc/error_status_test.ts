@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { outcomeUnknown, ProglogError } from "../../../core/errors.ts";
 import { STATUS, StatusError } from "../../../net/protocol/grpc/status.ts";
-import { errorForCaller, isRetriable } from "../../../net/rpc/outcomes.ts";
+import { errorForCaller, isRetriable } from "../../../core/outcomes.ts";
 import { StatusSchema } from "../../../net/rpc/gen/google/rpc/status_pb.ts";
-import { decodeAnswer } from "../../../net/rpc/protobuf.ts";
+import { decodeResponse } from "../../../net/rpc/protobuf.ts";
 import {
   fromStatusError,
   toStatusError,
@@ -42,9 +42,9 @@ Deno.test("fromStatusError() says that an agent without a call is older, and doe
   assert.deepEqual(passedOn.details, error.details);
 });
 
-Deno.test("decodeAnswer() says that versions differ where it cannot read an answer", () => {
+Deno.test("decodeResponse() says that versions differ where it cannot read an answer", () => {
   const cut = Uint8Array.of(10, 200);
-  assert.throws(() => decodeAnswer(StatusSchema, cut), {
+  assert.throws(() => decodeResponse(StatusSchema, cut), {
     code: "corrupt",
     outcome: "unknown",
     message: /google.rpc.Status: its version differs/,

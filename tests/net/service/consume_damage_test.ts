@@ -1,7 +1,7 @@
 /** A reader that meets damage waits for its repair. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
-import type { ServedLog } from "../../../net/service/group.ts";
+import type { ServedLog } from "../../../net/service/replica.ts";
 import { inRoomFor } from "../../../net/service/consume.ts";
 import type { ServerCall } from "../../../net/protocol/grpc/types.ts";
 

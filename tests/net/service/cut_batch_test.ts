@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
-import type { RecordBatch } from "../../../net/service/group.ts";
+import type { RecordBatch } from "../../../net/service/replica.ts";
 import { cutBatch } from "../../../net/service/consume.ts";
 
 /** Records whose only byte is their place, from offset 10 on. */

@@ -9,7 +9,7 @@ import { Logs } from "../../../net/client/mod.ts";
 import { ConsumerState } from "../../../net/service/consumers/consumer_state.ts";
 import { openGuard } from "../../../net/service/guard.ts";
 import { logsMethods } from "../../../net/rpc/log_methods.ts";
-import { ask } from "../../../net/rpc/method.ts";
+import { callUnary } from "../../../net/rpc/protobuf.ts";
 import { until } from "../../e2e/support/process.ts";
 import { makeLogService } from "../../support/log_service.ts";
 import {
@@ -110,7 +110,7 @@ Deno.test("an overlong dead-letter log of version 0.2.0 can be listed and rename
   const call = { peer: {}, signal: new AbortController().signal };
   const send = (path, bytes) =>
     time.settled(methods.get(path).handle(bytes, call));
-  const logs = new Logs((method, request) => ask(send, method, request));
+  const logs = new Logs((method, request) => callUnary(send, method, request));
   assert.deepEqual(await logNames({ logs }), ["default", name]);
   await assert.rejects(logs.create(`y${name}`), { code: "invalid_argument" });
   await logs.rename(name, "letters");

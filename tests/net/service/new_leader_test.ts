@@ -28,7 +28,7 @@ import {
   decodeProduceResponse,
   encodeProduceRequest,
 } from "../../../net/rpc/log_messages.ts";
-import { ask, pathOf } from "../../../net/rpc/method.ts";
+import { callUnary, methodPath } from "../../../net/rpc/protobuf.ts";
 import { logMethods } from "../../../net/rpc/service.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { fakeCluster } from "../../support/fake_cluster.ts";
@@ -90,7 +90,7 @@ class Served {
 
   /** The first answer. */
   async subscribe(open: { readonly log: string; readonly cursor: string }) {
-    const path = pathOf(Consumers.method.subscribe);
+    const path = methodPath(Consumers.method.subscribe);
     const method = this.#methods.get(path);
     assert.ok(method?.kind === "bidi");
     const first = Promise.withResolvers<Uint8Array>();
@@ -123,21 +123,23 @@ function callOf(path: string): ServerCall {
 /** What is asked, and whether the answer is right. */
 const CALLS: Record<string, (served: Served) => Promise<boolean>> = {
   "Logs.Describe": async ({ send }) =>
-    (await ask(send, Logs.method.describe, { name: LOG })).name === LOG,
+    (await callUnary(send, Logs.method.describe, { name: LOG })).name === LOG,
   "Logs.List": async ({ send }) =>
-    (await ask(send, Logs.method.list, {})).logs.length === 2,
+    (await callUnary(send, Logs.method.list, {})).logs.length === 2,
   "Logs.Alter": async ({ send }) => {
     const settings = { labels: { "is.known": "yes" } };
     const request = { name: LOG, settings };
-    const { settings: now } = await ask(send, Logs.method.alter, request);
+    const { settings: now } = await callUnary(send, Logs.method.alter, request);
     return now?.labels["is.known"] === "yes";
   },
   "Logs.Rename": async ({ send }) => {
     const request = { name: LOG, newName: "newer" };
-    return (await ask(send, Logs.method.rename, request)).name === "newer";
+    return (await callUnary(send, Logs.method.rename, request)).name ===
+      "newer";
   },
   "Logs.Delete": async ({ send }) =>
-    (await ask(send, Logs.method.delete, { name: LOG })).log?.name === LOG,
+    (await callUnary(send, Logs.method.delete, { name: LOG })).log?.name ===
+      LOG,
   "Log.Produce": async ({ send }) => {
     const records = recordsOf(["one"]);
     const request = { log: LOG, records, producerId: 0n, sequence: 0 };
@@ -148,11 +150,16 @@ const CALLS: Record<string, (served: Served) => Promise<boolean>> = {
     return decodeProduceResponse(answer).offset === 0;
   },
   "Consumers.GetCursor": async ({ send }) =>
-    (await ask(send, Consumers.method.getCursor, CURSOR)).name === CURSOR.name,
+    (await callUnary(send, Consumers.method.getCursor, CURSOR)).name ===
+      CURSOR.name,
   "Consumers.ListCursors": async ({ send }) =>
-    (await ask(send, Consumers.method.listCursors, {})).cursors.length === 1,
+    (await callUnary(send, Consumers.method.listCursors, {})).cursors.length ===
+      1,
   "Consumers.Commit": async ({ send }) => {
-    await ask(send, Consumers.method.commit, { ...CURSOR, durable: true });
+    await callUnary(send, Consumers.method.commit, {
+      ...CURSOR,
+      durable: true,
+    });
     return true;
   },
   "Consumers.Subscribe": async (served) =>
@@ -176,9 +183,9 @@ Deno.test("a leader that must not act tells operators what it has, and changes n
   const node = await world.leader();
   const { send } = new Served(world, node);
   node.up.fence({ kind: "copied", text: "node a is here and there" });
-  const list = ask(send, Logs.method.list, {});
+  const list = callUnary(send, Logs.method.list, {});
   assert.equal((await world.time.settled(list, 10)).logs.length, 1);
-  const made = ask(send, Logs.method.create, { name: LOG });
+  const made = callUnary(send, Logs.method.create, { name: LOG });
   await assert.rejects(world.time.settled(made, 20_000), /here and there/);
   await world.stopAll();
 });
@@ -187,17 +194,17 @@ Deno.test("a full follower does not answer from its old state when it knows no l
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const leader = await world.leader();
   const { send } = new Served(world, leader);
-  await world.time.settled(ask(send, Consumers.method.putCursor, CURSOR));
+  await world.time.settled(callUnary(send, Consumers.method.putCursor, CURSOR));
   await world.converge();
   const [full] = world.followersOf(leader);
   full!.disk.leaveRoom(0);
   await world.produce(leader, ["x"]);
   const commit = { ...CURSOR, nextOffset: 1n, durable: true };
-  await world.time.settled(ask(send, Consumers.method.commit, commit));
+  await world.time.settled(callUnary(send, Consumers.method.commit, commit));
   world.cut(full!.id);
   await world.time.run(2_000);
   const stale = new Served(world, full!);
-  const cursor = ask(stale.send, Consumers.method.getCursor, CURSOR);
+  const cursor = callUnary(stale.send, Consumers.method.getCursor, CURSOR);
   await assert.rejects(world.time.settled(cursor, 20_000), /leads|leader/);
   await world.stopAll();
 });
@@ -210,8 +217,8 @@ async function newLeader() {
   const { send } = new Served(world, first);
   // Together: the others are never told that they are committed.
   await world.time.settled(Promise.all([
-    ask(send, Logs.method.create, { name: LOG }),
-    ask(send, Consumers.method.putCursor, CURSOR),
+    callUnary(send, Logs.method.create, { name: LOG }),
+    callUnary(send, Consumers.method.putCursor, CURSOR),
   ]));
   return { world, leader: await world.successorOf(first) };
 }

@@ -59,7 +59,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: "let_retry_policies_double",
     edits: [{
-      file: "net/rpc/outcomes.ts",
+      file: "core/outcomes.ts",
       find: `  return new ProglogError("outcome_unknown", message, options);`,
       replace: `  return new ProglogError("unavailable", message, options);`,
     }],

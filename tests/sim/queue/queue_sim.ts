@@ -12,7 +12,7 @@ import { DEAD_HEADERS } from "../../../core/log/job_headers.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { decodeRecords } from "../../../core/log/record_walk.ts";
 import { groupOf } from "../../../net/agent/group_part.ts";
-import type { Group, ServedLog } from "../../../net/service/group.ts";
+import type { GroupReplica, ServedLog } from "../../../net/service/replica.ts";
 import type { LeaderQueue } from "../../../net/service/queues/leader_queue.ts";
 import { LeaderQueues } from "../../../net/service/queues/leader_queues.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
@@ -227,7 +227,7 @@ export class QueueSim {
     });
   }
 
-  #group(term: number): Group {
+  #group(term: number): GroupReplica {
     const limits = { bytesMax: undefined, ageMaxMs: undefined };
     const group = groupOf(this.#log, limits);
     return {

@@ -14,13 +14,10 @@
  */
 import {
   type ErrorCode,
-  isProglogError,
   outcomeOf,
   outcomeUnknown,
   ProglogError,
-} from "../../core/errors.ts";
-import { StatusError } from "../protocol/grpc/status.ts";
-import { fromStatusError } from "./error_status.ts";
+} from "./errors.ts";
 
 /** "yes": twice is the same as once, so a call with an unknown outcome is repeated. */
 export type Repeatable = "yes" | "no";
@@ -59,15 +56,8 @@ export function isSafeToRepeat(
   return isRepeatable === "yes" || outcomeOf(error) === "not_done";
 }
 
-/** Any failure of a call as one of ours; throws what is a bug. */
-export function asProglogError(error: unknown): ProglogError {
-  if (isProglogError(error)) return error;
-  if (error instanceof StatusError) return fromStatusError(error);
-  throw error;
-}
-
 /** Of a call that was sent to a leader, before the connection broke. */
-export function connectionBroke(cause: ProglogError): ProglogError {
+export function leaderConnectionLost(cause: ProglogError): ProglogError {
   const why = `the way to the leader broke: ${cause.message}`;
   return outcomeUnknown(why, { details: cause.details, cause });
 }

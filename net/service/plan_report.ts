@@ -2,7 +2,7 @@
 import { canBeForced, type Plan } from "../../core/cluster/plan.ts";
 import type { VoterSet } from "../../core/cluster/voter_set.ts";
 
-export function planMessage(
+export function planReport(
   plan: Plan,
   { dryRun }: { readonly dryRun: boolean },
 ) {

@@ -77,7 +77,7 @@ export interface ServedLog {
 }
 
 /** Reads one record; undefined outside of the log. Throws like `ServedLog.read`. */
-export function readOne(
+export function readSingleRecord(
   log: Pick<ServedLog, "read">,
   at: number,
 ): RecordBatch | undefined {
@@ -86,7 +86,7 @@ export function readOne(
 }
 
 /** The replicated state of the logs, and how to change it. */
-export interface Group {
+export interface GroupReplica {
   /** False for a leader that must not act. */
   readonly isLeader: boolean;
   /** Whether this node leads but must not act, because its identity is in use elsewhere. */
@@ -116,8 +116,8 @@ export interface Group {
 }
 
 /** Throws what the section answered where it refused. */
-export async function executed(
-  group: Group,
+export async function executeCommand(
+  group: GroupReplica,
   command: Command,
 ): Promise<Uint8Array> {
   const result = await group.execute(command);

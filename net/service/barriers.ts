@@ -14,14 +14,14 @@ import { nearest } from "../../core/nearest.ts";
 import type { ServerCall } from "../protocol/grpc/types.ts";
 import type { Caller, Guard } from "./guard.ts";
 import type { Consistency } from "../rpc/log_messages.ts";
-import type { ServedLog } from "./group.ts";
+import type { ServedLog } from "./replica.ts";
 import type { Node } from "./node.ts";
 
 /**
  * Resolves when this leader knows all that was acknowledged before. Rejects with
  * `not_leader` where another one leads.
  */
-export async function untilLeaderIsFresh(
+export async function leaderBarrier(
   node: Pick<Node, "log" | "group">,
   { signal }: Pick<ServerCall, "signal">,
 ): Promise<void> {
@@ -32,7 +32,7 @@ export async function untilLeaderIsFresh(
 }
 
 /** Resolves when the log has all that was acknowledged; the error names missing voters. */
-export async function untilFresh(
+export async function readBarrier(
   log: ServedLog,
   consistency: Exclude<Consistency, "local">,
   { forwarder, signal }: Pick<Node, "forwarder"> & Pick<ServerCall, "signal">,
@@ -60,26 +60,26 @@ export async function findLogAfterBarrier(
 ): Promise<ServedLog> {
   const known = node.log(name);
   if (known !== undefined) return known;
-  await untilNamesAreFresh(node, signal);
+  await namesBarrier(node, signal);
   if (node.group.isHeld && node.log(name) === undefined) {
-    throw mayBeHidden(name);
+    throw maybeHiddenError(name);
   }
   return findLog(node, name, peer);
 }
 
 /** Resolves when this node has applied every acknowledged change to a log's name. */
-export async function untilNamesAreFresh(
+export async function namesBarrier(
   node: Node,
   signal: AbortSignal,
 ): Promise<void> {
   const any = node.log(DEFAULT_LOG);
   if (any === undefined) return;
   const { forwarder } = node;
-  await untilFresh(any, "linearizable", { forwarder, signal }).catch(notBegun);
+  await readBarrier(any, "linearizable", { forwarder, signal }).catch(notBegun);
 }
 
 /** Returns the error of a node that has skipped commands because of damage. */
-export function mayBeHidden(name: string): ProglogError {
+export function maybeHiddenError(name: string): ProglogError {
   return new ProglogError(
     "unavailable",
     `Cannot tell whether the log "${name}" exists: damaged entries on this node may hide it`,
@@ -91,7 +91,7 @@ function notBegun(error: unknown): never {
   throw isProglogError(error) ? withOutcome(error, "not_done") : error;
 }
 
-/** `name` is as `logNameIn` gives it, and the caller may do something with it. */
+/** `name` is as `parseLogName` gives it, and the caller may do something with it. */
 export function findLog(
   node: Node,
   name: string,
@@ -99,11 +99,11 @@ export function findLog(
 ): ServedLog {
   const log = node.log(name);
   if (log !== undefined) return log;
-  throw noSuchLog(node, name, caller);
+  throw noSuchLogError(node, name, caller);
 }
 
 /** Returns the error for a request whose `expect_log_id` does not match. */
-export function wrongLogId(name: string, id: number): ProglogError {
+export function wrongLogIdError(name: string, id: number): ProglogError {
   return new ProglogError(
     "not_found",
     `There is no log "${name}" with the id ${id}: it was deleted or renamed`,
@@ -116,7 +116,7 @@ const COMPARED_NAMES_MAX = 500;
 const COMPARED_CHARS_MAX = 40;
 
 /** Names the most similar log that the caller may read. */
-export function noSuchLog(
+export function noSuchLogError(
   { group, guard }: Node,
   name: string,
   caller: Caller,

@@ -1,0 +1,10 @@
+/** The names of proglog's own request and response headers. They are permanent. */
+
+/** The cluster that a request is meant for, or that a response comes from. */
+export const CLUSTER_ID = "proglog-cluster-id";
+/** Marks a request that a node has forwarded. It is never forwarded again. */
+export const FORWARDED = "proglog-forwarded";
+/** The percent-encoded subject for which a node forwards a request. */
+export const ON_BEHALF_OF = "proglog-on-behalf-of";
+/** The deadline of a forwarded request, on the forwarding node's monotonic clock. */
+export const CALLER_DEADLINE = "proglog-caller-deadline";

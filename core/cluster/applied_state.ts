@@ -1,20 +1,22 @@
 /**
- * The state that is not records, as of one entry: who belongs to the cluster,
- * and the sections of the replicated state. As a file it is either the base, with
- * which the log begins and which followers are reset to, or a checkpoint, which
- * only shortens the next start.
+ * Encodes and decodes a snapshot of a replica's state as of one log entry: the
+ * cluster configurations and the sections of the replicated state. It contains
+ * no records. A snapshot file is either the base, from which the log starts and
+ * to which followers are reset, or a checkpoint, which only speeds up the next
+ * start.
  *
  *    0  4  magic "plb", version 4
  *    4  4  crc: CRC-32 of bytes 8..end
  *    8  1  reason: 1 trimmed, 2 reset, 3 checkpoint
  *    9  3  reserved, zero
- *   12  4  count of configurations
+ *   12  4  number of configurations
  *   16  8  index of the entry, or 0
- *   24  8  its term
- *   32     configurations: index u64 | length u32 | core/raft/configuration_codec.ts
+ *   24  8  term of the entry
+ *   32     configurations: index u64 | length u32 |
+ *   core/raft/configuration_codec.ts
  *          sections to the end: tag u8 | length u32 | bytes (sections.ts)
  *
- * Numbers are big-endian. Permanent.
+ * Numbers are big-endian. The layout is permanent.
  */
 import {
   allocateWindow,
@@ -38,22 +40,29 @@ import {
 
 const MAGIC = 0x706c6204;
 const HEADER_BYTES = 32;
+/** The reasons for a snapshot, indexed by their stored code. */
 export const REASONS = [undefined, "trimmed", "reset", "checkpoint"] as const;
 
+/** A snapshot of the state that results from applying entries up to `at`. */
 export interface AppliedState {
   /**
-   * "trimmed": the log may still hold entries up to `at`, which are to be
-   * dropped. "reset": the log is to begin anew after `at`, if it does not yet.
+   * Why the snapshot was taken. After "trimmed", the log may still contain
+   * entries up to `at`, which must be dropped. After "reset", the log must
+   * restart after `at` if it has not done so yet.
    */
   readonly reason: "trimmed" | "reset" | "checkpoint";
+  /** The last entry that the snapshot includes. */
   readonly at: LogPoint;
-  /** In index order; the first one was effective at `at` or, in a checkpoint, at the base. */
+  /**
+   * The configurations in index order. The first was in effect at `at` or, in a
+   * checkpoint, at the base.
+   */
   readonly configurations: readonly ConfigurationEntry[];
-  /** What `Sections.encode` made. */
+  /** The replicated state, as returned by `Sections.encode`. */
   readonly sections: Uint8Array;
 }
 
-/** The state before the first entry of a new log. */
+/** Returns the state before the first entry of a new log. */
 export function emptyState(): AppliedState {
   return {
     reason: "trimmed",
@@ -63,6 +72,7 @@ export function emptyState(): AppliedState {
   };
 }
 
+/** Encodes a snapshot as the contents of a file. */
 export function encodeState(state: AppliedState): Uint8Array {
   const header = allocateWindow(HEADER_BYTES);
   header.view.setUint32(0, MAGIC);
@@ -84,7 +94,11 @@ export function encodeState(state: AppliedState): Uint8Array {
   return bytes;
 }
 
-/** What passes the CRC was written by `encodeState`. Throws `corrupt`. */
+/**
+ * Decodes a snapshot file. Throws `corrupt` if the checksum does not match, and
+ * fails if the file has another format version. Bytes that pass the checksum
+ * were written by `encodeState` and are not validated further.
+ */
 export function decodeState(file: Uint8Array, path: string): AppliedState {
   const { bytes, view } = byteWindow(file);
   const isWhole = bytes.length >= HEADER_BYTES &&

@@ -1,17 +1,21 @@
 /**
- * A command as the meta bytes of an entry of kind "control":
+ * Encodes and decodes a command as the metadata of a "control" entry:
  * ```
  * | section u8, 1 to 255 | bytes to the end |
  * ```
- * Permanent.
+ * The layout is permanent.
  */
 import { assert } from "../assert.ts";
 import { ProglogError } from "../errors.ts";
 import { COMMAND_BYTES_MAX } from "../limits.ts";
 import type { Command } from "./replicated_state.ts";
 
+/** Encodes a command. Its section and size must be within the limits. */
 export function encodeCommand({ section, bytes }: Command): Uint8Array {
-  assert(section >= 1 && section <= 255, `Section ${section} has no tag`);
+  assert(
+    section >= 1 && section <= 255,
+    `Section tag ${section} is out of range`,
+  );
   assert(bytes.length <= COMMAND_BYTES_MAX, "The command is too large");
   const meta = new Uint8Array(1 + bytes.length);
   meta[0] = section;
@@ -19,7 +23,9 @@ export function encodeCommand({ section, bytes }: Command): Uint8Array {
   return meta;
 }
 
-/** The bytes are a copy. Throws `corrupt` on what `encodeCommand` did not make. */
+/**
+ * Decodes a command and copies its bytes. Throws `corrupt` if it is malformed.
+ */
 export function decodeCommand(meta: Uint8Array): Command {
   const section = meta[0] ?? 0;
   if (section === 0) throw corrupt("has no section");

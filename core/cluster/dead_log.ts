@@ -1,20 +1,25 @@
 /**
- * Names the dead-letter log of a log, and the two cursors on it that record which
- * letters are resolved. All names are permanent.
+ * Defines the name of a log's dead-letter log, and of the two cursors on it
+ * that track which dead letters are resolved. All names are permanent.
  */
 import { crc32 } from "../crc32.ts";
 import { isLogName, LOG_NAME_BYTES_MAX } from "../names.ts";
 import type { CursorRef } from "./cursor_commands.ts";
 import type { Logs, LogState } from "./logs.ts";
 
+/** The suffix that turns a log's name into the name of its dead-letter log. */
 export const DEAD_LOG_SUFFIX = ".dead";
 
-/** The cursor below which all letters were returned by `proglog work --requeue`. */
+/**
+ * The cursor below which all dead letters were requeued by `proglog work
+ * --requeue`.
+ */
 export const REQUEUE_CURSOR = "requeue";
 
 /**
- * The internal queue whose finished offsets are the letters that were retried or
- * discarded individually. It has no workers, and lists and metrics omit it.
+ * The internal queue whose finished offsets are the dead letters that were
+ * retried or discarded individually. It has no workers and is omitted from
+ * listings and metrics.
  */
 export const RESOLVED_QUEUE = "proglog.resolved";
 

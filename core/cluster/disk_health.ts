@@ -1,41 +1,60 @@
 /**
- * Whether a node's disk is good enough to lead: it has free space, and its syncs have
- * not been slow for ten seconds. A node with a bad disk transfers leadership, as an
- * operator could ask it to. Elections ignore disks, so this rule cannot harm data.
- * Pure.
+ * Decides whether a node's disk is healthy enough for the node to lead: it must
+ * have free space, and its syncs must not have been slow for ten seconds. A
+ * leader with an unhealthy disk transfers leadership, just as it would on an
+ * operator's request, so a wrong verdict cannot lose data.
  */
 
-/** "low" is worse than "slow": records are refused. */
+/**
+ * A disk problem: slow syncs or low free space. "low" takes precedence, because
+ * it causes writes to be rejected.
+ */
 export type DiskTrouble = "slow" | "low";
 
-/** A disk that works for us alone takes a hundredth of that. */
+/**
+ * Minimum duration of a slow sync. An uncontended disk is about 100 times
+ * faster.
+ */
 const SLOW_SYNC_MS = 200;
-/** Time and syncs until a disk counts as slow, and until it counts as fast again. */
+/** Time for which syncs must stay slow, or fast, before the state changes. */
 const LONG_MS = 10_000;
+/** Minimum number of syncs within that time. */
 const SYNCS_MIN = 5;
-/** More room than it lacked, so that it does not come and go with each segment. */
+/**
+ * Hysteresis: the low-space state clears only at 10% above the threshold, so
+ * that it does not flap with each segment.
+ */
 const ROOM_AGAIN = 1.1;
 
+/** One sample of a disk's free space and sync latency. */
 export interface DiskFacts {
   readonly nowMs: number;
   readonly freeBytes: number;
-  /** To be left free. */
+  /** Threshold below which free space counts as low. */
   readonly keptBytes: number;
-  /** Since the start. */
+  /** Number of syncs since the node started. */
   readonly syncCount: number;
+  /** Duration of the most recent sync. */
   readonly lastSyncMs: number;
 }
 
+/** Tracks the health of one disk over successive samples. */
 export class DiskHealth {
   #isLow = false;
   #isSlow = false;
-  /** How the syncs are of late, since when, and after how many. */
+  /**
+   * The current streak of slow or fast syncs, and the time and sync count at
+   * its start.
+   */
   #pace: "slow" | "fast" = "fast";
   #paceSinceMs = -Infinity;
   #paceSinceCount = 0;
   #seenCount = 0;
 
-  /** To be asked every second or so. */
+  /**
+   * Records a sample and returns the disk's problem, if any. Call it about once
+   * a second.
+   */
   look(facts: DiskFacts): DiskTrouble | undefined {
     const { freeBytes, keptBytes } = facts;
     this.#isLow = freeBytes < keptBytes * (this.#isLow ? ROOM_AGAIN : 1);
@@ -43,7 +62,7 @@ export class DiskHealth {
     return this.#isLow ? "low" : this.#isSlow ? "slow" : undefined;
   }
 
-  /** While nothing is synced, nothing is learnt. */
+  /** Updates the slow state. A sample without new syncs is ignored. */
   #lookAtSyncs({ nowMs, syncCount, lastSyncMs }: DiskFacts): void {
     if (syncCount === this.#seenCount) return;
     const pace = lastSyncMs >= SLOW_SYNC_MS ? "slow" : "fast";

@@ -1,8 +1,8 @@
 /**
- * The feature levels, and the rules for changing the level of a cluster. A level
- * names what a node must be able to apply. It rises on the first use of a feature
- * and never falls. feature_state.ts stores it, and the leader enforces these
- * rules in core/replica/feature_gate.ts.
+ * Defines the feature levels and the rules for changing a cluster's level. A
+ * level determines which commands a node must be able to apply. It rises when a
+ * feature is first used and never falls. feature_state.ts stores the level, and
+ * the leader enforces the rules in core/replica/feature_gate.ts.
  */
 import { ProglogError } from "../errors.ts";
 import { QUEUES } from "./queues.ts";
@@ -16,13 +16,18 @@ export interface LevelVersion {
 
 /** A feature that older versions cannot apply. */
 export interface Feature extends LevelVersion {
-  /** Completes the message "Cannot use ...". */
+  /** The feature's name, as it appears in the message "Cannot use ...". */
   readonly name: string;
-  /** The section that the feature added, if any. Its commands need the level. */
+  /**
+   * The section that the feature added, if any. Its commands require this
+   * level.
+   */
   readonly section?: SectionTag;
 }
 
-/** All features, by ascending level. Rows are permanent. */
+/**
+ * All features in ascending order of level. Existing rows must never change.
+ */
 export const FEATURES = {
   logs: { level: 1, version: "0.1.0", name: "logs" },
   queues: { level: 2, version: "0.2.0", name: "work queues", section: QUEUES },
@@ -39,11 +44,17 @@ export interface MemberSupport {
   readonly name: string;
   /** The level that the member last announced; undefined if it is unknown. */
   readonly supportedLevel: number | undefined;
-  /** Whether the member runs now, so that the announcement is current. */
+  /**
+   * Whether the member is running, which means that its announced level is
+   * current.
+   */
   readonly isUp: boolean;
 }
 
-/** Returns why the level cannot rise to that of `feature`, or undefined if it can. */
+/**
+ * Returns an error if the level cannot be raised to that of `feature`, or
+ * undefined if it can.
+ */
 export function checkRaise(
   feature: Feature,
   { pin, members }: {
@@ -65,14 +76,16 @@ export function checkRaise(
   );
   if (old.length > 0) {
     const verb = old.length === 1 ? "runs" : "run";
-    // Retryable: a worker that starts during a rolling upgrade waits for its end.
+    // The error is retryable, so a worker started during a rolling upgrade
+    // waits until it is complete.
     return new ProglogError(
       "unavailable",
       `${action}: ${joinNames(old)} ${verb} a version before ${version}`,
       { details: { kind: "feature_unsupported" }, outcome: "not_done" },
     );
   }
-  // Version 0.2.0 created the first queue while a member was down.
+  // Version 0.2.0 allowed creating the first queue while a member was down, so
+  // this is still allowed.
   if (level <= FEATURES.queues.level) return undefined;
   const unknown = members.filter(({ supportedLevel, isUp }) =>
     supportedLevel === undefined || !isUp
@@ -88,7 +101,10 @@ export function checkRaise(
   );
 }
 
-/** Returns why the cluster cannot be pinned at `pin`, or undefined if it can. */
+/**
+ * Returns an error if the cluster cannot be pinned at level `pin`, or undefined
+ * if it can.
+ */
 export function checkPin(
   pin: number,
   { level, supportedLevel }: {
@@ -107,7 +123,10 @@ export function checkPin(
   );
 }
 
-/** Explains why a node is too old, as a predicate for its name. */
+/**
+ * Returns a phrase that follows a node's name and explains why the node is too
+ * old.
+ */
 export function describeTooOld(
   supportedLevel: number,
   { level, version }: LevelVersion,

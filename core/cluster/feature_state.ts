@@ -1,19 +1,22 @@
 /**
- * The feature level and the pin in the replicated state. Versions 0.1.0 and 0.2.0
- * must be able to apply and preserve both up to level 2, so they are stored in
- * three places:
+ * Stores the cluster's feature level and its pin (an upper limit set by an
+ * operator) in the replicated state. Versions 0.1.0 and 0.2.0 must be able to
+ * apply and preserve both up to level 2, so they are stored in three places:
  *
- *   level 2       The queues section has been used. Version 0.2.0 forgets this
- *                 with the last queue, so a label of the default log repeats it.
- *   level 3 on    This section. It is absent until then, and released versions
- *                 stop when they meet it.
- *   the pin       A label of the default log.
+ *   level 2       Implied by any use of the queues section. Version 0.2.0 loses
+ *                 this when the last queue is deleted, so a label on the
+ *                 default
+ *                 log also records it.
+ *   level 3 on    This section. It is absent at lower levels, and older
+ *   versions
+ *                 stop when they encounter it.
+ *   the pin       A label on the default log.
  *
- * The state of the section and its only command have the same layout:
+ * The section's state and its only command have the same layout:
  * ```
- * | level varint | first version that supports it, text |
+ * | level varint | first version that supports it, string |
  * ```
- * The layout and the labels are permanent.
+ * The layout and the label names are permanent.
  */
 import { ByteReader, ByteWriter } from "../byte_codec.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
@@ -31,7 +34,7 @@ import type {
   SectionTag,
 } from "./replicated_state.ts";
 
-/** The section's tag; permanent. */
+/** The tag of this section. It is permanent. */
 export const FEATURE_LEVEL = 6;
 
 const LEVEL_LABEL = "proglog.feature-level";
@@ -77,13 +80,18 @@ export class FeatureState implements ReplicatedState {
     return /^[1-9]\d{0,8}$/.test(value) ? Number(value) : undefined;
   }
 
-  /** Whether the cluster is at level 2 and lacks the label that says so. */
+  /**
+   * Whether the cluster is at level 2 but the label that records this is
+   * missing.
+   */
   get lacksLevelLabel(): boolean {
     return this.#queues.isUsed && this.#raised === undefined &&
       this.#label(LEVEL_LABEL) !== QUEUES_LEVEL;
   }
 
-  /** For the state of a backup: the feature that a restore of it uses. */
+  /**
+   * The feature required to restore this state, if it is the state of a backup.
+   */
   get asBackup(): Feature {
     return { ...this.current, name: "this backup" };
   }
@@ -94,31 +102,40 @@ export class FeatureState implements ReplicatedState {
   }
 
   /**
-   * Replaces the labels in the state of a backup. They describe the history of
-   * one cluster, so a backup has none, and a restore keeps the target's pin.
+   * Resets the reserved labels in the state of a backup. They describe one
+   * specific cluster, so a backup contains neither, and a restore keeps the pin
+   * of the target cluster.
    */
   resetLabels({ pin }: { readonly pin: number | undefined }): void {
     const labels = new Map([[LEVEL_LABEL, ""], [PIN_LABEL, `${pin ?? ""}`]]);
     this.#logs.relabel(DEFAULT_LOG_ID, labels);
   }
 
-  /** Raises the level. Throws if this node does not support it: the node must stop. */
+  /**
+   * Executes a command that raises the level. Throws if this node does not
+   * support the level, in which case the node must stop.
+   */
   execute(command: Uint8Array, { index }: CommittedEntry): CommandResult {
     this.raiseTo(this.#decode(command, `entry ${index}`));
     return { ok: true, answer: new Uint8Array(0) };
   }
 
-  /** Raises the level unless it is already as high. */
+  /** Raises the level to `target` if it is lower. */
   raiseTo(target: LevelVersion): void {
     if (target.level === FEATURES.queues.level) this.#queues.markUsed();
     else if (target.level > this.level) this.#raised = target;
   }
 
+  /** Encodes the section, which is empty below level 3. */
   encode(): Uint8Array {
     return this.#raised ? encodeLevel(this.#raised) : new Uint8Array(0);
   }
 
-  /** Throws `corrupt`, or the error of `isTooOld`. */
+  /**
+   * Replaces the section with the output of `encode`. Throws `corrupt` if it is
+   * malformed, or an error that satisfies `isTooOld` if the level is
+   * unsupported.
+   */
   reset(bytes: Uint8Array): void {
     this.#raised = bytes.length === 0
       ? undefined
@@ -129,7 +146,7 @@ export class FeatureState implements ReplicatedState {
     const reader = new ByteReader(bytes, "a feature level");
     const level = reader.varint();
     const version = reader.text();
-    // A later version may add fields, so the level is checked first.
+    // A later version may add fields, so check the level before the length.
     if (level > this.supportedLevel) {
       throw new ProglogError(
         "invalid_argument",
@@ -146,15 +163,19 @@ export class FeatureState implements ReplicatedState {
   }
 }
 
-/** Reports whether an error says that this version does not support a level. */
+/**
+ * Reports whether an error means that this version does not support the feature
+ * level.
+ */
 export function isTooOld(error: unknown): boolean {
   return isProglogError(error) && error.details["kind"] === "too_old";
 }
 
 /**
- * Returns the command that raises the level. Every version that is too old stops
- * at it. For level 2 it addresses a queue that cannot exist: 0.2.0 rejects it
- * without an effect, and 0.1.0 does not know its section.
+ * Returns the command that raises the level. Any version that is too old stops
+ * when it applies the command. For level 2, the command addresses a queue that
+ * cannot exist: 0.2.0 rejects it without effect, and 0.1.0 does not know its
+ * section.
  */
 export function raiseCommand(target: LevelVersion): Command {
   if (target.level === FEATURES.queues.level) {

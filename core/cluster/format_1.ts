@@ -1,13 +1,16 @@
 /**
- * What a log of the first format begins with, as bytes of today: read alone, for
- * `proglog log upgrade`.
+ * Decodes the base snapshot of a log in format version 1 and converts it to the
+ * current format. This format is never written; only `proglog log upgrade`
+ * reads it.
  *
  *    0  4  magic "pls", version 1
  *    4  4  crc: CRC-32 of bytes 8..end
- *    8  1  reason, as today               12  4  count of configurations
- *   16  8  index of the entry             24  8  its term
+ *    8  1  reason, as in applied_state.ts
+ *   12  4  number of configurations
+ *   16  8  index of the entry
+ *   24  8  term of the entry
  *   32  8  offset of the next record
- *   40     configurations, as today, then producers to the end:
+ *   40     configurations, as in applied_state.ts, then producers to the end:
  *          count | count x { id u64 | n | n x { sequence | offset | count } }
  */
 import { ByteReader, ByteWriter } from "../byte_codec.ts";
@@ -21,7 +24,7 @@ import { Sections } from "./sections.ts";
 
 const MAGIC_1 = 0x706c7301;
 
-/** Throws `corrupt`. */
+/** Decodes a version 1 snapshot file. Throws `corrupt` if it is malformed. */
 export function decodeState1(file: Uint8Array, path: string): AppliedState {
   const { view } = byteWindow(file);
   const isWhole = file.length >= 8 && view.getUint32(0) === MAGIC_1 &&
@@ -49,7 +52,10 @@ export function decodeState1(file: Uint8Array, path: string): AppliedState {
   return { reason, at, configurations, sections: sections.encode() };
 }
 
-/** The table had no times, and one log. */
+/**
+ * Converts a version 1 producer table, which had no timestamps and only one
+ * log.
+ */
 function producersOf(reader: ByteReader): Uint8Array {
   const writer = new ByteWriter();
   const copy = () => {
@@ -57,13 +63,13 @@ function producersOf(reader: ByteReader): Uint8Array {
     writer.varint(value);
     return value;
   };
-  // The clock of the table, and the time of the last entry.
+  // The table's clock and the time of the last entry.
   writer.varint(0);
   writer.varint(0);
   for (let left = copy(); left > 0; left--) {
     writer.varint(DEFAULT_LOG_ID);
     writer.id64(reader.id64());
-    // When it was used last, on that clock.
+    // The producer's time of last use, on the table's clock.
     writer.varint(0);
     for (let numbers = 3 * copy(); numbers > 0; numbers--) copy();
   }

@@ -1,18 +1,29 @@
 /**
- * Which node claims which identity in gossip, and where two living nodes claim the same: a
- * name, an address, an identity. Nothing is changed about those.
+ * Maps node IDs to the nodes that claim them in gossip, and detects conflicts
+ * in which two live nodes claim the same name, address or ID. Reconciliation
+ * makes no membership changes for nodes in conflict.
  */
 import type { NodeId } from "../raft/configuration.ts";
 import type { NodeView } from "./node_view.ts";
 import type { Finding } from "./reconcile_types.ts";
 
+/** The node IDs claimed in gossip, and the conflicts among the claimants. */
 export interface Claims {
-  /** The node with an identity; undefined when there is none, or a conflict. */
+  /**
+   * Returns the node with this ID, or undefined if there is none or it is in
+   * conflict.
+   */
   nodeOf(id: NodeId): NodeView | undefined;
+  /** Reports whether the node with this ID is part of a conflict. */
   isConflicted(id: NodeId): boolean;
+  /** One finding per conflict. */
   readonly findings: readonly Finding[];
 }
 
+/**
+ * Indexes `nodes` by ID and detects conflicts. Gossip keeps only one node per
+ * name, so the caller supplies the names that are in conflict.
+ */
 export function claimsOf(
   nodes: readonly NodeView[],
   { conflictedNames }: { conflictedNames: ReadonlySet<string> },
@@ -26,7 +37,7 @@ export function claimsOf(
   const conflicted = new Set(findings.flatMap(({ ids }) => ids));
   const byId = new Map<NodeId, NodeView>();
   for (const node of nodes) {
-    // An identity under an old name, gone, does not hide the living one.
+    // A renamed node also appears under its old name. Prefer the live entry.
     if (byId.get(node.id)?.status !== "alive") byId.set(node.id, node);
   }
   return {
@@ -41,7 +52,9 @@ interface Conflict {
   readonly finding: Finding;
 }
 
-/** Groups of two and more that have the same value. */
+/**
+ * Returns the groups of two or more nodes that have the same value for `key`.
+ */
 function doubles(
   nodes: readonly NodeView[],
   key: "id" | "rpcAddress",
@@ -55,7 +68,7 @@ function idConflict(group: readonly NodeView[]): Conflict {
   return conflict(
     group,
     "id_conflict",
-    `Nodes ${names} have one identity: a data directory was copied`,
+    `Nodes ${names} have the same node ID: a data directory was copied`,
   );
 }
 
@@ -64,7 +77,7 @@ function addressConflict(group: readonly NodeView[]): Conflict {
   return conflict(
     group,
     "address_conflict",
-    `Nodes ${names} claim one address, ${group[0]?.rpcAddress}`,
+    `Nodes ${names} claim the same address, ${group[0]?.rpcAddress}`,
   );
 }
 
@@ -72,7 +85,7 @@ function nameConflict(node: NodeView): Conflict {
   return conflict(
     [node],
     "name_conflict",
-    `Two living nodes have the name ${node.name}`,
+    `Two live nodes have the name ${node.name}`,
   );
 }
 

@@ -1,29 +1,35 @@
-/** First-in, first-out lines of items, one for each key. All operations are O(1). */
+/**
+ * Implements a set of FIFO lists, one per key. The lists are intrusive (the
+ * links are stored in the items), so all operations take O(1) time.
+ */
 
-/** An item of `KeyLines`, which maintains its fields. */
+/** The link fields of an item. Only `KeyedLists` may modify them. */
 export interface LineItem<T> {
-  /** The line that it is in, if any. */
+  /** The list that contains the item, if any. */
   line: Line<T> | undefined;
   previous: T | undefined;
   next: T | undefined;
 }
 
-/** The items of one key, as a doubly linked list. It is never empty. */
+/** The doubly linked list of the items with one key. It is never empty. */
 export interface Line<T> {
   readonly key: string;
   first: T;
   last: T;
 }
 
+/** A map from keys to FIFO lists of items. */
 export class KeyLines<T extends LineItem<T>> {
   readonly #lines = new Map<string, Line<T>>();
 
-  /** Returns the first item of a key; undefined if it has none. */
+  /** Returns the first item with a key, or undefined if there is none. */
   firstOf(key: string): T | undefined {
     return this.#lines.get(key)?.first;
   }
 
-  /** Adds an item that is in no line at the end of its key's line. */
+  /**
+   * Adds an item to the end of a key's list. The item must not be in a list.
+   */
   append(key: string, item: T): void {
     const line = this.#lines.get(key);
     if (line === undefined) return this.#begin(key, item);
@@ -33,7 +39,9 @@ export class KeyLines<T extends LineItem<T>> {
     line.last = item;
   }
 
-  /** Adds an item that is in no line at the front of its key's line. */
+  /**
+   * Adds an item to the front of a key's list. The item must not be in a list.
+   */
   prepend(key: string, item: T): void {
     const line = this.#lines.get(key);
     if (line === undefined) return this.#begin(key, item);
@@ -43,7 +51,7 @@ export class KeyLines<T extends LineItem<T>> {
     line.first = item;
   }
 
-  /** Removes an item from its line, if it is in one. */
+  /** Removes an item from its list, if it is in one. */
   remove(item: T): void {
     const { line, previous, next } = item;
     if (line === undefined) return;

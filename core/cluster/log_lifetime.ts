@@ -1,33 +1,41 @@
 /**
- * Logs that end: labels that say for how long a log lives without being used, or
- * until when. Streams of HTTP set them. Pure.
+ * Decides when a log expires. HTTP streams set labels on their log that give it
+ * either an idle time to live (TTL) or a fixed expiry time.
  */
 import type { LogState } from "./logs.ts";
 
+/** The names of the labels that control expiry. */
 export const LIFETIME_LABELS = {
-  /** Seconds without a use. */
+  /** The idle TTL in seconds. */
   ttl: "stream.ttl",
-  /** Milliseconds since 1970. */
+  /** The expiry time in milliseconds since the Unix epoch. */
   ends: "stream.ends-ms",
-  /** When it was read last, milliseconds since 1970. */
+  /** The time of the last read in milliseconds since the Unix epoch. */
   used: "stream.used-ms",
 } as const;
 
-/** Labels with these beginnings belong to streams of HTTP (net/gateway/streams), and to copies (cli/commands/copy). */
+/**
+ * Prefixes of the labels used by HTTP streams (net/gateway/streams) and by
+ * `proglog copy` (cli/commands/copy).
+ */
 const OF_WRITERS: readonly string[] = ["stream.", "copy."];
 const OF_LIFETIME: readonly string[] = Object.values(LIFETIME_LABELS);
 
-/** Whether who may write to a log may set it: not what has the log deleted. */
+/**
+ * Reports whether permission to write to a log suffices to set this label. The
+ * expiry labels are excluded, because they cause the log to be deleted.
+ */
 export function isLabelOfWriters(label: string): boolean {
   return !OF_LIFETIME.includes(label) &&
     OF_WRITERS.some((beginning) => label.startsWith(beginning));
 }
 
-/** A use is noted when this share of the time to live has gone. */
+/** Fraction of the TTL that must pass before another read is recorded. */
 const NOTED_SHARE = 1 / 16;
 
 type Lived = Pick<LogState, "labels" | "createdMs" | "appendedMs">;
 
+/** Reports whether a log has expired. A fixed expiry time overrides the TTL. */
 export function isOver(log: Lived, nowMs: number): boolean {
   const endsMs = log.labels.get(LIFETIME_LABELS.ends);
   if (endsMs !== undefined) return nowMs >= Number(endsMs);
@@ -35,7 +43,10 @@ export function isOver(log: Lived, nowMs: number): boolean {
   return ttlMs !== undefined && nowMs >= lastUseMs(log) + ttlMs;
 }
 
-/** Whether that it is used now has to be written down, lest it ends. */
+/**
+ * Reports whether a read at `nowMs` should be recorded to keep the log from
+ * expiring.
+ */
 export function isUseNews(log: Lived, nowMs: number): boolean {
   const ttlMs = ttlMsOf(log);
   return ttlMs !== undefined && nowMs > lastUseMs(log) + ttlMs * NOTED_SHARE;

@@ -1,27 +1,38 @@
 /**
- * What is set for a log, and how a change is merged into it. Labels are bounded,
- * of one log and of all together.
+ * Defines the settings of a log, applies changes to them, and enforces the
+ * limits on labels, both per log and across all logs.
  */
 import { LABEL_CHARS_MAX, LOG_LABELS_MAX } from "../limits.ts";
 import type { LogChange } from "./log_commands.ts";
 
-/** What is the same for most logs: those that are alike share one. */
+/**
+ * The settings of a log. They are immutable, so logs with equal settings can
+ * share one object.
+ */
 export interface LogSettings {
-  /** Undefined: as the agents are configured; Infinity: no limit. */
+  /**
+   * The retention limits by size and by age. Undefined means the agent's
+   * default, and Infinity means unlimited.
+   */
   readonly retentionBytes: number | undefined;
   readonly retentionMs: number | undefined;
-  /** Sorted by key. */
+  /** The labels, sorted by key. */
   readonly labels: ReadonlyMap<string, string>;
-  /** Subject of the certificate; empty where nobody is known. */
+  /** Certificate subject of the creator, or empty if unknown. */
   readonly createdBy: string;
 }
 
+/** Returns the total length of a log's label keys and values. */
 export function labelCharsOf({ labels }: LogSettings): number {
   let chars = 0;
   for (const [key, value] of labels) chars += key.length + value.length;
   return chars;
 }
 
+/**
+ * The settings of a log with default retention, no labels and an unknown
+ * creator.
+ */
 export const NO_SETTINGS: LogSettings = {
   retentionBytes: undefined,
   retentionMs: undefined,
@@ -29,6 +40,7 @@ export const NO_SETTINGS: LogSettings = {
   createdBy: "",
 };
 
+/** Returns a copy of `settings` with a change applied. */
 export function changed(
   settings: LogSettings,
   { retentionBytes, retentionMs, labels }: LogChange,
@@ -47,20 +59,23 @@ export function changed(
   };
 }
 
-/** Why a log cannot have these settings in place of those before. */
+/**
+ * Returns an error message if replacing `before` with `after` would exceed a
+ * label limit, or undefined otherwise.
+ */
 export function labelRefusal(
   after: LogSettings,
   { before, table }: {
     readonly before: LogSettings;
-    /** Of all logs. */
+    /** The total length of the labels of all logs. */
     readonly table: { readonly labelChars: number };
   },
 ): string | undefined {
   if (after.labels.size > LOG_LABELS_MAX) {
-    return `Cannot label a log more than ${LOG_LABELS_MAX} times`;
+    return `Cannot set more than ${LOG_LABELS_MAX} labels on a log`;
   }
   const growth = labelCharsOf(after) - labelCharsOf(before);
   return growth > 0 && table.labelChars + growth > LABEL_CHARS_MAX
-    ? `Cannot label the log: the labels of all logs may have ${LABEL_CHARS_MAX} characters`
+    ? `Cannot label the log: the labels of all logs are limited to ${LABEL_CHARS_MAX} characters in total`
     : undefined;
 }

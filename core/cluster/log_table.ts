@@ -1,16 +1,18 @@
 /**
- * The logs of a group as a table: numbers in typed arrays, so that a hundred
- * thousand logs cost some 150 bytes each, whatever their length; and in which entries
- * their records lie.
+ * Stores the metadata of a group's logs, and tracks which entries contain each
+ * log's records. The table is columnar and uses typed arrays, so a log costs
+ * about 150 bytes of memory regardless of its length.
  *
- * 1. Rows are in the order of their ids, which are never given twice.
- * 2. A row without a name is of a deleted log; they go when they are the most.
+ * Invariants:
+ * 1. Rows are sorted by log ID, and IDs are never reused.
+ * 2. A row without a name is the tombstone of a deleted log. Tombstones are
+ *    compacted away once they outnumber the live rows.
  */
 import type { ByteReader, ByteWriter } from "../byte_codec.ts";
 import type { LogId } from "../ids.ts";
 import { labelCharsOf, type LogSettings, NO_SETTINGS } from "./log_settings.ts";
 
-/** The columns with numbers. */
+/** The names of the numeric columns. */
 const COLUMNS = [
   "startOffset",
   "nextOffset",
@@ -24,8 +26,14 @@ const COLUMNS = [
 const ROWS_FIRST = 4;
 const GROWTH = 1.5;
 
+/**
+ * The metadata of all logs of a group, one row per log. Removing a log may
+ * renumber the rows.
+ */
 export class LogTable {
-  /** By row, as all columns are. */
+  /**
+   * The numeric columns, indexed by row. `LogState` documents their meaning.
+   */
   startOffset = new Float64Array(ROWS_FIRST);
   nextOffset = new Float64Array(ROWS_FIRST);
   firstIndex = new Float64Array(ROWS_FIRST);
@@ -40,41 +48,49 @@ export class LogTable {
   readonly #order = new NameOrder(this.#idsByName);
   #labelChars = 0;
 
+  /** The number of logs. */
   get size(): number {
     return this.#idsByName.size;
   }
 
-  /** Characters of the labels of all logs. */
+  /** The total length of the labels of all logs. */
   get labelChars(): number {
     return this.#labelChars;
   }
 
-  /** All that are not deleted, in the order of their ids. */
+  /** Yields the row of each log in ID order. */
   *rows(): Generator<number> {
     for (let row = 0; row < this.#names.length; row++) {
       if (this.#names[row] !== undefined) yield row;
     }
   }
 
-  /** In no order. */
+  /** Returns the names of all logs in no particular order. */
   names(): Iterable<string> {
     return this.#idsByName.keys();
   }
 
-  /** Those behind `after` that begin with `prefix`, sorted. */
+  /**
+   * Returns the names that start with `prefix` and sort after `after`, in
+   * order.
+   */
   sortedNames(
     range: { readonly prefix: string; readonly after: string },
   ): Iterable<string> {
     return this.#order.range(range);
   }
 
+  /**
+   * Returns the ID of the log with this name, or undefined if there is none.
+   */
   idOf(name: string): LogId | undefined {
     return this.#idsByName.get(name);
   }
 
-  /** Undefined for a log that is not there, or no more. */
+  /** Returns the row of a log, or undefined if the log does not exist. */
   rowOf(id: number): number | undefined {
-    // No row is behind the place that it had if none before it had gone.
+    // Binary search. The row is at most id - 1, and exactly that until a
+    // compaction, so probe it first.
     let high = Math.min(id, this.#names.length) - 1;
     let low = 0;
     for (let row = high; low <= high; row = (low + high) >>> 1) {
@@ -86,7 +102,10 @@ export class LogTable {
     return undefined;
   }
 
-  /** `id` is above all others; the numbers of the new row are 0. */
+  /**
+   * Adds a log and returns its row, with all numeric columns set to 0. `id`
+   * must be greater than all existing IDs.
+   */
   add(id: LogId, name: string, settings: LogSettings): number {
     const row = this.#names.length;
     if (row === this.#ids.length) this.#grow();
@@ -100,6 +119,7 @@ export class LogTable {
     return row;
   }
 
+  /** Removes the log in a row. */
   remove(row: number): void {
     this.#idsByName.delete(this.name(row));
     this.#order.removed(this.name(row));
@@ -108,6 +128,7 @@ export class LogTable {
     if (this.#names.length > 2 * this.size + ROWS_FIRST) this.#compact();
   }
 
+  /** Renames the log in a row. */
   rename(row: number, name: string): void {
     this.#idsByName.delete(this.name(row));
     this.#order.removed(this.name(row));
@@ -116,6 +137,7 @@ export class LogTable {
     this.#order.added(name);
   }
 
+  /** Removes all logs. */
   clear(): void {
     this.#resize(ROWS_FIRST);
     this.#names = [];
@@ -125,25 +147,33 @@ export class LogTable {
     this.#order.clear();
   }
 
+  /** Returns the ID of the log in a row. */
   id(row: number): LogId {
     return (this.#ids[row] ?? 0) as LogId;
   }
 
+  /** Returns the name of the log in a row. */
   name(row: number): string {
     return this.#names[row] ?? "";
   }
 
+  /** Returns the settings of the log in a row. */
   settings(row: number): LogSettings {
     return this.#settings[row] ?? NO_SETTINGS;
   }
 
+  /** Replaces the settings of the log in a row. */
   setSettings(row: number, settings: LogSettings): void {
     this.#labelChars += labelCharsOf(settings) -
       labelCharsOf(this.settings(row));
     this.#settings[row] = this.#shared(settings, row - 1);
   }
 
-  /** Logs that are made one after another are mostly alike. */
+  /**
+   * Returns the settings object of `otherRow` if it is equal to `settings`.
+   * This saves memory, because logs created in sequence usually have the same
+   * settings.
+   */
   #shared(settings: LogSettings, otherRow: number): LogSettings {
     const other = this.#settings[otherRow] ?? NO_SETTINGS;
     const isSame = settings.labels.size === 0 && other.labels.size === 0 &&
@@ -181,19 +211,19 @@ export class LogTable {
 }
 
 /**
- * Names in their order, from when somebody first asks for it: then each change
- * moves a part of one array, and no list sorts them all.
+ * A sorted index of log names. It is built on first use and then updated
+ * incrementally, so listing logs does not sort them each time.
  */
 class NameOrder {
   readonly #names: { keys(): Iterable<string> };
   #sorted: string[] | undefined;
 
-  /** `names` has them all whenever they are asked for. */
+  /** Creates an index over `names`, a live view of all log names. */
   constructor(names: { keys(): Iterable<string> }) {
     this.#names = names;
   }
 
-  /** Those behind `after` that begin with `prefix`. */
+  /** Yields the names that start with `prefix` and sort after `after`. */
   *range(
     { prefix, after }: { readonly prefix: string; readonly after: string },
   ): Generator<string> {
@@ -220,7 +250,7 @@ class NameOrder {
     this.#sorted = undefined;
   }
 
-  /** Of the first that is not before `name`. */
+  /** Returns the position of the first name that is not less than `name`. */
   #placeOf(sorted: readonly string[], name: string): number {
     let low = 0;
     let high = sorted.length;
@@ -233,25 +263,33 @@ class NameOrder {
   }
 }
 
-/** Records from `offset` to that of the next piece. */
+/**
+ * A range of a log's records, from `offset` up to the offset of the next
+ * extent.
+ */
 interface Piece {
   readonly offset: number;
-  /** No entry before it holds live records of the piece. */
+  /**
+   * Lower bound on the indexes of the entries with live records of the extent.
+   */
   readonly firstIndex: number;
   readonly lastIndex: number;
 }
 
-/** Where to look for a record, and for those behind it. */
+/** The range of entries to search for a range of records. */
 export interface RecordPlace {
-  /** Records before it are in another place. */
+  /** The first offset of the range. */
   readonly offset: number;
   readonly firstIndex: number;
   readonly lastIndex: number;
-  /** Records from here on are in another place. */
+  /** The offset after the last record of the range. */
   readonly endOffset: number;
 }
 
-/** Records of a log in an entry, which is the last one of the log now. */
+/**
+ * The offsets `[offset, end)` of the records in a log's newest entry, and that
+ * entry's index.
+ */
 export interface PlacedRecords {
   readonly index: number;
   readonly offset: number;
@@ -259,14 +297,16 @@ export interface PlacedRecords {
 }
 
 /**
- * In which entries the records of a log lie. Those of most logs are in the order of
- * their offsets, and the table has the first and the last one. A log whose records
- * were carried forward, some and not all, has pieces here, each in order by itself.
+ * Tracks which entries contain the records of each log. In most logs the
+ * entries are in offset order, and the first and last index in the table
+ * suffice. If only some of a log's records were carried forward (copied to
+ * newer entries), the log is split into extents, each of which is in order.
  *
- * 1. The pieces of a log, in the order of their offsets, hold all its live records.
- * 2. Between the first and the last entry of a piece there is no entry of the log
- *    that is out of the order of their offsets.
- * 3. A record is in the last entry that holds it.
+ * Invariants:
+ * 1. The extents of a log are sorted by offset and cover all its live records.
+ * 2. Between the first and last entry of an extent, the log's entries are in
+ *    offset order.
+ * 3. If several entries contain a record, the last one is the live copy.
  */
 export class LogPlaces {
   readonly #table: LogTable;
@@ -276,6 +316,7 @@ export class LogPlaces {
     this.#table = table;
   }
 
+  /** Returns the location of the record at `offset` of the log in a row. */
   of(row: number, offset: number): RecordPlace {
     const pieces = this.#piecesOf(row);
     const at = positionOf(pieces, offset);
@@ -283,7 +324,10 @@ export class LogPlaces {
     return { ...pieces[at] ?? { ...NOWHERE, offset }, endOffset };
   }
 
-  /** Before the table knows of new records in the entry. */
+  /**
+   * Records that an entry contains records of the log in a row. Call it before
+   * updating the log's next offset in the table.
+   */
   note(row: number, entry: PlacedRecords): void {
     const { index, offset, end } = entry;
     const table = this.#table;
@@ -300,9 +344,9 @@ export class LogPlaces {
     const last = table.lastIndex[row]!;
     table.lastIndex[row] = index;
     const first = Math.max(offset, table.startOffset[row]!);
-    // All of them were trimmed while they were in flight.
+    // All the records were trimmed while the entry was in flight.
     if (first >= end) return this.#set(row, pieces);
-    // The pieces from `from` to before `to` lose records to this entry.
+    // The entry supersedes records of the extents in [from, to).
     const from = first === pieces[0]?.offset
       ? 0
       : positionOf(pieces, first - 1) + 1;
@@ -318,13 +362,16 @@ export class LogPlaces {
     const own = { offset: first, firstIndex: index, lastIndex: index };
     if (isNext) pieces[from - 1] = { ...previous, lastIndex: index };
     pieces.splice(from, to - from, ...(isNext ? rest : [own, ...rest]));
-    // An append replaces no piece, so the log's first entry stays the same.
+    // An append replaces no extent, so the log's first index is unchanged.
     const isAppend = offset >= next && pieces.length > 1;
     if (isAppend) this.#pieces.set(table.id(row), pieces);
     else this.#set(row, pieces);
   }
 
-  /** The log begins at its start now, in no entry before `firstIndex`. */
+  /**
+   * Updates a log's extents after its start offset has advanced. `firstIndex`
+   * is a lower bound on the index of the entry that contains the new start.
+   */
   trimmed(row: number, firstIndex: number): void {
     const table = this.#table;
     const start = table.startOffset[row]!;
@@ -337,7 +384,7 @@ export class LogPlaces {
     this.#set(row, [startingFrom(begun, firstIndex), ...others]);
   }
 
-  /** No entry before `index` holds live records of any log. */
+  /** Records that no entry before `index` contains live records of any log. */
   passed(index: number): void {
     const table = this.#table;
     for (const row of table.rows()) {
@@ -347,10 +394,12 @@ export class LogPlaces {
     }
   }
 
+  /** Discards the extents of a log. */
   forget(id: LogId): void {
     this.#pieces.delete(id);
   }
 
+  /** Discards the extents of all logs. */
   clear(): void {
     this.#pieces.clear();
   }
@@ -371,7 +420,10 @@ export class LogPlaces {
     return pieces[at + 1]?.offset ?? this.#table.nextOffset[row]!;
   }
 
-  /** Those of a log that is in order again are in the table alone. */
+  /**
+   * Stores a log's extents. If the log is in order again, only the table
+   * describes it.
+   */
   #set(row: number, pieces: Piece[]): void {
     const table = this.#table;
     const id = table.id(row);
@@ -388,10 +440,11 @@ export class LogPlaces {
   }
 
   /**
+   * Writes the extents, or nothing if all logs are in order:
    * ```
-   * nothing, or count x { log | count x { offset | first index | last index } }
+   * count x { log | count x { offset | first index | last index } }
    * ```
-   * Numbers are varints. Permanent.
+   * Numbers are varints. The layout is permanent.
    */
   write(writer: ByteWriter): void {
     if (this.#pieces.size === 0) return;
@@ -407,6 +460,7 @@ export class LogPlaces {
     }
   }
 
+  /** Reads extents written by `write`. */
   read(reader: ByteReader): void {
     if (reader.isAtEnd) return;
     for (let logs = reader.varint(); logs > 0; logs--) {
@@ -424,7 +478,10 @@ export class LogPlaces {
 
 const NOWHERE = { firstIndex: 0, lastIndex: 0 };
 
-/** Returns the position of the last piece that starts at or before an offset; else 0. */
+/**
+ * Returns the position of the last extent that starts at or before `offset`, or
+ * 0 if there is none.
+ */
 function positionOf(pieces: readonly Piece[], offset: number): number {
   let [low, high] = [0, pieces.length - 1];
   while (low < high) {
@@ -439,6 +496,10 @@ function isEmpty(table: LogTable, row: number): boolean {
   return table.startOffset[row]! === table.nextOffset[row]!;
 }
 
+/**
+ * Returns the extent with its first index raised to `index`, but not past its
+ * last index.
+ */
 function startingFrom(piece: Piece, index: number): Piece {
   const firstIndex = Math.min(index, piece.lastIndex);
   return { ...piece, firstIndex: Math.max(piece.firstIndex, firstIndex) };

@@ -1,10 +1,11 @@
 /**
- * The logs of a group: their names, where they begin and end, how they are kept.
- * A section of the replicated state: changed by commands (log_commands.ts), and
- * by every entry with records.
+ * The logs section of the replicated state. It stores the name, offset range
+ * and settings of each log. It is changed by commands (log_commands.ts) and by
+ * every entry that contains records.
  *
- * 1. An id is never given twice; `default` has 1 and is always there.
- * 2. Offsets of a log have no gap, and its start only grows.
+ * Invariants:
+ * 1. Log IDs are never reused. The log `default` has ID 1 and always exists.
+ * 2. A log's offsets have no gaps, and its start offset never decreases.
  */
 import { broken } from "../assert.ts";
 import { ByteReader, ByteWriter } from "../byte_codec.ts";
@@ -28,85 +29,108 @@ import type {
   ReplicatedState,
 } from "./replicated_state.ts";
 
-/** The section's tag; permanent. */
+/** The tag of this section. It is permanent. */
 export const LOGS = 2;
 
-/** One log, as of what is applied. */
+/** The state of one log as of the last applied entry. */
 export interface LogState extends LogSettings {
   readonly id: LogId;
   readonly name: string;
+  /** Offset of the first live record. */
   readonly startOffset: number;
-  /** Of the next record. */
+  /** Offset that the next record will get. */
   readonly nextOffset: number;
-  /** No entry below holds live records of it; 0 where none ever did. */
+  /**
+   * Lower bound on the indexes of the entries with live records, or 0 if the
+   * log has never had records.
+   */
   readonly firstIndex: number;
-  /** The last entry that holds records of it. */
+  /** Index of the last entry that contains records of the log. */
   readonly lastIndex: number;
-  /** Of its live entries, about. */
+  /** Approximate size of the entries with live records. */
   readonly sizeBytes: number;
-  /** The latest append time of its entries; 0 where there is none. */
+  /** The latest append time of the log's entries, or 0 if there are none. */
   readonly appendedMs: number;
   readonly createdMs: number;
 }
 
-/** Looked at in one go. */
+/** Number of rows that `withRecords` scans between yield points. */
 const GLANCES = 4_096;
 
-/** A few facts of a log, without its name. */
+/** The subset of a log's state that is cheap to read during a scan. */
 export interface LogGlance
   extends Pick<LogState, "id" | "firstIndex" | "sizeBytes"> {
   readonly settings: LogSettings;
 }
 
+/** The logs of a Raft group. */
 export class Logs implements ReplicatedState {
   readonly #table = new LogTable();
   readonly #places = new LogPlaces(this.#table);
   #nextId = 0;
   #nameChangeCount = 0;
-  /** The first entry with records of a log that is not in the table. */
+  /**
+   * Index of the first entry with records of a log that is not in the table.
+   */
   #firstUnknownIndex = Infinity;
-  /** Whether there are records of a log whose creation was not read. */
+  /** Whether records were seen for a log whose "create" command was lost. */
   #isCreationLost = false;
 
   constructor() {
     this.#begin();
   }
 
-  /** `default` among them. */
+  /** The number of logs, including `default`. */
   get size(): number {
     return this.#table.size;
   }
 
-  /** Since the start of the process: who has found a log by its name looks again. */
+  /**
+   * A counter that increases whenever a name may stop referring to the same
+   * log. Callers use it to invalidate cached name lookups.
+   */
   get nameChangeCount(): number {
     return this.#nameChangeCount;
   }
 
   /**
-   * While commands are skipped: the first entry that may be needed by a log that
-   * is not in the table. It is 0 if a damaged entry has created such a log.
+   * The index of the first entry that a log missing from the table may need,
+   * while commands are being skipped after damage. It is 0 if a damaged entry
+   * created such a log.
    */
   get unknownLiveFrom(): number {
     return this.#isCreationLost ? 0 : this.#firstUnknownIndex;
   }
 
+  /**
+   * Returns the ID of the log with this name, or undefined if there is none.
+   */
   idOf(name: string): LogId | undefined {
     return this.#table.idOf(name);
   }
 
-  /** Offset of the first live record; undefined for a log that is not there. */
+  /**
+   * Returns the offset of the first live record, or undefined if the log does
+   * not exist.
+   */
   startOffset(id: LogId): number | undefined {
     const row = this.#table.rowOf(id);
     return row === undefined ? undefined : this.#table.startOffset[row]!;
   }
 
-  /** Offset of the next record; undefined for a log that is not there. */
+  /**
+   * Returns the offset of the next record, or undefined if the log does not
+   * exist.
+   */
   nextOffset(id: LogId): number | undefined {
     const row = this.#table.rowOf(id);
     return row === undefined ? undefined : this.#table.nextOffset[row]!;
   }
 
-  /** Its last records are lost: the next one goes to `next`, or behind it. */
+  /**
+   * Raises a log's next offset to at least `next`, so that the offsets of lost
+   * records are not reused.
+   */
   endAt(id: LogId, next: number): void {
     const table = this.#table;
     const row = table.rowOf(id);
@@ -117,10 +141,13 @@ export class Logs implements ReplicatedState {
     table.nextOffset[row] = next;
   }
 
-  /** Only these are left; `default` is as before its first record otherwise. */
+  /**
+   * Keeps only the selected logs. If `default` is not selected, it is emptied
+   * instead of removed.
+   */
   leave(isKept: (id: LogId) => boolean): void {
     const table = this.#table;
-    // Rows move where others go.
+    // Iterate over IDs, because removing a log may renumber the rows.
     for (const id of [...this.ids()].filter((id) => !isKept(id))) {
       const row = table.rowOf(id);
       if (row === undefined) continue;
@@ -141,7 +168,10 @@ export class Logs implements ReplicatedState {
     table.setSettings(row, changed(table.settings(row), { labels }));
   }
 
-  /** Their records come again, from these offsets on. */
+  /**
+   * Empties every log and restarts it at the offset that `getStart` returns, so
+   * that a restore can append its records again.
+   */
   empty(startOf: (log: LogState) => number): void {
     for (const id of this.ids()) {
       const [row, log] = [this.#table.rowOf(id), this.get(id)];
@@ -160,7 +190,10 @@ export class Logs implements ReplicatedState {
     this.#table.sizeBytes[row] = 0;
   }
 
-  /** No entry before it holds live records, of any log; Infinity if there are none. */
+  /**
+   * Returns a lower bound on the indexes of all entries with live records, or
+   * Infinity if there are none.
+   */
   liveFrom(): number {
     const table = this.#table;
     let first = Infinity;
@@ -172,9 +205,9 @@ export class Logs implements ReplicatedState {
   }
 
   /**
-   * Logs with records that fit the condition. There can be 100,000, so it yields
-   * undefined now and then, where the caller may rest. It may miss logs that are created
-   * or deleted meanwhile.
+   * Yields the IDs of the non-empty logs that satisfy `predicate`. There can be
+   * 100,000 logs, so it periodically yields undefined to let the caller pause.
+   * It may miss logs that are created or deleted during the scan.
    */
   *withRecords(
     isMeant: (log: LogGlance) => boolean,
@@ -191,6 +224,7 @@ export class Logs implements ReplicatedState {
     }
   }
 
+  /** Returns the state of a log, or undefined if the log does not exist. */
   get(id: LogId): LogState | undefined {
     const table = this.#table;
     const row = table.rowOf(id);
@@ -209,13 +243,16 @@ export class Logs implements ReplicatedState {
     };
   }
 
-  /** Where the record at an offset is, which the log has. */
+  /**
+   * Returns the location of a record, or undefined if the log does not exist.
+   * `offset` must be within the log.
+   */
   placeOf(id: LogId, offset: number): RecordPlace | undefined {
     const row = this.#table.rowOf(id);
     return row === undefined ? undefined : this.#places.of(row, offset);
   }
 
-  /** Yields the places of all live records of a log, in the order of their offsets. */
+  /** Yields the locations of all live records of a log in offset order. */
   *placesOf(id: LogId): Generator<RecordPlace> {
     const { startOffset = 0, nextOffset = 0 } = this.get(id) ?? {};
     for (let offset = startOffset; offset < nextOffset;) {
@@ -226,7 +263,7 @@ export class Logs implements ReplicatedState {
     }
   }
 
-  /** Whether an entry is the last one with some record that its log has. */
+  /** Reports whether an entry contains the live copy of at least one record. */
   isLive({ index, logId, baseOffset, recordCount }: {
     readonly index: number;
     readonly logId: LogId;
@@ -241,7 +278,7 @@ export class Logs implements ReplicatedState {
       this.#places.of(row, first).firstIndex <= index;
   }
 
-  /** Of all live records, about. */
+  /** The approximate size of the live records of all logs. */
   get sizeBytes(): number {
     const table = this.#table;
     let size = 0;
@@ -249,7 +286,7 @@ export class Logs implements ReplicatedState {
     return size;
   }
 
-  /** The latest append time of all records; 0 where there is none. */
+  /** The latest append time in any log, or 0 if there is none. */
   get appendedMs(): number {
     const table = this.#table;
     let latestMs = 0;
@@ -259,19 +296,22 @@ export class Logs implements ReplicatedState {
     return latestMs;
   }
 
-  /** In no order. */
+  /** Returns the names of all logs in no particular order. */
   names(): Iterable<string> {
     return this.#table.names();
   }
 
-  /** Those behind `after` that begin with `prefix`, sorted. */
+  /**
+   * Returns the names that start with `prefix` and sort after `after`, in
+   * order.
+   */
   sortedNames(
     range: { readonly prefix: string; readonly after: string },
   ): Iterable<string> {
     return this.#table.sortedNames(range);
   }
 
-  /** Those with labels, which may say that they end. */
+  /** Yields the logs that have labels. Only these can expire. */
   *withLabels(): Generator<LogState> {
     for (const row of this.#table.rows()) {
       if (this.#table.settings(row).labels.size === 0) continue;
@@ -285,28 +325,34 @@ export class Logs implements ReplicatedState {
       this.#table.nextOffset[row]!;
   }
 
-  /** In the order of their ids, which is that of their creation. */
+  /** Yields all log IDs in ascending order, which is creation order. */
   *ids(): Generator<LogId> {
     for (const row of this.#table.rows()) yield this.#table.id(row);
   }
 
-  /** Refuses the records of a log that was deleted before they were committed. */
+  /**
+   * Accounts for the records of an entry. Returns a rejection if their log was
+   * deleted before they were committed.
+   */
   apply(entry: CommittedEntry): CommandResult | undefined {
     const { logId, baseOffset, recordCount } = entry;
     if (recordCount === 0) return undefined;
     const table = this.#table;
     const row = table.rowOf(logId);
     if (row === undefined) {
-      // Where damage took the command that made it, no other log may get its id.
+      // If the "create" command was lost to damage, its ID must not be assigned
+      // to another log.
       this.#isCreationLost ||= logId >= this.#nextId;
       this.#firstUnknownIndex = Math.min(this.#firstUnknownIndex, entry.index);
       this.#nextId = Math.max(this.#nextId, logId + 1);
-      const message = `Log ${logId} was deleted before this was appended`;
+      const message =
+        `Log ${logId} was deleted before the records were appended`;
       return refused("not_found", message);
     }
     const next = table.nextOffset[row]!;
     const end = baseOffset + recordCount;
-    // Above it where entries before this one are damaged here, and not known.
+    // The base offset may exceed `next` if earlier entries are damaged on this
+    // node.
     if (baseOffset < next && !entry.isCarried) {
       broken(
         `Entry ${entry.index} of log ${logId} begins at ${baseOffset}, before ${next}`,
@@ -321,7 +367,10 @@ export class Logs implements ReplicatedState {
     return undefined;
   }
 
-  /** A creation answers with the id as a varint, anything else with nothing. */
+  /**
+   * Executes a log command. The response is the new ID as a varint for
+   * "create", and empty otherwise.
+   */
   execute(bytes: Uint8Array, { appendTimeMs }: CommittedEntry): CommandResult {
     let command: LogCommand;
     try {
@@ -340,8 +389,9 @@ export class Logs implements ReplicatedState {
   }
 
   /**
-   * Handles a command that follows a damaged entry. Only trims and deletions are
-   * executed: they name a log by id and delete the same records whatever was missed.
+   * Handles a command that follows a damaged entry. Only trims and deletions
+   * are executed, because they identify the log by ID and delete the same
+   * records regardless of any missed commands.
    */
   executeDespiteDamage(command: Command): CommandResult | undefined {
     const decoded = logCommandIn(command);
@@ -380,7 +430,7 @@ export class Logs implements ReplicatedState {
       case "trim":
         this.#trim(row, command);
         return DONE;
-      case "weigh": {
+      case "adjust_size": {
         const sizeBytes = table.sizeBytes[row]! + command.missingBytes;
         table.sizeBytes[row] = Math.max(0, sizeBytes);
         return DONE;
@@ -397,7 +447,7 @@ export class Logs implements ReplicatedState {
     if (table.size > LOG_COUNT_MAX) {
       return refused(
         "too_large",
-        `Cannot create ${name}: there are ${LOG_COUNT_MAX} logs, the most that there may be`,
+        `Cannot create ${name}: the limit of ${LOG_COUNT_MAX} logs has been reached`,
       );
     }
     const settings = changed({ ...NO_SETTINGS, createdBy }, change);
@@ -418,7 +468,8 @@ export class Logs implements ReplicatedState {
     const startOffset = Math.min(command.startOffset, next);
     const before = table.startOffset[row]!;
     if (startOffset <= before) return;
-    // As if all its records were alike: the leader weighs what is left.
+    // Assume equal record sizes. The leader later measures the rest and
+    // corrects the estimate.
     const leftShare = (next - startOffset) / (next - before);
     const sizeBytes = table.sizeBytes[row]! * leftShare;
     table.sizeBytes[row] = Math.round(sizeBytes);
@@ -426,6 +477,9 @@ export class Logs implements ReplicatedState {
     this.#places.trimmed(row, command.firstIndex);
   }
 
+  /**
+   * Encodes the section: the next log ID, the table and the record locations.
+   */
   encode(): Uint8Array {
     const writer = new ByteWriter();
     writer.varint(this.#nextId);
@@ -434,6 +488,10 @@ export class Logs implements ReplicatedState {
     return writer.finish().slice();
   }
 
+  /**
+   * Replaces the section with the output of `encode`. Throws `corrupt` if it is
+   * malformed.
+   */
   reset(bytes: Uint8Array): void {
     this.#nameChangeCount += 1;
     this.#firstUnknownIndex = Infinity;
@@ -456,7 +514,10 @@ export class Logs implements ReplicatedState {
 
 const DONE: CommandResult = { ok: true, answer: new Uint8Array(0) };
 
-/** Decodes a command of this section; undefined for any other or a malformed one. */
+/**
+ * Decodes a command for this section. Returns undefined if it is malformed or
+ * for another section.
+ */
 export function logCommandIn(
   command: Command | undefined,
 ): LogCommand | undefined {
@@ -469,21 +530,27 @@ export function logCommandIn(
   }
 }
 
-/** Returns the log that a command deletes. The default log cannot be deleted. */
+/**
+ * Returns the ID of the log that a command deletes, if any. The default log
+ * cannot be deleted.
+ */
 export function deletedLog(command: Command | undefined): LogId | undefined {
   const decoded = logCommandIn(command);
   const isDeleted = decoded?.kind === "delete" && decoded.id !== DEFAULT_LOG_ID;
   return isDeleted ? decoded.id : undefined;
 }
 
-/** Returns the log that a command deletes or renames. */
+/** Returns the ID of the log that a command deletes or renames, if any. */
 export function logLosingItsName(command: Command): LogId | undefined {
   const decoded = logCommandIn(command);
   const losesName = decoded?.kind === "delete" || decoded?.kind === "rename";
   return losesName ? decoded.id : undefined;
 }
 
-/** Whether a command serves to free disk space, so that it may use the reserve. */
+/**
+ * Reports whether a command helps to free disk space and may therefore use the
+ * disk reserve.
+ */
 export function freesSpace(command: Command): boolean {
   const decoded = logCommandIn(command);
   if (decoded?.kind === "alter") {
@@ -496,22 +563,21 @@ export function freesSpace(command: Command): boolean {
 
 type Refusal = Extract<CommandResult, { ok: false }>;
 
-/** Why a command on logs was refused, in words. */
 function refused(reason: Refusal["reason"], message: string): Refusal {
   return { ok: false, reason, message };
 }
 
 function deleted(id: LogId): Refusal {
-  return refused("not_found", `There is no log ${id} any more`);
+  return refused("not_found", `Log ${id} no longer exists`);
 }
 
 function taken(name: string): Refusal {
-  return refused("already_exists", `There is a log "${name}" already`);
+  return refused("already_exists", `Log "${name}" already exists`);
 }
 
 function keepsDefault(verb: string): Refusal {
   return refused(
     "invalid_argument",
-    `Cannot ${verb} the log "${DEFAULT_LOG}": requests that name none mean it`,
+    `Cannot ${verb} the log "${DEFAULT_LOG}": it serves requests that do not name a log`,
   );
 }

@@ -1,11 +1,12 @@
 /**
- * The identity of a data directory: the bytes of `DATA/node`. Written before any log, so
- * that all logs of a node have one identity. Knows no file; permanent layout:
+ * Encodes and decodes the identity file of a data directory, `DATA/node`, and
+ * generates node and cluster IDs. The file is written before any log, so all
+ * logs of a node share one identity. The layout is permanent:
  *
  *     0    4  magic "pln", version 1
  *     4    4  crc: CRC-32 of bytes 8..520
- *     8  256  node id: length u8, then UTF-8
- *   264  256  cluster id: length u8, 0 while the node is in none, then UTF-8
+ *     8  256  node ID: length u8, then UTF-8
+ *   264  256  cluster ID: length u8 (0 before joining a cluster), then UTF-8
  *
  * Numbers are big-endian.
  */
@@ -19,22 +20,27 @@ import { crc32 } from "../crc32.ts";
 import type { Random } from "../env.ts";
 import type { NodeId } from "../raft/configuration.ts";
 
+/** Size of the identity file. */
 export const NODE_IDENTITY_BYTES = 520;
+/** The magic number and format version of the identity file. */
 export const IDENTITY_MAGIC = 0x706c6e01;
 const NODE_ID_AT = 8;
 const CLUSTER_ID_AT = 264;
 const CLUSTER_ID = /^[\w-]{1,255}$/;
 
+/** The contents of the identity file. */
 export interface NodeIdentity {
   readonly nodeId: NodeId;
-  /** Empty while the node belongs to no cluster. */
+  /** The ID of the node's cluster, or empty if it has not joined one. */
   readonly clusterId: string;
 }
 
+/** A decoded identity, or the reason why the file is invalid. */
 export type DecodedIdentity =
   | { readonly ok: true; readonly identity: NodeIdentity }
   | { readonly ok: false; readonly reason: string };
 
+/** Encodes the identity file. */
 export function encodeNodeIdentity(identity: NodeIdentity): Uint8Array {
   const window = allocateWindow(NODE_IDENTITY_BYTES);
   const { bytes, view } = window;
@@ -45,7 +51,10 @@ export function encodeNodeIdentity(identity: NodeIdentity): Uint8Array {
   return bytes;
 }
 
-/** `window` has what the file has, at most NODE_IDENTITY_BYTES and one more. */
+/**
+ * Decodes the identity file. `window` must hold its contents up to
+ * NODE_IDENTITY_BYTES + 1 bytes, so that an overlong file is detected.
+ */
 export function decodeNodeIdentity(window: ByteWindow): DecodedIdentity {
   const { bytes, view } = window;
   if (bytes.length !== NODE_IDENTITY_BYTES) return damaged;
@@ -60,28 +69,35 @@ export function decodeNodeIdentity(window: ByteWindow): DecodedIdentity {
 
 const damaged: DecodedIdentity = {
   ok: false,
-  reason: "it is cut short or damaged",
+  reason: "it is truncated or damaged",
 };
 
+/** Generates a random node ID of 16 hexadecimal digits. */
 export function drawNodeId(random: Random): NodeId {
   return hex(random) + hex(random);
 }
 
 /**
- * When it is founded comes first, so that of two clusters the older one can be
- * told by their ids alone.
+ * Generates a cluster ID. It starts with the creation time, so the IDs of two
+ * clusters show which is older.
  */
 export function drawClusterId(random: Random, foundedMs: number): string {
   return Math.max(0, Math.floor(foundedMs)).toString(16).padStart(12, "0") +
     hex(random);
 }
 
-/** Whether the cluster `one` was founded before `other`; never both ways. */
+/**
+ * Reports whether `clusterId` was created before `otherId`. The order is
+ * strict.
+ */
 export function isOlderCluster(one: string, other: string): boolean {
   return one < other;
 }
 
-/** What cannot be kept is no id of a cluster: gossip may carry anything. */
+/**
+ * Reports whether `text` is a valid cluster ID. Values from gossip must be
+ * checked before they are stored.
+ */
 export function isClusterId(text: string): boolean {
   return CLUSTER_ID.test(text);
 }

@@ -1,6 +1,7 @@
 /**
- * What gossip says of the nodes of a log cluster, reduced to what membership
- * needs. Nodes without our tags (a plain gossip agent, say) are not in it.
+ * Converts gossip members to the node descriptions that membership management
+ * needs. Members without proglog's tags, such as plain Serf agents, are
+ * ignored.
  */
 import { isDialable } from "../address.ts";
 import type { NodeId } from "../raft/configuration.ts";
@@ -8,28 +9,37 @@ import type { MemberStatus, MemberView } from "../swim/serf/events.ts";
 import type { Tags } from "../swim/wire/tags.ts";
 import { FEATURES } from "./feature_levels.ts";
 
-/** Tags that each node gives itself; `rpc_addr` is the reference's. */
+/** Gossip tag with the address at which the node serves clients and peers. */
 export const TAG_RPC_ADDRESS = "rpc_addr";
+/** Gossip tag with the node's ID. */
 export const TAG_NODE_ID = "node_id";
+/** Gossip tag with the ID of the node's cluster. */
 export const TAG_CLUSTER_ID = "cluster_id";
-/** Of the program; agents up to version 0.1.0 may say none. */
+/** Gossip tag with the program version. Version 0.1.0 may not set it. */
 export const TAG_VERSION = "version";
-/** The highest feature level that the node supports; since version 0.3.0. */
+/**
+ * Gossip tag with the highest feature level that the node supports, since
+ * version 0.3.0.
+ */
 export const TAG_FEATURE_LEVEL = "feature_level";
 
+/** A proglog node as seen through gossip. */
 export interface NodeView {
-  /** Unique in gossip: the newest claim to it counts. */
+  /**
+   * The node's name, which is unique in gossip. The most recent claim to a name
+   * wins.
+   */
   readonly name: string;
-  /** Not unique where a data directory was copied. */
+  /** The node's ID. It is not unique if a data directory was copied. */
   readonly id: NodeId;
-  /** "host:port" of clients and peers. */
+  /** The "host:port" at which the node serves clients and peers. */
   readonly rpcAddress: string;
-  /** Empty while the node has not joined a cluster. */
+  /** The ID of the node's cluster, or empty if it has not joined one. */
   readonly clusterId: string;
   readonly status: MemberStatus;
-  /** When the status began, on the clock of gossip. */
+  /** The time of the last status change, on the gossip clock. */
   readonly sinceMs: number;
-  /** The highest feature level that it supports. */
+  /** The highest feature level that the node supports. */
   readonly supportedLevel: number;
 }
 
@@ -37,10 +47,11 @@ export interface NodeView {
 export function parseSupportedLevel(tags: Tags): number {
   const level = tags[TAG_FEATURE_LEVEL] ?? "";
   if (/^[1-9]\d{0,8}$/.test(level)) return Number(level);
-  // Version 0.2.0 announces only its version, and 0.1.0 neither.
+  // Version 0.2.0 announces only its version, and 0.1.0 announces neither tag.
   return (TAG_VERSION in tags ? FEATURES.queues : FEATURES.logs).level;
 }
 
+/** Returns the gossip tags that identify a node. */
 export function nodeTags(
   node: Pick<NodeView, "id" | "rpcAddress" | "clusterId">,
 ): Tags {
@@ -51,13 +62,17 @@ export function nodeTags(
   };
 }
 
-/** What gossip says of identities: who lives, who has said that it goes. */
+/** The IDs of the nodes that gossip reports as alive or as leaving. */
 export interface GossipWord {
   readonly alive: ReadonlySet<NodeId>;
-  /** Leaving or left, and not alive under another name. */
+  /**
+   * The nodes that are leaving or have left, and are not alive under another
+   * name.
+   */
   readonly leaving: ReadonlySet<NodeId>;
 }
 
+/** Groups the IDs of `nodes` by their gossip status. */
 export function gossipWord(nodes: readonly NodeView[]): GossipWord {
   const alive = new Set<NodeId>();
   const leaving = new Set<NodeId>();
@@ -69,9 +84,10 @@ export function gossipWord(nodes: readonly NodeView[]): GossipWord {
 }
 
 /**
- * Removes the former names of renamed nodes. Gossip identifies a node by its name, so
- * it keeps the old name as a member that has left or failed. Two live names with one
- * ID both stay: that is a copied data directory.
+ * Filters out the former names of renamed nodes. Gossip identifies a node by
+ * name, so it keeps the old name as a member that has left or failed. Two live
+ * members with the same ID are both kept, because they indicate a copied data
+ * directory.
  */
 export function withoutFormerNames(
   members: readonly MemberView[],
@@ -86,12 +102,12 @@ export function withoutFormerNames(
   });
 }
 
-/** What a configuration and a greeting between peers have room for. */
+/** Maximum size of a string in a Raft configuration or a peer handshake. */
 const TEXT_BYTES_MAX = 255;
 
 /**
- * Sorted by name. Gossip carries whatever anybody says: what cannot be a member
- * of a configuration, or be dialled, is left out.
+ * Converts gossip members to node views, sorted by name. Tags are untrusted, so
+ * members with an invalid name, ID or address are omitted.
  */
 export function nodesOf(members: readonly MemberView[]): NodeView[] {
   const nodes = members.flatMap((member) => {

@@ -1,18 +1,25 @@
 /**
- * Which offsets of a log are finished: all below `floor`, and runs above it. It
- * takes as much memory as there are gaps.
+ * Implements the set of finished offsets of a work queue as a floor, below
+ * which all offsets are finished, and runs of finished offsets above it. Memory
+ * use is proportional to the number of gaps.
  */
 import type { ByteReader, ByteWriter } from "../byte_codec.ts";
 
-/** From `start` on, up to `end`, which is not one of them. */
+/** The half-open range of offsets `[start, end)`. */
 export interface OffsetRun {
   readonly start: number;
   readonly end: number;
 }
 
+/**
+ * A set of finished offsets. An offset that is not in the set is called open.
+ */
 export class OffsetRuns {
   #floor: number;
-  /** Sorted; they neither touch each other nor the floor. */
+  /**
+   * The runs in ascending order. No run is adjacent to another run or to the
+   * floor.
+   */
   #runs: OffsetRun[] = [];
   #finishedAbove = 0;
 
@@ -20,26 +27,27 @@ export class OffsetRuns {
     this.#floor = floor;
   }
 
-  /** The first offset that is not finished. */
+  /** The lowest offset that is not finished. */
   get floor(): number {
     return this.#floor;
   }
 
-  /** How many are finished above the floor. */
+  /** The number of finished offsets above the floor. */
   get finishedAbove(): number {
     return this.#finishedAbove;
   }
 
-  /** Behind the last finished offset. */
+  /** The offset after the highest finished offset. */
   get end(): number {
     return this.#runs.at(-1)?.end ?? this.#floor;
   }
 
+  /** Reports whether an offset is finished. */
   has(offset: number): boolean {
     return offset < this.#floor || this.runAt(offset) !== undefined;
   }
 
-  /** The run above the floor that holds an offset. */
+  /** Returns the run above the floor that contains `offset`, if any. */
   runAt(offset: number): OffsetRun | undefined {
     const run = this.#runs[this.#firstEndingAfter(offset)];
     return run !== undefined && run.start <= offset ? run : undefined;
@@ -50,12 +58,12 @@ export class OffsetRuns {
     return this.#runs;
   }
 
-  /** Returns the first offset from `from` on that is not finished. */
+  /** Returns the lowest open offset at or after `from`. */
   firstOpenFrom(from: number): number {
     return this.runAt(from)?.end ?? Math.max(from, this.#floor);
   }
 
-  /** Returns how many offsets below `end` are not finished. */
+  /** Returns the number of open offsets below `end`. */
   countOpenBelow(end: number): number {
     if (end >= this.end) return end - this.#floor - this.#finishedAbove;
     let count = Math.max(0, end - this.#floor);
@@ -66,7 +74,10 @@ export class OffsetRuns {
     return count;
   }
 
-  /** Finished offsets may be added again. */
+  /**
+   * Marks a range as finished. It may overlap offsets that are already
+   * finished.
+   */
   add({ start, end }: OffsetRun): void {
     if (end <= this.#floor || end <= start) return;
     let merged = { start: Math.max(start, this.#floor), end };
@@ -90,7 +101,9 @@ export class OffsetRuns {
     this.#runs.splice(from, to - from, merged);
   }
 
-  /** Position of the first run that ends behind an offset. */
+  /**
+   * Returns the position of the first run whose end is greater than `offset`.
+   */
   #firstEndingAfter(offset: number): number {
     let low = 0;
     let high = this.#runs.length;
@@ -103,7 +116,10 @@ export class OffsetRuns {
     return low;
   }
 
-  /** `floor | count | count x { gap before it | length }`, varints. Permanent. */
+  /**
+   * Writes the set as varints: `floor | count | count x { preceding gap |
+   * length }`. The layout is permanent.
+   */
   write(writer: ByteWriter): void {
     writer.varint(this.#floor);
     writer.varint(this.#runs.length);
@@ -115,6 +131,7 @@ export class OffsetRuns {
     }
   }
 
+  /** Reads a set written by `write`. Throws `corrupt` if it is malformed. */
   static read(reader: ByteReader): OffsetRuns {
     const runs = new OffsetRuns(reader.varint());
     let last = runs.#floor;

@@ -1,11 +1,13 @@
 /**
- * Peers to dial, with all addresses that gossip or the configuration knows, the
- * likeliest first. Gossip is newer while it sees a node alive: the configuration may
- * be from before a restart. A node that gossip has lost can be back elsewhere.
+ * Decides which peers a node dials, and at which addresses. While gossip
+ * reports a node as alive, its gossip address is tried first, because the Raft
+ * configuration may predate a restart. Otherwise the configured address comes
+ * first, because the node may have come back elsewhere.
  *
- * A node dials the members, and each living node that dialled it as a peer, because
- * the leader may be a member that it does not know yet. Without a leader it dials all
- * living nodes of its cluster: one of them may be about to add it.
+ * A node dials all members. It also dials every live node that has
+ * authenticated to it as a peer, because the leader may be a member that it
+ * does not know yet. A node without a leader dials all live nodes of its
+ * cluster, since one of them may be about to add it.
  */
 import type { Configuration, NodeId } from "../raft/configuration.ts";
 import { memberOf } from "../raft/configuration.ts";
@@ -13,6 +15,7 @@ import { type Claims, claimsOf } from "./identity_claims.ts";
 import type { NodeView } from "./node_view.ts";
 import type { PeerFacts } from "./reconcile_types.ts";
 
+/** The local node's view of Raft, gossip and its peer connections. */
 export interface PeerAddressesInput {
   readonly configuration: Configuration;
   readonly leaderId: NodeId | undefined;
@@ -21,7 +24,10 @@ export interface PeerAddressesInput {
   readonly peers: Pick<PeerFacts, "isAuthenticated">;
 }
 
-/** For the peer links: id to "host:port" in order, this node left out. */
+/**
+ * Returns the "host:port" addresses of each peer to dial, most likely first.
+ * The local node is excluded.
+ */
 export function peerAddresses(
   input: PeerAddressesInput,
 ): Map<NodeId, readonly string[]> {
@@ -58,8 +64,9 @@ function addressesOf(
 }
 
 /**
- * A node of another cluster that has the member's name: it refuses us, and learns
- * from our hello in whose place it is.
+ * Returns the addresses of live nodes that have a member's name but belong to
+ * another cluster. Such a node rejects the connection, but learns from the
+ * handshake which member it has displaced.
  */
 function strangersOf(
   nodes: readonly NodeView[],
@@ -76,7 +83,7 @@ function strangersOf(
   ).map(({ rpcAddress }) => rpcAddress);
 }
 
-/** Empty while this node belongs to none. */
+/** Returns the local node's cluster ID, or an empty string if it has none. */
 function clusterOf({ nodes, selfId }: PeerAddressesInput): string {
   return nodes.find(({ id }) => id === selfId)?.clusterId ?? "";
 }

@@ -1,29 +1,36 @@
 /**
- * What a change does to the cluster, as it is known before it is done: who votes,
- * which records go, which readers move, or why it is refused. Pure. Made by
- * removal.ts and plan_records.ts; every call that takes something away answers
- * with one.
+ * Defines plans. A plan describes the effect of a destructive change before it
+ * is made: how the voters change, which records are deleted and which cursors
+ * move, or why the change is rejected. removal.ts and plan_records.ts create
+ * plans, and every destructive call returns one.
  */
 import { ProglogError } from "../errors.ts";
 import type { VoterSet } from "./voter_set.ts";
 
+/** The predicted effect of a change. */
 export interface Plan {
-  /** "remove node log3" */
+  /** Description of the change, such as "remove node log3". */
   readonly change: string;
+  /** Why the change is not allowed, or undefined if it is. */
   readonly refusal?: Refusal | undefined;
-  /** Where it concerns who votes. */
+  /** The voters before and after, if the change affects them. */
   readonly voters?: { readonly before: VoterSet; readonly after: VoterSet };
-  /** What can be read no more. */
+  /** Number of records that the change deletes. */
   readonly records: number;
-  /** About what these take on a disk. */
+  /** Approximate size of those records on disk. */
   readonly bytes: number;
-  /** The first by name of those that move or go. */
+  /**
+   * The cursors that are moved or deleted, sorted by name. The list may be
+   * truncated.
+   */
   readonly cursors: readonly AffectedCursor[];
+  /** Total number of affected cursors. */
   readonly cursorCount: number;
-  /** What else to know: "log3 is alive and leads". */
+  /** Additional information for the operator, such as "log3 is alive". */
   readonly remarks: readonly string[];
 }
 
+/** The machine-readable reason for rejecting a change. */
 export type RefusalReason =
   | "no_quorum"
   | "last_voter"
@@ -33,28 +40,30 @@ export type RefusalReason =
   | "is_default"
   | "would_end_it";
 
+/** Explains why a change is rejected. */
 export interface Refusal {
   readonly reason: RefusalReason;
-  /** "it is alive" */
+  /** The reason in words, such as "it is alive". */
   readonly why: string;
-  /** "stop it first"; empty where there is none. */
+  /** What the operator can do, such as "stop it first". May be empty. */
   readonly wayOut: string;
 }
 
+/** The effect of a change on one cursor. */
 export interface AffectedCursor {
   readonly log: string;
   readonly name: string;
-  /** Empty for nobody. */
+  /** Name of the lease holder, or empty if the cursor is not leased. */
   readonly holder: string;
   readonly fromOffset: number;
   readonly toOffset: number;
-  /** Records that it will never read. */
+  /** Number of records that the consumer will never read. */
   readonly skipped: number;
-  /** Records that it will read again. */
+  /** Number of records that the consumer will read again. */
   readonly repeated: number;
 }
 
-/** A plan that concerns no records and no readers. */
+/** The fields of a plan that affects no records and no cursors. */
 export const NO_EFFECT = {
   records: 0,
   bytes: 0,
@@ -63,19 +72,22 @@ export const NO_EFFECT = {
   remarks: [],
 } as const satisfies Omit<Plan, "change">;
 
-/** For the operator; undefined where nothing speaks against it. */
+/**
+ * Returns the error message of a rejected plan, or undefined if the plan is
+ * allowed.
+ */
 export function refusalInWords({ change, refusal }: Plan): string | undefined {
   if (refusal === undefined) return undefined;
   const { why, wayOut } = refusal;
   return `Cannot ${change}: ${why}${wayOut === "" ? "" : `; ${wayOut}`}`;
 }
 
-/** Whether force overrides the refusal. */
+/** Reports whether the force option overrides the plan's rejection. */
 export function canBeForced({ refusal }: Plan): boolean {
   return refusal?.reason === "is_alive";
 }
 
-/** Throws `invalid_argument` where a plan that is to be done is refused. */
+/** Throws `invalid_argument` if the plan is rejected. */
 export function refuseWhere(plan: Plan): void {
   const message = refusalInWords(plan);
   if (message !== undefined) {

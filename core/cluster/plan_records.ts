@@ -1,6 +1,6 @@
 /**
- * What becomes of records and readers where a log begins later, goes, or a cursor
- * is moved by hand. Pure; bytes are by the average record.
+ * Computes the plans (plan.ts) for trimming a log, deleting a log, and moving
+ * or deleting a cursor. Sizes are estimated from the average record size.
  */
 import type { CursorState } from "./cursors.ts";
 import { recordBytes } from "./retention.ts";
@@ -14,19 +14,22 @@ import {
   type Refusal,
 } from "./plan.ts";
 
-/** More are counted and not named. */
+/**
+ * Maximum number of cursors listed in a plan. Further cursors are only counted.
+ */
 const NAMED_CURSORS_MAX = 100;
 
+/** A log together with its cursors. */
 export interface LogView {
   readonly log: LogState;
-  /** Of this log. */
   readonly cursors: readonly CursorState[];
 }
 
 /**
- * Throws `offset_out_of_range` for a trim beyond the end of a log. It would delete
- * every record, and a number that large is usually a time. `next_offset` itself
- * empties the log.
+ * Throws `offset_out_of_range` if a trim is beyond the end of a log. Such a
+ * trim would delete every record, and a number that large is usually a
+ * timestamp passed by mistake. Trimming at exactly the next offset is allowed
+ * and empties the log.
  */
 export function checkTrim(
   { name, startOffset, nextOffset }: Pick<
@@ -49,7 +52,10 @@ export function checkTrim(
   );
 }
 
-/** A log begins at `startOffset`: by a trim, or by another retention. */
+/**
+ * Returns the plan for advancing a log's start to `startOffset`, through a trim
+ * or a change of retention.
+ */
 export function planStart(
   { log, cursors }: LogView,
   { change, startOffset }: {
@@ -63,7 +69,7 @@ export function planStart(
   const moved = start > log.startOffset ? late : [];
   const records = start - log.startOffset;
   const remarks = records === 0
-    ? [`nothing goes now: ${log.name} begins at ${log.startOffset}`]
+    ? [`no records are deleted: ${log.name} begins at ${log.startOffset}`]
     : start === nextOffset
     ? [`no record is left in ${log.name}`]
     : [];
@@ -75,7 +81,7 @@ export function planStart(
   };
 }
 
-/** A log goes with its records and cursors. */
+/** Returns the plan for deleting a log with its records and cursors. */
 export function planDeletion({ log, cursors }: LogView): Plan {
   const { name, nextOffset, startOffset } = log;
   return {
@@ -91,11 +97,11 @@ export function planDeletion({ log, cursors }: LogView): Plan {
 
 const IS_DEFAULT: Refusal = {
   reason: "is_default",
-  why: "requests that name none mean it",
-  wayOut: "trim it, and it is empty",
+  why: "it serves requests that do not name a log",
+  wayOut: "trim it to delete its records",
 };
 
-/** A cursor is moved anywhere. */
+/** Returns the plan for moving a cursor to `toOffset`. */
 export function planMove(
   log: LogState,
   cursor: CursorState,
@@ -108,7 +114,9 @@ export function planMove(
   };
 }
 
-/** A cursor is forgotten: nobody knows any more where its reader was. */
+/**
+ * Returns the plan for deleting a cursor. Its unread records count as skipped.
+ */
 export function planForgetting(log: LogState, cursor: CursorState): Plan {
   return {
     ...NO_EFFECT,
@@ -127,7 +135,10 @@ function affected(moves: readonly AffectedCursor[]) {
   return { cursors, cursorCount: moves.length };
 }
 
-/** What had gone before it was read is not lost by this change. */
+/**
+ * Describes a cursor's move. Records that were already deleted do not count as
+ * skipped.
+ */
 function moveOf(
   log: LogState,
   { name, holder, offset: fromOffset }: CursorState,

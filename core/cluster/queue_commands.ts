@@ -1,41 +1,47 @@
 /**
- * What changes the work queues of a group, as bytes: the operation in one byte,
- * then its fields. Permanent, as entries hold them.
+ * Encodes and decodes the commands that change work queues. A command is a
+ * one-byte operation followed by its fields. Commands are stored in log
+ * entries, so the layout is permanent.
  *
  *    1 open     cursor | offset | attempts | retry in ms | by key u8 | creator
  *    2 settle   cursor | epoch | to the end: { outcome u8 | its fields }
- *               1 done   first offset | count
- *               2 retry  offset | attempts | due in ms since the epoch
- *               3 dead   offset | attempts | reason
- *               4 retry  offset | attempts | due in ms | reason       level 3
- *               5 deleted  first offset | count                       level 3
- *    3 buried   cursor | epoch | letter
+ *               1 done     first offset | count
+ *               2 retry    offset | attempts | due time in ms
+ *               3 dead     offset | attempts | reason
+ *               4 retry    offset | attempts | due time in ms | reason  (level
+ *               3)
+ *               5 deleted  first offset | count                         (level
+ *               3)
+ *    3 buried   cursor | epoch | dead letter number
  *    4 join     cursor | epoch | worker | lease in ms
  *    5 leave    cursor | epoch | worker
- *    cursor     id of the log | name
+ *    cursor     log id | name
  *
- * Numbers are varints, texts have their length in one byte. In `open` a number is
- * 0 for "as it is", and n + 1 for n.
+ * Numbers are varints, and strings are prefixed with a one-byte length. In
+ * `open`, a setting is 0 for no change and n + 1 for n.
  */
 import { unreachable } from "../assert.ts";
 import { ByteReader, ByteWriter } from "../byte_codec.ts";
 import type { LogId } from "../ids.ts";
 import type { CursorRef } from "./cursor_commands.ts";
 
-/** How a queue treats its jobs. */
+/** The retry and ordering settings of a queue. */
 export interface QueueSettings {
-  /** A job that failed this often is dead. */
+  /** Number of failed attempts after which a job becomes a dead letter. */
   readonly attemptsMax: number;
-  /** Before the second attempt; each further delay is twice as long. */
+  /** Delay before the second attempt. Each further delay doubles. */
   readonly retryMs: number;
-  /** Jobs of one key run one after another, in their order. */
+  /** Whether jobs with the same key run sequentially in offset order. */
   readonly isByKey: boolean;
 }
 
-/** What became of a job, or of `count` consecutive jobs. */
+/** The outcome of one job, or of `count` consecutive jobs. */
 export type Outcome =
   | {
-    /** "deleted": the records were removed from the log before they were done. */
+    /**
+     * "deleted" means that the records were removed from the log before the
+     * jobs were done.
+     */
     readonly kind: "done" | "deleted";
     readonly offset: number;
     readonly count: number;
@@ -43,34 +49,44 @@ export type Outcome =
   | {
     readonly kind: "retry";
     readonly offset: number;
-    /** How often it has failed. */
+    /** Number of failed attempts so far. */
     readonly attempts: number;
     readonly dueMs: number;
-    /** At most 255 bytes; empty if there is none. */
+    /** The failure reason, at most 255 bytes. May be empty. */
     readonly reason: string;
   }
   | {
     readonly kind: "dead";
     readonly offset: number;
     readonly attempts: number;
-    /** At most 255 bytes. */
+    /** The failure reason, at most 255 bytes. */
     readonly reason: string;
   };
 
-/** A change under the epoch that the queue had when it was decided. */
+/**
+ * Identifies a queue at a specific epoch. A command with a stale epoch is
+ * rejected.
+ */
 type OfEpoch = CursorRef & { readonly epoch: number };
 
+/** A command for the queues section. */
 export type QueueCommand =
   | CursorRef & Partial<QueueSettings> & {
-    /** Makes the cursor a queue, or changes the settings of one. */
+    /**
+     * Turns a cursor into a queue, or changes the settings of an existing
+     * queue.
+     */
     readonly kind: "open";
-    /** Where it begins if the cursor does not exist. */
+    /** The initial offset, used if the cursor does not exist. */
     readonly offset: number;
     readonly createdBy: string;
   }
   | OfEpoch & { readonly kind: "settle"; readonly outcomes: readonly Outcome[] }
   | OfEpoch & {
-    /** Dead letters up to this number are in their log. */
+    /**
+     * Confirms that the dead letters up to number `letter` are in the
+     * dead-letter log.
+     */
     readonly kind: "buried";
     readonly letter: number;
   }
@@ -82,8 +98,15 @@ export type QueueCommand =
   | OfEpoch & { readonly kind: "leave"; readonly worker: string };
 
 const KINDS = ["open", "settle", "buried", "join", "leave"] as const;
-const OUTCOMES = ["done", "retry", "dead", "explained", "deleted"] as const;
+const OUTCOMES = [
+  "done",
+  "retry",
+  "dead",
+  "retry_with_reason",
+  "deleted",
+] as const;
 
+/** Encodes a queue command. */
 export function encodeQueueCommand(command: QueueCommand): Uint8Array {
   const writer = new ByteWriter();
   writer.u8(KINDS.indexOf(command.kind) + 1);
@@ -119,7 +142,7 @@ export function encodeQueueCommand(command: QueueCommand): Uint8Array {
   return writer.finish();
 }
 
-/** Returns an upper bound of an outcome's encoded size. */
+/** Returns an upper bound on the encoded size of an outcome. */
 export function outcomeBytesMax(outcome: Outcome): number {
   return 24 + ("reason" in outcome ? 3 * outcome.reason.length : 0);
 }
@@ -130,17 +153,19 @@ export function isHistory(outcome: Outcome): boolean {
     (outcome.kind === "retry" && outcome.reason !== "");
 }
 
-/** Returns the nearest outcome that version 0.2.0 can apply. */
+/**
+ * Returns the closest equivalent of an outcome that version 0.2.0 can apply.
+ */
 export function withoutHistory(outcome: Outcome): Outcome {
   if (outcome.kind === "deleted") return { ...outcome, kind: "done" };
   return outcome.kind === "retry" ? { ...outcome, reason: "" } : outcome;
 }
 
-/** Throws `corrupt`. */
+/** Decodes a queue command. Throws `corrupt` if it is malformed. */
 export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
-  const reader = new ByteReader(bytes, "a command on queues");
+  const reader = new ByteReader(bytes, "a queue command");
   const kind = KINDS[reader.u8() - 1];
-  if (kind === undefined) return reader.fail("its kind is not known");
+  if (kind === undefined) return reader.fail("its kind is unknown");
   const ref = { logId: reader.varint() as LogId, name: reader.text() };
   const command = kind === "open"
     ? { kind, ...ref, ...readOpening(reader) }
@@ -149,7 +174,10 @@ export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
   return command;
 }
 
-/** Returns the log of an `open` command without decoding others. Throws `corrupt`. */
+/**
+ * Returns the log ID of an `open` command, or undefined for other commands,
+ * which are not decoded. Throws `corrupt` if the command is malformed.
+ */
 export function logOfOpenedQueue(bytes: Uint8Array): LogId | undefined {
   const isOpen = KINDS[(bytes[0] ?? 0) - 1] === "open";
   return isOpen ? decodeQueueCommand(bytes).logId : undefined;
@@ -193,7 +221,9 @@ function readChange(
 
 function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
   const isExplained = outcome.kind === "retry" && outcome.reason !== "";
-  writer.u8(OUTCOMES.indexOf(isExplained ? "explained" : outcome.kind) + 1);
+  writer.u8(
+    OUTCOMES.indexOf(isExplained ? "retry_with_reason" : outcome.kind) + 1,
+  );
   writer.varint(outcome.offset);
   if ("count" in outcome) return writer.varint(outcome.count);
   writer.varint(outcome.attempts);
@@ -203,7 +233,7 @@ function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
 
 function readOutcome(reader: ByteReader): Outcome {
   const kind = OUTCOMES[reader.u8() - 1];
-  if (kind === undefined) return reader.fail("an outcome is not known");
+  if (kind === undefined) return reader.fail("an outcome has an unknown kind");
   const offset = reader.varint();
   if (kind === "done" || kind === "deleted") {
     return { kind, offset, count: reader.varint() };
@@ -211,7 +241,7 @@ function readOutcome(reader: ByteReader): Outcome {
   const attempts = reader.varint();
   if (kind === "dead") return { kind, offset, attempts, reason: reader.text() };
   const dueMs = reader.varint();
-  const reason = kind === "explained" ? reader.text() : "";
+  const reason = kind === "retry_with_reason" ? reader.text() : "";
   return { kind: "retry", offset, attempts, dueMs, reason };
 }
 

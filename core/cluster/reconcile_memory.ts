@@ -1,7 +1,7 @@
 /**
- * What reconcile.ts has to remember between two calls: since when members are
- * gone, how often a node has been added or moved lately, how large the cluster
- * has been, and who was put out of it alive.
+ * Maintains the state that reconcile.ts keeps between calls: how long members
+ * have been absent, how often a node was recently added or moved, the largest
+ * size of the cluster, and which nodes were removed while running.
  */
 import {
   type ConfigurationChange,
@@ -10,6 +10,7 @@ import {
 } from "../raft/configuration.ts";
 import type { ReconcileInput, ReconcileMemory } from "./reconcile_types.ts";
 
+/** The memory before the first call. */
 export const NO_MEMORY: ReconcileMemory = {
   goneSinceMs: new Map(),
   changes: new Map(),
@@ -18,7 +19,7 @@ export const NO_MEMORY: ReconcileMemory = {
   expelled: new Set(),
 };
 
-/** The memory once `change` has been accepted by Raft. */
+/** Returns the memory after Raft has accepted `change`. */
 export function withChange(
   memory: ReconcileMemory,
   change: ConfigurationChange,
@@ -33,6 +34,7 @@ export function withChange(
   return { ...memory, changes };
 }
 
+/** Returns the memory updated with the current gossip and Raft state. */
 export function remember(input: ReconcileInput): ReconcileMemory {
   const { memory, nowMs, raft, nodes, config } = input;
   const goneSinceMs = new Map<NodeId, number>();
@@ -54,7 +56,10 @@ export function remember(input: ReconcileInput): ReconcileMemory {
   };
 }
 
-/** Only of what is committed: another configuration may still go away. */
+/**
+ * Returns the fields that depend on the membership. An uncommitted
+ * configuration is ignored, because it may be rolled back.
+ */
 function members(
   input: ReconcileInput,
 ): Partial<ReconcileMemory> {
@@ -76,7 +81,10 @@ function members(
   };
 }
 
-/** The more often a node came and went, the longer it waits. */
+/**
+ * Reports whether a change for a node must be delayed (flap damping). The delay
+ * doubles with each recent change.
+ */
 export function isDamped(
   { memory, nowMs, config }: Pick<
     ReconcileInput,

@@ -1,28 +1,38 @@
-/** What reconcile.ts takes and gives, and the figures of its rules. */
+/** Defines the input, result and configuration types of reconcile.ts. */
 import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { RaftStatus } from "../raft/status.ts";
 import type { LevelVersion } from "./feature_levels.ts";
 import type { NodeView } from "./node_view.ts";
 
+/** The timeouts of the reconciliation rules. */
 export interface ReconcileConfig {
   /** How long a node must be alive before it is added or readdressed. */
   readonly aliveStableMs: number;
-  /** A member that said so long ago that it left is removed; before, it may just restart. */
+  /**
+   * Time from a member's shutdown announcement to its removal, which allows for
+   * a restart.
+   */
   readonly leftGraceMs: number;
-  /** A member that is gone this long is removed. */
+  /** Time after which a failed member is removed. */
   readonly failedReapMs: number;
-  /** Raft must have missed a member for this long, too, before it is removed. */
+  /** Minimum time without Raft contact before a member is removed. */
   readonly absentMinMs: number;
   /**
-   * A member that was removed after it had lived for this time was put out of the
-   * cluster, until it has left gossip, or has been gone from it for this time.
+   * Minimum time that a removed member must have been alive to count as
+   * expelled. It stays expelled until it leaves gossip or has been failed for
+   * this long.
    */
   readonly expelledMinMs: number;
-  /** The wait before the second addition of one node; it doubles with each. */
+  /**
+   * Delay before a node is added or moved a second time. It doubles with each
+   * change.
+   */
   readonly dampingFirstMs: number;
+  /** Upper limit of that delay. */
   readonly dampingMaxMs: number;
 }
 
+/** The default timeouts. */
 export const RECONCILE_CONFIG_DEFAULT: ReconcileConfig = {
   aliveStableMs: 1_000,
   leftGraceMs: 10 * 60 * 1000,
@@ -33,24 +43,31 @@ export const RECONCILE_CONFIG_DEFAULT: ReconcileConfig = {
   dampingMaxMs: 600_000,
 };
 
-/** What the links between peers know: the word of certificates, not of gossip. */
+/**
+ * Information from the peer connections. Unlike gossip, it is backed by
+ * certificates.
+ */
 export interface PeerFacts {
-  /** It has shown a peer's certificate, or nobody has to. */
+  /**
+   * Reports whether the node has presented a peer certificate, or none is
+   * required.
+   */
   isAuthenticated(id: NodeId): boolean;
-  /** "host:port" where a link to it works now. */
+  /** Returns the "host:port" of a working connection to the node, if any. */
   linkedAt(id: NodeId): string | undefined;
   /**
-   * When it said itself that it was about to stop; undefined where it did not, or
-   * has been back since.
+   * Returns the time at which the node announced its shutdown, or undefined if
+   * it has not or has since returned.
    */
   leftMs(id: NodeId): number | undefined;
 }
 
+/** The local node's view of gossip, Raft and its peer connections. */
 export interface ReconcileInput {
   readonly nodes: readonly NodeView[];
-  /** Names that two living nodes claim, as gossip has told lately. */
+  /** Names that gossip recently reported as claimed by two live nodes. */
   readonly conflictedNames: ReadonlySet<string>;
-  /** Our cluster; nodes of another one are not taken in. */
+  /** The ID of the local cluster. Nodes of other clusters are not added. */
   readonly clusterId: string;
   /** The feature level of the cluster; a node that does not support it is not added. */
   readonly featureLevel: LevelVersion;
@@ -64,27 +81,39 @@ export interface ReconcileInput {
     | "commitIndex"
     | "peers"
   >;
-  /** On the clock of `NodeView.sinceMs`. */
+  /** The current time, on the same clock as `NodeView.sinceMs`. */
   readonly nowMs: number;
   readonly memory: ReconcileMemory;
   readonly config: ReconcileConfig;
 }
 
-/** What has to be remembered between two calls. */
+/** The state that is carried from one call of `reconcile` to the next. */
 export interface ReconcileMemory {
-  /** Members that are not alive, and since when. */
+  /** The time since which each absent member has not been alive. */
   readonly goneSinceMs: ReadonlyMap<NodeId, number>;
-  /** Additions and moves of a node: how many lately, and when the last was. */
+  /**
+   * The number of recent additions and moves of each node, and the time of the
+   * last one.
+   */
   readonly changes: ReadonlyMap<NodeId, { count: number; lastMs: number }>;
-  /** Of the largest configuration that was committed while this node ran. */
+  /**
+   * The highest number of voters in any configuration committed while this node
+   * was running.
+   */
   readonly largestVoterCount: number;
-  /** Of the newest configuration that was committed. */
+  /** The members of the latest committed configuration. */
   readonly memberIds: ReadonlySet<NodeId>;
-  /** Removed while they lived: not taken in again until they leave gossip. */
+  /**
+   * Nodes that were removed while alive. They are not added again until they
+   * leave gossip.
+   */
   readonly expelled: ReadonlySet<NodeId>;
 }
 
-/** Something that an operator should know; it ends when the cause ends. */
+/**
+ * A condition to report to the operator. It is returned for as long as its
+ * cause persists.
+ */
 export interface Finding {
   readonly kind:
     | "name_conflict"
@@ -106,9 +135,12 @@ export interface Finding {
   readonly rejectedId?: NodeId;
 }
 
+/** The result of one call of `reconcile`. */
 export interface ReconcileResult {
   readonly change: ConfigurationChange | undefined;
-  /** Why, for the log line; undefined without a change. */
+  /**
+   * The reason for the change, for logging. Undefined if there is no change.
+   */
   readonly reason: string | undefined;
   readonly findings: readonly Finding[];
   readonly memory: ReconcileMemory;

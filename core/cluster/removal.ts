@@ -1,7 +1,7 @@
 /**
- * What removing or stopping a node would do to the voters, and whether that is
- * allowed. The same rule serves the operator's `remove`, its dry run, and
- * reconcile.ts.
+ * Computes how removing or stopping a node affects the voters, and whether the
+ * removal is allowed. The `remove` command, its dry run and reconcile.ts all
+ * use these rules.
  */
 import {
   applyChange,
@@ -20,22 +20,24 @@ import {
   voterSet,
 } from "./voter_set.ts";
 
-/** Of a change to who votes, or to who can be reached. */
+/** The plan for a change that affects the voters or their reachability. */
 export interface VoterPlan extends Plan {
   readonly voters: NonNullable<Plan["voters"]>;
 }
 
+/** The plan for removing a member. */
 export interface RemovalPlan extends VoterPlan {
   readonly member: Member;
 }
 
+/** The result of looking up a member by ID or name. */
 export type RemovalTarget =
   | { readonly kind: "found"; readonly member: Member }
   | { readonly kind: "unknown" }
-  /** Two identities have had the name: say which by its id. */
+  /** Several members have the name, so the caller must specify an ID. */
   | { readonly kind: "ambiguous"; readonly ids: readonly NodeId[] };
 
-/** The member that an operator means by an id or a name. */
+/** Looks up a member by ID or, failing that, by name. */
 export function findTarget(
   configuration: Configuration,
   idOrName: string,
@@ -50,13 +52,16 @@ export function findTarget(
   return { kind: "ambiguous", ids: byName.map(({ id }) => id) };
 }
 
-/** Below this nobody is removed from the voters but by an operator's word. */
+/**
+ * Minimum number of voters after an automatic removal. Only an operator can go
+ * lower.
+ */
 const AUTOMATIC_VOTERS_MIN = 3;
 
 /**
- * Why a member that is gone stays a voter all the same, where nobody has asked
- * for its removal: too few would be left, or too few of them are heard to be a
- * majority of the largest cluster that this has been. Undefined: it may go.
+ * Returns the reason why an absent voter must not be removed automatically, or
+ * undefined if it may be. Enough voters must remain, and the reachable ones
+ * must form a majority of the largest size that the cluster has had.
  */
 export function whyKept(
   { member, voters: { after } }: Pick<RemovalPlan, "member" | "voters">,
@@ -64,14 +69,17 @@ export function whyKept(
 ): string | undefined {
   if (member.role !== "voter") return undefined;
   if (after.voters.length < AUTOMATIC_VOTERS_MIN) {
-    return `fewer than ${AUTOMATIC_VOTERS_MIN} voters would be left`;
+    return `fewer than ${AUTOMATIC_VOTERS_MIN} voters would remain`;
   }
   const needed = majority(largestVoterCount);
   if (after.reachable >= needed) return undefined;
-  return `only ${after.reachable} others are heard, and the majority of ${largestVoterCount} voters is ${needed}`;
+  return `only ${after.reachable} others are reachable, and a majority of ${largestVoterCount} voters is ${needed}`;
 }
 
-/** The dry run, on the leader. `living`: what becomes of a node that is alive. */
+/**
+ * Returns the plan for removing a member, as seen by the leader. `living`
+ * selects whether a live member is removed or the plan is rejected.
+ */
 export function planRemoval(
   leader: LeaderView,
   member: Member,
@@ -107,7 +115,7 @@ export function planRemoval(
   }
   if (!change.ok) return refuse("last_voter", "it is the only voter");
   if (!hasQuorum(after)) {
-    const wayOut = "remove an unreachable one first";
+    const wayOut = "remove an unreachable voter first";
     return refuse("would_cost_quorum", wouldCost(after), wayOut);
   }
   if (alive !== "" && living === "refused") {
@@ -115,12 +123,15 @@ export function planRemoval(
   }
   if (leader.configurationIndex > leader.commitIndex) {
     const wayOut = "try again in a moment";
-    return refuse("change_pending", "another change is under way", wayOut);
+    return refuse("change_pending", "another change is in progress", wayOut);
   }
   return plan;
 }
 
-/** A node is away for a while and stays a member: never refused. */
+/**
+ * Returns the plan for temporarily stopping a member. The plan is never
+ * rejected.
+ */
 export function planStop(
   configuration: Configuration,
   member: Member,
@@ -132,7 +143,7 @@ export function planStop(
     (id) => id !== member.id && isReachable(id),
   );
   const stops = hasQuorum(after) ? [] : [
-    `writes stop while ${member.name} is away: ${noQuorum(after)}`,
+    `writes stop while ${member.name} is down: ${noQuorum(after)}`,
   ];
   return {
     ...NO_EFFECT,
@@ -143,7 +154,7 @@ export function planStop(
 }
 
 function aliveInWords({ id }: LeaderView, member: Member): string {
-  return member.id === id ? "is alive and leads" : "is alive";
+  return member.id === id ? "is alive and is the leader" : "is alive";
 }
 
 function noQuorum({ reachable, voters, quorum }: VoterSet): string {
@@ -151,5 +162,5 @@ function noQuorum({ reachable, voters, quorum }: VoterSet): string {
 }
 
 function wouldCost({ reachable, voters, quorum }: VoterSet): string {
-  return `of the ${voters.length} voters left only ${reachable} can be reached and they need ${quorum}`;
+  return `only ${reachable} of the ${voters.length} remaining voters can be reached and ${quorum} are needed`;
 }

@@ -1,20 +1,28 @@
-/** What operators see of a replica; a leader also knows how far each follower is. */
+/** Defines the status of a replica as reported to operators. */
 import type { PeerStatus, RaftStatus } from "../raft/status.ts";
 
+/** The replication progress of a follower, as seen by the leader. */
 export interface FollowerStatus extends PeerStatus {
-  /** Records that it lacks of the log that the first of them is in. */
+  /**
+   * Number of records that the follower is missing, counting only the log of
+   * the first missing record.
+   */
   readonly lagRecords: number;
-  /** Of all entries that it lacks, about. */
+  /** Approximate size of all entries that the follower is missing. */
   readonly lagBytes: number;
-  /** Age of the oldest entry that it lacks; 0 when it lacks none. */
+  /** Age of the oldest missing entry, or 0 if the follower is up to date. */
   readonly lagMs: number;
-  /** What it needs is damaged here, and was not repaired yet. */
+  /**
+   * Describes unrepaired damage in the leader's log that blocks replication to
+   * the follower, if any.
+   */
   readonly blockedBy: string | undefined;
 }
 
+/** The Raft status of a replica, with replication lag and sync latency. */
 export interface ReplicaStatus extends Omit<RaftStatus, "peers"> {
-  /** Empty unless this node leads. */
+  /** The status of each follower. Empty unless this node is the leader. */
   readonly followers: readonly FollowerStatus[];
-  /** How long the last sync of the log took. */
+  /** Duration of the most recent sync of the log. */
   readonly lastSyncMs: number;
 }

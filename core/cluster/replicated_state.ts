@@ -1,83 +1,108 @@
 /**
- * State that every replica of a group derives from the same entries: the
- * contract of one named section, and of the commands that change it.
- * Sections are kept together by sections.ts.
+ * Defines the interfaces of the replicated state machine. The state is divided
+ * into sections, each with its own commands, and every replica of a group
+ * derives the same state from the same entries. sections.ts combines the
+ * sections.
  */
 import type { ErrorCode } from "../errors.ts";
 import type { LogId, LogIndex, Term } from "../ids.ts";
 
-/** Names a section on disk and on the wire: 1 to 255. Permanent. */
+/**
+ * The permanent number, from 1 to 255, that identifies a section on disk and on
+ * the wire.
+ */
 export type SectionTag = number;
 
-/** What is asked of one section. */
+/** A command addressed to one section. */
 export interface Command {
   readonly section: SectionTag;
-  /** Up to COMMAND_BYTES_MAX, encoded by the owner of the section. */
+  /**
+   * The payload in the section's own encoding, at most COMMAND_BYTES_MAX bytes.
+   */
   readonly bytes: Uint8Array;
 }
 
-/** What a section answers: the same on every replica. */
+/** The result of a command, which is the same on every replica. */
 export type CommandResult =
   | { readonly ok: true; readonly answer: Uint8Array }
-  /** The state is as it was. */
+  /** The command was rejected and the state is unchanged. */
   | {
     readonly ok: false;
     readonly reason: ErrorCode;
     readonly message: string;
   };
 
-/** One request of one producer inside an entry. */
+/**
+ * Identifies one request of an idempotent producer, and its records within an
+ * entry.
+ */
 export interface ProducerMark {
   readonly producerId: bigint;
-  /** Only grows; requests of an older one are refused. 0 where none is given. */
+  /**
+   * The producer's epoch, or 0 if it has none. Requests with an older epoch are
+   * rejected.
+   */
   readonly epoch: number;
-  /** 1, 2, 3, ... in each epoch. */
+  /** The sequence number, which starts at 1 in each epoch. */
   readonly sequence: number;
-  /** Its first record, counted from the entry's base offset. */
+  /**
+   * Offset of the request's first record, relative to the entry's base offset.
+   */
   readonly relativeOffset: number;
   readonly count: number;
 }
 
-/** A committed entry, as sections see it. */
+/** The metadata of a committed entry, as passed to the sections. */
 export interface CommittedEntry {
   readonly index: LogIndex;
   readonly term: Term;
-  /** The log of its records; 0 where it has none. */
+  /** The log to which the records belong, or 0 if the entry has no records. */
   readonly logId: LogId;
-  /** Of the first record in its log. */
+  /** Offset of the first record in that log. */
   readonly baseOffset: number;
   readonly recordCount: number;
-  /** A copy of records that the log has already, in an entry before. */
+  /**
+   * Whether the records were carried forward, that is, copied from an earlier
+   * entry.
+   */
   readonly isCarried: boolean;
   readonly sizeBytes: number;
-  /** By the leader's clock; 0 where the entry is damaged. */
+  /** The append time on the leader's clock, or 0 if the entry is damaged. */
   readonly appendTimeMs: number;
   readonly marks: readonly ProducerMark[];
   readonly command: Command | undefined;
 }
 
 /**
- * 1. A function of the committed entries and of nothing else: no clock, no
- *    chance, no order of arrival.
+ * One section of the replicated state. An implementation must be deterministic:
+ * 1. The state depends only on the committed entries, and not on clocks,
+ *    randomness
+ *    or the order in which messages arrive.
  * 2. Equal states encode to equal bytes.
  */
 export interface ReplicatedState {
   /**
-   * Each committed entry, once and in order; before its command is executed. May refuse
-   * its records. Missing where commands alone change the state.
+   * Applies a committed entry. It is called once per entry, in order, before
+   * the entry's command is executed, and may reject the entry's records.
+   * Sections that only commands change omit it.
    */
   apply?(entry: CommittedEntry): CommandResult | undefined | void;
-  /** A command for this section, in that entry. Throws only to stop the node. */
+  /** Executes a command for this section. An exception stops the node. */
   execute(command: Uint8Array, entry: CommittedEntry): CommandResult;
+  /** Encodes the section's state. */
   encode(): Uint8Array;
-  /** Replaces all of it; no bytes are the state before the first entry. Throws `corrupt`. */
+  /**
+   * Replaces the state with the output of `encode`. Empty input restores the
+   * initial state. Throws `corrupt` if the input is malformed.
+   */
   reset(bytes: Uint8Array): void;
 }
 
+/** Describes an additional section. */
 export interface SectionDefinition {
   readonly tag: SectionTag;
-  /** For messages. */
+  /** The section's name, for error messages. */
   readonly name: string;
-  /** The state before the first entry. */
+  /** Creates the section in its initial state. */
   create(): ReplicatedState;
 }

@@ -1,17 +1,19 @@
 /**
- * What a group was restored from. Its first state, all sections of a backup,
- * comes in parts and is taken at once; from then on it takes the records of the
- * backup and no others, until the end is said. A section of the replicated state,
- * changed by commands, which are harmless when they are repeated:
+ * The restore section of the replicated state, which tracks the restore of a
+ * backup. The backup's state is uploaded in parts and installed atomically by
+ * "begin". From then until "end", the group accepts only the backup's records.
+ * The commands are idempotent:
  *
  *    1 part   backup | position | bytes to the end
  *    2 begin  backup | epochs before
  *    3 end    backup
  *
- * `backup` is a text, numbers are varints. Permanent.
+ * `backup` is the backup ID as a string, and numbers are varints. The layout is
+ * permanent.
  *
- * 1. Only a group without logs, records and cursors begins.
- * 2. Epochs of cursors go on above those of the backup.
+ * Invariants:
+ * 1. A restore can begin only in a group without logs, records or cursors.
+ * 2. New cursor epochs are higher than all epochs in the backup.
  */
 import { unreachable } from "../assert.ts";
 import { ByteReader, ByteWriter } from "../byte_codec.ts";
@@ -20,14 +22,17 @@ import { isProglogError } from "../errors.ts";
 import { RESTORED_STATE_BYTES_MAX } from "../limits.ts";
 import type { CommandResult, ReplicatedState } from "./replicated_state.ts";
 
-/** The section's tag; permanent. */
+/** The tag of this section. It is permanent. */
 export const RESTORED = 4;
 
+/** A command for the restore section. */
 export type RestoreCommand =
   | {
     readonly kind: "part";
     readonly backup: string;
-    /** Behind the parts before it; 0 begins anew. */
+    /**
+     * The total size of the preceding parts. Position 0 restarts the upload.
+     */
     readonly position: number;
     readonly bytes: Uint8Array;
   }
@@ -38,23 +43,30 @@ export type RestoreCommand =
   }
   | { readonly kind: "end"; readonly backup: string };
 
-/** The other sections of the group. */
+/** The operations that a restore needs from the other sections. */
 export interface RestoredSections {
+  /** Reports whether the group has no logs, records or cursors. */
   readonly isUnused: () => boolean;
-  /** Replaces them all; throws, and changes nothing, where it cannot. */
+  /**
+   * Replaces all other sections. If `state` is invalid, it throws and changes
+   * nothing.
+   */
   readonly install: (state: Uint8Array) => void;
 }
 
 const PHASES = ["none", "loading", "open", "ended"] as const;
 const KINDS = ["part", "begin", "end"] as const;
 
+/** The progress of a restore in a Raft group. */
 export class Restored implements ReplicatedState {
   readonly #sections: RestoredSections;
-  /** While it is open, records of a backup are taken, and no others. */
   phase: typeof PHASES[number] = "none";
   #backup = "";
   #epochsBefore = 0;
-  /** Of the state, so far; joined once. */
+  /**
+   * The parts of the backup's state received so far. They are concatenated only
+   * once.
+   */
   #parts: Uint8Array[] = [];
   #loadedBytes = 0;
 
@@ -62,20 +74,28 @@ export class Restored implements ReplicatedState {
     this.#sections = sections;
   }
 
+  /**
+   * Whether a restore is in progress, during which only the backup's records
+   * are accepted.
+   */
   get isOpen(): boolean {
     return this.phase === "open";
   }
 
-  /** The last backup whose restore began; empty for none. */
+  /**
+   * The ID of the backup whose restore began most recently, or empty if there
+   * is none.
+   */
   get backup(): string {
     return this.#backup;
   }
 
-  /** The highest that any cursor of the backup can have had. */
+  /** An upper bound on the cursor epochs in the restored backup. */
   get epochsBefore(): number {
     return this.#epochsBefore;
   }
 
+  /** Executes a restore command. The response is empty. */
   execute(bytes: Uint8Array): CommandResult {
     try {
       return this.#execute(decodeRestoreCommand(bytes));
@@ -150,7 +170,10 @@ export class Restored implements ReplicatedState {
     return DONE;
   }
 
-  /** `phase u8 | backup | epochs before | parts to the end`. Permanent. */
+  /**
+   * Encodes the section as `phase u8 | backup | epochs before | parts to the
+   * end`. The layout is permanent.
+   */
   encode(): Uint8Array {
     if (this.phase === "none") return new Uint8Array(0);
     const writer = new ByteWriter();
@@ -160,14 +183,18 @@ export class Restored implements ReplicatedState {
     return concatBytes([writer.finish(), ...this.#parts]);
   }
 
+  /**
+   * Replaces the section with the output of `encode`. Throws `corrupt` if it is
+   * malformed.
+   */
   reset(bytes: Uint8Array): void {
     this.phase = "none";
     this.#backup = "";
     this.#epochsBefore = 0;
     this.#forget();
     if (bytes.length === 0) return;
-    const reader = new ByteReader(bytes, "what a group was restored from");
-    this.phase = PHASES[reader.u8()] ?? reader.fail("its phase is not known");
+    const reader = new ByteReader(bytes, "the restore state of a group");
+    this.phase = PHASES[reader.u8()] ?? reader.fail("its phase is unknown");
     this.#backup = reader.text();
     this.#epochsBefore = reader.varint();
     this.#parts = [reader.rest().slice()];
@@ -175,6 +202,7 @@ export class Restored implements ReplicatedState {
   }
 }
 
+/** Encodes a restore command. */
 export function encodeRestoreCommand(command: RestoreCommand): Uint8Array {
   const writer = new ByteWriter();
   writer.u8(KINDS.indexOf(command.kind) + 1);
@@ -193,11 +221,11 @@ export function encodeRestoreCommand(command: RestoreCommand): Uint8Array {
   }
 }
 
-/** Throws `corrupt`. */
+/** Decodes a restore command. Throws `corrupt` if it is malformed. */
 function decodeRestoreCommand(bytes: Uint8Array): RestoreCommand {
-  const reader = new ByteReader(bytes, "a command of a restore");
+  const reader = new ByteReader(bytes, "a restore command");
   const kind = KINDS[reader.u8() - 1];
-  if (kind === undefined) return reader.fail("its kind is not known");
+  if (kind === undefined) return reader.fail("its kind is unknown");
   const backup = reader.text();
   switch (kind) {
     case "part": {
@@ -220,11 +248,11 @@ const USED = refused(
 );
 const OTHER = refused(
   "conflict",
-  "Cannot go on with this restore: another one has begun since",
+  "Cannot continue this restore: another restore has started",
 );
 const TOO_LARGE = refused(
   "too_large",
-  `Cannot restore a backup with more than ${RESTORED_STATE_BYTES_MAX} bytes about logs, cursors and producers`,
+  `Cannot restore a backup with more than ${RESTORED_STATE_BYTES_MAX} bytes of log, cursor and producer metadata`,
 );
 
 function refused(reason: Refusal["reason"], message: string): Refusal {

@@ -1,7 +1,7 @@
 /**
- * The rule by which a log begins later: of each log at least the newest bytes are
- * kept, and all that is younger than an age; what is over one of its limits goes.
- * A cursor may hold that back.
+ * Computes the start offset of a log under its retention limits. A record is
+ * deleted once it exceeds either the size limit or the age limit, unless a
+ * cursor or an unfinished job holds it back.
  */
 import { isProglogError } from "../errors.ts";
 import type { LogId } from "../ids.ts";
@@ -15,24 +15,27 @@ import { logOfOpenedQueue } from "./queue_commands.ts";
 import { QUEUES, type QueueState } from "./queues.ts";
 import type { Command } from "./replicated_state.ts";
 
-/** Infinity for no limit. */
+/** The retention limits of a log. Infinity means unlimited. */
 export interface RetentionLimits {
   readonly bytesMax: number;
   readonly ageMaxMs: number;
 }
 
-/** Finds records of one log by what their entries say. */
+/** Searches the records of one log by time and by size. */
 export interface RecordSearch {
-  /** Offset of the first record appended at or after a time. */
+  /** Returns the offset of the first record appended at or after `timeMs`. */
   offsetAtTime(timeMs: number): number;
   /**
-   * Start of the newest entries of the log that have at least this many bytes; of the
-   * whole log, if it has less.
+   * Returns the first offset of the newest entries that total at least `bytes`,
+   * or the start of the log if it is smaller.
    */
   newest(bytes: number): Promise<{ readonly offset: number }>;
 }
 
-/** What a log does not say itself is as the agents are configured. */
+/**
+ * Returns the effective limits of a log: its own settings, or else the agent's
+ * defaults.
+ */
 export function limitsOf(
   { retentionBytes, retentionMs }: Pick<
     LogSettings,
@@ -46,15 +49,19 @@ export function limitsOf(
   };
 }
 
-/** On disk, with what its entries have around it. */
+/**
+ * Returns the average size of a log's records on disk, including entry
+ * overhead.
+ */
 export function recordBytes(log: LogState): number {
   const count = log.nextOffset - log.startOffset;
   return count === 0 ? 0 : log.sizeBytes / count;
 }
 
 /**
- * Returns where a log is to start now. The age limit spares open jobs. The size limit
- * protects the disk, so it yields only to the hold of a cursor.
+ * Returns the offset at which a log should now start. The age limit spares
+ * unfinished jobs. The size limit protects the disk, so only a cursor's hold
+ * overrides it.
  */
 export async function keptFrom(
   log: LogState,
@@ -70,7 +77,7 @@ export async function keptFrom(
   const byAge = ageMaxMs === Infinity
     ? log.startOffset
     : spareOpenJobs(log, records.offsetAtTime(nowMs - ageMaxMs), queues);
-  // The size in the state is an estimate: it only says whether to look.
+  // The size in the state is an estimate, so it only decides whether to search.
   const bySize = log.sizeBytes <= bytesMax
     ? log.startOffset
     : (await records.newest(bytesMax)).offset;
@@ -84,8 +91,9 @@ export async function keptFrom(
 }
 
 /**
- * Moves the start that the age limit asks for back to the first open job. The distance
- * is bounded, because any reader can create a queue and abandon it.
+ * Lowers the start offset given by the age limit to the first unfinished job.
+ * The distance is bounded, because any consumer can create a queue and abandon
+ * it.
  */
 function spareOpenJobs(
   log: LogState,
@@ -100,8 +108,9 @@ function spareOpenJobs(
 }
 
 /**
- * Returns the log that a command may make keep more records: by a change of its
- * settings, by a cursor that is put or reset, or by a new queue.
+ * Returns the ID of the log that may retain more records after a command, if
+ * any. Such a command changes the log's settings, sets a hold, resets a cursor
+ * or opens a queue.
  */
 export function logWithChangedLimits(encoded: Command): LogId | undefined {
   const logCommand = logCommandIn(encoded);

@@ -1,24 +1,30 @@
-/**
- * Where clients find the members of a cluster: where a link reaches one, else
- * where gossip sees it alive, else where the configuration has it; a member whose address is that of somebody else by now is
- * not listed, as clients would come to a stranger there. Pure.
- */
+/** Determines the member addresses that are advertised to clients. */
 import type { Configuration, Member, NodeId } from "../raft/configuration.ts";
 import { claimsOf } from "./identity_claims.ts";
 import type { NodeView } from "./node_view.ts";
 
+/** A member and the address at which clients can reach it. */
 export interface ServedMember {
   readonly member: Member;
-  /** "host:port" for clients. */
+  /** The "host:port" for clients. */
   readonly address: string;
 }
 
+/**
+ * Returns the members to advertise. A member's address is that of a working
+ * peer connection, or else its gossip address if it is alive, or else its
+ * configured address. A member whose address now belongs to another node is
+ * omitted, because clients would reach the wrong node.
+ */
 export function servedMembers(
   configuration: Configuration,
   nodes: readonly NodeView[],
   { clusterId, linkedAt }: {
     readonly clusterId: string;
-    /** Where a link of this node reaches another: gossip can only guess. */
+    /**
+     * Returns the address of a working connection to a node. It is more
+     * reliable than gossip.
+     */
     readonly linkedAt: (id: NodeId) => string | undefined;
   },
 ): ServedMember[] {

@@ -1,18 +1,19 @@
 /**
- * Bytes of a replica's state file: the slot with term, vote and identity, and
- * the hint. Checks what it reads; knows no file.
+ * Encodes and decodes the two structures in a replica's state file: the slot,
+ * with the Raft term, vote and node ID, and the commit index hint. The caller
+ * does the file I/O.
  *
  *   slot, 1024 bytes                      hint, 16 bytes
  *    0  4  magic "plv", version 2          0  4  magic "plh", version 1
  *    4  4  crc: CRC-32 of bytes 8..1024    4  4  crc: CRC-32 of bytes 8..16
- *    8  8  generation, grows by 1          8  8  commit index
+ *    8  8  generation, increases by 1      8  8  commit index
  *   16  8  term
- *   24  1  length of the own id, then the id in UTF-8 (to 255 bytes)
- *  280  1  1: it may have forgotten what it acknowledged; 2: it acknowledges what
- *          is not synced; 3: both
- *  512  1  length of the id voted for, 0 for none, then the id in UTF-8
+ *   24  1  length of the node ID, then the ID in UTF-8 (up to 255 bytes)
+ *  280  1  flags: 1 = acknowledged entries may have been lost,
+ *                 2 = entries are acknowledged before they are synced
+ *  512  1  length of the ID voted for, 0 for none, then the ID in UTF-8
  *
- * Numbers are big-endian. Permanent.
+ * Numbers are big-endian. The layout is permanent.
  */
 import {
   allocateWindow,
@@ -28,30 +29,38 @@ import { term } from "../ids.ts";
 import type { NodeId } from "../raft/configuration.ts";
 import type { HardState } from "../raft/ready.ts";
 
+/** Size of a slot. */
 export const SLOT_BYTES = 1024;
+/** Size of the hint. */
 export const HINT_BYTES = 16;
+/** The magic number and current format version of a slot. */
 export const SLOT_MAGIC = 0x706c7602;
-/** Version 1 knew no doubts: it has zeros there. */
+/** The magic number of version 1, in which the flags byte is always zero. */
 const SLOT_MAGIC_1 = 0x706c7601;
 const HINT_MAGIC = 0x706c6801;
 const ID_AT = 24;
 const DOUBT_AT = 280;
 const VOTE_AT = 512;
 
-/** Why entries that were acknowledged may be missing. */
+/** The bits of the flags byte. */
 const DOUBTFUL = 1;
 const UNSYNCED = 2;
 
+/** The contents of a slot: Raft's hard state and its owner. */
 export interface Slot extends HardState {
+  /**
+   * A counter that increases with each write and identifies the newest slot.
+   */
   readonly generation: number;
   readonly nodeId: NodeId;
   /**
-   * What is acknowledged is not synced: without an orderly end after it the
-   * memory is in doubt.
+   * Whether the node acknowledges entries before syncing them. If so, it may
+   * have lost entries after an unclean shutdown.
    */
   readonly isUnsynced: boolean;
 }
 
+/** Encodes a slot. */
 export function encodeSlot(slot: Slot): Uint8Array {
   const window = allocateWindow(SLOT_BYTES);
   const { bytes, view } = window;
@@ -67,6 +76,9 @@ export function encodeSlot(slot: Slot): Uint8Array {
   return bytes;
 }
 
+/**
+ * Decodes a slot. Returns undefined if its magic number or checksum is invalid.
+ */
 export function decodeSlot(window: ByteWindow): Slot | undefined {
   const { bytes, view } = window;
   const magic = view.getUint32(0);
@@ -83,20 +95,24 @@ export function decodeSlot(window: ByteWindow): Slot | undefined {
   };
 }
 
-/** The version of a slot of another one, which is whole. */
+/**
+ * Returns the format version of an intact slot that has another version, or
+ * undefined otherwise.
+ */
 export function otherSlotVersion({ bytes, view }: ByteWindow) {
   return view.getUint32(4) === crc32(bytes.subarray(8))
     ? detectOtherVersion(bytes, SLOT_MAGIC)
     : undefined;
 }
 
-/** 0 when it cannot be believed. */
+/** Returns the commit index in a hint, or 0 if the hint is invalid. */
 export function decodeHint({ bytes, view }: ByteWindow): number {
   if (view.getUint32(0) !== HINT_MAGIC) return 0;
   if (view.getUint32(4) !== crc32(bytes.subarray(8))) return 0;
   return readU64(view, 8);
 }
 
+/** Encodes a commit index as a hint. */
 export function encodeHint(commitIndex: number): Uint8Array {
   const { bytes, view } = allocateWindow(HINT_BYTES);
   view.setUint32(0, HINT_MAGIC);

@@ -1,11 +1,13 @@
 /**
- * A data directory that was copied: a node sees its own identity in gossip, alive
- * under another name. Pure.
+ * Detects a copied data directory. The symptom is that gossip reports the local
+ * node's ID as alive under another name.
  */
 import type { NodeId } from "../raft/configuration.ts";
 import type { NodeView } from "./node_view.ts";
 
-/** The other one; undefined where there is none. */
+/**
+ * Returns a live node that has the same ID as `self` but another name, if any.
+ */
 export function twinOf(
   self: { readonly id: NodeId; readonly name: string },
   nodes: readonly NodeView[],

@@ -277,7 +277,7 @@ export class Retention {
     const { bytes } = await reader.newest(id, Infinity);
     const missingBytes = bytes - sizeBytes;
     if (Math.abs(missingBytes) <= SIZE_ERROR_MAX * bytes) return;
-    await this.#execute({ kind: "weigh", id, missingBytes });
+    await this.#execute({ kind: "adjust_size", id, missingBytes });
   }
 
   async #execute(command: LogCommand): Promise<void> {

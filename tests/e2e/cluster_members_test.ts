@@ -48,7 +48,7 @@ Deno.test("agents: the lead and a disk are exchanged under load", async (t) => {
         }
         const changes = cluster.names.map((name) => cluster.agent(name).log)
           .join();
-        assert.match(changes, new RegExp(`taken over the place of ${wiped}`));
+        assert.match(changes, new RegExp(`has replaced ${wiped}`));
         assert.match(changes, new RegExp(`node ${wiped} has joined`));
       },
     );
@@ -80,11 +80,14 @@ Deno.test("remove: shows what would happen, refuses what costs the quorum, remov
     assert.deepEqual(dry.after.voters.toSorted(), voters);
     assert.match(
       (await plan(alive)).refusal.why,
-      /of the 2 voters left only 1 can be reached/,
+      /only 1 of the 2 remaining voters can be reached/,
     );
     const refused = await remove(alive);
     assert.equal(refused.code, 1);
-    assert.match(refused.stderr, /of the 2 voters left only 1 can be reached/);
+    assert.match(
+      refused.stderr,
+      /only 1 of the 2 remaining voters can be reached/,
+    );
     assert.equal((await identities(cluster)).size, 3);
 
     const done = await remove(dead);

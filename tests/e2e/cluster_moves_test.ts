@@ -93,7 +93,7 @@ Deno.test("agents: nodes find each other without seeds and elsewhere, and nobody
         const left = cluster.others(name);
         await cluster.untilVoters(left);
         await cluster.agent(await cluster.leader(left)).untilLogged(
-          "was removed and runs",
+          "was removed but is still running",
         );
         await cluster.agent(name).end("SIGTERM");
         await cluster.launch(name);

@@ -323,7 +323,7 @@ Deno.test("trim drops whole old segments and says where the log begins", async (
     assert.match(
       (await run("trim", "--before", "150")).stdout,
       new RegExp(
-        `nothing goes now: default begins at ${lowest}\nnode1 starts at ${lowest}, freed 0 bytes\n$`,
+        `no records are deleted: default begins at ${lowest}\nnode1 starts at ${lowest}, freed 0 bytes\n$`,
       ),
     );
     assert.equal((await run("trim")).code, 2);

@@ -336,7 +336,7 @@ async function changeLogs({ page, workspace, cluster }: Running) {
   });
   await page.getByText("51 records, offsets 0 to 50").waitFor();
   await page.getByText("keeps 7 days").waitFor();
-  const says = /requests that name none/;
+  const says = /requests that do not name a log/;
   await change(page, { of: "default", act: "Delete", says, isRefused: true });
   await page.getByRole("link", { name: "Logs" }).first().click();
   assert.equal(await page.getByRole("link", { name: "old" }).count(), 0);

@@ -47,7 +47,7 @@ Deno.test("--dry-run: each verb answers with one form of plan, and nothing is ch
     const kept = ["logs", "set", "orders", "--retention-bytes", "1"];
     assert.equal((await verb(...kept)).records, 3, "the newest byte stays");
     const own = ["logs", "set", "default", "--retention-age", "1h"];
-    assert.match((await verb(...own)).remarks.join(), /nothing goes now/);
+    assert.match((await verb(...own)).remarks.join(), /no records are deleted/);
     assert.equal((await verb("logs", "delete", "orders")).cursor_count, 1);
     const reset = ["cursors", "reset", "billing", "--log", "orders", "--to"];
     assert.equal((await verb(...reset, "earliest")).cursors[0].repeated, 1);

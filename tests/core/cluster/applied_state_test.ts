@@ -1,4 +1,4 @@
-/** The state of a base or checkpoint as bytes. */
+/** Tests the encoding of base and checkpoint snapshots. */
 import assert from "node:assert/strict";
 import {
   type AppliedState,
@@ -25,7 +25,7 @@ const STATE: AppliedState = {
   sections: new Uint8Array([1, 0, 0, 0, 2, 8, 9]),
 };
 
-Deno.test("decodeState() gives what encodeState() was given", () => {
+Deno.test("decodeState() round-trips the output of encodeState()", () => {
   for (const reason of ["trimmed", "reset", "checkpoint"] as const) {
     const state = { ...STATE, reason };
     assert.deepEqual(decodeState(encodeState(state), "base"), state);
@@ -33,7 +33,7 @@ Deno.test("decodeState() gives what encodeState() was given", () => {
   assert.deepEqual(decodeState(encodeState(emptyState()), ""), emptyState());
 });
 
-Deno.test("decodeState() refuses every damaged byte and every cut, and names the file", () => {
+Deno.test("decodeState() rejects any damaged byte or truncation and names the file", () => {
   const bytes = encodeState(STATE);
   const isRefused = (damaged: Uint8Array) =>
     assert.throws(
@@ -50,7 +50,7 @@ Deno.test("decodeState() refuses every damaged byte and every cut, and names the
   }
 });
 
-Deno.test("decodeState() names another version", () => {
+Deno.test("decodeState() reports an older or newer format version", () => {
   const bytes = encodeState(STATE);
   for (const [version, words] of [[3, /an older/], [5, /a newer/]] as const) {
     bytes[3] = version;

@@ -1,4 +1,7 @@
-/** The section `cursors`, against a second one that only keeps a history. */
+/**
+ * Tests the cursors section, mainly against a reference model based on an event
+ * history.
+ */
 import assert from "node:assert/strict";
 import {
   COMMIT_RESULTS,
@@ -18,12 +21,15 @@ import { fc } from "../../support/property.ts";
 
 const LOGS_THERE = { nextOffset: () => 0 };
 
-/** What happened to one cursor since it was made, newest last. */
+/** A change to a cursor's offset or lease. */
 type Fact =
   | { readonly was: "at"; readonly offset: number }
   | { readonly was: "taken"; readonly by: string; readonly epoch: number };
 
-/** Answers by looking back at all that happened. */
+/**
+ * A reference model that derives each cursor's state from its full event
+ * history.
+ */
 class History {
   readonly facts = new Map<string, Fact[]>();
 
@@ -37,7 +43,7 @@ class History {
     return found?.was === "taken" ? found : { by: "", epoch: 0 };
   }
 
-  /** What a section must answer. */
+  /** Applies a command and returns the result that `Cursors` must produce. */
   take(command: CursorCommand, index: number): string {
     if (command.kind === "commit") {
       return command.commits.map((commit) => {
@@ -85,7 +91,10 @@ class History {
 
 const NAMES = ["a", "b/c"];
 
-/** An epoch is said as how many leases ago, as few numbers are one by chance. */
+/**
+ * A random operation. Its epoch is relative to the latest one, because a random
+ * number would rarely be a valid epoch.
+ */
 const operation = fc.record({
   kind: fc.constantFrom<CursorCommand["kind"]>(
     "put",
@@ -141,7 +150,7 @@ function answerOf(
   ).join();
 }
 
-Deno.test("Cursors answers and stands as a history says, and survives its bytes", () => {
+Deno.test("Cursors matches the reference model and round-trips through encode()", () => {
   const seen = new Map<string, number>();
   fc.assert(
     fc.property(
@@ -149,7 +158,10 @@ Deno.test("Cursors answers and stands as a history says, and survives its bytes"
       (operations) => {
         let cursors = new Cursors(LOGS_THERE);
         const history = new History();
-        /** By cursor: a lease that is not of it is never right. */
+        /**
+         * The past epochs of each cursor. An epoch of another cursor is never
+         * valid.
+         */
         const epochs = new Map<string, number[]>();
         for (const [n, operation] of operations.entries()) {
           const key = `${operation.logId}/${operation.name}`;
@@ -171,14 +183,14 @@ Deno.test("Cursors answers and stands as a history says, and survives its bytes"
     ),
     { numRuns: 200 },
   );
-  // A test that never saw a refusal shows nothing.
+  // Check that the generated operations also covered the rejections.
   for (const kind of ["commit", "acquire", "release"]) {
     assert.ok(seen.has(`${kind} fenced`), `${kind} was never fenced`);
     assert.ok(seen.has(`${kind} not_found`));
   }
 });
 
-Deno.test("a cursor that is made again is not moved by those of the old one", () => {
+Deno.test("a recreated cursor rejects commits with an epoch of the deleted cursor", () => {
   const cursors = new Cursors(LOGS_THERE);
   const ref = { logId: 1 as LogId, name: "a" };
   let index = 0;
@@ -194,7 +206,7 @@ Deno.test("a cursor that is made again is not moved by those of the old one", ()
   assert.equal(cursors.get(ref)?.offset, 0);
 });
 
-Deno.test("cursors go with their log, and with no other", () => {
+Deno.test("deleting a log deletes only its own cursors", () => {
   const cursors = new Cursors(LOGS_THERE);
   const put = (logId: number) => {
     const ref = { logId: logId as LogId, name: "a" };
@@ -210,12 +222,12 @@ Deno.test("cursors go with their log, and with no other", () => {
   [1, 2, 3].forEach(put);
   deleteLog(2);
   assert.deepEqual(logs(), [1, 3]);
-  // The logs refuse that: default stays.
+  // The default log cannot be deleted, so its cursor remains.
   deleteLog(1);
   assert.deepEqual(logs(), [1, 3]);
 });
 
-Deno.test("every cut of a state or a command is refused", () => {
+Deno.test("Cursors rejects a truncated state or command", () => {
   const cursors = new Cursors(LOGS_THERE);
   const ref = { logId: 1 as LogId, name: "a" };
   answerOf(cursors, { kind: "put", ...ref, offset: 7, holdBytesMax: 9 }, 1);
@@ -235,7 +247,7 @@ Deno.test("every cut of a state or a command is refused", () => {
   assert.deepEqual(cursors.encode(), state);
 });
 
-Deno.test("a cursor that comes behind the deletion of its log is not made", () => {
+Deno.test("a cursor is not created if its log has been deleted", () => {
   const cursors = new Cursors({ nextOffset: () => undefined });
   const put = { logId: 2 as LogId, name: "late", offset: 0 };
   const bytes = encodeCursorCommand({
@@ -248,7 +260,7 @@ Deno.test("a cursor that comes behind the deletion of its log is not made", () =
   assert.equal(cursors.size, 0);
 });
 
-Deno.test("one subject cannot take all cursors, nor more of a log than its share", () => {
+Deno.test("the cursor quota applies per log and creator", () => {
   const cursors = new Cursors(LOGS_THERE);
   let index = 0;
   const put = (logId: number, createdBy: string, name = `c${index}`) =>
@@ -262,7 +274,7 @@ Deno.test("one subject cannot take all cursors, nor more of a log than its share
     }, ++index);
   for (let n = 0; n < CURSORS_PER_CREATOR_MAX; n++) put(1, "ann", `a${n}`);
   assert.equal(put(1, "ann"), "too_large");
-  assert.equal(put(1, "ann", "a0"), "ok", "it is there already");
+  assert.equal(put(1, "ann", "a0"), "ok", "the cursor already exists");
   assert.equal(put(1, "bob"), "ok");
   assert.equal(put(2, "ann"), "ok");
   const again = new Cursors(LOGS_THERE);

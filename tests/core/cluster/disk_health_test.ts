@@ -1,4 +1,4 @@
-/** When a disk is in trouble, and when it is well again. */
+/** Tests when DiskHealth reports a problem and when it clears it. */
 import assert from "node:assert/strict";
 import {
   DiskHealth,
@@ -7,7 +7,10 @@ import {
 
 const MIB = 2 ** 20;
 
-/** One look a second, each after ten syncs. */
+/**
+ * Feeds one sample per second, with ten syncs each by default, and returns the
+ * results.
+ */
 function looks(
   rows: readonly { freeMiB?: number; syncMs?: number; syncs?: number }[],
 ): (DiskTrouble | undefined)[] {
@@ -28,7 +31,7 @@ function looks(
 const seconds = (count: number, row: { syncMs?: number; syncs?: number }) =>
   Array.from({ length: count }, () => row);
 
-Deno.test("a disk is low below what is kept, and well with a tenth more", () => {
+Deno.test("DiskHealth reports low space below the threshold and clears it 10% above", () => {
   const free = [101, 99, 101, 109, 111, 101].map((freeMiB) => ({ freeMiB }));
   assert.deepEqual(
     looks(free),
@@ -36,7 +39,7 @@ Deno.test("a disk is low below what is kept, and well with a tenth more", () => 
   );
 });
 
-Deno.test("a disk is slow after ten seconds of slow syncs, and well after ten of fast ones", () => {
+Deno.test("DiskHealth reports a slow disk after ten seconds of slow syncs and clears it after ten of fast syncs", () => {
   const slow = seconds(12, { syncMs: 300 });
   const found = looks([...slow, ...seconds(12, {})]);
   assert.deepEqual(
@@ -45,7 +48,7 @@ Deno.test("a disk is slow after ten seconds of slow syncs, and well after ten of
   );
 });
 
-Deno.test("a disk is not slow for one slow sync, nor for a fast one in between", () => {
+Deno.test("DiskHealth ignores a single slow sync, and slow syncs interrupted by fast ones", () => {
   const once = [{ syncMs: 900, syncs: 1 }, ...seconds(20, { syncs: 0 })];
   assert.ok(looks(once).every((trouble) => trouble === undefined));
   const mixed = Array.from({ length: 40 }, (_, n) => ({

@@ -1,7 +1,10 @@
+// Tests how the former names of renamed nodes are filtered from the gossip
+// members.
+
 import assert from "node:assert/strict";
 import { withoutFormerNames } from "../../../core/cluster/node_view.ts";
 
-Deno.test("withoutFormerNames() keeps the latest name of each node, and both names of a copy", () => {
+Deno.test("withoutFormerNames() keeps the latest name of each node, and both names of a copied node", () => {
   const members = [
     ["old", "a", "failed", 9],
     ["new", "a", "alive", 5],

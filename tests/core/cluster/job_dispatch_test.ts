@@ -1,3 +1,5 @@
+// Tests how JobDispatch assigns the jobs of a work queue to workers.
+
 import assert from "node:assert/strict";
 import { JobDispatch } from "../../../core/cluster/job_dispatch.ts";
 import { SEED } from "../../support/seed.ts";
@@ -21,7 +23,7 @@ function dispatch({ isByKey = false, keys = [], capacity = 1 }: {
   return jobs;
 }
 
-/** What is handed out now, as "worker offset". */
+/** Assigns all jobs that can start now, and returns each as "worker offset". */
 function handOut(jobs: JobDispatch, nowMs = NOW): string[] {
   const out: string[] = [];
   jobs.advance(nowMs, Infinity);
@@ -32,14 +34,14 @@ function handOut(jobs: JobDispatch, nowMs = NOW): string[] {
   }
 }
 
-Deno.test("JobDispatch: workers take turns, up to their capacity", () => {
+Deno.test("JobDispatch serves workers round-robin, up to their capacity", () => {
   const jobs = dispatch({ keys: ["", "", "", "", ""], capacity: 2 });
   assert.deepEqual(handOut(jobs), ["a 0", "b 1", "a 2", "b 3"]);
   jobs.settle(1);
   assert.deepEqual(handOut(jobs), ["b 4"]);
 });
 
-Deno.test("JobDispatch: a job waits for the job before it of its key", () => {
+Deno.test("JobDispatch blocks a job until the previous job with the same key finishes", () => {
   const jobs = dispatch({ isByKey: true, keys: ["x", "x", "y", "x"] });
   assert.deepEqual(handOut(jobs), ["a 0", "b 2"]);
   jobs.settle(0);
@@ -53,7 +55,7 @@ Deno.test("JobDispatch: a job waits for the job before it of its key", () => {
   assert.deepEqual(handOut(jobs), ["a 1"]);
 });
 
-Deno.test("JobDispatch: a delayed job holds up nobody, and takes its place when it is due", () => {
+Deno.test("JobDispatch does not let a delayed job block others, and enqueues it when it is due", () => {
   const jobs = dispatch({ isByKey: true });
   jobs.add({ offset: 0, key: "x", attempts: 0, dueMs: NOW + 100 }, NOW);
   jobs.add({ offset: 1, key: "x", attempts: 0, dueMs: 0 }, NOW);
@@ -64,7 +66,10 @@ Deno.test("JobDispatch: a delayed job holds up nobody, and takes its place when 
   assert.deepEqual(handOut(jobs, NOW + 100), ["b 0"]);
 });
 
-/** Loses all jobs of a worker and returns them; answers with those that are to blame. */
+/**
+ * Simulates a worker crash, releases its jobs, and returns the offsets that
+ * count as failed attempts.
+ */
 function crash(jobs: JobDispatch, name: string): number[] {
   const losses = jobs.lose(
     name,
@@ -76,7 +81,7 @@ function crash(jobs: JobDispatch, name: string): number[] {
   );
 }
 
-Deno.test("JobDispatch: a worker runs one suspect at a time, and a job that was lost twice runs alone", () => {
+Deno.test("JobDispatch gives a worker one suspect at a time, and runs a job alone after two losses", () => {
   const jobs = dispatch({ keys: ["", "", "", "", "", ""], capacity: 3 });
   jobs.leave("b");
   assert.deepEqual(handOut(jobs), ["a 0", "a 1", "a 2"]);
@@ -89,7 +94,7 @@ Deno.test("JobDispatch: a worker runs one suspect at a time, and a job that was 
   assert.deepEqual(handOut(jobs), ["a 1", "a 5"]);
 });
 
-Deno.test("JobDispatch: only one worker drains for a job that must run alone", () => {
+Deno.test("JobDispatch drains only one worker for a job that must run alone", () => {
   const jobs = dispatch({ keys: Array(9).fill(""), capacity: 2 });
   assert.deepEqual(handOut(jobs), ["a 0", "b 1", "a 2", "b 3"]);
   for (let n = 0; n < 2; n++) {
@@ -103,7 +108,7 @@ Deno.test("JobDispatch: only one worker drains for a job that must run alone", (
   assert.deepEqual(handOut(jobs), ["a 0"]);
 });
 
-Deno.test("JobDispatch: a job that a worker brings along is not handed out, nor one of its key", () => {
+Deno.test("JobDispatch does not assign a claimed job or another job with its key", () => {
   const jobs = dispatch({ isByKey: true, keys: ["x", "x", "x"] });
   const claim = (name: string, offset: number) =>
     jobs.claim(name, { offset, attempt: 1 });
@@ -115,11 +120,11 @@ Deno.test("JobDispatch: a job that a worker brings along is not handed out, nor 
   assert.deepEqual(handOut(jobs), []);
   jobs.finish(1);
   assert.deepEqual(handOut(jobs), ["b 0"]);
-  // Too late: another job of its key runs.
+  // The claim fails because another job with the same key is running.
   assert.equal(claim("a", 2), false);
 });
 
-Deno.test("JobDispatch: delayed jobs become due in the order of their times, a bounded number at once", () => {
+Deno.test("JobDispatch activates delayed jobs in due order, a bounded number at a time", () => {
   const random = new SeededRandom(SEED);
   const jobs = new JobDispatch();
   const dueTimes = new Map<number, number>();
@@ -145,11 +150,14 @@ Deno.test("JobDispatch: delayed jobs become due in the order of their times, a b
   }
 });
 
-Deno.test("JobDispatch: whatever happens, every job is finished, alone and in order", () => {
+Deno.test("JobDispatch finishes every job under random failures and never runs a job or key twice at once", () => {
   for (let seed = 1; seed <= 200; seed++) runSeed(seed);
 });
 
-/** Workers come, answer, fail and vanish at random. */
+/**
+ * Runs one random schedule in which workers join, finish jobs, fail and
+ * disconnect.
+ */
 function runSeed(seed: number): void {
   const chance = new SeededRandom(seed);
   const random = (below: number) => chance.nextU32() % below;
@@ -163,7 +171,7 @@ function runSeed(seed: number): void {
   let next = 0;
   let nowMs = NOW;
   for (let step = 0; finished.length < count; step++) {
-    assert.ok(step < 20_000, `seed ${seed} does not end`);
+    assert.ok(step < 20_000, `seed ${seed} does not terminate`);
     nowMs += random(5);
     const pick = (items: Iterable<number>) => {
       const all = [...items];

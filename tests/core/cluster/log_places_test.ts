@@ -1,6 +1,6 @@
 /**
- * A log whose records are appended, carried forward and trimmed in any order, beside
- * a plain list of its entries: each record is where a reader looks for it.
+ * Tests record locations against a plain list of entries, while records are
+ * appended, carried forward and trimmed in random order.
  */
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
@@ -17,9 +17,12 @@ interface PlacedEntry {
   readonly end: number;
 }
 
+/** Applies each operation to both `Logs` and a reference list of entries. */
 class World {
   readonly logs = new Logs();
-  /** As on disk: oldest first, also what is dead. */
+  /**
+   * The entries as they would be on disk, oldest first, including dead ones.
+   */
   entries: PlacedEntry[] = [];
   #index = 0;
 
@@ -34,7 +37,7 @@ class World {
     this.#write({ offset: nextOffset, end: nextOffset + count }, false);
   }
 
-  /** The records of the oldest entries, once more. */
+  /** Carries forward the records of the `count` oldest entries. */
   carry(count: number): void {
     for (const { offset, end } of this.entries.slice(0, count)) {
       this.#write({ offset, end }, true);
@@ -48,7 +51,7 @@ class World {
     this.#do({ kind: "trim", id: ID, startOffset: to, firstIndex });
   }
 
-  /** Oldest entries go, as far as they are dead. */
+  /** Drops the oldest entries up to the first one with live records. */
   drop(): void {
     while (this.entries.length > 0 && !this.#isLive(this.entries[0]!)) {
       this.entries.shift();
@@ -57,6 +60,7 @@ class World {
     this.#do({ kind: "carried", beforeIndex });
   }
 
+  /** Asserts that the location of every record contains its newest copy. */
   check(): void {
     const { startOffset, nextOffset, firstIndex } = this.#state;
     for (let at = startOffset; at < nextOffset; at++) {
@@ -132,7 +136,7 @@ const anyStep = fc.oneof(
   { weight: 2, arbitrary: fc.constant("drop" as const) },
 );
 
-Deno.test("placeOf() leads to the last entry with a record, among entries in the order of their offsets", () => {
+Deno.test("locate() returns a range of entries in offset order that contains the newest copy of a record", () => {
   fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
       const world = new World();
@@ -148,7 +152,7 @@ Deno.test("placeOf() leads to the last entry with a record, among entries in the
   );
 });
 
-Deno.test("a log that was carried forward as a whole is as one that never was", () => {
+Deno.test("a log that was carried forward completely has a single location again", () => {
   const world = new World();
   for (let n = 0; n < 5; n++) world.append(2);
   world.carry(5);

@@ -1,4 +1,4 @@
-/** The section `logs`: what commands and records do to it, and its size. */
+/** Tests how commands and records change the logs section, and its limits. */
 import assert from "node:assert/strict";
 import { ByteReader } from "../../../core/byte_codec.ts";
 import {
@@ -12,7 +12,7 @@ import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
 import { LABEL_CHARS_MAX, LOG_LABELS_MAX } from "../../../core/limits.ts";
 import { committedEntry, recordsEntry } from "../../support/committed_entry.ts";
 
-/** A section with the entries that it had, as a replica feeds it. */
+/** Feeds consecutive entries to a logs section, as a replica does. */
 class World {
   readonly logs = new Logs();
   #index = 0;
@@ -39,15 +39,23 @@ class World {
     );
   }
 
+  /**
+   * Executes a command that must not change the state, and returns its error
+   * code.
+   */
   reasonOf(command: LogCommand): string {
     const before = this.logs.encode();
     const result = this.do(command);
-    assert.deepEqual(this.logs.encode(), before, "a refusal changed something");
+    assert.deepEqual(
+      this.logs.encode(),
+      before,
+      "a rejected command changed the state",
+    );
     return result.ok ? "done" : result.reason;
   }
 }
 
-Deno.test("Logs has default from the start, which stays", () => {
+Deno.test("Logs starts with the default log, which cannot be deleted or renamed", () => {
   const { logs } = new World();
   assert.equal(logs.idOf("default"), DEFAULT_LOG_ID);
   assert.equal(logs.nextOffset(DEFAULT_LOG_ID), 0);
@@ -60,7 +68,7 @@ Deno.test("Logs has default from the start, which stays", () => {
   );
 });
 
-Deno.test("apply() follows the records of each log by itself", () => {
+Deno.test("apply() tracks the records of each log separately", () => {
   const world = new World();
   const a = world.create("orders/eu");
   const b = world.create("orders/us");
@@ -91,13 +99,13 @@ Deno.test("apply() follows the records of each log by itself", () => {
   );
 });
 
-Deno.test("execute() gives no id twice, also after a delete", () => {
+Deno.test("execute() never reuses a log ID, even after a delete", () => {
   const world = new World();
   const first = world.create("a");
   world.append(first, 5);
   assert.equal(world.do({ kind: "delete", id: first }).ok, true);
   assert.equal(world.reasonOf({ kind: "delete", id: first }), "not_found");
-  // Records that were on their way to it go nowhere.
+  // Records that were in flight to the deleted log are discarded.
   world.append(first, 1);
   const second = world.create("a");
   assert.notEqual(second, first);
@@ -112,7 +120,7 @@ Deno.test("execute() gives no id twice, also after a delete", () => {
   assert.equal(world.reasonOf(command), "already_exists");
 });
 
-Deno.test("execute() renames to a free name only, and keeps the records", () => {
+Deno.test("execute() renames a log only to an unused name, and keeps its records", () => {
   const world = new World();
   const a = world.create("a");
   world.create("b");
@@ -127,7 +135,7 @@ Deno.test("execute() renames to a free name only, and keeps the records", () => 
   assert.equal(world.logs.nextOffset(a), 2);
 });
 
-Deno.test("execute() changes the settings that are named, and no others", () => {
+Deno.test("execute() changes only the specified settings", () => {
   const world = new World();
   const labels = new Map([["team", "blue"], ["a", "1"]]);
   const id = world.create("a", { retentionBytes: 1_000, labels });
@@ -147,7 +155,7 @@ Deno.test("execute() changes the settings that are named, and no others", () => 
   assert.deepEqual(settings(), [undefined, 0, [["team", "blue"]]]);
 });
 
-Deno.test("execute() moves a start forward only, and not past the end", () => {
+Deno.test("execute() trims only forward, and not past the end of the log", () => {
   const world = new World();
   const id = world.create("a");
   for (let n = 0; n < 4; n++) world.append(id, 10);
@@ -161,7 +169,7 @@ Deno.test("execute() moves a start forward only, and not past the end", () => {
   assert.deepEqual(trim(99, 99), [40, 5, 0]);
 });
 
-Deno.test("reset() makes the same state again, whatever was deleted", () => {
+Deno.test("reset() restores the encoded state after logs were deleted", () => {
   const world = new World();
   const ids = Array.from({ length: 100 }, (_, n) => world.create(`log-${n}`));
   for (const id of ids) world.append(id, id);
@@ -177,7 +185,7 @@ Deno.test("reset() makes the same state again, whatever was deleted", () => {
   assert.deepEqual(copy.encode(), new Logs().encode());
 });
 
-Deno.test("reset() and execute() survive any byte that is damaged", () => {
+Deno.test("reset() and execute() reject truncated input", () => {
   const world = new World();
   world.create("orders/eu", { labels: new Map([["team", "blue"]]) });
   const state = world.logs.encode();
@@ -201,14 +209,14 @@ Deno.test("reset() and execute() survive any byte that is damaged", () => {
   assert.deepEqual(world.logs.encode(), state);
 });
 
-Deno.test("an id whose log was made by a lost command goes to no other log", () => {
+Deno.test("the ID of a log whose create command was lost is not reused", () => {
   const world = new World();
   world.append(7 as LogId, 2);
   assert.equal(world.logs.nextOffset(7 as LogId), undefined);
   assert.equal(world.create("next"), 8);
 });
 
-Deno.test("the labels of all logs have a bound, which those that go give back", () => {
+Deno.test("the total size of labels is limited, and deleting labels frees capacity", () => {
   const world = new World();
   const value = "x".repeat(250);
   const labels = new Map(

@@ -1,3 +1,5 @@
+// Tests the conversion of gossip members and their tags to node views.
+
 import assert from "node:assert/strict";
 import {
   nodesOf,
@@ -20,13 +22,13 @@ function member(
   };
 }
 
-Deno.test("nodesOf() takes nodes with our tags", () => {
+Deno.test("toNodeViews() accepts members with valid proglog tags", () => {
   for (const rpcAddress of ["a:1", "10.0.0.1:65535", "[::1]:8400"]) {
     assert.equal(nodesOf([member({ rpcAddress })])[0]?.rpcAddress, rpcAddress);
   }
 });
 
-Deno.test("nodesOf() leaves out what cannot be a member or be dialled", () => {
+Deno.test("toNodeViews() omits members with an invalid name, ID or address", () => {
   const long = "x".repeat(256);
   const rows = [
     { id: "" },

@@ -1,4 +1,4 @@
-/** Whom a node dials, and gossip's tags. */
+/** Tests which peers a node dials, and at which addresses. */
 import assert from "node:assert/strict";
 import {
   nodesOf,
@@ -20,6 +20,7 @@ function node(name: string, over: Partial<NodeView> = {}): NodeView {
   };
 }
 
+/** Returns the peers that node a dials, each as "id address...". */
 function dialled(
   nodes: readonly NodeView[],
   members: string,
@@ -50,19 +51,19 @@ const ROWS: readonly [
   readonly string[],
 ][] = [
   [
-    "members at their configured addresses where gossip knows nothing",
+    "uses the configured addresses if gossip has no information",
     [],
     "a b c",
     ["id-b b:1", "id-c c:1"],
   ],
   [
-    "members where gossip has seen them last",
+    "prefers the gossip address of a live member",
     [node("b", { rpcAddress: "b:9" }), node("c", { status: "failed" })],
     "a b c",
     ["id-b b:9 b:1", "id-c c:1"],
   ],
   [
-    "members that gossip has lost: where the configuration has them, first",
+    "prefers the configured address of a member that left or failed",
     [
       node("b", { rpcAddress: "b:9", status: "left" }),
       node("c", { rpcAddress: "c:9", status: "failed" }),
@@ -71,26 +72,26 @@ const ROWS: readonly [
     ["id-b b:1 b:9", "id-c c:1 c:9"],
   ],
   [
-    "the cluster's other nodes, while this one has no configuration",
+    "dials the cluster's live nodes if there is no configuration yet",
     [node("a"), node("b"), node("c", { status: "failed" })],
     "",
     ["id-b b:1"],
   ],
   [
-    "no nodes of another cluster",
+    "skips nodes of another cluster",
     [node("a"), node("x", { clusterId: "c2" })],
     "a",
     [],
   ],
   [
-    "members in conflict at their configured addresses",
+    "uses only the configured address of a member in conflict",
     [node("b", { rpcAddress: "z:1" }), node("d", { rpcAddress: "z:1" })],
     "a b",
     ["id-b b:1"],
   ],
 ];
 
-Deno.test("peerAddresses(): no node is dialled on gossip's word alone, but by who is lost", () => {
+Deno.test("peerAddresses() dials unauthenticated non-members only if the node has no leader or is not a member", () => {
   const ghosts = [node("a"), node("b"), node("ghost1"), node("ghost2")];
   assert.deepEqual(dialled(ghosts, "a b"), ["id-b b:1"]);
   const hello = { known: ["id-ghost2"] };
@@ -99,16 +100,16 @@ Deno.test("peerAddresses(): no node is dialled on gossip's word alone, but by wh
     "id-ghost2 ghost2:1",
   ]);
   assert.equal(dialled(ghosts, "a b", { isLeaderless: true }).length, 3);
-  assert.equal(dialled(ghosts, "b").length, 3, "it is no member yet");
+  assert.equal(dialled(ghosts, "b").length, 3, "the node is not a member yet");
 });
 
 for (const [name, nodes, members, expected] of ROWS) {
-  Deno.test(`peerAddresses(): ${name}`, () => {
+  Deno.test(`peerAddresses() ${name}`, () => {
     assert.deepEqual(dialled(nodes, members), expected);
   });
 }
 
-Deno.test("nodesOf() reads the tags that nodeTags() makes, and skips other agents", () => {
+Deno.test("toNodeViews() parses the output of nodeTags() and skips other agents", () => {
   const tags = nodeTags(node("b"));
   const view = {
     host: "10.0.0.2",

@@ -1,4 +1,7 @@
-/** What a trim, another retention, a deletion and a reset say before they are done. */
+/**
+ * Tests the plans for trimming and deleting logs, and for moving and deleting
+ * cursors.
+ */
 import assert from "node:assert/strict";
 import type { CursorState } from "../../../core/cluster/cursors.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
@@ -11,7 +14,7 @@ import {
 } from "../../../core/cluster/plan_records.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
 
-/** Offsets 10 to 109, of 1,000 bytes in all. */
+/** A log with offsets 10 to 109 and a total size of 1,000 bytes. */
 const LOG: LogState = {
   id: 7 as LogId,
   name: "orders",
@@ -64,32 +67,32 @@ const startAt = (startOffset: number) =>
 
 const ROWS: readonly [name: string, plan: () => Plan, expected: string][] = [
   [
-    "a trim names the readers that lose records, and not what they had lost",
+    "a trim lists the cursors that skip records, excluding records deleted earlier",
     () => startAt(50),
     "40 records 400 bytes, absent 0>50 -40 +0, busy 40>50 -10 +0",
   ],
   [
-    "a trim before the start does nothing, and says so",
+    "a trim before the start has no effect and adds a note",
     () => startAt(5),
-    "0 records 0 bytes, nothing goes now: orders begins at 10",
+    "0 records 0 bytes, no records are deleted: orders begins at 10",
   ],
   [
-    "a trim at the end takes all that there is",
+    "a trim at the end deletes all records",
     () => startAt(110),
     "100 records 1000 bytes, absent 0>110 -100 +0, ahead 90>110 -20 +0, busy 40>110 -70 +0, no record is left in orders",
   ],
   [
-    "a deletion takes all readers of the log",
+    "deleting a log affects all its cursors",
     () => planDeletion(VIEW),
     "100 records 1000 bytes, absent 0>110 -100 +0, ahead 90>110 -20 +0, busy 40>110 -70 +0",
   ],
   [
-    "a cursor that is moved back reads again",
+    "moving a cursor back repeats records",
     () => planMove(LOG, cursor("busy", 40), 15),
     "0 records 0 bytes, busy 40>15 -0 +25",
   ],
   [
-    "a cursor that is forgotten leaves what it had not read",
+    "deleting a cursor skips its unread records",
     () => planForgetting(LOG, cursor("ahead", 90)),
     "0 records 0 bytes, ahead 90>110 -20 +0",
   ],
@@ -99,7 +102,7 @@ for (const [name, plan, expected] of ROWS) {
   Deno.test(`plans: ${name}`, () => assert.equal(inWords(plan()), expected));
 }
 
-Deno.test("planDeletion() refuses the log default, with a way out", () => {
+Deno.test("planDeletion() rejects the default log and suggests a remedy", () => {
   const log = { ...LOG, id: DEFAULT_LOG_ID, name: "default" };
   const { refusal } = planDeletion({ log, cursors: [] });
   assert.equal(refusal?.reason, "is_default");

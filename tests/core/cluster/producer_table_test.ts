@@ -1,4 +1,7 @@
-/** How long producers are remembered: a function of entries alone. */
+/**
+ * Tests the eviction of producers, which must depend only on the applied
+ * entries.
+ */
 import assert from "node:assert/strict";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import {
@@ -19,7 +22,7 @@ class Entries {
     this.table = new ProducerTable(limits);
   }
 
-  /** Requests of producers, in one entry. */
+  /** Applies one entry with the given `[producer ID, sequence]` requests. */
   add(appendTimeMs: number, ...requests: readonly [number, number][]): void {
     const marks = requests.map(([id, sequence], n) => ({
       producerId: BigInt(id),
@@ -37,6 +40,7 @@ class Entries {
     this.offset += marks.length;
   }
 
+  /** Returns the IDs of the producers in the table. */
   known(): number[] {
     const ids = Array.from({ length: 300 }, (_, id) => id);
     return ids.filter((id) => {
@@ -46,7 +50,7 @@ class Entries {
   }
 }
 
-Deno.test("ProducerTable forgets who was silent for longer than the age, in entries' time", () => {
+Deno.test("ProducerTable evicts a producer that is idle for longer than the age limit, by entry time", () => {
   const entries = new Entries();
   entries.add(START, [1, 1], [2, 1]);
   for (let hour = 1; hour < 7 * 24; hour++) {
@@ -55,10 +59,14 @@ Deno.test("ProducerTable forgets who was silent for longer than the age, in entr
   assert.deepEqual(entries.known(), [1, 2]);
   entries.add(START + 7 * DAY, [2, 7 * 24 + 1]);
   entries.add(START + 7 * DAY + 1);
-  assert.deepEqual(entries.known(), [2], "an entry without marks is time too");
+  assert.deepEqual(
+    entries.known(),
+    [2],
+    "an entry without marks also advances the clock",
+  );
 });
 
-Deno.test("ProducerTable takes no time from records that are carried forward", () => {
+Deno.test("ProducerTable ignores the timestamps of carried-forward records", () => {
   const entries = new Entries();
   entries.add(START, [1, 1]);
   const carried = { marks: [], baseOffset: 0, isCarried: true };
@@ -70,7 +78,7 @@ Deno.test("ProducerTable takes no time from records that are carried forward", (
   assert.deepEqual(entries.known(), [1, 2]);
 });
 
-Deno.test("ProducerTable bears one stamp of a wrong clock", () => {
+Deno.test("ProducerTable tolerates a single wrong timestamp", () => {
   const entries = new Entries();
   entries.add(START, [1, 1]);
   entries.add(Date.UTC(2099, 0, 1), [2, 1]);
@@ -80,20 +88,20 @@ Deno.test("ProducerTable bears one stamp of a wrong clock", () => {
   assert.deepEqual(entries.known(), [1, 2, 3, 4]);
 });
 
-Deno.test("ProducerTable keeps those that are busy when there are too many", () => {
+Deno.test("ProducerTable evicts the least recently used producers when it is full", () => {
   const entries = new Entries();
   for (let n = 1; n <= 50; n++) entries.add(START + n, [1, n], [100 + n, 1]);
   assert.deepEqual(entries.known(), [1, 147, 148, 149, 150]);
 });
 
-Deno.test("ProducerTable keeps fewer producers where they have many requests", () => {
+Deno.test("ProducerTable evicts producers when it has too many requests", () => {
   const entries = new Entries({ ...LIMITS, requestsMax: 10 });
   for (let n = 1; n <= 4; n++) entries.add(START, [1, n], [2, n]);
   for (let n = 1; n <= 3; n++) entries.add(START, [3, n]);
   assert.deepEqual(entries.known(), [2, 3]);
 });
 
-Deno.test("ProducerTable is equal wherever it went through bytes", () => {
+Deno.test("ProducerTable reaches the same state with and without encode() and reset() in between", () => {
   const whole = new Entries();
   const split = new Entries();
   for (let n = 1; n <= 40; n++) {

@@ -1,3 +1,5 @@
+// Tests the work queue section, its command codec and OffsetRuns.
+
 import assert from "node:assert/strict";
 import { ByteReader, ByteWriter } from "../../../core/byte_codec.ts";
 import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
@@ -20,7 +22,10 @@ import { fc } from "../../support/property.ts";
 
 const JOBS = { logId: DEFAULT_LOG_ID, name: "jobs" };
 
-/** A group without records, to which commands are applied one after another. */
+/**
+ * Creates a replicated state without records, and helpers that apply commands
+ * to it.
+ */
 function group() {
   let index = 0;
   const sections = new Sections({});
@@ -46,7 +51,7 @@ function queueIn(sections: Sections): QueueState {
   return sections.queues.get(JOBS) ?? assert.fail("There is no queue");
 }
 
-Deno.test("a queue: the cursor follows the first job that is not finished", () => {
+Deno.test("a queue's cursor advances to the first unfinished job", () => {
   const { sections, queue, open } = group();
   const epoch = open();
   const settle = (...outcomes: Outcome[]) =>
@@ -61,12 +66,12 @@ Deno.test("a queue: the cursor follows the first job that is not finished", () =
   settle({ kind: "done", offset: 0, count: 1 });
   assert.equal(offset(), 3);
   assert.equal(queueIn(sections).failed.size, 0);
-  // A late answer about a finished job changes nothing.
+  // A late outcome for a finished job has no effect.
   settle({ kind: "retry", offset: 0, attempts: 2, dueMs: 9_000, reason: "" });
   assert.equal(queueIn(sections).failed.size, 0);
 });
 
-Deno.test("a queue: a dead job is finished when its letter is in the log", () => {
+Deno.test("a dead job is finished once its dead letter has been written", () => {
   const { sections, queue, open } = group();
   const epoch = open();
   const dead = (offset: number): Outcome => ({
@@ -93,7 +98,7 @@ Deno.test("a queue: a dead job is finished when its letter is in the log", () =>
   assert.equal(sections.cursors.get(JOBS)?.offset, 2);
 });
 
-Deno.test("a queue ends with its cursor, and an old epoch changes nothing", () => {
+Deno.test("a queue is removed when its cursor is reset or deleted, and rejects a wrong epoch", () => {
   const { sections, apply, queue, open } = group();
   const epoch = open();
   const done: Outcome = { kind: "done", offset: 4, count: 1 };
@@ -110,7 +115,7 @@ Deno.test("a queue ends with its cursor, and an old epoch changes nothing", () =
   assert.equal(sections.queues.size, 0);
 });
 
-Deno.test("queues: settings that are not given stay", () => {
+Deno.test("reopening a queue keeps the settings that are not specified", () => {
   const { sections, open } = group();
   open({ attemptsMax: 3, isByKey: true });
   open({ retryMs: 0 });
@@ -118,7 +123,7 @@ Deno.test("queues: settings that are not given stay", () => {
   assert.deepEqual([attemptsMax, retryMs, isByKey], [3, 0, true]);
 });
 
-Deno.test("queues are the same after encode() and reset(), and no bytes without any", () => {
+Deno.test("queues round-trip through encode() and reset(), and an unused section is omitted", () => {
   const { sections, queue, open } = group();
   const without = sections.encode();
   const epoch = open({ isByKey: true });
@@ -140,7 +145,7 @@ Deno.test("queues are the same after encode() and reset(), and no bytes without 
   assert.deepEqual(copy.queues.get(JOBS), sections.queues.get(JOBS));
   copy.reset(without);
   assert.equal(copy.queues.size, 0);
-  // Versions without queues know tags up to 4.
+  // Versions without queues know only the tags up to 4.
   assert.deepEqual(copy.encode(), without);
 });
 
@@ -168,7 +173,7 @@ Deno.test("a queue counts each deleted job once, and stores a bounded number of 
   assert.equal(fail(9), "why");
 });
 
-Deno.test("queue commands come back as they were", () => {
+Deno.test("decodeQueueCommand() round-trips the output of encodeQueueCommand()", () => {
   const epoch = 7;
   const commands: QueueCommand[] = [
     { kind: "open", ...JOBS, offset: 9, createdBy: "" },
@@ -201,7 +206,7 @@ Deno.test("queue commands come back as they were", () => {
   }
 });
 
-Deno.test("OffsetRuns are a set of offsets, whatever the order of additions", () => {
+Deno.test("OffsetRuns behaves like a set of offsets for any order of additions", () => {
   const run = fc.tuple(fc.nat(60), fc.integer({ min: 1, max: 6 }));
   fc.assert(fc.property(fc.array(run, { maxLength: 40 }), (additions) => {
     const runs = new OffsetRuns(5);

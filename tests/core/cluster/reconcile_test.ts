@@ -1,7 +1,7 @@
 /**
- * Gossip to membership as a table. A row gives what gossip sees and what Raft
- * knows, and names the one change that follows, if any, and what is reported.
- * Time is 1,000 s; ages are given backwards from there.
+ * Table-driven tests of membership reconciliation. Each row specifies the
+ * gossip and Raft state, the expected change and the expected findings. The
+ * current time is 1,000 s, and ages are relative to it.
  */
 import assert from "node:assert/strict";
 import type { NodeView } from "../../../core/cluster/node_view.ts";
@@ -27,7 +27,10 @@ import { fc } from "../../support/property.ts";
 const NOW_MS = 1_000_000;
 const HOUR_MS = 3_600_000;
 
-/** "b": alive for long, known as b with identity id-b at b:1. */
+/**
+ * Returns a node that has been alive for a minute. Node "b" has ID id-b and
+ * address b:1.
+ */
 function node(name: string, over: Partial<NodeView> & { ageMs?: number } = {}) {
   const { ageMs = 60_000, ...rest } = over;
   const view: NodeView = {
@@ -57,20 +60,25 @@ interface Row {
   readonly name: string;
   readonly gossip: readonly NodeView[];
   readonly members: readonly Member[];
-  /** Names of members that Raft does not hear; node a is this node and leads. */
+  /**
+   * Names of the members that have no contact with the leader, which is the
+   * local node a.
+   */
   readonly silent?: readonly string[];
-  /** Where two members have one name, which of them. */
+  /** IDs of those members, for rows in which two members share a name. */
   readonly silentIds?: readonly string[];
   readonly silentMs?: number;
   readonly role?: "leader" | "follower";
   readonly isPending?: boolean;
   readonly conflictedNames?: readonly string[];
   readonly memory?: ReconcileMemory;
-  /** Nodes that have shown no certificate. */
+  /** Names of the nodes that have not presented a certificate. */
   readonly unauthenticated?: readonly string[];
-  /** Where links are up, of those that are not where gossip says. */
+  /**
+   * Addresses of peer connections that differ from the gossip address, by ID.
+   */
   readonly linkedAt?: Readonly<Record<string, string>>;
-  /** Nodes that did not say themselves that they left. */
+  /** Names of the nodes whose leave is reported only by gossip. */
   readonly rumoured?: readonly string[];
   readonly expect: string;
   readonly reports?: readonly string[];
@@ -78,25 +86,25 @@ interface Row {
 
 const ABC = [member("a"), member("b"), member("c")];
 const gossipABC = [node("a"), node("b"), node("c")];
-/** With one more than may go without anybody's word. */
+/** Four voters, so that one can be removed automatically. */
 const ABCD = [...ABC, member("d")];
 const gossipABD = [node("a"), node("b"), node("d")];
 
 const ROWS: readonly Row[] = [
   {
-    name: "nothing to do when gossip and Raft agree",
+    name: "makes no change if gossip and Raft agree",
     gossip: gossipABC,
     members: ABC,
     expect: "none",
   },
   {
-    name: "a new living node becomes a learner",
+    name: "adds a new live node as a learner",
     gossip: [node("a"), node("b")],
     members: [member("a")],
     expect: "add_learner id-b b b:1",
   },
   {
-    name: "a node that is too old is reported, and does not delay a newer one",
+    name: "reports a node that is too old, and still adds a newer one",
     gossip: [
       node("a"),
       node("b", { supportedLevel: 1 }),
@@ -107,14 +115,15 @@ const ROWS: readonly Row[] = [
     reports: ["too_old b"],
   },
   {
-    name: "a member that is too old is reported and stays",
+    name: "reports and keeps a member that is too old",
     gossip: [node("a"), node("b", { supportedLevel: 1 }), node("c")],
     members: ABC,
     expect: "none",
     reports: ["too_old b"],
   },
   {
-    name: "a node that is too old does not replace the member of its name",
+    name:
+      "does not replace a member with a node of the same name that is too old",
     gossip: [...gossipABD, node("c", { id: "id-old", supportedLevel: 1 })],
     members: ABCD,
     silent: ["c"],
@@ -122,59 +131,58 @@ const ROWS: readonly Row[] = [
     reports: ["failed c", "too_old c"],
   },
   {
-    name: "a node that has not joined a cluster yet is taken in",
+    name: "adds a node that has not joined a cluster yet",
     gossip: [node("a"), node("b", { clusterId: "" })],
     members: [member("a")],
     expect: "add_learner id-b b b:1",
   },
   {
-    name: "of two new nodes one is added at a time",
+    name: "adds one node at a time",
     gossip: gossipABC,
     members: [member("a")],
     expect: "add_learner id-b b b:1",
   },
   {
-    name: "a node that has just come up is not added yet",
+    name: "does not yet add a node that has just started",
     gossip: [node("a"), node("b", { ageMs: 500 })],
     members: [member("a")],
     expect: "none",
   },
   {
-    name: "a node without our tags is nobody",
+    name: "makes no change in a single-node cluster",
     gossip: [node("a")],
     members: [member("a")],
     expect: "none",
   },
   {
-    name: "a node of another cluster is not taken in",
+    name: "does not add a node of another cluster",
     gossip: [node("a"), node("x", { clusterId: "c2" })],
     members: [member("a")],
     expect: "none",
     reports: ["other_cluster x"],
   },
   {
-    name: "a learner is left to Raft, which makes it a voter",
+    name: "leaves the promotion of a learner to Raft",
     gossip: gossipABC,
     members: [member("a"), member("b"), member("c", { role: "learner" })],
     expect: "none",
   },
   {
-    name:
-      "nobody but the leader changes anything (defect 11: no event is lost)",
+    name: "makes no change on a follower",
     gossip: [...gossipABC, node("d")],
     members: ABC,
     role: "follower",
     expect: "none",
   },
   {
-    name: "no change while another is under way",
+    name: "makes no change while another is pending",
     gossip: [...gossipABC, node("d")],
     members: ABC,
     isPending: true,
     expect: "none",
   },
   {
-    name: "no change without a quorum",
+    name: "makes no change without a quorum",
     gossip: [node("a"), node("b", { status: "left" }), node("c")],
     members: ABC,
     silent: ["b", "c"],
@@ -182,14 +190,14 @@ const ROWS: readonly Row[] = [
     reports: ["no_quorum "],
   },
   {
-    name: "a member that left is removed",
+    name: "removes a member that left",
     gossip: [...gossipABD, node("c", { status: "left" })],
     members: ABCD,
     silent: ["c"],
     expect: "remove id-c",
   },
   {
-    name: "a member that left a moment ago stays, as it may only restart",
+    name: "keeps a member that left within the grace period",
     gossip: [...gossipABD, node("c", { status: "left", ageMs: 29_999 })],
     members: ABCD,
     silent: ["c"],
@@ -197,14 +205,14 @@ const ROWS: readonly Row[] = [
     reports: ["left c"],
   },
   {
-    name: "a member that left 30 s ago is removed",
+    name: "removes a member that left once the grace period ends",
     gossip: [...gossipABD, node("c", { status: "left", ageMs: 30_000 })],
     members: ABCD,
     silent: ["c"],
     expect: "remove id-c",
   },
   {
-    name: "a voter that left stays where fewer than three would be left",
+    name: "keeps a voter that left if fewer than three would remain",
     gossip: [
       node("a"),
       node("b"),
@@ -216,7 +224,7 @@ const ROWS: readonly Row[] = [
     reports: ["kept c"],
   },
   {
-    name: "a learner that left is removed from any cluster",
+    name: "removes a learner that left, regardless of the cluster size",
     gossip: [node("a"), node("b", { status: "left", ageMs: HOUR_MS })],
     members: [member("a"), member("b", { role: "learner" })],
     silent: ["b"],
@@ -224,7 +232,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name:
-      "a voter that left stays where the rest is no majority of the largest",
+      "keeps a voter that left if the rest is not a majority of the largest past size",
     gossip: [...gossipABD, node("c", { status: "left", ageMs: HOUR_MS })],
     members: ABCD,
     silent: ["c"],
@@ -233,14 +241,14 @@ const ROWS: readonly Row[] = [
     reports: ["kept c"],
   },
   {
-    name: "a member that Raft hears is not removed as one that left",
+    name: "keeps a member that left but is still in contact with the leader",
     gossip: [...gossipABD, node("c", { status: "left", ageMs: HOUR_MS })],
     members: ABCD,
     expect: "none",
     reports: ["left c"],
   },
   {
-    name: "nor one that Raft has missed for a moment only",
+    name: "keeps a member that left if contact was lost only recently",
     gossip: [...gossipABD, node("c", { status: "left", ageMs: HOUR_MS })],
     members: ABCD,
     silent: ["c"],
@@ -249,7 +257,8 @@ const ROWS: readonly Row[] = [
     reports: ["left c"],
   },
   {
-    name: "one that left is not removed while another has just stopped",
+    name:
+      "keeps a member that left if another has just stopped and the quorum is lost",
     gossip: [
       node("a"),
       node("b"),
@@ -262,7 +271,7 @@ const ROWS: readonly Row[] = [
     reports: ["no_quorum "],
   },
   {
-    name: "a leave of one that gossip has missed for long begins then",
+    name: "starts the grace period at the leave, even after a long absence",
     gossip: [...gossipABD, node("c", { status: "left", ageMs: 1_000 })],
     members: ABCD,
     silent: ["c"],
@@ -274,7 +283,7 @@ const ROWS: readonly Row[] = [
     reports: ["left c"],
   },
   {
-    name: "a leave that gossip alone tells is a failure",
+    name: "treats a leave that only gossip reports as a failure",
     gossip: [...gossipABD, node("c", { status: "left", ageMs: 71 * HOUR_MS })],
     members: ABCD,
     silent: ["c"],
@@ -283,7 +292,8 @@ const ROWS: readonly Row[] = [
     reports: ["failed c"],
   },
   {
-    name: "and ends as one",
+    name:
+      "removes a member after the reap time if only gossip reports its leave",
     gossip: [...gossipABD, node("c", { status: "left", ageMs: 72 * HOUR_MS })],
     members: ABCD,
     silent: ["c"],
@@ -291,7 +301,7 @@ const ROWS: readonly Row[] = [
     expect: "remove id-c",
   },
   {
-    name: "a member that left and came back is a voter as before",
+    name: "keeps a member that left and returned as a voter",
     gossip: [node("a"), node("b"), node("c", { ageMs: 100 })],
     members: ABC,
     memory: {
@@ -301,7 +311,7 @@ const ROWS: readonly Row[] = [
     expect: "none",
   },
   {
-    name: "all the others leave, to restart: nobody is removed",
+    name: "removes no member while all the others restart",
     gossip: [
       node("a"),
       node("b", { status: "leaving", ageMs: 100 }),
@@ -312,14 +322,14 @@ const ROWS: readonly Row[] = [
     reports: ["no_quorum "],
   },
   {
-    name: "a leader that leaves does not remove itself",
+    name: "does not let a leaving leader remove itself",
     gossip: [node("a", { status: "leaving" }), node("b"), node("c")],
     members: ABC,
     expect: "none",
     reports: ["left a"],
   },
   {
-    name: "one whose address another shows stays, and the other joins",
+    name: "keeps a member that left and adds another node at its address",
     gossip: [
       node("a"),
       node("b"),
@@ -332,14 +342,14 @@ const ROWS: readonly Row[] = [
     reports: ["left c"],
   },
   {
-    name: "the last voter stays, also when it leaves",
+    name: "keeps the last voter even if it leaves",
     gossip: [node("a", { status: "leaving" })],
     members: [member("a")],
     expect: "none",
     reports: ["left a"],
   },
   {
-    name: "a removal that would cost the quorum is not made",
+    name: "makes no removal that would lose the quorum",
     gossip: [
       node("a"),
       node("b", { status: "leaving" }),
@@ -351,7 +361,7 @@ const ROWS: readonly Row[] = [
     reports: ["no_quorum "],
   },
   {
-    name: "a failed member stays (defect 11)",
+    name: "keeps a failed member",
     gossip: [node("a"), node("b"), node("c", { status: "failed" })],
     members: ABC,
     silent: ["c"],
@@ -359,7 +369,7 @@ const ROWS: readonly Row[] = [
     reports: ["failed c"],
   },
   {
-    name: "a failed member is removed after the reap time",
+    name: "removes a failed member after the reap time",
     gossip: [
       node("a"),
       node("b"),
@@ -372,7 +382,7 @@ const ROWS: readonly Row[] = [
   },
   {
     name:
-      "one that gossip has forgotten is reaped from when it was missed first",
+      "measures the reap time of a member that gossip has dropped from its first absence",
     gossip: gossipABD,
     members: ABCD,
     silent: ["c"],
@@ -383,7 +393,7 @@ const ROWS: readonly Row[] = [
     expect: "remove id-c",
   },
   {
-    name: "one that gossip does not know yet is not reaped",
+    name: "keeps a member that gossip does not know yet",
     gossip: [node("a"), node("b")],
     members: ABC,
     silent: ["c"],
@@ -391,7 +401,8 @@ const ROWS: readonly Row[] = [
     reports: ["failed c"],
   },
   {
-    name: "a member that Raft hears is not gone, whatever gossip says",
+    name:
+      "keeps a member that is in contact with the leader, regardless of gossip",
     gossip: [
       node("a"),
       node("b"),
@@ -401,21 +412,21 @@ const ROWS: readonly Row[] = [
     expect: "none",
   },
   {
-    name: "a member at a new address is readdressed",
+    name: "updates the address of a member that moved",
     gossip: [node("a"), node("b", { rpcAddress: "b:9" }), node("c")],
     members: ABC,
     silent: ["b"],
     expect: "readdress id-b b:9",
   },
   {
-    name: "a member that a link reaches is not readdressed by gossip's word",
+    name: "does not move a member that is connected at its old address",
     gossip: [node("a"), node("b", { rpcAddress: "evil:9" }), node("c")],
     members: ABC,
     linkedAt: { "id-b": "b:1" },
     expect: "none",
   },
   {
-    name: "nor one that no link reaches at the new address",
+    name: "does not move a member that is not connected at the new address",
     gossip: [node("a"), node("b", { rpcAddress: "evil:9" }), node("c")],
     members: ABC,
     silent: ["b"],
@@ -423,7 +434,7 @@ const ROWS: readonly Row[] = [
     expect: "none",
   },
   {
-    name: "a move is made before a removal",
+    name: "prefers an address change to a removal",
     gossip: [
       node("a"),
       node("b", { rpcAddress: "b:9" }),
@@ -434,20 +445,20 @@ const ROWS: readonly Row[] = [
     reports: ["left c"],
   },
   {
-    name: "a leader at a new address readdresses itself",
+    name: "updates the leader's own address",
     gossip: [node("a", { rpcAddress: "a:9" }), node("b"), node("c")],
     members: ABC,
     linkedAt: { "id-a": "" },
     expect: "readdress id-a a:9",
   },
   {
-    name: "an identity that comes back under a new name is the same member",
+    name: "treats a node ID that returns under a new name as the same member",
     gossip: [node("a"), node("b2", { id: "id-b" }), node("c")],
     members: ABC,
     expect: "readdress id-b b2:1",
   },
   {
-    name: "a member that returns at its address under a new name is renamed",
+    name: "renames a member that returns at its address under a new name",
     gossip: [
       node("a"),
       node("b2", { id: "id-b", rpcAddress: "b:1" }),
@@ -457,7 +468,7 @@ const ROWS: readonly Row[] = [
     expect: "readdress id-b b:1",
   },
   {
-    name: "a wiped node's new identity is added first where voters are few",
+    name: "adds a wiped node's new ID first if there are few voters",
     gossip: [node("a"), node("b"), node("c", { id: "id-c2" })],
     members: ABC,
     silent: ["c"],
@@ -465,7 +476,7 @@ const ROWS: readonly Row[] = [
     reports: ["kept c"],
   },
   {
-    name: "and when it votes, the old one is removed",
+    name: "removes a wiped node's old ID once the new ID is a voter",
     gossip: [node("a"), node("b"), node("c", { id: "id-c2" })],
     members: [...ABC, member("c", { id: "id-c2" })],
     silent: ["c"],
@@ -473,14 +484,14 @@ const ROWS: readonly Row[] = [
     expect: "remove id-c",
   },
   {
-    name: "a wiped node's old identity is removed first where they are many",
+    name: "removes a wiped node's old ID first if there are enough voters",
     gossip: [...gossipABD, node("c", { id: "id-c2" })],
     members: ABCD,
     silent: ["c"],
     expect: "remove id-c",
   },
   {
-    name: "a node of another cluster is nobody's heir",
+    name: "does not replace a member with a node of another cluster",
     gossip: [
       node("a"),
       node("b"),
@@ -492,7 +503,8 @@ const ROWS: readonly Row[] = [
     reports: ["failed c", "other_cluster c"],
   },
   {
-    name: "a name that comes back elsewhere costs nobody a vote at once",
+    name:
+      "keeps a member during the grace period if its name reappears at another address",
     gossip: [...gossipABD, node("c", { id: "id-c2", rpcAddress: "z:1" })],
     members: [...ABCD, member("c", { id: "id-c2", address: "z:1" })],
     silent: ["c"],
@@ -501,7 +513,8 @@ const ROWS: readonly Row[] = [
     reports: ["failed c"],
   },
   {
-    name: "but after the grace",
+    name:
+      "removes a member after the grace period if its name reappears at another address",
     gossip: [...gossipABD, node("c", { id: "id-c2", rpcAddress: "z:1" })],
     members: [...ABCD, member("c", { id: "id-c2", address: "z:1" })],
     silent: ["c"],
@@ -513,7 +526,7 @@ const ROWS: readonly Row[] = [
     expect: "remove id-c",
   },
   {
-    name: "a node that has shown no certificate is not taken in",
+    name: "does not add a node that has not presented a certificate",
     gossip: [node("a"), node("b"), node("ghost1")],
     members: [member("a"), member("b")],
     unauthenticated: ["ghost1"],
@@ -521,7 +534,7 @@ const ROWS: readonly Row[] = [
     reports: ["not_authenticated ghost1"],
   },
   {
-    name: "a node that was removed while it lived is not taken in again",
+    name: "does not add a node again that was removed while alive",
     gossip: gossipABC,
     members: [member("a"), member("b")],
     memory: { ...NO_MEMORY, memberIds: new Set(["id-a", "id-b", "id-c"]) },
@@ -529,8 +542,7 @@ const ROWS: readonly Row[] = [
     reports: ["expelled c"],
   },
   {
-    name:
-      "another node at a stale member's address is taken in all the same (defect 12)",
+    name: "adds a node at the address of a failed member",
     gossip: [
       node("a"),
       node("b"),
@@ -543,21 +555,21 @@ const ROWS: readonly Row[] = [
     reports: ["failed c"],
   },
   {
-    name: "a member that lives is not pushed out of its address",
+    name: "reports a node that claims the address of a live member",
     gossip: [node("a"), node("b"), node("d", { rpcAddress: "b:1" })],
     members: [member("a"), member("b")],
     expect: "none",
     reports: ["address_conflict b and d"],
   },
   {
-    name: "a second node with the name of a living member is reported",
+    name: "reports a node that claims the name of a live member",
     gossip: [node("a"), node("b", { id: "id-b2", rpcAddress: "z:1" })],
     members: [member("a"), member("b")],
     expect: "none",
     reports: ["name_conflict b"],
   },
   {
-    name: "nothing is changed about a name that two living nodes claim",
+    name: "makes no change for a name that two live nodes claim",
     gossip: [node("a"), node("b", { rpcAddress: "b:9" })],
     members: [member("a"), member("b")],
     conflictedNames: ["b"],
@@ -565,14 +577,14 @@ const ROWS: readonly Row[] = [
     reports: ["name_conflict b"],
   },
   {
-    name: "a copied data directory is reported, and neither copy is touched",
+    name: "reports a copied data directory and changes neither node",
     gossip: [node("a"), node("b"), node("b2", { id: "id-b" })],
     members: [member("a"), member("b")],
     expect: "none",
     reports: ["id_conflict b and b2"],
   },
   {
-    name: "a node that comes and goes waits before it is added again",
+    name: "delays adding a flapping node",
     gossip: [node("a"), node("b")],
     members: [member("a")],
     memory: {
@@ -582,7 +594,7 @@ const ROWS: readonly Row[] = [
     expect: "none",
   },
   {
-    name: "and is added when it has waited",
+    name: "adds a flapping node after the delay",
     gossip: [node("a"), node("b")],
     members: [member("a")],
     memory: {
@@ -650,7 +662,7 @@ function inWords(change: ReturnType<typeof reconcile>["change"]): string {
 }
 
 for (const row of ROWS) {
-  Deno.test(`reconcile(): ${row.name}`, () => {
+  Deno.test(`reconcile() ${row.name}`, () => {
     const result = reconcile(inputOf(row));
     assert.equal(inWords(result.change), row.expect);
     assert.equal(result.reason === undefined, row.expect === "none");
@@ -661,7 +673,7 @@ for (const row of ROWS) {
   });
 }
 
-Deno.test("reconcile() remembers since when a member is gone, on every node", () => {
+Deno.test("reconcile() tracks how long a member has been absent, also on a follower", () => {
   const failed = node("c", { status: "failed", ageMs: 5_000 });
   const row = { members: ABC, role: "follower" } as const;
   const first = reconcile(
@@ -675,7 +687,7 @@ Deno.test("reconcile() remembers since when a member is gone, on every node", ()
   assert.equal(reconcile(back).memory.goneSinceMs.size, 0);
 });
 
-Deno.test("reconcile() forgets whom it put out when it leaves gossip", () => {
+Deno.test("reconcile() forgets an expelled node once it leaves gossip", () => {
   const members = ABC.slice(0, 2);
   const memory = { ...NO_MEMORY, memberIds: new Set(["id-c"]) };
   const out = reconcile(inputOf({ members, gossip: gossipABC, memory })).memory;
@@ -687,7 +699,7 @@ Deno.test("reconcile() forgets whom it put out when it leaves gossip", () => {
   assert.equal(gone.memory.expelled.size, 0);
 });
 
-Deno.test("reconcile() takes a learner that was rolled back for no removal", () => {
+Deno.test("reconcile() does not treat a rolled-back addition as a removal", () => {
   const memory = { ...NO_MEMORY, memberIds: new Set(["id-a", "id-b"]) };
   const pending = inputOf({
     members: ABC,
@@ -718,7 +730,7 @@ Deno.test("withChange() counts additions and moves, not removals", () => {
   assert.equal(withChange(moved, { kind: "remove", id: "b" }, 30), moved);
 });
 
-Deno.test("reconcile() never takes the quorum away, whatever gossip says", () => {
+Deno.test("reconcile() never loses the quorum for any gossip input", () => {
   const names = ["a", "b", "c", "d", "e"];
   const views = fc.array(
     fc.record({
@@ -750,7 +762,7 @@ Deno.test("reconcile() never takes the quorum away, whatever gossip says", () =>
         const isReachable = (id: string) =>
           id === "id-a" || !silent.includes(id.slice(3));
         if (change.kind === "remove") {
-          assert.ok(!isReachable(change.id), "whom Raft hears is removed");
+          assert.ok(!isReachable(change.id), "a reachable member was removed");
         }
         const { configuration } = input.raft;
         assert.ok(hasQuorum(voterSet(configuration, isReachable)));

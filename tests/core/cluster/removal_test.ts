@@ -1,4 +1,4 @@
-/** What `remove` answers: the voters before and after, or why not. */
+/** Tests the plans for removing and stopping a member. */
 import assert from "node:assert/strict";
 import {
   findTarget,
@@ -19,7 +19,10 @@ function member(name: string, role: Member["role"] = "voter"): Member {
   return { id: `id-${name}`, name, address: `${name}:1`, role };
 }
 
-/** Node a leads; members in capitals are not heard. */
+/**
+ * Returns the status of leader a. Members written in upper case are
+ * unreachable.
+ */
 function leader(text: string, pending: "pending" | "" = ""): LeaderView {
   const names = text.split(" ");
   const members = names.map((name) => member(name.toLowerCase()));
@@ -59,57 +62,57 @@ function inWords(
 const ROWS: readonly [name: string, actual: () => string, expected: string][] =
   [
     [
-      "a dead one of three raises nothing and costs nothing",
+      "allows removing a failed voter out of three",
       () => inWords(leader("a b C"), "c"),
       "2/3 need 2 left 0 -> 2/2 need 2 left 0: ok",
     ],
     [
-      "a living one of three",
+      "allows removing a live voter out of three",
       () => inWords(leader("a b c"), "c"),
       "3/3 need 2 left 1 -> 2/2 need 2 left 0: ok",
     ],
     [
-      "a living one where another is dead would cost the quorum",
+      "rejects removing a live voter if another has failed",
       () => inWords(leader("a b C"), "b"),
       "2/3 need 2 left 0 -> 1/2 need 2 left -1: would_cost_quorum",
     ],
     [
-      "a living one that is not to be removed",
+      "rejects removing a live voter if the caller requires it to be stopped",
       () => inWords(leader("a b c"), "c", { living: "refused" }),
       "3/3 need 2 left 1 -> 2/2 need 2 left 0: is_alive",
     ],
     [
-      "one that has just stopped is not alive",
+      "does not treat a leaving member as alive",
       () => inWords(leader("a b c"), "c", { leaving: "c", living: "refused" }),
       "2/3 need 2 left 0 -> 2/2 need 2 left 0: ok",
     ],
     [
-      "one that has just stopped counts for nothing, also while it is heard",
+      "does not count leaving members toward the quorum",
       () => inWords(leader("a b c d E"), "e", { leaving: "c d" }),
       "2/5 need 3 left -1 -> 2/4 need 3 left -1: no_quorum",
     ],
     [
-      "nothing can be changed without a quorum",
+      "rejects any removal without a quorum",
       () => inWords(leader("a B C"), "c"),
       "1/3 need 2 left -1 -> 1/2 need 2 left -1: no_quorum",
     ],
     [
-      "the only voter",
+      "rejects removing the only voter",
       () => inWords(leader("a"), "a"),
       "1/1 need 1 left 0 -> 1/1 need 1 left 0: last_voter",
     ],
     [
-      "another change is under way",
+      "rejects a removal while another change is pending",
       () => inWords(leader("a b c", "pending"), "c"),
       "3/3 need 2 left 1 -> 2/2 need 2 left 0: change_pending",
     ],
   ];
 
 for (const [name, actual, expected] of ROWS) {
-  Deno.test(`planRemoval(): ${name}`, () => assert.equal(actual(), expected));
+  Deno.test(`planRemoval() ${name}`, () => assert.equal(actual(), expected));
 }
 
-Deno.test("planRemoval() says in words why not", () => {
+Deno.test("planRemoval() explains why the quorum would be lost", () => {
   const gossip = { leaving: NOBODY };
   const plan = planRemoval(leader("a b C"), member("b"), {
     gossip,
@@ -117,18 +120,18 @@ Deno.test("planRemoval() says in words why not", () => {
   });
   assert.equal(
     refusalInWords(plan),
-    "Cannot remove node b: of the 2 voters left only 1 can be reached and they need 2; remove an unreachable one first",
+    "Cannot remove node b: only 1 of the 2 remaining voters can be reached and 2 are needed; remove an unreachable voter first",
   );
 });
 
-Deno.test("planRemoval() counts nobody whom this leader has not heard", () => {
+Deno.test("planRemoval() does not count members that the leader has not heard from", () => {
   const view = leader("a b c");
   const peers = view.peers.map((peer) => ({ ...peer, isHeard: false }));
   const plan = inWords({ ...view, peers }, "c");
   assert.match(plan, /^1\/3 .* no_quorum$/);
 });
 
-Deno.test("planRemoval() says of a living one to stop it first", () => {
+Deno.test("planRemoval() suggests stopping a live member first", () => {
   const options = {
     gossip: { leaving: NOBODY },
     living: "refused",
@@ -143,11 +146,11 @@ Deno.test("planRemoval() says of a living one to stop it first", () => {
   );
   assert.equal(
     words("a"),
-    "Cannot remove node a: it is alive and leads; stop it first",
+    "Cannot remove node a: it is alive and is the leader; stop it first",
   );
 });
 
-Deno.test("planStop() says who is left, and when writes stop meanwhile", () => {
+Deno.test("planStop() reports the remaining voters and whether writes stop", () => {
   const stop = (reachable: string) => {
     const { configuration } = leader("a b c");
     const { voters: { after }, remarks } = planStop(
@@ -161,11 +164,11 @@ Deno.test("planStop() says who is left, and when writes stop meanwhile", () => {
   assert.deepEqual(stop("ab"), [
     1,
     -1,
-    "writes stop while b is away: only 1 of 3 voters can be reached and 2 are needed",
+    "writes stop while b is down: only 1 of 3 voters can be reached and 2 are needed",
   ]);
 });
 
-Deno.test("findTarget() takes an id or a name, and no guess", () => {
+Deno.test("findTarget() accepts an ID or a name, and reports an ambiguous name", () => {
   const configuration = makeConfiguration([
     member("a"),
     { ...member("b"), id: "id-b1" },

@@ -1,10 +1,15 @@
+// Tests how unfinished jobs affect the retention of a log.
+
 import assert from "node:assert/strict";
 import { OffsetRuns } from "../../../core/cluster/offset_runs.ts";
 import { keptFrom } from "../../../core/cluster/retention.ts";
 
 const MIB = 1024 * 1024;
 
-/** A log of 10,000 records of 1 MiB from offset 100 on. Those below 5,000 have expired. */
+/**
+ * Returns the new start of a log with 10,000 records of 1 MiB from offset 100.
+ * The records below 5,000 have expired.
+ */
 function startWith(finished, bytesMax = Infinity) {
   return keptFrom({
     startOffset: 100,
@@ -22,7 +27,7 @@ function startWith(finished, bytesMax = Infinity) {
   });
 }
 
-Deno.test("keptFrom() spares open jobs from the age limit, up to 1 GiB, but not from the size limit", async () => {
+Deno.test("computeStartOffset() spares up to 1 GiB of unfinished jobs from the age limit, but none from the size limit", async () => {
   const behindTrim = new OffsetRuns(0);
   behindTrim.add({ start: 50, end: 4_900 });
   assert.deepEqual([

@@ -1,4 +1,4 @@
-/** The sections of the replicated state, and their bytes. */
+/** Tests command dispatch and encoding in the replicated state. */
 import assert from "node:assert/strict";
 import {
   decodeCommand,
@@ -49,7 +49,7 @@ function filled(): Sections {
   return sections;
 }
 
-Deno.test("apply() gives a command to its section, and its result to the caller", () => {
+Deno.test("apply() passes a command to its section and returns the result", () => {
   const sections = filled();
   const command = { section: REGISTER, bytes: new Uint8Array([8]) };
   assert.deepEqual(sections.apply(entry(3, command)), {
@@ -63,7 +63,7 @@ Deno.test("apply() gives a command to its section, and its result to the caller"
   );
 });
 
-Deno.test("apply() and reset() refuse a section that this program does not know", () => {
+Deno.test("apply() and reset() reject an unknown section", () => {
   const isRefused = (error: unknown) =>
     isProglogError(error, "invalid_argument") &&
     error.details["section"] === REGISTER;
@@ -74,7 +74,7 @@ Deno.test("apply() and reset() refuse a section that this program does not know"
   assert.equal(older.isReadable(filled().encode()), false);
 });
 
-Deno.test("hold() keeps all but the producers as they are, until reset()", () => {
+Deno.test("suspend() skips commands but still tracks producers, until reset()", () => {
   const sections = filled();
   const before = sections.get(REGISTER)?.encode();
   const bytes = filled().encode();
@@ -92,7 +92,7 @@ Deno.test("hold() keeps all but the producers as they are, until reset()", () =>
   assert.equal(sections.refusal(command), undefined);
 });
 
-Deno.test("reset() begins a section that is not there anew", () => {
+Deno.test("reset() returns a missing section to its initial state", () => {
   const sections = filled();
   sections.reset(new Sections({}).encode());
   assert.deepEqual(
@@ -101,7 +101,7 @@ Deno.test("reset() begins a section that is not there anew", () => {
   );
 });
 
-Deno.test("reset() gives what was encoded; every cut is corrupt", () => {
+Deno.test("reset() round-trips encode() and rejects truncation within a section", () => {
   const bytes = filled().encode();
   const again = new Sections(WITH_REGISTER);
   again.reset(bytes);
@@ -112,19 +112,20 @@ Deno.test("reset() gives what was encoded; every cut is corrupt", () => {
   }
 });
 
-Deno.test("reset() survives every damaged byte: it is refused or read", () => {
+Deno.test("reset() rejects or accepts a damaged byte without crashing", () => {
   const bytes = filled().encode();
   for (let at = 0; at < bytes.length; at++) {
     const damaged = bytes.slice();
     damaged[at] = (damaged[at] ?? 0) ^ 0x40;
-    // No assertion breaks; what passes a checksum elsewhere is not decided here.
+    // This only checks that no assertion fails. Detecting damage is the job of
+    // the file's checksum.
     new Sections(WITH_REGISTER).isReadable(damaged);
   }
   const twice = new Uint8Array([...bytes, ...bytes]);
   assert.equal(new Sections(WITH_REGISTER).isReadable(twice), false);
 });
 
-Deno.test("decodeCommand() gives what encodeCommand() was given, and refuses the rest", () => {
+Deno.test("decodeCommand() round-trips encodeCommand() and rejects malformed input", () => {
   for (const bytes of [new Uint8Array(0), new Uint8Array([1, 2, 3])]) {
     const command = { section: 9, bytes };
     assert.deepEqual(decodeCommand(encodeCommand(command)), command);
@@ -138,7 +139,7 @@ Deno.test("decodeCommand() gives what encodeCommand() was given, and refuses the
   }
 });
 
-/** Whether a section ends at `end`. */
+/** Reports whether a section ends at position `end`. */
 function isWholeAt(end: number, bytes: Uint8Array): boolean {
   const view = new DataView(bytes.buffer);
   let at = 0;

@@ -1,4 +1,7 @@
-/** Where clients find members, and who is a copy of whom. */
+/**
+ * Tests the member addresses advertised to clients, and the detection of
+ * duplicate node IDs.
+ */
 import assert from "node:assert/strict";
 import type { NodeView } from "../../../core/cluster/node_view.ts";
 import { servedMembers } from "../../../core/cluster/served_members.ts";
@@ -27,37 +30,37 @@ function node(id: string, more: Partial<NodeView> = {}): NodeView {
 }
 
 const ROWS: readonly [name: string, nodes: NodeView[], expect: string[]][] = [
-  ["all that are members", [node("a"), node("b")], ["a a:1", "b b:1"]],
-  ["members that gossip has forgotten", [node("a")], ["a a:1", "b b:1"]],
+  ["lists all members", [node("a"), node("b")], ["a a:1", "b b:1"]],
+  ["lists a member that gossip has dropped", [node("a")], ["a a:1", "b b:1"]],
   [
-    "one that has moved, at its new address",
+    "lists a member that moved at its new address",
     [node("a"), node("b", { rpcAddress: "b:2" })],
     ["a a:1", "b b:2"],
   ],
   [
-    "not one whose place another node has, of another cluster",
+    "omits a member whose address is used by a node of another cluster",
     [node("a"), node("x", { rpcAddress: "b:1", clusterId: "c2" })],
     ["a a:1"],
   ],
   [
-    "not one whose place a node has that is no member yet",
+    "omits a member whose address is used by a new node",
     [node("a"), node("x", { rpcAddress: "b:1", clusterId: "" })],
     ["a a:1"],
   ],
   [
-    "not one that gossip gives to another cluster",
+    "omits a member that gossip reports in another cluster",
     [node("a"), node("b", { clusterId: "c2" })],
     ["a a:1"],
   ],
   [
-    "one whose place a node had that has failed",
+    "lists a member whose address was used by a node that has failed",
     [node("a"), node("x", { rpcAddress: "b:1", status: "failed" })],
     ["a a:1", "b b:1"],
   ],
 ];
 
 for (const [name, nodes, expect] of ROWS) {
-  Deno.test(`servedMembers() lists ${name}`, () => {
+  Deno.test(`servedMembers() ${name}`, () => {
     const served = servedMembers(MEMBERS, nodes, {
       clusterId: "c1",
       linkedAt: () => undefined,
@@ -69,7 +72,7 @@ for (const [name, nodes, expect] of ROWS) {
   });
 }
 
-Deno.test("servedMembers() believes a link before gossip", () => {
+Deno.test("servedMembers() prefers the address of a peer connection to gossip", () => {
   const nodes = [
     node("a"),
     node("b", { rpcAddress: "evil:9" }),
@@ -82,7 +85,7 @@ Deno.test("servedMembers() believes a link before gossip", () => {
   assert.deepEqual(served.map(({ address }) => address), ["a:1", "b:1"]);
 });
 
-Deno.test("twinOf() is a living node of our identity under another name", () => {
+Deno.test("findDuplicateNode() returns a live node with the same ID and another name", () => {
   const self = { id: "a", name: "name-a" };
   const twin = node("a", { name: "other" });
   assert.equal(twinOf(self, [node("a"), node("b")]), undefined);

@@ -119,7 +119,7 @@ Deno.test("an agent answers what operators ask of it", async () => {
         code: "not_found",
       });
       const dry = await ours.removeNode({ node: "only", mode: "dry_run" });
-      assert.deepEqual(dry.remarks, ["only is alive and leads"]);
+      assert.deepEqual(dry.remarks, ["only is alive and is the leader"]);
       assert.equal(dry.refusal?.why, "it is the only voter");
       await assert.rejects(ours.removeNode({ node: "only" }));
       await assert.rejects(ours.removeNode({ node: "x", mode: "dry_run" }), {

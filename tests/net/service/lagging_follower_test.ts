@@ -142,7 +142,8 @@ Deno.test("a follower takes calls on cursors of a log that it does not know yet 
 
 Deno.test("a read that must be fresh says which voters are missing", async () => {
   const { b, client } = await laggingFollower();
-  b.missingVoters = "1 of 3 voters can be reached and 2 are needed: not a, c";
+  b.missingVoters =
+    "1 of 3 voters can be reached and 2 are needed; unreachable: a, c";
   b.readBarrier = () =>
     Promise.reject(new ProglogError("unavailable", "no leader answers"));
   const request = encodeConsumeRequest({
@@ -155,7 +156,7 @@ Deno.test("a read that must be fresh says which voters are missing", async () =>
   });
   await assert.rejects(
     client.unary("/log.v1.Log/Consume", request),
-    /fresh: 1 of 3 voters can be reached and 2 are needed: not a, c/,
+    /fresh: 1 of 3 voters can be reached and 2 are needed; unreachable: a, c/,
   );
 });
 

@@ -101,13 +101,13 @@ export function encodeState(state: AppliedState): Uint8Array {
  */
 export function decodeState(file: Uint8Array, path: string): AppliedState {
   const { bytes, view } = byteWindow(file);
-  const isWhole = bytes.length >= HEADER_BYTES &&
+  const isIntact = bytes.length >= HEADER_BYTES &&
     view.getUint32(4) === crc32(bytes.subarray(8));
-  const found = isWhole ? detectOtherVersion(bytes, MAGIC) : undefined;
+  const found = isIntact ? detectOtherVersion(bytes, MAGIC) : undefined;
   if (found !== undefined) {
     throw unsupportedVersionError(path, { found, magic: MAGIC });
   }
-  const reason = isWhole && view.getUint32(0) === MAGIC
+  const reason = isIntact && view.getUint32(0) === MAGIC
     ? REASONS[view.getUint8(8)]
     : undefined;
   if (reason === undefined) {

@@ -28,13 +28,13 @@ export function encodeCommand({ section, bytes }: Command): Uint8Array {
  */
 export function decodeCommand(meta: Uint8Array): Command {
   const section = meta[0] ?? 0;
-  if (section === 0) throw corrupt("has no section");
+  if (section === 0) throw corruptError("has no section");
   if (meta.length - 1 > COMMAND_BYTES_MAX) {
-    throw corrupt(`has ${meta.length - 1} bytes`);
+    throw corruptError(`has ${meta.length - 1} bytes`);
   }
   return { section, bytes: meta.slice(1) };
 }
 
-function corrupt(what: string): ProglogError {
-  return new ProglogError("corrupt", `Cannot read a command: it ${what}`);
+function corruptError(problem: string): ProglogError {
+  return new ProglogError("corrupt", `Cannot read a command: it ${problem}`);
 }

@@ -32,7 +32,7 @@ export function isInternal({ name }: Pick<CursorRef, "name">): boolean {
  * Returns the name of a log's dead-letter log: "NAME.dead". If that is too long, the
  * end of NAME is replaced with a checksum of the whole name.
  */
-export function deadLogOf(logName: string): string {
+export function deadLogName(logName: string): string {
   const name = `${logName}${DEAD_LOG_SUFFIX}`;
   if (name.length <= LOG_NAME_BYTES_MAX) return name;
   const checksum = crc32(logName).toString(16).padStart(8, "0");
@@ -48,10 +48,10 @@ export function isOverlongDeadLog(name: string): boolean {
 
 /** Returns the dead-letter log of a log, if it exists. */
 export function findDeadLog(
-  logs: Pick<Logs, "idOf" | "get">,
+  logs: Pick<Logs, "findId" | "get">,
   logName: string,
 ): LogState | undefined {
-  const id = logs.idOf(deadLogOf(logName)) ??
-    logs.idOf(`${logName}${DEAD_LOG_SUFFIX}`);
+  const id = logs.findId(deadLogName(logName)) ??
+    logs.findId(`${logName}${DEAD_LOG_SUFFIX}`);
   return id === undefined ? undefined : logs.get(id);
 }

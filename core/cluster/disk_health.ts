@@ -9,7 +9,7 @@
  * A disk problem: slow syncs or low free space. "low" takes precedence, because
  * it causes writes to be rejected.
  */
-export type DiskTrouble = "slow" | "low";
+export type DiskProblem = "slow" | "low";
 
 /**
  * Minimum duration of a slow sync. An uncontended disk is about 100 times
@@ -17,21 +17,21 @@ export type DiskTrouble = "slow" | "low";
  */
 const SLOW_SYNC_MS = 200;
 /** Time for which syncs must stay slow, or fast, before the state changes. */
-const LONG_MS = 10_000;
+const STREAK_MS_MIN = 10_000;
 /** Minimum number of syncs within that time. */
-const SYNCS_MIN = 5;
+const STREAK_SYNCS_MIN = 5;
 /**
  * Hysteresis: the low-space state clears only at 10% above the threshold, so
  * that it does not flap with each segment.
  */
-const ROOM_AGAIN = 1.1;
+const LOW_SPACE_CLEAR_FACTOR = 1.1;
 
 /** One sample of a disk's free space and sync latency. */
-export interface DiskFacts {
+export interface DiskSample {
   readonly nowMs: number;
   readonly freeBytes: number;
   /** Threshold below which free space counts as low. */
-  readonly keptBytes: number;
+  readonly freeBytesMin: number;
   /** Number of syncs since the node started. */
   readonly syncCount: number;
   /** Duration of the most recent sync. */
@@ -46,34 +46,35 @@ export class DiskHealth {
    * The current streak of slow or fast syncs, and the time and sync count at
    * its start.
    */
-  #pace: "slow" | "fast" = "fast";
-  #paceSinceMs = -Infinity;
-  #paceSinceCount = 0;
-  #seenCount = 0;
+  #streak: "slow" | "fast" = "fast";
+  #streakStartMs = -Infinity;
+  #streakStartCount = 0;
+  #lastSyncCount = 0;
 
   /**
    * Records a sample and returns the disk's problem, if any. Call it about once
    * a second.
    */
-  look(facts: DiskFacts): DiskTrouble | undefined {
-    const { freeBytes, keptBytes } = facts;
-    this.#isLow = freeBytes < keptBytes * (this.#isLow ? ROOM_AGAIN : 1);
-    this.#lookAtSyncs(facts);
+  update(sample: DiskSample): DiskProblem | undefined {
+    const { freeBytes, freeBytesMin } = sample;
+    this.#isLow =
+      freeBytes < freeBytesMin * (this.#isLow ? LOW_SPACE_CLEAR_FACTOR : 1);
+    this.#updateSyncStreak(sample);
     return this.#isLow ? "low" : this.#isSlow ? "slow" : undefined;
   }
 
   /** Updates the slow state. A sample without new syncs is ignored. */
-  #lookAtSyncs({ nowMs, syncCount, lastSyncMs }: DiskFacts): void {
-    if (syncCount === this.#seenCount) return;
-    const pace = lastSyncMs >= SLOW_SYNC_MS ? "slow" : "fast";
-    if (pace !== this.#pace) {
-      this.#pace = pace;
-      this.#paceSinceMs = nowMs;
-      this.#paceSinceCount = this.#seenCount;
+  #updateSyncStreak({ nowMs, syncCount, lastSyncMs }: DiskSample): void {
+    if (syncCount === this.#lastSyncCount) return;
+    const speed = lastSyncMs >= SLOW_SYNC_MS ? "slow" : "fast";
+    if (speed !== this.#streak) {
+      this.#streak = speed;
+      this.#streakStartMs = nowMs;
+      this.#streakStartCount = this.#lastSyncCount;
     }
-    this.#seenCount = syncCount;
-    const isLong = nowMs - this.#paceSinceMs >= LONG_MS &&
-      syncCount - this.#paceSinceCount >= SYNCS_MIN;
-    if (isLong) this.#isSlow = pace === "slow";
+    this.#lastSyncCount = syncCount;
+    const isSustained = nowMs - this.#streakStartMs >= STREAK_MS_MIN &&
+      syncCount - this.#streakStartCount >= STREAK_SYNCS_MIN;
+    if (isSustained) this.#isSlow = speed === "slow";
   }
 }

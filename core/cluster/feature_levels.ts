@@ -71,16 +71,16 @@ export function checkRaise(
       { details: { kind: "feature_pinned" } },
     );
   }
-  const old = members.filter(({ supportedLevel = level }) =>
+  const outdated = members.filter(({ supportedLevel = level }) =>
     supportedLevel < level
   );
-  if (old.length > 0) {
-    const verb = old.length === 1 ? "runs" : "run";
+  if (outdated.length > 0) {
+    const verb = outdated.length === 1 ? "runs" : "run";
     // The error is retryable, so a worker started during a rolling upgrade
     // waits until it is complete.
     return new ProglogError(
       "unavailable",
-      `${action}: ${joinNames(old)} ${verb} a version before ${version}`,
+      `${action}: ${joinNames(outdated)} ${verb} a version before ${version}`,
       { details: { kind: "feature_unsupported" }, outcome: "not_done" },
     );
   }

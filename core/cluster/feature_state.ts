@@ -117,7 +117,7 @@ export class FeatureState implements ReplicatedState {
    */
   execute(command: Uint8Array, { index }: CommittedEntry): CommandResult {
     this.raiseTo(this.#decode(command, `entry ${index}`));
-    return { ok: true, answer: new Uint8Array(0) };
+    return { ok: true, response: new Uint8Array(0) };
   }
 
   /** Raises the level to `target` if it is lower. */

@@ -27,9 +27,9 @@ const MAGIC_1 = 0x706c7301;
 /** Decodes a version 1 snapshot file. Throws `corrupt` if it is malformed. */
 export function decodeState1(file: Uint8Array, path: string): AppliedState {
   const { view } = byteWindow(file);
-  const isWhole = file.length >= 8 && view.getUint32(0) === MAGIC_1 &&
+  const isIntact = file.length >= 8 && view.getUint32(0) === MAGIC_1 &&
     view.getUint32(4) === crc32(file.subarray(8));
-  if (!isWhole) {
+  if (!isIntact) {
     throw new ProglogError(
       "corrupt",
       `Cannot read ${path}: its checksum does not match`,
@@ -47,8 +47,8 @@ export function decodeState1(file: Uint8Array, path: string): AppliedState {
     configuration: decodeConfiguration(reader.raw(reader.u32())),
   }));
   const sections = new Sections({});
-  sections.logs.endAt(DEFAULT_LOG_ID, nextOffset);
-  sections.producers.reset(producersOf(reader));
+  sections.logs.raiseNextOffset(DEFAULT_LOG_ID, nextOffset);
+  sections.producers.reset(convertProducers(reader));
   return { reason, at, configurations, sections: sections.encode() };
 }
 
@@ -56,9 +56,9 @@ export function decodeState1(file: Uint8Array, path: string): AppliedState {
  * Converts a version 1 producer table, which had no timestamps and only one
  * log.
  */
-function producersOf(reader: ByteReader): Uint8Array {
+function convertProducers(reader: ByteReader): Uint8Array {
   const writer = new ByteWriter();
-  const copy = () => {
+  const copyVarint = () => {
     const value = reader.varint();
     writer.varint(value);
     return value;
@@ -66,12 +66,12 @@ function producersOf(reader: ByteReader): Uint8Array {
   // The table's clock and the time of the last entry.
   writer.varint(0);
   writer.varint(0);
-  for (let left = copy(); left > 0; left--) {
+  for (let remaining = copyVarint(); remaining > 0; remaining--) {
     writer.varint(DEFAULT_LOG_ID);
     writer.id64(reader.id64());
     // The producer's time of last use, on the table's clock.
     writer.varint(0);
-    for (let numbers = 3 * copy(); numbers > 0; numbers--) copy();
+    for (let numbers = 3 * copyVarint(); numbers > 0; numbers--) copyVarint();
   }
   reader.end();
   return writer.finish();

@@ -13,7 +13,7 @@ export interface Claims {
    * Returns the node with this ID, or undefined if there is none or it is in
    * conflict.
    */
-  nodeOf(id: NodeId): NodeView | undefined;
+  findNode(id: NodeId): NodeView | undefined;
   /** Reports whether the node with this ID is part of a conflict. */
   isConflicted(id: NodeId): boolean;
   /** One finding per conflict. */
@@ -24,14 +24,14 @@ export interface Claims {
  * Indexes `nodes` by ID and detects conflicts. Gossip keeps only one node per
  * name, so the caller supplies the names that are in conflict.
  */
-export function claimsOf(
+export function collectClaims(
   nodes: readonly NodeView[],
   { conflictedNames }: { conflictedNames: ReadonlySet<string> },
 ): Claims {
-  const present = nodes.filter(({ status }) => status === "alive");
+  const alive = nodes.filter(({ status }) => status === "alive");
   const findings = [
-    ...doubles(present, "id").map(idConflict),
-    ...doubles(present, "rpcAddress").map(addressConflict),
+    ...findDuplicates(alive, "id").map(idConflict),
+    ...findDuplicates(alive, "rpcAddress").map(addressConflict),
     ...nodes.filter(({ name }) => conflictedNames.has(name)).map(nameConflict),
   ];
   const conflicted = new Set(findings.flatMap(({ ids }) => ids));
@@ -41,7 +41,7 @@ export function claimsOf(
     if (byId.get(node.id)?.status !== "alive") byId.set(node.id, node);
   }
   return {
-    nodeOf: (id) => conflicted.has(id) ? undefined : byId.get(id),
+    findNode: (id) => conflicted.has(id) ? undefined : byId.get(id),
     isConflicted: (id) => conflicted.has(id),
     findings: findings.map(({ finding }) => finding),
   };
@@ -55,7 +55,7 @@ interface Conflict {
 /**
  * Returns the groups of two or more nodes that have the same value for `key`.
  */
-function doubles(
+function findDuplicates(
   nodes: readonly NodeView[],
   key: "id" | "rpcAddress",
 ): NodeView[][] {
@@ -64,7 +64,7 @@ function doubles(
 }
 
 function idConflict(group: readonly NodeView[]): Conflict {
-  const names = namesOf(group);
+  const names = joinNames(group);
   return conflict(
     group,
     "id_conflict",
@@ -73,7 +73,7 @@ function idConflict(group: readonly NodeView[]): Conflict {
 }
 
 function addressConflict(group: readonly NodeView[]): Conflict {
-  const names = namesOf(group);
+  const names = joinNames(group);
   return conflict(
     group,
     "address_conflict",
@@ -95,9 +95,9 @@ function conflict(
   text: string,
 ): Conflict {
   const ids = group.map(({ id }) => id);
-  return { ids, finding: { kind, node: namesOf(group), text } };
+  return { ids, finding: { kind, node: joinNames(group), text } };
 }
 
-function namesOf(group: readonly NodeView[]): string {
+function joinNames(group: readonly NodeView[]): string {
   return group.map(({ name }) => name).join(" and ");
 }

@@ -18,28 +18,28 @@ export const LIFETIME_LABELS = {
  * Prefixes of the labels used by HTTP streams (net/gateway/streams) and by
  * `proglog copy` (cli/commands/copy).
  */
-const OF_WRITERS: readonly string[] = ["stream.", "copy."];
-const OF_LIFETIME: readonly string[] = Object.values(LIFETIME_LABELS);
+const WRITER_LABEL_PREFIXES: readonly string[] = ["stream.", "copy."];
+const EXPIRY_LABELS: readonly string[] = Object.values(LIFETIME_LABELS);
 
 /**
  * Reports whether permission to write to a log suffices to set this label. The
  * expiry labels are excluded, because they cause the log to be deleted.
  */
-export function isLabelOfWriters(label: string): boolean {
-  return !OF_LIFETIME.includes(label) &&
-    OF_WRITERS.some((beginning) => label.startsWith(beginning));
+export function isWriterLabel(label: string): boolean {
+  return !EXPIRY_LABELS.includes(label) &&
+    WRITER_LABEL_PREFIXES.some((prefix) => label.startsWith(prefix));
 }
 
 /** Fraction of the TTL that must pass before another read is recorded. */
-const NOTED_SHARE = 1 / 16;
+const REFRESH_FRACTION = 1 / 16;
 
-type Lived = Pick<LogState, "labels" | "createdMs" | "appendedMs">;
+type LogUsage = Pick<LogState, "labels" | "createdMs" | "appendedMs">;
 
 /** Reports whether a log has expired. A fixed expiry time overrides the TTL. */
-export function isOver(log: Lived, nowMs: number): boolean {
+export function isExpired(log: LogUsage, nowMs: number): boolean {
   const endsMs = log.labels.get(LIFETIME_LABELS.ends);
   if (endsMs !== undefined) return nowMs >= Number(endsMs);
-  const ttlMs = ttlMsOf(log);
+  const ttlMs = parseTtlMs(log);
   return ttlMs !== undefined && nowMs >= lastUseMs(log) + ttlMs;
 }
 
@@ -47,17 +47,18 @@ export function isOver(log: Lived, nowMs: number): boolean {
  * Reports whether a read at `nowMs` should be recorded to keep the log from
  * expiring.
  */
-export function isUseNews(log: Lived, nowMs: number): boolean {
-  const ttlMs = ttlMsOf(log);
-  return ttlMs !== undefined && nowMs > lastUseMs(log) + ttlMs * NOTED_SHARE;
+export function shouldRecordUse(log: LogUsage, nowMs: number): boolean {
+  const ttlMs = parseTtlMs(log);
+  return ttlMs !== undefined &&
+    nowMs > lastUseMs(log) + ttlMs * REFRESH_FRACTION;
 }
 
-function ttlMsOf({ labels }: Lived): number | undefined {
+function parseTtlMs({ labels }: LogUsage): number | undefined {
   const ttl = labels.get(LIFETIME_LABELS.ttl);
   return ttl === undefined ? undefined : Number(ttl) * 1_000;
 }
 
-function lastUseMs({ labels, createdMs, appendedMs }: Lived): number {
+function lastUseMs({ labels, createdMs, appendedMs }: LogUsage): number {
   const used = Number(labels.get(LIFETIME_LABELS.used) ?? 0);
   return Math.max(createdMs, appendedMs, used);
 }

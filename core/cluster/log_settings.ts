@@ -23,7 +23,7 @@ export interface LogSettings {
 }
 
 /** Returns the total length of a log's label keys and values. */
-export function labelCharsOf({ labels }: LogSettings): number {
+export function countLabelChars({ labels }: LogSettings): number {
   let chars = 0;
   for (const [key, value] of labels) chars += key.length + value.length;
   return chars;
@@ -33,7 +33,7 @@ export function labelCharsOf({ labels }: LogSettings): number {
  * The settings of a log with default retention, no labels and an unknown
  * creator.
  */
-export const NO_SETTINGS: LogSettings = {
+export const DEFAULT_LOG_SETTINGS: LogSettings = {
   retentionBytes: undefined,
   retentionMs: undefined,
   labels: new Map(),
@@ -41,16 +41,16 @@ export const NO_SETTINGS: LogSettings = {
 };
 
 /** Returns a copy of `settings` with a change applied. */
-export function changed(
+export function applyLogChange(
   settings: LogSettings,
   { retentionBytes, retentionMs, labels }: LogChange,
 ): LogSettings {
   const merged = new Map([...settings.labels, ...(labels ?? [])]);
   const kept = [...merged].filter(([, value]) => value !== "");
   const limit = (
-    asked: LogChange["retentionBytes"],
+    requested: LogChange["retentionBytes"],
     before: number | undefined,
-  ) => asked === "default" ? undefined : asked ?? before;
+  ) => requested === "default" ? undefined : requested ?? before;
   return {
     createdBy: settings.createdBy,
     retentionBytes: limit(retentionBytes, settings.retentionBytes),
@@ -63,7 +63,7 @@ export function changed(
  * Returns an error message if replacing `before` with `after` would exceed a
  * label limit, or undefined otherwise.
  */
-export function labelRefusal(
+export function checkLabelLimits(
   after: LogSettings,
   { before, table }: {
     readonly before: LogSettings;
@@ -74,7 +74,7 @@ export function labelRefusal(
   if (after.labels.size > LOG_LABELS_MAX) {
     return `Cannot set more than ${LOG_LABELS_MAX} labels on a log`;
   }
-  const growth = labelCharsOf(after) - labelCharsOf(before);
+  const growth = countLabelChars(after) - countLabelChars(before);
   return growth > 0 && table.labelChars + growth > LABEL_CHARS_MAX
     ? `Cannot label the log: the labels of all logs are limited to ${LABEL_CHARS_MAX} characters in total`
     : undefined;

@@ -10,7 +10,11 @@
  */
 import type { ByteReader, ByteWriter } from "../byte_codec.ts";
 import type { LogId } from "../ids.ts";
-import { labelCharsOf, type LogSettings, NO_SETTINGS } from "./log_settings.ts";
+import {
+  countLabelChars,
+  DEFAULT_LOG_SETTINGS,
+  type LogSettings,
+} from "./log_settings.ts";
 
 /** The names of the numeric columns. */
 const COLUMNS = [
@@ -23,8 +27,8 @@ const COLUMNS = [
   "createdMs",
 ] as const;
 
-const ROWS_FIRST = 4;
-const GROWTH = 1.5;
+const INITIAL_ROW_COUNT = 4;
+const GROWTH_FACTOR = 1.5;
 
 /**
  * The metadata of all logs of a group, one row per log. Removing a log may
@@ -34,18 +38,18 @@ export class LogTable {
   /**
    * The numeric columns, indexed by row. `LogState` documents their meaning.
    */
-  startOffset = new Float64Array(ROWS_FIRST);
-  nextOffset = new Float64Array(ROWS_FIRST);
-  firstIndex = new Float64Array(ROWS_FIRST);
-  lastIndex = new Float64Array(ROWS_FIRST);
-  sizeBytes = new Float64Array(ROWS_FIRST);
-  appendedMs = new Float64Array(ROWS_FIRST);
-  createdMs = new Float64Array(ROWS_FIRST);
-  #ids = new Uint32Array(ROWS_FIRST);
+  startOffset = new Float64Array(INITIAL_ROW_COUNT);
+  nextOffset = new Float64Array(INITIAL_ROW_COUNT);
+  firstIndex = new Float64Array(INITIAL_ROW_COUNT);
+  lastIndex = new Float64Array(INITIAL_ROW_COUNT);
+  sizeBytes = new Float64Array(INITIAL_ROW_COUNT);
+  appendedMs = new Float64Array(INITIAL_ROW_COUNT);
+  createdMs = new Float64Array(INITIAL_ROW_COUNT);
+  #ids = new Uint32Array(INITIAL_ROW_COUNT);
   #names: (string | undefined)[] = [];
   #settings: LogSettings[] = [];
   readonly #idsByName = new Map<string, LogId>();
-  readonly #order = new NameOrder(this.#idsByName);
+  readonly #nameIndex = new NameIndex(this.#idsByName);
   #labelChars = 0;
 
   /** The number of logs. */
@@ -77,18 +81,18 @@ export class LogTable {
   sortedNames(
     range: { readonly prefix: string; readonly after: string },
   ): Iterable<string> {
-    return this.#order.range(range);
+    return this.#nameIndex.range(range);
   }
 
   /**
    * Returns the ID of the log with this name, or undefined if there is none.
    */
-  idOf(name: string): LogId | undefined {
+  findId(name: string): LogId | undefined {
     return this.#idsByName.get(name);
   }
 
   /** Returns the row of a log, or undefined if the log does not exist. */
-  rowOf(id: number): number | undefined {
+  findRow(id: number): number | undefined {
     // Binary search. The row is at most id - 1, and exactly that until a
     // compaction, so probe it first.
     let high = Math.min(id, this.#names.length) - 1;
@@ -112,39 +116,39 @@ export class LogTable {
     this.#ids[row] = id;
     for (const column of COLUMNS) this[column][row] = 0;
     this.#names.push(name);
-    this.#settings.push(this.#shared(settings, row - 1));
-    this.#labelChars += labelCharsOf(settings);
+    this.#settings.push(this.#intern(settings, row - 1));
+    this.#labelChars += countLabelChars(settings);
     this.#idsByName.set(name, id);
-    this.#order.added(name);
+    this.#nameIndex.add(name);
     return row;
   }
 
   /** Removes the log in a row. */
   remove(row: number): void {
     this.#idsByName.delete(this.name(row));
-    this.#order.removed(this.name(row));
+    this.#nameIndex.remove(this.name(row));
     this.#names[row] = undefined;
-    this.setSettings(row, NO_SETTINGS);
-    if (this.#names.length > 2 * this.size + ROWS_FIRST) this.#compact();
+    this.setSettings(row, DEFAULT_LOG_SETTINGS);
+    if (this.#names.length > 2 * this.size + INITIAL_ROW_COUNT) this.#compact();
   }
 
   /** Renames the log in a row. */
   rename(row: number, name: string): void {
     this.#idsByName.delete(this.name(row));
-    this.#order.removed(this.name(row));
+    this.#nameIndex.remove(this.name(row));
     this.#names[row] = name;
     this.#idsByName.set(name, this.id(row));
-    this.#order.added(name);
+    this.#nameIndex.add(name);
   }
 
   /** Removes all logs. */
   clear(): void {
-    this.#resize(ROWS_FIRST);
+    this.#resize(INITIAL_ROW_COUNT);
     this.#names = [];
     this.#settings = [];
     this.#labelChars = 0;
     this.#idsByName.clear();
-    this.#order.clear();
+    this.#nameIndex.clear();
   }
 
   /** Returns the ID of the log in a row. */
@@ -159,14 +163,14 @@ export class LogTable {
 
   /** Returns the settings of the log in a row. */
   settings(row: number): LogSettings {
-    return this.#settings[row] ?? NO_SETTINGS;
+    return this.#settings[row] ?? DEFAULT_LOG_SETTINGS;
   }
 
   /** Replaces the settings of the log in a row. */
   setSettings(row: number, settings: LogSettings): void {
-    this.#labelChars += labelCharsOf(settings) -
-      labelCharsOf(this.settings(row));
-    this.#settings[row] = this.#shared(settings, row - 1);
+    this.#labelChars += countLabelChars(settings) -
+      countLabelChars(this.settings(row));
+    this.#settings[row] = this.#intern(settings, row - 1);
   }
 
   /**
@@ -174,8 +178,8 @@ export class LogTable {
    * This saves memory, because logs created in sequence usually have the same
    * settings.
    */
-  #shared(settings: LogSettings, otherRow: number): LogSettings {
-    const other = this.#settings[otherRow] ?? NO_SETTINGS;
+  #intern(settings: LogSettings, otherRow: number): LogSettings {
+    const other = this.#settings[otherRow] ?? DEFAULT_LOG_SETTINGS;
     const isSame = settings.labels.size === 0 && other.labels.size === 0 &&
       settings.createdBy === other.createdBy &&
       settings.retentionBytes === other.retentionBytes &&
@@ -184,7 +188,7 @@ export class LogTable {
   }
 
   #grow(): void {
-    this.#resize(Math.ceil(this.#ids.length * GROWTH));
+    this.#resize(Math.ceil(this.#ids.length * GROWTH_FACTOR));
   }
 
   #resize(rowCount: number): void {
@@ -206,7 +210,7 @@ export class LogTable {
     }
     this.#names = rows.map((row) => this.#names[row]);
     this.#settings = rows.map((row) => this.settings(row));
-    this.#resize(Math.max(ROWS_FIRST, rows.length));
+    this.#resize(Math.max(INITIAL_ROW_COUNT, rows.length));
   }
 }
 
@@ -214,7 +218,7 @@ export class LogTable {
  * A sorted index of log names. It is built on first use and then updated
  * incrementally, so listing logs does not sort them each time.
  */
-class NameOrder {
+class NameIndex {
   readonly #names: { keys(): Iterable<string> };
   #sorted: string[] | undefined;
 
@@ -228,7 +232,7 @@ class NameOrder {
     { prefix, after }: { readonly prefix: string; readonly after: string },
   ): Generator<string> {
     const sorted = this.#sorted ??= [...this.#names.keys()].sort();
-    const first = this.#placeOf(sorted, after > prefix ? after : prefix);
+    const first = this.#lowerBound(sorted, after > prefix ? after : prefix);
     for (let at = first; at < sorted.length; at++) {
       const name = sorted[at] ?? "";
       if (!name.startsWith(prefix)) return;
@@ -236,14 +240,14 @@ class NameOrder {
     }
   }
 
-  added(name: string): void {
+  add(name: string): void {
     const sorted = this.#sorted;
-    sorted?.splice(this.#placeOf(sorted, name), 0, name);
+    sorted?.splice(this.#lowerBound(sorted, name), 0, name);
   }
 
-  removed(name: string): void {
+  remove(name: string): void {
     const sorted = this.#sorted;
-    sorted?.splice(this.#placeOf(sorted, name), 1);
+    sorted?.splice(this.#lowerBound(sorted, name), 1);
   }
 
   clear(): void {
@@ -251,7 +255,7 @@ class NameOrder {
   }
 
   /** Returns the position of the first name that is not less than `name`. */
-  #placeOf(sorted: readonly string[], name: string): number {
+  #lowerBound(sorted: readonly string[], name: string): number {
     let low = 0;
     let high = sorted.length;
     while (low < high) {
@@ -267,7 +271,7 @@ class NameOrder {
  * A range of a log's records, from `offset` up to the offset of the next
  * extent.
  */
-interface Piece {
+interface Extent {
   readonly offset: number;
   /**
    * Lower bound on the indexes of the entries with live records of the extent.
@@ -277,7 +281,7 @@ interface Piece {
 }
 
 /** The range of entries to search for a range of records. */
-export interface RecordPlace {
+export interface RecordLocation {
   /** The first offset of the range. */
   readonly offset: number;
   readonly firstIndex: number;
@@ -290,7 +294,7 @@ export interface RecordPlace {
  * The offsets `[offset, end)` of the records in a log's newest entry, and that
  * entry's index.
  */
-export interface PlacedRecords {
+export interface EntryRecords {
   readonly index: number;
   readonly offset: number;
   readonly end: number;
@@ -308,106 +312,110 @@ export interface PlacedRecords {
  *    offset order.
  * 3. If several entries contain a record, the last one is the live copy.
  */
-export class LogPlaces {
+export class RecordLocations {
   readonly #table: LogTable;
-  readonly #pieces = new Map<LogId, Piece[]>();
+  readonly #extents = new Map<LogId, Extent[]>();
 
   constructor(table: LogTable) {
     this.#table = table;
   }
 
   /** Returns the location of the record at `offset` of the log in a row. */
-  of(row: number, offset: number): RecordPlace {
-    const pieces = this.#piecesOf(row);
-    const at = positionOf(pieces, offset);
-    const endOffset = this.#endOf(row, pieces, at);
-    return { ...pieces[at] ?? { ...NOWHERE, offset }, endOffset };
+  locate(row: number, offset: number): RecordLocation {
+    const extents = this.#getExtents(row);
+    const at = findExtent(extents, offset);
+    const endOffset = this.#extentEnd(row, extents, at);
+    return { ...extents[at] ?? { ...NO_ENTRIES, offset }, endOffset };
   }
 
   /**
    * Records that an entry contains records of the log in a row. Call it before
    * updating the log's next offset in the table.
    */
-  note(row: number, entry: PlacedRecords): void {
+  addEntry(row: number, entry: EntryRecords): void {
     const { index, offset, end } = entry;
     const table = this.#table;
     const next = table.nextOffset[row]!;
-    const isInOrder = this.#pieces.size === 0 ||
-      !this.#pieces.has(table.id(row));
+    const isInOrder = this.#extents.size === 0 ||
+      !this.#extents.has(table.id(row));
     if (offset >= next && isInOrder) {
       const isFirst = next === table.startOffset[row]!;
       if (isFirst) table.firstIndex[row] = index;
       table.lastIndex[row] = index;
       return;
     }
-    const pieces = this.#piecesOf(row);
+    const extents = this.#getExtents(row);
     const last = table.lastIndex[row]!;
     table.lastIndex[row] = index;
     const first = Math.max(offset, table.startOffset[row]!);
     // All the records were trimmed while the entry was in flight.
-    if (first >= end) return this.#set(row, pieces);
+    if (first >= end) return this.#set(row, extents);
     // The entry supersedes records of the extents in [from, to).
-    const from = first === pieces[0]?.offset
+    const from = first === extents[0]?.offset
       ? 0
-      : positionOf(pieces, first - 1) + 1;
-    const to = positionOf(pieces, end - 1) + 1;
-    const previous = pieces[from - 1];
-    const isNext = previous?.lastIndex === last &&
-      this.#endOf(row, pieces, from - 1) === offset;
-    const overlapped = pieces[to - 1];
+      : findExtent(extents, first - 1) + 1;
+    const to = findExtent(extents, end - 1) + 1;
+    const previous = extents[from - 1];
+    const extendsPrevious = previous?.lastIndex === last &&
+      this.#extentEnd(row, extents, from - 1) === offset;
+    const overlapped = extents[to - 1];
     const rest =
-      overlapped !== undefined && this.#endOf(row, pieces, to - 1) > end
+      overlapped !== undefined && this.#extentEnd(row, extents, to - 1) > end
         ? [{ ...overlapped, offset: end }]
         : [];
-    const own = { offset: first, firstIndex: index, lastIndex: index };
-    if (isNext) pieces[from - 1] = { ...previous, lastIndex: index };
-    pieces.splice(from, to - from, ...(isNext ? rest : [own, ...rest]));
+    const added = { offset: first, firstIndex: index, lastIndex: index };
+    if (extendsPrevious) extents[from - 1] = { ...previous, lastIndex: index };
+    extents.splice(
+      from,
+      to - from,
+      ...(extendsPrevious ? rest : [added, ...rest]),
+    );
     // An append replaces no extent, so the log's first index is unchanged.
-    const isAppend = offset >= next && pieces.length > 1;
-    if (isAppend) this.#pieces.set(table.id(row), pieces);
-    else this.#set(row, pieces);
+    const isAppend = offset >= next && extents.length > 1;
+    if (isAppend) this.#extents.set(table.id(row), extents);
+    else this.#set(row, extents);
   }
 
   /**
    * Updates a log's extents after its start offset has advanced. `firstIndex`
    * is a lower bound on the index of the entry that contains the new start.
    */
-  trimmed(row: number, firstIndex: number): void {
+  trim(row: number, firstIndex: number): void {
     const table = this.#table;
     const start = table.startOffset[row]!;
-    const pieces = this.#piecesOf(row).filter((_, at, all) =>
-      this.#endOf(row, all, at) > start
+    const extents = this.#getExtents(row).filter((_, at, all) =>
+      this.#extentEnd(row, all, at) > start
     );
-    const [first, ...others] = pieces;
+    const [first, ...others] = extents;
     if (first === undefined) return this.#set(row, []);
-    const begun = { ...first, offset: Math.max(first.offset, start) };
-    this.#set(row, [startingFrom(begun, firstIndex), ...others]);
+    const trimmed = { ...first, offset: Math.max(first.offset, start) };
+    this.#set(row, [withFirstIndex(trimmed, firstIndex), ...others]);
   }
 
   /** Records that no entry before `index` contains live records of any log. */
-  passed(index: number): void {
+  raiseFirstIndex(index: number): void {
     const table = this.#table;
     for (const row of table.rows()) {
       if (table.firstIndex[row]! >= index) continue;
-      const pieces = this.#piecesOf(row);
-      this.#set(row, pieces.map((piece) => startingFrom(piece, index)));
+      const extents = this.#getExtents(row);
+      this.#set(row, extents.map((extent) => withFirstIndex(extent, index)));
     }
   }
 
   /** Discards the extents of a log. */
-  forget(id: LogId): void {
-    this.#pieces.delete(id);
+  remove(id: LogId): void {
+    this.#extents.delete(id);
   }
 
   /** Discards the extents of all logs. */
   clear(): void {
-    this.#pieces.clear();
+    this.#extents.clear();
   }
 
-  #piecesOf(row: number): Piece[] {
+  #getExtents(row: number): Extent[] {
     const table = this.#table;
-    const pieces = this.#pieces.get(table.id(row));
-    if (pieces !== undefined) return pieces;
+    const extents = this.#extents.get(table.id(row));
+    if (extents !== undefined) return extents;
     if (isEmpty(table, row)) return [];
     return [{
       offset: table.startOffset[row]!,
@@ -416,24 +424,24 @@ export class LogPlaces {
     }];
   }
 
-  #endOf(row: number, pieces: readonly Piece[], at: number): number {
-    return pieces[at + 1]?.offset ?? this.#table.nextOffset[row]!;
+  #extentEnd(row: number, extents: readonly Extent[], at: number): number {
+    return extents[at + 1]?.offset ?? this.#table.nextOffset[row]!;
   }
 
   /**
    * Stores a log's extents. If the log is in order again, only the table
    * describes it.
    */
-  #set(row: number, pieces: Piece[]): void {
+  #set(row: number, extents: Extent[]): void {
     const table = this.#table;
     const id = table.id(row);
-    const [first] = pieces;
-    const isInOrder = pieces.length <= 1 &&
+    const [first] = extents;
+    const isInOrder = extents.length <= 1 &&
       (first === undefined || first.lastIndex === table.lastIndex[row]!);
-    if (isInOrder) this.#pieces.delete(id);
-    else this.#pieces.set(id, pieces);
-    const firstIndex = pieces.reduce(
-      (least, piece) => Math.min(least, piece.firstIndex),
+    if (isInOrder) this.#extents.delete(id);
+    else this.#extents.set(id, extents);
+    const firstIndex = extents.reduce(
+      (least, extent) => Math.min(least, extent.firstIndex),
       table.lastIndex[row]!,
     );
     table.firstIndex[row] = firstIndex;
@@ -447,12 +455,12 @@ export class LogPlaces {
    * Numbers are varints. The layout is permanent.
    */
   write(writer: ByteWriter): void {
-    if (this.#pieces.size === 0) return;
-    writer.varint(this.#pieces.size);
-    for (const [id, pieces] of [...this.#pieces].sort(([a], [b]) => a - b)) {
+    if (this.#extents.size === 0) return;
+    writer.varint(this.#extents.size);
+    for (const [id, extents] of [...this.#extents].sort(([a], [b]) => a - b)) {
       writer.varint(id);
-      writer.varint(pieces.length);
-      for (const { offset, firstIndex, lastIndex } of pieces) {
+      writer.varint(extents.length);
+      for (const { offset, firstIndex, lastIndex } of extents) {
         writer.varint(offset);
         writer.varint(firstIndex);
         writer.varint(lastIndex);
@@ -465,28 +473,28 @@ export class LogPlaces {
     if (reader.isAtEnd) return;
     for (let logs = reader.varint(); logs > 0; logs--) {
       const id = reader.varint() as LogId;
-      const pieces: Piece[] = [];
-      for (let left = reader.varint(); left > 0; left--) {
+      const extents: Extent[] = [];
+      for (let remaining = reader.varint(); remaining > 0; remaining--) {
         const offset = reader.varint();
         const firstIndex = reader.varint();
-        pieces.push({ offset, firstIndex, lastIndex: reader.varint() });
+        extents.push({ offset, firstIndex, lastIndex: reader.varint() });
       }
-      this.#pieces.set(id, pieces);
+      this.#extents.set(id, extents);
     }
   }
 }
 
-const NOWHERE = { firstIndex: 0, lastIndex: 0 };
+const NO_ENTRIES = { firstIndex: 0, lastIndex: 0 };
 
 /**
  * Returns the position of the last extent that starts at or before `offset`, or
  * 0 if there is none.
  */
-function positionOf(pieces: readonly Piece[], offset: number): number {
-  let [low, high] = [0, pieces.length - 1];
+function findExtent(extents: readonly Extent[], offset: number): number {
+  let [low, high] = [0, extents.length - 1];
   while (low < high) {
     const middle = Math.ceil((low + high) / 2);
-    if ((pieces[middle]?.offset ?? 0) <= offset) low = middle;
+    if ((extents[middle]?.offset ?? 0) <= offset) low = middle;
     else high = middle - 1;
   }
   return low;
@@ -500,7 +508,7 @@ function isEmpty(table: LogTable, row: number): boolean {
  * Returns the extent with its first index raised to `index`, but not past its
  * last index.
  */
-function startingFrom(piece: Piece, index: number): Piece {
-  const firstIndex = Math.min(index, piece.lastIndex);
-  return { ...piece, firstIndex: Math.max(piece.firstIndex, firstIndex) };
+function withFirstIndex(extent: Extent, index: number): Extent {
+  const firstIndex = Math.min(index, extent.lastIndex);
+  return { ...extent, firstIndex: Math.max(extent.firstIndex, firstIndex) };
 }

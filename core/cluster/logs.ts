@@ -15,13 +15,13 @@ import { LOG_COUNT_MAX } from "../limits.ts";
 import { DEFAULT_LOG } from "../names.ts";
 import { decodeLogCommand, type LogCommand } from "./log_commands.ts";
 import {
-  changed,
-  labelRefusal,
+  applyLogChange,
+  checkLabelLimits,
+  DEFAULT_LOG_SETTINGS,
   type LogSettings,
-  NO_SETTINGS,
 } from "./log_settings.ts";
 import { readLogs, writeLogs } from "./log_table_codec.ts";
-import { LogPlaces, LogTable, type RecordPlace } from "./log_table.ts";
+import { LogTable, type RecordLocation, RecordLocations } from "./log_table.ts";
 import type {
   Command,
   CommandResult,
@@ -55,10 +55,10 @@ export interface LogState extends LogSettings {
 }
 
 /** Number of rows that `withRecords` scans between yield points. */
-const GLANCES = 4_096;
+const ROWS_PER_YIELD = 4_096;
 
 /** The subset of a log's state that is cheap to read during a scan. */
-export interface LogGlance
+export interface LogSummary
   extends Pick<LogState, "id" | "firstIndex" | "sizeBytes"> {
   readonly settings: LogSettings;
 }
@@ -66,7 +66,7 @@ export interface LogGlance
 /** The logs of a Raft group. */
 export class Logs implements ReplicatedState {
   readonly #table = new LogTable();
-  readonly #places = new LogPlaces(this.#table);
+  readonly #locations = new RecordLocations(this.#table);
   #nextId = 0;
   #nameChangeCount = 0;
   /**
@@ -77,7 +77,7 @@ export class Logs implements ReplicatedState {
   #isCreationLost = false;
 
   constructor() {
-    this.#begin();
+    this.#addDefaultLog();
   }
 
   /** The number of logs, including `default`. */
@@ -98,15 +98,15 @@ export class Logs implements ReplicatedState {
    * while commands are being skipped after damage. It is 0 if a damaged entry
    * created such a log.
    */
-  get unknownLiveFrom(): number {
+  get firstIndexOfUnknownLogs(): number {
     return this.#isCreationLost ? 0 : this.#firstUnknownIndex;
   }
 
   /**
    * Returns the ID of the log with this name, or undefined if there is none.
    */
-  idOf(name: string): LogId | undefined {
-    return this.#table.idOf(name);
+  findId(name: string): LogId | undefined {
+    return this.#table.findId(name);
   }
 
   /**
@@ -114,7 +114,7 @@ export class Logs implements ReplicatedState {
    * not exist.
    */
   startOffset(id: LogId): number | undefined {
-    const row = this.#table.rowOf(id);
+    const row = this.#table.findRow(id);
     return row === undefined ? undefined : this.#table.startOffset[row]!;
   }
 
@@ -123,7 +123,7 @@ export class Logs implements ReplicatedState {
    * exist.
    */
   nextOffset(id: LogId): number | undefined {
-    const row = this.#table.rowOf(id);
+    const row = this.#table.findRow(id);
     return row === undefined ? undefined : this.#table.nextOffset[row]!;
   }
 
@@ -131,9 +131,9 @@ export class Logs implements ReplicatedState {
    * Raises a log's next offset to at least `next`, so that the offsets of lost
    * records are not reused.
    */
-  endAt(id: LogId, next: number): void {
+  raiseNextOffset(id: LogId, next: number): void {
     const table = this.#table;
-    const row = table.rowOf(id);
+    const row = table.findRow(id);
     if (row === undefined) return;
     const before = table.nextOffset[row]!;
     if (next <= before) return;
@@ -145,13 +145,13 @@ export class Logs implements ReplicatedState {
    * Keeps only the selected logs. If `default` is not selected, it is emptied
    * instead of removed.
    */
-  leave(isKept: (id: LogId) => boolean): void {
+  retainLogs(isKept: (id: LogId) => boolean): void {
     const table = this.#table;
     // Iterate over IDs, because removing a log may renumber the rows.
     for (const id of [...this.ids()].filter((id) => !isKept(id))) {
-      const row = table.rowOf(id);
+      const row = table.findRow(id);
       if (row === undefined) continue;
-      this.#places.forget(id);
+      this.#locations.remove(id);
       if (id !== DEFAULT_LOG_ID) table.remove(row);
       else {
         table.appendedMs[row] = 0;
@@ -163,26 +163,26 @@ export class Logs implements ReplicatedState {
   /** Changes labels in the state of a backup. An empty value removes a label. */
   relabel(id: LogId, labels: ReadonlyMap<string, string>): void {
     const table = this.#table;
-    const row = table.rowOf(id);
+    const row = table.findRow(id);
     if (row === undefined) return;
-    table.setSettings(row, changed(table.settings(row), { labels }));
+    table.setSettings(row, applyLogChange(table.settings(row), { labels }));
   }
 
   /**
    * Empties every log and restarts it at the offset that `getStart` returns, so
    * that a restore can append its records again.
    */
-  empty(startOf: (log: LogState) => number): void {
+  emptyAll(getStart: (log: LogState) => number): void {
     for (const id of this.ids()) {
-      const [row, log] = [this.#table.rowOf(id), this.get(id)];
+      const [row, log] = [this.#table.findRow(id), this.get(id)];
       if (row !== undefined && log !== undefined) {
-        this.#emptyAt(row, startOf(log));
+        this.#emptyAt(row, getStart(log));
       }
     }
   }
 
   #emptyAt(row: number, start: number): void {
-    this.#places.forget(this.#table.id(row));
+    this.#locations.remove(this.#table.id(row));
     this.#table.startOffset[row] = start;
     this.#table.nextOffset[row] = start;
     this.#table.firstIndex[row] = 0;
@@ -194,7 +194,7 @@ export class Logs implements ReplicatedState {
    * Returns a lower bound on the indexes of all entries with live records, or
    * Infinity if there are none.
    */
-  liveFrom(): number {
+  firstLiveIndex(): number {
     const table = this.#table;
     let first = Infinity;
     for (const row of table.rows()) {
@@ -210,24 +210,24 @@ export class Logs implements ReplicatedState {
    * It may miss logs that are created or deleted during the scan.
    */
   *withRecords(
-    isMeant: (log: LogGlance) => boolean,
+    predicate: (log: LogSummary) => boolean,
   ): Generator<LogId | undefined> {
     const table = this.#table;
     for (const row of table.rows()) {
-      if (row % GLANCES === GLANCES - 1) yield undefined;
+      if (row % ROWS_PER_YIELD === ROWS_PER_YIELD - 1) yield undefined;
       if (this.#isEmpty(row)) continue;
       const id = table.id(row);
       const firstIndex = table.firstIndex[row]!;
       const sizeBytes = table.sizeBytes[row]!;
       const settings = table.settings(row);
-      if (isMeant({ id, settings, firstIndex, sizeBytes })) yield id;
+      if (predicate({ id, settings, firstIndex, sizeBytes })) yield id;
     }
   }
 
   /** Returns the state of a log, or undefined if the log does not exist. */
   get(id: LogId): LogState | undefined {
     const table = this.#table;
-    const row = table.rowOf(id);
+    const row = table.findRow(id);
     if (row === undefined) return undefined;
     return {
       ...table.settings(row),
@@ -247,19 +247,19 @@ export class Logs implements ReplicatedState {
    * Returns the location of a record, or undefined if the log does not exist.
    * `offset` must be within the log.
    */
-  placeOf(id: LogId, offset: number): RecordPlace | undefined {
-    const row = this.#table.rowOf(id);
-    return row === undefined ? undefined : this.#places.of(row, offset);
+  locate(id: LogId, offset: number): RecordLocation | undefined {
+    const row = this.#table.findRow(id);
+    return row === undefined ? undefined : this.#locations.locate(row, offset);
   }
 
   /** Yields the locations of all live records of a log in offset order. */
-  *placesOf(id: LogId): Generator<RecordPlace> {
+  *locations(id: LogId): Generator<RecordLocation> {
     const { startOffset = 0, nextOffset = 0 } = this.get(id) ?? {};
     for (let offset = startOffset; offset < nextOffset;) {
-      const place = this.placeOf(id, offset);
-      if (place === undefined) return;
-      yield { ...place, offset };
-      offset = place.endOffset;
+      const location = this.locate(id, offset);
+      if (location === undefined) return;
+      yield { ...location, offset };
+      offset = location.endOffset;
     }
   }
 
@@ -270,12 +270,12 @@ export class Logs implements ReplicatedState {
     readonly baseOffset: number;
     readonly recordCount: number;
   }): boolean {
-    const row = recordCount > 0 ? this.#table.rowOf(logId) : undefined;
+    const row = recordCount > 0 ? this.#table.findRow(logId) : undefined;
     if (row === undefined) return false;
     const start = this.#table.startOffset[row]!;
     const first = Math.max(baseOffset, start);
     return first < baseOffset + recordCount &&
-      this.#places.of(row, first).firstIndex <= index;
+      this.#locations.locate(row, first).firstIndex <= index;
   }
 
   /** The approximate size of the live records of all logs. */
@@ -338,7 +338,7 @@ export class Logs implements ReplicatedState {
     const { logId, baseOffset, recordCount } = entry;
     if (recordCount === 0) return undefined;
     const table = this.#table;
-    const row = table.rowOf(logId);
+    const row = table.findRow(logId);
     if (row === undefined) {
       // If the "create" command was lost to damage, its ID must not be assigned
       // to another log.
@@ -347,7 +347,7 @@ export class Logs implements ReplicatedState {
       this.#nextId = Math.max(this.#nextId, logId + 1);
       const message =
         `Log ${logId} was deleted before the records were appended`;
-      return refused("not_found", message);
+      return rejection("not_found", message);
     }
     const next = table.nextOffset[row]!;
     const end = baseOffset + recordCount;
@@ -358,7 +358,11 @@ export class Logs implements ReplicatedState {
         `Entry ${entry.index} of log ${logId} begins at ${baseOffset}, before ${next}`,
       );
     }
-    this.#places.note(row, { index: entry.index, offset: baseOffset, end });
+    this.#locations.addEntry(row, {
+      index: entry.index,
+      offset: baseOffset,
+      end,
+    });
     table.nextOffset[row] = Math.max(next, end);
     if (entry.isCarried) return undefined;
     table.sizeBytes[row]! += entry.sizeBytes;
@@ -381,11 +385,13 @@ export class Logs implements ReplicatedState {
     }
     if (command.kind === "create") return this.#create(command, appendTimeMs);
     if (command.kind === "carried") {
-      this.#places.passed(command.beforeIndex);
+      this.#locations.raiseFirstIndex(command.beforeIndex);
       return DONE;
     }
-    const row = this.#table.rowOf(command.id);
-    return row === undefined ? deleted(command.id) : this.#change(row, command);
+    const row = this.#table.findRow(command.id);
+    return row === undefined
+      ? logNotFound(command.id)
+      : this.#change(row, command);
   }
 
   /**
@@ -394,11 +400,13 @@ export class Logs implements ReplicatedState {
    * records regardless of any missed commands.
    */
   executeDespiteDamage(command: Command): CommandResult | undefined {
-    const decoded = logCommandIn(command);
+    const decoded = tryDecodeLogCommand(command);
     if (decoded?.kind === "create") this.#nextId += 1;
     if (decoded?.kind !== "trim" && decoded?.kind !== "delete") return;
-    const row = this.#table.rowOf(decoded.id);
-    return row === undefined ? deleted(decoded.id) : this.#change(row, decoded);
+    const row = this.#table.findRow(decoded.id);
+    return row === undefined
+      ? logNotFound(decoded.id)
+      : this.#change(row, decoded);
   }
 
   #change(
@@ -409,21 +417,23 @@ export class Logs implements ReplicatedState {
     switch (command.kind) {
       case "alter": {
         const before = table.settings(row);
-        const settings = changed(before, command.change);
-        const refusal = labelRefusal(settings, { before, table });
-        if (refusal !== undefined) return refused("too_large", refusal);
+        const settings = applyLogChange(before, command.change);
+        const problem = checkLabelLimits(settings, { before, table });
+        if (problem !== undefined) return rejection("too_large", problem);
         table.setSettings(row, settings);
         return DONE;
       }
       case "delete":
-        if (command.id === DEFAULT_LOG_ID) return keepsDefault("delete");
-        this.#places.forget(command.id);
+        if (command.id === DEFAULT_LOG_ID) return defaultLogProtected("delete");
+        this.#locations.remove(command.id);
         table.remove(row);
         this.#nameChangeCount += 1;
         return DONE;
       case "rename":
-        if (command.id === DEFAULT_LOG_ID) return keepsDefault("rename");
-        if (table.idOf(command.name) !== undefined) return taken(command.name);
+        if (command.id === DEFAULT_LOG_ID) return defaultLogProtected("rename");
+        if (table.findId(command.name) !== undefined) {
+          return nameTaken(command.name);
+        }
         table.rename(row, command.name);
         this.#nameChangeCount += 1;
         return DONE;
@@ -443,23 +453,29 @@ export class Logs implements ReplicatedState {
     createdMs: number,
   ): CommandResult {
     const table = this.#table;
-    if (table.idOf(name) !== undefined) return taken(name);
+    if (table.findId(name) !== undefined) return nameTaken(name);
     if (table.size > LOG_COUNT_MAX) {
-      return refused(
+      return rejection(
         "too_large",
         `Cannot create ${name}: the limit of ${LOG_COUNT_MAX} logs has been reached`,
       );
     }
-    const settings = changed({ ...NO_SETTINGS, createdBy }, change);
-    const refusal = labelRefusal(settings, { before: NO_SETTINGS, table });
-    if (refusal !== undefined) return refused("too_large", refusal);
+    const settings = applyLogChange(
+      { ...DEFAULT_LOG_SETTINGS, createdBy },
+      change,
+    );
+    const problem = checkLabelLimits(settings, {
+      before: DEFAULT_LOG_SETTINGS,
+      table,
+    });
+    if (problem !== undefined) return rejection("too_large", problem);
     const id = this.#nextId as LogId;
     this.#nextId += 1;
     const row = table.add(id, name, settings);
     table.createdMs[row] = createdMs;
-    const answer = new ByteWriter();
-    answer.varint(id);
-    return { ok: true, answer: answer.finish() };
+    const response = new ByteWriter();
+    response.varint(id);
+    return { ok: true, response: response.finish() };
   }
 
   #trim(row: number, command: Extract<LogCommand, { kind: "trim" }>): void {
@@ -470,11 +486,11 @@ export class Logs implements ReplicatedState {
     if (startOffset <= before) return;
     // Assume equal record sizes. The leader later measures the rest and
     // corrects the estimate.
-    const leftShare = (next - startOffset) / (next - before);
-    const sizeBytes = table.sizeBytes[row]! * leftShare;
+    const remainingFraction = (next - startOffset) / (next - before);
+    const sizeBytes = table.sizeBytes[row]! * remainingFraction;
     table.sizeBytes[row] = Math.round(sizeBytes);
     table.startOffset[row] = startOffset;
-    this.#places.trimmed(row, command.firstIndex);
+    this.#locations.trim(row, command.firstIndex);
   }
 
   /**
@@ -484,7 +500,7 @@ export class Logs implements ReplicatedState {
     const writer = new ByteWriter();
     writer.varint(this.#nextId);
     writeLogs(writer, this.#table);
-    this.#places.write(writer);
+    this.#locations.write(writer);
     return writer.finish().slice();
   }
 
@@ -497,28 +513,28 @@ export class Logs implements ReplicatedState {
     this.#firstUnknownIndex = Infinity;
     this.#isCreationLost = false;
     this.#table.clear();
-    this.#places.clear();
-    if (bytes.length === 0) return this.#begin();
+    this.#locations.clear();
+    if (bytes.length === 0) return this.#addDefaultLog();
     const reader = new ByteReader(bytes, "the logs of a group");
     this.#nextId = reader.varint();
     readLogs(reader, this.#table);
-    this.#places.read(reader);
+    this.#locations.read(reader);
     reader.end();
   }
 
-  #begin(): void {
-    this.#table.add(DEFAULT_LOG_ID, DEFAULT_LOG, NO_SETTINGS);
+  #addDefaultLog(): void {
+    this.#table.add(DEFAULT_LOG_ID, DEFAULT_LOG, DEFAULT_LOG_SETTINGS);
     this.#nextId = DEFAULT_LOG_ID + 1;
   }
 }
 
-const DONE: CommandResult = { ok: true, answer: new Uint8Array(0) };
+const DONE: CommandResult = { ok: true, response: new Uint8Array(0) };
 
 /**
  * Decodes a command for this section. Returns undefined if it is malformed or
  * for another section.
  */
-export function logCommandIn(
+export function tryDecodeLogCommand(
   command: Command | undefined,
 ): LogCommand | undefined {
   if (command?.section !== LOGS) return undefined;
@@ -534,15 +550,17 @@ export function logCommandIn(
  * Returns the ID of the log that a command deletes, if any. The default log
  * cannot be deleted.
  */
-export function deletedLog(command: Command | undefined): LogId | undefined {
-  const decoded = logCommandIn(command);
+export function findDeletedLog(
+  command: Command | undefined,
+): LogId | undefined {
+  const decoded = tryDecodeLogCommand(command);
   const isDeleted = decoded?.kind === "delete" && decoded.id !== DEFAULT_LOG_ID;
   return isDeleted ? decoded.id : undefined;
 }
 
 /** Returns the ID of the log that a command deletes or renames, if any. */
-export function logLosingItsName(command: Command): LogId | undefined {
-  const decoded = logCommandIn(command);
+export function findDeletedOrRenamedLog(command: Command): LogId | undefined {
+  const decoded = tryDecodeLogCommand(command);
   const losesName = decoded?.kind === "delete" || decoded?.kind === "rename";
   return losesName ? decoded.id : undefined;
 }
@@ -552,7 +570,7 @@ export function logLosingItsName(command: Command): LogId | undefined {
  * disk reserve.
  */
 export function freesSpace(command: Command): boolean {
-  const decoded = logCommandIn(command);
+  const decoded = tryDecodeLogCommand(command);
   if (decoded?.kind === "alter") {
     const { retentionBytes, retentionMs } = decoded.change;
     return retentionBytes !== undefined || retentionMs !== undefined;
@@ -561,23 +579,23 @@ export function freesSpace(command: Command): boolean {
     decoded.kind !== "rename";
 }
 
-type Refusal = Extract<CommandResult, { ok: false }>;
+type Rejection = Extract<CommandResult, { ok: false }>;
 
-function refused(reason: Refusal["reason"], message: string): Refusal {
+function rejection(reason: Rejection["reason"], message: string): Rejection {
   return { ok: false, reason, message };
 }
 
-function deleted(id: LogId): Refusal {
-  return refused("not_found", `Log ${id} no longer exists`);
+function logNotFound(id: LogId): Rejection {
+  return rejection("not_found", `Log ${id} no longer exists`);
 }
 
-function taken(name: string): Refusal {
-  return refused("already_exists", `Log "${name}" already exists`);
+function nameTaken(name: string): Rejection {
+  return rejection("already_exists", `Log "${name}" already exists`);
 }
 
-function keepsDefault(verb: string): Refusal {
-  return refused(
+function defaultLogProtected(action: string): Rejection {
+  return rejection(
     "invalid_argument",
-    `Cannot ${verb} the log "${DEFAULT_LOG}": it serves requests that do not name a log`,
+    `Cannot ${action} the log "${DEFAULT_LOG}": it serves requests that do not name a log`,
   );
 }

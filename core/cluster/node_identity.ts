@@ -57,8 +57,8 @@ export function encodeNodeIdentity(identity: NodeIdentity): Uint8Array {
  */
 export function decodeNodeIdentity(window: ByteWindow): DecodedIdentity {
   const { bytes, view } = window;
-  if (bytes.length !== NODE_IDENTITY_BYTES) return damaged;
-  if (view.getUint32(0) !== IDENTITY_MAGIC) return damaged;
+  if (bytes.length !== NODE_IDENTITY_BYTES) return DAMAGED;
+  if (view.getUint32(0) !== IDENTITY_MAGIC) return DAMAGED;
   if (view.getUint32(4) !== crc32(bytes.subarray(8))) {
     return { ok: false, reason: "its checksum does not match" };
   }
@@ -67,31 +67,31 @@ export function decodeNodeIdentity(window: ByteWindow): DecodedIdentity {
   return { ok: true, identity: { nodeId, clusterId } };
 }
 
-const damaged: DecodedIdentity = {
+const DAMAGED: DecodedIdentity = {
   ok: false,
   reason: "it is truncated or damaged",
 };
 
 /** Generates a random node ID of 16 hexadecimal digits. */
-export function drawNodeId(random: Random): NodeId {
-  return hex(random) + hex(random);
+export function generateNodeId(random: Random): NodeId {
+  return randomHex(random) + randomHex(random);
 }
 
 /**
  * Generates a cluster ID. It starts with the creation time, so the IDs of two
  * clusters show which is older.
  */
-export function drawClusterId(random: Random, foundedMs: number): string {
-  return Math.max(0, Math.floor(foundedMs)).toString(16).padStart(12, "0") +
-    hex(random);
+export function generateClusterId(random: Random, createdMs: number): string {
+  return Math.max(0, Math.floor(createdMs)).toString(16).padStart(12, "0") +
+    randomHex(random);
 }
 
 /**
  * Reports whether `clusterId` was created before `otherId`. The order is
  * strict.
  */
-export function isOlderCluster(one: string, other: string): boolean {
-  return one < other;
+export function isOlderCluster(clusterId: string, otherId: string): boolean {
+  return clusterId < otherId;
 }
 
 /**
@@ -102,6 +102,6 @@ export function isClusterId(text: string): boolean {
   return CLUSTER_ID.test(text);
 }
 
-function hex(random: Random): string {
+function randomHex(random: Random): string {
   return random.nextU32().toString(16).padStart(8, "0");
 }

@@ -63,7 +63,7 @@ export function nodeTags(
 }
 
 /** The IDs of the nodes that gossip reports as alive or as leaving. */
-export interface GossipWord {
+export interface GossipLiveness {
   readonly alive: ReadonlySet<NodeId>;
   /**
    * The nodes that are leaving or have left, and are not alive under another
@@ -73,7 +73,7 @@ export interface GossipWord {
 }
 
 /** Groups the IDs of `nodes` by their gossip status. */
-export function gossipWord(nodes: readonly NodeView[]): GossipWord {
+export function summarizeLiveness(nodes: readonly NodeView[]): GossipLiveness {
   const alive = new Set<NodeId>();
   const leaving = new Set<NodeId>();
   for (const { id, status } of nodes) {
@@ -109,12 +109,15 @@ const TEXT_BYTES_MAX = 255;
  * Converts gossip members to node views, sorted by name. Tags are untrusted, so
  * members with an invalid name, ID or address are omitted.
  */
-export function nodesOf(members: readonly MemberView[]): NodeView[] {
+export function toNodeViews(members: readonly MemberView[]): NodeView[] {
   const nodes = members.flatMap((member) => {
     const { name, tags, status, sinceMs } = member;
     const id = tags[TAG_NODE_ID] ?? "";
     const rpcAddress = tags[TAG_RPC_ADDRESS] ?? "";
-    if (!isShort(name) || !isShort(id) || !isAddress(rpcAddress)) return [];
+    if (
+      !hasValidLength(name) || !hasValidLength(id) ||
+      !isValidAddress(rpcAddress)
+    ) return [];
     const clusterId = tags[TAG_CLUSTER_ID] ?? "";
     const supportedLevel = parseSupportedLevel(tags);
     return [{
@@ -130,11 +133,11 @@ export function nodesOf(members: readonly MemberView[]): NodeView[] {
   return nodes.sort((left, right) => left.name < right.name ? -1 : 1);
 }
 
-function isShort(text: string): boolean {
+function hasValidLength(text: string): boolean {
   const { length } = new TextEncoder().encode(text);
   return length > 0 && length <= TEXT_BYTES_MAX;
 }
 
-function isAddress(text: string): boolean {
-  return isShort(text) && isDialable(text);
+function isValidAddress(text: string): boolean {
+  return hasValidLength(text) && isDialable(text);
 }

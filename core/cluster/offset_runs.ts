@@ -135,7 +135,7 @@ export class OffsetRuns {
   static read(reader: ByteReader): OffsetRuns {
     const runs = new OffsetRuns(reader.varint());
     let last = runs.#floor;
-    for (let left = reader.varint(); left > 0; left--) {
+    for (let remaining = reader.varint(); remaining > 0; remaining--) {
       const start = last + reader.varint();
       const end = start + reader.varint();
       if (start === last || end === start) reader.fail("a run is empty");

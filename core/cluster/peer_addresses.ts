@@ -11,9 +11,9 @@
  */
 import type { Configuration, NodeId } from "../raft/configuration.ts";
 import { memberOf } from "../raft/configuration.ts";
-import { type Claims, claimsOf } from "./identity_claims.ts";
+import { type Claims, collectClaims } from "./identity_claims.ts";
 import type { NodeView } from "./node_view.ts";
-import type { PeerFacts } from "./reconcile_types.ts";
+import type { PeerConnections } from "./reconcile_types.ts";
 
 /** The local node's view of Raft, gossip and its peer connections. */
 export interface PeerAddressesInput {
@@ -21,7 +21,7 @@ export interface PeerAddressesInput {
   readonly leaderId: NodeId | undefined;
   readonly nodes: readonly NodeView[];
   readonly selfId: NodeId;
-  readonly peers: Pick<PeerFacts, "isAuthenticated">;
+  readonly peers: Pick<PeerConnections, "isAuthenticated">;
 }
 
 /**
@@ -32,18 +32,21 @@ export function peerAddresses(
   input: PeerAddressesInput,
 ): Map<NodeId, readonly string[]> {
   const { configuration, nodes, selfId } = input;
-  const claims = claimsOf(nodes, { conflictedNames: new Set() });
+  const claims = collectClaims(nodes, { conflictedNames: new Set() });
   const addresses = new Map<NodeId, readonly string[]>();
-  const ownClusterId = clusterOf(input);
+  const ownClusterId = localClusterId(input);
   for (const member of configuration.members) {
-    const known = addressesOf(claims, member);
-    const places = strangersOf(nodes, { ...member, clusterId: ownClusterId });
-    addresses.set(member.id, [...new Set([...known, ...places])]);
+    const known = memberAddresses(claims, member);
+    const foreign = foreignNodeAddresses(nodes, {
+      ...member,
+      clusterId: ownClusterId,
+    });
+    addresses.set(member.id, [...new Set([...known, ...foreign])]);
   }
   for (const { id, rpcAddress } of nodes) {
     if (addresses.has(id) || claims.isConflicted(id)) continue;
-    const node = claims.nodeOf(id);
-    if (node?.status === "alive" && isWanted(input, node)) {
+    const node = claims.findNode(id);
+    if (node?.status === "alive" && shouldDial(input, node)) {
       addresses.set(id, [rpcAddress]);
     }
   }
@@ -51,16 +54,16 @@ export function peerAddresses(
   return addresses;
 }
 
-function addressesOf(
+function memberAddresses(
   claims: Claims,
   member: { readonly id: NodeId; readonly address: string },
 ): readonly string[] {
-  const node = claims.nodeOf(member.id);
+  const node = claims.findNode(member.id);
   if (node === undefined) return [member.address];
-  const both = node.status === "alive"
+  const ordered = node.status === "alive"
     ? [node.rpcAddress, member.address]
     : [member.address, node.rpcAddress];
-  return [...new Set(both)];
+  return [...new Set(ordered)];
 }
 
 /**
@@ -68,7 +71,7 @@ function addressesOf(
  * another cluster. Such a node rejects the connection, but learns from the
  * handshake which member it has displaced.
  */
-function strangersOf(
+function foreignNodeAddresses(
   nodes: readonly NodeView[],
   member: {
     readonly id: NodeId;
@@ -84,16 +87,16 @@ function strangersOf(
 }
 
 /** Returns the local node's cluster ID, or an empty string if it has none. */
-function clusterOf({ nodes, selfId }: PeerAddressesInput): string {
+function localClusterId({ nodes, selfId }: PeerAddressesInput): string {
   return nodes.find(({ id }) => id === selfId)?.clusterId ?? "";
 }
 
-function isWanted(input: PeerAddressesInput, node: NodeView): boolean {
+function shouldDial(input: PeerAddressesInput, node: NodeView): boolean {
   const { configuration, leaderId, selfId, peers } = input;
-  const clusterId = clusterOf(input);
-  const isOurs = node.clusterId === "" || clusterId === "" ||
+  const clusterId = localClusterId(input);
+  const isSameCluster = node.clusterId === "" || clusterId === "" ||
     node.clusterId === clusterId;
-  const isLost = leaderId === undefined ||
+  const needsLeader = leaderId === undefined ||
     memberOf(configuration, selfId) === undefined;
-  return isOurs && (isLost || peers.isAuthenticated(node.id));
+  return isSameCluster && (needsLeader || peers.isAuthenticated(node.id));
 }

@@ -12,7 +12,7 @@ export interface Plan {
   /** Description of the change, such as "remove node log3". */
   readonly change: string;
   /** Why the change is not allowed, or undefined if it is. */
-  readonly refusal?: Refusal | undefined;
+  readonly rejection?: PlanRejection | undefined;
   /** The voters before and after, if the change affects them. */
   readonly voters?: { readonly before: VoterSet; readonly after: VoterSet };
   /** Number of records that the change deletes. */
@@ -31,7 +31,7 @@ export interface Plan {
 }
 
 /** The machine-readable reason for rejecting a change. */
-export type RefusalReason =
+export type RejectionReason =
   | "no_quorum"
   | "last_voter"
   | "would_cost_quorum"
@@ -41,12 +41,12 @@ export type RefusalReason =
   | "would_end_it";
 
 /** Explains why a change is rejected. */
-export interface Refusal {
-  readonly reason: RefusalReason;
+export interface PlanRejection {
+  readonly reason: RejectionReason;
   /** The reason in words, such as "it is alive". */
-  readonly why: string;
+  readonly explanation: string;
   /** What the operator can do, such as "stop it first". May be empty. */
-  readonly wayOut: string;
+  readonly remedy: string;
 }
 
 /** The effect of a change on one cursor. */
@@ -76,20 +76,24 @@ export const NO_EFFECT = {
  * Returns the error message of a rejected plan, or undefined if the plan is
  * allowed.
  */
-export function refusalInWords({ change, refusal }: Plan): string | undefined {
-  if (refusal === undefined) return undefined;
-  const { why, wayOut } = refusal;
-  return `Cannot ${change}: ${why}${wayOut === "" ? "" : `; ${wayOut}`}`;
+export function formatRejection(
+  { change, rejection }: Plan,
+): string | undefined {
+  if (rejection === undefined) return undefined;
+  const { explanation, remedy } = rejection;
+  return `Cannot ${change}: ${explanation}${
+    remedy === "" ? "" : `; ${remedy}`
+  }`;
 }
 
 /** Reports whether the force option overrides the plan's rejection. */
-export function canBeForced({ refusal }: Plan): boolean {
-  return refusal?.reason === "is_alive";
+export function canBeForced({ rejection }: Plan): boolean {
+  return rejection?.reason === "is_alive";
 }
 
 /** Throws `invalid_argument` if the plan is rejected. */
-export function refuseWhere(plan: Plan): void {
-  const message = refusalInWords(plan);
+export function throwIfRejected(plan: Plan): void {
+  const message = formatRejection(plan);
   if (message !== undefined) {
     throw new ProglogError("invalid_argument", message);
   }

@@ -3,7 +3,7 @@
  * or deleting a cursor. Sizes are estimated from the average record size.
  */
 import type { CursorState } from "./cursors.ts";
-import { recordBytes } from "./retention.ts";
+import { averageRecordBytes } from "./retention.ts";
 import type { LogState } from "./logs.ts";
 import { ProglogError } from "../errors.ts";
 import { DEFAULT_LOG_ID } from "../ids.ts";
@@ -11,16 +11,16 @@ import {
   type AffectedCursor,
   NO_EFFECT,
   type Plan,
-  type Refusal,
+  type PlanRejection,
 } from "./plan.ts";
 
 /**
  * Maximum number of cursors listed in a plan. Further cursors are only counted.
  */
-const NAMED_CURSORS_MAX = 100;
+const LISTED_CURSORS_MAX = 100;
 
 /** A log together with its cursors. */
-export interface LogView {
+export interface LogWithCursors {
   readonly log: LogState;
   readonly cursors: readonly CursorState[];
 }
@@ -56,8 +56,8 @@ export function checkTrim(
  * Returns the plan for advancing a log's start to `startOffset`, through a trim
  * or a change of retention.
  */
-export function planStart(
-  { log, cursors }: LogView,
+export function planTrim(
+  { log, cursors }: LogWithCursors,
   { change, startOffset }: {
     readonly change: string;
     readonly startOffset: number;
@@ -65,8 +65,8 @@ export function planStart(
 ): Plan {
   const { nextOffset } = log;
   const start = Math.min(Math.max(startOffset, log.startOffset), nextOffset);
-  const late = cursors.filter(({ offset }) => offset < start);
-  const moved = start > log.startOffset ? late : [];
+  const behind = cursors.filter(({ offset }) => offset < start);
+  const moved = start > log.startOffset ? behind : [];
   const records = start - log.startOffset;
   const remarks = records === 0
     ? [`no records are deleted: ${log.name} begins at ${log.startOffset}`]
@@ -75,34 +75,34 @@ export function planStart(
     : [];
   return {
     change,
-    ...lost(log, records),
-    ...affected(moved.map((cursor) => moveOf(log, cursor, start))),
+    ...deletedRecords(log, records),
+    ...affectedCursors(moved.map((cursor) => describeMove(log, cursor, start))),
     remarks,
   };
 }
 
 /** Returns the plan for deleting a log with its records and cursors. */
-export function planDeletion({ log, cursors }: LogView): Plan {
+export function planDeletion({ log, cursors }: LogWithCursors): Plan {
   const { name, nextOffset, startOffset } = log;
   return {
     change: `delete log ${name}`,
-    ...lost(log, nextOffset - startOffset),
-    ...affected(
-      cursors.map((cursor) => moveOf(log, cursor, nextOffset)),
+    ...deletedRecords(log, nextOffset - startOffset),
+    ...affectedCursors(
+      cursors.map((cursor) => describeMove(log, cursor, nextOffset)),
     ),
     remarks: [],
-    refusal: log.id === DEFAULT_LOG_ID ? IS_DEFAULT : undefined,
+    rejection: log.id === DEFAULT_LOG_ID ? DEFAULT_LOG_REJECTION : undefined,
   };
 }
 
-const IS_DEFAULT: Refusal = {
+const DEFAULT_LOG_REJECTION: PlanRejection = {
   reason: "is_default",
-  why: "it serves requests that do not name a log",
-  wayOut: "trim it to delete its records",
+  explanation: "it serves requests that do not name a log",
+  remedy: "trim it to delete its records",
 };
 
 /** Returns the plan for moving a cursor to `toOffset`. */
-export function planMove(
+export function planCursorMove(
   log: LogState,
   cursor: CursorState,
   toOffset: number,
@@ -110,28 +110,28 @@ export function planMove(
   return {
     ...NO_EFFECT,
     change: `move cursor ${cursor.name} of ${log.name} to ${toOffset}`,
-    ...affected([moveOf(log, cursor, toOffset)]),
+    ...affectedCursors([describeMove(log, cursor, toOffset)]),
   };
 }
 
 /**
  * Returns the plan for deleting a cursor. Its unread records count as skipped.
  */
-export function planForgetting(log: LogState, cursor: CursorState): Plan {
+export function planCursorDeletion(log: LogState, cursor: CursorState): Plan {
   return {
     ...NO_EFFECT,
     change: `delete cursor ${cursor.name} of ${log.name}`,
-    ...affected([moveOf(log, cursor, log.nextOffset)]),
+    ...affectedCursors([describeMove(log, cursor, log.nextOffset)]),
   };
 }
 
-function lost(log: LogState, records: number) {
-  return { records, bytes: Math.round(records * recordBytes(log)) };
+function deletedRecords(log: LogState, records: number) {
+  return { records, bytes: Math.round(records * averageRecordBytes(log)) };
 }
 
-function affected(moves: readonly AffectedCursor[]) {
+function affectedCursors(moves: readonly AffectedCursor[]) {
   const cursors = moves.toSorted((a, b) => a.name < b.name ? -1 : 1)
-    .slice(0, NAMED_CURSORS_MAX);
+    .slice(0, LISTED_CURSORS_MAX);
   return { cursors, cursorCount: moves.length };
 }
 
@@ -139,7 +139,7 @@ function affected(moves: readonly AffectedCursor[]) {
  * Describes a cursor's move. Records that were already deleted do not count as
  * skipped.
  */
-function moveOf(
+function describeMove(
   log: LogState,
   { name, holder, offset: fromOffset }: CursorState,
   toOffset: number,

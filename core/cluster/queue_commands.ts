@@ -67,7 +67,7 @@ export type Outcome =
  * Identifies a queue at a specific epoch. A command with a stale epoch is
  * rejected.
  */
-type OfEpoch = CursorRef & { readonly epoch: number };
+type QueueEpochRef = CursorRef & { readonly epoch: number };
 
 /** A command for the queues section. */
 export type QueueCommand =
@@ -81,8 +81,11 @@ export type QueueCommand =
     readonly offset: number;
     readonly createdBy: string;
   }
-  | OfEpoch & { readonly kind: "settle"; readonly outcomes: readonly Outcome[] }
-  | OfEpoch & {
+  | QueueEpochRef & {
+    readonly kind: "settle";
+    readonly outcomes: readonly Outcome[];
+  }
+  | QueueEpochRef & {
     /**
      * Confirms that the dead letters up to number `letter` are in the
      * dead-letter log.
@@ -90,12 +93,12 @@ export type QueueCommand =
     readonly kind: "buried";
     readonly letter: number;
   }
-  | OfEpoch & {
+  | QueueEpochRef & {
     readonly kind: "join";
     readonly worker: string;
     readonly leaseMs: number;
   }
-  | OfEpoch & { readonly kind: "leave"; readonly worker: string };
+  | QueueEpochRef & { readonly kind: "leave"; readonly worker: string };
 
 const KINDS = ["open", "settle", "buried", "join", "leave"] as const;
 const OUTCOMES = [
@@ -148,7 +151,7 @@ export function outcomeBytesMax(outcome: Outcome): number {
 }
 
 /** Reports whether an outcome needs the feature `jobHistory`. */
-export function isHistory(outcome: Outcome): boolean {
+export function needsHistory(outcome: Outcome): boolean {
   return outcome.kind === "deleted" ||
     (outcome.kind === "retry" && outcome.reason !== "");
 }
@@ -168,7 +171,7 @@ export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
   if (kind === undefined) return reader.fail("its kind is unknown");
   const ref = { logId: reader.varint() as LogId, name: reader.text() };
   const command = kind === "open"
-    ? { kind, ...ref, ...readOpening(reader) }
+    ? { kind, ...ref, ...readOpenFields(reader) }
     : readChange(reader, kind, { ...ref, epoch: reader.varint() });
   reader.end();
   return command;
@@ -178,12 +181,12 @@ export function decodeQueueCommand(bytes: Uint8Array): QueueCommand {
  * Returns the log ID of an `open` command, or undefined for other commands,
  * which are not decoded. Throws `corrupt` if the command is malformed.
  */
-export function logOfOpenedQueue(bytes: Uint8Array): LogId | undefined {
+export function findOpenedQueueLog(bytes: Uint8Array): LogId | undefined {
   const isOpen = KINDS[(bytes[0] ?? 0) - 1] === "open";
   return isOpen ? decodeQueueCommand(bytes).logId : undefined;
 }
 
-function readOpening(reader: ByteReader) {
+function readOpenFields(reader: ByteReader) {
   const offset = reader.varint();
   const attemptsMax = readOptional(reader);
   const retryMs = readOptional(reader);
@@ -200,7 +203,7 @@ function readOpening(reader: ByteReader) {
 function readChange(
   reader: ByteReader,
   kind: Exclude<QueueCommand["kind"], "open">,
-  ref: OfEpoch,
+  ref: QueueEpochRef,
 ): QueueCommand {
   switch (kind) {
     case "settle": {
@@ -220,15 +223,16 @@ function readChange(
 }
 
 function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
-  const isExplained = outcome.kind === "retry" && outcome.reason !== "";
+  const isRetryWithReason = outcome.kind === "retry" && outcome.reason !== "";
   writer.u8(
-    OUTCOMES.indexOf(isExplained ? "retry_with_reason" : outcome.kind) + 1,
+    OUTCOMES.indexOf(isRetryWithReason ? "retry_with_reason" : outcome.kind) +
+      1,
   );
   writer.varint(outcome.offset);
   if ("count" in outcome) return writer.varint(outcome.count);
   writer.varint(outcome.attempts);
   if (outcome.kind === "retry") writer.varint(outcome.dueMs);
-  if (outcome.kind === "dead" || isExplained) writer.text(outcome.reason);
+  if (outcome.kind === "dead" || isRetryWithReason) writer.text(outcome.reason);
 }
 
 function readOutcome(reader: ByteReader): Outcome {

@@ -11,7 +11,7 @@ import {
 import type { ReconcileInput, ReconcileMemory } from "./reconcile_types.ts";
 
 /** The memory before the first call. */
-export const NO_MEMORY: ReconcileMemory = {
+export const EMPTY_MEMORY: ReconcileMemory = {
   goneSinceMs: new Map(),
   changes: new Map(),
   largestVoterCount: 0,
@@ -35,7 +35,7 @@ export function withChange(
 }
 
 /** Returns the memory updated with the current gossip and Raft state. */
-export function remember(input: ReconcileInput): ReconcileMemory {
+export function updateMemory(input: ReconcileInput): ReconcileMemory {
   const { memory, nowMs, raft, nodes, config } = input;
   const goneSinceMs = new Map<NodeId, number>();
   for (const { id } of raft.configuration.members) {
@@ -50,7 +50,7 @@ export function remember(input: ReconcileInput): ReconcileMemory {
   );
   return {
     ...memory,
-    ...members(input),
+    ...trackMembership(input),
     goneSinceMs,
     changes: new Map(recent),
   };
@@ -60,7 +60,7 @@ export function remember(input: ReconcileInput): ReconcileMemory {
  * Returns the fields that depend on the membership. An uncommitted
  * configuration is ignored, because it may be rolled back.
  */
-function members(
+function trackMembership(
   input: ReconcileInput,
 ): Partial<ReconcileMemory> {
   const { memory, raft, nodes, nowMs, config } = input;
@@ -68,10 +68,10 @@ function members(
   const memberIds = new Set(raft.configuration.members.map(({ id }) => id));
   const removed = memory.memberIds.difference(memberIds);
   const expelled = nodes.filter(({ id, status, sinceMs }) => {
-    const isLasting = nowMs - sinceMs >= config.expelledMinMs;
+    const isStable = nowMs - sinceMs >= config.expelledMinMs;
     return memory.expelled.has(id)
-      ? status === "alive" || (status === "failed" && !isLasting)
-      : removed.has(id) && status === "alive" && isLasting;
+      ? status === "alive" || (status === "failed" && !isStable)
+      : removed.has(id) && status === "alive" && isStable;
   });
   const voterCount = votersOf(raft.configuration).length;
   return {
@@ -92,8 +92,8 @@ export function isDamped(
   >,
   id: NodeId,
 ): boolean {
-  const known = memory.changes.get(id);
-  if (known === undefined) return false;
-  const doubled = config.dampingFirstMs * 2 ** Math.min(known.count - 1, 30);
-  return nowMs - known.lastMs < Math.min(config.dampingMaxMs, doubled);
+  const history = memory.changes.get(id);
+  if (history === undefined) return false;
+  const doubled = config.dampingFirstMs * 2 ** Math.min(history.count - 1, 30);
+  return nowMs - history.lastMs < Math.min(config.dampingMaxMs, doubled);
 }

@@ -47,7 +47,7 @@ export const RECONCILE_CONFIG_DEFAULT: ReconcileConfig = {
  * Information from the peer connections. Unlike gossip, it is backed by
  * certificates.
  */
-export interface PeerFacts {
+export interface PeerConnections {
   /**
    * Reports whether the node has presented a peer certificate, or none is
    * required.
@@ -71,7 +71,7 @@ export interface ReconcileInput {
   readonly clusterId: string;
   /** The feature level of the cluster; a node that does not support it is not added. */
   readonly featureLevel: LevelVersion;
-  readonly peers: PeerFacts;
+  readonly peers: PeerConnections;
   readonly raft: Pick<
     RaftStatus,
     | "id"

@@ -10,12 +10,12 @@ import {
   type NodeId,
 } from "../raft/configuration.ts";
 import { majority } from "../raft/quorum.ts";
-import type { GossipWord } from "./node_view.ts";
-import { NO_EFFECT, type Plan, type RefusalReason } from "./plan.ts";
+import type { GossipLiveness } from "./node_view.ts";
+import { NO_EFFECT, type Plan, type RejectionReason } from "./plan.ts";
 import {
+  createReachabilityCheck,
   hasQuorum,
   type LeaderView,
-  reachability,
   type VoterSet,
   voterSet,
 } from "./voter_set.ts";
@@ -63,7 +63,7 @@ const AUTOMATIC_VOTERS_MIN = 3;
  * undefined if it may be. Enough voters must remain, and the reachable ones
  * must form a majority of the largest size that the cluster has had.
  */
-export function whyKept(
+export function checkAutomaticRemoval(
   { member, voters: { after } }: Pick<RemovalPlan, "member" | "voters">,
   { largestVoterCount }: { largestVoterCount: number },
 ): string | undefined {
@@ -84,11 +84,11 @@ export function planRemoval(
   leader: LeaderView,
   member: Member,
   { gossip, living }: {
-    readonly gossip: Pick<GossipWord, "leaving">;
+    readonly gossip: Pick<GossipLiveness, "leaving">;
     readonly living: "refused" | "removed";
   },
 ): RemovalPlan {
-  const isReachable = reachability(leader, gossip.leaving);
+  const isReachable = createReachabilityCheck(leader, gossip.leaving);
   const before = voterSet(leader.configuration, isReachable);
   const change = applyChange(leader.configuration, {
     kind: "remove",
@@ -97,7 +97,7 @@ export function planRemoval(
   const after = change.ok
     ? voterSet(change.configuration, isReachable)
     : before;
-  const alive = isReachable(member.id) ? aliveInWords(leader, member) : "";
+  const alive = isReachable(member.id) ? describeAlive(leader, member) : "";
   const plan = {
     ...NO_EFFECT,
     change: `remove node ${member.name}`,
@@ -105,25 +105,29 @@ export function planRemoval(
     voters: { before, after },
     remarks: alive === "" ? [] : [`${member.name} ${alive}`],
   };
-  const refuse = (
-    reason: RefusalReason,
-    why: string,
-    wayOut = "",
-  ): RemovalPlan => ({ ...plan, refusal: { reason, why, wayOut } });
+  const reject = (
+    reason: RejectionReason,
+    explanation: string,
+    remedy = "",
+  ): RemovalPlan => ({ ...plan, rejection: { reason, explanation, remedy } });
   if (!hasQuorum(before)) {
-    return refuse("no_quorum", noQuorum(before), "bring the others back first");
+    return reject(
+      "no_quorum",
+      describeNoQuorum(before),
+      "bring the others back first",
+    );
   }
-  if (!change.ok) return refuse("last_voter", "it is the only voter");
+  if (!change.ok) return reject("last_voter", "it is the only voter");
   if (!hasQuorum(after)) {
-    const wayOut = "remove an unreachable voter first";
-    return refuse("would_cost_quorum", wouldCost(after), wayOut);
+    const remedy = "remove an unreachable voter first";
+    return reject("would_cost_quorum", describeQuorumLoss(after), remedy);
   }
   if (alive !== "" && living === "refused") {
-    return refuse("is_alive", `it ${alive}`, "stop it first");
+    return reject("is_alive", `it ${alive}`, "stop it first");
   }
   if (leader.configurationIndex > leader.commitIndex) {
-    const wayOut = "try again in a moment";
-    return refuse("change_pending", "another change is in progress", wayOut);
+    const remedy = "try again in a moment";
+    return reject("change_pending", "another change is in progress", remedy);
   }
   return plan;
 }
@@ -142,25 +146,25 @@ export function planStop(
     configuration,
     (id) => id !== member.id && isReachable(id),
   );
-  const stops = hasQuorum(after) ? [] : [
-    `writes stop while ${member.name} is down: ${noQuorum(after)}`,
+  const remarks = hasQuorum(after) ? [] : [
+    `writes stop while ${member.name} is down: ${describeNoQuorum(after)}`,
   ];
   return {
     ...NO_EFFECT,
     change: `stop node ${member.name}`,
     voters: { before, after },
-    remarks: stops,
+    remarks: remarks,
   };
 }
 
-function aliveInWords({ id }: LeaderView, member: Member): string {
+function describeAlive({ id }: LeaderView, member: Member): string {
   return member.id === id ? "is alive and is the leader" : "is alive";
 }
 
-function noQuorum({ reachable, voters, quorum }: VoterSet): string {
+function describeNoQuorum({ reachable, voters, quorum }: VoterSet): string {
   return `only ${reachable} of ${voters.length} voters can be reached and ${quorum} are needed`;
 }
 
-function wouldCost({ reachable, voters, quorum }: VoterSet): string {
+function describeQuorumLoss({ reachable, voters, quorum }: VoterSet): string {
   return `only ${reachable} of the ${voters.length} remaining voters can be reached and ${quorum} are needed`;
 }

@@ -24,7 +24,7 @@ export interface Command {
 
 /** The result of a command, which is the same on every replica. */
 export type CommandResult =
-  | { readonly ok: true; readonly answer: Uint8Array }
+  | { readonly ok: true; readonly response: Uint8Array }
   /** The command was rejected and the state is unchanged. */
   | {
     readonly ok: false;

@@ -9,9 +9,9 @@ import { decodeCursorCommand } from "./cursor_commands.ts";
 import { CURSORS, type CursorState } from "./cursors.ts";
 import { isInternal } from "./dead_log.ts";
 import type { LogSettings } from "./log_settings.ts";
-import { logCommandIn, type LogState } from "./logs.ts";
+import { type LogState, tryDecodeLogCommand } from "./logs.ts";
 import { QUEUE_EXPIRED_BYTES_MAX } from "../limits.ts";
-import { logOfOpenedQueue } from "./queue_commands.ts";
+import { findOpenedQueueLog } from "./queue_commands.ts";
 import { QUEUES, type QueueState } from "./queues.ts";
 import type { Command } from "./replicated_state.ts";
 
@@ -36,16 +36,16 @@ export interface RecordSearch {
  * Returns the effective limits of a log: its own settings, or else the agent's
  * defaults.
  */
-export function limitsOf(
+export function effectiveLimits(
   { retentionBytes, retentionMs }: Pick<
     LogSettings,
     "retentionBytes" | "retentionMs"
   >,
-  agents: RetentionLimits,
+  defaults: RetentionLimits,
 ): RetentionLimits {
   return {
-    bytesMax: retentionBytes ?? agents.bytesMax,
-    ageMaxMs: retentionMs ?? agents.ageMaxMs,
+    bytesMax: retentionBytes ?? defaults.bytesMax,
+    ageMaxMs: retentionMs ?? defaults.ageMaxMs,
   };
 }
 
@@ -53,7 +53,7 @@ export function limitsOf(
  * Returns the average size of a log's records on disk, including entry
  * overhead.
  */
-export function recordBytes(log: LogState): number {
+export function averageRecordBytes(log: LogState): number {
   const count = log.nextOffset - log.startOffset;
   return count === 0 ? 0 : log.sizeBytes / count;
 }
@@ -63,7 +63,7 @@ export function recordBytes(log: LogState): number {
  * unfinished jobs. The size limit protects the disk, so only a cursor's hold
  * overrides it.
  */
-export async function keptFrom(
+export async function computeStartOffset(
   log: LogState,
   { limits: { bytesMax, ageMaxMs }, nowMs, cursors, queues, records }: {
     readonly limits: RetentionLimits;
@@ -103,7 +103,9 @@ function spareOpenJobs(
   const firstOpen = queues.filter((queue) => !isInternal(queue)).map((
     { finished },
   ) => finished.firstOpenFrom(log.startOffset));
-  const sparedMax = Math.floor(QUEUE_EXPIRED_BYTES_MAX / recordBytes(log));
+  const sparedMax = Math.floor(
+    QUEUE_EXPIRED_BYTES_MAX / averageRecordBytes(log),
+  );
   return Math.max(Math.min(byAge, ...firstOpen), byAge - sparedMax);
 }
 
@@ -112,11 +114,11 @@ function spareOpenJobs(
  * any. Such a command changes the log's settings, sets a hold, resets a cursor
  * or opens a queue.
  */
-export function logWithChangedLimits(encoded: Command): LogId | undefined {
-  const logCommand = logCommandIn(encoded);
+export function findLogWithChangedLimits(encoded: Command): LogId | undefined {
+  const logCommand = tryDecodeLogCommand(encoded);
   if (logCommand?.kind === "alter") return logCommand.id;
   try {
-    if (encoded.section === QUEUES) return logOfOpenedQueue(encoded.bytes);
+    if (encoded.section === QUEUES) return findOpenedQueueLog(encoded.bytes);
     if (encoded.section !== CURSORS) return undefined;
     const command = decodeCursorCommand(encoded.bytes);
     const mayHold = command.kind === "reset" ||

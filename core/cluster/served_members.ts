@@ -1,6 +1,6 @@
 /** Determines the member addresses that are advertised to clients. */
 import type { Configuration, Member, NodeId } from "../raft/configuration.ts";
-import { claimsOf } from "./identity_claims.ts";
+import { collectClaims } from "./identity_claims.ts";
 import type { NodeView } from "./node_view.ts";
 
 /** A member and the address at which clients can reach it. */
@@ -28,20 +28,20 @@ export function servedMembers(
     readonly linkedAt: (id: NodeId) => string | undefined;
   },
 ): ServedMember[] {
-  const claims = claimsOf(nodes, { conflictedNames: new Set() });
-  const isOurs = (node: NodeView) =>
+  const claims = collectClaims(nodes, { conflictedNames: new Set() });
+  const isSameCluster = (node: NodeView) =>
     node.clusterId === "" || clusterId === "" || node.clusterId === clusterId;
   const alive = nodes.filter(({ status }) => status === "alive");
   return configuration.members.flatMap((member) => {
-    const linked = linkedAt(member.id);
-    if (linked !== undefined) return [{ member, address: linked }];
-    const node = claims.nodeOf(member.id);
-    const address = node?.status === "alive" && isOurs(node)
+    const connected = linkedAt(member.id);
+    if (connected !== undefined) return [{ member, address: connected }];
+    const node = claims.findNode(member.id);
+    const address = node?.status === "alive" && isSameCluster(node)
       ? node.rpcAddress
       : member.address;
     const isTaken = alive.some((other) =>
       other.rpcAddress === address &&
-      (other.id !== member.id || !isOurs(other))
+      (other.id !== member.id || !isSameCluster(other))
     );
     return isTaken ? [] : [{ member, address }];
   });

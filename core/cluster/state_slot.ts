@@ -39,11 +39,11 @@ export const SLOT_MAGIC = 0x706c7602;
 const SLOT_MAGIC_1 = 0x706c7601;
 const HINT_MAGIC = 0x706c6801;
 const ID_AT = 24;
-const DOUBT_AT = 280;
+const FLAGS_AT = 280;
 const VOTE_AT = 512;
 
 /** The bits of the flags byte. */
-const DOUBTFUL = 1;
+const MAY_HAVE_LOST_ENTRIES = 1;
 const UNSYNCED = 2;
 
 /** The contents of a slot: Raft's hard state and its owner. */
@@ -68,9 +68,9 @@ export function encodeSlot(slot: Slot): Uint8Array {
   writeU64(view, 8, slot.generation);
   writeU64(view, 16, slot.term);
   writeText(window, ID_AT, slot.nodeId);
-  const doubt = (slot.memory === "doubtful" ? DOUBTFUL : 0) +
+  const flags = (slot.memory === "doubtful" ? MAY_HAVE_LOST_ENTRIES : 0) +
     (slot.isUnsynced ? UNSYNCED : 0);
-  view.setUint8(DOUBT_AT, doubt);
+  view.setUint8(FLAGS_AT, flags);
   writeText(window, VOTE_AT, slot.votedFor ?? "");
   view.setUint32(4, crc32(bytes.subarray(8)));
   return bytes;
@@ -90,8 +90,10 @@ export function decodeSlot(window: ByteWindow): Slot | undefined {
     term: term(readU64(view, 16)),
     nodeId: readText(window, ID_AT),
     votedFor: votedFor === "" ? undefined : votedFor,
-    memory: (view.getUint8(DOUBT_AT) & DOUBTFUL) === 0 ? "whole" : "doubtful",
-    isUnsynced: (view.getUint8(DOUBT_AT) & UNSYNCED) !== 0,
+    memory: (view.getUint8(FLAGS_AT) & MAY_HAVE_LOST_ENTRIES) === 0
+      ? "whole"
+      : "doubtful",
+    isUnsynced: (view.getUint8(FLAGS_AT) & UNSYNCED) !== 0,
   };
 }
 

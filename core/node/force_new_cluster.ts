@@ -3,7 +3,10 @@
  * with all that is in its log. The small files are copied first. Each step leaves
  * a directory with which this can be run again.
  */
-import { drawClusterId, type NodeIdentity } from "../cluster/node_identity.ts";
+import {
+  generateClusterId,
+  type NodeIdentity,
+} from "../cluster/node_identity.ts";
 import { makeDirectoryDurably } from "../directories.ts";
 import { ProglogError } from "../errors.ts";
 import { logIndex, term } from "../ids.ts";
@@ -43,7 +46,7 @@ export async function goOnAlone(
     const copies = `${directory}/before-recover-${Math.floor(nowMs)}`;
     await copyFiles(env, { from: directory, to: copies });
     await becomeOnlyMember(env, survivor);
-    const clusterId = drawClusterId(random, nowMs);
+    const clusterId = generateClusterId(random, nowMs);
     await file.leaveFor(clusterId);
     return { nodeId: file.nodeId, clusterId, copies };
   } finally {

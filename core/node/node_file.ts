@@ -7,8 +7,8 @@
 import { allocateWindow } from "../bytes.ts";
 import {
   decodeNodeIdentity,
-  drawNodeId,
   encodeNodeIdentity,
+  generateNodeId,
   IDENTITY_MAGIC,
   isClusterId,
   NODE_IDENTITY_BYTES,
@@ -55,7 +55,8 @@ export class NodeFile {
     const lock = disk.lock(`${directory}/${LOCK_NAME}`);
     try {
       const found = readIdentity(options);
-      const identity = found ?? { nodeId: drawNodeId(random), clusterId: "" };
+      const identity = found ??
+        { nodeId: generateNodeId(random), clusterId: "" };
       if (found === undefined) await writeIdentity(options, identity);
       return new NodeFile(options, {
         lock,

@@ -106,7 +106,8 @@ export class CarryForward {
 
   get #isDue(): boolean {
     const { sections, requestedIndex } = this.#parts;
-    return this.#excess > 0 || sections.logs.liveFrom() <= requestedIndex();
+    return this.#excess > 0 ||
+      sections.logs.firstLiveIndex() <= requestedIndex();
   }
 
   /** How far dead bytes exceed their allowance, as a fraction of it; 0 if within it. */
@@ -144,13 +145,13 @@ export class CarryForward {
     const [first, next] = log.segmentFacts();
     if (first === undefined || next === undefined) return false;
     // The segment is dead already, and its removal waits for space or a repair.
-    if (logs.liveFrom() > first.lastIndex) return false;
+    if (logs.firstLiveIndex() > first.lastIndex) return false;
     if (first.lastIndex > openEntries.applied.index) return false;
     const pass = this.#currentPass();
     this.#from = logIndex(Math.max(this.#from, first.firstIndex));
     while (this.#from <= first.lastIndex) {
       // A trim may have made the segment dead meanwhile, and it may be gone.
-      if (logs.liveFrom() > first.lastIndex) return true;
+      if (logs.firstLiveIndex() > first.lastIndex) return true;
       if (!await this.#carryBatch(next.firstIndex, pass)) return false;
     }
     const beforeIndex = next.firstIndex;
@@ -158,7 +159,7 @@ export class CarryForward {
     await proposals.execute({ section: LOGS, bytes });
     pass.writtenBytes += COMMAND_ENTRY_BYTES;
     if (first.lastIndex >= pass.lastIndex) this.#endPass();
-    return logs.liveFrom() > first.lastIndex;
+    return logs.firstLiveIndex() > first.lastIndex;
   }
 
   #currentPass(): Pass {

@@ -17,9 +17,9 @@ import {
   raiseCommand,
 } from "../cluster/feature_state.ts";
 import type { Command, CommandResult } from "../cluster/replicated_state.ts";
-import { RESTORED } from "../cluster/restored.ts";
+import { RESTORED } from "../cluster/restore_state.ts";
 import type { Sections } from "../cluster/sections.ts";
-import { hearing } from "../cluster/voter_set.ts";
+import { createContactCheck } from "../cluster/voter_set.ts";
 import { ProglogError, withOutcome } from "../errors.ts";
 import type { Term } from "../ids.ts";
 import type { NodeId } from "../raft/configuration.ts";
@@ -135,7 +135,7 @@ export class FeatureGate {
   #checkRaise(feature: Feature): void {
     const { sections: { features }, options, loop } = this.#parts;
     const { status } = loop.raft;
-    const isHeard = hearing(status);
+    const isHeard = createContactCheck(status);
     const members = status.configuration.members.map(({ id, name }) => {
       const { supportedLevel, isUp = false } = id === status.id
         ? { supportedLevel: features.supportedLevel, isUp: true }
@@ -180,7 +180,7 @@ export class FeatureGate {
   #checkLeader(): { readonly term: Term } {
     const { fence, leadership, sections } = this.#parts;
     const error = fence.failure ?? fence.refusal ??
-      sections.refusal(levelLabelCommand());
+      sections.checkCommand(levelLabelCommand());
     if (error !== undefined) throw error;
     if (leadership.role !== "leader") throw notLeader(leadership.leaderId);
     return { term: leadership.term };

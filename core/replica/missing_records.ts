@@ -65,7 +65,7 @@ export class MissingRecords {
   check(): void {
     this.#cancel();
     this.#gap = undefined;
-    const isSuspect = this.#logs.liveFrom() <= this.#baseIndex;
+    const isSuspect = this.#logs.firstLiveIndex() <= this.#baseIndex;
     if (isSuspect) this.#searchAfter(0);
     this.#set(isSuspect);
   }
@@ -76,7 +76,7 @@ export class MissingRecords {
 
   /** Whether the live record at an offset is missing. */
   includes(logId: LogId, at: number): boolean {
-    const place = this.#logs.placeOf(logId, at);
+    const place = this.#logs.locate(logId, at);
     if (place === undefined || place.firstIndex > this.#baseIndex) return false;
     if (place.lastIndex <= this.#baseIndex) return true;
     // A place begins at or before its first live entry, so only a read can tell.
@@ -127,7 +127,7 @@ export class MissingRecords {
 
   #firstGapIn(logId: LogId): RecordGap | undefined {
     const name = this.#logs.get(logId)?.name ?? "";
-    for (const { offset, endOffset } of this.#logs.placesOf(logId)) {
+    for (const { offset, endOffset } of this.#logs.locations(logId)) {
       if (!this.includes(logId, offset)) continue;
       if (this.#gap?.log === name && this.#gap.fromOffset === offset) {
         return this.#gap;

@@ -71,7 +71,7 @@ export class ReplicaReader {
   read(logId: LogId, request: RecordsRequest) {
     if (request.offset < this.lowestOffset(logId)) return undefined;
     const { log, sections } = this.#parts;
-    const place = sections.logs.placeOf(logId, request.offset);
+    const place = sections.logs.locate(logId, request.offset);
     const limitOffset = offset(
       Math.min(request.offsetEnd, place?.endOffset ?? 0),
     );
@@ -92,7 +92,7 @@ export class ReplicaReader {
       fromIndex: logIndex(place.firstIndex),
       limitIndex: logIndex(place.lastIndex + 1),
     };
-    const { isHeld } = sections;
+    const { isSuspended: isHeld } = sections;
     let result = log.records.read(isHeld ? wanted : inPlace);
     // Behind damage the state does not know where everything is; but a search of all
     // entries misses records that lie out of order.
@@ -112,7 +112,7 @@ export class ReplicaReader {
   #notFound(logId: LogId, at: Offset): ProglogError {
     const { sections, missing } = this.#parts;
     // After damage, the state may place a record in the wrong entries.
-    if (sections.isHeld || missing.includes(logId, at)) {
+    if (sections.isSuspended || missing.includes(logId, at)) {
       return this.#unavailable(logId, at);
     }
     return new ProglogError(
@@ -215,7 +215,7 @@ export class ReplicaReader {
 
 /** Yields the places of a log's live records, in the order of their offsets. */
 function* spansOf(logs: Logs, logId: LogId): Generator<RecordSpan> {
-  for (const place of logs.placesOf(logId)) {
+  for (const place of logs.locations(logId)) {
     yield {
       logId,
       fromOffset: offset(place.offset),

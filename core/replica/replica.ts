@@ -197,7 +197,7 @@ export class Replica {
   /** Undefined where there is none; the replica itself is the default log. */
   readonly logNamed = (name: string): Replica | ReplicaLog | undefined => {
     if (name === DEFAULT_LOG) return this;
-    const id = this.sections.logs.idOf(name);
+    const id = this.sections.logs.findId(name);
     return id === undefined ? undefined : this.log(id);
   };
 

@@ -6,12 +6,12 @@
  */
 import type { CursorState } from "../cluster/cursors.ts";
 import { encodeLogCommand, type LogCommand } from "../cluster/log_commands.ts";
-import { isOver } from "../cluster/log_lifetime.ts";
-import { type LogGlance, LOGS, type LogState } from "../cluster/logs.ts";
+import { isExpired } from "../cluster/log_lifetime.ts";
+import { LOGS, type LogState, type LogSummary } from "../cluster/logs.ts";
 import { checkTrim } from "../cluster/plan_records.ts";
 import {
-  keptFrom,
-  limitsOf,
+  computeStartOffset,
+  effectiveLimits,
   type RetentionLimits,
 } from "../cluster/retention.ts";
 import type { Sections } from "../cluster/sections.ts";
@@ -135,7 +135,7 @@ export class Retention {
     // Limits may change, here or at another leader, while the starts are computed.
     const isCurrent = (id: LogId) =>
       this.#knowsLimits && leadership.term === term && !changes.has(id);
-    if (!sections.isHeld) await this.#deleteEnded(isCurrent);
+    if (!sections.isSuspended) await this.#deleteEnded(isCurrent);
     await this.#expire(await this.#findExpiries(), isCurrent);
   }
 
@@ -143,7 +143,7 @@ export class Retention {
   async #deleteEnded(isCurrent: (id: LogId) => boolean): Promise<void> {
     const { logs } = this.#parts.sections;
     const nowMs = this.#nowFor(Infinity);
-    const ended = [...logs.withLabels()].filter((log) => isOver(log, nowMs));
+    const ended = [...logs.withLabels()].filter((log) => isExpired(log, nowMs));
     for (const { id } of ended) {
       if (!isCurrent(id)) continue;
       await this.#execute({ kind: "delete", id }).catch(ignoreDeleted);
@@ -166,7 +166,7 @@ export class Retention {
       const startOffset = await this.#startOf(log, holds.get(log.id) ?? []);
       if (startOffset > log.startOffset) {
         expiries.push({ id: log.id, startOffset });
-      } else if (log.sizeBytes > limitsOf(log, this.#limits).bytesMax) {
+      } else if (log.sizeBytes > effectiveLimits(log, this.#limits).bytesMax) {
         await this.#correctSize(log.id);
       }
     }
@@ -174,8 +174,8 @@ export class Retention {
   }
 
   /** A test that reads no record: most logs are within their limits. */
-  #mayBeOverLimit({ id, settings, sizeBytes }: LogGlance): boolean {
-    const { bytesMax, ageMaxMs } = limitsOf(settings, this.#limits);
+  #mayBeOverLimit({ id, settings, sizeBytes }: LogSummary): boolean {
+    const { bytesMax, ageMaxMs } = effectiveLimits(settings, this.#limits);
     if (sizeBytes > bytesMax) return true;
     if (ageMaxMs === Infinity) return false;
     const checkedMs = this.#ageCheckedMs.get(id) ?? -Infinity;
@@ -189,7 +189,7 @@ export class Retention {
   ): Promise<Offset> {
     const { reader, sections } = this.#parts;
     const { id, startOffset } = log;
-    const limits = limitsOf(log, this.#limits);
+    const limits = effectiveLimits(log, this.#limits);
     this.#ageCheckedMs.set(id, this.#checkStartedMs);
     const offsetAtTime = (timeMs: number): number => {
       try {
@@ -201,11 +201,11 @@ export class Retention {
       }
     };
     return offset(
-      await keptFrom(log, {
+      await computeStartOffset(log, {
         limits,
         nowMs: this.#nowFor(limits.ageMaxMs),
         cursors,
-        queues: sections.queues.ofLog(id),
+        queues: sections.queues.listByLog(id),
         records: { offsetAtTime, newest: (bytes) => reader.newest(id, bytes) },
       }),
     );
@@ -252,7 +252,7 @@ export class Retention {
    */
   #firstLiveIndex(logId: LogId, start: Offset): number {
     const { log, sections, missing, reader } = this.#parts;
-    const place = sections.logs.placeOf(logId, start);
+    const place = sections.logs.locate(logId, start);
     if (place === undefined || start >= place.endOffset) return 0;
     if (reader.isResetting || missing.includes(logId, start)) return 0;
     const wanted = {
@@ -263,7 +263,7 @@ export class Retention {
     };
     const found = log.records.segmentOf(wanted);
     const damaged = log.damage.firstFrom(
-      sections.isHeld ? 0 : place.firstIndex,
+      sections.isSuspended ? 0 : place.firstIndex,
     );
     const mayBeDamaged = damaged < (found ?? place.lastIndex + 1);
     return mayBeDamaged && !isReadable(log, wanted) ? damaged : found ?? 0;
@@ -271,7 +271,8 @@ export class Retention {
 
   /** Corrects the estimated size of a log in the replicated state. */
   async #correctSize(id: LogId): Promise<void> {
-    const { sections: { logs, isHeld }, reader, missing } = this.#parts;
+    const { sections: { logs, isSuspended: isHeld }, reader, missing } =
+      this.#parts;
     if (missing.exist || isHeld) return;
     const { sizeBytes = 0 } = logs.get(id) ?? {};
     const { bytes } = await reader.newest(id, Infinity);

@@ -114,9 +114,9 @@ export class SegmentReclaimer {
    */
   async reclaimAfterTrim(): Promise<number> {
     const { sections, repair } = this.#parts;
-    if (sections.isHeld) await repair.run();
+    if (sections.isSuspended) await repair.run();
     const bytes = await this.#dropBefore(() =>
-      sections.isHeld ? this.#deadBeforeDespiteDamage : this.#deadBefore
+      sections.isSuspended ? this.#deadBeforeDespiteDamage : this.#deadBefore
     );
     this.#carrying.start();
     return bytes;
@@ -148,7 +148,7 @@ export class SegmentReclaimer {
   /** A follower that is receiving the base would start over if the base moved. */
   get #mayCarry(): boolean {
     const { loop, sections, missing } = this.#parts;
-    return loop.isCurrentLeader && !this.#isStopped && !sections.isHeld &&
+    return loop.isCurrentLeader && !this.#isStopped && !sections.isSuspended &&
       !missing.exist &&
       !loop.raft.status.peers.some(({ state, silentMs }) =>
         state === "snapshot" && silentMs < SILENT_MAX_MS
@@ -158,12 +158,15 @@ export class SegmentReclaimer {
   /** The first entry to keep: the start of the first segment that may be live. */
   get #deadBefore(): LogIndex {
     const { sections, log } = this.#parts;
-    if (sections.isHeld) {
+    if (sections.isSuspended) {
       return this.#isDamageDead
         ? this.#deadBeforeDespiteDamage
         : log.firstIndex;
     }
-    const liveFrom = Math.max(sections.logs.liveFrom(), this.#leaderLiveFrom);
+    const liveFrom = Math.max(
+      sections.logs.firstLiveIndex(),
+      this.#leaderLiveFrom,
+    );
     const keepFrom = Math.min(liveFrom, this.#firstUnapplied);
     return log.segmentFacts().findLast(({ firstIndex }) =>
       firstIndex <= keepFrom
@@ -189,7 +192,11 @@ export class SegmentReclaimer {
     const isLost = repair.unread.ranges.every((range) => repair.isLost(range));
     if (!isLost) return log.firstIndex;
     return logIndex(
-      Math.min(logs.liveFrom(), logs.unknownLiveFrom, this.#firstUnapplied),
+      Math.min(
+        logs.firstLiveIndex(),
+        logs.firstIndexOfUnknownLogs,
+        this.#firstUnapplied,
+      ),
     );
   }
 

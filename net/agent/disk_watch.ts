@@ -6,7 +6,7 @@
  */
 import {
   DiskHealth,
-  type DiskTrouble,
+  type DiskProblem,
 } from "../../core/cluster/disk_health.ts";
 import { TAG_NODE_ID } from "../../core/cluster/node_view.ts";
 import type { ReplicaStatus } from "../../core/cluster/replica_status.ts";
@@ -30,7 +30,7 @@ const TAG_DISK = "disk";
 const KEPT_BYTES_DEFAULT = 256 * 1024 * 1024;
 const KEPT_SHARE_DEFAULT = 1 / 20;
 const UNCHECKED_BYTES_MIN = 256 * 1024;
-const TROUBLES: readonly DiskTrouble[] = ["slow", "low"];
+const TROUBLES: readonly DiskProblem[] = ["slow", "low"];
 
 /** What the watch wants of a replica. */
 export type WatchedReplica =
@@ -65,7 +65,7 @@ export class DiskWatch implements Part {
   readonly #options: DiskWatchOptions;
   readonly #health = new DiskHealth();
   #keptBytes: number | undefined;
-  #trouble: DiskTrouble | undefined;
+  #trouble: DiskProblem | undefined;
   #isLeaving = false;
   #leaveFromMs = -Infinity;
   /** Bytes that may be written before the free space is checked again. */
@@ -131,7 +131,7 @@ export class DiskWatch implements Part {
     this.#leave(of, this.#trouble).catch((cause) => host.fail(cause));
   }
 
-  #troubleOf(replica: WatchedReplica): DiskTrouble | undefined {
+  #troubleOf(replica: WatchedReplica): DiskProblem | undefined {
     const { directory, host } = this.#options;
     const storage = storageIfKnown(directory);
     if (storage === undefined) return this.#trouble;
@@ -144,10 +144,10 @@ export class DiskWatch implements Part {
       UNCHECKED_BYTES_MIN,
     );
     const { counts } = replica.facts.measures.syncSeconds;
-    const trouble = this.#health.look({
+    const trouble = this.#health.update({
       nowMs: host.clock.monotonicMs(),
       freeBytes,
-      keptBytes,
+      freeBytesMin: keptBytes,
       syncCount: counts.reduce((sum, count) => sum + count, 0),
       lastSyncMs: replica.status().lastSyncMs,
     });
@@ -157,7 +157,7 @@ export class DiskWatch implements Part {
     return trouble;
   }
 
-  #changed(trouble: DiskTrouble | undefined): void {
+  #changed(trouble: DiskProblem | undefined): void {
     if (trouble === this.#trouble) return;
     this.#trouble = trouble;
     const { host: { logger }, tell } = this.#options;
@@ -171,7 +171,7 @@ export class DiskWatch implements Part {
   }
 
   /** To one whose disk is better; where there is none, this one leads on. */
-  async #leave(replica: WatchedReplica, trouble: DiskTrouble): Promise<void> {
+  async #leave(replica: WatchedReplica, trouble: DiskProblem): Promise<void> {
     const { host: { clock, logger }, members, isDraining } = this.#options;
     if (this.#isLeaving || isDraining()) return;
     if (clock.monotonicMs() < this.#leaveFromMs) return;
@@ -201,7 +201,7 @@ export class DiskWatch implements Part {
 /** Nodes that are gone, or whose disks are no better than one in this trouble. */
 function noBetter(
   members: readonly MemberView[],
-  trouble: DiskTrouble,
+  trouble: DiskProblem,
 ): ReadonlySet<string> {
   const least = TROUBLES.indexOf(trouble);
   const isWorse = ({ status, tags }: MemberView) =>

@@ -3,9 +3,9 @@
  * until one answers, tells members and their changes, and leaves in order.
  */
 import {
-  nodesOf,
   TAG_NODE_ID,
   TAG_RPC_ADDRESS,
+  toNodeViews,
   withoutFormerNames,
 } from "../../core/cluster/node_view.ts";
 import { ProglogError } from "../../core/errors.ts";
@@ -263,7 +263,7 @@ export class GossipPart implements Part {
     if (node === undefined || this.#isStopping) return;
     const { options, missing } = this.#part;
     const members = node.members();
-    const ours = new Set(nodesOf(members).map(({ name }) => name));
+    const ours = new Set(toNodeViews(members).map(({ name }) => name));
     ours.delete(options.nodeName);
     const isLate = ({ status }: MemberView) => status === "alive" ? 0 : 1;
     const seen = members.filter(({ name }) => ours.has(name))

@@ -2,7 +2,10 @@
  * The calls of a backup and of a restore. A stream of records that breaks goes on
  * behind the last one, at another agent where there is one.
  */
-import { endOf, type RecordsOfLog } from "../../core/cluster/backup_codec.ts";
+import {
+  type BackupBatch,
+  batchEndOffset,
+} from "../../core/cluster/backup_codec.ts";
 import { ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
 import {
@@ -88,7 +91,7 @@ export class Backups {
   /** In the order of `ranges`; what retention took meanwhile is not among them. */
   async *records(
     ranges: readonly LogRange[],
-  ): AsyncGenerator<RecordsOfLog, void, undefined> {
+  ): AsyncGenerator<BackupBatch, void, undefined> {
     const retry = new Retry(this.#options, this.#options.timeoutMs);
     const left = [...ranges].reverse();
     while (left.length > 0) {
@@ -133,7 +136,7 @@ export class Backups {
   }
 
   /** The offset behind what the log has. */
-  async restore(backupId: string, batch: RecordsOfLog): Promise<number> {
+  async restore(backupId: string, batch: BackupBatch): Promise<number> {
     const { restoreRecords } = Service.method;
     const { logId, baseOffset, appends, records } = batch;
     const request = {
@@ -174,14 +177,14 @@ export class Backups {
 }
 
 /** Leaves of the ranges, which are in reverse, what comes behind these records. */
-function passed(left: LogRange[], batch: RecordsOfLog): void {
+function passed(left: LogRange[], batch: BackupBatch): void {
   while (left.length > 0 && left.at(-1)?.logId !== batch.logId) left.pop();
   const range = left.pop();
-  const from = endOf(batch);
+  const from = batchEndOffset(batch);
   if (range !== undefined && from < range.end) left.push({ ...range, from });
 }
 
-function recordsIn(message: LogRecords): RecordsOfLog {
+function recordsIn(message: LogRecords): BackupBatch {
   return {
     logId: message.logId as LogId,
     baseOffset: Number(message.baseOffset),

@@ -4,7 +4,7 @@ import {
   encodeRestoreCommand,
   type RestoreCommand,
   RESTORED,
-} from "../../core/cluster/restored.ts";
+} from "../../core/cluster/restore_state.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { type LogId, offset } from "../../core/ids.ts";
 import { checkRecords, skipRecords } from "../../core/log/record_walk.ts";

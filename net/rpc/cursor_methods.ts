@@ -9,7 +9,10 @@ import {
 } from "../../core/cluster/cursor_commands.ts";
 import { CURSORS, type CursorState } from "../../core/cluster/cursors.ts";
 import { isInternal } from "../../core/cluster/dead_log.ts";
-import { planForgetting, planMove } from "../../core/cluster/plan_records.ts";
+import {
+  planCursorDeletion,
+  planCursorMove,
+} from "../../core/cluster/plan_records.ts";
 import { encodeQueueCommand } from "../../core/cluster/queue_commands.ts";
 import { QUEUES, type QueueState } from "../../core/cluster/queues.ts";
 import type { Command } from "../../core/cluster/replicated_state.ts";
@@ -102,7 +105,7 @@ export function cursorMethods(node: Node): Methods {
         const cursor = cursors.find(open, request.name);
         cursors.authorizeOwner(open, cursor, call);
         const offset = resolvePosition(open, request);
-        const plan = planMove(open.state, cursor, offset);
+        const plan = planCursorMove(open.state, cursor, offset);
         if (!request.dryRun) {
           const ref = cursorRef(open, request.name);
           await cursors.change({ kind: "reset", ...ref, offset });
@@ -117,7 +120,7 @@ export function cursorMethods(node: Node): Methods {
         const state = cursors.find(open, request.name);
         cursors.authorizeOwner(open, state, call);
         const cursor = cursors.describe(open, request.name);
-        const plan = planForgetting(open.state, state);
+        const plan = planCursorDeletion(open.state, state);
         const ref = cursorRef(open, request.name);
         if (!request.dryRun) await cursors.change({ kind: "delete", ...ref });
         return { cursor, plan: planReport(plan, request) };

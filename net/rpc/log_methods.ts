@@ -13,13 +13,13 @@ import {
   type LogCommand,
 } from "../../core/cluster/log_commands.ts";
 import {
-  isLabelOfWriters,
-  isOver,
-  isUseNews,
+  isExpired,
+  isWriterLabel,
   LIFETIME_LABELS,
+  shouldRecordUse,
 } from "../../core/cluster/log_lifetime.ts";
 import { LOGS, type LogState } from "../../core/cluster/logs.ts";
-import { refuseWhere } from "../../core/cluster/plan.ts";
+import { throwIfRejected } from "../../core/cluster/plan.ts";
 import { planDeletion } from "../../core/cluster/plan_records.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { LogId } from "../../core/ids.ts";
@@ -105,7 +105,7 @@ export function logsMethods(node: Node): Methods {
         checkLabels(log, change);
         const plan = await planAlteration(node, log, change);
         if (!dryRun) {
-          refuseWhere(plan);
+          throwIfRejected(plan);
           await work.change({ kind: "alter", id: log.id, change });
         }
         return { ...work.describe(log.id), plan: planReport(plan, request) };
@@ -182,7 +182,7 @@ class LogWork {
   find(asked: string, call: ServerCall): LogState {
     const name = parseLogName(asked);
     const log = this.#named(name);
-    if (log === undefined || isOver(log, this.#nowMs)) {
+    if (log === undefined || isExpired(log, this.#nowMs)) {
       throw noSuchLogError(this.#node, name, call.peer);
     }
     return log;
@@ -204,13 +204,13 @@ class LogWork {
 
   #named(name: string): LogState | undefined {
     const { logs } = this.#node.group;
-    const id = logs.idOf(name);
+    const id = logs.findId(name);
     return id === undefined ? undefined : logs.get(id);
   }
 
   async use(log: LogState): Promise<void> {
     const nowMs = this.#nowMs;
-    if (!isUseNews(log, nowMs)) return;
+    if (!shouldRecordUse(log, nowMs)) return;
     const labels = new Map([[LIFETIME_LABELS.used, `${nowMs}`]]);
     await this.change({ kind: "alter", id: log.id, change: { labels } });
   }
@@ -224,7 +224,7 @@ class LogWork {
   ): Promise<LogId> {
     const command = { name: parseNewLogName(name), createdBy, change };
     const former = this.#named(command.name);
-    if (former !== undefined && isOver(former, this.#nowMs)) {
+    if (former !== undefined && isExpired(former, this.#nowMs)) {
       await this.change({ kind: "delete", id: former.id });
     }
     const answer = await this.change({ kind: "create", ...command });
@@ -267,7 +267,7 @@ class LogWork {
       if (found.length === limit || labelCount >= PAGE_LABELS_MAX) {
         return { logs: found, nextPage: found.at(-1)?.name ?? "" };
       }
-      const id = logs.idOf(name);
+      const id = logs.findId(name);
       const log = id === undefined ? undefined : logs.get(id);
       if (log === undefined) continue;
       found.push(this.#infoOf(log));
@@ -338,7 +338,7 @@ class LogWork {
       plan: planReport(plan, { dryRun }),
     };
     if (dryRun) return answer;
-    refuseWhere(plan);
+    throwIfRejected(plan);
     await this.change({ kind: "delete", id: log.id });
     for (const cursor of view.cursors) {
       this.#node.consumers.leases.changed(cursor);
@@ -353,7 +353,7 @@ function isOfWriters({ settings, defaultBytes, defaultMs }: AlterLogRequest) {
   const isMore = defaultBytes || defaultMs || retentionBytes !== undefined ||
     retentionMs !== undefined;
   return !isMore &&
-    Object.keys(labels).every(isLabelOfWriters);
+    Object.keys(labels).every(isWriterLabel);
 }
 
 /** Throws `invalid_argument` if a change touches a reserved label. */

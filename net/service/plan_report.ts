@@ -6,12 +6,12 @@ export function planReport(
   plan: Plan,
   { dryRun }: { readonly dryRun: boolean },
 ) {
-  const { refusal, voters } = plan;
+  const { rejection: refusal, voters } = plan;
   return {
     ...plan,
     done: !dryRun,
-    refusal: refusal?.why ?? "",
-    wayOut: refusal?.wayOut ?? "",
+    refusal: refusal?.explanation ?? "",
+    wayOut: refusal?.remedy ?? "",
     canBeForced: canBeForced(plan),
     ...(voters !== undefined && {
       before: voterSet(voters.before),

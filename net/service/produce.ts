@@ -117,9 +117,9 @@ async function append(
     if (id === undefined) {
       const making = node.autoCreate?.ensure(name, call.peer);
       if (making !== undefined) await making;
-    } else if (node.group.logs.idOf(name) !== id) {
+    } else if (node.group.logs.findId(name) !== id) {
       await leaderBarrier(node, call);
-      if (node.group.logs.idOf(name) !== id) throw wrongLogIdError(name, id);
+      if (node.group.logs.findId(name) !== id) throw wrongLogIdError(name, id);
     }
     const log = node.log(name) ?? await findLogAfterBarrier(node, name, call);
     const proposal = "count" in records

@@ -22,7 +22,7 @@ export class ReadAccess {
     this.#node = node;
     this.#name = name;
     this.#call = call;
-    this.#logId = node.group?.logs.idOf(name);
+    this.#logId = node.group?.logs.findId(name);
     this.#generation = this.#now;
   }
 
@@ -33,7 +33,7 @@ export class ReadAccess {
     const { guard, group } = this.#node;
     const caller = this.#call.peer;
     guard.authorize(caller, this.#name, "consume");
-    this.#logId ??= group?.logs.idOf(this.#name);
+    this.#logId ??= group?.logs.findId(this.#name);
     checkLogId(this.#node, { name: this.#name, id: this.#logId }, caller);
     this.#generation = generation;
   }
@@ -56,7 +56,7 @@ export function checkLogId(
   { name, id }: ExpectedLog,
   caller: Caller,
 ): void {
-  if (id === undefined || group.logs.idOf(name) === id) return;
+  if (id === undefined || group.logs.findId(name) === id) return;
   const newName = group.logs.get(id as LogId)?.name;
   const reason = newName === undefined ? "deleted" : "renamed";
   const isShown = newName !== undefined && isVisible(guard, newName, caller);
@@ -73,7 +73,7 @@ export async function confirmLogId(
   expected: ExpectedLog,
   { peer, signal }: Pick<ServerCall, "peer" | "signal">,
 ): Promise<void> {
-  if (node.group.logs.idOf(expected.name) === expected.id) return;
+  if (node.group.logs.findId(expected.name) === expected.id) return;
   await namesBarrier(node, signal);
   if (node.group.isHeld) throw maybeHiddenError(expected.name);
   checkLogId(node, expected, peer);

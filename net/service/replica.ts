@@ -12,7 +12,7 @@ import type {
   Command,
   CommandResult,
 } from "../../core/cluster/replicated_state.ts";
-import type { Restored } from "../../core/cluster/restored.ts";
+import type { RestoreState } from "../../core/cluster/restore_state.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { type LogId, type Offset, offset } from "../../core/ids.ts";
 import type { LaterTime, RecordsRequest } from "../../core/log/record_run.ts";
@@ -96,7 +96,7 @@ export interface GroupReplica {
   readonly logs: Logs;
   readonly cursors: Cursors;
   readonly queues: Queues;
-  readonly restored: Restored;
+  readonly restored: RestoreState;
   readonly features: FeatureState;
   /** Changes the feature level, at the leader (core/replica/feature_gate.ts). */
   readonly featureGate: {
@@ -121,6 +121,6 @@ export async function executeCommand(
   command: Command,
 ): Promise<Uint8Array> {
   const result = await group.execute(command);
-  if (result.ok) return result.answer;
+  if (result.ok) return result.response;
   throw new ProglogError(result.reason, result.message);
 }

@@ -158,7 +158,7 @@ async function createLogs(replica: Replica, count: number): Promise<LogId[]> {
       const bytes = encodeLogCommand(command as never);
       const result = await replica.execute({ section: LOGS, bytes });
       if (!result.ok) throw new Error(result.message);
-      ids.push(new ByteReader(result.answer, "an id").varint() as LogId);
+      ids.push(new ByteReader(result.response, "an id").varint() as LogId);
     }
   };
   await Promise.all(Array.from({ length: 8 * IN_FLIGHT }, create));

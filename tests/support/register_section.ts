@@ -38,7 +38,7 @@ export class Register implements ReplicatedState {
     this.#onExecuted(command, this.count);
     const { bytes, view } = allocateWindow(4);
     view.setUint32(0, this.count);
-    return { ok: true, answer: bytes };
+    return { ok: true, response: bytes };
   }
 
   encode(): Uint8Array {

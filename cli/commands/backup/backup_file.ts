@@ -5,13 +5,13 @@
 import { ByteWriter } from "../../../core/byte_codec.ts";
 import {
   BACKUP_MAGIC,
+  type BackupBatch,
   BLOCK_BYTES_MAX,
   BLOCK_HEADER_BYTES,
   type BlockHeader,
   decodeBlockHeader,
   encodeBlock,
-  isWholeBlock,
-  type RecordsOfLog,
+  isBlockIntact,
   writeRecords,
 } from "../../../core/cluster/backup_codec.ts";
 import type { DiskFile } from "../../../core/env.ts";
@@ -50,7 +50,7 @@ export class BackupWriter {
     return this.#position;
   }
 
-  async records(batch: RecordsOfLog): Promise<void> {
+  async records(batch: BackupBatch): Promise<void> {
     writeRecords(this.#records, batch);
     if (this.#records.length >= CONTENT_BYTES_TARGET) await this.flush();
   }
@@ -124,7 +124,7 @@ export async function* blocksIn(
     if (position + lengthBytes > sizeBytes) throw fail("it is cut short");
     const block = new Uint8Array(lengthBytes);
     file.readAt(block, position);
-    if (!isWholeBlock(block)) throw fail("its checksum does not match");
+    if (!isBlockIntact(block)) throw fail("its checksum does not match");
     if (header.number !== number) throw fail(`block ${number} is missing`);
     const content = await contentOf(header, block);
     if (content === undefined) throw fail("it cannot be decompressed");

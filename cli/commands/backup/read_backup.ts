@@ -4,12 +4,12 @@
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import {
+  type BackupBatch,
   type BackupHead,
+  batchEndOffset,
+  decodeBatches,
   decodeEnd,
   decodeHead,
-  decodeRecordsOfLogs,
-  endOf,
-  type RecordsOfLog,
 } from "../../../core/cluster/backup_codec.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
@@ -71,11 +71,11 @@ export async function inspectBackup(
 export async function* recordsIn(
   disk: BackupDisk,
   path: string,
-): AsyncGenerator<RecordsOfLog, void, undefined> {
+): AsyncGenerator<BackupBatch, void, undefined> {
   const file = disk.open(path, "existing");
   try {
     for await (const { kind, content } of blocksIn(file, path)) {
-      if (kind === "records") yield* decodeRecordsOfLogs(content);
+      if (kind === "records") yield* decodeBatches(content);
     }
   } finally {
     file.close();
@@ -96,7 +96,7 @@ class Inspection {
     else if (this.#head === undefined) throw corrupt("it has no head");
     else if (kind === "state") this.#parts.push(content);
     else if (kind === "records") {
-      for (const batch of decodeRecordsOfLogs(content)) this.#records(batch);
+      for (const batch of decodeBatches(content)) this.#records(batch);
     } else this.#atEnd(content);
   }
 
@@ -110,11 +110,11 @@ class Inspection {
     return this.#sections;
   }
 
-  #records(batch: RecordsOfLog): void {
+  #records(batch: BackupBatch): void {
     const { logId, baseOffset, records } = batch;
     const log = this.#state.logs.get(logId);
     if (log === undefined) throw corrupt(`it has no log ${logId}`);
-    const next = endOf(batch);
+    const next = batchEndOffset(batch);
     const check = checkRecords(records);
     if (!check.ok || check.count !== next - baseOffset) {
       throw corrupt(`records of log "${log.name}" from ${baseOffset} on`);

@@ -5,11 +5,11 @@
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import {
-  endOf,
-  type RecordsOfLog,
+  type BackupBatch,
+  batchEndOffset,
 } from "../../../core/cluster/backup_codec.ts";
 import { checkRaise } from "../../../core/cluster/feature_levels.ts";
-import type { Restored } from "../../../core/cluster/restored.ts";
+import type { RestoreState } from "../../../core/cluster/restore_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -61,7 +61,7 @@ async function readState(client: ProglogClient): Promise<Sections> {
   return sections;
 }
 
-function whyNot({ isOpen, backup }: Restored, backupId: string): string {
+function whyNot({ isOpen, backup }: RestoreState, backupId: string): string {
   if (isOpen) return `another one, ${backup}, is being restored`;
   if (backup === backupId) return "it was restored there before";
   return "that cluster has logs, records or cursors";
@@ -71,7 +71,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
   const { client, contents: { head, sections, logs } } = options;
   const { backupId } = head;
   const starts = new Map(logs.map((log) => [log.id, log.firstOffset]));
-  sections.logs.empty(({ id, nextOffset }) => starts.get(id) ?? nextOffset);
+  sections.logs.emptyAll(({ id, nextOffset }) => starts.get(id) ?? nextOffset);
   // The state replaces that of the target, including the label with its pin.
   sections.features.resetLabels((await readState(client)).features);
   await client.backups.begin({
@@ -90,12 +90,12 @@ async function appendAll(
   const { backupId } = contents.head;
   const underWay = new Map<LogId, Promise<void>>();
   const nextOffsets = new Map<LogId, number>();
-  const append = async (batch: RecordsOfLog) => {
+  const append = async (batch: BackupBatch) => {
     const { logId } = batch;
-    if (endOf(batch) > (nextOffsets.get(logId) ?? 0)) {
+    if (batchEndOffset(batch) > (nextOffsets.get(logId) ?? 0)) {
       nextOffsets.set(logId, await client.backups.restore(backupId, batch));
     }
-    onRecords(endOf(batch) - batch.baseOffset);
+    onRecords(batchEndOffset(batch) - batch.baseOffset);
   };
   try {
     for await (const batch of recordsIn(disk, path)) {

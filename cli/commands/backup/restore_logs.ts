@@ -4,8 +4,8 @@
  * continues, as a copy does (cli/commands/copy).
  */
 import {
-  endOf,
-  type RecordsOfLog,
+  type BackupBatch,
+  batchEndOffset,
 } from "../../../core/cluster/backup_codec.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
@@ -75,8 +75,10 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
   }
   for await (const batch of recordsIn(disk, path)) {
     for (const target of targets.get(batch.logId) ?? []) {
-      if (endOf(batch) > target.next) await target.append(appendsOf(batch));
-      onRecords(endOf(batch) - batch.baseOffset);
+      if (batchEndOffset(batch) > target.next) {
+        await target.append(appendsOf(batch));
+      }
+      onRecords(batchEndOffset(batch) - batch.baseOffset);
     }
   }
   for (const choice of choices) {
@@ -140,8 +142,8 @@ function sourceOf({ head }: BackupContents, { id }: BackupLog): string {
 }
 
 /** Records of one append time each. */
-function appendsOf(batch: RecordsOfLog): ConsumeBatch[] {
-  const nextOffset = endOf(batch);
+function appendsOf(batch: BackupBatch): ConsumeBatch[] {
+  const nextOffset = batchEndOffset(batch);
   let { baseOffset } = batch;
   let at = 0;
   return batch.appends.map(({ count, timeMs: appendTimeMs }) => {

@@ -20,7 +20,7 @@ export async function restoreQueues(
     readonly sections: Sections;
   },
 ): Promise<void> {
-  for (const queue of sections.queues.ofLog(log.id)) {
+  for (const queue of sections.queues.listByLog(log.id)) {
     const { attemptsMax, retryMs, isByKey: byKey } = queue;
     const options = {
       log: name,

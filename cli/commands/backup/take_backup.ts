@@ -5,9 +5,9 @@
  */
 import { dirname } from "node:path";
 import {
+  batchEndOffset,
   encodeEnd,
   encodeHead,
-  endOf,
 } from "../../../core/cluster/backup_codec.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
@@ -132,7 +132,7 @@ function wantedOf(
   );
   const logs = selectLogs(all, patterns);
   const ids = new Set<LogId>(logs.map(({ id }) => id));
-  sections.leave((id) => ids.has(id));
+  sections.retainLogs((id) => ids.has(id));
   return { sections, logs };
 }
 
@@ -169,7 +169,7 @@ async function writeRecords(
   let recordCount = 0;
   let recordBytes = 0;
   for await (const batch of client.backups.records(ranges)) {
-    const count = endOf(batch) - batch.baseOffset;
+    const count = batchEndOffset(batch) - batch.baseOffset;
     await writer.records(batch);
     recordCount += count;
     recordBytes += batch.records.length;

@@ -5,7 +5,7 @@
  */
 import {
   DEAD_LOG_SUFFIX,
-  deadLogOf,
+  deadLogName,
   REQUEUE_CURSOR,
 } from "../../../core/cluster/dead_log.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -49,7 +49,7 @@ async function findLetterLog(
   log: string,
 ): Promise<string> {
   if (log.endsWith(DEAD_LOG_SUFFIX)) return log;
-  const prefix = deadLogOf(log);
+  const prefix = deadLogName(log);
   for await (const { name } of client.logs.list({ prefix })) {
     if (name === prefix) return name;
   }

@@ -4,7 +4,7 @@
  * before.
  */
 import type { Command } from "../../cluster/replicated_state.ts";
-import { logWithChangedLimits } from "../../cluster/retention.ts";
+import { findLogWithChangedLimits } from "../../cluster/retention.ts";
 import type { LogId } from "../../ids.ts";
 
 export class LimitChanges {
@@ -14,7 +14,7 @@ export class LimitChanges {
 
   /** Notes a command that this leader has accepted, until `result` settles. */
   track(command: Command, result: Promise<unknown>): void {
-    const id = logWithChangedLimits(command);
+    const id = findLogWithChangedLimits(command);
     if (id === undefined) return;
     this.#watched.add(id);
     this.#inFlight.set(id, (this.#inFlight.get(id) ?? 0) + 1);

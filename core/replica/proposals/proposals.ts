@@ -151,7 +151,7 @@ export class Proposals {
       return new ProglogError("not_found", `There is no log ${logId}`);
     }
     // While a backup is restored, the group takes only records of the backup.
-    const isRestoring = restored.phase === "open";
+    const isRestoring = restored.isOpen;
     if (isRestoring !== (appendTimeMs !== undefined)) {
       return misplaced(isRestoring);
     }
@@ -275,7 +275,7 @@ export class Proposals {
   execute(command: Command): Promise<CommandResult> {
     const { length } = command.bytes;
     const refusal = this.#ended ?? this.#spaceRefusal(command) ??
-      this.#parts.sections.refusal(command) ??
+      this.#parts.sections.checkCommand(command) ??
       commandOverload(length, this.pendingBytes) ?? this.#notLeading;
     if (refusal !== undefined) return Promise.reject(refusal);
     const result = this.#addAlone(new CommandEntry(command, this));

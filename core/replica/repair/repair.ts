@@ -146,8 +146,8 @@ export class Repair implements DamageRepair {
   get #deadBase(): AppliedState | undefined {
     const { sections, snapshots } = this.#parts.recovered;
     const { current } = snapshots;
-    const isDead = !sections.isHeld &&
-      sections.logs.liveFrom() > current.at.index;
+    const isDead = !sections.isSuspended &&
+      sections.logs.firstLiveIndex() > current.at.index;
     return isDead ? current : undefined;
   }
 

@@ -75,7 +75,7 @@ export class Unread {
       const retention = openEntries.mayHaveMissedLimits
         ? "; retention has stopped"
         : "";
-      const held = sections.isHeld
+      const held = sections.isSuspended
         ? `${retention}, and no command is executed until they are repaired or trimmed`
         : "";
       return `repeated requests of producers in the damaged entries ${where} can no longer be recognized${held}`;

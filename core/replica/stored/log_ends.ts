@@ -67,7 +67,7 @@ export class LogEnds {
   }): void {
     const unknown = missing.filter((range) => {
       const ends = endsOf(range);
-      for (const [logId, end] of ends ?? []) logs.endAt(logId, end);
+      for (const [logId, end] of ends ?? []) logs.raiseNextOffset(logId, end);
       return ends === undefined;
     });
     if (unknown.length > 0) this.#guessIn(logs, at, unknown);
@@ -89,7 +89,10 @@ export class LogEnds {
       const isLater = (this.unread?.lastIndex ?? 0) > at.index;
       if (refusal !== undefined && isLater) throw refusal;
       const end = Math.max(log.nextOffset, logs.nextOffset(logId) ?? 0);
-      logs.endAt(logId, refusal === undefined ? end : end + recordsMax);
+      logs.raiseNextOffset(
+        logId,
+        refusal === undefined ? end : end + recordsMax,
+      );
     }
   }
 

@@ -13,8 +13,8 @@
 import { assert, broken } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { CommandResult } from "../../cluster/replicated_state.ts";
-import { logLosingItsName, LOGS } from "../../cluster/logs.ts";
-import { logWithChangedLimits } from "../../cluster/retention.ts";
+import { findDeletedOrRenamedLog, LOGS } from "../../cluster/logs.ts";
+import { findLogWithChangedLimits } from "../../cluster/retention.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { ProglogError } from "../../errors.ts";
 import {
@@ -169,7 +169,7 @@ export class OpenEntries {
       this.#tail[this.#head] = undefined;
       this.#head += 1;
       if (entry.recordCount > 0 && !entry.isCarried) changed.add(entry.logId);
-      const gone = entry.command && logLosingItsName(entry.command);
+      const gone = entry.command && findDeletedOrRenamedLog(entry.command);
       if (gone !== undefined) changed.add(gone);
       const result = this.#apply(entry);
       // From here on a batch may become another entry.
@@ -185,10 +185,10 @@ export class OpenEntries {
 
   #apply(entry: OpenEntry): CommandResult | undefined {
     const { index, term, logId, baseOffset, recordCount } = entry;
-    if (index >= this.#missingFrom) this.#sections.hold();
-    if (entry.command !== undefined && this.#sections.isHeld) {
+    if (index >= this.#missingFrom) this.#sections.suspend();
+    if (entry.command !== undefined && this.#sections.isSuspended) {
       this.#mayHaveMissedLimits ||=
-        logWithChangedLimits(entry.command) !== undefined;
+        findLogWithChangedLimits(entry.command) !== undefined;
     }
     const result = this.#sections.apply(entry);
     if (entry.marks.length > 0) this.producers.committed(entry);

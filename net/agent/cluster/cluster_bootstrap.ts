@@ -2,8 +2,8 @@
  * Bootstraps the cluster of a node without a log where bootstrap_rules.ts says so.
  * Until then it publishes what this node agrees to, and logs what it waits for.
  */
-import { nodesOf } from "../../../core/cluster/node_view.ts";
-import type { PeerFacts } from "../../../core/cluster/reconcile_types.ts";
+import { toNodeViews } from "../../../core/cluster/node_view.ts";
+import type { PeerConnections } from "../../../core/cluster/reconcile_types.ts";
 import type { Tags } from "../../../core/swim/wire/tags.ts";
 import { isLoopback } from "../../auth/insecure.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
@@ -28,7 +28,7 @@ export interface BootstrapOptions {
   readonly gossip: () => GossipPart;
   /** "host:port" for clients and peers. */
   readonly rpcAddress: () => string;
-  readonly peers: PeerFacts;
+  readonly peers: PeerConnections;
   /** The tags have changed. */
   readonly announce: () => void;
 }
@@ -91,7 +91,7 @@ export class Bootstrap {
   #view({ nodeId }: Replica): BootstrapView {
     const { gossip, host, peers } = this.#options;
     const members = gossip().members();
-    const names = new Set(nodesOf(members).map(({ name }) => name));
+    const names = new Set(toNodeViews(members).map(({ name }) => name));
     return {
       nodeId,
       members: members.filter(({ name }) => names.has(name)),
@@ -116,7 +116,7 @@ export class Bootstrap {
   #members(ids: readonly string[]) {
     const { options, gossip, rpcAddress } = this.#options;
     const { nodeName } = options;
-    return nodesOf(gossip().members())
+    return toNodeViews(gossip().members())
       .filter(({ id, status }) => status === "alive" && ids.includes(id))
       .map(({ id, name, rpcAddress: address }) =>
         name === nodeName

@@ -2,7 +2,7 @@
  * The first thing that an agent does when it stops: another node leads, as long
  * as everything here still serves and gossip tells of us as alive.
  */
-import { nodesOf } from "../../../core/cluster/node_view.ts";
+import { toNodeViews } from "../../../core/cluster/node_view.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
@@ -37,7 +37,7 @@ async function transfer(
   const startedMs = clock.monotonicMs();
   // Who is about to stop, too, would only have to do the same.
   const avoid = new Set(
-    nodesOf(members()).filter(({ status }) => status !== "alive")
+    toNodeViews(members()).filter(({ status }) => status !== "alive")
       .map(({ id }) => id),
   );
   try {

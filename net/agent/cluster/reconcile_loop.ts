@@ -5,12 +5,12 @@
  */
 import { reconcile } from "../../../core/cluster/reconcile.ts";
 import {
-  NO_MEMORY,
+  EMPTY_MEMORY,
   withChange,
 } from "../../../core/cluster/reconcile_memory.ts";
 import {
   type Finding,
-  type PeerFacts,
+  type PeerConnections,
   RECONCILE_CONFIG_DEFAULT,
   type ReconcileMemory,
 } from "../../../core/cluster/reconcile_types.ts";
@@ -21,7 +21,7 @@ import {
   memberOf,
   type NodeId,
 } from "../../../core/raft/configuration.ts";
-import { nodesOf } from "../../../core/cluster/node_view.ts";
+import { toNodeViews } from "../../../core/cluster/node_view.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
 import { toWholeSecond } from "../../../core/whole_second.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
@@ -38,7 +38,7 @@ export interface ReconcileLoopOptions {
   readonly replica: Replica;
   readonly members: () => readonly MemberView[];
   readonly clusterId: () => string;
-  readonly peers: PeerFacts;
+  readonly peers: PeerConnections;
   /** Sets the nodes whose connections are rejected, each with the reason. */
   readonly setRejected: (reasons: ReadonlyMap<NodeId, string>) => void;
   readonly failedReapMs: number | undefined;
@@ -48,7 +48,7 @@ export interface ReconcileLoopOptions {
 export class ReconcileLoop {
   readonly #options: ReconcileLoopOptions;
   readonly #conflicts = new Map<string, number>();
-  #memory: ReconcileMemory = NO_MEMORY;
+  #memory: ReconcileMemory = EMPTY_MEMORY;
   /** When each finding began, and whether it was logged. */
   #findings = new Map<string, { sinceMs: number; isTold: boolean }>();
   #cancel: () => void = () => undefined;
@@ -119,7 +119,7 @@ export class ReconcileLoop {
     const { followers, ...raft } = replica.status();
     const nowMs = host.clock.monotonicMs();
     const result = reconcile({
-      nodes: nodesOf(members()),
+      nodes: toNodeViews(members()),
       conflictedNames: this.#conflicted(nowMs),
       clusterId: clusterId(),
       featureLevel: replica.sections.features.current,

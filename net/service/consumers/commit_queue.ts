@@ -92,7 +92,7 @@ export class CommitQueue {
       const result = await this.#group.execute({ section: CURSORS, bytes });
       assert(result.ok, "Commits of cursors were refused as a whole");
       for (const [at, { commit, written }] of batch.entries()) {
-        const became = COMMIT_RESULTS[result.answer[at] ?? 0] ?? "done";
+        const became = COMMIT_RESULTS[result.response[at] ?? 0] ?? "done";
         const failure = failureOf(commit, became);
         if (failure === undefined) written.resolve(commit.offset);
         else written.reject(failure);

@@ -4,7 +4,10 @@
  * the last minutes.
  */
 import type { CursorState } from "../../../core/cluster/cursors.ts";
-import { limitsOf, recordBytes } from "../../../core/cluster/retention.ts";
+import {
+  averageRecordBytes,
+  effectiveLimits,
+} from "../../../core/cluster/retention.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { offset } from "../../../core/ids.ts";
@@ -53,7 +56,7 @@ export function lagOf(question: LagQuestion): LagFacts {
     return { ...none, lostRecords };
   }
   const appendedMs = readSingleRecord(log, from)?.appendTimeMs ?? nowMs;
-  const bytes = Math.round(records * recordBytes(question.state));
+  const bytes = Math.round(records * averageRecordBytes(question.state));
   const unread = { appendedMs, bytes };
   return {
     records,
@@ -69,7 +72,7 @@ function timeToLoss(
   { queue, state, log, retention, nowMs }: LagQuestion,
   unread: { readonly appendedMs: number; readonly bytes: number },
 ): number | undefined {
-  const { ageMaxMs, bytesMax } = limitsOf(state, retention);
+  const { ageMaxMs, bytesMax } = effectiveLimits(state, retention);
   const isSpared = queue !== undefined &&
     unread.bytes < QUEUE_EXPIRED_BYTES_MAX;
   const byAgeMs = isSpared ? Infinity : unread.appendedMs + ageMaxMs - nowMs;
@@ -93,5 +96,5 @@ function bytesPerMs(
   const spanMs = isYoung
     ? Math.min(RATE_SPAN_MS, nowMs - firstMs)
     : RATE_SPAN_MS;
-  return records * recordBytes(state) / Math.max(spanMs, 1_000);
+  return records * averageRecordBytes(state) / Math.max(spanMs, 1_000);
 }

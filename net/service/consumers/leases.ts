@@ -305,7 +305,7 @@ export class Leases {
       const bytes = encodeCursorCommand(command);
       const result = await group.execute({ section: CURSORS, bytes });
       // Refused: it was changed meanwhile, and comes up again.
-      if (result.ok) then.done(result.answer);
+      if (result.ok) then.done(result.response);
     } catch (error) {
       then.failed(error);
     }

@@ -43,7 +43,7 @@ export function openLog(
 ): OpenLog {
   const name = authorizeRead(node, asked, call);
   const { logs } = node.group;
-  const id = logs.idOf(name);
+  const id = logs.findId(name);
   const state = id === undefined ? undefined : logs.get(id);
   const log = findLog(node, name, call.peer);
   if (state === undefined) throw new ProglogError("not_found", "No such log");

@@ -23,7 +23,7 @@ export class AutoCreator {
   ensure(name: string, caller: Caller): Promise<void> | undefined {
     const known = this.#making.get(name);
     if (known !== undefined) return known;
-    const isThere = this.#parts.group.logs.idOf(name) !== undefined;
+    const isThere = this.#parts.group.logs.findId(name) !== undefined;
     if (isThere || !isLogName(name)) return undefined;
     if (!this.#mayCreate(name, caller)) return undefined;
     const made = this.#make(name, caller.subject ?? "");

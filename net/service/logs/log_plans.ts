@@ -1,33 +1,36 @@
 /** What changes to logs would do, at the leader, which knows their ends and readers. */
-import { keptFrom, limitsOf } from "../../../core/cluster/retention.ts";
+import {
+  computeStartOffset,
+  effectiveLimits,
+} from "../../../core/cluster/retention.ts";
 import type { LogChange } from "../../../core/cluster/log_commands.ts";
-import { changed } from "../../../core/cluster/log_settings.ts";
+import { applyLogChange } from "../../../core/cluster/log_settings.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
-import { isOver } from "../../../core/cluster/log_lifetime.ts";
+import { isExpired } from "../../../core/cluster/log_lifetime.ts";
 import {
   NO_EFFECT,
   type Plan,
-  type Refusal,
+  type PlanRejection,
 } from "../../../core/cluster/plan.ts";
 import {
-  type LogView,
+  type LogWithCursors,
   planDeletion,
-  planStart,
+  planTrim,
 } from "../../../core/cluster/plan_records.ts";
 import { isInternal } from "../../../core/cluster/dead_log.ts";
 import type { Node } from "../node.ts";
 
-export function logView(node: Node, log: LogState): LogView {
+export function logView(node: Node, log: LogState): LogWithCursors {
   const cursors = [...node.group.cursors.values()]
     .filter((cursor) => cursor.logId === log.id && !isInternal(cursor));
   return { log, cursors };
 }
 
 /** Such as seconds where milliseconds are meant. */
-const ENDS_IT: Refusal = {
+const ENDS_IT: PlanRejection = {
   reason: "would_end_it",
-  why: "its time would be over already, and all its records deleted",
-  wayOut: "write a time to come, or delete the log",
+  explanation: "its time would be over already, and all its records deleted",
+  remedy: "write a time to come, or delete the log",
 };
 
 /** Of the settings: what is kept from now on. */
@@ -37,10 +40,10 @@ export async function planAlteration(
   wanted: LogChange,
 ): Promise<Plan> {
   const change = `change the settings of log ${log.name}`;
-  const after = { ...log, ...changed(log, wanted) };
+  const after = { ...log, ...applyLogChange(log, wanted) };
   const nowMs = node.consumers.clock.wallMs();
-  if (isOver(after, nowMs) && !isOver(log, nowMs)) {
-    return { ...planDeletion(logView(node, log)), change, refusal: ENDS_IT };
+  if (isExpired(after, nowMs) && !isExpired(log, nowMs)) {
+    return { ...planDeletion(logView(node, log)), change, rejection: ENDS_IT };
   }
   const { retentionBytes, retentionMs } = wanted;
   if (retentionBytes === undefined && retentionMs === undefined) {
@@ -49,12 +52,12 @@ export async function planAlteration(
   const view = logView(node, log);
   const records = node.log(log.name);
   if (records === undefined) return { ...NO_EFFECT, change };
-  const startOffset = await keptFrom(view.log, {
-    limits: limitsOf(after, node.group.retention),
+  const startOffset = await computeStartOffset(view.log, {
+    limits: effectiveLimits(after, node.group.retention),
     nowMs,
     cursors: view.cursors,
-    queues: node.group.queues.ofLog(log.id),
+    queues: node.group.queues.listByLog(log.id),
     records,
   });
-  return planStart(view, { change, startOffset });
+  return planTrim(view, { change, startOffset });
 }

@@ -6,7 +6,7 @@
  */
 import {
   DEAD_LOG_SUFFIX,
-  deadLogOf,
+  deadLogName,
   findDeadLog,
 } from "../../../core/cluster/dead_log.ts";
 import {
@@ -44,7 +44,7 @@ export async function renameLog(
 ): Promise<void> {
   const rename = { kind: "rename", id, name: renaming.newName } as const;
   const isValid = renaming.name !== DEFAULT_LOG &&
-    node.group.logs.idOf(renaming.newName) === undefined;
+    node.group.logs.findId(renaming.newName) === undefined;
   const deadLog = isValid ? findFollower(node, id, renaming) : undefined;
   if (deadLog === undefined) {
     await execute(node, rename);
@@ -79,12 +79,14 @@ export async function renameMovedDeadLog(
   const { logs } = node.group;
   const hasMoved = (log: LogState | undefined) =>
     log?.labels.get(FORMER_NAME_LABEL) === name;
-  const targetId = logs.idOf(newName);
+  const targetId = logs.findId(newName);
   if (targetId !== undefined && hasMoved(logs.get(targetId))) {
     await execute(node, labelCommand(targetId, ""));
     return targetId;
   }
-  if (logs.idOf(name) !== undefined || targetId !== undefined) return undefined;
+  if (logs.findId(name) !== undefined || targetId !== undefined) {
+    return undefined;
+  }
   for (const log of logs.withLabels()) {
     if (hasMoved(log)) {
       node.guard.authorize(caller, log.name, "admin");
@@ -110,7 +112,7 @@ function findFollower(
   if (!hasQueue && !beginsWithLetter(node, deadLog)) return undefined;
   try {
     node.guard.authorize(caller, deadLog.name, "admin");
-    node.guard.authorize(caller, deadLogOf(newName), "create");
+    node.guard.authorize(caller, deadLogName(newName), "create");
     return deadLog;
   } catch (error) {
     if (isProglogError(error, "permission_denied")) return undefined;
@@ -132,7 +134,7 @@ function follow(
   deadLog: LogState,
   { newName }: Renaming,
 ): Promise<void> {
-  const name = deadLogOf(newName);
+  const name = deadLogName(newName);
   return moveAndLabel(node, deadLog.id, { name, label: deadLog.name });
 }
 

@@ -4,7 +4,7 @@
  * so a letter that an earlier leader appended is recognized as a duplicate.
  */
 import type { CursorRef } from "../../../core/cluster/cursor_commands.ts";
-import { deadLogOf, findDeadLog } from "../../../core/cluster/dead_log.ts";
+import { deadLogName, findDeadLog } from "../../../core/cluster/dead_log.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { LOGS } from "../../../core/cluster/logs.ts";
 import { encodeQueueCommand } from "../../../core/cluster/queue_commands.ts";
@@ -109,7 +109,7 @@ export class DeadLetters {
       if (log !== undefined) return log;
       if (existing !== undefined) break;
       const createdBy = group.cursors.get(ref)?.createdBy ?? "";
-      const name = deadLogOf(logName());
+      const name = deadLogName(logName());
       const command = { kind: "create", name, createdBy, change: {} } as const;
       const bytes = encodeLogCommand(command);
       await executeCommand(group, { section: LOGS, bytes }).catch((error) => {

@@ -96,7 +96,7 @@ export class JobInspector {
   /** Reports whether a job exists and is neither done nor dead. */
   isOpen(offset: number): boolean {
     const { lowestOffset, nextOffset } = this.open.log;
-    const { finished, dying } = this.queue;
+    const { finished, deadOffsets: dying } = this.queue;
     return offset >= lowestOffset && offset < nextOffset &&
       !finished.has(offset) && !dying.has(offset);
   }
@@ -140,7 +140,7 @@ export class JobInspector {
     if (offset >= nextOffset) {
       return `the next offset of log "${name}" is ${nextOffset}`;
     }
-    if (this.queue.dying.has(offset)) {
+    if (this.queue.deadOffsets.has(offset)) {
       return "its dead letter is still being written";
     }
     return offset < lowestOffset

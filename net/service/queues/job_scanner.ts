@@ -59,7 +59,7 @@ export class JobScanner {
     });
     for (let offset: number = batch.baseOffset; cursor.next(); offset++) {
       this.#nextOffset = offset + 1;
-      if (state.finished.has(offset) || state.dying.has(offset)) continue;
+      if (state.finished.has(offset) || state.deadOffsets.has(offset)) continue;
       const { attempts = 0, dueMs = delayIn(cursor) } =
         state.failed.get(offset) ?? {};
       const key = state.isByKey ? keyIn(cursor) : undefined;

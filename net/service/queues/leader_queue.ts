@@ -169,7 +169,7 @@ export class LeaderQueue {
   /** Returns the jobs that one worker holds, or that all workers hold. */
   running(name?: string): JobStatus[] {
     const names = name === undefined ? this.#state.workers.keys() : [name];
-    return [...names].flatMap((one) => this.#dispatch.runningAt(one));
+    return [...names].flatMap((one) => this.#dispatch.jobsHeldBy(one));
   }
 
   /** Resolves when the next due job is known, or when there is nothing more to read. */
@@ -331,7 +331,7 @@ export class LeaderQueue {
   }
 
   #isOpen(offset: number): boolean {
-    const { finished, dying } = this.#state;
+    const { finished, deadOffsets: dying } = this.#state;
     return offset < this.#parts.log.nextOffset && !finished.has(offset) &&
       !dying.has(offset);
   }
@@ -421,7 +421,12 @@ export class LeaderQueue {
   /** Returns jobs that a worker has lost to the queue. */
   #lose(name: string, offsets: readonly number[], reason: string): void {
     const outcomes: Outcome[] = [];
-    for (const { job, isToBlame } of this.#dispatch.lose(name, offsets)) {
+    for (
+      const { job, countsAsAttempt: isToBlame } of this.#dispatch.lose(
+        name,
+        offsets,
+      )
+    ) {
       const { offset, attempts } = job;
       if (!isToBlame) this.#dispatch.release(offset);
       else {

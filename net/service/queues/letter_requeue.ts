@@ -8,7 +8,7 @@ import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../../core/cluster/cursors.ts";
 import {
   DEAD_LOG_SUFFIX,
-  deadLogOf,
+  deadLogName,
   findDeadLog,
   REQUEUE_CURSOR,
 } from "../../../core/cluster/dead_log.ts";
@@ -194,10 +194,10 @@ function cannotRequeue(letter: Letter, problem: string): ProglogError {
 function findOwner(node: Node, { name }: LetterLog): LogState | undefined {
   const { logs, queues } = node.group;
   if (!name.endsWith(DEAD_LOG_SUFFIX)) return undefined;
-  const id = logs.idOf(name.slice(0, -DEAD_LOG_SUFFIX.length));
+  const id = logs.findId(name.slice(0, -DEAD_LOG_SUFFIX.length));
   if (id !== undefined) return logs.get(id);
   return [...queues.values()].map(({ logId }) => logs.get(logId))
-    .find((log) => log !== undefined && deadLogOf(log.name) === name);
+    .find((log) => log !== undefined && deadLogName(log.name) === name);
 }
 
 /**
@@ -210,7 +210,7 @@ function originOf(
   owner: LogState | undefined,
 ): string {
   if (owner === undefined) return parseLogName(letter.log);
-  const isOwn = logs.idOf(letter.log) === undefined ||
+  const isOwn = logs.findId(letter.log) === undefined ||
     queues.get({ logId: owner.id, name: letter.queue }) !== undefined;
   return isOwn ? owner.name : letter.log;
 }

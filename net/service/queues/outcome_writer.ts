@@ -4,7 +4,7 @@
  */
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
 import {
-  isHistory,
+  needsHistory,
   type Outcome,
   outcomeBytesMax,
   withoutHistory,
@@ -76,7 +76,7 @@ export class OutcomeWriter {
   }
 
   async #commit(outcomes: readonly Outcome[]): Promise<void> {
-    const isSupported = !outcomes.some(isHistory) ||
+    const isSupported = !outcomes.some(needsHistory) ||
       await this.#enableHistory();
     const stored = isSupported ? outcomes : outcomes.map(withoutHistory);
     for (const part of splitIntoCommands(mergeDone(stored))) {

@@ -51,7 +51,7 @@ export function queueFactsOf(view: QueueView): QueueFacts {
   const goneCount = finished.countOpenBelow(log.lowestOffset);
   const open = Math.max(0, finished.countOpenBelow(log.nextOffset) - goneCount);
   // These are deleted from the log, but may yet be done or get a letter.
-  const savedCount = [...running, ...state.dying]
+  const savedCount = [...running, ...state.deadOffsets]
     .filter((offset) => offset < log.lowestOffset && !finished.has(offset))
     .length;
   return {

@@ -1,5 +1,5 @@
 /** Measures how far a queue holds back the age limit of its log. */
-import { limitsOf } from "../../../core/cluster/retention.ts";
+import { effectiveLimits } from "../../../core/cluster/retention.ts";
 import { type GroupReplica, readSingleRecord } from "../replica.ts";
 import type { QueueView } from "./queue_facts.ts";
 
@@ -12,7 +12,9 @@ export function retentionHeldMs(
   { state, log, nowMs }: Omit<QueueView, "queue">,
 ): number {
   const settings = logs.get(state.logId);
-  const ageMaxMs = settings ? limitsOf(settings, retention).ageMaxMs : Infinity;
+  const ageMaxMs = settings
+    ? effectiveLimits(settings, retention).ageMaxMs
+    : Infinity;
   if (ageMaxMs === Infinity) return 0;
   const first = readSingleRecord(
     log,

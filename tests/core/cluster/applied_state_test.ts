@@ -35,7 +35,7 @@ Deno.test("decodeState() round-trips the output of encodeState()", () => {
 
 Deno.test("decodeState() rejects any damaged byte or truncation and names the file", () => {
   const bytes = encodeState(STATE);
-  const isRefused = (damaged: Uint8Array) =>
+  const assertRejected = (damaged: Uint8Array) =>
     assert.throws(
       () => decodeState(damaged, "/data/base"),
       (error) =>
@@ -45,15 +45,15 @@ Deno.test("decodeState() rejects any damaged byte or truncation and names the fi
   for (let at = 0; at < bytes.length; at++) {
     const damaged = bytes.slice();
     damaged[at] = (damaged[at] ?? 0) ^ 0x10;
-    isRefused(damaged);
-    isRefused(bytes.slice(0, at));
+    assertRejected(damaged);
+    assertRejected(bytes.slice(0, at));
   }
 });
 
 Deno.test("decodeState() reports an older or newer format version", () => {
   const bytes = encodeState(STATE);
-  for (const [version, words] of [[3, /an older/], [5, /a newer/]] as const) {
+  for (const [version, pattern] of [[3, /an older/], [5, /a newer/]] as const) {
     bytes[3] = version;
-    assert.throws(() => decodeState(bytes, "/data/base"), { message: words });
+    assert.throws(() => decodeState(bytes, "/data/base"), { message: pattern });
   }
 });

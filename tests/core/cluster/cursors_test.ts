@@ -13,38 +13,42 @@ import {
   encodeCursorCommand,
 } from "../../../core/cluster/cursor_commands.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
-import { deletedLog, LOGS } from "../../../core/cluster/logs.ts";
+import { findDeletedLog, LOGS } from "../../../core/cluster/logs.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { CURSORS_PER_CREATOR_MAX } from "../../../core/limits.ts";
 import { committedEntry } from "../../support/committed_entry.ts";
 import { fc } from "../../support/property.ts";
 
-const LOGS_THERE = { nextOffset: () => 0 };
+const ALL_LOGS_EXIST = { nextOffset: () => 0 };
 
 /** A change to a cursor's offset or lease. */
-type Fact =
-  | { readonly was: "at"; readonly offset: number }
-  | { readonly was: "taken"; readonly by: string; readonly epoch: number };
+type CursorEvent =
+  | { readonly kind: "moved"; readonly offset: number }
+  | { readonly kind: "leased"; readonly by: string; readonly epoch: number };
 
 /**
  * A reference model that derives each cursor's state from its full event
  * history.
  */
 class History {
-  readonly facts = new Map<string, Fact[]>();
+  readonly events = new Map<string, CursorEvent[]>();
 
   offset(key: string): number | undefined {
-    const found = this.facts.get(key)?.findLast((fact) => fact.was === "at");
-    return found?.was === "at" ? found.offset : undefined;
+    const found = this.events.get(key)?.findLast((event) =>
+      event.kind === "moved"
+    );
+    return found?.kind === "moved" ? found.offset : undefined;
   }
 
   lease(key: string): { by: string; epoch: number } {
-    const found = this.facts.get(key)?.findLast((fact) => fact.was === "taken");
-    return found?.was === "taken" ? found : { by: "", epoch: 0 };
+    const found = this.events.get(key)?.findLast((event) =>
+      event.kind === "leased"
+    );
+    return found?.kind === "leased" ? found : { by: "", epoch: 0 };
   }
 
   /** Applies a command and returns the result that `Cursors` must produce. */
-  take(command: CursorCommand, index: number): string {
+  apply(command: CursorCommand, index: number): string {
     if (command.kind === "commit") {
       return command.commits.map((commit) => {
         const key = `${commit.logId}/${commit.name}`;
@@ -55,35 +59,35 @@ class History {
           return "fenced";
         }
         const offset = Math.max(at, commit.offset);
-        this.facts.get(key)?.push({ was: "at", offset });
+        this.events.get(key)?.push({ kind: "moved", offset });
         return "done";
       }).join();
     }
     const key = `${command.logId}/${command.name}`;
-    const facts = this.facts.get(key);
+    const events = this.events.get(key);
     const { epoch } = this.lease(key);
     if (command.kind === "put") {
-      if (facts === undefined) {
-        this.facts.set(key, [{ was: "at", offset: command.offset }]);
+      if (events === undefined) {
+        this.events.set(key, [{ kind: "moved", offset: command.offset }]);
       }
       return "ok";
     }
-    if (facts === undefined) return "not_found";
+    if (events === undefined) return "not_found";
     switch (command.kind) {
       case "delete":
-        this.facts.delete(key);
+        this.events.delete(key);
         return "ok";
       case "reset":
-        facts.push({ was: "at", offset: command.offset });
-        facts.push({ was: "taken", by: "", epoch: index });
+        events.push({ kind: "moved", offset: command.offset });
+        events.push({ kind: "leased", by: "", epoch: index });
         return "ok";
       case "acquire":
         if (command.expectedEpoch !== epoch) return "fenced";
-        facts.push({ was: "taken", by: command.holder, epoch: index });
+        events.push({ kind: "leased", by: command.holder, epoch: index });
         return "ok";
       case "release":
         if (command.epoch !== epoch) return "fenced";
-        facts.push({ was: "taken", by: "", epoch });
+        events.push({ kind: "leased", by: "", epoch });
         return "ok";
     }
   }
@@ -116,7 +120,7 @@ const operation = fc.record({
 
 type Operation = typeof operation extends fc.Arbitrary<infer T> ? T : never;
 
-function commandOf(operation: Operation, epochs: number[]): CursorCommand {
+function toCommand(operation: Operation, epochs: number[]): CursorCommand {
   const { kind, logId, name, offset, epochsAgo, holder } = operation;
   const epoch = epochs.at(-1 - epochsAgo) ?? 0;
   const ref = { logId, name };
@@ -136,7 +140,7 @@ function commandOf(operation: Operation, epochs: number[]): CursorCommand {
   }
 }
 
-function answerOf(
+function execute(
   cursors: Cursors,
   command: CursorCommand,
   index: number,
@@ -145,7 +149,7 @@ function answerOf(
   const result = cursors.execute(encodeCursorCommand(command), entry);
   if (!result.ok) return result.reason;
   if (command.kind !== "commit") return "ok";
-  return [...result.answer].map((byte): CommitResult | undefined =>
+  return [...result.response].map((byte): CommitResult | undefined =>
     COMMIT_RESULTS[byte]
   ).join();
 }
@@ -156,7 +160,7 @@ Deno.test("Cursors matches the reference model and round-trips through encode()"
     fc.property(
       fc.array(operation, { minLength: 40, maxLength: 60 }),
       (operations) => {
-        let cursors = new Cursors(LOGS_THERE);
+        let cursors = new Cursors(ALL_LOGS_EXIST);
         const history = new History();
         /**
          * The past epochs of each cursor. An epoch of another cursor is never
@@ -166,15 +170,15 @@ Deno.test("Cursors matches the reference model and round-trips through encode()"
         for (const [n, operation] of operations.entries()) {
           const key = `${operation.logId}/${operation.name}`;
           const known = epochs.get(key) ?? [0];
-          const command = commandOf(operation, known);
-          const expected = history.take(command, n + 1);
-          assert.equal(answerOf(cursors, command, n + 1), expected);
+          const command = toCommand(operation, known);
+          const expected = history.apply(command, n + 1);
+          assert.equal(execute(cursors, command, n + 1), expected);
           seen.set(`${command.kind} ${expected}`, 1);
           epochs.set(key, [...known, history.lease(key).epoch]);
           const state = cursors.get(operation);
           assert.equal(state?.offset, history.offset(key));
           assert.equal(state?.holder ?? "", history.lease(key).by);
-          const copy = new Cursors(LOGS_THERE);
+          const copy = new Cursors(ALL_LOGS_EXIST);
           copy.reset(cursors.encode());
           assert.deepEqual(copy.encode(), cursors.encode());
           cursors = copy;
@@ -191,10 +195,10 @@ Deno.test("Cursors matches the reference model and round-trips through encode()"
 });
 
 Deno.test("a recreated cursor rejects commits with an epoch of the deleted cursor", () => {
-  const cursors = new Cursors(LOGS_THERE);
+  const cursors = new Cursors(ALL_LOGS_EXIST);
   const ref = { logId: 1 as LogId, name: "a" };
   let index = 0;
-  const run = (command: CursorCommand) => answerOf(cursors, command, ++index);
+  const run = (command: CursorCommand) => execute(cursors, command, ++index);
   run({ kind: "put", ...ref, offset: 0, holdBytesMax: 5 });
   const lease = { holder: "ann", leaseMs: 9, expectedEpoch: 0 };
   run({ kind: "acquire", ...ref, ...lease });
@@ -207,16 +211,16 @@ Deno.test("a recreated cursor rejects commits with an epoch of the deleted curso
 });
 
 Deno.test("deleting a log deletes only its own cursors", () => {
-  const cursors = new Cursors(LOGS_THERE);
+  const cursors = new Cursors(ALL_LOGS_EXIST);
   const put = (logId: number) => {
     const ref = { logId: logId as LogId, name: "a" };
     const command = { ...ref, offset: 0, holdBytesMax: undefined };
-    answerOf(cursors, { kind: "put", ...command }, logId);
+    execute(cursors, { kind: "put", ...command }, logId);
   };
   const deleteLog = (id: number) => {
     const bytes = encodeLogCommand({ kind: "delete", id: id as LogId });
-    const deleted = deletedLog({ section: LOGS, bytes });
-    if (deleted !== undefined) cursors.logDeleted(deleted);
+    const deleted = findDeletedLog({ section: LOGS, bytes });
+    if (deleted !== undefined) cursors.deleteByLog(deleted);
   };
   const logs = () => [...cursors.values()].map(({ logId }) => Number(logId));
   [1, 2, 3].forEach(put);
@@ -228,14 +232,17 @@ Deno.test("deleting a log deletes only its own cursors", () => {
 });
 
 Deno.test("Cursors rejects a truncated state or command", () => {
-  const cursors = new Cursors(LOGS_THERE);
+  const cursors = new Cursors(ALL_LOGS_EXIST);
   const ref = { logId: 1 as LogId, name: "a" };
-  answerOf(cursors, { kind: "put", ...ref, offset: 7, holdBytesMax: 9 }, 1);
+  execute(cursors, { kind: "put", ...ref, offset: 7, holdBytesMax: 9 }, 1);
   const state = cursors.encode();
   for (let end = 1; end < state.length; end++) {
-    assert.throws(() => new Cursors(LOGS_THERE).reset(state.subarray(0, end)), {
-      code: "corrupt",
-    });
+    assert.throws(
+      () => new Cursors(ALL_LOGS_EXIST).reset(state.subarray(0, end)),
+      {
+        code: "corrupt",
+      },
+    );
   }
   const lease = { holder: "ann", leaseMs: 9, expectedEpoch: 0 };
   const command = encodeCursorCommand({ kind: "acquire", ...ref, ...lease });
@@ -261,10 +268,10 @@ Deno.test("a cursor is not created if its log has been deleted", () => {
 });
 
 Deno.test("the cursor quota applies per log and creator", () => {
-  const cursors = new Cursors(LOGS_THERE);
+  const cursors = new Cursors(ALL_LOGS_EXIST);
   let index = 0;
   const put = (logId: number, createdBy: string, name = `c${index}`) =>
-    answerOf(cursors, {
+    execute(cursors, {
       kind: "put",
       logId: logId as LogId,
       name,
@@ -277,15 +284,15 @@ Deno.test("the cursor quota applies per log and creator", () => {
   assert.equal(put(1, "ann", "a0"), "ok", "the cursor already exists");
   assert.equal(put(1, "bob"), "ok");
   assert.equal(put(2, "ann"), "ok");
-  const again = new Cursors(LOGS_THERE);
-  again.reset(cursors.encode());
-  assert.deepEqual(again.encode(), cursors.encode());
+  const restored = new Cursors(ALL_LOGS_EXIST);
+  restored.reset(cursors.encode());
+  assert.deepEqual(restored.encode(), cursors.encode());
   const ref = { logId: 1 as LogId, name: "a0" };
-  for (const each of [cursors, again]) {
-    const one = { ...ref, name: "new", offset: 0, holdBytesMax: undefined };
-    const more = { kind: "put", ...one, createdBy: "ann" } as const;
-    assert.equal(answerOf(each, more, 99_999), "too_large");
-    assert.equal(answerOf(each, { kind: "delete", ...ref }, 99_999), "ok");
-    assert.equal(answerOf(each, more, 99_999), "ok");
+  for (const section of [cursors, restored]) {
+    const fields = { ...ref, name: "new", offset: 0, holdBytesMax: undefined };
+    const extraPut = { kind: "put", ...fields, createdBy: "ann" } as const;
+    assert.equal(execute(section, extraPut, 99_999), "too_large");
+    assert.equal(execute(section, { kind: "delete", ...ref }, 99_999), "ok");
+    assert.equal(execute(section, extraPut, 99_999), "ok");
   }
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import {
   DiskHealth,
-  type DiskTrouble,
+  type DiskProblem,
 } from "../../../core/cluster/disk_health.ts";
 
 const MIB = 2 ** 20;
@@ -11,17 +11,17 @@ const MIB = 2 ** 20;
  * Feeds one sample per second, with ten syncs each by default, and returns the
  * results.
  */
-function looks(
+function runSamples(
   rows: readonly { freeMiB?: number; syncMs?: number; syncs?: number }[],
-): (DiskTrouble | undefined)[] {
+): (DiskProblem | undefined)[] {
   const health = new DiskHealth();
   let syncCount = 0;
   return rows.map(({ freeMiB = 1_000, syncMs = 1, syncs = 10 }, second) => {
     syncCount += syncs;
-    return health.look({
+    return health.update({
       nowMs: second * 1_000,
       freeBytes: freeMiB * MIB,
-      keptBytes: 100 * MIB,
+      freeBytesMin: 100 * MIB,
       syncCount,
       lastSyncMs: syncMs,
     });
@@ -34,14 +34,14 @@ const seconds = (count: number, row: { syncMs?: number; syncs?: number }) =>
 Deno.test("DiskHealth reports low space below the threshold and clears it 10% above", () => {
   const free = [101, 99, 101, 109, 111, 101].map((freeMiB) => ({ freeMiB }));
   assert.deepEqual(
-    looks(free),
+    runSamples(free),
     [undefined, "low", "low", "low", undefined, undefined],
   );
 });
 
 Deno.test("DiskHealth reports a slow disk after ten seconds of slow syncs and clears it after ten of fast syncs", () => {
   const slow = seconds(12, { syncMs: 300 });
-  const found = looks([...slow, ...seconds(12, {})]);
+  const found = runSamples([...slow, ...seconds(12, {})]);
   assert.deepEqual(
     [found.indexOf("slow"), found.lastIndexOf("slow"), found.length],
     [10, 21, 24],
@@ -50,9 +50,9 @@ Deno.test("DiskHealth reports a slow disk after ten seconds of slow syncs and cl
 
 Deno.test("DiskHealth ignores a single slow sync, and slow syncs interrupted by fast ones", () => {
   const once = [{ syncMs: 900, syncs: 1 }, ...seconds(20, { syncs: 0 })];
-  assert.ok(looks(once).every((trouble) => trouble === undefined));
+  assert.ok(runSamples(once).every((problem) => problem === undefined));
   const mixed = Array.from({ length: 40 }, (_, n) => ({
     syncMs: n % 9 === 0 ? 1 : 300,
   }));
-  assert.ok(looks(mixed).every((trouble) => trouble === undefined));
+  assert.ok(runSamples(mixed).every((problem) => problem === undefined));
 });

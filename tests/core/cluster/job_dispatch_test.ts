@@ -7,7 +7,7 @@ import { SeededRandom } from "../../sim/world/random.ts";
 
 const NOW = 1_000;
 
-function dispatch({ isByKey = false, keys = [], capacity = 1 }: {
+function createDispatch({ isByKey = false, keys = [], capacity = 1 }: {
   isByKey?: boolean;
   keys?: string[];
   capacity?: number;
@@ -24,7 +24,7 @@ function dispatch({ isByKey = false, keys = [], capacity = 1 }: {
 }
 
 /** Assigns all jobs that can start now, and returns each as "worker offset". */
-function handOut(jobs: JobDispatch, nowMs = NOW): string[] {
+function assignAll(jobs: JobDispatch, nowMs = NOW): string[] {
   const out: string[] = [];
   jobs.advance(nowMs, Infinity);
   for (;;) {
@@ -35,35 +35,35 @@ function handOut(jobs: JobDispatch, nowMs = NOW): string[] {
 }
 
 Deno.test("JobDispatch serves workers round-robin, up to their capacity", () => {
-  const jobs = dispatch({ keys: ["", "", "", "", ""], capacity: 2 });
-  assert.deepEqual(handOut(jobs), ["a 0", "b 1", "a 2", "b 3"]);
+  const jobs = createDispatch({ keys: ["", "", "", "", ""], capacity: 2 });
+  assert.deepEqual(assignAll(jobs), ["a 0", "b 1", "a 2", "b 3"]);
   jobs.settle(1);
-  assert.deepEqual(handOut(jobs), ["b 4"]);
+  assert.deepEqual(assignAll(jobs), ["b 4"]);
 });
 
 Deno.test("JobDispatch blocks a job until the previous job with the same key finishes", () => {
-  const jobs = dispatch({ isByKey: true, keys: ["x", "x", "y", "x"] });
-  assert.deepEqual(handOut(jobs), ["a 0", "b 2"]);
+  const jobs = createDispatch({ isByKey: true, keys: ["x", "x", "y", "x"] });
+  assert.deepEqual(assignAll(jobs), ["a 0", "b 2"]);
   jobs.settle(0);
-  assert.deepEqual(handOut(jobs), []);
+  assert.deepEqual(assignAll(jobs), []);
   jobs.retry(0, { attempts: 1, dueMs: NOW + 500 });
-  assert.deepEqual(handOut(jobs), []);
+  assert.deepEqual(assignAll(jobs), []);
   assert.equal(jobs.nextDueMs, NOW + 500);
-  assert.deepEqual(handOut(jobs, NOW + 500), ["a 0"]);
+  assert.deepEqual(assignAll(jobs, NOW + 500), ["a 0"]);
   jobs.settle(0);
   jobs.finish(0);
-  assert.deepEqual(handOut(jobs), ["a 1"]);
+  assert.deepEqual(assignAll(jobs), ["a 1"]);
 });
 
 Deno.test("JobDispatch does not let a delayed job block others, and enqueues it when it is due", () => {
-  const jobs = dispatch({ isByKey: true });
+  const jobs = createDispatch({ isByKey: true });
   jobs.add({ offset: 0, key: "x", attempts: 0, dueMs: NOW + 100 }, NOW);
   jobs.add({ offset: 1, key: "x", attempts: 0, dueMs: 0 }, NOW);
-  assert.deepEqual(handOut(jobs), ["a 1"]);
-  assert.deepEqual(handOut(jobs, NOW + 100), []);
+  assert.deepEqual(assignAll(jobs), ["a 1"]);
+  assert.deepEqual(assignAll(jobs, NOW + 100), []);
   jobs.settle(1);
   jobs.finish(1);
-  assert.deepEqual(handOut(jobs, NOW + 100), ["b 0"]);
+  assert.deepEqual(assignAll(jobs, NOW + 100), ["b 0"]);
 });
 
 /**
@@ -73,43 +73,43 @@ Deno.test("JobDispatch does not let a delayed job block others, and enqueues it 
 function crash(jobs: JobDispatch, name: string): number[] {
   const losses = jobs.lose(
     name,
-    jobs.runningAt(name).map(({ offset }) => offset),
+    jobs.jobsHeldBy(name).map(({ offset }) => offset),
   );
   for (const { job } of losses) jobs.release(job.offset);
-  return losses.filter(({ isToBlame }) => isToBlame).map(({ job }) =>
-    job.offset
-  );
+  return losses.filter(({ countsAsAttempt }) => countsAsAttempt).map((
+    { job },
+  ) => job.offset);
 }
 
 Deno.test("JobDispatch gives a worker one suspect at a time, and runs a job alone after two losses", () => {
-  const jobs = dispatch({ keys: ["", "", "", "", "", ""], capacity: 3 });
+  const jobs = createDispatch({ keys: ["", "", "", "", "", ""], capacity: 3 });
   jobs.leave("b");
-  assert.deepEqual(handOut(jobs), ["a 0", "a 1", "a 2"]);
+  assert.deepEqual(assignAll(jobs), ["a 0", "a 1", "a 2"]);
   assert.deepEqual(crash(jobs, "a"), []);
-  assert.deepEqual(handOut(jobs), ["a 0", "a 3", "a 4"]);
+  assert.deepEqual(assignAll(jobs), ["a 0", "a 3", "a 4"]);
   assert.deepEqual(crash(jobs, "a"), []);
-  assert.deepEqual(handOut(jobs), ["a 0"]);
+  assert.deepEqual(assignAll(jobs), ["a 0"]);
   assert.deepEqual(crash(jobs, "a"), [0]);
   jobs.finish(0);
-  assert.deepEqual(handOut(jobs), ["a 1", "a 5"]);
+  assert.deepEqual(assignAll(jobs), ["a 1", "a 5"]);
 });
 
 Deno.test("JobDispatch drains only one worker for a job that must run alone", () => {
-  const jobs = dispatch({ keys: Array(9).fill(""), capacity: 2 });
-  assert.deepEqual(handOut(jobs), ["a 0", "b 1", "a 2", "b 3"]);
+  const jobs = createDispatch({ keys: Array(9).fill(""), capacity: 2 });
+  assert.deepEqual(assignAll(jobs), ["a 0", "b 1", "a 2", "b 3"]);
   for (let n = 0; n < 2; n++) {
     jobs.lose("a", [0]);
     jobs.release(0);
-    assert.deepEqual(handOut(jobs), n === 0 ? ["a 0"] : []);
+    assert.deepEqual(assignAll(jobs), n === 0 ? ["a 0"] : []);
   }
   jobs.finish(1);
-  assert.deepEqual(handOut(jobs), ["b 4"]);
+  assert.deepEqual(assignAll(jobs), ["b 4"]);
   jobs.finish(2);
-  assert.deepEqual(handOut(jobs), ["a 0"]);
+  assert.deepEqual(assignAll(jobs), ["a 0"]);
 });
 
 Deno.test("JobDispatch does not assign a claimed job or another job with its key", () => {
-  const jobs = dispatch({ isByKey: true, keys: ["x", "x", "x"] });
+  const jobs = createDispatch({ isByKey: true, keys: ["x", "x", "x"] });
   const claim = (name: string, offset: number) =>
     jobs.claim(name, { offset, attempt: 1 });
   assert.deepEqual([claim("a", 1), claim("b", 1), claim("b", 3)], [
@@ -117,9 +117,9 @@ Deno.test("JobDispatch does not assign a claimed job or another job with its key
     false,
     false,
   ]);
-  assert.deepEqual(handOut(jobs), []);
+  assert.deepEqual(assignAll(jobs), []);
   jobs.finish(1);
-  assert.deepEqual(handOut(jobs), ["b 0"]);
+  assert.deepEqual(assignAll(jobs), ["b 0"]);
   // The claim fails because another job with the same key is running.
   assert.equal(claim("a", 2), false);
 });
@@ -159,12 +159,12 @@ Deno.test("JobDispatch finishes every job under random failures and never runs a
  * disconnect.
  */
 function runSeed(seed: number): void {
-  const chance = new SeededRandom(seed);
-  const random = (below: number) => chance.nextU32() % below;
+  const generator = new SeededRandom(seed);
+  const random = (below: number) => generator.nextU32() % below;
   const isByKey = random(2) === 1;
   const jobs = new JobDispatch();
   const count = 60;
-  const keyOf = (offset: number) => `k${(offset * 7 + seed) % 5}`;
+  const jobKey = (offset: number) => `k${(offset * 7 + seed) % 5}`;
   const running = new Map<number, string>();
   const settling = new Set<number>();
   const finished: number[] = [];
@@ -183,7 +183,7 @@ function runSeed(seed: number): void {
           const dueMs = random(8) === 0 ? nowMs + random(50) : 0;
           const job = {
             offset: next,
-            key: isByKey ? keyOf(next) : undefined,
+            key: isByKey ? jobKey(next) : undefined,
             attempts: 0,
             dueMs,
           };
@@ -197,7 +197,7 @@ function runSeed(seed: number): void {
       case 2: {
         if (random(4) > 0) break;
         const name = `w${random(4)}`;
-        const left = jobs.runningAt(name).map(({ offset }) => offset);
+        const left = jobs.jobsHeldBy(name).map(({ offset }) => offset);
         jobs.lose(name, left);
         jobs.leave(name);
         const had = [...running].filter(([, worker]) => worker === name);
@@ -216,7 +216,11 @@ function runSeed(seed: number): void {
           assert.ok(!running.has(job.offset) && !settling.has(job.offset));
           if (isByKey) {
             for (const other of [...running.keys(), ...settling]) {
-              assert.notEqual(keyOf(other), keyOf(job.offset), `seed ${seed}`);
+              assert.notEqual(
+                jobKey(other),
+                jobKey(job.offset),
+                `seed ${seed}`,
+              );
             }
           }
           running.set(job.offset, job.worker);

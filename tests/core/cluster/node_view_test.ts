@@ -2,16 +2,16 @@
 
 import assert from "node:assert/strict";
 import {
-  nodesOf,
   nodeTags,
   parseSupportedLevel,
+  toNodeViews,
 } from "../../../core/cluster/node_view.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
 
 function member(
-  over: { name?: string; id?: string; rpcAddress?: string },
+  overrides: { name?: string; id?: string; rpcAddress?: string },
 ): MemberView {
-  const { name = "a", id = "id-a", rpcAddress = "a:1" } = over;
+  const { name = "a", id = "id-a", rpcAddress = "a:1" } = overrides;
   return {
     name,
     host: "127.0.0.1",
@@ -24,7 +24,10 @@ function member(
 
 Deno.test("toNodeViews() accepts members with valid proglog tags", () => {
   for (const rpcAddress of ["a:1", "10.0.0.1:65535", "[::1]:8400"]) {
-    assert.equal(nodesOf([member({ rpcAddress })])[0]?.rpcAddress, rpcAddress);
+    assert.equal(
+      toNodeViews([member({ rpcAddress })])[0]?.rpcAddress,
+      rpcAddress,
+    );
   }
 });
 
@@ -44,7 +47,7 @@ Deno.test("toNodeViews() omits members with an invalid name, ID or address", () 
     { rpcAddress: `${long}:1` },
   ];
   for (const row of rows) {
-    assert.deepEqual(nodesOf([member(row)]), [], JSON.stringify(row));
+    assert.deepEqual(toNodeViews([member(row)]), [], JSON.stringify(row));
   }
 });
 

@@ -1,14 +1,14 @@
 /** Tests which peers a node dials, and at which addresses. */
 import assert from "node:assert/strict";
 import {
-  nodesOf,
   nodeTags,
   type NodeView,
+  toNodeViews,
 } from "../../../core/cluster/node_view.ts";
 import { peerAddresses } from "../../../core/cluster/peer_addresses.ts";
 import { makeConfiguration } from "../../../core/raft/configuration.ts";
 
-function node(name: string, over: Partial<NodeView> = {}): NodeView {
+function node(name: string, overrides: Partial<NodeView> = {}): NodeView {
   return {
     name,
     id: `id-${name}`,
@@ -16,12 +16,12 @@ function node(name: string, over: Partial<NodeView> = {}): NodeView {
     clusterId: "c1",
     status: "alive",
     sinceMs: 0,
-    ...over,
+    ...overrides,
   };
 }
 
 /** Returns the peers that node a dials, each as "id address...". */
-function dialled(
+function peersToDial(
   nodes: readonly NodeView[],
   members: string,
   { isLeaderless = false, known = ["id-b", "id-x"] } = {},
@@ -92,20 +92,32 @@ const ROWS: readonly [
 ];
 
 Deno.test("peerAddresses() dials unauthenticated non-members only if the node has no leader or is not a member", () => {
-  const ghosts = [node("a"), node("b"), node("ghost1"), node("ghost2")];
-  assert.deepEqual(dialled(ghosts, "a b"), ["id-b b:1"]);
-  const hello = { known: ["id-ghost2"] };
-  assert.deepEqual(dialled(ghosts, "a b", hello), [
+  const nodesWithUnknown = [
+    node("a"),
+    node("b"),
+    node("ghost1"),
+    node("ghost2"),
+  ];
+  assert.deepEqual(peersToDial(nodesWithUnknown, "a b"), ["id-b b:1"]);
+  const options = { known: ["id-ghost2"] };
+  assert.deepEqual(peersToDial(nodesWithUnknown, "a b", options), [
     "id-b b:1",
     "id-ghost2 ghost2:1",
   ]);
-  assert.equal(dialled(ghosts, "a b", { isLeaderless: true }).length, 3);
-  assert.equal(dialled(ghosts, "b").length, 3, "the node is not a member yet");
+  assert.equal(
+    peersToDial(nodesWithUnknown, "a b", { isLeaderless: true }).length,
+    3,
+  );
+  assert.equal(
+    peersToDial(nodesWithUnknown, "b").length,
+    3,
+    "the node is not a member yet",
+  );
 });
 
 for (const [name, nodes, members, expected] of ROWS) {
   Deno.test(`peerAddresses() ${name}`, () => {
-    assert.deepEqual(dialled(nodes, members), expected);
+    assert.deepEqual(peersToDial(nodes, members), expected);
   });
 }
 
@@ -118,7 +130,7 @@ Deno.test("toNodeViews() parses the output of nodeTags() and skips other agents"
     sinceMs: 7,
   } as const;
   assert.deepEqual(
-    nodesOf([
+    toNodeViews([
       { ...view, name: "serf", tags: { role: "web" } },
       { ...view, name: "b", tags },
     ]),

@@ -7,10 +7,10 @@ import type { CursorState } from "../../../core/cluster/cursors.ts";
 import type { LogState } from "../../../core/cluster/logs.ts";
 import type { Plan } from "../../../core/cluster/plan.ts";
 import {
+  planCursorDeletion,
+  planCursorMove,
   planDeletion,
-  planForgetting,
-  planMove,
-  planStart,
+  planTrim,
 } from "../../../core/cluster/plan_records.ts";
 import { DEFAULT_LOG_ID, type LogId } from "../../../core/ids.ts";
 
@@ -55,15 +55,15 @@ const VIEW = {
   ],
 };
 
-function inWords({ records, bytes, cursors, remarks }: Plan): string {
-  const moves = cursors.map((one) =>
-    `${one.name} ${one.fromOffset}>${one.toOffset} -${one.skipped} +${one.repeated}`
+function formatPlan({ records, bytes, cursors, remarks }: Plan): string {
+  const moves = cursors.map((move) =>
+    `${move.name} ${move.fromOffset}>${move.toOffset} -${move.skipped} +${move.repeated}`
   );
   return [`${records} records ${bytes} bytes`, ...moves, ...remarks].join(", ");
 }
 
 const startAt = (startOffset: number) =>
-  planStart(VIEW, { change: "trim", startOffset });
+  planTrim(VIEW, { change: "trim", startOffset });
 
 const ROWS: readonly [name: string, plan: () => Plan, expected: string][] = [
   [
@@ -88,24 +88,24 @@ const ROWS: readonly [name: string, plan: () => Plan, expected: string][] = [
   ],
   [
     "moving a cursor back repeats records",
-    () => planMove(LOG, cursor("busy", 40), 15),
+    () => planCursorMove(LOG, cursor("busy", 40), 15),
     "0 records 0 bytes, busy 40>15 -0 +25",
   ],
   [
     "deleting a cursor skips its unread records",
-    () => planForgetting(LOG, cursor("ahead", 90)),
+    () => planCursorDeletion(LOG, cursor("ahead", 90)),
     "0 records 0 bytes, ahead 90>110 -20 +0",
   ],
 ];
 
 for (const [name, plan, expected] of ROWS) {
-  Deno.test(`plans: ${name}`, () => assert.equal(inWords(plan()), expected));
+  Deno.test(`plans: ${name}`, () => assert.equal(formatPlan(plan()), expected));
 }
 
 Deno.test("planDeletion() rejects the default log and suggests a remedy", () => {
   const log = { ...LOG, id: DEFAULT_LOG_ID, name: "default" };
-  const { refusal } = planDeletion({ log, cursors: [] });
-  assert.equal(refusal?.reason, "is_default");
-  assert.match(refusal.wayOut, /trim it/);
-  assert.equal(planDeletion({ log: LOG, cursors: [] }).refusal, undefined);
+  const { rejection } = planDeletion({ log, cursors: [] });
+  assert.equal(rejection?.reason, "is_default");
+  assert.match(rejection.remedy, /trim it/);
+  assert.equal(planDeletion({ log: LOG, cursors: [] }).rejection, undefined);
 });

@@ -102,12 +102,14 @@ Deno.test("ProducerTable evicts producers when it has too many requests", () => 
 });
 
 Deno.test("ProducerTable reaches the same state with and without encode() and reset() in between", () => {
-  const whole = new Entries();
-  const split = new Entries();
+  const uninterrupted = new Entries();
+  const reloaded = new Entries();
   for (let n = 1; n <= 40; n++) {
     const time = START + n * 1_000_000 * (n % 3);
-    for (const entries of [whole, split]) entries.add(time, [n % 8, n]);
-    split.table.reset(split.table.encode());
+    for (const entries of [uninterrupted, reloaded]) {
+      entries.add(time, [n % 8, n]);
+    }
+    reloaded.table.reset(reloaded.table.encode());
   }
-  assert.deepEqual(split.table.encode(), whole.table.encode());
+  assert.deepEqual(reloaded.table.encode(), uninterrupted.table.encode());
 });

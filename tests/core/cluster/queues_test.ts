@@ -26,7 +26,7 @@ const JOBS = { logId: DEFAULT_LOG_ID, name: "jobs" };
  * Creates a replicated state without records, and helpers that apply commands
  * to it.
  */
-function group() {
+function createGroup() {
   let index = 0;
   const sections = new Sections({});
   const apply = (section: number, bytes: Uint8Array): CommandResult => {
@@ -40,19 +40,19 @@ function group() {
       ...{ kind: "open", ...JOBS, offset: 0, createdBy: "anna", ...options },
     });
     if (!result.ok) assert.fail(result.message);
-    return new ByteReader(result.answer, "an epoch").varint();
+    return new ByteReader(result.response, "an epoch").varint();
   };
   return { sections, apply, queue, open };
 }
 
-const reasonOf = (result: CommandResult) => result.ok ? "" : result.reason;
+const errorCode = (result: CommandResult) => result.ok ? "" : result.reason;
 
-function queueIn(sections: Sections): QueueState {
+function getQueue(sections: Sections): QueueState {
   return sections.queues.get(JOBS) ?? assert.fail("There is no queue");
 }
 
 Deno.test("a queue's cursor advances to the first unfinished job", () => {
-  const { sections, queue, open } = group();
+  const { sections, queue, open } = createGroup();
   const epoch = open();
   const settle = (...outcomes: Outcome[]) =>
     queue({ kind: "settle", ...JOBS, epoch, outcomes });
@@ -60,19 +60,19 @@ Deno.test("a queue's cursor advances to the first unfinished job", () => {
   assert.ok(settle({ kind: "done", offset: 1, count: 2 }).ok);
   assert.equal(offset(), 0);
   settle({ kind: "retry", offset: 0, attempts: 1, dueMs: 5_000, reason: "" });
-  assert.deepEqual([...queueIn(sections).failed], [
+  assert.deepEqual([...getQueue(sections).failed], [
     [0, { attempts: 1, dueMs: 5_000, reason: "" }],
   ]);
   settle({ kind: "done", offset: 0, count: 1 });
   assert.equal(offset(), 3);
-  assert.equal(queueIn(sections).failed.size, 0);
+  assert.equal(getQueue(sections).failed.size, 0);
   // A late outcome for a finished job has no effect.
   settle({ kind: "retry", offset: 0, attempts: 2, dueMs: 9_000, reason: "" });
-  assert.equal(queueIn(sections).failed.size, 0);
+  assert.equal(getQueue(sections).failed.size, 0);
 });
 
 Deno.test("a dead job is finished once its dead letter has been written", () => {
-  const { sections, queue, open } = group();
+  const { sections, queue, open } = createGroup();
   const epoch = open();
   const dead = (offset: number): Outcome => ({
     kind: "dead",
@@ -85,7 +85,7 @@ Deno.test("a dead job is finished once its dead letter has been written", () => 
     outcomes: [dead(1), dead(0), dead(1)],
   });
   const letters = () =>
-    queueIn(sections).dead.map(({ letter, offset }) => [
+    getQueue(sections).dead.map(({ letter, offset }) => [
       letter,
       offset,
     ]);
@@ -99,32 +99,32 @@ Deno.test("a dead job is finished once its dead letter has been written", () => 
 });
 
 Deno.test("a queue is removed when its cursor is reset or deleted, and rejects a wrong epoch", () => {
-  const { sections, apply, queue, open } = group();
+  const { sections, apply, queue, open } = createGroup();
   const epoch = open();
   const done: Outcome = { kind: "done", offset: 4, count: 1 };
   const settle = (epoch: number) =>
     queue({ kind: "settle", ...JOBS, epoch, outcomes: [done] });
-  assert.equal(reasonOf(settle(epoch + 1)), "fenced");
+  assert.equal(errorCode(settle(epoch + 1)), "fenced");
   apply(CURSORS, encodeCursorCommand({ kind: "reset", ...JOBS, offset: 2 }));
   assert.equal(sections.queues.size, 0);
-  assert.equal(reasonOf(settle(epoch)), "not_found");
+  assert.equal(errorCode(settle(epoch)), "not_found");
   const later = open();
   assert.ok(later > epoch);
-  assert.equal(queueIn(sections).finished.floor, 2);
+  assert.equal(getQueue(sections).finished.floor, 2);
   apply(CURSORS, encodeCursorCommand({ kind: "delete", ...JOBS }));
   assert.equal(sections.queues.size, 0);
 });
 
 Deno.test("reopening a queue keeps the settings that are not specified", () => {
-  const { sections, open } = group();
+  const { sections, open } = createGroup();
   open({ attemptsMax: 3, isByKey: true });
   open({ retryMs: 0 });
-  const { attemptsMax, retryMs, isByKey } = queueIn(sections);
+  const { attemptsMax, retryMs, isByKey } = getQueue(sections);
   assert.deepEqual([attemptsMax, retryMs, isByKey], [3, 0, true]);
 });
 
 Deno.test("queues round-trip through encode() and reset(), and an unused section is omitted", () => {
-  const { sections, queue, open } = group();
+  const { sections, queue, open } = createGroup();
   const without = sections.encode();
   const epoch = open({ isByKey: true });
   const at = { ...JOBS, epoch };
@@ -150,7 +150,7 @@ Deno.test("queues round-trip through encode() and reset(), and an unused section
 });
 
 Deno.test("a queue counts each deleted job once, and stores a bounded number of reasons", () => {
-  const { sections, queue, open } = group();
+  const { sections, queue, open } = createGroup();
   const epoch = open();
   const settle = (...outcomes: Outcome[]) =>
     queue({ kind: "settle", ...JOBS, epoch, outcomes });
@@ -161,11 +161,11 @@ Deno.test("a queue counts each deleted job once, and stores a bounded number of 
     reason: "",
   });
   for (let n = 0; n < 2; n++) settle({ kind: "deleted", offset: 0, count: 8 });
-  assert.equal(queueIn(sections).deletedCount, 5);
+  assert.equal(getQueue(sections).deletedCount, 5);
 
   const fail = (offset: number) => {
     settle({ kind: "retry", offset, attempts: 1, dueMs: 0, reason: "why" });
-    return queueIn(sections).failed.get(offset)?.reason;
+    return getQueue(sections).failed.get(offset)?.reason;
   };
   for (let n = 0; n < QUEUE_REASONS_MAX; n++) fail(10 + n);
   assert.deepEqual([fail(10), fail(9)], ["why", ""]);

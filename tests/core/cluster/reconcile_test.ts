@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import type { NodeView } from "../../../core/cluster/node_view.ts";
 import { reconcile } from "../../../core/cluster/reconcile.ts";
 import {
-  NO_MEMORY,
+  EMPTY_MEMORY,
   withChange,
 } from "../../../core/cluster/reconcile_memory.ts";
 import {
@@ -31,8 +31,11 @@ const HOUR_MS = 3_600_000;
  * Returns a node that has been alive for a minute. Node "b" has ID id-b and
  * address b:1.
  */
-function node(name: string, over: Partial<NodeView> & { ageMs?: number } = {}) {
-  const { ageMs = 60_000, ...rest } = over;
+function node(
+  name: string,
+  overrides: Partial<NodeView> & { ageMs?: number } = {},
+) {
+  const { ageMs = 60_000, ...rest } = overrides;
   const view: NodeView = {
     name,
     id: `id-${name}`,
@@ -46,13 +49,13 @@ function node(name: string, over: Partial<NodeView> & { ageMs?: number } = {}) {
   return view;
 }
 
-function member(name: string, over: Partial<Member> = {}): Member {
+function member(name: string, overrides: Partial<Member> = {}): Member {
   return {
     id: `id-${name}`,
     name,
     address: `${name}:1`,
     role: "voter",
-    ...over,
+    ...overrides,
   };
 }
 
@@ -79,9 +82,9 @@ interface Row {
    */
   readonly linkedAt?: Readonly<Record<string, string>>;
   /** Names of the nodes whose leave is reported only by gossip. */
-  readonly rumoured?: readonly string[];
+  readonly leftByGossipOnly?: readonly string[];
   readonly expect: string;
-  readonly reports?: readonly string[];
+  readonly findings?: readonly string[];
 }
 
 const ABC = [member("a"), member("b"), member("c")];
@@ -112,14 +115,14 @@ const ROWS: readonly Row[] = [
     ],
     members: [member("a")],
     expect: "add_learner id-c c c:1",
-    reports: ["too_old b"],
+    findings: ["too_old b"],
   },
   {
     name: "reports and keeps a member that is too old",
     gossip: [node("a"), node("b", { supportedLevel: 1 }), node("c")],
     members: ABC,
     expect: "none",
-    reports: ["too_old b"],
+    findings: ["too_old b"],
   },
   {
     name:
@@ -128,7 +131,7 @@ const ROWS: readonly Row[] = [
     members: ABCD,
     silent: ["c"],
     expect: "none",
-    reports: ["failed c", "too_old c"],
+    findings: ["failed c", "too_old c"],
   },
   {
     name: "adds a node that has not joined a cluster yet",
@@ -159,7 +162,7 @@ const ROWS: readonly Row[] = [
     gossip: [node("a"), node("x", { clusterId: "c2" })],
     members: [member("a")],
     expect: "none",
-    reports: ["other_cluster x"],
+    findings: ["other_cluster x"],
   },
   {
     name: "leaves the promotion of a learner to Raft",
@@ -187,7 +190,7 @@ const ROWS: readonly Row[] = [
     members: ABC,
     silent: ["b", "c"],
     expect: "none",
-    reports: ["no_quorum "],
+    findings: ["no_quorum "],
   },
   {
     name: "removes a member that left",
@@ -202,7 +205,7 @@ const ROWS: readonly Row[] = [
     members: ABCD,
     silent: ["c"],
     expect: "none",
-    reports: ["left c"],
+    findings: ["left c"],
   },
   {
     name: "removes a member that left once the grace period ends",
@@ -221,7 +224,7 @@ const ROWS: readonly Row[] = [
     members: ABC,
     silent: ["c"],
     expect: "none",
-    reports: ["kept c"],
+    findings: ["kept c"],
   },
   {
     name: "removes a learner that left, regardless of the cluster size",
@@ -236,16 +239,16 @@ const ROWS: readonly Row[] = [
     gossip: [...gossipABD, node("c", { status: "left", ageMs: HOUR_MS })],
     members: ABCD,
     silent: ["c"],
-    memory: { ...NO_MEMORY, largestVoterCount: 6 },
+    memory: { ...EMPTY_MEMORY, largestVoterCount: 6 },
     expect: "none",
-    reports: ["kept c"],
+    findings: ["kept c"],
   },
   {
     name: "keeps a member that left but is still in contact with the leader",
     gossip: [...gossipABD, node("c", { status: "left", ageMs: HOUR_MS })],
     members: ABCD,
     expect: "none",
-    reports: ["left c"],
+    findings: ["left c"],
   },
   {
     name: "keeps a member that left if contact was lost only recently",
@@ -254,7 +257,7 @@ const ROWS: readonly Row[] = [
     silent: ["c"],
     silentMs: 9_000,
     expect: "none",
-    reports: ["left c"],
+    findings: ["left c"],
   },
   {
     name:
@@ -268,7 +271,7 @@ const ROWS: readonly Row[] = [
     members: ABCD,
     silent: ["c"],
     expect: "none",
-    reports: ["no_quorum "],
+    findings: ["no_quorum "],
   },
   {
     name: "starts the grace period at the leave, even after a long absence",
@@ -276,20 +279,20 @@ const ROWS: readonly Row[] = [
     members: ABCD,
     silent: ["c"],
     memory: {
-      ...NO_MEMORY,
+      ...EMPTY_MEMORY,
       goneSinceMs: new Map([["id-c", NOW_MS - 10 * HOUR_MS]]),
     },
     expect: "none",
-    reports: ["left c"],
+    findings: ["left c"],
   },
   {
     name: "treats a leave that only gossip reports as a failure",
     gossip: [...gossipABD, node("c", { status: "left", ageMs: 71 * HOUR_MS })],
     members: ABCD,
     silent: ["c"],
-    rumoured: ["c"],
+    leftByGossipOnly: ["c"],
     expect: "none",
-    reports: ["failed c"],
+    findings: ["failed c"],
   },
   {
     name:
@@ -297,7 +300,7 @@ const ROWS: readonly Row[] = [
     gossip: [...gossipABD, node("c", { status: "left", ageMs: 72 * HOUR_MS })],
     members: ABCD,
     silent: ["c"],
-    rumoured: ["c"],
+    leftByGossipOnly: ["c"],
     expect: "remove id-c",
   },
   {
@@ -305,7 +308,7 @@ const ROWS: readonly Row[] = [
     gossip: [node("a"), node("b"), node("c", { ageMs: 100 })],
     members: ABC,
     memory: {
-      ...NO_MEMORY,
+      ...EMPTY_MEMORY,
       goneSinceMs: new Map([["id-c", NOW_MS - 40_000]]),
     },
     expect: "none",
@@ -319,14 +322,14 @@ const ROWS: readonly Row[] = [
     ],
     members: ABC,
     expect: "none",
-    reports: ["no_quorum "],
+    findings: ["no_quorum "],
   },
   {
     name: "does not let a leaving leader remove itself",
     gossip: [node("a", { status: "leaving" }), node("b"), node("c")],
     members: ABC,
     expect: "none",
-    reports: ["left a"],
+    findings: ["left a"],
   },
   {
     name: "keeps a member that left and adds another node at its address",
@@ -339,14 +342,14 @@ const ROWS: readonly Row[] = [
     members: ABC,
     silent: ["c"],
     expect: "add_learner id-d d c:1",
-    reports: ["left c"],
+    findings: ["left c"],
   },
   {
     name: "keeps the last voter even if it leaves",
     gossip: [node("a", { status: "leaving" })],
     members: [member("a")],
     expect: "none",
-    reports: ["left a"],
+    findings: ["left a"],
   },
   {
     name: "makes no removal that would lose the quorum",
@@ -358,7 +361,7 @@ const ROWS: readonly Row[] = [
     members: ABC,
     silent: ["c"],
     expect: "none",
-    reports: ["no_quorum "],
+    findings: ["no_quorum "],
   },
   {
     name: "keeps a failed member",
@@ -366,7 +369,7 @@ const ROWS: readonly Row[] = [
     members: ABC,
     silent: ["c"],
     expect: "none",
-    reports: ["failed c"],
+    findings: ["failed c"],
   },
   {
     name: "removes a failed member after the reap time",
@@ -387,7 +390,7 @@ const ROWS: readonly Row[] = [
     members: ABCD,
     silent: ["c"],
     memory: {
-      ...NO_MEMORY,
+      ...EMPTY_MEMORY,
       goneSinceMs: new Map([["id-c", NOW_MS - 73 * HOUR_MS]]),
     },
     expect: "remove id-c",
@@ -398,7 +401,7 @@ const ROWS: readonly Row[] = [
     members: ABC,
     silent: ["c"],
     expect: "none",
-    reports: ["failed c"],
+    findings: ["failed c"],
   },
   {
     name:
@@ -442,7 +445,7 @@ const ROWS: readonly Row[] = [
     ],
     members: ABC,
     expect: "readdress id-b b:9",
-    reports: ["left c"],
+    findings: ["left c"],
   },
   {
     name: "updates the leader's own address",
@@ -473,7 +476,7 @@ const ROWS: readonly Row[] = [
     members: ABC,
     silent: ["c"],
     expect: "add_learner id-c2 c c:1",
-    reports: ["kept c"],
+    findings: ["kept c"],
   },
   {
     name: "removes a wiped node's old ID once the new ID is a voter",
@@ -500,7 +503,7 @@ const ROWS: readonly Row[] = [
     members: ABC,
     silent: ["c"],
     expect: "none",
-    reports: ["failed c", "other_cluster c"],
+    findings: ["failed c", "other_cluster c"],
   },
   {
     name:
@@ -510,7 +513,7 @@ const ROWS: readonly Row[] = [
     silent: ["c"],
     silentIds: ["id-c"],
     expect: "none",
-    reports: ["failed c"],
+    findings: ["failed c"],
   },
   {
     name:
@@ -520,7 +523,7 @@ const ROWS: readonly Row[] = [
     silent: ["c"],
     silentIds: ["id-c"],
     memory: {
-      ...NO_MEMORY,
+      ...EMPTY_MEMORY,
       goneSinceMs: new Map([["id-c", NOW_MS - 30_000]]),
     },
     expect: "remove id-c",
@@ -531,15 +534,15 @@ const ROWS: readonly Row[] = [
     members: [member("a"), member("b")],
     unauthenticated: ["ghost1"],
     expect: "none",
-    reports: ["not_authenticated ghost1"],
+    findings: ["not_authenticated ghost1"],
   },
   {
     name: "does not add a node again that was removed while alive",
     gossip: gossipABC,
     members: [member("a"), member("b")],
-    memory: { ...NO_MEMORY, memberIds: new Set(["id-a", "id-b", "id-c"]) },
+    memory: { ...EMPTY_MEMORY, memberIds: new Set(["id-a", "id-b", "id-c"]) },
     expect: "none",
-    reports: ["expelled c"],
+    findings: ["expelled c"],
   },
   {
     name: "adds a node at the address of a failed member",
@@ -552,21 +555,21 @@ const ROWS: readonly Row[] = [
     members: ABC,
     silent: ["c"],
     expect: "add_learner id-d d c:1",
-    reports: ["failed c"],
+    findings: ["failed c"],
   },
   {
     name: "reports a node that claims the address of a live member",
     gossip: [node("a"), node("b"), node("d", { rpcAddress: "b:1" })],
     members: [member("a"), member("b")],
     expect: "none",
-    reports: ["address_conflict b and d"],
+    findings: ["address_conflict b and d"],
   },
   {
     name: "reports a node that claims the name of a live member",
     gossip: [node("a"), node("b", { id: "id-b2", rpcAddress: "z:1" })],
     members: [member("a"), member("b")],
     expect: "none",
-    reports: ["name_conflict b"],
+    findings: ["name_conflict b"],
   },
   {
     name: "makes no change for a name that two live nodes claim",
@@ -574,21 +577,21 @@ const ROWS: readonly Row[] = [
     members: [member("a"), member("b")],
     conflictedNames: ["b"],
     expect: "none",
-    reports: ["name_conflict b"],
+    findings: ["name_conflict b"],
   },
   {
     name: "reports a copied data directory and changes neither node",
     gossip: [node("a"), node("b"), node("b2", { id: "id-b" })],
     members: [member("a"), member("b")],
     expect: "none",
-    reports: ["id_conflict b and b2"],
+    findings: ["id_conflict b and b2"],
   },
   {
     name: "delays adding a flapping node",
     gossip: [node("a"), node("b")],
     members: [member("a")],
     memory: {
-      ...NO_MEMORY,
+      ...EMPTY_MEMORY,
       changes: new Map([["id-b", { count: 3, lastMs: NOW_MS - 19_000 }]]),
     },
     expect: "none",
@@ -598,14 +601,14 @@ const ROWS: readonly Row[] = [
     gossip: [node("a"), node("b")],
     members: [member("a")],
     memory: {
-      ...NO_MEMORY,
+      ...EMPTY_MEMORY,
       changes: new Map([["id-b", { count: 3, lastMs: NOW_MS - 20_000 }]]),
     },
     expect: "add_learner id-b b b:1",
   },
 ];
 
-function inputOf(row: Omit<Row, "name" | "expect">): ReconcileInput {
+function toInput(row: Omit<Row, "name" | "expect">): ReconcileInput {
   const silent = new Set(row.silent ?? []);
   const isSilent = ({ id, name }: Member) =>
     row.silentIds?.includes(id) ?? silent.has(name);
@@ -622,7 +625,7 @@ function inputOf(row: Omit<Row, "name" | "expect">): ReconcileInput {
           row.gossip.find((it) => it.id === id)?.rpcAddress,
       leftMs: (id) =>
         row.gossip.find((it) =>
-          it.id === id && !(row.rumoured ?? []).includes(it.name) &&
+          it.id === id && !(row.leftByGossipOnly ?? []).includes(it.name) &&
           (it.status === "leaving" || it.status === "left")
         )?.sinceMs,
     },
@@ -632,21 +635,21 @@ function inputOf(row: Omit<Row, "name" | "expect">): ReconcileInput {
       configuration: makeConfiguration(row.members),
       configurationIndex: logIndex(9),
       commitIndex: logIndex(row.isPending === true ? 8 : 9),
-      peers: row.members.filter(({ id }) => id !== "id-a").map((one) => ({
-        id: one.id,
+      peers: row.members.filter(({ id }) => id !== "id-a").map((peer) => ({
+        id: peer.id,
         state: "replicate",
         matchIndex: logIndex(9),
-        silentMs: isSilent(one) ? row.silentMs ?? 60_000 : 100,
+        silentMs: isSilent(peer) ? row.silentMs ?? 60_000 : 100,
         isHeard: true,
       })),
     },
     nowMs: NOW_MS,
-    memory: row.memory ?? NO_MEMORY,
+    memory: row.memory ?? EMPTY_MEMORY,
     config: { ...RECONCILE_CONFIG_DEFAULT, leftGraceMs: 30_000 },
   };
 }
 
-function inWords(change: ReturnType<typeof reconcile>["change"]): string {
+function formatChange(change: ReturnType<typeof reconcile>["change"]): string {
   switch (change?.kind) {
     case undefined:
       return "none";
@@ -663,12 +666,12 @@ function inWords(change: ReturnType<typeof reconcile>["change"]): string {
 
 for (const row of ROWS) {
   Deno.test(`reconcile() ${row.name}`, () => {
-    const result = reconcile(inputOf(row));
-    assert.equal(inWords(result.change), row.expect);
+    const result = reconcile(toInput(row));
+    assert.equal(formatChange(result.change), row.expect);
     assert.equal(result.reason === undefined, row.expect === "none");
     assert.deepEqual(
       result.findings.map(({ kind, node }) => `${kind} ${node}`),
-      row.reports ?? [],
+      row.findings ?? [],
     );
   });
 }
@@ -677,47 +680,47 @@ Deno.test("reconcile() tracks how long a member has been absent, also on a follo
   const failed = node("c", { status: "failed", ageMs: 5_000 });
   const row = { members: ABC, role: "follower" } as const;
   const first = reconcile(
-    inputOf({ ...row, gossip: [node("a"), node("b"), failed] }),
+    toInput({ ...row, gossip: [node("a"), node("b"), failed] }),
   );
   assert.deepEqual([...first.memory.goneSinceMs], [["id-c", NOW_MS - 5_000]]);
   const { memory } = first;
-  const forgotten = inputOf({ ...row, gossip: gossipABC.slice(0, 2), memory });
+  const forgotten = toInput({ ...row, gossip: gossipABC.slice(0, 2), memory });
   assert.deepEqual(reconcile(forgotten).memory.goneSinceMs, memory.goneSinceMs);
-  const back = inputOf({ ...row, gossip: gossipABC, memory });
+  const back = toInput({ ...row, gossip: gossipABC, memory });
   assert.equal(reconcile(back).memory.goneSinceMs.size, 0);
 });
 
 Deno.test("reconcile() forgets an expelled node once it leaves gossip", () => {
   const members = ABC.slice(0, 2);
-  const memory = { ...NO_MEMORY, memberIds: new Set(["id-c"]) };
-  const out = reconcile(inputOf({ members, gossip: gossipABC, memory })).memory;
+  const memory = { ...EMPTY_MEMORY, memberIds: new Set(["id-c"]) };
+  const out = reconcile(toInput({ members, gossip: gossipABC, memory })).memory;
   assert.deepEqual([...out.expelled], ["id-c"]);
-  const still = reconcile(inputOf({ members, gossip: gossipABC, memory: out }));
+  const still = reconcile(toInput({ members, gossip: gossipABC, memory: out }));
   assert.deepEqual([...still.memory.expelled], ["id-c"]);
   const left = [...gossipABC.slice(0, 2), node("c", { status: "left" })];
-  const gone = reconcile(inputOf({ members, gossip: left, memory: out }));
+  const gone = reconcile(toInput({ members, gossip: left, memory: out }));
   assert.equal(gone.memory.expelled.size, 0);
 });
 
 Deno.test("reconcile() does not treat a rolled-back addition as a removal", () => {
-  const memory = { ...NO_MEMORY, memberIds: new Set(["id-a", "id-b"]) };
-  const pending = inputOf({
+  const memory = { ...EMPTY_MEMORY, memberIds: new Set(["id-a", "id-b"]) };
+  const pending = toInput({
     members: ABC,
     gossip: gossipABC,
     isPending: true,
     memory,
   });
   const after = reconcile(pending).memory;
-  const back = inputOf({
+  const back = toInput({
     members: ABC.slice(0, 2),
     gossip: gossipABC,
     memory: after,
   });
-  assert.equal(inWords(reconcile(back).change), "add_learner id-c c c:1");
+  assert.equal(formatChange(reconcile(back).change), "add_learner id-c c c:1");
 });
 
 Deno.test("withChange() counts additions and moves, not removals", () => {
-  const added = withChange(NO_MEMORY, {
+  const added = withChange(EMPTY_MEMORY, {
     kind: "add_learner",
     member: { id: "b", name: "b", address: "b:1" },
   }, 10);
@@ -749,7 +752,7 @@ Deno.test("reconcile() never loses the quorum for any gossip input", () => {
       fc.subarray(names, { minLength: 1 }),
       fc.subarray(names),
       (gossip, voters, silent) => {
-        const input = inputOf({
+        const input = toInput({
           gossip: gossip.map(({ name, ageMs, ...rest }) =>
             node(name, { ...rest, ageMs } as Partial<NodeView>)
           ),

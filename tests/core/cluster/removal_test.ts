@@ -5,7 +5,7 @@ import {
   planRemoval,
   planStop,
 } from "../../../core/cluster/removal.ts";
-import { refusalInWords } from "../../../core/cluster/plan.ts";
+import { formatRejection } from "../../../core/cluster/plan.ts";
 import type { LeaderView } from "../../../core/cluster/voter_set.ts";
 import { logIndex } from "../../../core/ids.ts";
 import {
@@ -13,7 +13,7 @@ import {
   type Member,
 } from "../../../core/raft/configuration.ts";
 
-const NOBODY: ReadonlySet<string> = new Set();
+const NO_NODES: ReadonlySet<string> = new Set();
 
 function member(name: string, role: Member["role"] = "voter"): Member {
   return { id: `id-${name}`, name, address: `${name}:1`, role };
@@ -41,13 +41,15 @@ function leader(text: string, pending: "pending" | "" = ""): LeaderView {
   };
 }
 
-function inWords(
+function summarizePlan(
   view: LeaderView,
   name: string,
   { leaving = "", living = "removed" as "removed" | "refused" } = {},
 ): string {
   const gossip = {
-    leaving: new Set(leaving.split(" ").map((one) => `id-${one}`)),
+    leaving: new Set(
+      leaving.split(" ").map((leavingName) => `id-${leavingName}`),
+    ),
   };
   const plan = planRemoval(view, member(name), { gossip, living });
   const { before, after } = plan.voters;
@@ -56,54 +58,58 @@ function inWords(
   ) =>
     `${reachable}/${voters.length} need ${quorum} left ${faultToleranceLeft}`
   );
-  return `${sets.join(" -> ")}: ${plan.refusal?.reason ?? "ok"}`;
+  return `${sets.join(" -> ")}: ${plan.rejection?.reason ?? "ok"}`;
 }
 
 const ROWS: readonly [name: string, actual: () => string, expected: string][] =
   [
     [
       "allows removing a failed voter out of three",
-      () => inWords(leader("a b C"), "c"),
+      () => summarizePlan(leader("a b C"), "c"),
       "2/3 need 2 left 0 -> 2/2 need 2 left 0: ok",
     ],
     [
       "allows removing a live voter out of three",
-      () => inWords(leader("a b c"), "c"),
+      () => summarizePlan(leader("a b c"), "c"),
       "3/3 need 2 left 1 -> 2/2 need 2 left 0: ok",
     ],
     [
       "rejects removing a live voter if another has failed",
-      () => inWords(leader("a b C"), "b"),
+      () => summarizePlan(leader("a b C"), "b"),
       "2/3 need 2 left 0 -> 1/2 need 2 left -1: would_cost_quorum",
     ],
     [
       "rejects removing a live voter if the caller requires it to be stopped",
-      () => inWords(leader("a b c"), "c", { living: "refused" }),
+      () => summarizePlan(leader("a b c"), "c", { living: "refused" }),
       "3/3 need 2 left 1 -> 2/2 need 2 left 0: is_alive",
     ],
     [
       "does not treat a leaving member as alive",
-      () => inWords(leader("a b c"), "c", { leaving: "c", living: "refused" }),
+      () =>
+        summarizePlan(leader("a b c"), "c", {
+          leaving: "c",
+          living: "refused",
+        }),
       "2/3 need 2 left 0 -> 2/2 need 2 left 0: ok",
     ],
     [
       "does not count leaving members toward the quorum",
-      () => inWords(leader("a b c d E"), "e", { leaving: "c d" }),
+      () => summarizePlan(leader("a b c d E"), "e", { leaving: "c d" }),
       "2/5 need 3 left -1 -> 2/4 need 3 left -1: no_quorum",
     ],
     [
       "rejects any removal without a quorum",
-      () => inWords(leader("a B C"), "c"),
+      () => summarizePlan(leader("a B C"), "c"),
       "1/3 need 2 left -1 -> 1/2 need 2 left -1: no_quorum",
     ],
     [
       "rejects removing the only voter",
-      () => inWords(leader("a"), "a"),
+      () => summarizePlan(leader("a"), "a"),
       "1/1 need 1 left 0 -> 1/1 need 1 left 0: last_voter",
     ],
     [
       "rejects a removal while another change is pending",
-      () => inWords(leader("a b c", "pending"), "c"),
+      () => summarizePlan(leader("a b c", "pending"), "c"),
       "3/3 need 2 left 1 -> 2/2 need 2 left 0: change_pending",
     ],
   ];
@@ -113,13 +119,13 @@ for (const [name, actual, expected] of ROWS) {
 }
 
 Deno.test("planRemoval() explains why the quorum would be lost", () => {
-  const gossip = { leaving: NOBODY };
+  const gossip = { leaving: NO_NODES };
   const plan = planRemoval(leader("a b C"), member("b"), {
     gossip,
     living: "refused",
   });
   assert.equal(
-    refusalInWords(plan),
+    formatRejection(plan),
     "Cannot remove node b: only 1 of the 2 remaining voters can be reached and 2 are needed; remove an unreachable voter first",
   );
 });
@@ -127,25 +133,25 @@ Deno.test("planRemoval() explains why the quorum would be lost", () => {
 Deno.test("planRemoval() does not count members that the leader has not heard from", () => {
   const view = leader("a b c");
   const peers = view.peers.map((peer) => ({ ...peer, isHeard: false }));
-  const plan = inWords({ ...view, peers }, "c");
+  const plan = summarizePlan({ ...view, peers }, "c");
   assert.match(plan, /^1\/3 .* no_quorum$/);
 });
 
 Deno.test("planRemoval() suggests stopping a live member first", () => {
   const options = {
-    gossip: { leaving: NOBODY },
+    gossip: { leaving: NO_NODES },
     living: "refused",
   } as const;
-  const words = (name: string) => {
+  const message = (name: string) => {
     const plan = planRemoval(leader("a b c"), member(name), options);
-    return refusalInWords(plan);
+    return formatRejection(plan);
   };
   assert.equal(
-    words("c"),
+    message("c"),
     "Cannot remove node c: it is alive; stop it first",
   );
   assert.equal(
-    words("a"),
+    message("a"),
     "Cannot remove node a: it is alive and is the leader; stop it first",
   );
 });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { OffsetRuns } from "../../../core/cluster/offset_runs.ts";
-import { keptFrom } from "../../../core/cluster/retention.ts";
+import { computeStartOffset } from "../../../core/cluster/retention.ts";
 
 const MIB = 1024 * 1024;
 
@@ -11,7 +11,7 @@ const MIB = 1024 * 1024;
  * The records below 5,000 have expired.
  */
 function startWith(finished, bytesMax = Infinity) {
-  return keptFrom({
+  return computeStartOffset({
     startOffset: 100,
     nextOffset: 10_100,
     sizeBytes: 10_000 * MIB,
@@ -28,12 +28,12 @@ function startWith(finished, bytesMax = Infinity) {
 }
 
 Deno.test("computeStartOffset() spares up to 1 GiB of unfinished jobs from the age limit, but none from the size limit", async () => {
-  const behindTrim = new OffsetRuns(0);
-  behindTrim.add({ start: 50, end: 4_900 });
+  const finishedPastStart = new OffsetRuns(0);
+  finishedPastStart.add({ start: 50, end: 4_900 });
   assert.deepEqual([
     await startWith([]),
     await startWith([new OffsetRuns(7_000), new OffsetRuns(4_500)]),
-    await startWith([behindTrim]),
+    await startWith([finishedPastStart]),
     await startWith([new OffsetRuns(200)]),
     await startWith([new OffsetRuns(4_500)], 5_400 * MIB),
   ], [5_000, 4_500, 4_900, 5_000 - 1_024, 4_700]);

@@ -54,7 +54,7 @@ Deno.test("apply() passes a command to its section and returns the result", () =
   const command = { section: REGISTER, bytes: new Uint8Array([8]) };
   assert.deepEqual(sections.apply(entry(3, command)), {
     ok: true,
-    answer: new Uint8Array([0, 0, 0, 2]),
+    response: new Uint8Array([0, 0, 0, 2]),
   });
   assert.equal(sections.apply(entry(4)), undefined);
   assert.equal(
@@ -64,13 +64,13 @@ Deno.test("apply() passes a command to its section and returns the result", () =
 });
 
 Deno.test("apply() and reset() reject an unknown section", () => {
-  const isRefused = (error: unknown) =>
+  const isUnknownSectionError = (error: unknown) =>
     isProglogError(error, "invalid_argument") &&
     error.details["section"] === REGISTER;
   const older = new Sections({});
-  assert.throws(() => older.reset(filled().encode()), isRefused);
+  assert.throws(() => older.reset(filled().encode()), isUnknownSectionError);
   const command = { section: REGISTER, bytes: new Uint8Array(1) };
-  assert.throws(() => older.apply(entry(1, command)), isRefused);
+  assert.throws(() => older.apply(entry(1, command)), isUnknownSectionError);
   assert.equal(older.isReadable(filled().encode()), false);
 });
 
@@ -78,7 +78,7 @@ Deno.test("suspend() skips commands but still tracks producers, until reset()", 
   const sections = filled();
   const before = sections.get(REGISTER)?.encode();
   const bytes = filled().encode();
-  sections.hold();
+  sections.suspend();
   const command = { section: REGISTER, bytes: new Uint8Array([8]) };
   assert.equal(sections.apply(entry(3, command)), undefined);
   sections.apply(entry(4));
@@ -87,9 +87,9 @@ Deno.test("suspend() skips commands but still tracks producers, until reset()", 
     sections.producers.check({ key: KEY, epoch: 0, sequence: 4 }).kind,
     "duplicate",
   );
-  assert.equal(sections.refusal(command)?.code, "unavailable");
+  assert.equal(sections.checkCommand(command)?.code, "unavailable");
   sections.reset(bytes);
-  assert.equal(sections.refusal(command), undefined);
+  assert.equal(sections.checkCommand(command), undefined);
 });
 
 Deno.test("reset() returns a missing section to its initial state", () => {
@@ -103,12 +103,16 @@ Deno.test("reset() returns a missing section to its initial state", () => {
 
 Deno.test("reset() round-trips encode() and rejects truncation within a section", () => {
   const bytes = filled().encode();
-  const again = new Sections(WITH_REGISTER);
-  again.reset(bytes);
-  assert.deepEqual(again.encode(), bytes);
+  const restored = new Sections(WITH_REGISTER);
+  restored.reset(bytes);
+  assert.deepEqual(restored.encode(), bytes);
   for (let end = 1; end < bytes.length; end++) {
-    const cut = bytes.slice(0, end);
-    assert.equal(again.isReadable(cut), isWholeAt(end, bytes), `${end}`);
+    const truncated = bytes.slice(0, end);
+    assert.equal(
+      restored.isReadable(truncated),
+      isSectionBoundary(end, bytes),
+      `${end}`,
+    );
   }
 });
 
@@ -140,7 +144,7 @@ Deno.test("decodeCommand() round-trips encodeCommand() and rejects malformed inp
 });
 
 /** Reports whether a section ends at position `end`. */
-function isWholeAt(end: number, bytes: Uint8Array): boolean {
+function isSectionBoundary(end: number, bytes: Uint8Array): boolean {
   const view = new DataView(bytes.buffer);
   let at = 0;
   while (at < end) at += 5 + view.getUint32(at + 1);

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import type { NodeView } from "../../../core/cluster/node_view.ts";
 import { servedMembers } from "../../../core/cluster/served_members.ts";
-import { twinOf } from "../../../core/cluster/twin.ts";
+import { findDuplicateNode } from "../../../core/cluster/duplicate_node.ts";
 import { makeConfiguration } from "../../../core/raft/configuration.ts";
 
 const MEMBERS = makeConfiguration(
@@ -17,7 +17,7 @@ const MEMBERS = makeConfiguration(
   })),
 );
 
-function node(id: string, more: Partial<NodeView> = {}): NodeView {
+function node(id: string, overrides: Partial<NodeView> = {}): NodeView {
   return {
     name: `name-${id}`,
     id,
@@ -25,7 +25,7 @@ function node(id: string, more: Partial<NodeView> = {}): NodeView {
     clusterId: "c1",
     status: "alive",
     sinceMs: 0,
-    ...more,
+    ...overrides,
   };
 }
 
@@ -87,9 +87,9 @@ Deno.test("servedMembers() prefers the address of a peer connection to gossip", 
 
 Deno.test("findDuplicateNode() returns a live node with the same ID and another name", () => {
   const self = { id: "a", name: "name-a" };
-  const twin = node("a", { name: "other" });
-  assert.equal(twinOf(self, [node("a"), node("b")]), undefined);
-  assert.equal(twinOf(self, [node("a"), twin]), twin);
+  const duplicate = node("a", { name: "other" });
+  assert.equal(findDuplicateNode(self, [node("a"), node("b")]), undefined);
+  assert.equal(findDuplicateNode(self, [node("a"), duplicate]), duplicate);
   const left = node("a", { name: "other", status: "left" });
-  assert.equal(twinOf(self, [node("a"), left]), undefined);
+  assert.equal(findDuplicateNode(self, [node("a"), left]), undefined);
 });

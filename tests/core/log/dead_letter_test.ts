@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import {
-  deadLogOf,
+  deadLogName,
   isOverlongDeadLog,
 } from "../../../core/cluster/dead_log.ts";
 import {
@@ -79,18 +79,18 @@ Deno.test("encodeLetter() distinguishes a deleted job from an empty one", () => 
   assert.equal(joinLetterParts([]), undefined);
 });
 
-Deno.test("deadLogOf() returns a valid and distinct name for every log name", () => {
-  assert.equal(deadLogOf("jobs"), "jobs.dead");
-  assert.equal(deadLogOf("x".repeat(195)), `${"x".repeat(195)}.dead`);
+Deno.test("deadLogName() returns a valid and distinct name for every log name", () => {
+  assert.equal(deadLogName("jobs"), "jobs.dead");
+  assert.equal(deadLogName("x".repeat(195)), `${"x".repeat(195)}.dead`);
   const names = [
     "x".repeat(196),
     "x".repeat(200),
     `${"x".repeat(199)}y`,
     `${"x".repeat(185)}/${"y".repeat(14)}`,
     `${"x".repeat(183)}/..${"y".repeat(14)}`,
-    deadLogOf("x".repeat(200)),
+    deadLogName("x".repeat(200)),
   ];
-  const derived = names.map(deadLogOf);
+  const derived = names.map(deadLogName);
   assert.ok(derived.every((name) => isLogName(name) && name.endsWith(".dead")));
   assert.equal(new Set(derived).size, names.length);
   assert.equal(isOverlongDeadLog(`${"x".repeat(199)}.dead`), true);

@@ -1,7 +1,7 @@
 /** The file that says who a node is: whole, broken, and not there. */
 import assert from "node:assert/strict";
 import {
-  drawClusterId,
+  generateClusterId,
   isOlderCluster,
 } from "../../../core/cluster/node_identity.ts";
 import { NodeFile } from "../../../core/node/node_file.ts";
@@ -106,9 +106,9 @@ Deno.test("open() refuses a file with any damage, and one of another version by 
 
 Deno.test("isOlderCluster() follows the times of founding, and orders all ids", () => {
   const random = new SeededRandom(1);
-  const first = drawClusterId(random, 1_700_000_000_000);
-  const second = drawClusterId(random, 1_700_000_000_001);
-  const same = drawClusterId(random, 1_700_000_000_001);
+  const first = generateClusterId(random, 1_700_000_000_000);
+  const second = generateClusterId(random, 1_700_000_000_001);
+  const same = generateClusterId(random, 1_700_000_000_001);
   assert.ok(isOlderCluster(first, second));
   assert.equal(isOlderCluster(second, first), false);
   assert.notEqual(isOlderCluster(second, same), isOlderCluster(same, second));

@@ -98,7 +98,7 @@ Deno.test("upgradeData() keeps who the node is, its cluster, and how far it was"
     "n3",
   ]);
   assert.deepEqual(last, { index: 21, term: 3 });
-  const log = sections.logs.get(sections.logs.idOf("default")!);
+  const log = sections.logs.get(sections.logs.findId("default")!);
   assert.equal(log?.startOffset, 880);
   assert.equal(log?.nextOffset, 1204);
   assert.equal((await upgrade(disk, "/new")).outcome, "done_before");

@@ -23,7 +23,7 @@ function execute(world: ReplicaWorld, node: WorldNode, ...bytes: number[]) {
 }
 
 function answerOf(nth: number) {
-  return { ok: true, answer: new Uint8Array([0, 0, 0, nth]) };
+  return { ok: true, response: new Uint8Array([0, 0, 0, nth]) };
 }
 
 function registerOf({ up }: WorldNode): [number, number] {

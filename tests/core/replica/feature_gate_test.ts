@@ -11,7 +11,7 @@ import { QUEUES } from "../../../core/cluster/queues.ts";
 import {
   encodeRestoreCommand,
   RESTORED,
-} from "../../../core/cluster/restored.ts";
+} from "../../../core/cluster/restore_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
@@ -116,7 +116,7 @@ function futureSection() {
   return {
     execute(command) {
       state = command;
-      return { ok: true, answer: command };
+      return { ok: true, response: command };
     },
     encode: () => state,
     reset: (bytes) => void (state = bytes),
@@ -156,7 +156,7 @@ async function backupAfter(use: (leader: WorldNode) => Promise<unknown>) {
   await group.settled(use(a));
   const backup = a.up.sections.fresh();
   backup.reset(a.up.sections.encode());
-  backup.leave(() => true);
+  backup.retainLogs(() => true);
   await world.stopAll();
   return backup.encode();
 }

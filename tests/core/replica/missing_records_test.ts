@@ -215,7 +215,7 @@ Deno.test("a record that damage has misplaced in the state is not reported as co
   await append("3");
   await pad(20);
   await world.time.run(2_000);
-  const placeOf = (at: number) => up.sections.logs.placeOf(id, at)!.firstIndex;
+  const placeOf = (at: number) => up.sections.logs.locate(id, at)!.firstIndex;
   assert.ok(placeOf(0) > lostIndex && placeOf(2) <= repairedIndex);
 
   const [node] = world.followersOf(leader);
@@ -226,7 +226,7 @@ Deno.test("a record that damage has misplaced in the state is not reported as co
   await world.time.until(() =>
     node!.notices.includes("repaired damaged entries")
   );
-  assert.equal(node!.up.sections.isHeld, true);
+  assert.equal(node!.up.sections.isSuspended, true);
   assert.throws(() => readAt(node!.up.log(id), 2), UNAVAILABLE);
   await world.stopAll();
 });

@@ -16,7 +16,7 @@ Deno.test("a sequence of one log is no repetition of the same one in another", a
     change: {},
   });
   await service.log.execute({ section: LOGS, bytes: create });
-  const other = service.log.sections.logs.idOf("other");
+  const other = service.log.sections.logs.findId("other");
   assert.ok(other !== undefined);
   const records = encodeRecords([{ value: new Uint8Array(1) }]);
   const request = (sequence: number) => ({

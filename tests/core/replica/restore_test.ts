@@ -9,7 +9,7 @@ import {
   encodeRestoreCommand,
   type RestoreCommand,
   RESTORED,
-} from "../../../core/cluster/restored.ts";
+} from "../../../core/cluster/restore_state.ts";
 import { Sections } from "../../../core/cluster/sections.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
@@ -33,7 +33,7 @@ async function acquire(world: ReplicaWorld, up: Replica): Promise<number> {
     up.execute({ section: CURSORS, bytes }),
   );
   assert.ok(result.ok);
-  return new ByteReader(result.answer, "an epoch").varint();
+  return new ByteReader(result.response, "an epoch").varint();
 }
 
 /** The state of a group that has been used, and its index. */
@@ -58,8 +58,8 @@ async function used() {
   const sections = new Sections({});
   sections.reset(up.sections.encode());
   await world.stopAll();
-  sections.leave(() => true);
-  sections.logs.empty(({ id }) => id === DEFAULT_LOG_ID ? 2 : 0);
+  sections.retainLogs(() => true);
+  sections.logs.emptyAll(({ id }) => id === DEFAULT_LOG_ID ? 2 : 0);
   return { state: sections.encode(), epoch, index };
 }
 
@@ -106,7 +106,7 @@ Deno.test("a restored group has offsets, times, producers, cursors and logs of t
     assert.equal(up.lowestOffset, 2);
     assert.deepEqual(valuesOf(up), ["v3", "v4", "v5", "v6"]);
     assert.equal(up.offsetAtTime(1_001), 4);
-    assert.equal(up.sections.logs.idOf("x"), 2 as LogId);
+    assert.equal(up.sections.logs.findId("x"), 2 as LogId);
     assert.equal(up.sections.cursors.get(CURSOR)?.offset, 4);
   }
   assert.deepEqual(

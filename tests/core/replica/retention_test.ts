@@ -226,10 +226,10 @@ Deno.test("a log that nobody uses for its time to live goes", async () => {
   await append();
   aheadMs = 50_000;
   await look();
-  assert.notEqual(replica.sections.logs.idOf("a"), undefined);
+  assert.notEqual(replica.sections.logs.findId("a"), undefined);
   aheadMs = 60_001;
   await look();
-  assert.equal(replica.sections.logs.idOf("a"), undefined);
+  assert.equal(replica.sections.logs.findId("a"), undefined);
   await end();
 });
 
@@ -248,7 +248,7 @@ Deno.test("a new leader keeps a log that was used, before it has applied that", 
   assert.ok(up.isLeader);
   world.filter = () => true;
   await world.time.run(LOOK_MS);
-  assert.equal(up.sections.logs.idOf("a"), id);
+  assert.equal(up.sections.logs.findId("a"), id);
   await world.stopAll();
 });
 

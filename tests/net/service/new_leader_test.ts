@@ -52,7 +52,7 @@ class Served {
       ageMaxMs: undefined,
     });
     const log = (name: string) => {
-      const id = up.sections.logs.idOf(name);
+      const id = up.sections.logs.findId(name);
       return id === undefined ? undefined : up.log(id);
     };
     const backend: Node = {

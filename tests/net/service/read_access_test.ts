@@ -14,7 +14,7 @@ Deno.test("ReadAccess of a log that this node learns of later ends when that one
   const ids = new Map<string, number>();
   const logs = {
     nameChangeCount: 0,
-    idOf: (name: string) => ids.get(name),
+    findId: (name: string) => ids.get(name),
     get: () => undefined,
   };
   const node = { guard: openGuard(), group: { logs } };

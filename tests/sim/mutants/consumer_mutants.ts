@@ -37,8 +37,9 @@ export const CONSUMER_MUTANTS: readonly Mutant[] = [
     name: "a_replaced_producer_goes_on",
     edits: [{
       file: "core/cluster/producer_table.ts",
-      find: "    if (known !== undefined && options.epoch < known.epoch) {",
-      replace: "    if (known !== undefined && options.epoch < 0) {",
+      find:
+        "    if (existing !== undefined && options.epoch < existing.epoch) {",
+      replace: "    if (existing !== undefined && options.epoch < 0) {",
     }],
     hunters: [EPOCHS],
   },

@@ -29,10 +29,10 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
         "    if (sizeBytes > bytesMax || this.#parts.missing.exist) return true;",
     }, {
       file: RETENTION,
-      find: "    const limits = limitsOf(log, this.#limits);",
+      find: "    const limits = effectiveLimits(log, this.#limits);",
       replace: `    const { gap } = this.#parts.missing;
     if (gap?.log === log.name) return offset(gap.endOffset);
-    const limits = limitsOf(log, this.#limits);`,
+    const limits = effectiveLimits(log, this.#limits);`,
     }],
     hunters: [LOCAL_DELETIONS, test("missing_records")],
   },

@@ -50,7 +50,7 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
   {
     name: "overlook_twin_in_gossip",
     edits: [{
-      file: "core/cluster/twin.ts",
+      file: "core/cluster/duplicate_node.ts",
       find: "    id === self.id && name !== self.name &&",
       replace: "    id !== self.id && name === self.name &&",
     }],
@@ -100,7 +100,8 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     name: "adopt_a_foreign_heir",
     edits: [{
       file: "core/cluster/reconcile.ts",
-      find: "    isOurs(context, node) && node.name === member.name &&\n",
+      find:
+        "    isSameCluster(context, node) && node.name === member.name &&\n",
       replace: "    node.name === member.name &&\n",
     }],
     hunters: [test("tests/core/cluster/reconcile_test.ts")],

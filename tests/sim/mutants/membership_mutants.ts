@@ -12,12 +12,12 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     name: "remove_whom_raft_hears",
     edits: [{
       file: "core/cluster/reconcile.ts",
-      find: "  if (context.isHeard(member.id)) {\n",
-      replace: "  if (context.isHeard(member.id) && !isLeaving) {\n",
+      find: "  if (context.isInContact(member.id)) {\n",
+      replace: "  if (context.isInContact(member.id) && !isLeaving) {\n",
     }, {
       file: "core/cluster/reconcile.ts",
-      find: "    silentFor(context, member) >= absentMinMs\n",
-      replace: "    silentFor(context, member) >= 0 * absentMinMs\n",
+      find: "    silenceMs(context, member) >= absentMinMs\n",
+      replace: "    silenceMs(context, member) >= 0 * absentMinMs\n",
     }],
     hunters: [RECONCILE],
   },
@@ -55,8 +55,8 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     name: "move_on_gossips_word",
     edits: [{
       file: "core/cluster/reconcile.ts",
-      find: "  if (!isThere) return NO_CHANGE;\n",
-      replace: '  if (!isThere && id === "") return NO_CHANGE;\n',
+      find: "  if (!isConnectedThere) return NO_CHANGE;\n",
+      replace: '  if (!isConnectedThere && id === "") return NO_CHANGE;\n',
     }],
     hunters: [RECONCILE],
   },
@@ -74,8 +74,8 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     name: "dial_where_gossip_has_lost_a_node",
     edits: [{
       file: "core/cluster/peer_addresses.ts",
-      find: '  const both = node.status === "alive"\n',
-      replace: '  const both = node.status !== "leaving"\n',
+      find: '  const ordered = node.status === "alive"\n',
+      replace: '  const ordered = node.status !== "leaving"\n',
     }],
     hunters: [test("tests/core/cluster/peer_addresses_test.ts")],
   },

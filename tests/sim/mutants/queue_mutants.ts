@@ -73,8 +73,8 @@ export const QUEUE_MUTANTS: readonly Mutant[] = [
     name: "blame_every_job_of_a_lost_worker",
     edits: [{
       file: "core/cluster/job_dispatch.ts",
-      find: "isToBlame: isAlone && job.lossCount > 1",
-      replace: "isToBlame: isAlone || job.lossCount > 0",
+      find: "countsAsAttempt: isAlone && job.lossCount > 1",
+      replace: "countsAsAttempt: isAlone || job.lossCount > 0",
     }],
     hunters: [WORKERS],
   },

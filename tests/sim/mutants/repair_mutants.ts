@@ -59,10 +59,10 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "take_what_a_full_node_forgot_for_dead",
     edits: [{
       file: "core/replica/repair/repair.ts",
-      find: `    const isDead = !sections.isHeld &&
-      sections.logs.liveFrom() > current.at.index;
+      find: `    const isDead = !sections.isSuspended &&
+      sections.logs.firstLiveIndex() > current.at.index;
 `,
-      replace: "    const isDead = !sections.isHeld;\n",
+      replace: "    const isDead = !sections.isSuspended;\n",
     }],
     hunters: [DEAD],
   },
@@ -70,7 +70,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "execute_commands_behind_damage",
     edits: [{
       file: "core/replica/stored/open_entries.ts",
-      find: "    if (index >= this.#missingFrom) this.#sections.hold();\n",
+      find: "    if (index >= this.#missingFrom) this.#sections.suspend();\n",
       replace: "",
     }],
     hunters: [{
@@ -92,7 +92,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/replica/stored/log_ends.ts",
       find:
-        "      for (const [logId, end] of ends ?? []) logs.endAt(logId, end);\n",
+        "      for (const [logId, end] of ends ?? []) logs.raiseNextOffset(logId, end);\n",
       replace: "",
     }],
     hunters: [LOST_ENDS],

@@ -23,7 +23,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
   {
     name: "epochs_begin_anew_after_a_restore",
     edits: [{
-      file: "core/cluster/restored.ts",
+      file: "core/cluster/restore_state.ts",
       find:
         "    this.#epochsBefore = Math.max(this.#epochsBefore, epochsBefore);\n",
       replace: "",

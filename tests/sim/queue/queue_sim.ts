@@ -208,7 +208,7 @@ export class QueueSim {
     return new LeaderQueues({
       group: this.#group(term),
       log: (name) => {
-        const id = sections.logs.idOf(name);
+        const id = sections.logs.findId(name);
         if (id === undefined) return undefined;
         const log = this.#log.log(id);
         return Object.create(log, {
@@ -278,7 +278,7 @@ export class QueueSim {
   }
 
   #letters(): number[] {
-    const id = this.#log.sections.logs.idOf("default.dead");
+    const id = this.#log.sections.logs.findId("default.dead");
     if (id === undefined) return [];
     const log = this.#log.log(id);
     const letters: number[] = [];

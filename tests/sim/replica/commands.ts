@@ -63,7 +63,7 @@ export class Commands {
       if (life !== node.life) return;
       cluster.saw(result.ok ? "command_done" : "command_refused");
       if (result.ok !== (bytes[0] !== REFUSED)) fail("Commands: wrong result");
-      if (result.ok) this.#answered(nameOf(bytes), result.answer, floor);
+      if (result.ok) this.#answered(nameOf(bytes), result.response, floor);
     }, (error) => {
       if (life !== node.life) return;
       if (!isProglogError(error)) throw error;

@@ -185,7 +185,7 @@ export class SideLogs {
   /** Removes the limit of a log or deletes it, as its policy says. */
   async #change(replica: Replica, log: SideLog): Promise<void> {
     const { name, policy, truth } = log;
-    const id = replica.sections.logs.idOf(name);
+    const id = replica.sections.logs.findId(name);
     const isChanged = policy === "unlimited" || policy === "deleted";
     if (!isChanged || id === undefined || log.change === "acknowledged") return;
     // Once a record is known, no create request can take effect any more.

@@ -115,7 +115,7 @@ Deno.test("A follower with a damaged entry stops serving a log that is deleted",
   const [follower] = world.followersOf(leader);
   world.cut(follower.id);
   await startDamaged(world, follower);
-  assert.equal(follower.up.sections.isHeld, true);
+  assert.equal(follower.up.sections.isSuspended, true);
   assert.equal(follower.up.logNamed("doomed"), undefined);
   await world.stopAll();
 });
@@ -172,7 +172,7 @@ Deno.test("Retention drops no log whose creation a damaged entry hides", async (
     a.disk.remove("/data/default/checkpoint");
   }
   await world.open("a");
-  assert.equal(a.up.sections.logs.idOf("hidden"), undefined);
+  assert.equal(a.up.sections.logs.findId("hidden"), undefined);
   await world.time.run(20_000);
   world.kill("a");
   // As `proglog log repair` does with a copy.

@@ -329,7 +329,7 @@ export async function createLog(
   change: LogChange = {},
 ): Promise<LogId> {
   await executeOnLogs(replica, { kind: "create", name, createdBy: "", change });
-  return replica.sections.logs.idOf(name)!;
+  return replica.sections.logs.findId(name)!;
 }
 
 /** Executes a command on logs, which must succeed. */

@@ -29,7 +29,7 @@ export type Plan = Message<"proglog.v1.Plan"> & {
   /** Cursors that move or are deleted: the first 100 by name. */
   cursors: AffectedCursor[];
   cursorCount: number;
-  /** Further facts about the change: "log3 is alive and leads". */
+  /** Further facts about the change: "log3 is alive". */
   remarks: string[];
   /** Whether `force` overrides the refusal. */
   canBeForced: boolean;

@@ -8,7 +8,7 @@ import type { NodeView } from "./node_view.ts";
 /**
  * Returns a live node that has the same ID as `self` but another name, if any.
  */
-export function twinOf(
+export function findDuplicateNode(
   self: { readonly id: NodeId; readonly name: string },
   nodes: readonly NodeView[],
 ): NodeView | undefined {

@@ -44,7 +44,7 @@ export type RestoreCommand =
   | { readonly kind: "end"; readonly backup: string };
 
 /** The operations that a restore needs from the other sections. */
-export interface RestoredSections {
+export interface RestoreTarget {
   /** Reports whether the group has no logs, records or cursors. */
   readonly isUnused: () => boolean;
   /**
@@ -58,9 +58,9 @@ const PHASES = ["none", "loading", "open", "ended"] as const;
 const KINDS = ["part", "begin", "end"] as const;
 
 /** The progress of a restore in a Raft group. */
-export class Restored implements ReplicatedState {
-  readonly #sections: RestoredSections;
-  phase: typeof PHASES[number] = "none";
+export class RestoreState implements ReplicatedState {
+  readonly #sections: RestoreTarget;
+  #phase: typeof PHASES[number] = "none";
   #backup = "";
   #epochsBefore = 0;
   /**
@@ -70,7 +70,7 @@ export class Restored implements ReplicatedState {
   #parts: Uint8Array[] = [];
   #loadedBytes = 0;
 
-  constructor(sections: RestoredSections) {
+  constructor(sections: RestoreTarget) {
     this.#sections = sections;
   }
 
@@ -79,7 +79,7 @@ export class Restored implements ReplicatedState {
    * are accepted.
    */
   get isOpen(): boolean {
-    return this.phase === "open";
+    return this.#phase === "open";
   }
 
   /**
@@ -101,7 +101,7 @@ export class Restored implements ReplicatedState {
       return this.#execute(decodeRestoreCommand(bytes));
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      return refused(error.code, error.message);
+      return rejection(error.code, error.message);
     }
   }
 
@@ -111,28 +111,30 @@ export class Restored implements ReplicatedState {
    */
   preview(
     bytes: Uint8Array,
-  ): { readonly state: Uint8Array } | Refusal | undefined {
+  ): { readonly state: Uint8Array } | Rejection | undefined {
     const { kind, backup } = decodeRestoreCommand(bytes);
     if (kind !== "begin" || this.isOpen) return undefined;
     return this.#checkBegin(backup) ?? { state: concatBytes(this.#parts) };
   }
 
-  #checkBegin(backup: string): Refusal | undefined {
-    if (!this.#sections.isUnused()) return USED;
-    if (this.phase !== "loading" || backup !== this.#backup) return OTHER;
+  #checkBegin(backup: string): Rejection | undefined {
+    if (!this.#sections.isUnused()) return CLUSTER_NOT_EMPTY;
+    if (this.#phase !== "loading" || backup !== this.#backup) return SUPERSEDED;
     return undefined;
   }
 
   #execute(command: RestoreCommand): CommandResult {
     const { kind, backup } = command;
-    if (this.isOpen && backup !== this.#backup) return busyWith(this.#backup);
+    if (this.isOpen && backup !== this.#backup) {
+      return restoreInProgress(this.#backup);
+    }
     switch (kind) {
       case "part":
         return this.isOpen ? DONE : this.#load(command);
       case "begin":
         return this.isOpen ? DONE : this.#begin(command);
       case "end":
-        if (this.isOpen) this.phase = "ended";
+        if (this.isOpen) this.#phase = "ended";
         return DONE;
     }
   }
@@ -140,20 +142,20 @@ export class Restored implements ReplicatedState {
   #load(
     { backup, position, bytes }: Extract<RestoreCommand, { kind: "part" }>,
   ): CommandResult {
-    if (!this.#sections.isUnused()) return USED;
-    if (position === 0) this.#forget();
-    else if (backup !== this.#backup) return OTHER;
+    if (!this.#sections.isUnused()) return CLUSTER_NOT_EMPTY;
+    if (position === 0) this.#clearParts();
+    else if (backup !== this.#backup) return SUPERSEDED;
     else if (position + bytes.length === this.#loadedBytes) return DONE;
-    if (position !== this.#loadedBytes) return OTHER;
+    if (position !== this.#loadedBytes) return SUPERSEDED;
     if (position + bytes.length > RESTORED_STATE_BYTES_MAX) return TOO_LARGE;
-    this.phase = "loading";
+    this.#phase = "loading";
     this.#backup = backup;
     this.#parts.push(bytes);
     this.#loadedBytes += bytes.length;
     return DONE;
   }
 
-  #forget(): void {
+  #clearParts(): void {
     this.#parts = [];
     this.#loadedBytes = 0;
   }
@@ -161,12 +163,12 @@ export class Restored implements ReplicatedState {
   #begin(
     { backup, epochsBefore }: Extract<RestoreCommand, { kind: "begin" }>,
   ): CommandResult {
-    const refusal = this.#checkBegin(backup);
-    if (refusal !== undefined) return refusal;
+    const rejected = this.#checkBegin(backup);
+    if (rejected !== undefined) return rejected;
     this.#sections.install(concatBytes(this.#parts));
-    this.phase = "open";
+    this.#phase = "open";
     this.#epochsBefore = Math.max(this.#epochsBefore, epochsBefore);
-    this.#forget();
+    this.#clearParts();
     return DONE;
   }
 
@@ -175,9 +177,9 @@ export class Restored implements ReplicatedState {
    * end`. The layout is permanent.
    */
   encode(): Uint8Array {
-    if (this.phase === "none") return new Uint8Array(0);
+    if (this.#phase === "none") return new Uint8Array(0);
     const writer = new ByteWriter();
-    writer.u8(PHASES.indexOf(this.phase));
+    writer.u8(PHASES.indexOf(this.#phase));
     writer.text(this.#backup);
     writer.varint(this.#epochsBefore);
     return concatBytes([writer.finish(), ...this.#parts]);
@@ -188,13 +190,13 @@ export class Restored implements ReplicatedState {
    * malformed.
    */
   reset(bytes: Uint8Array): void {
-    this.phase = "none";
+    this.#phase = "none";
     this.#backup = "";
     this.#epochsBefore = 0;
-    this.#forget();
+    this.#clearParts();
     if (bytes.length === 0) return;
     const reader = new ByteReader(bytes, "the restore state of a group");
-    this.phase = PHASES[reader.u8()] ?? reader.fail("its phase is unknown");
+    this.#phase = PHASES[reader.u8()] ?? reader.fail("its phase is unknown");
     this.#backup = reader.text();
     this.#epochsBefore = reader.varint();
     this.#parts = [reader.rest().slice()];
@@ -239,28 +241,28 @@ function decodeRestoreCommand(bytes: Uint8Array): RestoreCommand {
   }
 }
 
-type Refusal = Extract<CommandResult, { ok: false }>;
+type Rejection = Extract<CommandResult, { ok: false }>;
 
-const DONE: CommandResult = { ok: true, answer: new Uint8Array(0) };
-const USED = refused(
+const DONE: CommandResult = { ok: true, response: new Uint8Array(0) };
+const CLUSTER_NOT_EMPTY = rejection(
   "already_exists",
   "Cannot restore a backup here: this cluster has logs, records or cursors",
 );
-const OTHER = refused(
+const SUPERSEDED = rejection(
   "conflict",
   "Cannot continue this restore: another restore has started",
 );
-const TOO_LARGE = refused(
+const TOO_LARGE = rejection(
   "too_large",
   `Cannot restore a backup with more than ${RESTORED_STATE_BYTES_MAX} bytes of log, cursor and producer metadata`,
 );
 
-function refused(reason: Refusal["reason"], message: string): Refusal {
+function rejection(reason: Rejection["reason"], message: string): Rejection {
   return { ok: false, reason, message };
 }
 
-function busyWith(backup: string): Refusal {
-  return refused(
+function restoreInProgress(backup: string): Rejection {
+  return rejection(
     "already_exists",
     `Cannot restore this backup here: backup ${backup} is being restored`,
   );

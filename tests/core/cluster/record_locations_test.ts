@@ -11,19 +11,19 @@ import { fc } from "../../support/property.ts";
 
 const ID = DEFAULT_LOG_ID;
 
-interface PlacedEntry {
+interface ModelEntry {
   readonly index: number;
   readonly offset: number;
   readonly end: number;
 }
 
 /** Applies each operation to both `Logs` and a reference list of entries. */
-class World {
+class LogModel {
   readonly logs = new Logs();
   /**
    * The entries as they would be on disk, oldest first, including dead ones.
    */
-  entries: PlacedEntry[] = [];
+  entries: ModelEntry[] = [];
   #index = 0;
 
   get #state() {
@@ -44,11 +44,11 @@ class World {
     }
   }
 
-  trim(share: number): void {
+  trim(fraction: number): void {
     const { startOffset, nextOffset } = this.#state;
-    const to = startOffset + Math.floor((nextOffset - startOffset) * share);
-    const firstIndex = this.#lastWith(to)?.index ?? 0;
-    this.#do({ kind: "trim", id: ID, startOffset: to, firstIndex });
+    const to = startOffset + Math.floor((nextOffset - startOffset) * fraction);
+    const firstIndex = this.#findNewestCopy(to)?.index ?? 0;
+    this.#execute({ kind: "trim", id: ID, startOffset: to, firstIndex });
   }
 
   /** Drops the oldest entries up to the first one with live records. */
@@ -57,47 +57,47 @@ class World {
       this.entries.shift();
     }
     const beforeIndex = this.entries[0]?.index ?? this.#index + 1;
-    this.#do({ kind: "carried", beforeIndex });
+    this.#execute({ kind: "carried", beforeIndex });
   }
 
   /** Asserts that the location of every record contains its newest copy. */
   check(): void {
     const { startOffset, nextOffset, firstIndex } = this.#state;
     for (let at = startOffset; at < nextOffset; at++) {
-      const last = this.#lastWith(at);
-      const place = this.logs.placeOf(ID, at);
-      assert.ok(last && place, `offset ${at}`);
-      const isInPlace = ({ index }: PlacedEntry) =>
-        place.firstIndex <= index && index <= place.lastIndex;
-      assert.ok(isInPlace(last), `offset ${at} is in ${last.index}`);
+      const last = this.#findNewestCopy(at);
+      const location = this.logs.locate(ID, at);
+      assert.ok(last && location, `offset ${at}`);
+      const isInRange = ({ index }: ModelEntry) =>
+        location.firstIndex <= index && index <= location.lastIndex;
+      assert.ok(isInRange(last), `offset ${at} is in ${last.index}`);
       assert.ok(firstIndex <= last.index);
-      assert.ok(place.offset <= at && at < place.endOffset);
-      const ends = this.entries.filter(isInPlace);
+      assert.ok(location.offset <= at && at < location.endOffset);
+      const ends = this.entries.filter(isInRange);
       for (const [n, { offset }] of ends.entries()) {
         if (n > 0) assert.equal(offset, ends[n - 1]?.end);
       }
       for (const entry of this.entries) {
         if (entry.offset > at || at >= entry.end) continue;
-        assert.equal(place.firstIndex <= entry.index, entry === last);
+        assert.equal(location.firstIndex <= entry.index, entry === last);
       }
     }
     const copy = new Logs();
     copy.reset(this.logs.encode());
     assert.deepEqual(copy.encode(), this.logs.encode());
     assert.deepEqual(
-      copy.placeOf(ID, startOffset),
-      this.logs.placeOf(ID, startOffset),
+      copy.locate(ID, startOffset),
+      this.logs.locate(ID, startOffset),
     );
   }
 
-  #lastWith(at: number): PlacedEntry | undefined {
+  #findNewestCopy(at: number): ModelEntry | undefined {
     return this.entries.findLast(({ offset, end }) => offset <= at && at < end);
   }
 
-  #isLive(entry: PlacedEntry): boolean {
+  #isLive(entry: ModelEntry): boolean {
     for (let at = entry.offset; at < entry.end; at++) {
-      const isThere = at >= this.#state.startOffset;
-      if (isThere && this.#lastWith(at) === entry) return true;
+      const isRetained = at >= this.#state.startOffset;
+      if (isRetained && this.#findNewestCopy(at) === entry) return true;
     }
     return false;
   }
@@ -107,12 +107,16 @@ class World {
     isCarried: boolean,
   ): void {
     const index = ++this.#index;
-    const place = { logId: ID, baseOffset: offset, recordCount: end - offset };
-    this.logs.apply({ ...recordsEntry(index, place), isCarried });
+    const location = {
+      logId: ID,
+      baseOffset: offset,
+      recordCount: end - offset,
+    };
+    this.logs.apply({ ...recordsEntry(index, location), isCarried });
     this.entries.push({ index, offset, end });
   }
 
-  #do(command: Parameters<typeof encodeLogCommand>[0]): void {
+  #execute(command: Parameters<typeof encodeLogCommand>[0]): void {
     const bytes = encodeLogCommand(command);
     const entry = commandEntry(++this.#index, { section: LOGS, bytes });
     this.logs.apply(entry);
@@ -139,13 +143,13 @@ const anyStep = fc.oneof(
 Deno.test("locate() returns a range of entries in offset order that contains the newest copy of a record", () => {
   fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
-      const world = new World();
+      const model = new LogModel();
       for (const step of steps) {
-        if (step === "drop") world.drop();
-        else if ("append" in step) world.append(step.append);
-        else if ("carry" in step) world.carry(step.carry);
-        else world.trim(step.trim);
-        world.check();
+        if (step === "drop") model.drop();
+        else if ("append" in step) model.append(step.append);
+        else if ("carry" in step) model.carry(step.carry);
+        else model.trim(step.trim);
+        model.check();
       }
     }),
     { numRuns: 400 },
@@ -153,16 +157,16 @@ Deno.test("locate() returns a range of entries in offset order that contains the
 });
 
 Deno.test("a log that was carried forward completely has a single location again", () => {
-  const world = new World();
-  for (let n = 0; n < 5; n++) world.append(2);
-  world.carry(5);
-  world.append(1);
-  const place = world.logs.placeOf(ID, 3);
-  assert.deepEqual(place, {
+  const model = new LogModel();
+  for (let n = 0; n < 5; n++) model.append(2);
+  model.carry(5);
+  model.append(1);
+  const location = model.logs.locate(ID, 3);
+  assert.deepEqual(location, {
     offset: 0,
     firstIndex: 6,
     lastIndex: 11,
     endOffset: 11,
   });
-  world.check();
+  model.check();
 });

@@ -124,7 +124,7 @@ Deno.test("a follower takes calls on cursors of a log that it does not know yet 
   const node = {
     guard: { authorize: () => undefined, generation: 0 },
     log: () => undefined,
-    group: { logs: { idOf: () => undefined, names: () => [] } },
+    group: { logs: { findId: () => undefined, names: () => [] } },
     forwarder: {
       unary: (_: unknown, { log }: { log: string }) => {
         asked.push(log);

@@ -33,7 +33,7 @@ Deno.test("ReadAccess of a log that this node learns of later ends when that one
 });
 
 Deno.test("checkLogId() reveals the new name of a log only to a caller that may read it", () => {
-  const logs = { idOf: () => undefined, get: () => ({ name: "secret" }) };
+  const logs = { findId: () => undefined, get: () => ({ name: "secret" }) };
   const authorize = ({ subject }) => {
     if (subject !== "root") throw new ProglogError("permission_denied", "No");
   };
@@ -51,7 +51,7 @@ Deno.test("confirmLogId() lets a lagging node catch up before it rejects an ID",
   const readBarrier = () => Promise.resolve(id = 7);
   const node = {
     log: () => ({ readBarrier }),
-    group: { logs: { idOf: () => id, get: () => undefined } },
+    group: { logs: { findId: () => id, get: () => undefined } },
   };
   await confirmLogId(node, { name: "a", id: 7 }, {});
   await assert.rejects(confirmLogId(node, { name: "a", id: 5 }, {}), {

@@ -1,4 +1,4 @@
-/** How the parts of a client ask its servers. */
+/** Helpers for the unary calls that the client's sub-APIs make. */
 import type {
   DescMessage,
   DescMethodUnary,
@@ -7,8 +7,9 @@ import type {
 } from "../rpc/protobuf.ts";
 
 /**
- * The same message, whose `$typeName` is not shown in print and in JSON: it is of
- * the encoding, not of the answer.
+ * Makes `$typeName` non-enumerable in a protobuf message and its nested
+ * messages, so that it does not appear when the message is printed or converted
+ * to JSON. Modifies and returns `message`.
  */
 export function plainAnswer<T extends object>(message: T): T {
   for (const [name, value] of Object.entries(message)) {
@@ -19,7 +20,10 @@ export function plainAnswer<T extends object>(message: T): T {
   return message;
 }
 
-/** A call at the leader, tried again where that is safe. Throws ProglogError. */
+/**
+ * Makes a unary call to the leader, and retries it when that is safe. Rejects
+ * with a `ProglogError`.
+ */
 export type Ask = <I extends DescMessage, O extends DescMessage>(
   method: DescMethodUnary<I, O>,
   request: MessageInitShape<I>,

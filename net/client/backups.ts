@@ -1,6 +1,7 @@
 /**
- * The calls of a backup and of a restore. A stream of records that breaks goes on
- * behind the last one, at another agent where there is one.
+ * The client side of the RPCs behind `proglog backup` and `proglog restore`. An
+ * interrupted record stream resumes after the last record received, on another
+ * agent if one is available.
  */
 import {
   type BackupBatch,
@@ -29,32 +30,41 @@ import { answersOf, type ConnectionPool } from "./routing.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { Retry, type RetryEnvironment } from "./retry.ts";
 
+/** The dependencies and settings of {@link Backups}. */
 export interface BackupCallsOptions extends RetryEnvironment {
   readonly pool: ConnectionPool;
   readonly ask: Ask;
-  /** How long the cluster may be out of reach. */
+  /** How long to keep retrying while the cluster is unreachable. */
   readonly timeoutMs: number;
 }
 
-/** Records of one log, by its id. */
+/** A range of offsets in one log. */
 export interface LogRange {
   readonly logId: number;
+  /** The first offset of the range. */
   readonly from: number;
-  /** Behind the last one. */
+  /** The offset after the last record of the range. */
   readonly end: number;
 }
 
-/** The encoded sections of the replicated state, and where they are from. */
+/** A snapshot of the cluster's replicated state. */
 export interface ClusterState {
   readonly clusterId: string;
+  /** The Raft log index at which the snapshot was taken. */
   readonly index: number;
+  /** The encoded state, in the chunks in which it was received. */
   readonly parts: readonly Uint8Array[];
 }
 
+/** Maximum number of ranges in one ReadRecords request. */
 const RANGES_MAX = 1_000;
-/** Below what a server takes, with room for the other fields. */
+/**
+ * Size of the chunks in which state is uploaded. It leaves space for the other
+ * fields within the server's request size limit.
+ */
 const PART_BYTES = 48 * 1024;
 
+/** Reads a cluster's state and records, and restores them into a cluster. */
 export class Backups {
   readonly #options: BackupCallsOptions;
 
@@ -62,7 +72,11 @@ export class Backups {
     this.#options = options;
   }
 
-  /** From one agent, whole. */
+  /**
+   * Returns a snapshot of the replicated state. After a failure the read
+   * restarts from the beginning, so the snapshot always comes from a single
+   * agent.
+   */
   async state(): Promise<ClusterState> {
     const retry = new Retry(this.#options, this.#options.timeoutMs);
     for (;;) {
@@ -88,7 +102,10 @@ export class Backups {
     return { clusterId, index: Number(index), parts };
   }
 
-  /** In the order of `ranges`; what retention took meanwhile is not among them. */
+  /**
+   * Yields the records of `ranges`, in that order. Records that retention has
+   * deleted in the meantime are omitted.
+   */
   async *records(
     ranges: readonly LogRange[],
   ): AsyncGenerator<BackupBatch, void, undefined> {
@@ -109,7 +126,8 @@ export class Backups {
           passed(left, batch);
           retry.succeeded();
         }
-        // All that was asked for is there, or gone.
+        // The stream is complete: each requested record was either sent or
+        // deleted.
         left.length = othersCount;
       } catch (error) {
         await retry.pause(asProglogError(error));
@@ -117,7 +135,7 @@ export class Backups {
     }
   }
 
-  /** Brings the state of a backup, which the cluster takes. */
+  /** Uploads the replicated state of a backup, and starts the restore. */
   async begin(
     { backupId, state, epochsBefore }: {
       readonly backupId: string;
@@ -135,7 +153,10 @@ export class Backups {
     await ask(beginRestore, { backupId, epochsBefore: before });
   }
 
-  /** The offset behind what the log has. */
+  /**
+   * Appends a batch of records to a restored log, and returns the log's next
+   * offset.
+   */
   async restore(backupId: string, batch: BackupBatch): Promise<number> {
     const { restoreRecords } = Service.method;
     const { logId, baseOffset, appends, records } = batch;
@@ -155,6 +176,7 @@ export class Backups {
     return Number(answer.nextOffset);
   }
 
+  /** Completes the restore. */
   async end(backupId: string): Promise<void> {
     await this.#options.ask(Service.method.endRestore, { backupId });
   }
@@ -176,7 +198,10 @@ export class Backups {
   }
 }
 
-/** Leaves of the ranges, which are in reverse, what comes behind these records. */
+/**
+ * Removes everything up to the end of `batch` from the remaining ranges, which
+ * are stored in reverse order.
+ */
 function passed(left: LogRange[], batch: BackupBatch): void {
   while (left.length > 0 && left.at(-1)?.logId !== batch.logId) left.pop();
   const range = left.pop();

@@ -1,5 +1,6 @@
 /**
- * Makes a client on the real machine: clocks, sockets, certificates from files.
+ * `createClient` and its options. This file connects the client to the real
+ * network, clock and certificate files.
  */
 import { requireEndpoint } from "../../core/address.ts";
 import {
@@ -35,19 +36,22 @@ import {
 } from "./credentials.ts";
 import type { ClientDial, Locate } from "./routing.ts";
 
-/** The servers of a client, its identity and its timeouts. */
+/** Client options with explicit addresses and certificates. */
 export interface ConnectOptions extends ClientOptions {
-  /** "host:port" of one or more agents. */
+  /** The "host:port" addresses of one or more agents. */
   readonly addrs: readonly string[];
-  /** Paths of PEM files, or their texts; undefined: without TLS. */
+  /**
+   * The certificates, as paths or as PEM data. If undefined, TLS is not used.
+   */
   readonly tls?: CertificateFiles | CertificatePems | undefined;
 }
 
 /** The options of {@link createClient}. */
 export interface ClientOptions {
   /**
-   * "host:port" of one or more agents. Without this property the client finds the
-   * address and the certificates as the command line does.
+   * The "host:port" addresses of one or more agents; the client discovers the
+   * others. If this property is absent, the address and the certificates come
+   * from the environment and the config file, as they do for the command line.
    */
   readonly addrs?: readonly string[];
   /**
@@ -55,24 +59,45 @@ export interface ClientOptions {
    * token. If `addrs` is set and this is not, the client does not use TLS.
    */
   readonly tls?: CertificateFiles | CertificatePems | AuthorityOnly | undefined;
-  /** A token from `proglog tokens issue`, in place of a client certificate. */
+  /**
+   * A bearer token from `proglog tokens issue`, used instead of a client
+   * certificate. It is ignored, with a warning, without TLS or with a client
+   * certificate.
+   */
   readonly token?: string | undefined;
-  /** How long any call may take, tries included; default 10 s. */
+  /**
+   * Time limit of each call in milliseconds, including retries. Defaults to
+   * 10,000. If set, it is also the default `reconnectTimeoutMs` of consumers
+   * and subscriptions.
+   */
   readonly timeoutMs?: number;
-  /** A longer message of a server is refused; default 64 MiB. */
+  /** Maximum size of a response message in bytes. Defaults to 64 MiB. */
   readonly messageBytesMax?: number;
-  /** Servers of another cluster are refused; default: of the first that answers. */
+  /**
+   * The required cluster ID. Servers of any other cluster are rejected with
+   * `wrong_cluster`. Defaults to the cluster of the first server to respond.
+   */
   readonly clusterId?: string | undefined;
-  /** A server could not be reached; the client tries on, there and elsewhere. */
+  /**
+   * Called with the error of each failed connection attempt, even if a retry
+   * then succeeds.
+   */
   readonly onUnreachable?: (error: ProglogError) => void;
   /**
-   * Asked at each call for W3C's `traceparent` of the caller's span: agents that
-   * send traces add their part to that one.
+   * Returns the W3C `traceparent` of the caller's current span. It is called
+   * for each request, and agents with tracing enabled record their spans as its
+   * children.
    */
   readonly traceparent?: () => string | undefined;
-  /** @internal Called before each try to reach a server: the first call began. */
+  /**
+   * Called before each connection attempt.
+   * @internal
+   */
   readonly onDial?: () => void;
-  /** @internal Of which all calls are steps; see cli/shared/command_trace.ts. */
+  /**
+   * The parent span of all calls that the client makes.
+   * @internal
+   */
   readonly trace?: Trace | undefined;
 }
 
@@ -101,9 +126,12 @@ function addresses(value: unknown, name: string): string[] {
 
 const TIMEOUT_DEFAULT_MS = 10_000;
 const MESSAGE_BYTES_DEFAULT = 64 * 1024 * 1024;
-/** The time limit of the first connection attempt. */
+/** Time limit of the first connection attempt. */
 const CONNECT_TIMEOUT_MS = 3_000;
-/** A consumer that waits for news finds out sooner that its server hangs. */
+/**
+ * Uses short keepalive times, so that an idle consumer detects a hung server
+ * sooner.
+ */
 const PUMP_LIMITS: PumpLimits = {
   ...CLIENT_PUMP_LIMITS,
   keepaliveIntervalMs: 5_000,
@@ -111,16 +139,22 @@ const PUMP_LIMITS: PumpLimits = {
 };
 
 /**
- * Returns a client, which connects on its first call. With `addrs`, it throws at once
- * for unreadable certificates. Without `addrs`, the first call reads the environment
- * and the config file, and fails with `invalid_argument` if they are unusable.
+ * Returns a client, which connects on its first call.
+ *
+ * With `addrs` or `tls`, the certificates are read immediately. Without
+ * `addrs`, the first call reads the environment and the config file, and fails
+ * with `invalid_argument` if they are unusable.
+ *
+ * @throws {ProglogError} If an option is invalid or a certificate cannot be
+ *   read.
  */
 export function createClient(connect: ClientOptions = {}): ProglogClient {
   const options = readOptions(connect, CONNECT, {
     call: "createClient()",
     critical: ["addrs", "tls", "clusterId"],
   });
-  // An unset or misnamed address must not select whichever cluster is the default.
+  // An undefined or misspelled `addrs` must not silently select the default
+  // cluster.
   const mayNameAddress = Object.keys(connect ?? {}).some((name) =>
     name === "addrs" || !(name in CONNECT)
   );
@@ -155,7 +189,10 @@ export function createClient(connect: ClientOptions = {}): ProglogClient {
   });
 }
 
-/** Finds the cluster, and the credentials unless `tls` is given. */
+/**
+ * Discovers the cluster's addresses, and also the credentials unless `tls` is
+ * set.
+ */
 async function discover(
   { tls, token }: { tls: CheckedTls | undefined; token: string | undefined },
   nowMs: number,
@@ -172,7 +209,7 @@ async function discover(
     const advice = cause.details["kind"] === "certificate"
       ? ". Set PROGLOG_CONFIG_DIR to the directory with the certificates, or PROGLOG_INSECURE=true for a local agent without TLS"
       : "";
-    // The caller would take `not_found` for a missing log.
+    // Change the code: callers would mistake `not_found` for a missing log.
     throw new ProglogError(
       "invalid_argument",
       `Cannot configure the client: ${cause.message}${advice}`,
@@ -181,7 +218,10 @@ async function discover(
   }
 }
 
-/** The spans are the caller's: only its context is handed on. */
+/**
+ * Returns a `Trace` that propagates the caller's trace context and records no
+ * spans.
+ */
 function foreignTrace(traceparent: () => string | undefined): Trace {
   const spanOf = (context: string): Trace => ({
     traceparent: context,
@@ -192,6 +232,9 @@ function foreignTrace(traceparent: () => string | undefined): Trace {
   return spanOf("");
 }
 
+/**
+ * Returns a function that opens a gRPC connection with the current credentials.
+ */
 function createDial(options: {
   credentials: () => Credentials;
   timeoutMs: number;

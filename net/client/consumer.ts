@@ -1,8 +1,8 @@
 /**
- * Reads a log in batches. A broken connection is replaced behind the iterator: it
- * goes on at the next offset, on whatever agent answers. The first message of a
- * stream says where it begins, also at the end of the log, so that a consumer of
- * what is new knows its place before there is anything.
+ * Reads a log in batches over ConsumeStream. After a lost connection it resumes
+ * at the next offset on any available agent. The first message of every stream
+ * carries the start offset, even if it has no records, so a consumer that
+ * starts at the end of the log can also resume without a gap.
  */
 import {
   abortSignal,
@@ -34,39 +34,53 @@ import { asProglogError } from "../rpc/error_status.ts";
 import { explainLoss, Reconnect } from "./reconnect.ts";
 import type { RetryEnvironment } from "./retry.ts";
 
-/** What of a log is read, and how. */
+/** The options of `ProglogClient.consume` and `ProglogClient.records`. */
 export interface ConsumeRange {
-  /** Log name; default the log "default". */
+  /** The name of the log. Defaults to "default". */
   readonly log?: string;
   /**
-   * What `offset` counts; default "offset" where one is given, else "earliest": the
-   * oldest record that is kept.
+   * Where to start reading. Defaults to "offset" if `offset` is set, and
+   * otherwise to "earliest", the oldest retained record.
    */
   readonly start?: Start;
-  /** An offset, a number of records, or milliseconds since the epoch; default 0. */
+  /**
+   * The argument of `start`: an offset for "offset", a number of records before
+   * the end for "tail", or milliseconds since the Unix epoch for "time".
+   * Defaults to 0.
+   */
   readonly offset?: WholeNumber;
-  /** Waits for more at the end of the log instead of ending there; default false. */
+  /**
+   * Whether to wait for new records at the end of the log. Defaults to false.
+   */
   readonly follow?: boolean;
   /**
-   * With `follow`: how long the reader reconnects during an outage before it throws.
-   * Default: the client's `timeoutMs` if that was set, else Infinity.
+   * With `follow`, how many milliseconds to keep reconnecting during an outage
+   * before throwing. Defaults to the client's `timeoutMs` if that was set, and
+   * otherwise to Infinity.
    */
   readonly reconnectTimeoutMs?: number;
-  /** How fresh the first batch is; default "local". */
+  /**
+   * How up to date the read must be when it starts. Defaults to "local", which
+   * may miss the most recently committed records.
+   */
   readonly consistency?: Consistency;
-  /** About how many bytes of records a batch has; default 512 KiB. */
+  /**
+   * Approximate maximum size of the records in a batch, in bytes. Defaults to
+   * 512 KiB.
+   */
   readonly batchBytesMax?: number;
   /**
-   * "all": a batch ends where the append time changes, so that `appendTimeMs` is
-   * that of each record; default "first", of the first one.
+   * With "all", batches are split where the append time changes, so that
+   * `appendTimeMs` is exact for every record. With "first", the default, it is
+   * the time of the batch's first record.
    */
   readonly appendTimes?: AppendTimes;
   /**
-   * Told once, before there is any record: the offset where it begins. Whatever is
-   * produced from then on is read.
+   * Called once with the start offset, before any record is yielded. Records
+   * appended after this call are not missed.
    */
   readonly onStart?: (offset: number) => void;
-  /** Ends the iteration, without an error, when it is aborted. */
+  /** Ends the iteration without an error when aborted. */
   readonly signal?: AbortSignal;
 }
 
@@ -83,46 +97,53 @@ const RANGE = {
   signal: optional(abortSignal),
 } satisfies Checks<ConsumeRange>;
 
-/** Throws `invalid_argument`. */
+/** Validates the options of `consume`. Throws `invalid_argument`. */
 export function rangeOf(range: ConsumeRange) {
   return readOptions(range, RANGE, { call: "consume()", name: "range" });
 }
 
+/**
+ * The dependencies of `consumeBatches`, and a {@link ConsumeRange} with
+ * defaults applied.
+ */
 export interface ConsumeOptions extends RetryEnvironment {
   readonly pool: ConnectionPool;
-  /** Log name; empty for the default log. */
+  /** The name of the log; empty for the default log. */
   readonly log: string;
   readonly start: Start;
-  /** What `start` counts: an offset, records, or milliseconds since the epoch. */
   readonly offset: number;
   readonly consistency: Consistency;
-  /** Waits for more at the end of the log instead of ending there. */
   readonly follow: boolean;
-  /** About how many bytes of records a batch has. */
   readonly batchBytesMax: number;
   readonly appendTimes: AppendTimes;
-  /** How long the log may be out of reach: until a stream begins, or a scan goes on. */
+  /** Time limit for the first response, including retries. */
   readonly timeoutMs: number;
-  /** Replaces `timeoutMs` after the first response. */
+  /** Time limit for each outage after the first response. */
   readonly reconnectTimeoutMs: number;
   readonly onStart?: (offset: number) => void;
   readonly signal?: AbortSignal;
 }
 
-/** How far a consumer is, over all the servers that it has read from. */
+/** The position of a consumer, which is kept across reconnects. */
 interface Progress {
   start: Start;
   offset: number;
-  /** Where the log ended when the first batch was read; 0 before it. */
+  /** The log's next offset when the first batch was read; 0 until then. */
   endOffset: number;
+  /** Whether the first response has arrived and `onStart` has been called. */
   isTold: boolean;
-  /** The ID of the log, so that a reconnect cannot reach another log of its name. */
+  /**
+   * The log's ID, which keeps a reconnect from reading a new log of the same
+   * name.
+   */
   logId: number | undefined;
 }
 
 const PATH = "/log.v1.Log/ConsumeStream";
 
-/** Batches in order, without gaps. Throws ProglogError. */
+/**
+ * Yields the batches of a log in order, without gaps. Throws `ProglogError`.
+ */
 export async function* consumeBatches(
   options: ConsumeOptions,
 ): AsyncGenerator<ConsumeBatch, void, undefined> {
@@ -157,12 +178,14 @@ export async function* consumeBatches(
         if (batch.count > 0) yield batch;
         advance(progress, batch);
       }
-      // The first server knows best where the log ended; others may lag.
+      // The first server defines the end of the log. A later one may end early
+      // because it lags.
       if (attempt === 0 || progress.offset >= progress.endOffset) return;
       await retry.pause(lagging(progress));
     } catch (error) {
       if (options.signal?.aborted) return;
-      // The leader may not reach a follower that gave nothing.
+      // A follower that sent nothing may be cut off from the leader, so try the
+      // leader next.
       goal = progress.offset > offsetBefore ? firstGoal : "write";
       const failure = withReason(asProglogError(error), options);
       const known = progress.isTold
@@ -196,18 +219,25 @@ function requestFrom(
   });
 }
 
-/** A gap would be a lost record: better an error than a silent hole. */
+/**
+ * Throws `corrupt` unless the batch starts at the expected offset, so that a
+ * gap cannot go unnoticed.
+ */
 function checkOrder(batch: ConsumeBatch, progress: Progress): void {
   if (progress.start !== "offset" || batch.baseOffset === progress.offset) {
     return;
   }
   throw new ProglogError(
     "corrupt",
-    `The agent sent offset ${batch.baseOffset} where ${progress.offset} comes next`,
+    `Unexpected offset from the agent: got ${batch.baseOffset}, expected ${progress.offset}`,
   );
 }
 
-/** What was read up to here is committed: a server that ends earlier lags. */
+/**
+ * Converts `offset_out_of_range` from a lagging server into a retryable error.
+ * Every record already read is committed, so a server whose log ends earlier
+ * will catch up.
+ */
 function asRetriable(error: ProglogError, progress: Progress): ProglogError {
   const hasRead = progress.endOffset > 0;
   const isBeyondEnd = error.code === "offset_out_of_range" &&
@@ -215,7 +245,11 @@ function asRetriable(error: ProglogError, progress: Progress): ProglogError {
   return hasRead && isBeyondEnd ? lagging(progress) : error;
 }
 
-/** An agent waits longer for a leader than a caller may, and then says nothing. */
+/**
+ * Adds the likely cause to a timeout: a consistent read needs a leader, and
+ * none is known. The agent cannot report this, because it waits longer for a
+ * leader than the client does.
+ */
 function withReason(
   error: ProglogError,
   { pool, consistency }: ConsumeOptions,
@@ -226,7 +260,7 @@ function withReason(
   return isKnown
     ? new ProglogError(
       error.code,
-      `${error.message}: no agent knows a leader`,
+      `${error.message}: no agent knows of a leader`,
       {
         details: { kind: "no_leader" },
         cause: error,
@@ -238,6 +272,6 @@ function withReason(
 function lagging({ offset }: Progress): ProglogError {
   return new ProglogError(
     "unavailable",
-    `The agent does not have offset ${offset} yet, which another one has`,
+    `The agent is lagging: it does not have offset ${offset} yet`,
   );
 }

@@ -1,4 +1,7 @@
-/** The options by which a client verifies agents and identifies itself. */
+/**
+ * Validates and loads the `tls` and `token` options, with which a client
+ * verifies agents and authenticates itself.
+ */
 import {
   bytes,
   type Checks,
@@ -15,24 +18,30 @@ import { certificatesIn, pemOf, readPem } from "../auth/pem.ts";
 import { readOptions, warnOnce } from "../os/options.ts";
 import type { DialMaterial } from "../transport/connector.ts";
 
-/** PEM data, as text or as its bytes. */
+/**
+ * A client certificate, its private key and the CA certificate, each as PEM
+ * text or PEM bytes.
+ */
 export type CertificatePems = {
   readonly [Name in keyof CertificateTexts]: string | Uint8Array;
 };
 
-/** TLS without a client certificate: only the CA, as a path or as PEM data. */
+/**
+ * TLS settings without a client certificate: only the CA, as a path or as PEM
+ * data.
+ */
 export type AuthorityOnly =
   | Pick<CertificateFiles, "caFile">
   | Pick<CertificatePems, "ca">;
 
-/** The option `tls` after validation. */
+/** The `tls` option after validation. */
 export type CheckedTls =
   | CertificateFiles
   | CertificateTexts
   | Pick<CertificateFiles, "caFile">
   | Pick<CertificateTexts, "ca">;
 
-/** What a connection is authenticated with. */
+/** The TLS material and the bearer token of a connection. */
 export interface Credentials {
   readonly tls: DialMaterial | undefined;
   readonly token: string | undefined;
@@ -49,7 +58,7 @@ const TEXTS = {
   ca: pem,
 } satisfies Checks<CertificateTexts>;
 
-/** Validates the option `tls`. Throws `invalid_argument`. */
+/** Validates the `tls` option. Throws `invalid_argument`. */
 export function checkTls(value: unknown, name: string): CheckedTls {
   const { cert, certFile, key, keyFile, ca } = Object(value);
   const isText = Boolean(cert || (!certFile && (key || ca)));
@@ -105,7 +114,10 @@ export function loadCredentials(
   };
 }
 
-/** Trims a token, which often comes from a file. Errors do not include it. */
+/**
+ * Validates a token and trims the whitespace that a token file often has. Error
+ * messages never include the token.
+ */
 function checkToken(value: unknown): string {
   const token = typeof value === "string" ? value.trim() : undefined;
   if (token !== undefined && /^[\x21-\x7e]+$/.test(token)) return token;

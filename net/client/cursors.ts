@@ -1,4 +1,7 @@
-/** Cursors by name: made, looked at, moved, deleted. Part of ProglogClient. */
+/**
+ * The cursor API of the client. A cursor is a consumer's named, stored position
+ * in a log.
+ */
 import {
   type Checks,
   oneOf,
@@ -19,49 +22,74 @@ import {
   planOf,
 } from "./plan.ts";
 
-/** Names a cursor. */
+/** Identifies a cursor. */
 export interface CursorName {
-  /** Log name; default the log "default". */
+  /** The name of the log. Defaults to "default". */
   readonly log?: string;
-  /** Up to 200 letters, digits and ._-/ */
+  /**
+   * The name of the cursor: up to 200 letters, digits and the characters
+   * `._-/`.
+   */
   readonly cursor: string;
 }
 
-/** How far a reader is, as the leader sees it. */
+/** The position and lag of a cursor, as reported by the leader. */
 export interface CursorInfo {
-  /** Name of its log. */
+  /** The name of the log. */
   readonly log: string;
-  /** Its own name. */
+  /** The name of the cursor. */
   readonly cursor: string;
-  /** The first offset that is not done. */
+  /** The committed offset: the first record that has not been processed. */
   readonly nextOffset: number;
-  /** Grows with each lease and each reset. */
+  /**
+   * The fencing epoch, which increases with each lease and each reset. It is 0
+   * before the first.
+   */
   readonly epoch: number;
-  /** The present reader; undefined for none. */
+  /**
+   * The client ID of the subscriber that holds the lease; undefined if there is
+   * none.
+   */
   readonly holder: string | undefined;
-  /** How many wait for the holder to end. */
+  /** The number of subscribers waiting for the lease. */
   readonly waiting: number;
-  /** Retention keeps up to this many bytes for it. */
+  /**
+   * Maximum number of unprocessed bytes that the cursor protects from
+   * retention.
+   */
   readonly holdBytesMax: number;
-  /** When it moved last, milliseconds since the epoch; undefined for never. */
+  /**
+   * The time of the last commit, in milliseconds since the Unix epoch;
+   * undefined if there was none.
+   */
   readonly committedMs: number | undefined;
-  /** Records that are not done. */
+  /** The number of records from the committed offset to the end of the log. */
   readonly lagRecords: number;
-  /** About. */
+  /** Approximate size in bytes of the unprocessed records. */
   readonly lagBytes: number;
-  /** Age of the first record that is not done; 0 where there is none. */
+  /**
+   * Age in milliseconds of the oldest unprocessed record; 0 if there is none.
+   */
   readonly lagMs: number;
-  /** Until retention takes that record, at the rate of the last minutes. */
+  /**
+   * Estimated milliseconds until retention deletes an unprocessed record, based
+   * on the last few minutes. It is undefined if there is no lag or no retention
+   * limit.
+   */
   readonly timeToLossMs: number | undefined;
-  /** Records that went before they were done. */
+  /** The number of records that were deleted before they were processed. */
   readonly lostRecords: number;
 }
 
-/** A place in a log. */
+/** A position in a log at which to place a cursor. */
 export interface CursorPlace {
-  /** What `offset` counts; default "offset". */
+  /** How the position is chosen. Defaults to "offset". */
   readonly start?: Start;
-  /** Default 0. */
+  /**
+   * The argument of `start`: an offset for "offset", a number of records before
+   * the end for "tail", or milliseconds since the Unix epoch for "time".
+   * Defaults to 0.
+   */
   readonly offset?: WholeNumber;
 }
 
@@ -81,7 +109,11 @@ const COMMIT = {
 };
 const LISTING = { log: optional(text) };
 
-/** What a listed cursor, or one of a plan, has besides: it names a cursor as well. */
+/**
+ * The other fields of `CursorInfo` and `AffectedCursor`. They are ignored
+ * without a warning, so that those objects can be passed wherever a cursor name
+ * is expected.
+ */
 export const OF_CURSORS: readonly (keyof CursorInfo | keyof AffectedCursor)[] =
   [
     "nextOffset",
@@ -101,16 +133,27 @@ export const OF_CURSORS: readonly (keyof CursorInfo | keyof AffectedCursor)[] =
     "repeated",
   ];
 
-/** The cursors of a cluster; `ProglogClient.cursors`. */
+/** Manages the cursors of a cluster. Available as `ProglogClient.cursors`. */
 export class Cursors {
   readonly #ask: Ask;
 
-  /** @internal */
+  /**
+   * Use `ProglogClient.cursors` instead.
+   * @internal
+   */
   constructor(ask: Ask) {
     this.#ask = ask;
   }
 
-  /** Creates a cursor, by default at the lowest offset; an existing one keeps its place. */
+  /**
+   * Creates a cursor, by default at the log's lowest offset. An existing cursor
+   * keeps its position, and only its `holdBytesMax` is updated.
+   *
+   * `holdBytesMax` is the number of unprocessed bytes that the cursor protects
+   * from retention. It defaults to 0 for a new cursor.
+   *
+   * @throws {ProglogError} `not_found` if the log does not exist.
+   */
   async put(
     options: CursorName & CursorPlace & { readonly holdBytesMax?: WholeNumber },
   ): Promise<CursorInfo> {
@@ -131,7 +174,11 @@ export class Cursors {
     );
   }
 
-  /** Throws `not_found`. */
+  /**
+   * Returns the position and lag of a cursor.
+   *
+   * @throws {ProglogError} `not_found` if the log or the cursor does not exist.
+   */
   async get(name: CursorName): Promise<CursorInfo> {
     const { log = "", cursor } = readOptions(name, NAME, {
       call: "cursors.get()",
@@ -141,7 +188,10 @@ export class Cursors {
     return infoOf(await this.#ask(method.getCursor, { log, name: cursor }));
   }
 
-  /** Of one log, or of all that the caller may read; by log and name. */
+  /**
+   * Yields the cursors of `options.log`, or by default of all logs that the
+   * caller may consume, ordered by log and cursor name.
+   */
   async *list(options: { log?: string } = {}): AsyncGenerator<CursorInfo> {
     const { log } = readOptions(options, LISTING, {
       call: "cursors.list()",
@@ -157,8 +207,13 @@ export class Cursors {
   }
 
   /**
-   * Everything below `nextOffset` is done; resolves when a majority has that.
-   * Without `epoch` it throws `fenced` while somebody reads.
+   * Marks all records before `nextOffset` as processed, and resolves once a
+   * majority of the nodes has stored the offset. A commit never moves a cursor
+   * backwards. `epoch` is the epoch of the caller's lease, if it holds one.
+   *
+   * @throws {ProglogError} `fenced` if `epoch` is stale or is omitted while a
+   *   subscriber holds the lease, or `offset_out_of_range` if `nextOffset` is
+   *   beyond the end of the log.
    */
   async commit(
     options: CursorName & {
@@ -182,7 +237,12 @@ export class Cursors {
     });
   }
 
-  /** Moves it anywhere, also back, and fences its reader. */
+  /**
+   * Moves a cursor forwards or backwards, and fences its current subscriber.
+   *
+   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @returns What the reset changed, or would change.
+   */
   async reset(
     options: CursorName & CursorPlace,
     mode: Mode = "do",
@@ -203,7 +263,12 @@ export class Cursors {
     return planOf(plan);
   }
 
-  /** Nobody knows then where its reader was. */
+  /**
+   * Deletes a cursor and its committed offset.
+   *
+   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @returns What the deletion changed, or would change.
+   */
   async delete(name: CursorName, mode: Mode = "do"): Promise<Plan> {
     const dryRun = isDryRun(mode);
     const { log = "", cursor } = readOptions(name, NAME, {

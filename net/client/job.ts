@@ -1,4 +1,7 @@
-/** A job as a program sees it, and its state at the worker. */
+/**
+ * The `Job` that a worker hands to the application, and the worker's internal
+ * state of that job.
+ */
 import {
   type Checks,
   milliseconds,
@@ -15,14 +18,23 @@ import {
 import type { LogRecord } from "./records.ts";
 import type { HeldJob, Result } from "./work_session.ts";
 
-/** The agent keeps the first 255 bytes of a reason, which are never more characters. */
+/**
+ * Maximum length of a failure reason. The agent stores only the first 255
+ * bytes, so further characters need not be sent.
+ */
 const REASON_LENGTH_MAX = 255;
 
-/** When a failed job is retried, and why it failed. */
+/** The options of {@link Job.retry}. */
 export interface RetryChoice {
-  /** Delay of the next attempt; default: the queue's growing delay. */
+  /**
+   * Delay in milliseconds before the next attempt. Defaults to the queue's
+   * exponential backoff.
+   */
   readonly afterMs?: number;
-  /** Shown to operators, and put into the dead letter after the last attempt. */
+  /**
+   * Why the attempt failed. It is shown to operators, and stored in the dead
+   * letter after the last attempt. It is truncated to 255 bytes.
+   */
   readonly reason?: string;
 }
 
@@ -32,51 +44,77 @@ const RETRY_CHOICE = {
 } satisfies Checks<RetryChoice>;
 
 /**
- * A record that this worker processes. The first result counts. Each method resolves
- * when the result is committed, and throws `fenced` if the job was lost.
+ * A record that a worker is processing. Only the first result reported for a
+ * job takes effect. Each method resolves when the result is committed, and
+ * rejects with `fenced` if the worker no longer holds the job.
  */
 export interface Job extends LogRecord {
-  /** 1 for the first attempt. */
+  /** The number of this attempt, starting at 1. */
   readonly attempt: number;
-  /** Whether a worker may have started this attempt already. */
+  /** Whether a worker may already have started this attempt. */
   readonly redelivered: boolean;
-  /** Aborted when the job has timed out, or when another worker may get it. */
+  /**
+   * Aborted when the job times out, or when it may be reassigned to another
+   * worker.
+   */
   readonly signal: AbortSignal;
-  /** Reports success. It counts even after `signal`, unless another worker has the job. */
+  /**
+   * Reports success. This is accepted even after `signal` is aborted, unless
+   * another worker has the job.
+   */
   done(): Promise<void>;
-  /** Reports a failure. The job is retried until it has failed too often. */
+  /**
+   * Reports a failed attempt. The job is retried until it reaches the queue's
+   * `attemptsMax`, and then becomes a dead letter.
+   */
   retry(choice?: RetryChoice): Promise<void>;
-  /** Reports that the job can never succeed. It becomes a dead letter. */
+  /**
+   * Reports a permanent failure. The job becomes a dead letter with the given
+   * reason.
+   */
   dead(reason: string): Promise<void>;
-  /** Returns the job to the queue without using an attempt. */
+  /** Returns the job to the queue without counting an attempt. */
   release(): Promise<void>;
 }
 
-/** @internal */
+/**
+ * The callbacks through which an `OpenJob` notifies its worker.
+ * @internal
+ */
 export interface OpenJobOwner {
-  /** Sends a result. */
+  /** Sends the job's result to the leader. */
   readonly report: (job: HeldJob) => void;
-  /** Called once, when the job has a result or is lost; with the reason in that case. */
+  /**
+   * Called when the job gets a result or is lost. `lost` is the reason for a
+   * loss.
+   */
   readonly onEnd: (job: OpenJob, lost?: ProglogError) => void;
 }
 
-/** @internal The worker's state of one job. */
+/**
+ * The worker's internal state of one job.
+ * @internal
+ */
 export class OpenJob implements HeldJob {
   readonly offset: number;
   readonly attempt: number;
   readonly epoch: bigint;
-  /** The job for the program. */
+  /** The object that is handed to the application. */
   readonly view: Job;
   result: Result | undefined;
-  /** Whether `Work.run` has a handler running for it. */
+  /** Whether `Work.run` has started a handler for the job. */
   hasHandler = false;
+  /** Cancels the timer of `jobTimeoutMs`. */
   cancelTimeout: () => void = () => undefined;
   readonly #owner: OpenJobOwner;
   readonly #settled = deferred<void>();
-  /** Created when the program first reads `signal`. */
+  /** Created lazily, when the application first reads `signal`. */
   #control: AbortController | undefined;
   #abortReason: ProglogError | undefined;
-  /** "forgotten": its lease has ended, and only a success can still be reported. */
+  /**
+   * "forgotten" means that the lease has expired and only a success can still
+   * be reported.
+   */
   #state: "held" | "forgotten" | "lost" = "held";
 
   constructor(job: WireJob, owner: OpenJobOwner) {
@@ -99,19 +137,24 @@ export class OpenJob implements HeldJob {
   }
 
   /**
-   * Whether the handler may have stopped early because of the signal. One that never
-   * read the signal has run to its end, so its outcome is the job's own.
+   * Whether the handler may have stopped early because of the abort signal. A
+   * handler that never read the signal ran to completion, so its outcome is
+   * valid.
    */
   get mayBeInterrupted(): boolean {
     return this.isAborted && this.#control !== undefined;
   }
 
+  /** Aborts the job's signal. Only the first reason is kept. */
   abort(reason: ProglogError): void {
     this.#abortReason ??= reason;
     this.#control?.abort(reason);
   }
 
-  /** Reports the first result, and returns its confirmation. */
+  /**
+   * Reports a result unless the job already has one. Resolves when the first
+   * result is committed.
+   */
   settle(result: Result): Promise<void> {
     if (this.result !== undefined || this.#state === "lost") {
       return this.#settled.promise;
@@ -130,7 +173,10 @@ export class OpenJob implements HeldJob {
     return this.#settled.promise;
   }
 
-  /** Reports a failure, unless the signal may have caused it. */
+  /**
+   * Reports a failure, or releases the job if the abort signal may have caused
+   * the failure.
+   */
   fail(result: Result & { readonly reason: string }): Promise<void> {
     if (this.mayBeInterrupted) {
       return this.settle({ outcome: Outcome.RELEASED });
@@ -141,10 +187,12 @@ export class OpenJob implements HeldJob {
     });
   }
 
+  /** Implements {@link HeldJob.confirmed}. */
   confirmed(): void {
     this.#settled.resolve();
   }
 
+  /** Implements {@link HeldJob.lost}. */
   lost(reason: ProglogError): void {
     this.#state = "lost";
     this.#settled.reject(reason);
@@ -152,8 +200,10 @@ export class OpenJob implements HeldJob {
     this.abort(reason);
   }
 
+  /** Implements {@link HeldJob.expired}. */
   expired(reason: ProglogError): boolean {
-    // Without a handler, nothing tells when the program has given the job up.
+    // Without a handler, there is no way to know when the application has
+    // abandoned the job.
     if (!this.hasHandler || this.epoch === 0n) {
       this.#state = "forgotten";
       this.#owner.onEnd(this);
@@ -169,7 +219,10 @@ interface JobView {
   readonly [OPEN_JOB]: OpenJob;
 }
 
-/** The property `signal`. With one getter for all jobs, they share a hidden class. */
+/**
+ * The descriptor of `Job.signal`. Sharing one getter lets all jobs share a V8
+ * hidden class.
+ */
 const SIGNAL = {
   enumerable: true,
   get(this: JobView): AbortSignal {
@@ -177,6 +230,7 @@ const SIGNAL = {
   },
 };
 
+/** Creates the `Job` that the application sees. */
 function viewOf(
   { record, redelivered, appendTimeMs }: WireJob,
   job: OpenJob,

@@ -1,4 +1,7 @@
-/** The jobs of a work queue as an operator sees them: types, checks and conversions. */
+/**
+ * The types with which operators inspect and change the jobs of a work queue,
+ * with their validation and protobuf conversion.
+ */
 import {
   type Checks,
   flag,
@@ -18,12 +21,12 @@ import {
 /**
  * The state of a job that is open or dead.
  *
- * - "ready": it is due and waits for a worker.
- * - "delayed": its time has not come.
- * - "blocked": it waits for an earlier job with the same key.
- * - "running": a worker holds it.
- * - "retrying": it has failed and waits for its next attempt.
- * - "dead": it has a dead letter that was neither retried nor discarded.
+ * - "ready": due, and waiting for a worker.
+ * - "delayed": not due yet.
+ * - "blocked": waiting for an earlier job with the same key.
+ * - "running": held by a worker.
+ * - "retrying": failed, and waiting for its next attempt.
+ * - "dead": has a dead letter that was neither retried nor discarded.
  */
 export type UnfinishedJobState =
   | "ready"
@@ -33,77 +36,98 @@ export type UnfinishedJobState =
   | "retrying"
   | "dead";
 
-/** The state of any job. A "resolved" job's dead letter was retried or discarded. */
+/**
+ * The state of any job. "resolved" means that its dead letter was retried or
+ * discarded.
+ */
 export type JobState = UnfinishedJobState | "resolved" | "done";
 
-/** A job as the leader sees it. */
+/** The state of a job, as reported by the leader. */
 export interface JobInfo {
-  /** The offset of its record in the queue's log. */
+  /** The offset of the job's record in the queue's log. */
   readonly offset: number;
-  /** Its current state. */
+  /** The current state of the job. */
   readonly state: JobState;
   /** The number of failed attempts. It is not kept for a job that is done. */
   readonly attempts: number;
-  /** Why it last failed, if that is stored. */
+  /** The reason for the last failure, if one is stored. */
   readonly reason: string | undefined;
-  /** When a delayed or failed job is due, in milliseconds since the epoch. */
+  /**
+   * The time at which a delayed or failed job is due, in milliseconds since the
+   * Unix epoch.
+   */
   readonly dueMs: number | undefined;
-  /** The worker that holds it. */
+  /** The name of the worker that holds the job, if any. */
   readonly worker: string | undefined;
-  /** When its record or, for a dead job, its letter was appended. */
+  /**
+   * The append time of the record, or of the dead letter for a dead job, in
+   * milliseconds since the Unix epoch.
+   */
   readonly appendTimeMs: number;
-  /** The offset of its letter in the dead-letter log. */
+  /**
+   * The offset of the job's dead letter in the dead-letter log, if it has one.
+   */
   readonly letter: number | undefined;
-  /** The size of the record's whole value. */
+  /**
+   * The full size of the record's value in bytes, even if `record` is
+   * truncated.
+   */
   readonly valueBytes: number;
   /**
-   * Its record, unless that was deleted. A list has only the first 256 bytes of the
-   * key and of the value, and no headers.
+   * The job's record; undefined if it was deleted. In a listing it has no
+   * headers, and only the first 256 bytes of the key and of the value.
    */
   readonly record: DecodedRecord | undefined;
 }
 
-/** Selects the jobs of a queue to list. */
+/** Selects the jobs that `Queues.jobs` lists. */
 export interface JobFilter {
-  /** Log name; default the log "default". */
+  /** The name of the log. Defaults to "default". */
   readonly log?: string;
-  /** Queue name. */
+  /** The name of the queue. */
   readonly queue: string;
-  /** Only jobs in this state; default all open jobs. */
+  /** Lists only jobs in this state. By default all open jobs are listed. */
   readonly state?: UnfinishedJobState;
 }
 
-/** Names one job to look up. */
+/** Identifies the job that `Queues.job` returns. */
 export interface JobLookup {
-  /** Log name; default the log "default". */
+  /** The name of the log. Defaults to "default". */
   readonly log?: string;
-  /** Queue name. */
+  /** The name of the queue. */
   readonly queue: string;
   /** The offset of the job in its log. */
   readonly offset: WholeNumber;
-  /** Whether `offset` is that of a letter in the dead-letter log; default false. */
+  /**
+   * Whether `offset` refers to the dead-letter log instead. Defaults to false.
+   */
   readonly isLetter?: boolean;
 }
 
 /** Selects jobs to retry or discard. */
 export interface JobSelection {
-  /** Log name; default the log "default". */
+  /** The name of the log. Defaults to "default". */
   readonly log?: string;
-  /** Queue name. */
+  /** The name of the queue. */
   readonly queue: string;
   /** The offsets of the jobs in their log. */
   readonly offsets: readonly WholeNumber[];
-  /** Whether `offsets` are those of letters in the dead-letter log; default false. */
+  /**
+   * Whether `offsets` refer to the dead-letter log instead. Defaults to false.
+   */
   readonly isLetter?: boolean;
-  /** If set, a job in any other state is skipped. */
+  /** The expected state. If it is set, jobs in any other state are skipped. */
   readonly state?: UnfinishedJobState;
 }
 
-/** Selects jobs to discard, and says what becomes of those that are open. */
+/** Selects jobs to discard, and specifies what happens to the open ones. */
 export interface JobDiscard extends JobSelection {
-  /** The reason in their dead letters. */
+  /** The reason to store in their dead letters. Defaults to none. */
   readonly reason?: string;
-  /** Whether they are finished without a dead letter; default false. */
+  /**
+   * Whether to finish open jobs without writing a dead letter. Defaults to
+   * false.
+   */
   readonly drop?: boolean;
 }
 
@@ -115,27 +139,33 @@ export type ChangedJob = Pick<
 
 /** A job that a request left unchanged. */
 export interface SkippedJob {
-  /** The offset as it was requested. */
+  /** The offset that was given in the request. */
   readonly offset: number;
-  /** Why it was skipped, such as "it is running now". */
+  /** Why the job was skipped, such as "it is running now". */
   readonly reason: string;
 }
 
-/** The effect of retrying or discarding jobs. */
+/** The result of retrying or discarding jobs. */
 export interface JobChanges {
   /** The jobs that were changed, each with its previous state. */
   readonly changed: readonly ChangedJob[];
   /** The jobs that were left unchanged. */
   readonly skipped: readonly SkippedJob[];
-  /** The log's other queues, which also receive a dead job that is retried. */
+  /**
+   * The names of the log's other queues. They also receive a dead job that is
+   * retried.
+   */
   readonly otherQueues: readonly string[];
 }
 
-/** The effect of returning all dead letters of a log. */
+/** The result of `Queues.requeue`. */
 export interface RequeuedLetters {
-  /** The number of jobs that were appended, by log. */
+  /** The number of jobs that were appended again, by log name. */
   readonly requeued: Readonly<Record<string, number>>;
-  /** The number of records that were passed over because they hold no job. */
+  /**
+   * The number of records in the dead-letter log that were skipped because they
+   * hold no job.
+   */
   readonly skipped: number;
 }
 
@@ -150,6 +180,7 @@ const WIRE_STATES: Readonly<Record<JobState, WireState>> = {
   done: WireState.DONE,
 };
 
+/** All values of {@link UnfinishedJobState}. */
 export const UNFINISHED_JOB_STATES: readonly UnfinishedJobState[] = [
   "ready",
   "delayed",
@@ -159,12 +190,14 @@ export const UNFINISHED_JOB_STATES: readonly UnfinishedJobState[] = [
   "dead",
 ];
 
+/** Validators for the fields of {@link JobFilter}. */
 export const JOB_FILTER = {
   log: optional(text),
   queue: text,
   state: optional(oneOf(UNFINISHED_JOB_STATES)),
 } satisfies Checks<JobFilter>;
 
+/** Validators for the fields of {@link JobLookup}. */
 export const JOB_LOOKUP = {
   log: optional(text),
   queue: text,
@@ -172,22 +205,26 @@ export const JOB_LOOKUP = {
   isLetter: optional(flag),
 } satisfies Checks<JobLookup>;
 
+/** Validators for the fields of {@link JobSelection}. */
 export const JOB_SELECTION = {
   ...JOB_FILTER,
   offsets: listOf(wholeNumber),
   isLetter: optional(flag),
 } satisfies Checks<JobSelection>;
 
+/** Validators for the fields of {@link JobDiscard}. */
 export const JOB_DISCARD = {
   ...JOB_SELECTION,
   reason: optional(text),
   drop: optional(flag),
 } satisfies Checks<JobDiscard>;
 
+/** Converts a job state to its protobuf enum value. */
 export function encodeJobState(state: JobState | undefined): WireState {
   return state === undefined ? WireState.UNSPECIFIED : WIRE_STATES[state];
 }
 
+/** Converts a protobuf job description to a {@link JobInfo}. */
 export function decodeJobInfo(job: WireJob): JobInfo {
   const { record } = job;
   const states = Object.keys(WIRE_STATES) as JobState[];

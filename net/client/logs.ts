@@ -1,4 +1,7 @@
-/** Logs by name: made, looked at, changed, deleted. Part of ProglogClient. */
+/**
+ * The log management API of the client: create, list, describe, alter, rename
+ * and delete.
+ */
 import {
   type Check,
   type Checks,
@@ -17,17 +20,25 @@ import {
 import type { Ask } from "./ask.ts";
 import { isDryRun, type Mode, type Plan, planOf } from "./plan.ts";
 
-/** What is kept of a log: Infinity for all, "default" as the agents have it. */
+/**
+ * The retention limits of a log. A record that exceeds either limit is deleted.
+ * Infinity or 0 means no limit, and "default" means the limit configured on the
+ * agents.
+ */
 export interface LogRetention {
-  /** Newest bytes that stay. */
+  /** The number of bytes of the newest records to keep. */
   readonly retentionBytes?: number | "default";
-  /** How old a record may be. */
+  /** Maximum age of a record in milliseconds. */
   readonly retentionMs?: number | "default";
 }
 
-/** Settings of a log; what is not given stays as it is. */
+/**
+ * The settings of a log. Omitted settings keep their current or default value.
+ */
 export interface LogChanges extends LogRetention {
-  /** Up to 32; an empty value takes the label away. */
+  /**
+   * Labels to set; a log can have up to 32. An empty value removes the label.
+   */
   readonly labels?: Readonly<Record<string, string>>;
 }
 
@@ -39,7 +50,10 @@ const CHANGES = {
   retentionMs: optional(retention),
   labels: optional(mapOf(text)),
 } satisfies Checks<LogChanges>;
-/** What a LogInfo has besides: a log can be made with the settings of another. */
+/**
+ * The other fields of `LogInfo`. They are ignored without a warning, so that
+ * one log's description can be passed as the settings of another.
+ */
 const OF_LOGS: readonly (keyof LogInfo)[] = [
   "name",
   "id",
@@ -53,48 +67,64 @@ const OF_LOGS: readonly (keyof LogInfo)[] = [
 
 const LISTING = { prefix: optional(text) };
 
-/** A log, as the leader sees it. */
+/** The state and settings of a log, as reported by the leader. */
 export interface LogInfo extends Required<LogRetention> {
-  /** Its name. */
+  /** The name of the log. */
   readonly name: string;
-  /** Its number, which no other log gets, whatever its name. */
+  /** The numeric ID of the log. It survives a rename and is never reused. */
   readonly id: number;
-  /** Of the oldest record. */
+  /** The offset of the oldest retained record. */
   readonly lowestOffset: number;
-  /** Of the next record. */
+  /**
+   * The offset that the next record will get. It equals `lowestOffset` if the
+   * log is empty.
+   */
   readonly nextOffset: number;
-  /** About what it takes on a disk. */
+  /** Approximate size of the records on one node's disk, in bytes. */
   readonly sizeBytes: number;
-  /** When its last record came, milliseconds since the epoch; undefined for none. */
+  /**
+   * The time of the last append, in milliseconds since the Unix epoch;
+   * undefined if there was none.
+   */
   readonly appendedMs: number | undefined;
-  /** When it was made; undefined for "default". */
+  /**
+   * The creation time, in milliseconds since the Unix epoch; undefined for the
+   * log "default".
+   */
   readonly createdMs: number | undefined;
-  /** Subject of the certificate that created it; empty if unknown. */
+  /** The authenticated subject that created the log; empty if unknown. */
   readonly createdBy: string;
-  /** As they were given. */
+  /** The user-defined labels of the log. */
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** A log, and what a change of its settings did, or would do. */
+/** The result of {@link Logs.alter}. */
 export interface AlteredLog {
-  /** As it is now. */
+  /** The log after the call. */
   readonly log: LogInfo;
-  /** What is kept no more. */
+  /** The records that the new settings delete, or would delete in a dry run. */
   readonly plan: Plan;
 }
 
-/** The logs of a cluster; `ProglogClient.logs`. */
+/** Manages the logs of a cluster. Available as `ProglogClient.logs`. */
 export class Logs {
   readonly #ask: Ask;
 
-  /** @internal */
+  /**
+   * Use `ProglogClient.logs` instead.
+   * @internal
+   */
   constructor(ask: Ask) {
     this.#ask = ask;
   }
 
   /**
-   * Names have up to 200 letters, digits and ._- in words that "/" divides. Throws
-   * `already_exists`.
+   * Creates a log.
+   *
+   * @param name Up to 200 letters, digits and the characters `._-`, in parts
+   *   separated by "/".
+   * @param changes The initial settings.
+   * @throws {ProglogError} `already_exists` if a log has this name.
    */
   async create(name: string, changes: LogChanges = {}): Promise<LogInfo> {
     const request = {
@@ -105,8 +135,9 @@ export class Logs {
   }
 
   /**
-   * Returns a log, and first creates it with `changes` if it does not exist. An
-   * existing log keeps its settings, and needs no permission to create.
+   * Returns a log, creating it with the settings in `changes` if it does not
+   * exist. An existing log keeps its settings, and does not require the
+   * "create" permission.
    */
   async ensure(name: string, changes: LogChanges = {}): Promise<LogInfo> {
     changesOf(changes, { call: "logs.ensure()" });
@@ -123,7 +154,10 @@ export class Logs {
     }
   }
 
-  /** Those that the caller may use and that begin with `prefix`, by name. */
+  /**
+   * Yields the logs that the caller may access, ordered by name. If `prefix` is
+   * set, only names that start with it are listed.
+   */
   async *list(options: { prefix?: string } = {}): AsyncGenerator<LogInfo> {
     const { prefix = "" } = readOptions(options, LISTING, {
       call: "logs.list()",
@@ -137,13 +171,24 @@ export class Logs {
     }
   }
 
-  /** Throws `not_found`, with the nearest name. */
+  /**
+   * Returns the state and settings of a log.
+   *
+   * @throws {ProglogError} `not_found` if the log does not exist. The message
+   *   suggests a similar name if there is one.
+   */
   async describe(name: string): Promise<LogInfo> {
     const request = { name: text(name, "name") };
     return infoOf(await this.#ask(Service.method.describe, request));
   }
 
-  /** Changes what is given. */
+  /**
+   * Changes the settings given in `changes`, and keeps the others. Lowering a
+   * retention limit can delete records.
+   *
+   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @throws {ProglogError} `not_found` if the log does not exist.
+   */
   async alter(
     name: string,
     changes: LogChanges,
@@ -164,7 +209,12 @@ export class Logs {
     return { log: infoOf(answer), plan: planOf(answer.plan) };
   }
 
-  /** Its records stay where they are, and so do its cursors. */
+  /**
+   * Renames a log. It keeps its ID, records and cursors.
+   *
+   * @throws {ProglogError} `not_found` if the log does not exist, or
+   *   `already_exists` if `newName` is taken.
+   */
   async rename(name: string, newName: string): Promise<LogInfo> {
     const request = {
       name: text(name, "name"),
@@ -173,7 +223,13 @@ export class Logs {
     return infoOf(await this.#ask(Service.method.rename, request));
   }
 
-  /** With its records and cursors. */
+  /**
+   * Deletes a log with all its records and cursors.
+   *
+   * @param mode Pass "dry_run" to preview the change without applying it.
+   * @returns What the deletion changed, or would change.
+   * @throws {ProglogError} `not_found` if the log does not exist.
+   */
   async delete(name: string, mode: Mode = "do"): Promise<Plan> {
     const request = { name: text(name, "name"), dryRun: isDryRun(mode) };
     const answer = await this.#ask(Service.method.delete, request);
@@ -199,6 +255,10 @@ function wireSettings(changes: ReturnType<typeof changesOf>) {
   };
 }
 
+/**
+ * Encodes a retention limit. On the wire, 0 means no limit and an absent field
+ * means the default.
+ */
 function limitOut(name: string, limit: number | "default" | undefined) {
   if (limit === undefined || limit === "default") return {};
   return { [name]: limit === Infinity ? 0n : BigInt(Math.round(limit)) };

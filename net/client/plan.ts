@@ -1,4 +1,8 @@
-/** What a change does, as the servers say it before or after. Part of ProglogClient. */
+/**
+ * Plans, and the options and results of the administrative calls that return
+ * one. A plan describes the effect of a change, either after it was applied or
+ * as a dry run.
+ */
 import {
   type Checks,
   describeType,
@@ -19,91 +23,118 @@ import {
 } from "../rpc/gen/proglog/v1/plan_pb.ts";
 import { create } from "../rpc/protobuf.ts";
 
-/** Whether it is done, or only said what it would do. */
+/**
+ * Whether to apply a change ("do") or only to report its effect ("dry_run").
+ */
 export type Mode = "do" | "dry_run";
 
 const mode = optional(oneOf<Mode>(["do", "dry_run"]));
 
-/** Throws `invalid_argument` for what is no mode: it could mean either. */
+/**
+ * Reports whether a mode is "dry_run". Throws `invalid_argument` for an unknown
+ * mode, because guessing could delete data.
+ */
 export function isDryRun(value: Mode | undefined): boolean {
   return mode(value, "mode") === "dry_run";
 }
 
-/** What a change deletes, which readers it moves, or why it is refused. */
+/**
+ * The effect of a change on records, cursors and voters, or the reason why it
+ * would be rejected.
+ */
 export interface Plan {
-  /** In words, such as "remove node log3". */
+  /** A description of the change, such as "remove node log3". */
   readonly change: string;
-  /** False after a dry run. */
+  /** Whether the change was applied. It is false after a dry run. */
   readonly done: boolean;
-  /** Why it would be refused; only after a dry run, otherwise it is the error. */
+  /**
+   * After a dry run, why the change would be rejected, if it would. Without a
+   * dry run, a rejection is thrown as an error.
+   */
   readonly refusal: PlanRefusal | undefined;
-  /** Where it concerns who votes. */
+  /**
+   * The voters before and after the change; undefined if it does not affect
+   * them.
+   */
   readonly voters:
     | { readonly before: VoterSet; readonly after: VoterSet }
     | undefined;
-  /** Records that can be read no more. */
+  /** The number of records that the change deletes. */
   readonly records: number;
-  /** About what these take on a disk. */
+  /** Approximate size on disk of the deleted records, in bytes. */
   readonly bytes: number;
-  /** Readers that move or go: the first 100 by name. */
+  /**
+   * The cursors that the change moves or deletes, limited to the first 100 by
+   * name.
+   */
   readonly cursors: readonly AffectedCursor[];
-  /** How many there are. */
+  /** The total number of affected cursors. */
   readonly cursorCount: number;
-  /** What else to know before it is done. */
+  /** Additional notes for the operator, such as that the node is the leader. */
   readonly remarks: readonly string[];
 }
 
-/** Why a change is not done, and what to do instead. */
+/** The reason why a change would be rejected. */
 export interface PlanRefusal {
-  /** Such as "it is alive". */
+  /** The reason, such as "it is alive". */
   readonly why: string;
-  /** Such as "stop it first"; empty where there is none. */
+  /** A suggested remedy, such as "stop it first"; empty if there is none. */
   readonly wayOut: string;
-  /** It is done all the same for who asks with force. */
+  /** Whether forcing the change overrides the rejection. */
   readonly canBeForced: boolean;
 }
 
-/** A reader that a change moves; a deleted one ends where its log ends. */
+/** A cursor that a change moves or deletes. */
 export interface AffectedCursor {
-  /** Name of its log. */
+  /** The name of the log. */
   readonly log: string;
-  /** Its own name. */
+  /** The name of the cursor. */
   readonly cursor: string;
-  /** The present reader; undefined for none. */
+  /**
+   * The client ID of the subscriber that holds the lease; undefined if there is
+   * none.
+   */
   readonly holder: string | undefined;
-  /** Where it is before the change. */
+  /** The committed offset before the change. */
   readonly fromOffset: number;
-  /** Where it is after it. */
+  /**
+   * The committed offset after the change. For a deleted cursor it is the end
+   * of the log.
+   */
   readonly toOffset: number;
-  /** Records that it will never read. */
+  /** The number of records that the consumer will miss. */
   readonly skipped: number;
-  /** Records that it will read again. */
+  /** The number of records that the consumer will read again. */
   readonly repeated: number;
 }
 
-/** Which node is taken out of the cluster, and how. */
+/** The options of `ProglogClient.removeNode`. */
 export interface Removal {
-  /** Name or id of a member. */
+  /** The name or ID of the node to remove. */
   readonly node: string;
-  /** Default "do". */
+  /** Whether to apply or only preview the change. Defaults to "do". */
   readonly mode?: Mode;
-  /** What becomes of a node that is alive; default "refused". */
+  /**
+   * What to do if the node is still alive: "refused", the default, rejects the
+   * request, and "removed" forces the removal.
+   */
   readonly living?: "refused" | "removed";
 }
 
+/** Validators for the fields of {@link Removal}. */
 export const REMOVAL = {
   node: text,
   mode,
   living: optional(oneOf(["refused", "removed"])),
 } satisfies Checks<Removal>;
 
-/** Which log begins later. */
+/** The options of `ProglogClient.trim`. */
 export interface Trimming {
-  /** Its name. */
+  /** The name of the log. */
   readonly log: string;
-  /** Records below this offset go, or those appended before this time. */
+  /** Records below this offset, or appended before this time, are deleted. */
   readonly before: WholeNumber | Date;
-  /** Default "do". */
+  /** Whether to apply or only preview the change. Defaults to "do". */
   readonly mode?: Mode;
 }
 
@@ -113,7 +144,10 @@ const TRIMMING = {
   mode,
 } satisfies Checks<Trimming>;
 
-/** Throws `invalid_argument`. */
+/**
+ * Validates the options of `trim` and returns its request. Throws
+ * `invalid_argument`.
+ */
 export function trimRequestOf(trimming: Trimming) {
   const checked = readOptions(trimming, TRIMMING, {
     call: "trim()",
@@ -130,7 +164,10 @@ export function trimRequestOf(trimming: Trimming) {
   };
 }
 
-/** A date of another realm must not pass for the offset that its number would be. */
+/**
+ * Validates an offset or a date. It avoids `instanceof`, so that a Date from
+ * another realm is not mistaken for an offset.
+ */
 function placeBefore(value: unknown, name: string): number | Date {
   const expected = "an offset or a Date since 1970";
   if (Object.prototype.toString.call(value) === "[object Date]") {
@@ -144,40 +181,55 @@ function placeBefore(value: unknown, name: string): number | Date {
   throw invalidArgumentError(name, { actual: describeType(value), expected });
 }
 
-/** What a trim gave back. */
+/** The result of `ProglogClient.trim`. */
 export interface Trimmed {
-  /** Where the log begins now. */
+  /** The offset of the oldest record after the trim. */
   readonly lowestOffset: number;
-  /** On the agent that answers, in whole segments. */
+  /**
+   * Disk space freed on the responding agent, in bytes. Only whole segments are
+   * freed.
+   */
   readonly removedBytes: number;
-  /** What went from the log, as the leader knows it. */
+  /**
+   * The records and cursors that the trim affects, as reported by the leader.
+   */
   readonly plan: Plan;
 }
 
-/** Whether a node can be stopped, or is back. */
+/** The options of `ProglogClient.drain`. */
 export interface Draining {
-  /** Back to normal; default false. */
+  /**
+   * Whether to end the drain and return the agent to service. Defaults to
+   * false.
+   */
   readonly end?: boolean;
-  /** Default "do". */
+  /** Whether to apply or only preview the change. Defaults to "do". */
   readonly mode?: Mode;
 }
 
+/** Validators for the fields of {@link Draining}. */
 export const DRAINING = {
   end: optional(flag),
   mode,
 } satisfies Checks<Draining>;
 
-/** A node that can be stopped. */
+/** The result of `ProglogClient.drain`. */
 export interface Drained {
-  /** Name of the agent that answers. */
+  /** The name of the responding agent. */
   readonly nodeName: string;
-  /** Nobody else could lead: a stop interrupts the service. */
+  /**
+   * Whether the agent is still the leader because no other node could take
+   * over. If so, stopping it interrupts service.
+   */
   readonly leadsStill: boolean;
-  /** What a stop of it does. */
+  /** The effect that stopping the agent would have. */
   readonly plan: Plan;
 }
 
-/** A server of an older version sends none. */
+/**
+ * Converts a protobuf plan. Returns an empty plan for older servers, which send
+ * none.
+ */
 export function planOf(plan: WirePlan = create(PlanSchema)): Plan {
   const { change, done, refusal: why, wayOut, canBeForced } = plan;
   const { before, after, cursorCount, remarks } = plan;

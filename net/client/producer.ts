@@ -1,12 +1,13 @@
 /**
- * Pipelined, idempotent produce over one ProduceStream. Every request has the
- * producer's id and the next sequence number; after a broken connection, or when
- * another server leads, the requests without an answer are sent again, and the
- * log appends each once.
+ * A pipelined, idempotent producer over ProduceStream. Every request carries
+ * the producer ID and a sequence number. After a lost connection or a leader
+ * change, the unacknowledged requests are sent again, and the leader discards
+ * duplicates.
  *
  * Invariants:
- * 1. `#unacknowledged` holds the requests without an answer, in order.
- * 2. Answers come in that order, so an answer belongs to the first of them.
+ * 1. `#unacknowledged` holds the requests without a response, in sequence
+ *    order.
+ * 2. Responses arrive in the same order, so each belongs to the first of them.
  */
 import { deferred } from "../../core/deferred.ts";
 import {
@@ -41,13 +42,17 @@ import { type BatchInput, encodeBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { Retry, type RetryEnvironment } from "./retry.ts";
 
-/** Under which name a log knows a producer that may be replaced. */
+/** A stable producer identity, which lets a new instance fence the old one. */
 export interface ProducerIdentity {
-  /** Any number but 0; the same for all that do the same work. */
+  /**
+   * The producer ID, from 1 to 2^64 - 1. All instances of the producer use the
+   * same ID.
+   */
   readonly id: bigint;
   /**
-   * Higher at each start, as `Subscription.epoch` is: from its first request on
-   * the log refuses those of lower ones as `fenced`.
+   * The instance's epoch, which must increase with each restart, as
+   * `Subscription.epoch` does. After its first request, requests with a lower
+   * epoch fail with `fenced`.
    */
   readonly epoch: WholeNumber;
 }
@@ -57,13 +62,19 @@ const IDENTITY = {
   epoch: wholeNumber,
 } satisfies Checks<ProducerIdentity>;
 
-/** @internal */
+/**
+ * A {@link ProducerIdentity} after validation.
+ * @internal
+ */
 export interface CheckedIdentity {
   readonly id: bigint;
   readonly epoch: number;
 }
 
-/** @internal Throws `invalid_argument`. */
+/**
+ * Validates a producer identity. Throws `invalid_argument`.
+ * @internal
+ */
 export function identityOf(value: unknown, name: string): CheckedIdentity {
   return readOptions(value, IDENTITY, {
     call: "producer()",
@@ -82,27 +93,32 @@ function producerId(value: unknown, name: string): bigint {
   });
 }
 
-/** @internal */
+/**
+ * The dependencies and settings of a {@link Producer}.
+ * @internal
+ */
 export interface ProducerOptions extends RetryEnvironment {
   readonly pool: ConnectionPool;
-  /** Log name; empty for the default log. */
+  /** The name of the log; empty for the default log. */
   readonly log: string;
-  /** Drawn by chance where it is undefined. */
+  /** The producer's identity. If undefined, a random ID is used. */
   readonly identity: CheckedIdentity | undefined;
-  /** How long a request may go without an answer, tries included. */
+  /** Time limit for the acknowledgement of a request, including retries. */
   readonly timeoutMs: number;
-  /** `send` makes the caller wait above this many bytes without an answer. */
+  /** Number of unacknowledged bytes above which `waitForCapacity` waits. */
   readonly inFlightBytesMax: number;
 }
 
+/** A request that has not been acknowledged. */
 interface Request {
+  /** The monotonic time at which `send` was called. */
   readonly sinceMs: number;
   readonly records: Uint8Array;
-  /** With the producer's id and a sequence number. */
+  /** The encoded request, including the producer ID and the sequence number. */
   message: Uint8Array;
-  /** On how many streams it was sent. */
+  /** The number of streams on which the request has been sent. */
   sentCount: number;
-  /** A stream before this one may have brought it into the log. */
+  /** Whether the request may have been appended through an earlier stream. */
   isOpen: boolean;
   readonly resolve: (acknowledgement: Accepted) => void;
   readonly reject: (error: ProglogError) => void;
@@ -110,7 +126,14 @@ interface Request {
 
 const PATH = "/log.v1.Log/ProduceStream";
 
-/** One producer: its records are appended once each, in the order of `send`. */
+/**
+ * Appends batches exactly once and in the order of the `send` calls, without
+ * waiting for each acknowledgement. Create it with `ProglogClient.producer`.
+ *
+ * The producer reconnects automatically. If a batch is rejected by the server,
+ * or is not acknowledged within the client's `timeoutMs`, the producer fails
+ * permanently: all pending and later calls reject.
+ */
 export class Producer {
   readonly #options: ProducerOptions;
   #producerId: bigint;
@@ -124,14 +147,22 @@ export class Producer {
   #isClosing = false;
   #wakeSender: (() => void) | undefined;
   #lastFailure: ProglogError | undefined;
+  /** Fails the producer if the oldest request is not acknowledged in time. */
   readonly #watch: AnswerWatch;
+  /** Starts a health check of the server if a response is overdue. */
   readonly #suspicion: AnswerWatch;
-  /** Where the stream is. */
+  /** The address of the server that has the current stream. */
   #address: string | undefined;
-  /** No answer is overdue before: the stream began, or the others were asked. */
+  /**
+   * The earliest time of the next health check. A new stream or a check
+   * postpones it.
+   */
   #patientUntilMs = 0;
 
-  /** @internal Use `ProglogClient.producer`. */
+  /**
+   * Use `ProglogClient.producer` instead.
+   * @internal
+   */
   constructor(options: ProducerOptions) {
     this.#options = options;
     this.#watch = new AnswerWatch({
@@ -154,12 +185,20 @@ export class Producer {
   }
 
   /**
-   * Sends records as one atomic batch; resolves when they are durable. Rejects
-   * with `overloaded` where the caller did not wait for `room`, and with
-   * `invalid_argument` for what is no record; others are sent all the same.
+   * Sends a record, or several records as one atomic batch, and resolves to the
+   * assigned offset once they are committed. Await {@link waitForCapacity}
+   * before each call.
+   *
+   * @throws {ProglogError} `overloaded` if 128 batches are unacknowledged, or
+   *   `invalid_argument` if a record is invalid; neither affects other batches.
+   *   For any other error, `outcomeOf(error)` reports whether the batch may be
+   *   in the log.
    */
   send(batch: BatchInput, options?: RecordOptions): Promise<Accepted>;
-  /** Sends a batch without options. This form can be the callback of `map`. */
+  /**
+   * Sends a batch without options. This overload can be passed to
+   * `Array.prototype.map`.
+   */
   send(batch: BatchInput): Promise<Accepted>;
   send(batch: BatchInput, options?: RecordOptions): Promise<Accepted> {
     try {
@@ -182,7 +221,7 @@ export class Producer {
       return Promise.reject(
         new ProglogError(
           "overloaded",
-          `Cannot send: ${PRODUCER_RECENT_COUNT} requests wait for an answer`,
+          `Cannot send: ${PRODUCER_RECENT_COUNT} requests are already in flight`,
         ),
       );
     }
@@ -219,8 +258,11 @@ export class Producer {
   }
 
   /**
-   * Resolves when another `send` stays within the bounds: of bytes, and of
-   * requests whose offsets the log still knows for a retry. Throws the failure.
+   * Applies back-pressure: resolves when the producer can accept another
+   * `send`. It waits while more than `inFlightBytesMax` bytes are
+   * unacknowledged, or 128 batches, the most that the leader can deduplicate.
+   *
+   * @throws {ProglogError} The producer's error, if it fails while it is full.
    */
   async room(): Promise<void> {
     while (this.#isFull()) {
@@ -234,21 +276,28 @@ export class Producer {
       this.#unacknowledged.length >= PRODUCER_RECENT_COUNT;
   }
 
-  /** Waits for all answers and ends the stream; throws the failure. */
+  /**
+   * Waits until all batches are acknowledged, and closes the stream.
+   *
+   * @throws {ProglogError} The producer's error, if it has failed.
+   */
   async close(): Promise<void> {
     this.#isClosing = true;
     if (this.#unacknowledged.length === 0) this.#call?.requests.end();
-    // After giving up, do not wait for a dial that hangs.
+    // After a failure, do not wait for a connection attempt that hangs.
     await Promise.race([this.#running, this.#failed.promise]);
     if (this.#failure !== undefined) throw this.#failure;
   }
 
-  /** `await using producer = client.producer()` waits for all answers at the end. */
+  /** Closes the producer at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  /** Keeps a stream open and reads its answers until all is answered or fails. */
+  /**
+   * Keeps a stream open, reconnecting as needed, until the producer is closed
+   * or fails.
+   */
   async #run(): Promise<void> {
     const retry = new Retry(this.#options, this.#options.timeoutMs);
     void this.#failed.promise.then(() => retry.interrupt());
@@ -266,9 +315,11 @@ export class Producer {
   }
 
   /**
-   * The log forgot a producer that was silent for a week. Where nothing of it can
-   * be in the log without an answer, it begins anew, under another id unless it was
-   * given one: what waits was sent once, and that was refused.
+   * Restarts the sequence if the leader has expired this producer, which
+   * happens after a week of inactivity. The producer gets a new ID unless it
+   * has a fixed identity. This is safe only if no pending request can be in the
+   * log, that is, if each was sent at most once and was rejected. Reports
+   * whether it restarted.
    */
   #beginAnew(failure: ProglogError): boolean {
     const isForgotten = failure.code === "out_of_order" &&
@@ -292,17 +343,20 @@ export class Producer {
       (this.#isClosing && this.#unacknowledged.length === 0);
   }
 
-  /** One stream: sends what has no answer yet, then takes answers. */
+  /**
+   * Runs one stream: resends the unacknowledged requests, then reads responses.
+   */
   async #stream(onAnswer: () => void): Promise<void> {
     const { pool } = this.#options;
     const route = await pool.route("write");
-    // Given up while it was dialled: nothing would end a call opened now.
+    // The producer may have finished while connecting, and nothing would close
+    // a new call.
     if (this.#isDone()) return;
     const call = route.client.bidi(PATH);
     this.#call = call;
     this.#address = route.address;
     this.#lookAgainIn(SUSPECT_AFTER_MS);
-    // Another server may pass writes on, but the leader is one hop nearer.
+    // Move to a new leader: a follower forwards writes, but that adds a hop.
     const leave = () => call.responses.return?.();
     const forgetLeader = pool.onLeader((leader) => {
       if (leader !== route.address) leave();
@@ -329,8 +383,10 @@ export class Producer {
   }
 
   /**
-   * A refusal is of the first request. The log takes none of those behind one
-   * that it does not have, but it may have that one from another stream.
+   * Records which pending requests may have been appended after a stream
+   * failed. A rejection applies to the first request, and the leader accepts no
+   * later sequence number after a gap. However, the first request may have been
+   * appended through an earlier stream.
    */
   #noteOutcomes(error: unknown): void {
     const isUnseen = error instanceof StatusError &&
@@ -368,7 +424,8 @@ export class Producer {
     try {
       this.#call?.requests.send(message);
     } catch (_) {
-      // The stream is over; `#run` learns why and sends the message again.
+      // The stream has ended. `#run` receives the error and resends the
+      // message.
       this.#call = undefined;
     }
   }
@@ -378,7 +435,10 @@ export class Producer {
     this.#suspicion.end();
   }
 
-  /** Since when the stream owes an answer. */
+  /**
+   * Returns the time since which a response has been due on the current stream,
+   * if any.
+   */
   #quietSinceMs(): number | undefined {
     const [oldest] = this.#unacknowledged;
     if (oldest === undefined || this.#address === undefined) return undefined;
@@ -396,12 +456,15 @@ export class Producer {
     if (this.#unacknowledged.length > 0) this.#suspicion.begin();
   }
 
-  /** No answer in time: whatever went wrong last is the reason. */
+  /**
+   * Fails the producer after a timeout, with the most recent error if there is
+   * one.
+   */
   #giveUp(): void {
     this.#fail(
       this.#lastFailure ?? new ProglogError(
         "deadline_exceeded",
-        `Nobody acknowledged the records in ${this.#options.timeoutMs} ms`,
+        `Timed out after ${this.#options.timeoutMs} ms waiting for the records to be acknowledged`,
       ),
     );
     this.#call?.responses.return?.();
@@ -421,14 +484,16 @@ export class Producer {
   }
 }
 
-/** Not 0, which means none. */
+/**
+ * Returns a random 64-bit producer ID. It is never 0, which means no producer.
+ */
 function drawId(random: Random): bigint {
   return BigInt(random.nextU32()) << 32n | BigInt(random.nextU32()) | 1n;
 }
 
 /**
- * Notices when an answer stays away: one timer for all requests of a stream, because
- * answers come in order.
+ * Detects an overdue response. One timer covers all requests of a stream,
+ * because responses arrive in order.
  */
 class AnswerWatch {
   readonly #options: AnswerWatchOptions;
@@ -438,12 +503,12 @@ class AnswerWatch {
     this.#options = options;
   }
 
-  /** A request waits for its answer. */
+  /** Starts the timer unless it is already running. */
   begin(): void {
     this.#cancel ??= this.#after(this.#options.timeoutMs);
   }
 
-  /** Nothing waits any more. */
+  /** Stops the timer. */
   end(): void {
     this.#cancel?.();
     this.#cancel = undefined;
@@ -466,8 +531,11 @@ interface AnswerWatchOptions {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly timeoutMs: number;
-  /** When the oldest request without an answer began; undefined for none. */
+  /**
+   * Returns the start time of the oldest pending request; undefined if there is
+   * none.
+   */
   readonly oldestMs: () => number | undefined;
-  /** Called when a request is without an answer for `timeoutMs`. */
+  /** Called when the oldest request has been pending for `timeoutMs`. */
   readonly onSilence: () => void;
 }

@@ -1,4 +1,7 @@
-/** Work queues as an operator sees them. Part of ProglogClient. */
+/**
+ * The work queue administration API of the client. Workers are implemented in
+ * work.ts.
+ */
 import {
   type CheckedOptions,
   type Checks,
@@ -37,77 +40,111 @@ import {
 } from "./jobs.ts";
 import { isDryRun, type Mode } from "./plan.ts";
 
-/** A work queue as the leader sees it. */
+/** The settings and statistics of a work queue, as reported by the leader. */
 export interface QueueInfo {
-  /** Name of its log. */
+  /** The name of the log. */
   readonly log: string;
-  /** Its own name, which is that of its cursor. */
+  /** The name of the queue, which is also the name of its cursor. */
   readonly queue: string;
-  /** A job that has failed this often is dead. */
+  /** The number of failed attempts after which a job becomes a dead letter. */
   readonly attemptsMax: number;
-  /** Delay before the second attempt. */
+  /**
+   * Delay in milliseconds before the second attempt. It doubles with each
+   * further attempt, up to an hour.
+   */
   readonly retryMs: number;
-  /** Jobs with the same record key run one after another. */
+  /** Whether jobs with the same record key run one at a time, in order. */
   readonly byKey: boolean;
-  /** Connected now. */
+  /** The number of connected workers. */
   readonly workers: number;
-  /** Jobs that are neither done nor dead. */
+  /** The number of open jobs: those that are neither done nor dead. */
   readonly open: number;
-  /** Open jobs that workers have now. */
+  /** The number of open jobs that workers currently hold. */
   readonly running: number;
-  /** Open jobs that failed and wait for another attempt. */
+  /** The number of open jobs that have failed and are waiting to be retried. */
   readonly failed: number;
-  /** Dead letters since the queue was created. */
+  /** The number of dead letters written since the queue was created. */
   readonly dead: number;
-  /** Open jobs that are not due yet, as far as the leader has read the log. */
+  /**
+   * The number of open jobs that are not due yet, among those that the leader
+   * has scanned.
+   */
   readonly delayed: number;
-  /** Jobs that a trim or retention deleted before they were done. */
+  /**
+   * The number of jobs that a trim or retention deleted before they were done.
+   */
   readonly deleted: number;
-  /** Dead letters that were neither retried nor discarded; undefined before 0.3.0. */
+  /**
+   * The number of dead letters that were neither retried nor discarded. It is
+   * undefined for agents older than 0.3.0.
+   */
   readonly deadLetters: number | undefined;
   /** The name of the dead-letter log; undefined until that log exists. */
   readonly deadLog: string | undefined;
-  /** Whether so many jobs are delayed, failed or blocked that later ones wait. */
+  /**
+   * Whether so many jobs are delayed, failed or blocked that later jobs are not
+   * being dispatched.
+   */
   readonly isAtLimit: boolean;
-  /** How long the first open job has been kept beyond the log's age limit; else 0. */
+  /**
+   * How many milliseconds the first open job has been kept beyond the log's age
+   * limit; 0 if it is within the limit.
+   */
   readonly retentionHeldMs: number;
-  /** The oldest job that is due or has failed, else the first open one, if any. */
+  /**
+   * The oldest job that is due or has failed, or otherwise the first open job.
+   * It is undefined if no job is open.
+   */
   readonly oldest: OldestJob | undefined;
 }
 
-/** The job that has waited for the longest time. */
+/** The job that has waited longest in a queue. */
 export interface OldestJob {
-  /** Of its record. */
+  /** The offset of the job's record. */
   readonly offset: number;
-  /** How often it has failed. */
+  /** The number of failed attempts. */
   readonly attempts: number;
-  /** Since it was appended, or since its time came; 0 for a time to come. */
+  /**
+   * Milliseconds since the job was appended or became due; 0 if it is not due
+   * yet.
+   */
   readonly ageMs: number;
-  /** Name of its worker; undefined if no worker has it. */
+  /** The name of the worker that holds the job; undefined if there is none. */
   readonly worker: string | undefined;
 }
 
-/** Names an open job of a queue. */
+/** Identifies an open job of a queue. */
 export interface JobName {
-  /** Log name; default the log "default". */
+  /** The name of the log. Defaults to "default". */
   readonly log?: string;
-  /** Queue name. */
+  /** The name of the queue. */
   readonly queue: string;
-  /** Of its record. */
+  /** The offset of the job's record. */
   readonly offset: WholeNumber;
 }
 
-/** Names a queue and its settings, as in `WorkOptions`. Missing ones stay as they are. */
+/**
+ * The options of {@link Queues.put}. Omitted settings keep their current value.
+ */
 export interface QueueSettings {
-  /** Log name; default "default". */
+  /** The name of the log. Defaults to "default". */
   readonly log?: string;
-  /** Queue name. */
+  /** The name of the queue. */
   readonly queue: string;
-  /** Number of failed attempts after which a job is dead. */
+  /**
+   * The number of failed attempts after which a job becomes a dead letter.
+   * Defaults to 5 for a new queue.
+   */
   readonly attemptsMax?: WholeNumber;
-  /** Delay before the second attempt. */
+  /**
+   * Delay in milliseconds before the second attempt. It doubles with each
+   * further attempt, up to an hour. Defaults to 1,000 for a new queue.
+   */
   readonly retryMs?: WholeNumber;
-  /** Whether jobs with the same key run one after another. */
+  /**
+   * Whether jobs with the same record key run one at a time, in order. Defaults
+   * to false for a new queue.
+   */
   readonly byKey?: boolean;
 }
 
@@ -118,7 +155,7 @@ const SETTINGS = {
   retryMs: optional(wholeNumber),
   byKey: optional(flag),
 } satisfies Checks<QueueSettings>;
-/** The number of jobs that one request lists or changes. */
+/** Maximum number of jobs that one request lists or changes. */
 const JOBS_PER_REQUEST = 500;
 
 const LISTING = { log: optional(text) };
@@ -128,18 +165,28 @@ const JOB = {
   offset: wholeNumber,
 } satisfies Checks<JobName>;
 
-/** The work queues of a cluster; `ProglogClient.queues`. */
+/**
+ * Inspects and administers the work queues of a cluster. Available as
+ * `ProglogClient.queues`.
+ */
 export class Queues {
   readonly #ask: Ask;
   readonly #askOnce: Ask;
 
-  /** @internal `askOnce` does not repeat a request whose outcome is unknown. */
+  /**
+   * Use `ProglogClient.queues` instead. The second function makes the calls
+   * that must not be retried if their outcome is unknown.
+   * @internal
+   */
   constructor(ask: Ask, askOnce: Ask = ask) {
     this.#ask = ask;
     this.#askOnce = askOnce;
   }
 
-  /** Of one log, or of all that the caller may read; by log and name. */
+  /**
+   * Yields the queues of `options.log`, or by default of all logs that the
+   * caller may consume, ordered by log and queue name.
+   */
   async *list(
     options: { log?: string } = {},
   ): AsyncGenerator<QueueInfo, void, undefined> {
@@ -150,7 +197,12 @@ export class Queues {
     yield* queues.map(infoOf);
   }
 
-  /** Creates a queue or changes its settings. Retention by age then keeps its jobs. */
+  /**
+   * Creates a queue, or changes the settings of an existing one. A queue
+   * protects its open jobs from retention by age.
+   *
+   * @throws {ProglogError} `not_found` if the log does not exist.
+   */
   async put(options: QueueSettings): Promise<void> {
     const { log = "", queue, attemptsMax, retryMs, byKey } = readOptions(
       options,
@@ -170,25 +222,41 @@ export class Queues {
     });
   }
 
-  /** @internal Sends PutQueue, with the progress of a backup. */
+  /**
+   * Sends a raw PutQueue request, which can include progress from a backup.
+   * @internal
+   */
   async import(
     request: MessageInitShape<typeof PutQueueRequestSchema>,
   ): Promise<void> {
     await this.#ask(QueueService.method.putQueue, request);
   }
 
-  /** Makes an open job due now. Throws `conflict` for any other job. */
+  /**
+   * Makes an open job due immediately.
+   *
+   * @throws {ProglogError} `conflict` if the job is finished or a worker holds
+   *   it.
+   */
   async retry(job: JobName): Promise<void> {
     await this.#settle(job, { outcome: Outcome.RELEASED });
   }
 
-  /** Turns an open job into a dead letter. Throws `conflict` for any other job. */
+  /**
+   * Turns an open job into a dead letter with the given reason.
+   *
+   * @throws {ProglogError} `conflict` if the job is finished or a worker holds
+   *   it.
+   */
   async discard(job: JobName, reason: string): Promise<void> {
     const result = { outcome: Outcome.DEAD, reason: text(reason, "reason") };
     await this.#settle(job, result);
   }
 
-  /** Lists the open jobs of a queue, or those in one state, oldest first. */
+  /**
+   * Yields the open jobs of a queue, or the jobs in `filter.state`, oldest
+   * first.
+   */
   async *jobs(filter: JobFilter): AsyncGenerator<JobInfo, void, undefined> {
     const { log = "", queue, state } = readOptions(filter, JOB_FILTER, {
       call: "queues.jobs()",
@@ -206,7 +274,11 @@ export class Queues {
     } while (page !== "");
   }
 
-  /** Returns one job with its whole record. Throws `not_found`. */
+  /**
+   * Returns one job with its complete record.
+   *
+   * @throws {ProglogError} `not_found` if the queue or the job does not exist.
+   */
   async job(lookup: JobLookup): Promise<JobInfo> {
     const { log = "", queue, offset, isLetter = false } = readOptions(
       lookup,
@@ -218,8 +290,11 @@ export class Queues {
   }
 
   /**
-   * Makes open jobs due now, and appends dead jobs to their log again. A running job
-   * is taken from its worker.
+   * Makes open jobs due immediately, and appends dead jobs to their log again.
+   * A running job is taken away from its worker. Large selections are sent in
+   * several requests, so the change is not atomic.
+   *
+   * @param mode Pass "dry_run" to preview the change without applying it.
    */
   async retryJobs(selection: JobSelection, mode?: Mode): Promise<JobChanges> {
     const checked = readOptions(selection, JOB_SELECTION, {
@@ -229,7 +304,13 @@ export class Queues {
     return await this.#change(QueueService.method.retryJobs, checked, mode);
   }
 
-  /** Turns open jobs into dead letters, and resolves dead jobs without running them. */
+  /**
+   * Turns open jobs into dead letters, and resolves dead jobs without running
+   * them. Large selections are sent in several requests, so the change is not
+   * atomic.
+   *
+   * @param mode Pass "dry_run" to preview the change without applying it.
+   */
   async discardJobs(selection: JobDiscard, mode?: Mode): Promise<JobChanges> {
     const checked = readOptions(selection, JOB_DISCARD, {
       call: "queues.discardJobs()",
@@ -239,8 +320,10 @@ export class Queues {
   }
 
   /**
-   * Appends all unresolved dead letters to their logs again. `log` is a dead-letter
-   * log or the log that it belongs to. Jobs that die meanwhile are not returned.
+   * Appends all unresolved dead letters to their original logs. Dead letters
+   * written during the call are not included.
+   *
+   * @param log The name of a dead-letter log, or of the log that it belongs to.
    */
   async requeue(log: string): Promise<RequeuedLetters> {
     const requeued = new Map<string, number>();
@@ -272,7 +355,8 @@ export class Queues {
     const dryRun = isDryRun(mode);
     const state = encodeJobState(selection.state);
     const request = { log, queue, isLetter, state, reason, drop, dryRun };
-    // A job that is discarded twice would lose its dead letter.
+    // Remove duplicates: discarding a job twice would also resolve its new dead
+    // letter.
     const offsets = [...new Set(selection.offsets)].map(BigInt);
     const changed: ChangedJob[] = [];
     const skipped: SkippedJob[] = [];

@@ -1,17 +1,18 @@
 /**
- * The retry rule for readers that run until they are stopped.
+ * The reconnect policy of consumers and subscriptions.
  *
- * 1. A reader must get its first response within the client's timeout, so that a wrong
- *    address fails.
- * 2. After that it reconnects for `reconnectTimeoutMs`, which may be Infinity.
- * 3. An error that waiting cannot resolve ends it: at once, or within the client's
- *    timeout if the agents now belong to another cluster.
+ * 1. The first response must arrive within the client's timeout, so that a
+ *    wrong address fails.
+ * 2. After that, each outage may last `reconnectTimeoutMs`, which can be
+ *    Infinity.
+ * 3. A non-retryable error ends the reader immediately. If the agents now
+ *    belong to another cluster, it ends within the client's timeout.
  */
 import { deferred } from "../../core/deferred.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { Retry, type RetryEnvironment } from "./retry.ts";
 
-/** The timeouts of a reader, and what cancels it. */
+/** The timeouts and the abort signal of a reader. */
 export interface ReconnectOptions extends RetryEnvironment {
   /** The time limit for the first response. */
   readonly timeoutMs: number;
@@ -20,7 +21,10 @@ export interface ReconnectOptions extends RetryEnvironment {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Paces the connection attempts of one reader, and decides when it gives up. */
+/**
+ * Applies backoff between the connection attempts of one reader, and decides
+ * when to give up.
+ */
 export class Reconnect {
   readonly #options: ReconnectOptions;
   #retry: Retry;
@@ -33,12 +37,14 @@ export class Reconnect {
     this.#retry = new Retry(options, options.timeoutMs);
   }
 
-  /** Whether the signal has aborted or `cancel` was called. */
+  /** Whether the signal was aborted or `cancel` was called. */
   get isCancelled(): boolean {
     return this.#isCancelled || this.#options.signal?.aborted === true;
   }
 
-  /** Ends the current wait and all later ones. */
+  /**
+   * Interrupts the current wait, and makes all later waits return immediately.
+   */
   cancel(): void {
     this.#isCancelled = true;
     this.#interrupt?.();
@@ -49,17 +55,24 @@ export class Reconnect {
     if (this.#hasResponse) return this.#retry.succeeded();
     this.#hasResponse = true;
     const { timeoutMs, reconnectTimeoutMs } = this.#options;
-    // Without a limit, attempts still time out, so that a silent agent is replaced.
+    // Each attempt times out even without an overall limit, so that an
+    // unresponsive agent is replaced.
     const periodMs = this.#isUnlimited ? timeoutMs : reconnectTimeoutMs;
     this.#retry = new Retry(this.#options, periodMs);
   }
 
-  /** Waits for one step of an attempt. Throws on a timeout, and `cancelled`. */
+  /**
+   * Waits for `work`. Throws if the deadline passes, or `cancelled` if the
+   * reader is cancelled.
+   */
   within<T>(work: Promise<T>): Promise<T> {
     return this.#retry.within(this.#unlessCancelled(work));
   }
 
-  /** Waits before the next attempt, or until cancellation. Throws `failure` to give up. */
+  /**
+   * Waits before the next attempt, or until the reader is cancelled. Throws
+   * `failure` if there will be no further attempt.
+   */
   async pause(failure: ProglogError): Promise<void> {
     if (failure.details["kind"] === "client_closed") throw failure;
     try {
@@ -95,7 +108,10 @@ export class Reconnect {
   }
 }
 
-/** Names the cause if `error` means that a reader's next records were deleted. */
+/**
+ * Returns a more descriptive error if `error` means that unread records were
+ * deleted, and otherwise `error` itself.
+ */
 export function explainLoss(error: ProglogError, log: string): ProglogError {
   const { code, details } = error;
   const count = Number(details["lowest_offset"]) - Number(details["offset"]);

@@ -16,21 +16,28 @@ import {
   headersOf,
 } from "../../core/log/record_input.ts";
 
-/** Options for every record of a batch. */
+/** Options that apply to every record of a batch. */
 export interface RecordOptions {
-  /** The key of the records that have none. */
+  /** The key for records that do not have their own. Defaults to none. */
   readonly key?: Bytes;
-  /** Headers to add, unless a record has its own header of the same name. */
+  /**
+   * Headers to add to each record. A record's own header of the same name takes
+   * precedence.
+   */
   readonly headers?: readonly HeaderFields[] | HeaderMap;
   /**
-   * The time until workers of a queue may get the records, by this machine's clock.
-   * It replaces their `proglog-not-before` header. Other readers get the records at
-   * once. A negative delay is the same as 0.
+   * Delay in milliseconds before the records are dispatched to the workers of a
+   * queue, measured by this machine's clock. It replaces their
+   * `proglog-not-before` header. Other consumers get the records immediately. A
+   * negative delay counts as 0. Defaults to no delay.
    */
   readonly delayMs?: number;
 }
 
-/** @internal */
+/**
+ * Validators for the fields of {@link RecordOptions}.
+ * @internal
+ */
 export const RECORD_OPTIONS = {
   key: optional(bytes),
   headers: optional(headersOf),

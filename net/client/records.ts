@@ -1,6 +1,6 @@
 /**
- * Records as programs give and take them: texts, bytes, records with keys, or batches
- * that a program encodes itself, and each record that the log sends.
+ * Encodes the records that applications produce, and decodes the records that
+ * they consume.
  */
 import {
   bytes,
@@ -33,10 +33,16 @@ import {
 } from "../rpc/log_messages.ts";
 import type { RecordTransform } from "./record_options.ts";
 
-/** One record, several as one atomic batch, or a batch of a RecordBuilder. */
+/**
+ * The records of one atomic batch: a single record, an array of records, or the
+ * result of {@link RecordBuilder.take}.
+ */
 export type BatchInput = RecordInput | readonly RecordInput[] | EncodedRecords;
 
-/** Encodes a batch, after `transform` if there is one. Throws `invalid_argument`. */
+/**
+ * Encodes a batch, applying `transform` to each record if it is given. Throws
+ * `invalid_argument`.
+ */
 export function encodeBatch(
   input: BatchInput,
   transform?: RecordTransform,
@@ -60,11 +66,14 @@ function decodeBatch(batch: EncodedRecords): NewRecord[] {
   if (checkRecords(records).ok) return decode(records);
   throw invalidArgumentError("records", {
     actual: "a malformed batch",
-    expected: "what RecordBuilder.take() returns",
+    expected: "the result of RecordBuilder.take()",
   });
 }
 
-/** Extra fields of a record are ignored, but an ignored delay runs a job early. */
+/**
+ * Warns about a `delay` or `delayMs` field in a record. Unknown fields are
+ * ignored, and ignoring this one would run a job early.
+ */
 function warnOfDelayField(record: unknown): void {
   if (typeof record !== "object" || record === null) return;
   if (!("delayMs" in record || "delay" in record)) return;
@@ -87,42 +96,51 @@ function checkedBatch({ records, count }: EncodedRecords): EncodedRecords {
   if (bytes !== undefined) return { records: bytes, count };
   throw invalidArgumentError("records", {
     actual: describeType(records),
-    expected: "what RecordBuilder.take() returns",
+    expected: "the result of RecordBuilder.take()",
   });
 }
 
-/** Records as they go to the log, which keeps their bytes as they are. */
+/** A batch of encoded records. The log stores these bytes unchanged. */
 export interface EncodedRecords {
-  /** Fields number 11 of a ProduceRequest, one after another (core/log/record.ts). */
+  /**
+   * The records in protobuf encoding, as repeated field 11 of a ProduceRequest.
+   */
   readonly records: Uint8Array;
-  /** How many they are. */
+  /** The number of records. */
   readonly count: number;
 }
 
+/** The protobuf tag of a record's value: field 1, length-delimited. */
 const TAG_VALUE = 1 * 8 + WIRE_BYTES;
-/** Two tags and two lengths. */
+/** Upper bound on the bytes that frame a value: two tags and two lengths. */
 const VALUE_OVERHEAD_BYTES = 18;
 
 /**
- * Collects records in one growing buffer, one batch after another. A batch is appended
- * whole or not at all. Plain values need no object for each record.
+ * Encodes records into a reusable buffer, to be sent as one atomic batch. With
+ * {@link addValue} it allocates no object per record.
  */
 export class RecordBuilder {
   #bytes = new Uint8Array(4096);
   #size = 0;
   #count = 0;
 
-  /** Records since the last `take`. */
+  /** The number of records added since the last {@link take}. */
   get count(): number {
     return this.#count;
   }
 
-  /** Their bytes. */
+  /**
+   * The encoded size in bytes of the records added since the last {@link take}.
+   */
   get size(): number {
     return this.#size;
   }
 
-  /** A record with whatever it has: key, headers, time of its own. */
+  /**
+   * Adds a record, including its key, headers and timestamp.
+   *
+   * @throws {ProglogError} `invalid_argument` if the record is invalid.
+   */
   add(record: RecordInput): void {
     const checked = recordOf(record);
     const warning = checked.headers && checkNotBefore(checked.headers);
@@ -135,13 +153,19 @@ export class RecordBuilder {
     this.#count += 1;
   }
 
-  /** The common case: a value and nothing else, given as a part of `bytes`. */
+  /**
+   * Adds a record that has only a value, which is copied from `bytes` between
+   * `range.start` (inclusive) and `range.end` (exclusive). It is faster than
+   * {@link add}.
+   *
+   * @throws {ProglogError} `invalid_argument` if the range is out of bounds.
+   */
   addValue(bytes: Uint8Array, range: { start: number; end: number }): void {
     const length = range.end - range.start;
     if (!(bytes instanceof Uint8Array && isWithin(range, bytes.length))) {
       throw invalidArgumentError("range", {
         actual: `${range.start} to ${range.end}`,
-        expected: "a part of the bytes, which are a Uint8Array",
+        expected: "a range within the given Uint8Array",
       });
     }
     this.#reserve(length + VALUE_OVERHEAD_BYTES);
@@ -159,7 +183,7 @@ export class RecordBuilder {
     this.#count += 1;
   }
 
-  /** What was added since the last call, in a buffer of its own. */
+  /** Returns a copy of the records added so far, and empties the builder. */
   take(): EncodedRecords {
     const records = this.#bytes.slice(0, this.#size);
     const taken = { records, count: this.#count };
@@ -184,15 +208,23 @@ function isWithin(
   return start >= 0 && start <= end && end <= length;
 }
 
-/** A record with its place in the log. */
+/** A record that was read from a log. */
 export interface LogRecord extends DecodedRecord {
-  /** Its number in the log. */
+  /** The offset of the record in its log. */
   readonly offset: number;
-  /** When the log took the batch that it came in, milliseconds since the epoch. */
+  /**
+   * The time at which the record's batch was appended, in milliseconds since
+   * the Unix epoch. It is exact for every record only with `appendTimes:
+   * "all"`.
+   */
   readonly appendTimeMs: number;
 }
 
-/** The records of a batch: `batch.records`. Throws `invalid_argument`. */
+/**
+ * Decodes the `records` field of a consumed batch.
+ *
+ * @throws {ProglogError} `invalid_argument` if `records` is not a Uint8Array.
+ */
 export function decodeRecords(records: Uint8Array): DecodedRecord[] {
   if (records instanceof Uint8Array) return decode(records);
   throw invalidArgumentError("records", {
@@ -202,8 +234,11 @@ export function decodeRecords(records: Uint8Array): DecodedRecord[] {
 }
 
 /**
- * Parses the value of a record or a job as JSON. It does not check the type `T`.
- * Throws `invalid_argument` if the value is not valid JSON.
+ * Parses the value of a record or a job as JSON. The result is not checked
+ * against `T`.
+ *
+ * @throws {ProglogError} `invalid_argument` if the value is not valid UTF-8
+ *   JSON.
  */
 export function decodeJson<T = unknown>(
   record: { readonly value: Uint8Array; readonly offset?: number },
@@ -221,6 +256,7 @@ export function decodeJson<T = unknown>(
   }
 }
 
+/** Decodes batches, and yields their records with offsets and append times. */
 export async function* recordsOf(
   batches: AsyncIterable<ConsumeBatch>,
 ): AsyncGenerator<LogRecord, void, undefined> {

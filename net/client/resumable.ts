@@ -1,10 +1,12 @@
 /**
- * A store for answers that an AI model writes while people read them. A reader that
- * reconnects continues where it was, on any server of the application.
+ * A store for resumable streams of AI model output, called answers. Clients can
+ * read an answer while it is being written, and after a reconnect continue from
+ * where they were, through any server of the application.
  *
- * The store fits `assistant-stream` (`createResumableStreamContext({ store })`) and
- * uses only web APIs, so it runs in Node, Deno, browsers and workerd. It needs agents
- * of version 0.3.0 or later. examples/resumable_chat.ts is a complete program.
+ * The store works with `assistant-stream` (`createResumableStreamContext({
+ * store })`) and uses only web APIs, so it runs in Node, Deno, browsers and
+ * workerd. It requires agents of version 0.3.0 or later. See
+ * examples/resumable_chat.ts for a complete program.
  * @module
  */
 import {
@@ -41,23 +43,42 @@ export type {
 export interface ResumableStoreOptions<
   Url extends string | readonly string[] = string,
 > {
-  /** The URL of an agent, such as "https://log1:8400", or of several in one cluster. */
+  /**
+   * The URL of an agent, such as "https://log1:8400", or a list of URLs of
+   * agents in one cluster.
+   */
   readonly url: Url;
-  /** A token from `proglog tokens issue`, for agents with --tokens-file. */
+  /**
+   * A bearer token from `proglog tokens issue`, for agents started with
+   * --tokens-file. Defaults to none.
+   */
   readonly token?: string | undefined;
-  /** The answers are logs below this name. Default: "answers". */
+  /**
+   * The prefix of the names of the logs that hold the answers. Defaults to
+   * "answers".
+   */
   readonly prefix?: string | undefined;
-  /** The time without use after which an answer is deleted. Default: one day. */
+  /**
+   * Milliseconds of inactivity after which an answer is deleted. Defaults to
+   * one day.
+   */
   readonly ttlMs?: number | undefined;
   /**
-   * The time without an append or a heartbeat after which an answer ends with an
-   * error. The store that acquired the answer sends the heartbeats. At least 1,000,
-   * or 0 for no limit. Default: 30,000.
+   * Milliseconds without an append or a heartbeat after which an answer ends
+   * with an error. The store that acquired the answer sends heartbeats
+   * automatically. Must be at least 1,000, or 0 for no limit. Defaults to
+   * 30,000.
    */
   readonly writerTimeoutMs?: number | undefined;
-  /** How long a request is retried after it has failed at every URL. Default: 30,000. */
+  /**
+   * How many milliseconds to keep retrying a request after it has failed at
+   * every URL. Defaults to 30,000.
+   */
   readonly retryTimeoutMs?: number | undefined;
-  /** A replacement for the global `fetch`, for client certificates and proxies. */
+  /**
+   * The `fetch` function to use, for example for client certificates or a
+   * proxy. Defaults to the global `fetch`.
+   */
   readonly fetch?: typeof fetch | undefined;
 }
 
@@ -75,7 +96,7 @@ const OPTIONS = {
   fetch: optional(callback<typeof fetch>()),
 };
 
-/** Timers that do not keep the process alive, in every runtime. */
+/** A scheduler whose timers do not keep the process alive in any runtime. */
 const BACKGROUND_SCHEDULER: Scheduler = {
   after(delayMs, run) {
     const signal = timeoutSignal(Math.ceil(delayMs));
@@ -84,7 +105,12 @@ const BACKGROUND_SCHEDULER: Scheduler = {
   },
 };
 
-/** Creates a store. It sends no request until it is used, and needs no closing. */
+/**
+ * Creates a store. It sends no request until it is used, and does not need to
+ * be closed.
+ *
+ * @throws {ProglogError} `invalid_argument` if an option is invalid.
+ */
 export function createResumableStore(
   options: ResumableStoreOptions<string | readonly string[]>,
 ): LeasedResumableStore {

@@ -1,8 +1,11 @@
 /**
- * Where each call of one client goes: writes to the leader, reads to the followers in
- * turn. The client keeps what it knows of the servers, asks them again after a
- * failure and now and then while calls run, and tells calls that should go elsewhere.
- * Any server can do any call, so the others are second choices.
+ * Chooses the server for each call: the leader for writes, and the followers in
+ * round-robin order for reads. Any server can handle any call, so the others
+ * serve as fallbacks.
+ *
+ * The pool refreshes its server list after a failure, and periodically while it
+ * is in use. It notifies running calls when the leader changes or their server
+ * is partitioned.
  */
 import { deferred } from "../../core/deferred.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
@@ -19,7 +22,7 @@ import { asProglogError } from "../rpc/error_status.ts";
 import { decodeResponse } from "../rpc/protobuf.ts";
 import type { Retry } from "./retry.ts";
 
-/** Where a call goes. */
+/** The server chosen for a call, and the connection to it. */
 export interface Route {
   readonly client: GrpcClient;
   readonly address: string;
@@ -36,26 +39,35 @@ export type ClientDial = (
 
 type PartitionedListener = (address: string, why: PartitionedState) => void;
 
-/** Finds the seed addresses of a cluster, and the ID that it must have. */
+/** Discovers the seed addresses of a cluster, and its expected ID. */
 export type Locate = () => Promise<
   Pick<PoolOptions, "addresses" | "clusterId">
 >;
 
+/** The dependencies and settings of a {@link ConnectionPool}. */
 export interface PoolOptions {
-  /** "host:port" of one or more agents. */
+  /** The "host:port" addresses of one or more agents. */
   readonly addresses: readonly string[];
-  /** Replaces `addresses` before each survey, until a server has responded. */
+  /**
+   * Supplies the addresses before each discovery attempt, until a server has
+   * responded.
+   */
   readonly locate?: Locate | undefined;
   readonly dial: ClientDial;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** Undefined: that of the first server that answers. */
+  /**
+   * The required cluster ID. Defaults to that of the first server to respond.
+   */
   readonly clusterId?: string | undefined;
 }
 
-/** How old the list of servers gets while calls run. */
+/** Interval at which the server list is refreshed while the pool is in use. */
 const REFRESH_MS = 2_000;
 
+/**
+ * Tracks the servers of a cluster, and routes the calls of one client to them.
+ */
 export class ConnectionPool {
   readonly #scheduler: Scheduler;
   readonly #connections: Connections;
@@ -65,13 +77,16 @@ export class ConnectionPool {
   readonly #onLeader = new Set<(leader: string) => void>();
   readonly #onPartitioned = new Set<PartitionedListener>();
   #endpoints: Endpoints;
-  /** "unknown": nobody has answered yet, or what was answered has proved wrong. */
-  #knowledge: "unknown" | "known" = "unknown";
+  /** Whether the server list must be fetched before the next call is routed. */
+  #isStale = true;
+  /** The fetch of the server list that is in flight, if any. */
   #asking: Promise<void> | undefined;
+  /** The address of the server that supplied the current list. */
   #lastAnswer: string | undefined;
   #cancelRefresh: (() => void) | undefined;
-  /** Servers of which the others are asked at this moment. */
+  /** The addresses for which a health check is in progress. */
   readonly #suspects = new Set<string>();
+  /** Whether a call was routed since the last periodic refresh. */
   #isUsed = false;
   #isClosed = false;
 
@@ -84,68 +99,82 @@ export class ConnectionPool {
     this.#endpoints = initialEndpoints(options.addresses);
   }
 
+  /** The currently known servers. */
   get endpoints(): Endpoints {
     return this.#endpoints;
   }
 
+  /** The ID of the cluster that the pool is pinned to, if it is known. */
   get clusterId(): string | undefined {
     return this.#connections.pin.id;
   }
 
-  /** Rejects when no server can be reached. */
+  /**
+   * Returns a connection to the best reachable server for a kind of call.
+   * Rejects if no server can be reached.
+   */
   async route(kind: CallKind): Promise<Route> {
     this.#isUsed = true;
-    if (this.#knowledge === "unknown") await this.#ask();
+    if (this.#isStale) await this.#ask();
     const order = this.#picker.order(kind, this.#endpoints);
     const connections = this.#connections;
     return await connections.firstReachable(connections.reachableFirst(order));
   }
 
-  /** A call on the route has failed: the servers are asked before the next one. */
+  /**
+   * Records that a call failed. If the error suggests a wrong route, the server
+   * list is refreshed before the next call.
+   */
   failed({ address, client }: Route, error: ProglogError): void {
     const isStranger = error.code === "wrong_cluster";
     const isMisled = error.code === "unavailable" ||
       error.code === "not_leader";
     if (!isMisled && !isStranger) return;
-    this.#knowledge = "unknown";
+    this.#isStale = true;
     if (isStranger || !isUsable(client)) this.#connections.avoid(address);
   }
 
   /**
-   * A call there has no answer yet. The other servers know whether one of them leads, or
-   * this one is cut off: then listeners are called.
+   * Starts a health check of a server whose response is overdue, and asks the
+   * other servers for the leader. Listeners are notified if the leader has
+   * changed or the server is partitioned.
    */
   suspect(address: string): void {
     if (this.#isClosed || this.#suspects.has(address)) return;
     this.#suspects.add(address);
     this.#examine(address)
-      // Nobody else answers either: the call has its own deadline.
+      // No other server responded either. The call's own deadline handles that.
       .catch(() => this.#refreshLater())
       .finally(() => this.#suspects.delete(address));
   }
 
-  /** Calls `listener` when another server leads; returns how to stop that. */
+  /**
+   * Registers a listener for leader changes. Returns a function that removes
+   * it.
+   */
   onLeader(listener: (leader: string) => void): () => void {
     this.#onLeader.add(listener);
     return () => this.#onLeader.delete(listener);
   }
 
   /**
-   * Calls `listener` when a server that has calls is silent, or knows of no
-   * leader, although another one does: it is cut off. Returns how to stop that.
+   * Registers a listener for partitioned servers: those that are unresponsive
+   * or know of no leader while another server knows of one. Returns a function
+   * that removes it.
    */
   onPartitioned(listener: PartitionedListener): () => void {
     this.#onPartitioned.add(listener);
     return () => this.#onPartitioned.delete(listener);
   }
 
+  /** Closes all connections and stops refreshing. */
   close(): void {
     this.#isClosed = true;
     this.#cancelRefresh?.();
     this.#connections.close();
   }
 
-  /** All who need it share one question. */
+  /** Fetches the server list. Concurrent callers share one request. */
   #ask(): Promise<void> {
     this.#asking ??= this.#runSurvey()
       .then((answer) => this.#adopt(answer))
@@ -164,7 +193,10 @@ export class ConnectionPool {
     });
   }
 
-  /** The servers that answered last time come first, then those that the user named. */
+  /**
+   * Returns the addresses to ask for the server list: the last one that
+   * responded, then the seeds, then the rest.
+   */
   #askOrder(): string[] {
     const first = this.#lastAnswer === undefined ? [] : [this.#lastAnswer];
     const all = allAddresses(this.#endpoints);
@@ -177,7 +209,7 @@ export class ConnectionPool {
     this.#connections.keepTo(answer.clusterId);
     const before = this.#endpoints.leader;
     this.#endpoints = afterAnswer(this.#endpoints, answer);
-    this.#knowledge = "known";
+    this.#isStale = false;
     this.#connections.keepOnly(new Set(allAddresses(this.#endpoints)));
     this.#refreshLater();
     const { leader } = this.#endpoints;
@@ -191,9 +223,10 @@ export class ConnectionPool {
     this.#cancelRefresh = this.#scheduler.after(REFRESH_MS, () => {
       if (this.#isUsed || this.#connections.inUse.length > 0) {
         this.#isUsed = false;
-        // Nobody waits for it: the next call asks again and reports.
+        // Ignore the error: the next call fetches the list again and reports
+        // it.
         this.#refresh().catch(() => this.#refreshLater());
-      } else this.#knowledge = "unknown";
+      } else this.#isStale = true;
     });
   }
 
@@ -213,10 +246,13 @@ export class ConnectionPool {
     if (this.#isClosed || !namesLeader(answer)) return;
     this.#adopt(answer);
     const state = await looking;
-    if (state !== "well") this.#leave(address, state);
+    if (state !== "healthy") this.#leave(address, state);
   }
 
-  /** A server that leads after all is only slow, and no other does better. */
+  /**
+   * Moves calls away from a partitioned server, unless it is the leader. In
+   * that case it is merely slow, and no other server would be faster.
+   */
   #leave(address: string, state: PartitionedState): void {
     if (this.#endpoints.leader === address) return;
     this.#connections.avoid(address);
@@ -228,27 +264,34 @@ export class ConnectionPool {
   > {
     const looks = this.#connections.inUse.map(async (address) => {
       const state = await this.#survey.lookAt(address);
-      return state === "well" ? [] : [{ address, state }];
+      return state === "healthy" ? [] : [{ address, state }];
     });
     return (await Promise.all(looks)).flat();
   }
 }
 
-/** Longer than an answer takes, and shorter than an election. */
+/**
+ * Time without a response after which a server is suspected. It is longer than
+ * a normal response time and shorter than an election.
+ */
 export const SUSPECT_AFTER_MS = 400;
-/** The others may not have noticed yet: the client asks them again after this time. */
+/**
+ * Interval between checks of a suspected server. The other servers may not have
+ * noticed its failure yet.
+ */
 export const SUSPECT_AGAIN_MS = 150;
 
 interface SuspicionOptions {
   readonly pool: ConnectionPool;
   readonly scheduler: Scheduler;
-  /** The server that has the call. */
+  /** The address of the server that is handling the call. */
   readonly address: string;
 }
 
 /**
- * What `answer` gives. While it gives nothing, the other servers are asked who leads:
- * a server that is stopped, or cut off, breaks no connection.
+ * Waits for a response, and checks the server's health while the response is
+ * overdue. This is necessary because a paused or partitioned server does not
+ * break its connections.
  */
 export async function suspecting<T>(
   answer: Promise<T>,
@@ -266,19 +309,21 @@ export async function suspecting<T>(
   }
 }
 
+/** Describes a call with a stream of responses. */
 export interface StreamCall {
   readonly kind: CallKind;
-  /** Begins the call, and gives its answers. */
+  /** Starts the call and returns its responses. */
   readonly open: (client: GrpcClient) => AsyncIterableIterator<Uint8Array>;
-  /** Whether the server may be silent once it has answered. */
+  /** Whether the stream may be idle indefinitely after its first response. */
   readonly mayBeSilent: boolean;
-  /** Before the call is ended here; not where it broke. */
+  /** Runs before the call is closed, unless the call has failed. */
   readonly beforeEnd?: () => Promise<void>;
 }
 
 /**
- * The answers of a stream, until the server ends it. Throws where the stream breaks,
- * gives nothing within the time of `retry`, or is at a server that is cut off.
+ * Routes a streaming call, and yields its responses until the server ends it.
+ * Throws if the stream fails, a response misses the deadline of `retry`, or the
+ * server is partitioned.
  */
 export async function* answersOf(
   { pool, scheduler, retry }: {
@@ -321,23 +366,30 @@ export async function* answersOf(
   if (!isCutOff) return;
   throw new ProglogError(
     "unavailable",
-    `The agent ${address} has lost the others of its cluster`,
+    `The agent ${address} has lost contact with its cluster`,
   );
 }
 
+/** Initial time limit of a GetServers request. */
 const ASK_TIMEOUT_MS = 2_000;
 const TIMEOUT_FACTOR_MAX = 16;
-/** A server that takes longer is silent: the next one is asked. */
+/**
+ * Time after which a server counts as unresponsive, and the next one is tried
+ * in parallel.
+ */
 const PATIENCE_MS = 500;
 const GET_SERVERS = "/log.v1.Log/GetServers";
 const NO_BYTES = new Uint8Array(0);
 
-/** How a server is cut off: calls are better off elsewhere, where others know of a leader. */
+/**
+ * The symptom of a partitioned server: it does not respond, or it knows of no
+ * leader.
+ */
 type PartitionedState = "silent" | "leaderless";
 
 /**
- * Asks servers who the servers are, and who leads. A server that knows of no leader
- * may be cut off, and a silent server may be dead: the next one is asked.
+ * Fetches the server list with GetServers. If a server is unresponsive or knows
+ * of no leader, it may be down or partitioned, so the next one is asked.
  */
 class ServerSurvey {
   readonly #connections: Connections;
@@ -355,8 +407,8 @@ class ServerSurvey {
   }
 
   /**
-   * The first answer that names a leader, in this order unless an answer takes
-   * long; else any answer. Throws the failure where there is none.
+   * Asks the addresses in order, and returns the first list that includes a
+   * leader, or otherwise any list. Throws if no server responds.
    */
   async ask(addresses: readonly string[]): Promise<Answer> {
     let leaderless: Answer | undefined;
@@ -378,7 +430,8 @@ class ServerSurvey {
     );
     const answer = leading ?? leaderless;
     const connections = this.#connections;
-    // Short time limits pass over a dead server quickly. If all time out, they may be slow.
+    // Short timeouts skip a dead server quickly. If all servers time out, they
+    // may just be slow.
     connections.timeoutFactor = answer === undefined && isSilence(failure)
       ? Math.min(2 * connections.timeoutFactor, TIMEOUT_FACTOR_MAX)
       : 1;
@@ -386,8 +439,8 @@ class ServerSurvey {
     return answer;
   }
 
-  /** How the server itself seems, judged soon. */
-  async lookAt(address: string): Promise<"well" | PartitionedState> {
+  /** Reports whether a server responds promptly and knows of a leader. */
+  async lookAt(address: string): Promise<"healthy" | PartitionedState> {
     const silence = deferred<PartitionedState>();
     const cancel = this.#scheduler.after(
       PATIENCE_MS,
@@ -400,16 +453,22 @@ class ServerSurvey {
     }
   }
 
-  async #stateOf(address: string): Promise<"well" | PartitionedState> {
+  async #stateOf(address: string): Promise<"healthy" | PartitionedState> {
     try {
-      return namesLeader(await this.#askOne(address)) ? "well" : "leaderless";
+      return namesLeader(await this.#askOne(address))
+        ? "healthy"
+        : "leaderless";
     } catch (error) {
       const { code } = asProglogError(error);
-      return code === "unavailable" ? "silent" : "well";
+      return code === "unavailable" ? "silent" : "healthy";
     }
   }
 
-  /** A connection without a sign of life may be dead while its server lives. */
+  /**
+   * Fetches the list from one server. If nothing arrives on the connection, it
+   * tries a new one, because the connection may be dead while the server is
+   * alive.
+   */
   async #askOne(address: string): Promise<Answer> {
     const connection = await this.#connections.to(address);
     const askedMs = this.#clock.monotonicMs();
@@ -434,7 +493,10 @@ class ServerSurvey {
   }
 }
 
-/** A survey has its own short deadline, which must not end the caller's call. */
+/**
+ * Converts a discovery timeout to a retryable error, so that this short
+ * deadline does not end the caller's call.
+ */
 function surveyFailure(address: string, error: unknown): ProglogError {
   const cause = asProglogError(error);
   if (cause.code !== "deadline_exceeded") return cause;
@@ -455,18 +517,19 @@ function namesLeader({ servers }: Answer): boolean {
   return servers.some(({ isLeader }) => isLeader);
 }
 
-/** An address that could not be reached is a second choice for so long. */
+/** How long an unreachable address is tried only after all others. */
 const AVOIDED_MS = 5_000;
 /**
- * A stream that follows a log holds a call for good, and a server limits the calls of
- * a connection (1,024 are common): further calls would wait in silence.
+ * Maximum number of concurrent calls on one connection. Servers commonly allow
+ * 1,024 streams, and a following consumer holds one indefinitely, so further
+ * calls would block without an error.
  */
 const CALLS_PER_CONNECTION_MAX = 1_000;
 
 /**
- * The connections of one client, all to one cluster: which server answers first,
- * which is asked a second time beside a silent connection, and which addresses
- * are better left alone for a while.
+ * The connections of one client, all to the same cluster. It connects on
+ * demand, replaces dead connections, and temporarily deprioritizes addresses
+ * that have failed.
  */
 export class Connections {
   readonly #dial: ClientDial;
@@ -475,7 +538,10 @@ export class Connections {
   readonly pin: ClusterPin;
   readonly #pool: DialledPool;
   readonly #avoidedUntilMs = new Map<string, number>();
-  /** Multiplies the time limits for connecting and for surveys. */
+  /**
+   * The multiplier for the timeouts of connecting and of fetching the server
+   * list.
+   */
   timeoutFactor = 1;
   #isClosed = false;
 
@@ -483,7 +549,7 @@ export class Connections {
     readonly dial: ClientDial;
     readonly clock: Clock;
     readonly scheduler: Scheduler;
-    /** The cluster, where it is known from the beginning. */
+    /** The required cluster ID, if it is known in advance. */
     readonly clusterId?: string | undefined;
   }) {
     this.pin = new ClusterPin(options.clusterId);
@@ -496,14 +562,17 @@ export class Connections {
     });
   }
 
-  /** Addresses on whose connections calls run. */
+  /** The addresses that have calls in flight. */
   get inUse(): string[] {
     return this.#pool.addresses.filter((address) =>
       this.#pool.open(address).some(({ client }) => client.callCount > 0)
     );
   }
 
-  /** A server of this cluster was believed: all requests name it from now on. */
+  /**
+   * Pins the client to a cluster unless it is already pinned. All later
+   * requests carry the cluster ID.
+   */
   keepTo(clusterId: string): void {
     if (this.pin.id !== undefined) return;
     this.pin.set(clusterId);
@@ -514,12 +583,18 @@ export class Connections {
     client.announce(clusterMetadata(this.pin.id ?? ""));
   }
 
-  /** An open connection to an address, or a new one, shared by all who ask. */
+  /**
+   * Returns an open connection to an address. Concurrent callers share one
+   * connection attempt.
+   */
   to(address: string): Promise<DialledConnection> {
     return this.#pool.to(address);
   }
 
-  /** To the first of these addresses that can be reached in a short time. */
+  /**
+   * Connects to the first of the addresses that is reachable promptly. Rejects
+   * if none is reachable.
+   */
   async firstReachable(addresses: readonly string[]): Promise<Route> {
     let failure: unknown;
     const route = await firstOf(addresses, this.#scheduler, async (address) => {
@@ -535,8 +610,9 @@ export class Connections {
   }
 
   /**
-   * A second connection beside a silent one. Where `use` succeeds on it, it
-   * takes the place of the silent one, and calls on that are over.
+   * Opens a second connection next to an unresponsive one, and runs `use` on
+   * it. On success it replaces the unresponsive connection, whose calls then
+   * fail.
    */
   async askBeside<T>(
     address: string,
@@ -555,12 +631,13 @@ export class Connections {
     }
   }
 
+  /** Deprioritizes an address for a few seconds. */
   avoid(address: string): void {
     const untilMs = this.#clock.monotonicMs() + AVOIDED_MS;
     this.#avoidedUntilMs.set(address, untilMs);
   }
 
-  /** The same addresses, those to avoid behind the others. */
+  /** Returns the addresses with the avoided ones moved to the end. */
   reachableFirst(addresses: readonly string[]): string[] {
     const nowMs = this.#clock.monotonicMs();
     const isAvoided = (address: string) =>
@@ -571,7 +648,7 @@ export class Connections {
     ];
   }
 
-  /** Closes what is not needed any more, once nothing runs on it. */
+  /** Closes the connections to all other addresses once they are idle. */
   keepOnly(needed: ReadonlySet<string>): void {
     this.#pool.keepOnly(needed);
     for (const address of this.#avoidedUntilMs.keys()) {
@@ -579,6 +656,7 @@ export class Connections {
     }
   }
 
+  /** Closes all connections. Calls in flight fail. */
   close(): void {
     this.#isClosed = true;
     this.#pool.close(closed());
@@ -598,9 +676,9 @@ export class Connections {
 }
 
 /**
- * What the first address gives, in this order: the next one is tried beside it when it
- * gives undefined, or nothing for a while. A server that is stopped takes connections
- * and says nothing.
+ * Tries the addresses in order, and returns the first result that is not
+ * undefined. If an attempt is slow, the next one starts in parallel (hedging),
+ * because a paused server accepts connections but never responds.
  */
 async function firstOf<T>(
   addresses: readonly string[],
@@ -625,9 +703,10 @@ async function firstOf<T>(
 }
 
 /**
- * Chooses the failure to report. A rejected certificate is permanent and comes first.
- * Silence comes before a closed port, because a silent server may still respond, and so
- * does a server of another cluster, because a reader would wait for a closed port.
+ * Chooses which of two errors to report. A rejected certificate is permanent
+ * and has the highest priority. A timeout takes priority over a closed port,
+ * because the server may still respond. So does a wrong cluster, because a
+ * reader would keep retrying a closed port.
  */
 function worse(known: unknown, next: unknown): unknown {
   if (isProglogError(known, "unauthenticated")) return known;
@@ -643,8 +722,8 @@ function closed(): ProglogError {
 }
 
 /**
- * The one cluster that a client talks to: the first that answered it, or the one
- * that the options name. Answers of servers in other clusters are refused.
+ * Restricts a client to one cluster: the configured one, or otherwise the first
+ * to respond.
  */
 class ClusterPin {
   #id: string | undefined;
@@ -657,52 +736,64 @@ class ClusterPin {
     return this.#id;
   }
 
-  /** Of a server that was believed; empty where it belongs to no cluster yet. */
+  /**
+   * Sets the cluster ID unless it is already set. An empty ID, from a server
+   * that has not joined a cluster, is ignored.
+   */
   set(id: string): void {
     if (id !== "") this.#id ??= id;
   }
 
-  /** Throws `wrong_cluster`. */
+  /**
+   * Throws `wrong_cluster` if the server at `address` belongs to another
+   * cluster.
+   */
   check(id: string, address: string): void {
     if (id === "" || this.#id === undefined || id === this.#id) return;
     throw new ProglogError(
       "wrong_cluster",
-      `Cannot go on at ${address}: it belongs to cluster ${id}, and this client to ${this.#id}`,
+      `Cannot use the agent ${address}: it belongs to cluster ${id}, but this client uses cluster ${this.#id}`,
       { details: { named: this.#id, ours: id } },
     );
   }
 }
 
 /**
- * Seeds at first, then what GetServers answers. The next answer replaces it whole,
- * so that a former leader is not remembered.
+ * The known server addresses. Each GetServers response replaces the leader and
+ * the followers entirely, so that a former leader is forgotten.
  */
 export interface Endpoints {
-  /** "host:port"; undefined while nobody leads, or nothing is known. */
+  /** The leader's "host:port"; undefined if no leader is known. */
   readonly leader: string | undefined;
   readonly followers: readonly string[];
-  /** What the user gave: the last resort, and the first one to ask. */
+  /**
+   * The configured addresses. They are asked first for the server list, and
+   * used last for reads and writes.
+   */
   readonly seeds: readonly string[];
 }
 
-/** As GetServers gives it. */
+/** A server in a GetServers response. */
 export interface ListedServer {
   readonly rpcAddr: string;
   readonly isLeader: boolean;
 }
 
+/** A GetServers response and its origin. */
 export interface Answer {
-  /** Address whose server answered. */
+  /** The address of the server that responded. */
   readonly from: string;
   readonly servers: readonly ListedServer[];
-  /** Empty where it belongs to no cluster yet. */
+  /** The server's cluster ID; empty if it has not joined a cluster. */
   readonly clusterId: string;
 }
 
+/** Returns the endpoints of a client that knows only its seed addresses. */
 export function initialEndpoints(seeds: readonly string[]): Endpoints {
   return freeze({ leader: undefined, followers: [], seeds });
 }
 
+/** Returns the endpoints that result from a server list. */
 export function afterAnswer(
   known: Endpoints,
   { from, servers }: Answer,
@@ -712,7 +803,8 @@ export function afterAnswer(
   if (first === undefined) {
     return freeze({ leader: undefined, followers: [from], seeds });
   }
-  // A single server may be known to itself by another name than to us.
+  // Keep the address that we used: a single server may advertise one that we
+  // cannot reach.
   if (others.length === 0) {
     return first.isLeader
       ? freeze({ leader: from, followers: [], seeds })
@@ -724,7 +816,10 @@ export function afterAnswer(
   return freeze({ leader, followers: [...new Set(followers)], seeds });
 }
 
-/** Every address, each once: servers, then seeds. */
+/**
+ * Returns the leader, the followers and the seeds, in that order and without
+ * duplicates.
+ */
 function allAddresses(endpoints: Endpoints): string[] {
   const { leader, followers, seeds } = endpoints;
   const first = leader === undefined ? [] : [leader];
@@ -736,17 +831,24 @@ function freeze(endpoints: Endpoints): Endpoints {
   return Object.freeze(endpoints);
 }
 
-/** "ask": about the server itself, so the server that the user named comes first. */
-export type CallKind = "write" | "read" | "ask";
+/**
+ * Determines a call's preferred server: the leader for "write", a follower for
+ * "read", and a configured address for "node", which concerns the server
+ * itself.
+ */
+export type CallKind = "write" | "read" | "node";
 
+/**
+ * Orders the servers for each call, and balances reads across the followers.
+ */
 export class Picker {
   #turn = 0;
 
-  /** Addresses in the order in which to try them; the first one is the pick. */
+  /** Returns all addresses in the order in which to try them. */
   order(kind: CallKind, endpoints: Endpoints): string[] {
     const all = allAddresses(endpoints);
     const { followers, seeds } = endpoints;
-    if (kind === "ask") return [...new Set([...seeds, ...all])];
+    if (kind === "node") return [...new Set([...seeds, ...all])];
     if (kind !== "read" || followers.length === 0) return all;
     const start = this.#turn % followers.length;
     this.#turn += 1;

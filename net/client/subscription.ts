@@ -1,10 +1,14 @@
 /**
- * Reads a log from a cursor on, and says how far it is done. One reader has the
- * lease at a time; others wait in line. A broken connection is replaced behind the
- * iterator: the lease is taken again, and what was handed out is not repeated.
+ * Reads a log from a cursor and commits the application's progress. One
+ * subscriber holds the cursor's lease at a time, and the others wait. After a
+ * lost connection the subscription reacquires the lease, and does not deliver
+ * records a second time.
  *
- * 1. `#done` is what the program said; `#committed` what a leader has of it.
- * 2. Nothing below `#next` is handed out, unless the cursor was moved back.
+ * Invariants:
+ * 1. `#done` is the offset that the application has acknowledged, and
+ *    `#committed` is the offset that the leader has confirmed.
+ * 2. No record below `#next` is delivered, unless the cursor was moved
+ *    backwards.
  */
 import {
   abortSignal,
@@ -49,40 +53,59 @@ import { asProglogError } from "../rpc/error_status.ts";
 import { explainLoss, Reconnect } from "./reconnect.ts";
 import type { RetryEnvironment } from "./retry.ts";
 
-/** The cursor to read from, and the name of the reader. */
+/** The options of `ProglogClient.subscribe`. */
 export interface SubscribeOptions {
-  /** Log name; default the log "default". */
+  /** The name of the log. Defaults to "default". */
   readonly log?: string;
-  /** Name of the cursor; made where it is not there. */
+  /** The name of the cursor. It is created if it does not exist. */
   readonly cursor: string;
   /**
-   * Names this reader: a reader that returns under its name has its lease at once.
-   * Default: a random name.
+   * The name of this subscriber. A subscriber that reconnects with the same
+   * name regains its lease immediately. Defaults to a random name.
    */
   readonly clientId?: string;
   /**
-   * How long others wait for a silent reader; default 10 s. They replace a reader
-   * whose connection ends at once.
+   * Milliseconds without contact after which the lease passes to a waiting
+   * subscriber, from 1 second to 5 minutes. If the connection closes, it passes
+   * immediately. Defaults to 10,000.
    */
   readonly leaseMs?: number;
   /**
-   * How long a running reader reconnects during an outage before it throws. Default:
-   * the client's `timeoutMs` if that was set, else Infinity.
+   * How many milliseconds a running subscription keeps reconnecting during an
+   * outage before it throws. Defaults to the client's `timeoutMs` if that was
+   * set, and otherwise to Infinity.
    */
   readonly reconnectTimeoutMs?: number;
-  /** Where a new cursor begins; default at the lowest offset. */
+  /**
+   * Where a new cursor starts; an existing cursor ignores it. By default it
+   * starts at `offset`, or at the oldest record.
+   */
   readonly start?: Start;
-  /** What `start` counts. */
+  /**
+   * The argument of `start`: an offset for "offset", a number of records before
+   * the end for "tail", or milliseconds since the Unix epoch for "time".
+   * Defaults to 0.
+   */
   readonly offset?: WholeNumber;
-  /** As in ConsumeRange. */
+  /**
+   * With "all", `appendTimeMs` is exact for every record. With "first", the
+   * default, it is the time of the first record in the same batch.
+   */
   readonly appendTimes?: AppendTimes;
-  /** Called when another reader has the lease, and this one waits in line. */
+  /**
+   * Called with the holder's name when this subscriber has to wait for the
+   * lease, and when the holder changes.
+   */
   readonly onWaiting?: (holder: string) => void;
-  /** Called with each lease; `lostRecords` went before anybody had done them. */
+  /**
+   * Called each time the lease is acquired. `nextOffset` is the cursor's
+   * committed offset, and `lostRecords` is the number of records that were
+   * deleted before they were processed.
+   */
   readonly onLease?: (
     lease: { readonly nextOffset: number; readonly lostRecords: number },
   ) => void;
-  /** Ends the iteration, without an error, when it is aborted. */
+  /** Ends the iteration without an error when aborted. */
   readonly signal?: AbortSignal;
 }
 
@@ -100,7 +123,10 @@ const SUBSCRIBING = {
   signal: optional(abortSignal),
 } satisfies Checks<SubscribeOptions>;
 
-/** @internal The same once they are checked. */
+/**
+ * {@link SubscribeOptions} after validation.
+ * @internal
+ */
 export type CheckedOptions =
   & {
     readonly [Name in Exclude<keyof SubscribeOptions, "offset">]-?:
@@ -109,7 +135,10 @@ export type CheckedOptions =
   }
   & { readonly cursor: string; readonly offset: number | undefined };
 
-/** @internal Throws `invalid_argument`. */
+/**
+ * Validates the options of `subscribe`. Throws `invalid_argument`.
+ * @internal
+ */
 export function subscribingOf(options: SubscribeOptions): CheckedOptions {
   return readOptions(options, SUBSCRIBING, {
     call: "subscribe()",
@@ -117,32 +146,40 @@ export function subscribingOf(options: SubscribeOptions): CheckedOptions {
   });
 }
 
-/** A record that is to be done. */
+/** A record that a subscription delivers. */
 export interface SubscribedRecord extends LogRecord {
-  /** This one is done, and all before it: no reader gets them again. */
+  /**
+   * Acknowledges this record and all earlier ones. Once the acknowledgement is
+   * committed, they are not delivered again. Use `Subscription.flush` to wait
+   * for that.
+   */
   ack(): void;
 }
 
-/** @internal */
+/**
+ * The dependencies and settings of a {@link Subscription}.
+ * @internal
+ */
 export interface SubscriptionParts extends RetryEnvironment {
   readonly pool: ConnectionPool;
   readonly timeoutMs: number;
   readonly reconnectTimeoutMs: number;
   readonly options: CheckedOptions;
-  /** Commits durably, wherever the leader is. */
+  /** Commits an offset durably, in a separate call to the leader. */
   readonly commit: (
     place: { readonly epoch: number; readonly offset: number },
   ) => Promise<void>;
 }
 
 const LEASE_DEFAULT_MS = 10_000;
-/** Acks within so long are one message. */
+/** Interval within which acknowledgements are combined into one message. */
 const ACK_INTERVAL_MS = 20;
 const PATH = methodPath(Consumers.method.subscribe);
 
 /**
- * Iterate over it once. Leaving the loop, or `await using`, commits what is done
- * and gives the lease back.
+ * An exclusive reader of a cursor, with at-least-once delivery. Create it with
+ * `ProglogClient.subscribe`, and iterate over it once. Leaving the loop or an
+ * `await using` block commits the acknowledged offset and releases the lease.
  */
 export class Subscription
   implements AsyncIterable<SubscribedRecord>, AsyncDisposable {
@@ -150,11 +187,16 @@ export class Subscription
   readonly #clientId: string;
   readonly #leaseMs: number;
   readonly #reconnect: Reconnect;
-  /** The ID of the log, so that a reconnect cannot reach another log of its name. */
+  /**
+   * The log's ID, which keeps a reconnect from reading a new log of the same
+   * name.
+   */
   #logId: number | undefined;
   #hasResponse = false;
   #call: BidiCall | undefined;
-  /** Whether the call has its lease: before, no commit is taken on it. */
+  /**
+   * Whether the current call holds the lease. It cannot commit until it does.
+   */
   #isLeased = false;
   #epoch = 0;
   #next = 0;
@@ -163,7 +205,10 @@ export class Subscription
   #cancelAck: (() => void) | undefined;
   #cancelSign: (() => void) | undefined;
 
-  /** @internal Use `ProglogClient.subscribe`. */
+  /**
+   * Use `ProglogClient.subscribe` instead.
+   * @internal
+   */
   constructor(parts: SubscriptionParts) {
     this.#parts = parts;
     const { clientId, leaseMs, signal } = parts.options;
@@ -172,19 +217,29 @@ export class Subscription
     this.#leaseMs = leaseMs ?? LEASE_DEFAULT_MS;
   }
 
-  /** @internal Returns a subscription that continues this one after `fenced`. */
+  /**
+   * Returns a subscription that continues this one after a `fenced` error.
+   * @internal
+   */
   successor(): Subscription {
     const next = new Subscription(this.#parts);
     if (this.#hasResponse) next.#noteResponse(this.#logId);
     return next;
   }
 
-  /** Of the lease; grows with each one. 0 before the first. */
+  /**
+   * The epoch of the current lease, which increases with each new lease and can
+   * serve as a fencing token. It is 0 before the first lease.
+   */
   get epoch(): number {
     return this.#epoch;
   }
 
-  /** Everything below is done. */
+  /**
+   * Acknowledges all records before `nextOffset`. The commit happens in the
+   * background; use {@link flush} to wait for it. An offset that is already
+   * acknowledged is ignored.
+   */
   ack(nextOffset: WholeNumber): void {
     const next = wholeNumber(nextOffset, "nextOffset");
     if (next <= this.#done) return;
@@ -195,7 +250,12 @@ export class Subscription
     );
   }
 
-  /** Resolves when a majority has all acks. Throws `fenced` where another reads. */
+  /**
+   * Commits all acknowledgements, and resolves once a majority of the nodes has
+   * stored them.
+   *
+   * @throws {ProglogError} `fenced` if the lease was lost.
+   */
   async flush(): Promise<void> {
     const offset = this.#done;
     if (offset <= this.#committed) return;
@@ -204,8 +264,10 @@ export class Subscription
   }
 
   /**
-   * Records in order. Throws `fenced` when another reader has the lease or the
-   * cursor was reset: subscribe again to go on from where it is.
+   * Waits for the lease, then yields records in order and waits for new ones.
+   *
+   * @throws {ProglogError} `fenced` if another subscriber took the lease or the
+   *   cursor was reset. Subscribe again to continue from the cursor's position.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<SubscribedRecord> {
     for await (const record of recordsOf(this.batches())) {
@@ -213,7 +275,11 @@ export class Subscription
     }
   }
 
-  /** The same as they came: `ack` says up to where they are done. */
+  /**
+   * Yields encoded batches instead of single records. Use {@link ack} to
+   * acknowledge them. It throws the same errors as iterating over the
+   * subscription.
+   */
   async *batches(): AsyncGenerator<ConsumeBatch> {
     const { log = "" } = this.#parts.options;
     const retry = this.#reconnect;
@@ -233,13 +299,16 @@ export class Subscription
     }
   }
 
-  /** Commits what is done, and gives the lease back. */
+  /** Commits the acknowledged offset, and releases the lease. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#reconnect.cancel();
     if (this.#call !== undefined) await this.#end(this.#call);
   }
 
-  /** What is done is committed first: the next reader begins at once. */
+  /**
+   * Commits before closing the call, because the next subscriber starts as soon
+   * as it closes.
+   */
   async #end(call: BidiCall): Promise<void> {
     this.#cancelAck?.();
     this.#cancelAck = undefined;
@@ -252,7 +321,7 @@ export class Subscription
     }
   }
 
-  /** One call, from the line for the lease to its end. */
+  /** Runs one Subscribe call: waits for the lease, then yields batches. */
   async *#stream(): AsyncGenerator<ConsumeBatch> {
     const retry = this.#reconnect;
     const answers = answersOf({ ...this.#parts, retry }, {
@@ -265,7 +334,8 @@ export class Subscription
     });
     try {
       for await (const answer of answers) {
-        // Any answer counts: a reader may wait in line for hours.
+        // Any response counts as success, because a subscriber may wait hours
+        // for the lease.
         const batch = decodeConsumeBatch(answer);
         this.#noteResponse(batch.logId);
         if (batch.count > 0) yield batch;
@@ -300,7 +370,8 @@ export class Subscription
     const lostRecords = Number(lease.lostRecords);
     this.#epoch = Number(lease.epoch);
     this.#isLeased = true;
-    // Moved back, or the first lease: what was done before says nothing.
+    // On the first lease, or if the cursor was moved backwards, local progress
+    // is obsolete.
     if (nextOffset < this.#committed || this.#next === 0) {
       this.#next = nextOffset;
       this.#done = nextOffset;
@@ -334,7 +405,10 @@ export class Subscription
     return call.responses;
   }
 
-  /** A program may take long over one record. */
+  /**
+   * Renews the lease periodically, because the application may take a long time
+   * over one record.
+   */
   #signOfLife(): void {
     this.#cancelSign = this.#parts.scheduler.after(this.#leaseMs / 3, () => {
       this.#send({});
@@ -349,7 +423,10 @@ export class Subscription
     this.#send({ commit: { nextOffset: BigInt(this.#done) } });
   }
 
-  /** A call that is over says so where its answers are read. */
+  /**
+   * Sends a request. Errors are ignored, because the response stream reports
+   * them too.
+   */
   #send(message: MessageInitShape<typeof SubscribeRequestSchema>): void {
     const request = create(SubscribeRequestSchema, message);
     try {
@@ -364,7 +441,9 @@ function endedEarly(): ProglogError {
   return new ProglogError("unavailable", "The agent ended the subscription");
 }
 
-/** Without the records below `next`; undefined where none is left. */
+/**
+ * Returns a batch without the records before `next`; undefined if none remain.
+ */
 function batchFrom(
   batch: ConsumeBatch,
   next: number,

@@ -31,23 +31,32 @@ export interface TestAgentOptions {
    * `node_modules/.bin` of the working directory and its parents, then in PATH.
    */
   readonly executable?: string;
-  /** Additional flags of `proglog agent`. */
+  /** Additional flags for `proglog agent`. Defaults to none. */
   readonly args?: readonly string[];
-  /** How long the agent may take to become ready; default 60 s. */
+  /**
+   * Time limit in milliseconds for the agent to become ready. Defaults to
+   * 60,000.
+   */
   readonly startTimeoutMs?: number;
 }
 
 /** An empty single-node cluster on loopback, without TLS. */
 export interface TestAgent extends AsyncDisposable {
-  /** "host:port", for `createClient({ addrs: [agent.addr] })`. */
+  /**
+   * The agent's "host:port", as used in `createClient({ addrs: [agent.addr]
+   * })`.
+   */
   readonly addr: string;
   /** The base URL for HTTP clients and for the resumable store. */
   readonly url: string;
-  /** The variables that point `createClient()` and commands at this agent. */
+  /**
+   * The environment variables that point `createClient()` and the command line
+   * at this agent.
+   */
   readonly env: Readonly<Record<string, string>>;
   /** A client of this agent. `stop` closes it. */
   readonly client: ProglogClient;
-  /** Ends the agent and deletes its data. It may be called more than once. */
+  /** Stops the agent and deletes its data. It may be called more than once. */
   stop(): Promise<void>;
 }
 
@@ -58,7 +67,7 @@ const OPTIONS = {
 } satisfies Checks<TestAgentOptions>;
 
 const START_TIMEOUT_DEFAULT_MS = 60_000;
-/** How much of the agent's log a startup error includes. */
+/** Maximum number of characters of the agent's log in a startup error. */
 const LOG_CHARS_MAX = 4_000;
 
 /**
@@ -81,9 +90,12 @@ command -p rm -rf -- "$directory"
 `;
 
 /**
- * Starts an agent with free ports and a temporary directory, and resolves when it
- * accepts writes. The user's proglog settings do not affect it. If `stop` is never
- * called, the agent ends with this process. Requires Linux or macOS.
+ * Starts an agent with free ports and a temporary directory, and resolves when
+ * it accepts writes. The user's proglog settings do not affect it. If `stop` is
+ * never called, the agent exits with this process. Requires Linux or macOS.
+ *
+ * @throws {ProglogError} `not_found` if the executable cannot be found, or
+ *   `unavailable` if the agent exits or does not start in time.
  */
 export async function startTestAgent(
   options: TestAgentOptions = {},
@@ -133,7 +145,7 @@ function findExecutable(): string {
   );
 }
 
-/** An agent under its supervisor script. */
+/** An agent process and the script that supervises it. */
 class AgentProcess {
   readonly directory: string = mkdtempSync(join(tmpdir(), "proglog-test-"));
   readonly #child: ChildProcess;
@@ -184,7 +196,8 @@ class AgentProcess {
         `it was not ready in ${timeoutMs} ms`,
       );
       void this.#closed.then(() => fail("it exited"));
-      // The listener stays, because a full pipe would block the agent.
+      // Keep reading after the address is found, because a full pipe would
+      // block the agent.
       this.#child.stderr?.on("data", (chunk: string) => {
         const log = this.#log + chunk;
         this.#log = log.slice(-LOG_CHARS_MAX);

@@ -1,10 +1,12 @@
 /**
- * A worker's side of Queues.Work: the jobs that it holds, its lease, and one call after
- * another to the leader.
+ * The worker's side of the Queues.Work protocol. It tracks the held jobs and
+ * the lease, and reconnects to the leader when a call ends.
  *
- * 1. The lease ends here no later than at the leader.
- * 2. A result is sent again until a leader has confirmed or rejected it.
- * 3. Each call begins by naming all held jobs, so that both sides agree on them.
+ * Invariants:
+ * 1. The lease expires here no later than it does at the leader.
+ * 2. A result is resent until a leader has confirmed or rejected it.
+ * 3. Each call starts by listing all held jobs, so that both sides agree on
+ *    them.
  */
 import { ProglogError } from "../../core/errors.ts";
 import {
@@ -34,78 +36,102 @@ import { Retry, type RetryEnvironment } from "./retry.ts";
 import { answersOf, type ConnectionPool } from "./routing.ts";
 
 const PATH = methodPath(Queues.method.work);
-/** The longest lease of agents before 0.3.0, which do not say what they grant. */
+/**
+ * Maximum lease of agents before 0.3.0, which do not report the lease that they
+ * grant.
+ */
 const OLD_LEASE_MAX_MS = 300_000;
-/** With their reasons, this many results fit the 64 KiB that every agent accepts. */
+/**
+ * Maximum number of results per request. Including their reasons, they fit in
+ * the 64 KiB that every agent accepts.
+ */
 const RESULTS_PER_REQUEST = 64;
-/** An outage is reported once it has lasted this long. */
+/** Duration of an outage after which a warning is emitted. */
 const OUTAGE_WARNING_MS = 3_000;
 
-/** @internal */
+/**
+ * The dependencies of a worker.
+ * @internal
+ */
 export interface WorkParts extends RetryEnvironment {
   readonly pool: ConnectionPool;
   readonly timeoutMs: number;
 }
 
-/** The outcome of a job, as the request carries it. */
+/** The result of a job, as it is sent to the leader. */
 export interface Result {
   readonly outcome: Outcome;
   readonly reason?: string;
   readonly retryAfterMs?: bigint;
 }
 
-/** A job from its arrival until its result is confirmed or it is lost. */
+/**
+ * A job that the worker holds: from its arrival until its result is confirmed
+ * or it is lost.
+ */
 export interface HeldJob {
   readonly offset: number;
   readonly attempt: number;
-  /** Epoch of its queue; 0 from agents before 0.3.0. */
+  /** The epoch of the job's queue; 0 from agents before 0.3.0. */
   readonly epoch: bigint;
-  /** Undefined while it runs. */
+  /** The job's result; undefined while it is running. */
   readonly result: Result | undefined;
-  /** Whether its lease has ended, or it was aborted for another reason. */
+  /** Whether the job was aborted, for example because the lease expired. */
   readonly isAborted: boolean;
-  /** Called when its result is committed. */
+  /** Called when the job's result is committed. */
   confirmed(): void;
-  /** Called when it is no longer this worker's. */
+  /** Called when the worker no longer holds the job. */
   lost(reason: ProglogError): void;
-  /** Called when the lease has ended. Returns whether to ask the leader for it again. */
+  /**
+   * Called when the lease has expired. Returns whether to reclaim the job on
+   * the next call.
+   */
   expired(reason: ProglogError): boolean;
 }
 
+/** The settings and callbacks of a {@link WorkSession}. */
 export interface WorkSessionOptions {
   readonly queue: MessageInitShape<typeof QueueOptionsSchema>;
   readonly worker: string;
+  /** Maximum number of jobs to hold at a time. */
   readonly capacity: number;
   readonly leaseMs: number | undefined;
-  /** Takes a job that has arrived. */
+  /** Called for each job that arrives. Returns the object that tracks it. */
   readonly onJob: (job: WireJob) => HeldJob;
   readonly onWarning: (warning: ProglogError) => void;
 }
 
+/** A worker's connection to a queue, which spans any number of Work calls. */
 export class WorkSession {
   readonly #parts: WorkParts;
   readonly #options: WorkSessionOptions;
   readonly #retry: Retry;
   readonly #held = new Map<number, HeldJob>();
-  /** Jobs whose result is still to be sent on the current call. */
+  /** The jobs whose results have not been sent on the current call yet. */
   #unsent: HeldJob[] = [];
   #call: BidiCall | undefined;
   /** Whether the leader has accepted the current call. */
   #isJoined = false;
   #hasEverJoined = false;
-  /** The ID of the log, so that a reconnect cannot reach another log of its name. */
+  /**
+   * The log's ID, which keeps a reconnect from joining a new log of the same
+   * name.
+   */
   #logId = 0;
   #capacity: number;
   #isClosing = false;
   #isOver = false;
   #leaseMs: number;
-  /** When each heartbeat without a response was sent. */
+  /** The send times of the heartbeats that are awaiting a response. */
   #heartbeatsMs: number[] = [];
   #cancelHeartbeat: () => void = () => undefined;
   #cancelLease: () => void = () => undefined;
-  /** When the last call broke. */
+  /** The time at which the previous call failed. */
   #brokenMs = -Infinity;
-  /** When the current outage is to be reported; Infinity once it was. */
+  /**
+   * The time at which to warn about the current outage; Infinity once that has
+   * happened.
+   */
   #warnAtMs: number | undefined;
 
   constructor(parts: WorkParts, options: WorkSessionOptions) {
@@ -120,8 +146,9 @@ export class WorkSession {
   }
 
   /**
-   * Resolves after `close`. Rejects if the first call or the last results do not succeed
-   * within the client's timeout, and on an error that waiting cannot cure.
+   * Runs the session, and resolves after `close`. Rejects on a non-retryable
+   * error, or if the first call or the final results exceed the client's
+   * timeout.
    */
   async run(): Promise<void> {
     try {
@@ -144,23 +171,26 @@ export class WorkSession {
     }
   }
 
-  /** Sends the result of a job, unless that job has been handed to this worker again. */
+  /**
+   * Sends the result of a job, unless the job has since been delivered to this
+   * worker again.
+   */
   report(job: HeldJob): void {
     const isReplaced = (this.#held.get(job.offset) ?? job) !== job;
     if (isReplaced || this.#isOver) return job.lost(lostJob(job.offset));
     this.#held.set(job.offset, job);
-    // All results of one turn share a request.
+    // Batch all results of the current tick into one request.
     if (this.#unsent.push(job) === 1) queueMicrotask(() => this.#flush());
   }
 
-  /** Asks for no further jobs. */
+  /** Tells the leader to send no further jobs. */
   stopTaking(): void {
     if (this.#capacity === 0) return;
     this.#capacity = 0;
     if (this.#isJoined) this.#heartbeat();
   }
 
-  /** Ends the session as soon as it holds no job. */
+  /** Ends the session as soon as it holds no jobs. */
   close(): void {
     this.#isClosing = true;
     this.#retry.interrupt();
@@ -183,7 +213,7 @@ export class WorkSession {
     this.#call?.responses.return?.();
   }
 
-  /** Makes one call, and returns why it ended. */
+  /** Runs one Work call, and returns the reason why it ended. */
   async #serve(): Promise<ProglogError> {
     const responses = answersOf({ ...this.#parts, retry: this.#retry }, {
       kind: "write",
@@ -224,8 +254,10 @@ export class WorkSession {
   }
 
   /**
-   * Whether the leader replaced this call with one of the same name that is this
-   * worker's too: soon after a call broke, an abandoned one may arrive late.
+   * Reports whether the call was displaced by one of this worker's own earlier
+   * calls. An abandoned call can reach the leader late, shortly after a
+   * failure, and looks like a second worker with the same name. Records the
+   * time of any other failure.
    */
   #isOwnCall({ details }: ProglogError): boolean {
     const nowMs = this.#parts.clock.monotonicMs();
@@ -271,7 +303,8 @@ export class WorkSession {
     for (const job of jobs) {
       const offset = Number(job.offset);
       const earlier = this.#held.get(offset);
-      // A late success is in flight, and settles this delivery too.
+      // A late success for this job is in flight, and also settles the new
+      // delivery.
       if (earlier?.result?.outcome === Outcome.DONE) continue;
       earlier?.lost(lostJob(offset));
       this.#held.set(offset, this.#options.onJob(job));
@@ -319,11 +352,12 @@ export class WorkSession {
 
   #confirm(offset: number): void {
     const job = this.#held.get(offset);
-    // Agents before 0.3.0 also call a running job settled if it has failed meanwhile.
+    // Agents before 0.3.0 also report a running job as settled if it has failed
+    // in the meantime.
     if (job?.result === undefined) return this.#lose(offset, lostJob(offset));
     this.#held.delete(offset);
     job.confirmed();
-    // After a release, they hand out jobs only on a new call.
+    // After a release, those agents dispatch jobs only on a new call.
     const isStalled = job.epoch === 0n &&
       job.result.outcome === Outcome.RELEASED;
     if (isStalled && this.#capacity > 0) this.#disconnect();
@@ -343,7 +377,8 @@ export class WorkSession {
 
   #scheduleHeartbeat(): void {
     this.#cancelHeartbeat();
-    // Even under a long lease, an idle connection must be kept alive and checked.
+    // Cap the interval: even with a long lease, an idle connection must be kept
+    // alive and checked.
     const delayMs = Math.min(this.#leaseMs, QUEUE_LEASE_DEFAULT_MS) / 3;
     this.#cancelHeartbeat = this.#parts.scheduler.after(
       delayMs,
@@ -351,7 +386,9 @@ export class WorkSession {
     );
   }
 
-  /** The lease counts from when the acknowledged heartbeat was sent. */
+  /**
+   * Extends the lease, counting from when the acknowledged heartbeat was sent.
+   */
   #extendLease(): void {
     const { scheduler, clock } = this.#parts;
     const sentMs = this.#heartbeatsMs.shift();
@@ -363,12 +400,12 @@ export class WorkSession {
 
   #expire(): void {
     const message =
-      `The worker's lease of ${this.#leaseMs} ms has ended, so other workers may get its jobs. The leader was out of reach, or a handler blocked the event loop`;
+      `The worker's lease of ${this.#leaseMs} ms has expired, so its jobs may be reassigned. The leader was unreachable, or a handler blocked the event loop`;
     const reason = new ProglogError("fenced", message, {
       details: { kind: "lease_expired" },
     });
     if (this.#held.size > 0) this.#options.onWarning(reason);
-    // The next call settles who holds what.
+    // Reconnect: the next call establishes which jobs this worker still holds.
     this.#disconnect();
     for (const job of [...this.#held.values()]) {
       if (job.result === undefined && !job.expired(reason)) {
@@ -377,7 +414,10 @@ export class WorkSession {
     }
   }
 
-  /** A call that is over reports that where its responses are read. */
+  /**
+   * Sends a request. Errors are ignored, because the response stream reports
+   * them too.
+   */
   #send(message: MessageInitShape<typeof WorkRequestSchema>): void {
     const request = create(WorkRequestSchema, message);
     request.capacity = this.#capacity;
@@ -395,7 +435,10 @@ function nameOf(
   return { offset: BigInt(offset), attempt, epoch };
 }
 
-/** Only a result that may be late needs the epoch, which is slow to encode. */
+/**
+ * Converts a job's result to protobuf. The epoch is slow to encode, so it is
+ * set only for results that may be late.
+ */
 function resultMessage(job: HeldJob): JobResult {
   const { offset, attempt, epoch, result, isAborted } = job;
   const message = create(JobResultSchema);
@@ -410,7 +453,7 @@ function displaced(cause: ProglogError): ProglogError {
 }
 
 function lostJob(offset: number): ProglogError {
-  const message = `Job ${offset} is no longer this worker's`;
+  const message = `Job ${offset} is no longer held by this worker`;
   return new ProglogError("fenced", message, {
     details: { kind: "job_lost", offset },
   });

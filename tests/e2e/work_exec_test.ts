@@ -230,7 +230,7 @@ Deno.test("work: an outage, the lost job and the reconnection are reported, and 
     });
     await untilFile("seen", "started\n");
     await relay.close();
-    await worker.untilPrinted(/lease of 1000 ms has ended/);
+    await worker.untilPrinted(/lease of 1000 ms has expired/);
     await worker.untilPrinted(/Cannot reach the queue/);
     relay = await Relay.start(port, relayPort);
     relay.release();

@@ -21,11 +21,17 @@ export type ResumableErrorCode =
   | "unsupported"
   | "rejected";
 
-/** A failed call of the store. A failed answer throws a plain `Error` instead. */
+/**
+ * The error of a failed store operation. Reading an answer that was finalized
+ * with an error throws a plain `Error` instead.
+ */
 export class ResumableStoreError extends Error {
+  /** Always "ResumableStoreError". */
   override readonly name: string = "ResumableStoreError";
+  /** The machine-readable reason for the failure. */
   readonly code: ResumableErrorCode;
 
+  /** Creates an error with a code, a message and an optional cause. */
   constructor(
     code: ResumableErrorCode,
     message: string,

@@ -1,10 +1,13 @@
-/** Maps the ids of answers to log names. The mapping is permanent. */
+/**
+ * Maps answer IDs to log names. The mapping must never change, because existing
+ * answers depend on it.
+ */
 import { LOG_NAME_BYTES_MAX } from "../../../core/names.ts";
 import { ResumableStoreError } from "./errors.ts";
 
-/** Returns `id` as a string. Throws `invalid-id`. */
+/** Validates an answer ID and returns it as a string. Throws `invalid-id`. */
 export function checkId(id: unknown): string {
-  // An id from a database or from JSON is often a number.
+  // An ID from a database or from JSON is often a number.
   if (typeof id === "number" || typeof id === "bigint") return String(id);
   if (typeof id === "string" && /^\P{Surrogate}+$/u.test(id)) return id;
   throw new ResumableStoreError(
@@ -25,7 +28,8 @@ export async function toLogName(prefix: string, id: string): Promise<string> {
   if (name.length <= LOG_NAME_BYTES_MAX) return name;
   const bytes = new TextEncoder().encode(id);
   const hash = new Uint8Array(await crypto.subtle.digest("SHA-256", bytes));
-  // No encoded id ends like this: each of its dots precedes two hex digits.
+  // This cannot collide with an encoded ID, in which every dot is followed by
+  // two hex digits.
   return `${prefix}/${Array.from(hash, toHex).join("")}.sha256`;
 }
 

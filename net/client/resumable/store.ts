@@ -1,4 +1,7 @@
-/** The implementation of the resumable store. ../resumable.ts documents its API. */
+/**
+ * Implements the resumable store on top of the agents' HTTP API. Its methods
+ * are documented in types.ts.
+ */
 import {
   invalidArgumentError,
   milliseconds,
@@ -22,16 +25,18 @@ import { randomToken, toBytes, Writer } from "./writer.ts";
 /** The settings and the environment of an `AnswerStore`. */
 export interface AnswerStoreOptions {
   readonly sender: Sender;
-  /** Runs the heartbeats. Its timers must not keep the process alive. */
+  /**
+   * The scheduler for heartbeats. Its timers must not keep the process alive.
+   */
   readonly scheduler: Scheduler;
   readonly ttlMs: number;
   readonly writerTimeoutMs: number;
 }
 
-/** A position in an answer, as the query of a read. */
+/** A position in an answer, in the form of the query parameters of a read. */
 type Position = { readonly offset: string; readonly generation?: string };
 
-/** The state of an answer in a response to a GET. */
+/** The state of an answer, as reported in the response to a GET. */
 interface AnswerState {
   readonly status: Exclude<ResumableStatus, "missing">;
   readonly generation: string;
@@ -41,11 +46,11 @@ interface AnswerState {
 const STATUSES = ["streaming", "done", "error"] as const;
 const ERROR_DEFAULT = "The answer failed";
 
-/** A resumable store on the agents behind a `Sender`. */
+/** A resumable store that keeps each answer in its own log. */
 export class AnswerStore implements LeasedResumableStore {
   readonly #options: AnswerStoreOptions;
   readonly #sender: Sender;
-  /** The writers of the open answers that this store has acquired, by id. */
+  /** The writers of the open answers that this store has acquired, by ID. */
   readonly #writers = new Map<string, Writer>();
 
   constructor(options: AnswerStoreOptions) {
@@ -166,7 +171,10 @@ export class AnswerStore implements LeasedResumableStore {
     await this.#sender.send({ method: "DELETE", id, query: { generation } });
   }
 
-  /** Returns this store's writer of the answer, unless `lease` is for another one. */
+  /**
+   * Returns this store's writer for the answer, unless `lease` belongs to
+   * another generation.
+   */
   #ownWriter(
     id: string,
     lease: ResumableLease | undefined,
@@ -200,7 +208,10 @@ export class AnswerStore implements LeasedResumableStore {
   }
 }
 
-/** Checks the `ttlMs` of one answer. Digits, as from an environment variable, are accepted. */
+/**
+ * Validates the `ttlMs` of one answer. It also accepts a string of digits, as
+ * from an environment variable.
+ */
 function parseTtl(value: unknown): number | undefined {
   const isDigits = typeof value === "string" && /^\d+$/.test(value);
   return optional(milliseconds)(isDigits ? Number(value) : value, "ttlMs");
@@ -220,7 +231,10 @@ function parseCursor(cursor: string): Position {
   });
 }
 
-/** Returns the state in a response. Throws for a rejection or a foreign response. */
+/**
+ * Returns the answer's state from a response. Throws if the request was
+ * rejected or the response is not from an agent.
+ */
 function parseState(
   id: string,
   { rejection, headers }: AnswerResponse,

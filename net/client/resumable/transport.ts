@@ -36,18 +36,21 @@ export interface AnswerResponse {
   readonly rejection: Rejection | undefined;
 }
 
-/** The part of `Transport` that its users depend on. */
+/** Sends requests about answers. Tests substitute their own implementation. */
 export type Sender = Pick<Transport, "send">;
 
 const BACKOFF: Backoff = { firstMs: 50, maxMs: 1_000, jitterFraction: 0.5 };
-/** The time after which an attempt is abandoned for the next agent. */
+/** Time limit of one attempt, after which the next agent is tried. */
 const ATTEMPT_TIMEOUT_MS = 10_000;
-/** The time for which an agent may hold a GET in addition. */
+/** Additional time for a GET, which the agent may hold open as a long poll. */
 const POLL_MS = 10_000;
 const RETRIED_STATUSES: readonly number[] = [408, 429, 499, 500, 502, 503, 504];
 /** The response of agents before 0.3.0 to every request of this protocol. */
 const OLD_AGENT_RESPONSE = "This is no name of a stream";
-/** A load balancer may have both old and new agents behind one URL. */
+/**
+ * Number of attempts per URL before the agents are reported as too old. A load
+ * balancer may have both old and new agents behind one URL.
+ */
 const OLD_AGENT_ATTEMPTS_PER_URL = 3;
 const REASON_CHARS_MAX = 500;
 
@@ -143,6 +146,7 @@ export class Transport {
   }
 }
 
+/** Converts an HTTP response to a protocol response or to an error. */
 function classify(
   action: string,
   { ok, status, headers }: Response,

@@ -2,8 +2,9 @@
 
 /** A part of an answer. It may hold several appended chunks. */
 export interface ResumableEntry {
-  /** An opaque position, from which `read` continues after `chunk`. */
+  /** An opaque position. Pass it to `read` to continue after `chunk`. */
   readonly cursor: string;
+  /** The bytes of this part. */
   readonly chunk: Uint8Array;
 }
 
@@ -12,6 +13,7 @@ export type ResumableStatus = "streaming" | "done" | "error" | "missing";
 
 /** The right to write one generation of an answer. It is valid in any process. */
 export interface ResumableLease {
+  /** An opaque value that identifies the generation. */
   readonly token: string;
 }
 
@@ -25,7 +27,11 @@ export type ResumableAcquisition =
  * throws a `ResumableStoreError`.
  */
 export interface ResumableStore {
-  /** Makes the first caller the producer of the answer, and all others consumers. */
+  /**
+   * Creates the answer if it does not exist. Returns "producer" to the caller
+   * that created it, and "consumer" to all others. `ttlMs` overrides the
+   * store's setting for this answer.
+   */
   acquire(
     id: string,
     options?: { readonly ttlMs?: number },
@@ -47,9 +53,15 @@ export interface ResumableStore {
     cursor: string,
     signal: AbortSignal,
   ): AsyncGenerator<ResumableEntry>;
-  /** Returns the state of the answer. Waits up to 10 s if its writer seems dead. */
+  /**
+   * Returns the state of the answer. It waits up to 10 seconds if the writer
+   * appears to have died.
+   */
   status(id: string): Promise<ResumableStatus>;
-  /** Deletes the answer, if it exists. Its writer and its readers get `missing`. */
+  /**
+   * Deletes the answer, if it exists. Its writer and its readers fail with
+   * `missing`.
+   */
   delete(id: string): Promise<void>;
 }
 

@@ -4,11 +4,17 @@ import type { Scheduler } from "../../../core/env.ts";
 import { rejectionError } from "./errors.ts";
 import type { AnswerResponse, Sender } from "./transport.ts";
 
-/** A larger chunk is split, so that it fits the agents' limit on records. */
+/**
+ * Maximum size of one append. Larger chunks are split to fit the agents' record
+ * size limit.
+ */
 const APPEND_BYTES_MAX = 256 * 1024;
-/** A longer error message is cut. At 3 bytes each, these fit the agents' limit. */
+/**
+ * Maximum length of an error message. At 3 bytes per character, it fits the
+ * agents' limit.
+ */
 const ERROR_CHARS_MAX = 4_096;
-/** Half of the agents' longest grace period (net/gateway/streams/answer_outcome.ts). */
+/** Maximum heartbeat interval: half of the agents' longest grace period. */
 const HEARTBEAT_MS_MAX = 5_000;
 const HEARTBEATS_PER_TIMEOUT = 6;
 
@@ -22,11 +28,15 @@ export function randomToken(): string {
 
 /** The settings of `Writer.startHeartbeats`. */
 export interface HeartbeatOptions {
-  /** Its timers must not keep the process alive. */
+  /**
+   * The scheduler for heartbeats. Its timers must not keep the process alive.
+   */
   readonly scheduler: Scheduler;
-  /** The agents' timeout for this writer. With 0, no heartbeats are sent. */
+  /**
+   * The agents' timeout for this writer. If it is 0, no heartbeats are sent.
+   */
   readonly writerTimeoutMs: number;
-  /** The writer gives up after this time without an append. */
+  /** The time without an append after which the writer gives up. */
   readonly idleMsMax: number;
   /** Called when the answer was closed by another caller, or the writer gives up. */
   readonly onEnd: () => void;
@@ -43,7 +53,10 @@ export class Writer {
   #sequence = 0;
   #queue: Promise<unknown> = Promise.resolve();
   #lastFailure: { readonly cause: unknown } | undefined;
-  /** The first half of a surrogate pair that ended the previous text chunk. */
+  /**
+   * The high surrogate that ended the previous text chunk, if it split a
+   * surrogate pair.
+   */
   #highSurrogate = "";
   #idleMs = 0;
   #isFenced = false;
@@ -97,7 +110,8 @@ export class Writer {
       if (writerTimeoutMs > 0 && !this.#isFenced) {
         const rejection = await this.#sendHeartbeat();
         if (rejection === "finalized") return onEnd();
-        // A fenced writer stays, so that calls without a lease are fenced too.
+        // Keep a fenced writer registered, so that calls without a lease are
+        // fenced too.
         this.#isFenced = rejection !== undefined;
       }
       if (!this.#stopped.signal.aborted) schedule();
@@ -147,8 +161,9 @@ export class Writer {
   }
 
   /**
-   * Runs `call` after all earlier calls. If one of those fails, `call` fails with the
-   * same error instead: it would leave a hole that its caller has not seen.
+   * Runs `call` after all earlier calls. If one of them fails in the meantime,
+   * `call` fails with the same error, because it would otherwise leave a gap
+   * that its caller is unaware of.
    */
   #enqueueDependent<T>(call: () => Promise<T>): Promise<T> {
     const failureBefore = this.#lastFailure;
@@ -174,7 +189,10 @@ export class Writer {
     return result;
   }
 
-  /** Restarts the sequence, whether or not the last request was applied. */
+  /**
+   * Starts a new producer epoch, so that the sequence is valid whether or not
+   * the last request was applied.
+   */
   #startEpoch(): void {
     this.#epoch += 1;
     this.#sequence = 0;

@@ -1,4 +1,7 @@
-/** What programs without types hand to the client: refused before anything is asked. */
+/**
+ * Tests that the client validates the arguments of untyped callers before it
+ * sends a request.
+ */
 import assert from "node:assert/strict";
 import {
   createClient,
@@ -16,22 +19,22 @@ type Row = [
 
 const ROWS: readonly Row[] = [
   [
-    "a log instead of settings",
+    "a log name instead of settings",
     (client, wrong) => client.produce("x", wrong("mail")),
     "Invalid settings: expected an object with log, expectNextOffset, key, headers, delayMs, got a string",
   ],
   [
-    "an expected offset below 0",
+    "a negative expected offset",
     (client) => client.produce("x", { expectNextOffset: -1 }),
     /^Invalid expectNextOffset: .*, got -1$/,
   ],
   [
     "records that are not encoded",
     (client, wrong) => client.produce(wrong({ records: ["x"], count: 1 })),
-    /^Invalid records: expected what RecordBuilder.*, got an array$/,
+    /^Invalid records: expected the result of RecordBuilder.*, got an array$/,
   ],
   [
-    "a number to a producer",
+    "a number as a record",
     (client, wrong) => client.producer().send(wrong(5)),
     "Invalid value: expected a string or bytes, got a number",
   ],
@@ -41,18 +44,18 @@ const ROWS: readonly Row[] = [
     /^Invalid epoch: .*, got undefined$/,
   ],
   [
-    "an identity that is a number",
+    "a producer ID that is not a bigint",
     (client, wrong) =>
       client.producer({ identity: wrong({ id: 1, epoch: 1 }) }),
     /^Invalid id: expected a bigint.*, got a number$/,
   ],
   [
-    "a start that is none",
+    "an unknown start",
     (client, wrong) => client.consume({ start: wrong("beginning") }).next(),
     /^Invalid start: expected "offset" or "earliest".*, got "beginning"$/,
   ],
   [
-    "half an offset",
+    "a fractional offset",
     (client) => client.records({ offset: 0.5 }).next(),
     /^Invalid offset: .*, got 0\.5$/,
   ],
@@ -62,7 +65,7 @@ const ROWS: readonly Row[] = [
     "Invalid cursor: expected a string, got undefined",
   ],
   [
-    "an offset that is done, and no number",
+    "NaN as an acknowledged offset",
     (client) => client.subscribe({ cursor: "c" }).ack(NaN),
     /^Invalid nextOffset: .*, got NaN$/,
   ],
@@ -72,12 +75,12 @@ const ROWS: readonly Row[] = [
     "Invalid log: expected a string, got undefined",
   ],
   [
-    "trim before a date that is none",
+    "trim before an invalid date",
     (client) => client.trim({ log: "a", before: new Date("yesterday") }),
     "Invalid before: expected an offset or a Date since 1970, got Invalid Date",
   ],
   [
-    "a dry run in other words",
+    "an object as the mode",
     (client, wrong) => client.logs.delete("a", wrong({ dryRun: true })),
     'Invalid mode: expected "do" or "dry_run", got an object',
   ],
@@ -87,7 +90,7 @@ const ROWS: readonly Row[] = [
     "Invalid name: expected a string, got undefined",
   ],
   [
-    "a retention in words",
+    "a string as a retention limit",
     (client, wrong) => client.logs.alter("a", { retentionMs: wrong("7d") }),
     /^Invalid retentionMs: expected a number.*, got a string$/,
   ],
@@ -97,12 +100,12 @@ const ROWS: readonly Row[] = [
     "Invalid labels.a: expected a string, got a number",
   ],
   [
-    "a prefix as such",
+    "a prefix instead of options",
     (client, wrong) => client.logs.list(wrong("orders/")).next(),
     "Invalid options: expected an object with prefix, got a string",
   ],
   [
-    "a cursor's name as such",
+    "a cursor name instead of options",
     (client, wrong) => client.cursors.get(wrong("billing")),
     /^Invalid options: expected an object with log, cursor.*, got a string$/,
   ],
@@ -112,7 +115,7 @@ const ROWS: readonly Row[] = [
     /^Invalid nextOffset: .*, got undefined$/,
   ],
   [
-    "a node's name as such",
+    "a node name instead of options",
     (client, wrong) => client.removeNode(wrong("node-1")),
     /^Invalid removal: .*, got a string$/,
   ],
@@ -122,7 +125,7 @@ const ROWS: readonly Row[] = [
     "Invalid level: expected a string, got a number",
   ],
   [
-    "one address as such",
+    "one address instead of an array",
     (_, wrong) => createClient({ addrs: wrong("127.0.0.1:1") }),
     "Invalid addrs: expected an array, got a string",
   ],
@@ -132,29 +135,29 @@ const ROWS: readonly Row[] = [
     /^Invalid addrs: expected a list of agents.*, got an empty array$/,
   ],
   [
-    "a time-out in words",
+    "a string as a timeout",
     (_, wrong) => createClient({ addrs: ["a:1"], timeoutMs: wrong("5s") }),
     /^Invalid timeoutMs: expected a number of milliseconds.*, got a string$/,
   ],
   [
-    "certificates by other names",
+    "a key without a certificate",
     (_, wrong) =>
       createClient({ addrs: ["a:1"], tls: wrong({ ca: "x", key: "x" }) }),
     /^Invalid cert: .*, got undefined$/,
   ],
   [
-    "a batch where its records belong",
+    "a batch instead of its records",
     (_, wrong) => decodeRecords(wrong({ records: new Uint8Array(0) })),
     /^Invalid records: expected the records of a batch.*, got an object$/,
   ],
   [
-    "a range behind the end of its bytes",
+    "a range beyond the end of the buffer",
     () => new RecordBuilder().addValue(new Uint8Array(2), { start: 1, end: 3 }),
-    /^Invalid range: expected a part.*, got 1 to 3$/,
+    /^Invalid range: expected a range within.*, got 1 to 3$/,
   ],
 ];
 
-Deno.test("the client names the argument that is wrong, and asks nobody", async () => {
+Deno.test("the client rejects an invalid argument by name, without connecting", async () => {
   await using client = createClient({ addrs: ["127.0.0.1:1"], timeoutMs: 50 });
   for (const [name, call, message] of ROWS) {
     const run = async () => await call(client, (value) => value as never);
@@ -162,7 +165,7 @@ Deno.test("the client names the argument that is wrong, and asks nobody", async 
   }
 });
 
-Deno.test("the client stores what it was given, and takes results as arguments", async () => {
+Deno.test("the client accepts every input form, and its own results as arguments", async () => {
   const directory = await Deno.makeTempDir({ prefix: "proglog_arguments_" });
   const options = agentOptions(directory, { kind: "insecure" });
   try {
@@ -180,7 +183,8 @@ Deno.test("the client stores what it was given, and takes results as arguments",
         ["v", "k", "1"],
       );
       assert.equal(textOf(second?.value), "w");
-      // As it was read, into a log with the settings of another.
+      // Pass results back in: one log's description as settings, and consumed
+      // records as a batch.
       await client.logs.create("b", await client.logs.describe("default"));
       await client.produce(records, { log: "b" });
       await client.cursors.put({ log: "b", cursor: "c", offset: 1n });
@@ -198,7 +202,7 @@ Deno.test("the client stores what it was given, and takes results as arguments",
   }
 });
 
-Deno.test("records() without an offset begins at the oldest record that is kept", async () => {
+Deno.test("records() starts at the oldest retained record by default", async () => {
   const directory = await Deno.makeTempDir({ prefix: "proglog_oldest_" });
   const options = agentOptions(directory, { kind: "insecure" });
   try {

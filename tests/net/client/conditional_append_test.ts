@@ -1,9 +1,9 @@
-/** Appends that expect an offset: of several, one succeeds. */
+/** Tests conditional appends with `expectNextOffset`. */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
 
-Deno.test("produce() with an expected offset appends there, or nothing", async () => {
+Deno.test("produce() with expectNextOffset appends at that offset or not at all", async () => {
   const directory = await Deno.makeTempDir({ prefix: "proglog_expect_" });
   const options = agentOptions(directory, { kind: "insecure" });
   try {
@@ -17,7 +17,8 @@ Deno.test("produce() with an expected offset appends there, or nothing", async (
           isProglogError(error, "conflict") &&
           error.details["next_offset"] === "1",
       );
-      // At once, so that most wait in one batch.
+      // Send concurrently, so that most requests end up in the same group
+      // commit.
       const tries = await Promise.allSettled(
         Array.from(
           { length: 20 },

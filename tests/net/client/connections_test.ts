@@ -1,11 +1,11 @@
-/** Connections of one client: when there is more than one to an address. */
+/** Tests when a client opens more than one connection to an address. */
 import assert from "node:assert/strict";
 import { Connections } from "../../../net/client/routing.ts";
 import type { DialledConnection } from "../../../net/protocol/grpc/dialled_pool.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
-Deno.test("to() takes another connection where one is full, and comes back to it", async () => {
+Deno.test("Connections.get() opens a second connection when the first is full, and reuses the first later", async () => {
   const handle = () => new Promise<never>(() => undefined);
   const methods = new Map([["/t/M", { kind: "unary" as const, handle }]]);
   const dialled: DialledConnection[] = [];

@@ -1,8 +1,10 @@
+// Tests the client's convenience features: `logs.ensure` and JSON values.
+
 import assert from "node:assert/strict";
 import { decodeJson } from "../../../net/client/mod.ts";
 import { TestCluster } from "../../cli/support/cluster.ts";
 
-Deno.test("the client", async (t) => {
+Deno.test("the client offers convenience features", async (t) => {
   await using cluster = await TestCluster.start();
   const { client } = cluster;
 
@@ -14,10 +16,10 @@ Deno.test("the client", async (t) => {
     assert.equal((await ensure(1)).retentionMs, 1e9);
   });
 
-  await t.step("writes and reads JSON values", async () => {
+  await t.step("JSON values survive a round trip", async () => {
     const values = [{ a: [1, "é"] }, null, "text", 0];
     await client.produce(values.map((json) => ({ json, key: "k" })));
-    // `value` takes precedence, as it did when `json` was an ignored field.
+    // For backward compatibility, `value` takes precedence over `json`.
     await client.produce({ value: "plain", json: 1 });
     const records = await Array.fromAsync(client.records());
     assert.deepEqual(records.slice(0, 4).map(decodeJson), values);

@@ -1,3 +1,5 @@
+// Tests how `createClient` authenticates, and when it uses the environment.
+
 import assert from "node:assert/strict";
 import process from "node:process";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
@@ -11,7 +13,10 @@ import {
 } from "../../support/agent_in_process.ts";
 import { captureWarnings } from "../../support/warnings.ts";
 
-/** Replaces the variables that the client sees, without affecting other threads. */
+/**
+ * Runs `test` with the given environment variables, without affecting other
+ * threads.
+ */
 async function withEnvironment(env: object, test: () => Promise<unknown>) {
   const before = process.env;
   process.env = { ...env };
@@ -67,7 +72,7 @@ Deno.test("createClient()", async (t) => {
       }
     });
 
-    await t.step("warns of a token that it does not send", async () => {
+    await t.step("warns about a token that it does not send", async () => {
       const warnings = await captureWarnings(async () => {
         const tls = certificateFiles(directory, "root-client");
         await createClient({ addrs, token: root }).close();
@@ -77,7 +82,7 @@ Deno.test("createClient()", async (t) => {
       assert.match(warnings[1], /certificate identifies the caller/);
     });
 
-    await t.step("uses the environment without addrs", async () => {
+    await t.step("uses the environment if addrs is absent", async () => {
       await withEnvironment(env, async () => {
         await produceWith();
         await produceWith({ timeoutMs: 30_000 });
@@ -100,7 +105,7 @@ Deno.test("createClient()", async (t) => {
     });
 
     await t.step(
-      "ignores the environment if it may have an address",
+      "ignores the environment if addrs is set, undefined or possibly misspelled",
       () =>
         withEnvironment({ ...env, PROGLOG_CLUSTER_ID: "other" }, async () => {
           await produceWith({ addrs, tls: { caFile }, token: root });

@@ -1,4 +1,7 @@
-/** Inspecting, retrying and discarding jobs with `client.queues`, through a real agent. */
+/**
+ * Tests inspecting, retrying and discarding jobs with `client.queues`, against
+ * a real agent.
+ */
 import assert from "node:assert/strict";
 import { JobState } from "../../../net/rpc/gen/proglog/v1/queues_pb.ts";
 import { until } from "../../e2e/support/process.ts";
@@ -99,7 +102,7 @@ Deno.test("discardJobs() makes open jobs dead or drops them, and resolves dead o
     await client.queues.discardJobs({ ...MAIL, offsets: [1, 2, 3, 3], reason });
     await client.queues.discardJobs({ ...MAIL, offsets: [4, 5], drop: true });
     assert.deepEqual(await worker.settle(running, "RETRY"), [3]);
-    await until("none is open", async () => (await worker.info()).open === 0);
+    await until("no job is open", async () => (await worker.info()).open === 0);
     const states = [1, 2, 3, 4, 5].map((offset) => stateOf(client, offset));
     assert.deepEqual(await Promise.all(states), [
       "resolved",
@@ -131,7 +134,7 @@ Deno.test("discardJobs() skips a job that has left the selected state", () =>
     );
   }));
 
-Deno.test("ListJobs bounds a page by count and by bytes, and ends at the jobs that existed", () =>
+Deno.test("ListJobs limits a page by count and by size, and omits jobs added after the first page", () =>
   withJobsLog(async ({ client }) => {
     await client.queues.put(MAIL);
     await produce(client, Array.from({ length: 1_500 }, (_, n) => `${n}`));
@@ -164,7 +167,7 @@ Deno.test("ListJobs bounds a page by count and by bytes, and ends at the jobs th
     assert.equal((await offsetsIn(client)).length, 9);
   }));
 
-Deno.test("the calls for jobs check the permissions of both logs and the queue's owner", async () => {
+Deno.test("job operations check the permissions on both logs and the queue's owner", async () => {
   const { directory, remove } = makeTestCertificates();
   const rules = ["jobs, consume", "mine, *", "mine.dead, consume", "yours, *"];
   Deno.writeTextFileSync(

@@ -1,4 +1,4 @@
-/** Many logs through a real agent: each has its records, offsets and cursors. */
+/** Tests the log management API against a real agent. */
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import type { ProglogClient } from "../../../net/client/mod.ts";
@@ -9,7 +9,10 @@ import {
 } from "../../../net/rpc/gen/proglog/v1/logs_pb.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
 
-/** `after` runs once the agent was started again. */
+/**
+ * Runs `test` against a new agent. If `after` is given, it restarts the agent
+ * and runs that too.
+ */
 async function withOne(
   test: (client: ProglogClient) => Promise<void>,
   after?: (client: ProglogClient) => Promise<void>,
@@ -36,7 +39,7 @@ function valuesOf(client: ProglogClient, log: string): Promise<string[]> {
   );
 }
 
-Deno.test("logs have offsets of their own, no record of another log, and all that after a restart", async () => {
+Deno.test("each log has its own offsets and records, also after a restart", async () => {
   const names = ["orders/eu", "orders/us", "sensors/7"];
   const check = async (client: ProglogClient) => {
     for (const log of names) {
@@ -67,7 +70,7 @@ Deno.test("logs have offsets of their own, no record of another log, and all tha
   }, check);
 });
 
-Deno.test("logs are listed by size and by their last record", async () => {
+Deno.test("ListLogs orders logs by size, last append or name", async () => {
   await withOne(async (client) => {
     const names = ["a", "b", "c"];
     for (const name of names) await client.logs.create(name);
@@ -90,7 +93,7 @@ Deno.test("logs are listed by size and by their last record", async () => {
   });
 });
 
-Deno.test("a log is described as it begins where segments have gone", async () => {
+Deno.test("describe() reports the lowest offset and size after a trim, also after a restart", async () => {
   const isTrimmed = async (client: ProglogClient) => {
     const { lowestOffset, nextOffset, sizeBytes } = await client.logs.describe(
       "default",
@@ -110,11 +113,11 @@ Deno.test("a log is described as it begins where segments have gone", async () =
   );
 });
 
-Deno.test("trim() by a time takes what was appended before it", async () => {
+Deno.test("trim() with a date deletes the records appended before it", async () => {
   await withOne(async (client) => {
     for (const value of ["old", "older", "new"]) {
       await client.produce(value);
-      // Their times are to differ.
+      // Give each record a different append time.
       await new Promise((resolve) => setTimeout(resolve, 2));
     }
     const records = await Array.fromAsync(
@@ -130,7 +133,7 @@ Deno.test("trim() by a time takes what was appended before it", async () => {
   });
 });
 
-Deno.test("trim() beyond the end of a log deletes nothing: such a number is usually a time", async () => {
+Deno.test("trim() rejects an offset beyond the end of the log, and a future date", async () => {
   await withOne(async (client) => {
     await client.produce(["a", "b", "c"]);
     const trim = (before: number | Date, mode: "do" | "dry_run" = "do") =>
@@ -154,7 +157,7 @@ Deno.test("trim() beyond the end of a log deletes nothing: such a number is usua
   });
 });
 
-Deno.test("a log that is not there is named with the nearest one that is", async () => {
+Deno.test("the error for a missing log suggests the most similar name", async () => {
   await withOne(async (client) => {
     await client.logs.create("orders/eu");
     const isNear = { code: "not_found", message: /did you mean "orders\/eu"/ };
@@ -167,7 +170,7 @@ Deno.test("a log that is not there is named with the nearest one that is", async
   });
 });
 
-Deno.test("delete() tells what goes, and takes records and cursors along", async () => {
+Deno.test("delete() previews its effect, and deletes the records and cursors", async () => {
   await withOne(async (client) => {
     const log = "orders/eu";
     await client.logs.create(log, { labels: { site: "north" } });
@@ -182,18 +185,18 @@ Deno.test("delete() tells what goes, and takes records and cursors along", async
     await assert.rejects(client.produce("x", { log }), { code: "not_found" });
     const left = await Array.fromAsync(client.cursors.list());
     assert.deepEqual(left.map((cursor) => cursor.log), ["default"]);
-    // Another log under the name has nothing of the old one.
+    // A new log with the same name starts empty.
     await client.logs.create(log);
     assert.deepEqual(await valuesOf(client, log), []);
     assert.equal((await client.produce("new", { log })).offset, 0);
   });
 });
 
-Deno.test("alter() refuses a time that is over, which would delete the log with its records", async () => {
+Deno.test("alter() rejects an expiry time in the past, which would delete the log", async () => {
   await withOne(async (client) => {
     await client.logs.create("session");
     await client.produce(["a", "b"], { log: "session" });
-    // Seconds, where milliseconds are meant.
+    // The value is in seconds, but the label takes milliseconds.
     const labels = { "stream.ends-ms": "1767225600" };
     await assert.rejects(client.logs.alter("session", { labels }), {
       code: "invalid_argument",
@@ -206,7 +209,7 @@ Deno.test("alter() refuses a time that is over, which would delete the log with 
   });
 });
 
-Deno.test("retention: Infinity and 0 are no limit, default is that of the agents", async () => {
+Deno.test('retention limits treat 0 and Infinity as unlimited, and can be reset to "default"', async () => {
   await withOne(async (client) => {
     for (const none of [0, Infinity]) {
       const limits = { retentionBytes: none, retentionMs: none };
@@ -221,7 +224,7 @@ Deno.test("retention: Infinity and 0 are no limit, default is that of the agents
   });
 });
 
-Deno.test("delete() names the first cursors, however many there are", async () => {
+Deno.test("delete() lists the first 100 affected cursors and counts all of them", async () => {
   await withOne(async (client) => {
     await client.logs.create("a");
     const names = Array.from({ length: 120 }, (_, n) => `c${1_000 + n}`);
@@ -234,7 +237,7 @@ Deno.test("delete() names the first cursors, however many there are", async () =
   });
 });
 
-Deno.test("rename() keeps records and cursors under another name", async () => {
+Deno.test("rename() keeps the log's records and cursors", async () => {
   await withOne(async (client) => {
     await client.logs.create("a");
     await client.produce("one", { log: "a" });
@@ -250,7 +253,7 @@ Deno.test("rename() keeps records and cursors under another name", async () => {
   });
 });
 
-Deno.test("who reads a log gets nothing more of it under another name", async () => {
+Deno.test("a following consumer fails with not_found when its log is renamed", async () => {
   await withOne(async (client) => {
     await client.logs.create("a");
     await client.produce("one", { log: "a" });
@@ -267,7 +270,7 @@ Deno.test("who reads a log gets nothing more of it under another name", async ()
   });
 });
 
-Deno.test("a reader that waits at the end of a log learns that it was deleted", () =>
+Deno.test("a following consumer fails with not_found when its log is deleted", () =>
   withOne(async (client) => {
     await client.logs.create("orders");
     await client.produce("one", { log: "orders" });
@@ -277,7 +280,10 @@ Deno.test("a reader that waits at the end of a log learns that it was deleted", 
     await client.logs.delete("orders");
     const waited = AbortSignal.timeout(5_000);
     const late = new Promise((_, reject) =>
-      waited.addEventListener("abort", () => reject(new Error("it waits on")))
+      waited.addEventListener(
+        "abort",
+        () => reject(new Error("the consumer is still waiting")),
+      )
     );
     await assert.rejects(Promise.race([next, late]), { code: "not_found" });
   }));

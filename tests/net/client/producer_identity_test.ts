@@ -1,9 +1,9 @@
-/** Producers that are replaced: what the one before sends is refused. */
+/** Tests fencing between producers that share an identity. */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
 
-Deno.test("producer() with a higher epoch fences the one before, also after a restart of the agent", async () => {
+Deno.test("a producer with a higher epoch fences the previous one, also after an agent restart", async () => {
   const directory = await Deno.makeTempDir({ prefix: "proglog_epoch_" });
   const options = agentOptions(directory, { kind: "insecure" });
   const isFenced = (error: unknown) =>

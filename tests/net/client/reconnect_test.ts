@@ -1,4 +1,7 @@
-/** The retry rule of followers and cursor readers, on a simulated clock. */
+/**
+ * Tests the reconnect policy of consumers and subscriptions on a simulated
+ * clock.
+ */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
@@ -12,13 +15,16 @@ const TIMEOUT_MS = 10_000;
 const OUTAGE_MS = 600_000;
 
 const READERS = {
-  "a follower": (client, options) =>
+  "a following consumer": (client, options) =>
     client.consume({ follow: true, ...options }),
-  "a cursor reader": (client, options) =>
+  "a subscription": (client, options) =>
     client.subscribe({ cursor: "billing", ...options }).batches(),
 };
 
-/** One agent that responds once to each stream. `agent.state` makes it fail. */
+/**
+ * Creates a client and a fake agent that sends one response per stream.
+ * `agent.state` selects how the agent fails.
+ */
 function setUp(reconnectTimeoutMs = Infinity) {
   const cluster = new MemoryCluster(["a"]);
   const { time } = cluster;
@@ -76,7 +82,9 @@ function setUp(reconnectTimeoutMs = Infinity) {
     reconnectTimeoutMs,
   });
   const sleep = (ms) => new Promise<void>((done) => time.after(ms, done));
-  /** Starts a reader, and returns how and when it ends. */
+  /**
+   * Starts a reader, and returns an object that records how and when it ends.
+   */
   const watch = (reader) => {
     const seen = { result: "running", atMs: NaN };
     const end = (result) =>
@@ -112,7 +120,7 @@ for (const [name, read] of Object.entries(READERS)) {
     assert.deepEqual(seen, { result: "unavailable", atMs: TIMEOUT_MS });
   });
 
-  Deno.test(`${name} gives up after reconnectTimeoutMs, its own or the client's`, async () => {
+  Deno.test(`${name} gives up after its own reconnectTimeoutMs, or else the client's`, async () => {
     for (const [own, expectedMs] of [[undefined, 30_000], [2_000, 2_000]]) {
       const { time, agent, client, sleep, watch } = setUp(30_000);
       await using _ = client;
@@ -137,7 +145,7 @@ for (const [name, read] of Object.entries(READERS)) {
     assert.equal(agent.streamCount, 1 + 3);
   });
 
-  Deno.test(`${name} stops at once if its signal aborts during an outage`, async () => {
+  Deno.test(`${name} stops immediately if its signal is aborted during an outage`, async () => {
     for (const state of ["down", "silent", "throttling"]) {
       const { time, agent, client, sleep, watch } = setUp();
       await using _ = client;

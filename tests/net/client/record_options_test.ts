@@ -1,4 +1,4 @@
-/** The key, headers and delayMs options of produce() and send(). */
+/** Tests the `key`, `headers` and `delayMs` options of `produce` and `send`. */
 import assert from "node:assert/strict";
 import { RecordBuilder } from "../../../net/client/mod.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
@@ -47,7 +47,7 @@ Deno.test("produce() and send() apply key and headers to every form of batch", a
   });
 });
 
-Deno.test("delayMs becomes the only not-before header, in whole milliseconds", async () => {
+Deno.test("delayMs replaces the not-before header with a time in whole milliseconds", async () => {
   await withClient(async (client) => {
     const days90 = 90 * 86_400_000;
     const startMs = Date.now();
@@ -89,7 +89,7 @@ Deno.test("produce() rejects invalid record options by name and appends nothing"
   });
 });
 
-Deno.test("produce() warns once of each kind of delay that would be ignored or misread", async () => {
+Deno.test("produce() warns once about each kind of delay that would be ignored or misread", async () => {
   await withClient(async (client) => {
     const warnings = await captureWarnings(async () => {
       for (const value of ["tomorrow", "next week", "1900000000"]) {

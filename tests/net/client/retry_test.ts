@@ -1,3 +1,5 @@
+// Tests which error `Retry` reports when an operation times out.
+
 import assert from "node:assert/strict";
 import { outcomeOf, ProglogError } from "../../../core/errors.ts";
 import { Retry } from "../../../net/client/retry.ts";
@@ -6,7 +8,7 @@ import { SeededRandom } from "../../sim/world/random.ts";
 
 const LATE = new ProglogError("deadline_exceeded", "The deadline passed");
 
-Deno.test("reasonOf() says which voters are missing rather than that time is over", async () => {
+Deno.test("errorToReport() prefers an earlier loss of quorum to a timeout", async () => {
   const time = new InstantTime();
   const env = { clock: time, scheduler: time, random: new SeededRandom(1) };
   const retry = new Retry(env, 10_000);
@@ -19,16 +21,20 @@ Deno.test("reasonOf() says which voters are missing rather than that time is ove
   );
   const told = retry.reasonOf(LATE);
   assert.match(told.message, /1 of 3 voters/);
-  assert.equal(outcomeOf(told), "unknown", "the last try may have been done");
+  assert.equal(
+    outcomeOf(told),
+    "unknown",
+    "the last attempt may have been applied",
+  );
 });
 
-Deno.test("reasonOf() names the member that blocks a feature when the last attempt times out", async () => {
+Deno.test("errorToReport() prefers an earlier unsupported feature to a timeout", async () => {
   const time = new InstantTime();
   const env = { clock: time, scheduler: time, random: new SeededRandom(1) };
   for (const kind of ["feature_unsupported", "feature_unconfirmed"]) {
     const retry = new Retry(env, 10_000);
     await retry.pause(
-      new ProglogError("unavailable", "node-2 is in the way", {
+      new ProglogError("unavailable", "node-2 does not support the feature", {
         details: { kind },
         outcome: "not_done",
       }),

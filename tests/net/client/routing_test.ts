@@ -1,4 +1,4 @@
-/** The client against a cluster in memory: who gets which call, and what breaks. */
+/** Tests routing and failover of the client against an in-memory cluster. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
@@ -81,7 +81,7 @@ function countOf(cluster: MemoryCluster, method: string): string[] {
   );
 }
 
-Deno.test("produce() goes to the leader, whichever server was named", async () => {
+Deno.test("produce() goes to the leader, regardless of the seed address", async () => {
   await withCluster(async (cluster, client) => {
     assert.deepEqual(await client.produce(record("x")), {
       offset: 0,
@@ -95,7 +95,7 @@ Deno.test("produce() goes to the leader, whichever server was named", async () =
   });
 });
 
-Deno.test("consume() goes round the followers", async () => {
+Deno.test("consume() rotates through the followers", async () => {
   await withCluster(async (cluster, client) => {
     await fill(cluster);
     for (let n = 0; n < 4; n++) {
@@ -105,7 +105,7 @@ Deno.test("consume() goes round the followers", async () => {
   });
 });
 
-Deno.test("consume() at consistency leader goes to the leader", async () => {
+Deno.test('consume() with consistency "leader" goes to the leader', async () => {
   await withCluster(async (cluster, client) => {
     await fill(cluster);
     await consume(client, { start: "earliest", consistency: "leader" });
@@ -113,7 +113,7 @@ Deno.test("consume() at consistency leader goes to the leader", async () => {
   });
 });
 
-Deno.test("one server, known to itself by another name, has one connection", async () => {
+Deno.test("a single server that advertises a different address gets only one connection", async () => {
   const options = { names: ["a"], seeds: ["a"] };
   await withCluster(async (cluster, client) => {
     const node = cluster.node("a");
@@ -126,10 +126,10 @@ Deno.test("one server, known to itself by another name, has one connection", asy
   }, options);
 });
 
-Deno.test("produce() goes through another server when the leader is out of reach", async () => {
+Deno.test("produce() goes through another server when the leader is unreachable", async () => {
   await withCluster(async (cluster, client) => {
     const { dial } = cluster.node("a");
-    // Other nodes reach it, this client does not.
+    // The leader is reachable from other nodes, but not from this client.
     cluster.node("a").dial = (peer) =>
       peer.role === "peer"
         ? dial.call(cluster.node("a"), peer)
@@ -139,7 +139,7 @@ Deno.test("produce() goes through another server when the leader is out of reach
   });
 });
 
-Deno.test("a client without any server in reach says so at once", async () => {
+Deno.test("a call fails immediately if every server refuses the connection", async () => {
   await withCluster(async (cluster, client) => {
     for (const node of cluster.nodes.values()) node.isReachable = false;
     await assert.rejects(client.servers(), { message: "refused" });
@@ -147,7 +147,7 @@ Deno.test("a client without any server in reach says so at once", async () => {
   });
 });
 
-Deno.test("servers() and status() answer for the server that was named", async () => {
+Deno.test("servers() and status() go to the seed address", async () => {
   await withCluster(async (cluster, client) => {
     assert.deepEqual((await client.servers()).map(({ id }) => id), ABC);
     assert.equal((await client.status()).nodeName, "b");
@@ -155,7 +155,7 @@ Deno.test("servers() and status() answer for the server that was named", async (
   });
 });
 
-Deno.test("a Producer follows the leader, and no record is lost or doubled", async () => {
+Deno.test("a Producer follows a leader change without losing or duplicating records", async () => {
   await withCluster(async (cluster, client) => {
     const producer = client.producer();
     cluster.node("a").afterAppend = () => {
@@ -171,7 +171,7 @@ Deno.test("a Producer follows the leader, and no record is lost or doubled", asy
   });
 });
 
-Deno.test("a Producer that the log forgot goes on under a new id", async () => {
+Deno.test("a Producer that the leader has expired continues with a new ID", async () => {
   await withCluster(async (cluster, client) => {
     const producer = client.producer();
     await producer.send(record("one"));
@@ -190,7 +190,7 @@ Deno.test("a Producer that the log forgot goes on under a new id", async () => {
   });
 });
 
-Deno.test("a Producer that was forgotten with a request of unknown outcome fails", async () => {
+Deno.test("an expired Producer fails if a request has an unknown outcome", async () => {
   await withCluster(async (cluster, client) => {
     const producer = client.producer();
     await producer.send(record("one"));
@@ -204,17 +204,21 @@ Deno.test("a Producer that was forgotten with a request of unknown outcome fails
     await assert.rejects(producer.send(record("two")), {
       code: "out_of_order",
     });
-    assert.equal(cluster.appended.length, 2, "it was appended, and not twice");
+    assert.equal(
+      cluster.appended.length,
+      2,
+      "the record was appended exactly once",
+    );
   });
 });
 
 function outOfOrder(expectedSequence: number): ProglogError {
-  return new ProglogError("out_of_order", "another comes next", {
+  return new ProglogError("out_of_order", "unexpected sequence number", {
     details: { expectedSequence },
   });
 }
 
-Deno.test("a Producer waits while nobody leads", async () => {
+Deno.test("a Producer waits while there is no leader", async () => {
   await withCluster(async (cluster, client) => {
     cluster.leader = undefined;
     const producer = client.producer();
@@ -225,13 +229,13 @@ Deno.test("a Producer waits while nobody leads", async () => {
   });
 });
 
-Deno.test("a Producer on a server that passes writes on moves to the leader", async () => {
+Deno.test("a Producer moves from a forwarding follower to the new leader", async () => {
   await withCluster(async (cluster, client) => {
     const producer = client.producer();
     await producer.send(record("one"));
     cluster.leader = "c";
     await producer.send(record("two"));
-    // The list is read again while calls run, without a failure.
+    // The periodic refresh finds the new leader, although no call fails.
     while (!cluster.node("c").calls.includes("/log.v1.Log/ProduceStream")) {
       await producer.send(record("more"));
     }
@@ -243,7 +247,7 @@ Deno.test("a Producer on a server that passes writes on moves to the leader", as
   });
 });
 
-Deno.test("a Producer that was idle for long survives a broken connection", async () => {
+Deno.test("a Producer survives a lost connection after a long idle period", async () => {
   await withCluster(async (cluster, client) => {
     const producer = client.producer();
     await producer.send(record("one"));
@@ -254,7 +258,7 @@ Deno.test("a Producer that was idle for long survives a broken connection", asyn
   });
 });
 
-Deno.test("a Producer that gives up while it dials ends, and opens no call any more", async () => {
+Deno.test("a Producer that times out while connecting opens no stream afterwards", async () => {
   await withCluster(async (cluster, client) => {
     const producer = client.producer();
     await assert.rejects(
@@ -266,7 +270,7 @@ Deno.test("a Producer that gives up while it dials ends, and opens no call any m
   }, { dialMs: 20_000 });
 });
 
-Deno.test("consume() goes on at its next offset on another server", async () => {
+Deno.test("consume() resumes at the next offset on another server", async () => {
   await withCluster(async (cluster, client) => {
     await fill(cluster);
     const b = cluster.node("b");
@@ -281,8 +285,8 @@ Deno.test("consume() goes on at its next offset on another server", async () => 
 
 for (
   const [what, lagsAt, streamCount] of [
-    ["waits for a server that lags behind what it has read", 2, 3],
-    ["that resumes on a lagging server does not end before the end", 7, 2],
+    ["waits for a server that lags behind the records already read", 2, 3],
+    ["does not end early when it resumes on a lagging server", 7, 2],
   ] as const
 ) {
   Deno.test(`consume() ${what}`, async () => {
@@ -308,7 +312,7 @@ for (
   });
 }
 
-Deno.test("consume() past the end of the log is an error, not a wait", async () => {
+Deno.test("consume() fails for an offset beyond the end of the log", async () => {
   await withCluster(async (cluster, client) => {
     await fill(cluster);
     await assert.rejects(
@@ -318,7 +322,7 @@ Deno.test("consume() past the end of the log is an error, not a wait", async () 
   });
 });
 
-Deno.test("two clients know nothing of each other (defect 14)", async () => {
+Deno.test("two clients share no routing state", async () => {
   await withCluster(async (first, one) => {
     await withCluster(async (second, two) => {
       first.leader = "c";
@@ -330,7 +334,7 @@ Deno.test("two clients know nothing of each other (defect 14)", async () => {
   });
 });
 
-Deno.test("a Producer leaves a leader that hangs, once another one leads", async () => {
+Deno.test("a Producer leaves a hung leader once another server is elected", async () => {
   await withCluster(async (cluster, client) => {
     const producer = client.producer();
     await producer.send(record("one"));
@@ -350,7 +354,7 @@ Deno.test("a Producer leaves a leader that hangs, once another one leads", async
   });
 });
 
-Deno.test("a Producer that is refused by a second leader does not call an open request refused", async () => {
+Deno.test("a Producer reports an unknown outcome if a new leader rejects a resent request", async () => {
   await withCluster(async (cluster, client) => {
     const producer = client.producer();
     await producer.send(record("one"));
@@ -376,7 +380,7 @@ Deno.test("a Producer that is refused by a second leader does not call an open r
   });
 });
 
-Deno.test("produce() without a key is given back when its leader hangs and another one leads", async () => {
+Deno.test("produce() fails with an unknown outcome when its leader hangs and is replaced", async () => {
   await withCluster(async (cluster, client) => {
     await client.produce(record("one"));
     const fromMs = cluster.time.monotonicMs();
@@ -390,7 +394,7 @@ Deno.test("produce() without a key is given back when its leader hangs and anoth
   });
 });
 
-Deno.test("produce() without a key waits for a slow leader that still leads", async () => {
+Deno.test("produce() waits for a slow server that is still the leader", async () => {
   await withCluster(async (cluster, client) => {
     await client.produce(record("one"));
     cluster.node("a").afterAppend = () => sleep(cluster, 5_000);
@@ -398,7 +402,7 @@ Deno.test("produce() without a key waits for a slow leader that still leads", as
   });
 });
 
-Deno.test("calls without a key stay with a leader that is busy, while no other leads", async () => {
+Deno.test("produce() stays with a leader that is also slow to respond to health checks", async () => {
   for (const names of [["a"], ABC]) {
     await withCluster(async (cluster, client) => {
       await client.produce(record("one"));
@@ -409,7 +413,7 @@ Deno.test("calls without a key stay with a leader that is busy, while no other l
   }
 });
 
-Deno.test("a client that dials a leader which hangs goes through another server", async () => {
+Deno.test("a client goes through another server if connecting to the leader hangs", async () => {
   await withCluster(async (cluster, client) => {
     const a = cluster.node("a");
     const { dial } = a;
@@ -424,7 +428,7 @@ Deno.test("a client that dials a leader which hangs goes through another server"
   });
 });
 
-Deno.test("a Producer leaves a leader that is cut off from the others", async () => {
+Deno.test("a Producer leaves a partitioned leader", async () => {
   await withCluster(async (cluster, client) => {
     const producer = client.producer();
     await producer.send(record("one"));
@@ -435,7 +439,7 @@ Deno.test("a Producer leaves a leader that is cut off from the others", async ()
   }, { seeds: ["a"] });
 });
 
-Deno.test("produce() without a key leaves a server that is cut off from the others", async () => {
+Deno.test("produce() leaves a partitioned server", async () => {
   await withCluster(async (cluster, client) => {
     await client.produce(record("one"));
     cluster.node("a").isCutOff = true;
@@ -446,7 +450,7 @@ Deno.test("produce() without a key leaves a server that is cut off from the othe
   }, { seeds: ["a"] });
 });
 
-Deno.test("consume() with follow leaves a follower that is cut off from the others", async () => {
+Deno.test("consume() with follow leaves a partitioned follower", async () => {
   await withCluster(async (cluster, client) => {
     await fill(cluster);
     const b = cluster.node("b");
@@ -464,7 +468,7 @@ Deno.test("consume() with follow leaves a follower that is cut off from the othe
   });
 });
 
-Deno.test("consume() with follow stays where it is while nobody leads", async () => {
+Deno.test("consume() with follow keeps its stream while there is no leader", async () => {
   await withCluster(async (cluster, client) => {
     await fill(cluster);
     const stop = new AbortController();
@@ -477,11 +481,11 @@ Deno.test("consume() with follow stays where it is while nobody leads", async ()
   });
 });
 
-Deno.test("consume() asks the leader when a follower cannot say that it is fresh", async () => {
+Deno.test("consume() falls back to the leader when a follower's read barrier fails", async () => {
   await withCluster(async (cluster, client) => {
     await fill(cluster);
     cluster.node("b").readBarrier = () => {
-      throw new ProglogError("unavailable", "no leader answers");
+      throw new ProglogError("unavailable", "no leader responds");
     };
     const values = await consume(client, {
       start: "earliest",
@@ -491,7 +495,7 @@ Deno.test("consume() asks the leader when a follower cannot say that it is fresh
   }, { names: ["a", "b"] });
 });
 
-Deno.test("consume() with follow outlives failures that are far apart in a quiet log", async () => {
+Deno.test("consume() with follow survives occasional disconnects on an idle log", async () => {
   await withCluster(async (cluster, client) => {
     const stop = new AbortController();
     const { signal } = stop;
@@ -514,7 +518,7 @@ for (
     { start: "time", offset: 1e15 },
   ] as const
 ) {
-  Deno.test(`consume() from ${range.start} skips nothing over a connection that broke before the first record`, async () => {
+  Deno.test(`consume() from ${range.start} skips nothing if the connection is lost before the first record`, async () => {
     await withCluster(async (cluster, client) => {
       await fill(cluster);
       for (const { backend } of cluster.nodes.values()) {
@@ -526,7 +530,8 @@ for (
       const batches = client.consume({ ...range, follow: true });
       const first = batches.next();
       await sleep(cluster, 100);
-      // The consumer waits at the end; what comes now is what it waits for.
+      // The consumer is waiting at the end of the log, so it must get the
+      // records appended during the outage.
       for (const node of cluster.nodes.values()) node.kill();
       for (const value of ["new1", "new2"]) {
         await cluster.node("a").backend.log("")?.propose(record(value));
@@ -539,7 +544,7 @@ for (
   });
 }
 
-Deno.test("consume() of a server that skips a record fails and gives nothing behind the gap", async () => {
+Deno.test("consume() fails if a server skips a record, and yields nothing after the gap", async () => {
   await withCluster(async (cluster, client) => {
     await fill(cluster);
     for (const { backend } of cluster.nodes.values()) {
@@ -550,11 +555,14 @@ Deno.test("consume() of a server that skips a record fails and gives nothing beh
       Object.assign(backend, { log: () => log });
     }
     const batches = client.consume({ offset: 0 });
-    await assert.rejects(batches.next(), /sent offset 4 where 0 comes next/);
+    await assert.rejects(batches.next(), /got 4, expected 0/);
   });
 });
 
-/** A node of another cluster has the place of `c`, and leads there. */
+/**
+ * Replaces node `c` with the leader of another cluster, and returns that
+ * cluster.
+ */
 function replaceC(cluster: MemoryCluster): MemoryCluster {
   const foreign = new MemoryCluster(["c"]);
   foreign.node("c").belongTo("blue");
@@ -563,7 +571,7 @@ function replaceC(cluster: MemoryCluster): MemoryCluster {
   return foreign;
 }
 
-Deno.test("consume() reads nothing of another cluster that has a server's address", async () => {
+Deno.test("consume() does not read from another cluster that has taken over a server's address", async () => {
   await withCluster(async (cluster, client) => {
     replaceC(cluster);
     await fill(cluster);
@@ -574,7 +582,7 @@ Deno.test("consume() reads nothing of another cluster that has a server's addres
   });
 });
 
-Deno.test("produce() and a producer write nothing into another cluster, whichever server is first", async () => {
+Deno.test("produce() and a Producer do not write to another cluster, even if it is the first seed", async () => {
   const options = { seeds: ["c", "b"], clusterId: "red" };
   await withCluster(async (cluster, client) => {
     const foreign = replaceC(cluster);
@@ -587,12 +595,12 @@ Deno.test("produce() and a producer write nothing into another cluster, whicheve
     assert.equal(
       foreign.node("c").calls.length,
       0,
-      "refused before any handler",
+      "the request is rejected before any handler runs",
     );
   }, options);
 });
 
-Deno.test("a client fails with wrong_cluster where only another cluster answers", async () => {
+Deno.test("a call fails with wrong_cluster if only another cluster responds", async () => {
   const options = { seeds: ["c"], clusterId: "red" };
   await withCluster(async (cluster, client) => {
     replaceC(cluster);
@@ -603,7 +611,7 @@ Deno.test("a client fails with wrong_cluster where only another cluster answers"
   }, options);
 });
 
-Deno.test("a client leaves a server that has stopped serving", async () => {
+Deno.test("a client avoids a fenced server if it has another seed", async () => {
   await withCluster(async (cluster, client) => {
     cluster.node("b").fenced = new ProglogError("unavailable", "copied");
     await assert.rejects(client.produce(record("x")), { code: "unavailable" });

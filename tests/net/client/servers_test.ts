@@ -1,4 +1,6 @@
-/** What GetServers answers make of endpoints. */
+/**
+ * Tests how a server list becomes endpoints, and how the picker orders them.
+ */
 import assert from "node:assert/strict";
 import {
   afterAnswer,
@@ -8,6 +10,7 @@ import {
   Picker,
 } from "../../../net/client/routing.ts";
 
+/** Returns a server list. A trailing "*" marks the leader. */
 function listed(...addresses: string[]): ListedServer[] {
   return addresses.map((address) => ({
     rpcAddr: address.replace("*", ""),
@@ -24,18 +27,18 @@ function endpoints(...addresses: string[]): Endpoints {
   });
 }
 
-function picks(kind: "write" | "read" | "ask", of: Endpoints): string[] {
+function picks(kind: "write" | "read" | "node", of: Endpoints): string[] {
   const picker = new Picker();
   return Array.from({ length: 5 }, () => picker.order(kind, of)[0] ?? "none");
 }
 
-Deno.test("afterAnswer() tells the leader from the followers (reference: TestResolver)", () => {
+Deno.test("updateEndpoints() separates the leader from the followers", () => {
   const { leader, followers } = endpoints("localhost:9001*", "localhost:9002");
   assert.equal(leader, "localhost:9001");
   assert.deepEqual(followers, ["localhost:9002"]);
 });
 
-Deno.test("afterAnswer() drops a leader that the new list does not have (defect 14)", () => {
+Deno.test("updateEndpoints() forgets a leader that the new list does not mark", () => {
   const before = endpoints("a*", "b");
   const after = afterAnswer(before, {
     from: "b",
@@ -48,22 +51,22 @@ Deno.test("afterAnswer() drops a leader that the new list does not have (defect 
   assert.ok(Object.isFrozen(after) && Object.isFrozen(after.followers));
 });
 
-Deno.test("afterAnswer() of a single server keeps the address that answered", () => {
+Deno.test("updateEndpoints() keeps the responding address for a single server", () => {
   assert.equal(endpoints("its-own-name:8400*").leader, "seed");
   assert.deepEqual(endpoints("its-own-name:8400").followers, ["seed"]);
 });
 
-Deno.test("afterAnswer() of an empty list keeps the server that answered", () => {
+Deno.test("updateEndpoints() keeps the responding address for an empty list", () => {
   assert.deepEqual(endpoints().followers, ["seed"]);
 });
 
-Deno.test("order() without an answer has the seeds (reference: TestPickerNoSubConnAvailable)", () => {
+Deno.test("order() returns the seeds before any server list is known", () => {
   const nothing = initialEndpoints(["s1", "s2"]);
   assert.deepEqual(new Picker().order("write", nothing), ["s1", "s2"]);
   assert.deepEqual(new Picker().order("read", nothing), ["s1", "s2"]);
 });
 
-Deno.test("order() sends writes to the leader (reference: TestPickerProducesToLeader)", () => {
+Deno.test("order() sends writes to the leader", () => {
   assert.deepEqual(picks("write", endpoints("a", "b*", "c")), [
     "b",
     "b",
@@ -73,7 +76,7 @@ Deno.test("order() sends writes to the leader (reference: TestPickerProducesToLe
   ]);
 });
 
-Deno.test("order() sends reads round the followers (reference: TestPickerConsumesFromFollowers)", () => {
+Deno.test("order() rotates reads through the followers", () => {
   assert.deepEqual(picks("read", endpoints("a", "b*", "c")), [
     "a",
     "c",
@@ -83,15 +86,15 @@ Deno.test("order() sends reads round the followers (reference: TestPickerConsume
   ]);
 });
 
-Deno.test("order() sends reads to the leader where there is no follower", () => {
+Deno.test("order() sends reads to the leader if there is no follower", () => {
   assert.equal(picks("read", endpoints("a*"))[0], "seed");
 });
 
-Deno.test("order() asks the server that the user named", () => {
-  assert.equal(picks("ask", endpoints("a*", "b"))[0], "seed");
+Deno.test("order() sends node calls to the seed address", () => {
+  assert.equal(picks("node", endpoints("a*", "b"))[0], "seed");
 });
 
-Deno.test("order() has every server behind the pick, each once", () => {
+Deno.test("order() lists every other server once as a fallback", () => {
   const order = new Picker().order("read", endpoints("a", "seed*", "c"));
   assert.deepEqual(order, ["a", "c", "seed"]);
 });

@@ -1,4 +1,7 @@
-/** What a subscription says on the calls after its first one, which was broken. */
+/**
+ * Tests what a subscription sends after it reconnects, against a scripted
+ * server.
+ */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
@@ -27,23 +30,28 @@ import { SeededRandom } from "../../sim/world/random.ts";
 const LATE_LEASE_MS = 500;
 const TIMEOUT_MS = 5_000;
 
-/** Of one Subscribe, as a test plays the server. */
+/** The server's side of one Subscribe call. */
 interface Served {
   send(answer: MessageInitShape<typeof SubscribeResponseSchema>): void;
-  /** The next offset that the reader commits; undefined at the end of the call. */
+  /**
+   * Waits for the next offset that the client commits; undefined if the call
+   * ends first.
+   */
   committed(): Promise<number | undefined>;
 }
 
 type Script = (served: Served) => Promise<void>;
 
-/** A client of a server that serves one script for each call in turn. */
+/**
+ * Returns a client whose server runs the next script for each Subscribe call.
+ */
 function clientOf(cluster: MemoryCluster, scripts: Script[]): ProglogClient {
   const { backend } = cluster.node("a");
   const subscribe: MethodHandler = {
     kind: "bidi",
     handle: async (messages, sink) => {
       const script = scripts.shift();
-      assert.ok(script !== undefined, "One call too many");
+      assert.ok(script !== undefined, "Unexpected additional Subscribe call");
       await script(servedOver(messages[Symbol.asyncIterator](), sink));
     },
   };
@@ -92,7 +100,7 @@ function servedOver(
 }
 
 function broken(): ProglogError {
-  return new ProglogError("unavailable", "The call is broken");
+  return new ProglogError("unavailable", "The call failed");
 }
 
 function pause({ time }: MemoryCluster, ms: number): Promise<void> {
@@ -104,7 +112,7 @@ function record(offset: number) {
   return { baseOffset: BigInt(offset), count: 1, records };
 }
 
-Deno.test("an ack waits for the lease where the call was broken meanwhile", async () => {
+Deno.test("after a reconnect, an ack is not sent until the lease is reacquired", async () => {
   const cluster = new MemoryCluster(["a"]);
   const said: unknown[] = [];
   const client = clientOf(cluster, [
@@ -132,7 +140,7 @@ Deno.test("an ack waits for the lease where the call was broken meanwhile", asyn
   await client.close();
 });
 
-Deno.test("acks are sent again after a call that ended with one under way", async () => {
+Deno.test("acks are sent again after a call ends with an ack pending", async () => {
   const cluster = new MemoryCluster(["a"]);
   const second = Promise.withResolvers<number | undefined>();
   const client = clientOf(cluster, [
@@ -159,11 +167,11 @@ Deno.test("acks are sent again after a call that ended with one under way", asyn
 
 for (
   const [state, answer] of Object.entries({
-    "in line": { waiting: { holder: "ann" } },
+    "for the lease": { waiting: { holder: "ann" } },
     "at the end of the log": { lease: { epoch: 1n } },
   })
 ) {
-  Deno.test(`a call that breaks after long ${state} is mended`, async () => {
+  Deno.test(`a subscription reconnects after a long wait ${state}`, async () => {
     const cluster = new MemoryCluster(["a"]);
     const client = clientOf(cluster, [
       async ({ send }) => {

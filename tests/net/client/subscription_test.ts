@@ -1,4 +1,4 @@
-/** Cursors and leases through a real agent: what a program sees. */
+/** Tests cursors, leases and subscriptions against a real agent. */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { RecordBuilder } from "../../../net/client/mod.ts";
@@ -37,7 +37,7 @@ async function produce(client: ProglogClient, count: number): Promise<void> {
   await client.produce(builder.take());
 }
 
-/** Reads and acks `count` records, then leaves the loop. */
+/** Reads and acknowledges `count` records, then ends the subscription. */
 async function read(
   client: ProglogClient,
   options: SubscribeOptions & { count: number },
@@ -51,7 +51,7 @@ async function read(
   return values;
 }
 
-Deno.test("subscribe() goes on where the cursor is, for whoever comes next", async () => {
+Deno.test("subscribe() resumes at the offset that the previous subscriber committed", async () => {
   await withOne(async (client) => {
     await produce(client(), 5);
     const cursor = "billing";
@@ -64,13 +64,13 @@ Deno.test("subscribe() goes on where the cursor is, for whoever comes next", asy
     const { cursors } = client();
     const info = await cursors.get({ cursor });
     assert.equal(info.nextOffset, 5);
-    // The lease is given back behind the call that ended.
+    // The lease is released asynchronously after the call ends.
     while ((await cursors.get({ cursor })).holder !== undefined);
     assert.equal(info.lagRecords, 0);
   });
 });
 
-Deno.test("a second reader waits, and takes over where the first one ends", async () => {
+Deno.test("a second subscriber waits, and takes over when the first disconnects", async () => {
   await withOne(async (client) => {
     await produce(client(), 3);
     const cursor = "billing";
@@ -90,13 +90,14 @@ Deno.test("a second reader waits, and takes over where the first one ends", asyn
     });
     assert.equal(await waiting.promise, "ann");
     assert.equal((await client().cursors.get({ cursor })).waiting, 1);
-    // As a killed process: its connection ends, without a word.
+    // Close the connection without releasing the lease, as a killed process
+    // would.
     const killedMs = performance.now();
     await first.close();
     assert.deepEqual(await second, ["r1", "r2"]);
     assert.ok(
       performance.now() - killedMs < leaseMs / 2,
-      "the lease had to expire",
+      "the takeover waited for the lease to expire",
     );
     await iterator.return?.(undefined).catch(() => undefined);
   });
@@ -129,7 +130,7 @@ Deno.test("commits of an older lease are fenced, and a reset ends the lease", as
   });
 });
 
-Deno.test("a cursor is moved and deleted by its maker, and by who administers the log", async () => {
+Deno.test("only a cursor's creator and the log's administrators can reset or delete it", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_owners_" });
   try {
     initSecurityFiles({ directory });
@@ -175,7 +176,7 @@ Deno.test("a cursor is moved and deleted by its maker, and by who administers th
   }
 });
 
-Deno.test("cursors are listed with their lag, deleted, and never past the end", async () => {
+Deno.test("cursors report their lag, reject a commit beyond the end, and can be deleted", async () => {
   await withOne(async (client) => {
     await produce(client(), 4);
     const { cursors } = client();
@@ -202,7 +203,7 @@ Deno.test("cursors are listed with their lag, deleted, and never past the end", 
   });
 });
 
-Deno.test("await using ends a subscription that waits for records", async () => {
+Deno.test("disposing a subscription ends an iteration that is waiting for records", async () => {
   await withOne(async (client) => {
     const { cursors } = client();
     const cursor = "billing";

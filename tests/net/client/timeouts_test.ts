@@ -1,4 +1,7 @@
-/** A timeout is a bound: every call, against every way of not being answered. */
+/**
+ * Tests that every call respects its timeout under every kind of server
+ * failure.
+ */
 import assert from "node:assert/strict";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
@@ -10,10 +13,10 @@ import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
-/** What a client dials, and how long a silent server is borne while it does. */
+/** The simulated time limit of one connection attempt. */
 const CONNECT_TIMEOUT_MS = 3_000;
 const BARRIER_TIMEOUT_MS = 5_000;
-/** The timers of deadlines have ticks. */
+/** Tolerance for the granularity of deadline timers. */
 const SLACK_MS = 100;
 
 type Dial = (
@@ -25,7 +28,7 @@ function sleep({ time }: MemoryCluster, ms: number): Promise<void> {
   return new Promise((done) => time.after(ms, done));
 }
 
-/** An agent that asks in vain whether its reads are fresh. */
+/** Connects to an agent whose read barriers time out. */
 function withoutQuorum(
   cluster: MemoryCluster,
   address: string,
@@ -33,12 +36,15 @@ function withoutQuorum(
   const node = cluster.node(address);
   node.readBarrier = async () => {
     await sleep(cluster, BARRIER_TIMEOUT_MS);
-    throw new ProglogError("unavailable", "no leader answers");
+    throw new ProglogError("unavailable", "no leader responds");
   };
   return node.dial(CLIENT);
 }
 
-/** A process that is stopped: what was connected before is, and says nothing. */
+/**
+ * Returns a connection to a paused process: it stays open, but nothing
+ * responds.
+ */
 function stopped(cluster: MemoryCluster): DialledConnection {
   const { methods } = cluster.node("a");
   const paths = [...methods];
@@ -67,7 +73,7 @@ const TROUBLES: Readonly<Record<string, Dial>> = {
       : withoutQuorum(cluster, address),
   "a black hole": async (cluster) => {
     await sleep(cluster, CONNECT_TIMEOUT_MS);
-    throw new ProglogError("unavailable", "the server does not answer");
+    throw new ProglogError("unavailable", "the server does not respond");
   },
 };
 
@@ -111,11 +117,11 @@ async function drain(
 
 interface Outcome {
   readonly took: number;
-  /** Undefined where it was done. */
+  /** The call's error; undefined if it succeeded. */
   readonly failure: ProglogError | undefined;
 }
 
-/** How long the call took, until it failed in our words or was done. */
+/** Runs a call, and returns its duration and its `ProglogError`, if any. */
 async function outcomeOf(
   dial: Dial,
   call: (client: ProglogClient) => Promise<unknown>,
@@ -144,7 +150,7 @@ async function outcomeOf(
 }
 
 for (const [trouble, dial] of Object.entries(TROUBLES)) {
-  Deno.test(`no call lasts longer than its timeout against ${trouble}`, async () => {
+  Deno.test(`no call exceeds its timeout with ${trouble}`, async () => {
     for (const [name, call] of Object.entries(CALLS)) {
       for (const timeoutMs of [1_000, 7_000]) {
         const { took } = await outcomeOf(dial, call, timeoutMs);
@@ -157,13 +163,13 @@ for (const [trouble, dial] of Object.entries(TROUBLES)) {
   });
 }
 
-Deno.test("consume() that had no time for the agent's reason says that nobody leads", async () => {
+Deno.test("a consistent read that times out reports that there is no leader", async () => {
   const dial = TROUBLES["no quorum"]!;
   const read = CALLS["consume linearizable"]!;
   const { failure } = await outcomeOf(dial, read, 1_000);
   assert.equal(
     failure?.message,
-    "Nobody answered in 1000 ms: no agent knows a leader",
+    "Timed out after 1000 ms waiting for a response: no agent knows of a leader",
   );
   const local = await outcomeOf(dial, CALLS["consume local"]!, 1_000);
   assert.equal(local.failure, undefined);
@@ -213,7 +219,7 @@ for (const [trouble, dial] of Object.entries(SLOW_AGENTS)) {
   });
 }
 
-Deno.test("a unary call gives up on a silent agent at the timeout, and at once on a closed port", async () => {
+Deno.test("a unary call fails at the timeout for a silent agent, and immediately for a closed port", async () => {
   const servers = CALLS["servers"]!;
   const silent = await outcomeOf(frozenUntil(Infinity), servers, 60_000);
   assert.equal(silent.failure?.details["kind"], "silent");

@@ -1,4 +1,4 @@
-/** How the client treats extra properties and null options. */
+/** Tests how the client treats unknown properties and null options. */
 import assert from "node:assert/strict";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
@@ -9,7 +9,10 @@ const js = (value: unknown) => value as never;
 const log = "orders";
 const cursor = "billing";
 
-/** Runs `test` with the log "orders" of three records and a cursor at offset 1. */
+/**
+ * Runs `test` against a log "orders" that has three records and a cursor at
+ * offset 1.
+ */
 async function withOrders(test: (client: ProglogClient) => Promise<void>) {
   const directory = await Deno.makeTempDir({ prefix: "proglog_options_" });
   try {
@@ -99,7 +102,7 @@ Deno.test("the client treats a null option as an absent one", () =>
     });
   }));
 
-Deno.test("a call that deletes rejects a dry run that it would ignore", () =>
+Deno.test("a destructive call rejects a dry-run flag that it would otherwise ignore", () =>
   withOrders(async (client) => {
     const job = { log, queue: "mail", offset: 0 };
     const calls: ((extra: object) => Promise<unknown>)[] = [

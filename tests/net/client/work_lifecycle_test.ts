@@ -1,4 +1,7 @@
-/** How a worker stops, times out, and lives through outages and changes of its queue. */
+/**
+ * Tests how a worker shuts down, times out jobs, and handles outages and
+ * changes to its queue.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -44,7 +47,7 @@ async function info(client, log = QUEUE.log) {
   return (await Array.fromAsync(client.queues.list({ log })))[0];
 }
 
-/** Starts a worker whose handlers wait until the test resolves `finish`. */
+/** Starts a worker whose handlers block until the test calls their `finish`. */
 function start(client, options = {}) {
   const [jobs, warnings] = [[], []];
   const work = client.work({
@@ -110,7 +113,7 @@ testWithJobs(
 );
 
 testWithJobs(
-  "jobTimeoutMs fails a hung attempt and frees its place",
+  "jobTimeoutMs fails a hung attempt and frees its slot",
   2,
   async (client) => {
     const signals = [];
@@ -127,7 +130,7 @@ testWithJobs(
 );
 
 testWithJobs(
-  "a worker survives a thousand long reasons at once, and any thrown value",
+  "a worker reports 1,000 concurrent failures with long messages or unusual thrown values",
   1_000,
   async (client) => {
     const work = client.work({
@@ -147,7 +150,7 @@ testWithJobs(
 );
 
 testWithJobs(
-  "job.release() uses no attempt, and the worker goes on",
+  "job.release() does not count as an attempt, and the worker continues",
   1,
   async (client) => {
     const attempts = [];
@@ -160,7 +163,7 @@ testWithJobs(
 );
 
 testWithJobs(
-  "a handler that blocks beyond its lease succeeds once, with a warning",
+  "a handler that blocks past its lease still succeeds without a rerun, with a warning",
   1,
   async (client) => {
     const warnings = [];
@@ -185,7 +188,7 @@ testWithJobs(
   },
 );
 
-Deno.test("a worker outlasts an outage, and a handler that saw the abort is not taken for done", () =>
+Deno.test("a worker survives an outage, and reruns only the job whose handler saw the abort", () =>
   inDirectory(async (directory) => {
     const options = {
       ...agentOptions(directory, INSECURE),
@@ -205,7 +208,7 @@ Deno.test("a worker outlasts an outage, and a handler that saw the abort is not 
     });
     const [early, watching, unaware] = worker.jobs;
     early.finish();
-    await until("the lease has ended", () => watching.job.signal.aborted);
+    await until("the lease has expired", () => watching.job.signal.aborted);
     watching.finish();
     await sleep(1_000);
     await withAgent(options, async (running) => {
@@ -225,7 +228,7 @@ Deno.test("a worker outlasts an outage, and a handler that saw the abort is not 
   }));
 
 testWithJobs(
-  "a rename lets running jobs finish, then ends the worker",
+  "renaming the log lets running jobs finish, then ends the worker",
   2,
   async (client) => {
     const { jobs, has, ended } = start(client, { attemptsMax: 1 });
@@ -239,7 +242,7 @@ testWithJobs(
 );
 
 testWithJobs(
-  "a reset keeps the settings, and aborts running jobs",
+  "resetting the cursor keeps the queue's settings, and aborts running jobs",
   1,
   async (client) => {
     await client.queues.put({

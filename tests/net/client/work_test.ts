@@ -1,4 +1,4 @@
-/** Work queues through a real agent: what a worker sees. */
+/** Tests workers and work queues against a real agent. */
 import assert from "node:assert/strict";
 import type {
   Job,
@@ -11,7 +11,10 @@ import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
 const LOG = "jobs";
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-/** An agent with a log of jobs with these values; "k:v" has the key k. */
+/**
+ * Runs `test` against an agent with one job per value. A value of the form
+ * "k:v" has the key "k".
+ */
 async function withJobs(
   values: readonly string[],
   test: (client: () => ProglogClient) => Promise<void>,
@@ -38,7 +41,10 @@ function add(client: ProglogClient, values: readonly string[]) {
   return client.produce(records, { log: LOG });
 }
 
-/** Runs until `count` jobs have had a result; answers with what the handler saw. */
+/**
+ * Runs a worker until it has handled `count` jobs. Returns "value attempt" for
+ * each of them.
+ */
 async function runUntil(
   client: ProglogClient,
   { count, ...options }: Partial<WorkOptions> & { readonly count: number },
@@ -64,7 +70,7 @@ async function runUntil(
 const offsetOf = async (client: ProglogClient) =>
   (await client.cursors.get({ log: LOG, cursor: "mail" })).nextOffset;
 
-/** Waits until it is written. */
+/** Waits for the first dead letter and returns it. */
 async function firstLetter(client: ProglogClient): Promise<LogRecord> {
   const log = `${LOG}.dead`;
   for (let count = 0; count === 0;) {
@@ -72,10 +78,10 @@ async function firstLetter(client: ProglogClient): Promise<LogRecord> {
     count = logs[0]?.nextOffset ?? 0;
   }
   const [letter] = await Array.fromAsync(client.records({ log }));
-  return letter ?? assert.fail("There is no letter");
+  return letter ?? assert.fail("There is no dead letter");
 }
 
-Deno.test("work(): workers share the jobs, each of which is done once", async () => {
+Deno.test("work() shares the jobs among workers, and runs each once", async () => {
   await withJobs([], async (client) => {
     const values = Array.from({ length: 300 }, (_, n) => `job ${n}`);
     await add(client(), values);
@@ -97,7 +103,7 @@ Deno.test("work(): workers share the jobs, each of which is done once", async ()
   });
 });
 
-Deno.test("work(): a handler that throws is tried again, later jobs meanwhile", async () => {
+Deno.test("work() retries a job whose handler throws, and runs later jobs in the meantime", async () => {
   await withJobs(["a", "b"], async (client) => {
     const seen = await runUntil(client(), { count: 3, retryMs: 50 }, (job) => {
       if (text(job.value) === "a" && job.attempt === 1) throw new Error("no");
@@ -107,7 +113,7 @@ Deno.test("work(): a handler that throws is tried again, later jobs meanwhile", 
   });
 });
 
-Deno.test("work(): after the last attempt a job is a dead letter, with its reason", async () => {
+Deno.test("work() writes a dead letter with the reason after the last attempt", async () => {
   await withJobs(["x:1"], async (client) => {
     const options = { count: 2, retryMs: 0, attemptsMax: 2 };
     await runUntil(client(), options, () => {
@@ -129,14 +135,14 @@ Deno.test("work(): after the last attempt a job is a dead letter, with its reaso
   });
 });
 
-Deno.test("work(): jobs of one key run one after another, in order", async () => {
+Deno.test("work() with byKey runs the jobs of one key serially and in order", async () => {
   const values = ["a:1", "a:2", "b:1", "a:3", "b:2", "b:3"];
   await withJobs(values, async (client) => {
     const running = new Set<string>();
     const options = { count: 6, concurrency: 6, byKey: true };
     const seen = await runUntil(client(), options, async (job) => {
       const key = text(job.key);
-      assert.ok(!running.has(key), `two jobs of key ${key} run`);
+      assert.ok(!running.has(key), `two jobs with key ${key} are running`);
       running.add(key);
       await new Promise((resolve) => setTimeout(resolve, 5));
       running.delete(key);
@@ -147,7 +153,7 @@ Deno.test("work(): jobs of one key run one after another, in order", async () =>
   });
 });
 
-Deno.test("work(): a delayed job waits for its time, and holds up no other", async () => {
+Deno.test("work() runs a delayed job when it is due, without blocking other jobs", async () => {
   await withJobs([], async (client) => {
     const notBefore = Date.now() + 300;
     await client().produce([
@@ -163,21 +169,21 @@ Deno.test("work(): a delayed job waits for its time, and holds up no other", asy
   });
 });
 
-Deno.test("work(): the jobs of a worker that is gone go to another one, and use no attempt", async () => {
+Deno.test("work() reassigns the jobs of a disconnected worker without counting an attempt", async () => {
   await withJobs(["a"], async (client) => {
     const gone = client();
     const first = gone.work({ log: LOG, queue: "mail", retryMs: 0 });
     const jobs = first[Symbol.asyncIterator]();
     const { value: job } = await jobs.next();
     assert.equal(job && text(job.value), "a");
-    // As if its process had ended.
+    // Simulate the exit of the worker's process.
     await gone.close();
     assert.deepEqual(await runUntil(client(), { count: 1 }), ["a 1"]);
     await first.close();
   });
 });
 
-Deno.test("work(): a worker that stops returns its jobs, which does not count as an attempt", async () => {
+Deno.test("work() releases the jobs of a stopping worker without counting an attempt", async () => {
   await withJobs(["a", "b"], async (client) => {
     for await (
       const job of client().work({ log: LOG, queue: "mail", concurrency: 2 })
@@ -189,7 +195,7 @@ Deno.test("work(): a worker that stops returns its jobs, which does not count as
   });
 });
 
-Deno.test("a queue's cursor is moved by its workers alone, and a reset starts them anew", async () => {
+Deno.test("a queue's cursor rejects commits and subscribers, but can be reset", async () => {
   await withJobs(["a", "b"], async (client) => {
     await runUntil(client(), { count: 2 });
     const { cursors } = client();
@@ -205,7 +211,7 @@ Deno.test("a queue's cursor is moved by its workers alone, and a reset starts th
   });
 });
 
-Deno.test("queues: what is open, what failed, and jobs that an operator decides about", async () => {
+Deno.test("queues.list() counts open and failed jobs, which retry() and discard() can change", async () => {
   await withJobs(["a", "b", "c"], async (client) => {
     const options = { count: 3, concurrency: 3, retryMs: 3_600_000 };
     await runUntil(client(), options, (job) => {
@@ -233,7 +239,7 @@ Deno.test("queues: what is open, what failed, and jobs that an operator decides 
   });
 });
 
-Deno.test("work(): a worker outlives an abandoned call of its own that arrives late", async () => {
+Deno.test("work() survives the late arrival of one of its own abandoned calls", async () => {
   await withJobs([], async (client) => {
     const control = new AbortController();
     const seen: string[] = [];
@@ -242,9 +248,9 @@ Deno.test("work(): a worker outlives an abandoned call of its own that arrives l
       .run((job) => seen.push(text(job.value)));
     await add(client(), ["a"]);
     while (seen.length < 1) await client().status();
-    // Its call breaks, and it connects again.
+    // The reset ends the worker's call, so it reconnects.
     await client().cursors.reset({ log: LOG, cursor: "mail", offset: 1 });
-    // The late call looks to the leader like this one.
+    // To the leader, a late call looks like a second worker with the same name.
     const late = client().work(named).run(() => undefined);
     await assert.rejects(late, /Worker w connected again/);
     await add(client(), ["b"]);
@@ -254,7 +260,7 @@ Deno.test("work(): a worker outlives an abandoned call of its own that arrives l
   });
 });
 
-Deno.test("work(): jobs that retention has removed are passed over, dead ones have an empty letter", async () => {
+Deno.test("work() skips deleted jobs, and writes an empty dead letter for one that was running", async () => {
   await withJobs(["a", "b", "c"], async (client) => {
     const seen = await runUntil(client(), { count: 2 }, async (job) => {
       if (job.offset > 0) return;

@@ -6,7 +6,7 @@ import { fc } from "../../../support/property.ts";
 import { SEED } from "../../../support/seed.ts";
 import { readAnswer, utf8, withStores } from "./support.ts";
 
-/** `lease` selects one of the leases so far, counted from the newest. */
+/** An optional index into the leases acquired so far, newest first. */
 const lease = fc.option(fc.nat(1), { nil: undefined });
 const call = fc.oneof(
   { weight: 3, arbitrary: fc.constant({ kind: "acquire" }) },
@@ -53,7 +53,7 @@ async function observe(store, id: string, calls): Promise<unknown[]> {
   const results = [];
   const ending = [{ kind: "finalize", status: "done" }, { kind: "inspect" }];
   for (const [index, one] of [...calls, ...ending].entries()) {
-    // The reference has no code for an answer that does not exist.
+    // The reference store has no error code for a missing answer.
     const toCode = (error) =>
       /^Stream not found/.test(error.message) ? "missing" : error.code ?? error;
     results.push(await run(one, index).catch(toCode));
@@ -74,7 +74,7 @@ function lossyFetch(random: SeededRandom) {
   };
 }
 
-Deno.test("the store behaves like assistant-stream's own, although requests and responses are lost", () =>
+Deno.test("the store matches assistant-stream's in-memory store despite lost requests and responses", () =>
   withStores(async ({ url, createStore }) => {
     const store = createStore({
       url: [url, url],

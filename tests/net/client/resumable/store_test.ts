@@ -1,4 +1,7 @@
-/** The resumable store against an agent: fencing, outcomes, truncation and input. */
+/**
+ * Tests the resumable store against an agent: fencing, outcomes, truncation and
+ * input validation.
+ */
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import { createResumableStreamContext } from "npm:assistant-stream@0.3.58/resumable";
@@ -8,7 +11,7 @@ import { drain, readAnswer, reader, utf8, withStores } from "./support.ts";
 
 const MISSING = { name: "ResumableStoreError", code: "missing" };
 
-/** Returns a model whose words the test supplies. */
+/** Returns a fake model whose output the test supplies. */
 function manualModel() {
   const cancelled = Promise.withResolvers();
   let controller;
@@ -29,7 +32,7 @@ Deno.test("an answer has one writer and one outcome", (t) =>
     const [store, other] = [createStore(), createStore()];
 
     await t.step(
-      "a regenerated answer has no words of the old model",
+      "a regenerated answer contains no output of the previous generation",
       async () => {
         const tasks = [];
         const context = createResumableStreamContext({
@@ -84,7 +87,7 @@ Deno.test("an answer has one writer and one outcome", (t) =>
     );
 
     await t.step(
-      "of concurrent finalize calls, one wins and its outcome is stored",
+      "exactly one concurrent finalize() wins, and its outcome is stored",
       async () => {
         await store.acquire("race");
         const calls = [store, store, other, other, createStore(), createStore()]
@@ -122,21 +125,24 @@ Deno.test("an answer has one writer and one outcome", (t) =>
       },
     );
 
-    await t.step("a retried delete leaves a newer answer alone", async () => {
-      await store.acquire("kept");
-      let isFirst = true;
-      const deleter = createStore({
-        async fetch(to, init) {
-          const response = await fetch(to, init);
-          if (init.method !== "DELETE" || !isFirst) return response;
-          isFirst = false;
-          await store.acquire("kept");
-          throw new TypeError("connection reset");
-        },
-      });
-      await deleter.delete("kept");
-      assert.equal(await store.status("kept"), "streaming");
-    });
+    await t.step(
+      "a retried delete does not remove a newer answer",
+      async () => {
+        await store.acquire("kept");
+        let isFirst = true;
+        const deleter = createStore({
+          async fetch(to, init) {
+            const response = await fetch(to, init);
+            if (init.method !== "DELETE" || !isFirst) return response;
+            isFirst = false;
+            await store.acquire("kept");
+            throw new TypeError("connection reset");
+          },
+        });
+        await deleter.delete("kept");
+        assert.equal(await store.status("kept"), "streaming");
+      },
+    );
 
     await t.step(
       "an answer continues after an append that the caller saw fail",
@@ -174,7 +180,7 @@ Deno.test("an incomplete answer ends with an error", (t) =>
       return { lease, cursor, rest: drain(entries) };
     }
 
-    await t.step("it is deleted", async () => {
+    await t.step("when it is deleted", async () => {
       const { lease, rest } = await startAnswer("deleted");
       await store.delete("deleted");
       assert.equal((await rest).error?.code, "missing");
@@ -185,7 +191,7 @@ Deno.test("an incomplete answer ends with an error", (t) =>
       );
     });
 
-    await t.step("it is renamed", async () => {
+    await t.step("when it is renamed", async () => {
       await store.acquire("renamed");
       await store.append("renamed", "half");
       const entries = reader(store, "renamed");
@@ -195,7 +201,7 @@ Deno.test("an incomplete answer ends with an error", (t) =>
       await assert.rejects(store.append("renamed", "more"), MISSING);
     });
 
-    await t.step("it is replaced between two reads", async () => {
+    await t.step("when it is replaced between two reads", async () => {
       const { cursor, rest } = await startAnswer("replaced");
       await store.delete("replaced");
       await store.acquire("replaced");
@@ -211,7 +217,7 @@ Deno.test("an incomplete answer ends with an error", (t) =>
       }
     });
 
-    await t.step("its start is trimmed", async () => {
+    await t.step("when its start is trimmed", async () => {
       const { cursor, rest } = await startAnswer("trimmed");
       await store.append("trimmed", " more");
       await store.finalize("trimmed", "done");
@@ -228,7 +234,7 @@ Deno.test("an incomplete answer ends with an error", (t) =>
     });
 
     await t.step(
-      "its cursor is beyond the end, as after a restore",
+      "when the cursor is beyond its end, as after a restore",
       async () => {
         await store.acquire("short");
         const { error } = await readAnswer(
@@ -240,22 +246,25 @@ Deno.test("an incomplete answer ends with an error", (t) =>
       },
     );
 
-    await t.step("an acknowledged chunk is lost, as in a restore", async () => {
-      const writer = createStore({
-        fetch: (to, init) =>
-          init.headers["producer-seq"] === "1"
-            ? Promise.resolve(new Response(null, { status: 204 }))
-            : fetch(to, init),
-      });
-      const { rest } = await startAnswer("hole", { writer });
-      await writer.append("hole", "lost");
-      await assert.rejects(writer.finalize("hole", "done"), {
-        code: "truncated",
-      });
-      assert.match((await rest).error?.message, /incomplete/);
-    });
+    await t.step(
+      "when an acknowledged chunk is lost, as in a restore",
+      async () => {
+        const writer = createStore({
+          fetch: (to, init) =>
+            init.headers["producer-seq"] === "1"
+              ? Promise.resolve(new Response(null, { status: 204 }))
+              : fetch(to, init),
+        });
+        const { rest } = await startAnswer("hole", { writer });
+        await writer.append("hole", "lost");
+        await assert.rejects(writer.finalize("hole", "done"), {
+          code: "truncated",
+        });
+        assert.match((await rest).error?.message, /incomplete/);
+      },
+    );
 
-    await t.step("its writer dies", async () => {
+    await t.step("when its writer dies", async () => {
       let isDead = false;
       const writer = createStore({
         writerTimeoutMs: 1_000,
@@ -285,7 +294,7 @@ Deno.test("an incomplete answer ends with an error", (t) =>
     });
 
     await t.step(
-      "it expires although it is read, and its id starts clean",
+      "when it expires while being read, after which its ID can be reused",
       async () => {
         await store.acquire("failed", { ttlMs: 2_000 });
         await store.finalize("failed", "error", "first try");
@@ -306,7 +315,7 @@ Deno.test("an incomplete answer ends with an error", (t) =>
     );
   }));
 
-Deno.test("the store accepts ordinary input and rejects the rest clearly", (t) =>
+Deno.test("the store accepts valid input and rejects invalid input", (t) =>
   withStores(async ({ url, createStore, client }) => {
     const store = createStore();
 
@@ -321,7 +330,7 @@ Deno.test("the store accepts ordinary input and rejects the rest clearly", (t) =
     }
 
     await t.step(
-      "text is stored as UTF-8, also a split surrogate pair",
+      "text is stored as UTF-8, including a split surrogate pair",
       async () => {
         const chunks = [
           "Hello",
@@ -340,7 +349,7 @@ Deno.test("the store accepts ordinary input and rejects the rest clearly", (t) =
     );
 
     await t.step(
-      "a chunk may exceed the agent's limit on records",
+      "a chunk may exceed the agent's record size limit",
       async () => {
         const text = "0123456789".repeat(150_000);
         assert.ok((await roundTrip("large", [text])).text === text);
@@ -360,7 +369,7 @@ Deno.test("the store accepts ordinary input and rejects the rest clearly", (t) =
       },
     );
 
-    await t.step("long and unusual ids name separate answers", async () => {
+    await t.step("long and unusual IDs identify separate answers", async () => {
       const long = "f".repeat(255);
       const ids = [
         `${long}a`,
@@ -378,7 +387,7 @@ Deno.test("the store accepts ordinary input and rejects the rest clearly", (t) =
     });
 
     await t.step(
-      "a long error message is cut, and keeps its characters",
+      "a long error message is truncated at a character boundary",
       async () => {
         await store.acquire("verbose");
         await store.finalize("verbose", "error", "限\n".repeat(100_000));
@@ -403,7 +412,7 @@ Deno.test("the store accepts ordinary input and rejects the rest clearly", (t) =
       },
     );
 
-    await t.step("the program of docs/answers.md", async () => {
+    await t.step("the example in docs/answers.md runs", async () => {
       const [{ code }] = await blocksOf("docs/answers.md");
       const body = code.replace(/^import .*$/gm, "").replace(
         "http://127.0.0.1:8400",

@@ -4,7 +4,7 @@ import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 
 export const utf8 = (text: string) => new TextEncoder().encode(text);
 
-/** Starts to read an answer. */
+/** Starts reading an answer. */
 export function reader(store, id: string, cursor = "") {
   return store.read(id, cursor, new AbortController().signal);
 }
@@ -25,7 +25,7 @@ export async function drain(
   }
 }
 
-/** Reads a whole answer, or its rest after `cursor`. */
+/** Reads an answer to its end, starting after `cursor`. */
 export function readAnswer(store, id: string, cursor = "") {
   return drain(reader(store, id, cursor));
 }

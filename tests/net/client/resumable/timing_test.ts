@@ -1,4 +1,7 @@
-/** Retries, failover and heartbeats of the resumable store, on a simulated clock. */
+/**
+ * Tests retries, failover and heartbeats of the resumable store on a simulated
+ * clock.
+ */
 import assert from "node:assert/strict";
 import { AnswerStore } from "../../../../net/client/resumable/store.ts";
 import { Transport } from "../../../../net/client/resumable/transport.ts";
@@ -52,7 +55,7 @@ function setUp({ ttlMs = 600_000 } = {}) {
   return { world, time, store, heartbeats };
 }
 
-Deno.test("append() outlasts an outage and repeats the same sequence number", async () => {
+Deno.test("append() survives an outage and retries with the same sequence number", async () => {
   const { world, time, store } = setUp();
   await store.acquire("x");
   world.respond = (request) =>
@@ -65,7 +68,7 @@ Deno.test("append() outlasts an outage and repeats the same sequence number", as
   assert.ok(sequences.length < 60, `${sequences.length} attempts`);
 });
 
-Deno.test("a request moves on from an agent that hangs, and later ones stay away", async () => {
+Deno.test("a request fails over from a hung agent, and later requests avoid it", async () => {
   const { world, time, store } = setUp();
   world.respond = (request) =>
     request.host === "a" ? hang(request) : accept(request);
@@ -86,7 +89,7 @@ Deno.test("a request fails after the retry timeout and names the cause", async (
   assert.equal(time.timerCount, 0);
 });
 
-Deno.test("a response that is not the agent's is not taken for a missing or complete answer", async () => {
+Deno.test("a response from a proxy is not mistaken for a missing or complete answer", async () => {
   for (const status of [200, 401, 403, 404]) {
     const { world, store } = setUp();
     world.respond = () => new Response("<html>", { status });
@@ -115,7 +118,7 @@ Deno.test("read() stops retrying when it is aborted", async () => {
   assert.equal(time.timerCount, 0);
 });
 
-Deno.test("calls that wait behind a failed append fail too, except a finalize with an error", async () => {
+Deno.test("calls queued after a failed append also fail, except finalize() with an error", async () => {
   const { world, store } = setUp();
   await store.acquire("x");
   world.respond = (request) => {
@@ -138,7 +141,7 @@ Deno.test("calls that wait behind a failed append fail too, except a finalize wi
   ]);
 });
 
-Deno.test("a silent writer sends heartbeats until it finalizes", async () => {
+Deno.test("an idle writer sends heartbeats until it finalizes", async () => {
   const { time, store, heartbeats } = setUp();
   await store.acquire("x");
   await time.run(21_000);

@@ -19,7 +19,7 @@ const answers: Promise<void>[] = [];
 for (const word of words) {
   builder.add({ value: word, key: "example" });
   // Many requests are under way at once; `room` waits when they are too many.
-  await producer.room();
+  await producer.waitForCapacity();
   const answer = producer.send(builder.take());
   answers.push(answer.then(({ offset }) => console.log(offset, word)));
 }

@@ -87,7 +87,7 @@ export function passingMethods(cluster: Cluster): Methods {
           const client = address === undefined
             ? cluster.client
             : await cluster.clientOf(address);
-          return await client.pass(path, message, { isRepeatable });
+          return await client.proxyUnary(path, message, { isRepeatable });
         },
       });
     }
@@ -95,7 +95,11 @@ export function passingMethods(cluster: Cluster): Methods {
       methods.set(path, {
         kind: "server_stream",
         handle: async (message, sink, call) => {
-          const answers = cluster.client.passStream(path, message, call.signal);
+          const answers = cluster.client.proxyStream(
+            path,
+            message,
+            call.signal,
+          );
           for await (const answer of answers) {
             if (!sink.send(answer)) await sink.drained();
           }

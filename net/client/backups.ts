@@ -25,15 +25,15 @@ import {
   methodPath,
   toBinary,
 } from "../rpc/protobuf.ts";
-import type { Ask } from "./ask.ts";
-import { answersOf, type ConnectionPool } from "./routing.ts";
+import type { LeaderCall } from "./unary.ts";
+import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { Retry, type RetryEnvironment } from "./retry.ts";
 
 /** The dependencies and settings of {@link Backups}. */
-export interface BackupCallsOptions extends RetryEnvironment {
+export interface BackupsOptions extends RetryEnvironment {
   readonly pool: ConnectionPool;
-  readonly ask: Ask;
+  readonly callLeader: LeaderCall;
   /** How long to keep retrying while the cluster is unreachable. */
   readonly timeoutMs: number;
 }
@@ -66,9 +66,9 @@ const PART_BYTES = 48 * 1024;
 
 /** Reads a cluster's state and records, and restores them into a cluster. */
 export class Backups {
-  readonly #options: BackupCallsOptions;
+  readonly #options: BackupsOptions;
 
-  constructor(options: BackupCallsOptions) {
+  constructor(options: BackupsOptions) {
     this.#options = options;
   }
 
@@ -77,18 +77,18 @@ export class Backups {
    * restarts from the beginning, so the snapshot always comes from a single
    * agent.
    */
-  async state(): Promise<ClusterState> {
+  async readState(): Promise<ClusterState> {
     const retry = new Retry(this.#options, this.#options.timeoutMs);
     for (;;) {
       try {
-        return await this.#state(retry);
+        return await this.#readStateOnce(retry);
       } catch (error) {
         await retry.pause(asProglogError(error));
       }
     }
   }
 
-  async #state(retry: Retry): Promise<ClusterState> {
+  async #readStateOnce(retry: Retry): Promise<ClusterState> {
     let origin: StatePart_Origin | undefined;
     const parts: Uint8Array[] = [];
     const request = new Uint8Array(0);
@@ -97,7 +97,7 @@ export class Backups {
       origin ??= part.origin;
       if (part.bytes.length > 0) parts.push(part.bytes);
     }
-    if (origin === undefined) throw empty();
+    if (origin === undefined) throw noStateError();
     const { clusterId, index } = origin;
     return { clusterId, index: Number(index), parts };
   }
@@ -106,29 +106,31 @@ export class Backups {
    * Yields the records of `ranges`, in that order. Records that retention has
    * deleted in the meantime are omitted.
    */
-  async *records(
+  async *readRecords(
     ranges: readonly LogRange[],
   ): AsyncGenerator<BackupBatch, void, undefined> {
     const retry = new Retry(this.#options, this.#options.timeoutMs);
-    const left = [...ranges].reverse();
-    while (left.length > 0) {
-      const asked = left.slice(-RANGES_MAX).reverse();
-      const othersCount = left.length - asked.length;
+    const remaining = [...ranges].reverse();
+    while (remaining.length > 0) {
+      const requested = remaining.slice(-RANGES_MAX).reverse();
+      const unrequestedCount = remaining.length - requested.length;
       const request = toBinary(
         ReadRecordsRequestSchema,
-        create(ReadRecordsRequestSchema, { ranges: asked.map(wireRange) }),
+        create(ReadRecordsRequestSchema, {
+          ranges: requested.map(toWireRange),
+        }),
       );
       const call = { method: Service.method.readRecords, request, retry };
       try {
         for await (const message of this.#stream(LogRecordsSchema, call)) {
-          const batch = recordsIn(message);
+          const batch = fromWireRecords(message);
           yield batch;
-          passed(left, batch);
+          advanceRanges(remaining, batch);
           retry.succeeded();
         }
         // The stream is complete: each requested record was either sent or
         // deleted.
-        left.length = othersCount;
+        remaining.length = unrequestedCount;
       } catch (error) {
         await retry.pause(asProglogError(error));
       }
@@ -136,28 +138,28 @@ export class Backups {
   }
 
   /** Uploads the replicated state of a backup, and starts the restore. */
-  async begin(
+  async beginRestore(
     { backupId, state, epochsBefore }: {
       readonly backupId: string;
       readonly state: Uint8Array;
       readonly epochsBefore: number;
     },
   ): Promise<void> {
-    const { ask } = this.#options;
+    const { callLeader } = this.#options;
     const { loadState, beginRestore } = Service.method;
     for (let at = 0; at < state.length; at += PART_BYTES) {
       const bytes = state.slice(at, at + PART_BYTES);
-      await ask(loadState, { backupId, position: BigInt(at), bytes });
+      await callLeader(loadState, { backupId, position: BigInt(at), bytes });
     }
     const before = BigInt(epochsBefore);
-    await ask(beginRestore, { backupId, epochsBefore: before });
+    await callLeader(beginRestore, { backupId, epochsBefore: before });
   }
 
   /**
    * Appends a batch of records to a restored log, and returns the log's next
    * offset.
    */
-  async restore(backupId: string, batch: BackupBatch): Promise<number> {
+  async restoreRecords(backupId: string, batch: BackupBatch): Promise<number> {
     const { restoreRecords } = Service.method;
     const { logId, baseOffset, appends, records } = batch;
     const request = {
@@ -172,13 +174,13 @@ export class Backups {
         records: records.slice(),
       },
     };
-    const answer = await this.#options.ask(restoreRecords, request);
-    return Number(answer.nextOffset);
+    const response = await this.#options.callLeader(restoreRecords, request);
+    return Number(response.nextOffset);
   }
 
   /** Completes the restore. */
-  async end(backupId: string): Promise<void> {
-    await this.#options.ask(Service.method.endRestore, { backupId });
+  async endRestore(backupId: string): Promise<void> {
+    await this.#options.callLeader(Service.method.endRestore, { backupId });
   }
 
   async *#stream<O extends DescMessage>(
@@ -189,12 +191,14 @@ export class Backups {
       readonly retry: Retry;
     },
   ): AsyncGenerator<MessageShape<O>, void, undefined> {
-    const answers = answersOf({ ...this.#options, retry }, {
+    const responses = streamResponses({ ...this.#options, retry }, {
       kind: "read",
-      mayBeSilent: false,
+      mayBeIdle: false,
       open: (client) => client.serverStream(methodPath(method), request, {}),
     });
-    for await (const answer of answers) yield decodeResponse(schema, answer);
+    for await (const response of responses) {
+      yield decodeResponse(schema, response);
+    }
   }
 }
 
@@ -202,14 +206,18 @@ export class Backups {
  * Removes everything up to the end of `batch` from the remaining ranges, which
  * are stored in reverse order.
  */
-function passed(left: LogRange[], batch: BackupBatch): void {
-  while (left.length > 0 && left.at(-1)?.logId !== batch.logId) left.pop();
-  const range = left.pop();
+function advanceRanges(remaining: LogRange[], batch: BackupBatch): void {
+  while (remaining.length > 0 && remaining.at(-1)?.logId !== batch.logId) {
+    remaining.pop();
+  }
+  const range = remaining.pop();
   const from = batchEndOffset(batch);
-  if (range !== undefined && from < range.end) left.push({ ...range, from });
+  if (range !== undefined && from < range.end) {
+    remaining.push({ ...range, from });
+  }
 }
 
-function recordsIn(message: LogRecords): BackupBatch {
+function fromWireRecords(message: LogRecords): BackupBatch {
   return {
     logId: message.logId as LogId,
     baseOffset: Number(message.baseOffset),
@@ -221,10 +229,10 @@ function recordsIn(message: LogRecords): BackupBatch {
   };
 }
 
-function wireRange({ logId, from, end }: LogRange) {
+function toWireRange({ logId, from, end }: LogRange) {
   return { logId, fromOffset: BigInt(from), endOffset: BigInt(end) };
 }
 
-function empty(): ProglogError {
+function noStateError(): ProglogError {
   return new ProglogError("unavailable", "The agent sent no state");
 }

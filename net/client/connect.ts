@@ -27,7 +27,7 @@ import {
 import { discoverCluster } from "../settings/discover.ts";
 import { ProglogClient } from "./client.ts";
 import {
-  type AuthorityOnly,
+  type CaOnlyTls,
   type CertificatePems,
   type CheckedTls,
   checkTls,
@@ -58,7 +58,7 @@ export interface ClientOptions {
    * The certificates, as paths or as PEM data; only the CA for a client with a
    * token. If `addrs` is set and this is not, the client does not use TLS.
    */
-  readonly tls?: CertificateFiles | CertificatePems | AuthorityOnly | undefined;
+  readonly tls?: CertificateFiles | CertificatePems | CaOnlyTls | undefined;
   /**
    * A bearer token from `proglog tokens issue`, used instead of a client
    * certificate. It is ignored, with a warning, without TLS or with a client
@@ -101,7 +101,7 @@ export interface ClientOptions {
   readonly trace?: Trace | undefined;
 }
 
-const CONNECT = {
+const CLIENT_CHECKS = {
   addrs: optional(addresses),
   tls: optional(checkTls),
   // Validated only if it is used: 0.1.0 ignored a property of this name.
@@ -148,17 +148,17 @@ const PUMP_LIMITS: PumpLimits = {
  * @throws {ProglogError} If an option is invalid or a certificate cannot be
  *   read.
  */
-export function createClient(connect: ClientOptions = {}): ProglogClient {
-  const options = readOptions(connect, CONNECT, {
+export function createClient(clientOptions: ClientOptions = {}): ProglogClient {
+  const options = readOptions(clientOptions, CLIENT_CHECKS, {
     call: "createClient()",
     critical: ["addrs", "tls", "clusterId"],
   });
   // An undefined or misspelled `addrs` must not silently select the default
   // cluster.
-  const mayNameAddress = Object.keys(connect ?? {}).some((name) =>
-    name === "addrs" || !(name in CONNECT)
+  const mayHaveAddress = Object.keys(clientOptions ?? {}).some((name) =>
+    name === "addrs" || !(name in CLIENT_CHECKS)
   );
-  const addrs = mayNameAddress ? addresses(options.addrs, "addrs") : [];
+  const addrs = mayHaveAddress ? addresses(options.addrs, "addrs") : [];
   const { timeoutMs = TIMEOUT_DEFAULT_MS } = options;
   const clock = createClock();
   const isExplicit = addrs.length > 0 || options.tls !== undefined;
@@ -184,7 +184,7 @@ export function createClient(connect: ClientOptions = {}): ProglogClient {
       onUnreachable: options.onUnreachable,
       onDial: options.onDial,
       trace: options.trace ??
-        (options.traceparent && foreignTrace(options.traceparent)),
+        (options.traceparent && propagatingTrace(options.traceparent)),
     }),
   });
 }
@@ -222,14 +222,14 @@ async function discover(
  * Returns a `Trace` that propagates the caller's trace context and records no
  * spans.
  */
-function foreignTrace(traceparent: () => string | undefined): Trace {
-  const spanOf = (context: string): Trace => ({
+function propagatingTrace(traceparent: () => string | undefined): Trace {
+  const createSpan = (context: string): Trace => ({
     traceparent: context,
-    begin: () => spanOf(traceparent() ?? ""),
+    begin: () => createSpan(traceparent() ?? ""),
     annotate: () => undefined,
     end: () => undefined,
   });
-  return spanOf("");
+  return createSpan("");
 }
 
 /**

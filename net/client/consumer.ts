@@ -29,7 +29,11 @@ import {
   type Start,
   STARTS,
 } from "../rpc/log_messages.ts";
-import { answersOf, type CallKind, type ConnectionPool } from "./routing.ts";
+import {
+  type CallKind,
+  type ConnectionPool,
+  streamResponses,
+} from "./routing.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { explainLoss, Reconnect } from "./reconnect.ts";
 import type { RetryEnvironment } from "./retry.ts";
@@ -84,7 +88,7 @@ export interface ConsumeRange {
   readonly signal?: AbortSignal;
 }
 
-const RANGE = {
+const RANGE_CHECKS = {
   log: optional(text),
   start: optional(oneOf(STARTS)),
   offset: optional(wholeNumber),
@@ -98,8 +102,8 @@ const RANGE = {
 } satisfies Checks<ConsumeRange>;
 
 /** Validates the options of `consume`. Throws `invalid_argument`. */
-export function rangeOf(range: ConsumeRange) {
-  return readOptions(range, RANGE, { call: "consume()", name: "range" });
+export function checkConsumeRange(range: ConsumeRange) {
+  return readOptions(range, RANGE_CHECKS, { call: "consume()", name: "range" });
 }
 
 /**
@@ -131,7 +135,7 @@ interface Progress {
   /** The log's next offset when the first batch was read; 0 until then. */
   endOffset: number;
   /** Whether the first response has arrived and `onStart` has been called. */
-  isTold: boolean;
+  hasStarted: boolean;
   /**
    * The log's ID, which keeps a reconnect from reading a new log of the same
    * name.
@@ -151,47 +155,47 @@ export async function* consumeBatches(
     start: options.start,
     offset: options.offset,
     endOffset: 0,
-    isTold: false,
+    hasStarted: false,
     logId: undefined,
   };
-  const calling = options.signal === undefined
+  const callOptions = options.signal === undefined
     ? {}
     : { signal: options.signal };
   const retry = new Reconnect(options);
-  const firstGoal = options.consistency === "leader" ? "write" : "read";
-  let goal: CallKind = firstGoal;
+  const preferredKind = options.consistency === "leader" ? "write" : "read";
+  let kind: CallKind = preferredKind;
   for (let attempt = 0; !retry.isCancelled; attempt++) {
     const offsetBefore = progress.offset;
-    const request = requestFrom(progress, options);
-    const answers = answersOf({ ...options, retry }, {
-      kind: goal,
-      mayBeSilent: options.follow,
-      open: (client) => client.serverStream(PATH, request, calling),
+    const request = encodeRequest(progress, options);
+    const responses = streamResponses({ ...options, retry }, {
+      kind: kind,
+      mayBeIdle: options.follow,
+      open: (client) => client.serverStream(PATH, request, callOptions),
     });
     try {
-      for await (const answer of answers) {
-        const batch = decodeConsumeBatch(answer);
+      for await (const response of responses) {
+        const batch = decodeConsumeBatch(response);
         checkOrder(batch, progress);
         retry.succeeded();
-        if (!progress.isTold) options.onStart?.(batch.baseOffset);
-        progress.isTold = true;
+        if (!progress.hasStarted) options.onStart?.(batch.baseOffset);
+        progress.hasStarted = true;
         if (batch.count > 0) yield batch;
         advance(progress, batch);
       }
       // The first server defines the end of the log. A later one may end early
       // because it lags.
       if (attempt === 0 || progress.offset >= progress.endOffset) return;
-      await retry.pause(lagging(progress));
+      await retry.pause(laggingError(progress));
     } catch (error) {
       if (options.signal?.aborted) return;
       // A follower that sent nothing may be cut off from the leader, so try the
       // leader next.
-      goal = progress.offset > offsetBefore ? firstGoal : "write";
-      const failure = withReason(asProglogError(error), options);
-      const known = progress.isTold
+      kind = progress.offset > offsetBefore ? preferredKind : "write";
+      const failure = explainTimeout(asProglogError(error), options);
+      const explained = progress.hasStarted
         ? explainLoss(failure, options.log)
         : failure;
-      await retry.pause(asRetriable(known, progress));
+      await retry.pause(toRetriable(explained, progress));
     }
   }
 }
@@ -203,7 +207,7 @@ function advance(progress: Progress, batch: ConsumeBatch): void {
   progress.offset = batch.baseOffset + batch.count;
 }
 
-function requestFrom(
+function encodeRequest(
   { start, offset, logId }: Readonly<Progress>,
   options: ConsumeOptions,
 ): Uint8Array {
@@ -238,11 +242,11 @@ function checkOrder(batch: ConsumeBatch, progress: Progress): void {
  * Every record already read is committed, so a server whose log ends earlier
  * will catch up.
  */
-function asRetriable(error: ProglogError, progress: Progress): ProglogError {
+function toRetriable(error: ProglogError, progress: Progress): ProglogError {
   const hasRead = progress.endOffset > 0;
   const isBeyondEnd = error.code === "offset_out_of_range" &&
     Number(error.details["highest_offset"]) < progress.offset;
-  return hasRead && isBeyondEnd ? lagging(progress) : error;
+  return hasRead && isBeyondEnd ? laggingError(progress) : error;
 }
 
 /**
@@ -250,14 +254,14 @@ function asRetriable(error: ProglogError, progress: Progress): ProglogError {
  * none is known. The agent cannot report this, because it waits longer for a
  * leader than the client does.
  */
-function withReason(
+function explainTimeout(
   error: ProglogError,
   { pool, consistency }: ConsumeOptions,
 ): ProglogError {
   const { followers, leader } = pool.endpoints;
-  const isKnown = error.code === "deadline_exceeded" &&
+  const isLeaderless = error.code === "deadline_exceeded" &&
     consistency !== "local" && followers.length > 0 && leader === undefined;
-  return isKnown
+  return isLeaderless
     ? new ProglogError(
       error.code,
       `${error.message}: no agent knows of a leader`,
@@ -269,7 +273,7 @@ function withReason(
     : error;
 }
 
-function lagging({ offset }: Progress): ProglogError {
+function laggingError({ offset }: Progress): ProglogError {
   return new ProglogError(
     "unavailable",
     `The agent is lagging: it does not have offset ${offset} yet`,

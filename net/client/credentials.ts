@@ -30,7 +30,7 @@ export type CertificatePems = {
  * TLS settings without a client certificate: only the CA, as a path or as PEM
  * data.
  */
-export type AuthorityOnly =
+export type CaOnlyTls =
   | Pick<CertificateFiles, "caFile">
   | Pick<CertificatePems, "ca">;
 
@@ -47,15 +47,15 @@ export interface Credentials {
   readonly token: string | undefined;
 }
 
-const FILES = {
+const FILE_CHECKS = {
   certFile: text,
   keyFile: text,
   caFile: text,
 } satisfies Checks<CertificateFiles>;
-const TEXTS = {
-  cert: pem,
-  key: pem,
-  ca: pem,
+const PEM_CHECKS = {
+  cert: checkPem,
+  key: checkPem,
+  ca: checkPem,
 } satisfies Checks<CertificateTexts>;
 
 /** Validates the `tls` option. Throws `invalid_argument`. */
@@ -65,15 +65,15 @@ export function checkTls(value: unknown, name: string): CheckedTls {
   const rule = { call: "createClient()", name };
   if ((cert ?? certFile ?? key ?? keyFile ?? undefined) === undefined) {
     return isText
-      ? readOptions(value, { ca: pem }, rule)
+      ? readOptions(value, { ca: checkPem }, rule)
       : readOptions(value, { caFile: text }, rule);
   }
   return isText
-    ? readOptions(value, TEXTS, rule)
-    : readOptions(value, FILES, rule);
+    ? readOptions(value, PEM_CHECKS, rule)
+    : readOptions(value, FILE_CHECKS, rule);
 }
 
-function pem(value: unknown, name: string): string {
+function checkPem(value: unknown, name: string): string {
   return typeof value === "string"
     ? value
     : new TextDecoder().decode(bytes(value, name));
@@ -92,11 +92,11 @@ export function loadCredentials(
   nowMs: number,
 ): Credentials {
   if (tls !== undefined && !("cert" in tls || "certFile" in tls)) {
-    const authority = "ca" in tls
+    const caPem = "ca" in tls
       ? { path: "tls.ca", text: tls.ca }
       : readPem(tls.caFile, { what: "certificate file", kind: "certificate" });
     return {
-      tls: { ca: pemOf(certificatesIn(authority)) },
+      tls: { ca: pemOf(certificatesIn(caPem)) },
       token: token === undefined ? undefined : checkToken(token),
     };
   }

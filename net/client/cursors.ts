@@ -13,13 +13,13 @@ import {
 import { readOptions } from "../os/options.ts";
 import { Consumers, type Cursor } from "../rpc/gen/proglog/v1/consumers_pb.ts";
 import { type Start, STARTS } from "../rpc/log_messages.ts";
-import type { Ask } from "./ask.ts";
+import type { LeaderCall } from "./unary.ts";
 import {
   type AffectedCursor,
+  fromWirePlan,
   isDryRun,
   type Mode,
   type Plan,
-  planOf,
 } from "./plan.ts";
 
 /** Identifies a cursor. */
@@ -82,7 +82,7 @@ export interface CursorInfo {
 }
 
 /** A position in a log at which to place a cursor. */
-export interface CursorPlace {
+export interface CursorPosition {
   /** How the position is chosen. Defaults to "offset". */
   readonly start?: Start;
   /**
@@ -93,29 +93,33 @@ export interface CursorPlace {
   readonly offset?: WholeNumber;
 }
 
-const NAME = {
+const NAME_CHECKS = {
   log: optional(text),
   cursor: text,
 } satisfies Checks<CursorName>;
-const PLACE = {
+const POSITION_CHECKS = {
   start: optional(oneOf(STARTS)),
   offset: optional(wholeNumber),
-} satisfies Checks<CursorPlace>;
-const NEW_CURSOR = { ...NAME, ...PLACE, holdBytesMax: optional(wholeNumber) };
-const COMMIT = {
-  ...NAME,
+} satisfies Checks<CursorPosition>;
+const PUT_CHECKS = {
+  ...NAME_CHECKS,
+  ...POSITION_CHECKS,
+  holdBytesMax: optional(wholeNumber),
+};
+const COMMIT_CHECKS = {
+  ...NAME_CHECKS,
   nextOffset: wholeNumber,
   epoch: optional(wholeNumber),
 };
-const LISTING = { log: optional(text) };
+const LIST_CHECKS = { log: optional(text) };
 
 /**
  * The other fields of `CursorInfo` and `AffectedCursor`. They are ignored
  * without a warning, so that those objects can be passed wherever a cursor name
  * is expected.
  */
-export const OF_CURSORS: readonly (keyof CursorInfo | keyof AffectedCursor)[] =
-  [
+export const CURSOR_INFO_FIELDS:
+  readonly (keyof CursorInfo | keyof AffectedCursor)[] = [
     "nextOffset",
     "epoch",
     "holder",
@@ -135,14 +139,14 @@ export const OF_CURSORS: readonly (keyof CursorInfo | keyof AffectedCursor)[] =
 
 /** Manages the cursors of a cluster. Available as `ProglogClient.cursors`. */
 export class Cursors {
-  readonly #ask: Ask;
+  readonly #callLeader: LeaderCall;
 
   /**
    * Use `ProglogClient.cursors` instead.
    * @internal
    */
-  constructor(ask: Ask) {
-    this.#ask = ask;
+  constructor(callLeader: LeaderCall) {
+    this.#callLeader = callLeader;
   }
 
   /**
@@ -155,19 +159,21 @@ export class Cursors {
    * @throws {ProglogError} `not_found` if the log does not exist.
    */
   async put(
-    options: CursorName & CursorPlace & { readonly holdBytesMax?: WholeNumber },
+    options: CursorName & CursorPosition & {
+      readonly holdBytesMax?: WholeNumber;
+    },
   ): Promise<CursorInfo> {
-    const checked = readOptions(options, NEW_CURSOR, {
+    const checked = readOptions(options, PUT_CHECKS, {
       call: "cursors.put()",
-      extras: OF_CURSORS,
+      extras: CURSOR_INFO_FIELDS,
       critical: ["holdBytesMax"],
     });
-    const { log = "", cursor, holdBytesMax, ...place } = checked;
-    return infoOf(
-      await this.#ask(Consumers.method.putCursor, {
+    const { log = "", cursor, holdBytesMax, ...position } = checked;
+    return toCursorInfo(
+      await this.#callLeader(Consumers.method.putCursor, {
         log,
         name: cursor,
-        ...wirePlace(place),
+        ...toWirePosition(position),
         ...(holdBytesMax !== undefined &&
           { holdBytesMax: BigInt(holdBytesMax) }),
       }),
@@ -180,12 +186,14 @@ export class Cursors {
    * @throws {ProglogError} `not_found` if the log or the cursor does not exist.
    */
   async get(name: CursorName): Promise<CursorInfo> {
-    const { log = "", cursor } = readOptions(name, NAME, {
+    const { log = "", cursor } = readOptions(name, NAME_CHECKS, {
       call: "cursors.get()",
       extras: "all",
     });
     const { method } = Consumers;
-    return infoOf(await this.#ask(method.getCursor, { log, name: cursor }));
+    return toCursorInfo(
+      await this.#callLeader(method.getCursor, { log, name: cursor }),
+    );
   }
 
   /**
@@ -193,15 +201,18 @@ export class Cursors {
    * caller may consume, ordered by log and cursor name.
    */
   async *list(options: { log?: string } = {}): AsyncGenerator<CursorInfo> {
-    const { log } = readOptions(options, LISTING, {
+    const { log } = readOptions(options, LIST_CHECKS, {
       call: "cursors.list()",
-      extras: ["cursor", ...OF_CURSORS],
+      extras: ["cursor", ...CURSOR_INFO_FIELDS],
     });
     for (let page = "";;) {
       const request = { ...(log !== undefined && { log }), page };
-      const answer = await this.#ask(Consumers.method.listCursors, request);
-      yield* answer.cursors.map(infoOf);
-      page = answer.nextPage;
+      const response = await this.#callLeader(
+        Consumers.method.listCursors,
+        request,
+      );
+      yield* response.cursors.map(toCursorInfo);
+      page = response.nextPage;
       if (page === "") return;
     }
   }
@@ -221,14 +232,14 @@ export class Cursors {
       readonly epoch?: WholeNumber;
     },
   ): Promise<void> {
-    const checked = readOptions(options, COMMIT, {
+    const checked = readOptions(options, COMMIT_CHECKS, {
       call: "cursors.commit()",
-      extras: OF_CURSORS,
+      extras: CURSOR_INFO_FIELDS,
       critical: ["log", "epoch"],
       isDestructive: true,
     });
     const { log = "", cursor, nextOffset, epoch = 0 } = checked;
-    await this.#ask(Consumers.method.commit, {
+    await this.#callLeader(Consumers.method.commit, {
       log,
       name: cursor,
       nextOffset: BigInt(nextOffset),
@@ -244,23 +255,27 @@ export class Cursors {
    * @returns What the reset changed, or would change.
    */
   async reset(
-    options: CursorName & CursorPlace,
+    options: CursorName & CursorPosition,
     mode: Mode = "do",
   ): Promise<Plan> {
-    const checked = readOptions(options, { ...NAME, ...PLACE }, {
-      call: "cursors.reset()",
-      extras: OF_CURSORS,
-      critical: ["log", "start", "offset"],
-      isDestructive: !isDryRun(mode),
-    });
-    const { log = "", cursor, ...place } = checked;
-    const { plan } = await this.#ask(Consumers.method.reset, {
+    const checked = readOptions(
+      options,
+      { ...NAME_CHECKS, ...POSITION_CHECKS },
+      {
+        call: "cursors.reset()",
+        extras: CURSOR_INFO_FIELDS,
+        critical: ["log", "start", "offset"],
+        isDestructive: !isDryRun(mode),
+      },
+    );
+    const { log = "", cursor, ...position } = checked;
+    const { plan } = await this.#callLeader(Consumers.method.reset, {
       log,
       name: cursor,
-      ...wirePlace(place),
+      ...toWirePosition(position),
       dryRun: isDryRun(mode),
     });
-    return planOf(plan);
+    return fromWirePlan(plan);
   }
 
   /**
@@ -271,7 +286,7 @@ export class Cursors {
    */
   async delete(name: CursorName, mode: Mode = "do"): Promise<Plan> {
     const dryRun = isDryRun(mode);
-    const { log = "", cursor } = readOptions(name, NAME, {
+    const { log = "", cursor } = readOptions(name, NAME_CHECKS, {
       call: "cursors.delete()",
       extras: "all",
       critical: ["log"],
@@ -279,11 +294,13 @@ export class Cursors {
     });
     const { method } = Consumers;
     const request = { log, name: cursor, dryRun };
-    return planOf((await this.#ask(method.deleteCursor, request)).plan);
+    return fromWirePlan(
+      (await this.#callLeader(method.deleteCursor, request)).plan,
+    );
   }
 }
 
-function wirePlace(
+function toWirePosition(
   { start = "offset", offset = 0 }: {
     readonly start: Start | undefined;
     readonly offset: number | undefined;
@@ -292,7 +309,7 @@ function wirePlace(
   return { start: STARTS.indexOf(start), offset: BigInt(offset) };
 }
 
-function infoOf(cursor: Cursor): CursorInfo {
+function toCursorInfo(cursor: Cursor): CursorInfo {
   const { log, name, waiting, holder, timeToLossMs } = cursor;
   return {
     log,

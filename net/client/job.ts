@@ -25,7 +25,7 @@ import type { HeldJob, Result } from "./work_session.ts";
 const REASON_LENGTH_MAX = 255;
 
 /** The options of {@link Job.retry}. */
-export interface RetryChoice {
+export interface JobRetryOptions {
   /**
    * Delay in milliseconds before the next attempt. Defaults to the queue's
    * exponential backoff.
@@ -38,10 +38,10 @@ export interface RetryChoice {
   readonly reason?: string;
 }
 
-const RETRY_CHOICE = {
+const RETRY_CHECKS = {
   afterMs: optional(milliseconds),
   reason: optional(text),
-} satisfies Checks<RetryChoice>;
+} satisfies Checks<JobRetryOptions>;
 
 /**
  * A record that a worker is processing. Only the first result reported for a
@@ -67,7 +67,7 @@ export interface Job extends LogRecord {
    * Reports a failed attempt. The job is retried until it reaches the queue's
    * `attemptsMax`, and then becomes a dead letter.
    */
-  retry(choice?: RetryChoice): Promise<void>;
+  retry(options?: JobRetryOptions): Promise<void>;
   /**
    * Reports a permanent failure. The job becomes a dead letter with the given
    * reason.
@@ -109,7 +109,7 @@ export class OpenJob implements HeldJob {
   readonly #owner: OpenJobOwner;
   readonly #settled = deferred<void>();
   /** Created lazily, when the application first reads `signal`. */
-  #control: AbortController | undefined;
+  #abortController: AbortController | undefined;
   #abortReason: ProglogError | undefined;
   /**
    * "forgotten" means that the lease has expired and only a success can still
@@ -123,13 +123,15 @@ export class OpenJob implements HeldJob {
     this.epoch = job.epoch;
     this.#owner = owner;
     this.#settled.promise.catch(() => undefined);
-    this.view = viewOf(job, this);
+    this.view = createJobView(job, this);
   }
 
   get signal(): AbortSignal {
-    this.#control ??= new AbortController();
-    if (this.#abortReason !== undefined) this.#control.abort(this.#abortReason);
-    return this.#control.signal;
+    this.#abortController ??= new AbortController();
+    if (this.#abortReason !== undefined) {
+      this.#abortController.abort(this.#abortReason);
+    }
+    return this.#abortController.signal;
   }
 
   get isAborted(): boolean {
@@ -142,13 +144,13 @@ export class OpenJob implements HeldJob {
    * valid.
    */
   get mayBeInterrupted(): boolean {
-    return this.isAborted && this.#control !== undefined;
+    return this.isAborted && this.#abortController !== undefined;
   }
 
   /** Aborts the job's signal. Only the first reason is kept. */
   abort(reason: ProglogError): void {
     this.#abortReason ??= reason;
-    this.#control?.abort(reason);
+    this.#abortController?.abort(reason);
   }
 
   /**
@@ -187,21 +189,21 @@ export class OpenJob implements HeldJob {
     });
   }
 
-  /** Implements {@link HeldJob.confirmed}. */
-  confirmed(): void {
+  /** Implements {@link HeldJob.onConfirmed}. */
+  onConfirmed(): void {
     this.#settled.resolve();
   }
 
-  /** Implements {@link HeldJob.lost}. */
-  lost(reason: ProglogError): void {
+  /** Implements {@link HeldJob.onLost}. */
+  onLost(reason: ProglogError): void {
     this.#state = "lost";
     this.#settled.reject(reason);
     this.#owner.onEnd(this, reason);
     this.abort(reason);
   }
 
-  /** Implements {@link HeldJob.expired}. */
-  expired(reason: ProglogError): boolean {
+  /** Implements {@link HeldJob.onLeaseExpired}. */
+  onLeaseExpired(reason: ProglogError): boolean {
     // Without a handler, there is no way to know when the application has
     // abandoned the job.
     if (!this.hasHandler || this.epoch === 0n) {
@@ -223,7 +225,7 @@ interface JobView {
  * The descriptor of `Job.signal`. Sharing one getter lets all jobs share a V8
  * hidden class.
  */
-const SIGNAL = {
+const SIGNAL_DESCRIPTOR = {
   enumerable: true,
   get(this: JobView): AbortSignal {
     return this[OPEN_JOB].signal;
@@ -231,7 +233,7 @@ const SIGNAL = {
 };
 
 /** Creates the `Job` that the application sees. */
-function viewOf(
+function createJobView(
   { record, redelivered, appendTimeMs }: WireJob,
   job: OpenJob,
 ): Job {
@@ -247,8 +249,8 @@ function viewOf(
     attempt: job.attempt,
     redelivered,
     done: () => job.settle({ outcome: Outcome.DONE }),
-    retry: (choice = {}) => {
-      const { afterMs, reason = "" } = readOptions(choice, RETRY_CHOICE, {
+    retry: (options = {}) => {
+      const { afterMs, reason = "" } = readOptions(options, RETRY_CHECKS, {
         call: "job.retry()",
       });
       return job.fail({
@@ -262,5 +264,7 @@ function viewOf(
       job.fail({ outcome: Outcome.DEAD, reason: text(reason, "reason") }),
     release: () => job.settle({ outcome: Outcome.RELEASED }),
   };
-  return Object.defineProperty(view, "signal", SIGNAL) as typeof view & Job;
+  return Object.defineProperty(view, "signal", SIGNAL_DESCRIPTOR) as
+    & typeof view
+    & Job;
 }

@@ -191,14 +191,14 @@ export const UNFINISHED_JOB_STATES: readonly UnfinishedJobState[] = [
 ];
 
 /** Validators for the fields of {@link JobFilter}. */
-export const JOB_FILTER = {
+export const JOB_FILTER_CHECKS = {
   log: optional(text),
   queue: text,
   state: optional(oneOf(UNFINISHED_JOB_STATES)),
 } satisfies Checks<JobFilter>;
 
 /** Validators for the fields of {@link JobLookup}. */
-export const JOB_LOOKUP = {
+export const JOB_LOOKUP_CHECKS = {
   log: optional(text),
   queue: text,
   offset: wholeNumber,
@@ -206,15 +206,15 @@ export const JOB_LOOKUP = {
 } satisfies Checks<JobLookup>;
 
 /** Validators for the fields of {@link JobSelection}. */
-export const JOB_SELECTION = {
-  ...JOB_FILTER,
+export const JOB_SELECTION_CHECKS = {
+  ...JOB_FILTER_CHECKS,
   offsets: listOf(wholeNumber),
   isLetter: optional(flag),
 } satisfies Checks<JobSelection>;
 
 /** Validators for the fields of {@link JobDiscard}. */
-export const JOB_DISCARD = {
-  ...JOB_SELECTION,
+export const JOB_DISCARD_CHECKS = {
+  ...JOB_SELECTION_CHECKS,
   reason: optional(text),
   drop: optional(flag),
 } satisfies Checks<JobDiscard>;

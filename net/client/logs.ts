@@ -17,8 +17,8 @@ import {
   type LogInfo as WireLog,
   Logs as Service,
 } from "../rpc/gen/proglog/v1/logs_pb.ts";
-import type { Ask } from "./ask.ts";
-import { isDryRun, type Mode, type Plan, planOf } from "./plan.ts";
+import type { LeaderCall } from "./unary.ts";
+import { fromWirePlan, isDryRun, type Mode, type Plan } from "./plan.ts";
 
 /**
  * The retention limits of a log. A record that exceeds either limit is deleted.
@@ -42,19 +42,19 @@ export interface LogChanges extends LogRetention {
   readonly labels?: Readonly<Record<string, string>>;
 }
 
-const retention: Check<number | "default"> = (value, name) =>
+const checkRetention: Check<number | "default"> = (value, name) =>
   value === "default" ? value : limit(value, name);
 
-const CHANGES = {
-  retentionBytes: optional(retention),
-  retentionMs: optional(retention),
+const CHANGES_CHECKS = {
+  retentionBytes: optional(checkRetention),
+  retentionMs: optional(checkRetention),
   labels: optional(mapOf(text)),
 } satisfies Checks<LogChanges>;
 /**
  * The other fields of `LogInfo`. They are ignored without a warning, so that
  * one log's description can be passed as the settings of another.
  */
-const OF_LOGS: readonly (keyof LogInfo)[] = [
+const LOG_INFO_FIELDS: readonly (keyof LogInfo)[] = [
   "name",
   "id",
   "lowestOffset",
@@ -65,7 +65,7 @@ const OF_LOGS: readonly (keyof LogInfo)[] = [
   "createdBy",
 ];
 
-const LISTING = { prefix: optional(text) };
+const LIST_CHECKS = { prefix: optional(text) };
 
 /** The state and settings of a log, as reported by the leader. */
 export interface LogInfo extends Required<LogRetention> {
@@ -108,14 +108,14 @@ export interface AlteredLog {
 
 /** Manages the logs of a cluster. Available as `ProglogClient.logs`. */
 export class Logs {
-  readonly #ask: Ask;
+  readonly #callLeader: LeaderCall;
 
   /**
    * Use `ProglogClient.logs` instead.
    * @internal
    */
-  constructor(ask: Ask) {
-    this.#ask = ask;
+  constructor(callLeader: LeaderCall) {
+    this.#callLeader = callLeader;
   }
 
   /**
@@ -129,9 +129,11 @@ export class Logs {
   async create(name: string, changes: LogChanges = {}): Promise<LogInfo> {
     const request = {
       name: text(name, "name"),
-      settings: wireSettings(changesOf(changes, { call: "logs.create()" })),
+      settings: toWireSettings(
+        checkChanges(changes, { call: "logs.create()" }),
+      ),
     };
-    return infoOf(await this.#ask(Service.method.create, request));
+    return toLogInfo(await this.#callLeader(Service.method.create, request));
   }
 
   /**
@@ -140,7 +142,7 @@ export class Logs {
    * "create" permission.
    */
   async ensure(name: string, changes: LogChanges = {}): Promise<LogInfo> {
-    changesOf(changes, { call: "logs.ensure()" });
+    checkChanges(changes, { call: "logs.ensure()" });
     try {
       return await this.describe(name);
     } catch (error) {
@@ -159,14 +161,14 @@ export class Logs {
    * set, only names that start with it are listed.
    */
   async *list(options: { prefix?: string } = {}): AsyncGenerator<LogInfo> {
-    const { prefix = "" } = readOptions(options, LISTING, {
+    const { prefix = "" } = readOptions(options, LIST_CHECKS, {
       call: "logs.list()",
     });
     for (let page = "";;) {
       const request = { prefix, page };
-      const answer = await this.#ask(Service.method.list, request);
-      yield* answer.logs.map(infoOf);
-      page = answer.nextPage;
+      const response = await this.#callLeader(Service.method.list, request);
+      yield* response.logs.map(toLogInfo);
+      page = response.nextPage;
       if (page === "") return;
     }
   }
@@ -179,7 +181,7 @@ export class Logs {
    */
   async describe(name: string): Promise<LogInfo> {
     const request = { name: text(name, "name") };
-    return infoOf(await this.#ask(Service.method.describe, request));
+    return toLogInfo(await this.#callLeader(Service.method.describe, request));
   }
 
   /**
@@ -194,19 +196,19 @@ export class Logs {
     changes: LogChanges,
     mode: Mode = "do",
   ): Promise<AlteredLog> {
-    const checked = changesOf(changes, {
+    const checked = checkChanges(changes, {
       call: "logs.alter()",
       isDestructive: !isDryRun(mode),
     });
     const request = {
       name: text(name, "name"),
-      settings: wireSettings(checked),
+      settings: toWireSettings(checked),
       defaultBytes: checked.retentionBytes === "default",
       defaultMs: checked.retentionMs === "default",
       dryRun: isDryRun(mode),
     };
-    const answer = await this.#ask(Service.method.alter, request);
-    return { log: infoOf(answer), plan: planOf(answer.plan) };
+    const response = await this.#callLeader(Service.method.alter, request);
+    return { log: toLogInfo(response), plan: fromWirePlan(response.plan) };
   }
 
   /**
@@ -220,7 +222,7 @@ export class Logs {
       name: text(name, "name"),
       newName: text(newName, "newName"),
     };
-    return infoOf(await this.#ask(Service.method.rename, request));
+    return toLogInfo(await this.#callLeader(Service.method.rename, request));
   }
 
   /**
@@ -232,26 +234,26 @@ export class Logs {
    */
   async delete(name: string, mode: Mode = "do"): Promise<Plan> {
     const request = { name: text(name, "name"), dryRun: isDryRun(mode) };
-    const answer = await this.#ask(Service.method.delete, request);
-    return planOf(answer.plan);
+    const response = await this.#callLeader(Service.method.delete, request);
+    return fromWirePlan(response.plan);
   }
 }
 
-function changesOf(changes: LogChanges, rule: OptionsRule) {
-  return readOptions(changes, CHANGES, {
+function checkChanges(changes: LogChanges, rule: OptionsRule) {
+  return readOptions(changes, CHANGES_CHECKS, {
     ...rule,
     name: "changes",
-    extras: OF_LOGS,
+    extras: LOG_INFO_FIELDS,
     critical: ["retentionBytes", "retentionMs"],
   });
 }
 
-function wireSettings(changes: ReturnType<typeof changesOf>) {
+function toWireSettings(changes: ReturnType<typeof checkChanges>) {
   const { retentionBytes, retentionMs, labels = {} } = changes;
   return {
     labels,
-    ...limitOut("retentionBytes", retentionBytes),
-    ...limitOut("retentionMs", retentionMs),
+    ...toWireLimit("retentionBytes", retentionBytes),
+    ...toWireLimit("retentionMs", retentionMs),
   };
 }
 
@@ -259,17 +261,17 @@ function wireSettings(changes: ReturnType<typeof changesOf>) {
  * Encodes a retention limit. On the wire, 0 means no limit and an absent field
  * means the default.
  */
-function limitOut(name: string, limit: number | "default" | undefined) {
+function toWireLimit(name: string, limit: number | "default" | undefined) {
   if (limit === undefined || limit === "default") return {};
   return { [name]: limit === Infinity ? 0n : BigInt(Math.round(limit)) };
 }
 
-function limitIn(limit: bigint | undefined): number | "default" {
+function fromWireLimit(limit: bigint | undefined): number | "default" {
   if (limit === undefined) return "default";
   return limit === 0n ? Infinity : Number(limit);
 }
 
-function infoOf(log: WireLog): LogInfo {
+function toLogInfo(log: WireLog): LogInfo {
   return {
     name: log.name,
     id: log.id,
@@ -279,8 +281,8 @@ function infoOf(log: WireLog): LogInfo {
     appendedMs: Number(log.appendedMs) || undefined,
     createdMs: Number(log.createdMs) || undefined,
     createdBy: log.createdBy,
-    retentionBytes: limitIn(log.settings?.retentionBytes),
-    retentionMs: limitIn(log.settings?.retentionMs),
+    retentionBytes: fromWireLimit(log.settings?.retentionBytes),
+    retentionMs: fromWireLimit(log.settings?.retentionMs),
     labels: log.settings?.labels ?? {},
   };
 }

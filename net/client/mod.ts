@@ -1,5 +1,5 @@
 /**
- * The TypeScript client of proglog.
+ * The TypeScript client for proglog. Start with {@link createClient}.
  *
  * ```ts
  * await using client = createClient();
@@ -8,24 +8,24 @@
  * }
  * ```
  *
- * Whole programs: examples/producer.ts and examples/consumer.ts.
+ * See examples/producer.ts and examples/consumer.ts for complete programs.
  * @module
  */
 export { ProglogClient } from "./client.ts";
 export type { ConsumeRange } from "./consumer.ts";
 export type { ProducerSettings, ProduceSettings } from "./client.ts";
 export { Cursors } from "./cursors.ts";
-export type { CursorInfo, CursorName, CursorPlace } from "./cursors.ts";
+export type { CursorInfo, CursorName, CursorPosition } from "./cursors.ts";
 export type {
   AffectedCursor,
-  Drained,
-  Draining,
+  DrainOptions,
+  DrainResult,
   Mode,
   Plan,
   PlanRefusal,
-  Removal,
-  Trimmed,
-  Trimming,
+  RemoveNodeOptions,
+  TrimOptions,
+  TrimResult,
 } from "./plan.ts";
 export { Logs } from "./logs.ts";
 export type { AlteredLog, LogChanges, LogInfo, LogRetention } from "./logs.ts";
@@ -47,11 +47,11 @@ export type {
   UnfinishedJobState,
 } from "./jobs.ts";
 export { Work } from "./work.ts";
-export type { Job, RetryChoice } from "./job.ts";
+export type { Job, JobRetryOptions } from "./job.ts";
 export type { CloseOptions, WorkOptions } from "./work.ts";
 export { createClient } from "./connect.ts";
 export type { ClientOptions, ConnectOptions } from "./connect.ts";
-export type { AuthorityOnly, CertificatePems } from "./credentials.ts";
+export type { CaOnlyTls, CertificatePems } from "./credentials.ts";
 export { Producer } from "./producer.ts";
 export type { ProducerIdentity } from "./producer.ts";
 export { decodeJson, decodeRecords, RecordBuilder } from "./records.ts";
@@ -107,3 +107,13 @@ export type {
   TransferLeaderResponse,
 } from "../rpc/gen/proglog/v1/admin_pb.ts";
 export type { VoterSet } from "../rpc/gen/proglog/v1/plan_pb.ts";
+export type {
+  AuthorityOnly,
+  CursorPlace,
+  Drained,
+  Draining,
+  Removal,
+  RetryChoice,
+  Trimmed,
+  Trimming,
+} from "./deprecated.ts";

@@ -109,7 +109,7 @@ export interface AffectedCursor {
 }
 
 /** The options of `ProglogClient.removeNode`. */
-export interface Removal {
+export interface RemoveNodeOptions {
   /** The name or ID of the node to remove. */
   readonly node: string;
   /** Whether to apply or only preview the change. Defaults to "do". */
@@ -121,15 +121,15 @@ export interface Removal {
   readonly living?: "refused" | "removed";
 }
 
-/** Validators for the fields of {@link Removal}. */
-export const REMOVAL = {
+/** Validators for the fields of {@link RemoveNodeOptions}. */
+export const REMOVE_NODE_CHECKS = {
   node: text,
   mode,
   living: optional(oneOf(["refused", "removed"])),
-} satisfies Checks<Removal>;
+} satisfies Checks<RemoveNodeOptions>;
 
 /** The options of `ProglogClient.trim`. */
-export interface Trimming {
+export interface TrimOptions {
   /** The name of the log. */
   readonly log: string;
   /** Records below this offset, or appended before this time, are deleted. */
@@ -138,21 +138,21 @@ export interface Trimming {
   readonly mode?: Mode;
 }
 
-const TRIMMING = {
+const TRIM_CHECKS = {
   log: text,
-  before: placeBefore,
+  before: checkOffsetOrDate,
   mode,
-} satisfies Checks<Trimming>;
+} satisfies Checks<TrimOptions>;
 
 /**
  * Validates the options of `trim` and returns its request. Throws
  * `invalid_argument`.
  */
-export function trimRequestOf(trimming: Trimming) {
-  const checked = readOptions(trimming, TRIMMING, {
+export function toTrimRequest(options: TrimOptions) {
+  const checked = readOptions(options, TRIM_CHECKS, {
     call: "trim()",
     name: "trimming",
-    isDestructive: !isDryRun(trimming?.mode),
+    isDestructive: !isDryRun(options?.mode),
   });
   const { log, before, mode } = checked;
   return {
@@ -168,7 +168,7 @@ export function trimRequestOf(trimming: Trimming) {
  * Validates an offset or a date. It avoids `instanceof`, so that a Date from
  * another realm is not mistaken for an offset.
  */
-function placeBefore(value: unknown, name: string): number | Date {
+function checkOffsetOrDate(value: unknown, name: string): number | Date {
   const expected = "an offset or a Date since 1970";
   if (Object.prototype.toString.call(value) === "[object Date]") {
     const date = new Date(Number(value));
@@ -182,7 +182,7 @@ function placeBefore(value: unknown, name: string): number | Date {
 }
 
 /** The result of `ProglogClient.trim`. */
-export interface Trimmed {
+export interface TrimResult {
   /** The offset of the oldest record after the trim. */
   readonly lowestOffset: number;
   /**
@@ -197,7 +197,7 @@ export interface Trimmed {
 }
 
 /** The options of `ProglogClient.drain`. */
-export interface Draining {
+export interface DrainOptions {
   /**
    * Whether to end the drain and return the agent to service. Defaults to
    * false.
@@ -207,14 +207,14 @@ export interface Draining {
   readonly mode?: Mode;
 }
 
-/** Validators for the fields of {@link Draining}. */
-export const DRAINING = {
+/** Validators for the fields of {@link DrainOptions}. */
+export const DRAIN_CHECKS = {
   end: optional(flag),
   mode,
-} satisfies Checks<Draining>;
+} satisfies Checks<DrainOptions>;
 
 /** The result of `ProglogClient.drain`. */
-export interface Drained {
+export interface DrainResult {
   /** The name of the responding agent. */
   readonly nodeName: string;
   /**
@@ -230,7 +230,7 @@ export interface Drained {
  * Converts a protobuf plan. Returns an empty plan for older servers, which send
  * none.
  */
-export function planOf(plan: WirePlan = create(PlanSchema)): Plan {
+export function fromWirePlan(plan: WirePlan = create(PlanSchema)): Plan {
   const { change, done, refusal: why, wayOut, canBeForced } = plan;
   const { before, after, cursorCount, remarks } = plan;
   return {
@@ -242,13 +242,13 @@ export function planOf(plan: WirePlan = create(PlanSchema)): Plan {
       : { before, after },
     records: Number(plan.records),
     bytes: Number(plan.bytes),
-    cursors: plan.cursors.map(cursorOf),
+    cursors: plan.cursors.map(toAffectedCursor),
     cursorCount,
     remarks,
   };
 }
 
-function cursorOf(cursor: WireCursor): AffectedCursor {
+function toAffectedCursor(cursor: WireCursor): AffectedCursor {
   return {
     log: cursor.log,
     cursor: cursor.name,

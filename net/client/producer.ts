@@ -34,9 +34,9 @@ import {
   SUSPECT_AGAIN_MS,
 } from "./routing.ts";
 import {
-  RECORD_OPTIONS,
+  createRecordTransform,
+  RECORD_OPTION_CHECKS,
   type RecordOptions,
-  recordTransform,
 } from "./record_options.ts";
 import { type BatchInput, encodeBatch } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
@@ -57,7 +57,7 @@ export interface ProducerIdentity {
   readonly epoch: WholeNumber;
 }
 
-const IDENTITY = {
+const IDENTITY_CHECKS = {
   id: producerId,
   epoch: wholeNumber,
 } satisfies Checks<ProducerIdentity>;
@@ -75,8 +75,8 @@ export interface CheckedIdentity {
  * Validates a producer identity. Throws `invalid_argument`.
  * @internal
  */
-export function identityOf(value: unknown, name: string): CheckedIdentity {
-  return readOptions(value, IDENTITY, {
+export function checkIdentity(value: unknown, name: string): CheckedIdentity {
+  return readOptions(value, IDENTITY_CHECKS, {
     call: "producer()",
     name,
     extras: "all",
@@ -110,16 +110,16 @@ export interface ProducerOptions extends RetryEnvironment {
 }
 
 /** A request that has not been acknowledged. */
-interface Request {
+interface PendingRequest {
   /** The monotonic time at which `send` was called. */
-  readonly sinceMs: number;
+  readonly startedMs: number;
   readonly records: Uint8Array;
   /** The encoded request, including the producer ID and the sequence number. */
   message: Uint8Array;
   /** The number of streams on which the request has been sent. */
   sentCount: number;
   /** Whether the request may have been appended through an earlier stream. */
-  isOpen: boolean;
+  mayBeAppended: boolean;
   readonly resolve: (acknowledgement: Accepted) => void;
   readonly reject: (error: ProglogError) => void;
 }
@@ -138,7 +138,7 @@ export class Producer {
   readonly #options: ProducerOptions;
   #producerId: bigint;
   #sequence = 0;
-  #unacknowledged: Request[] = [];
+  #unacknowledged: PendingRequest[] = [];
   #inFlightBytes = 0;
   #call: BidiCall | undefined;
   #running: Promise<void> | undefined;
@@ -148,16 +148,16 @@ export class Producer {
   #wakeSender: (() => void) | undefined;
   #lastFailure: ProglogError | undefined;
   /** Fails the producer if the oldest request is not acknowledged in time. */
-  readonly #watch: AnswerWatch;
+  readonly #timeoutTimer: ResponseTimer;
   /** Starts a health check of the server if a response is overdue. */
-  readonly #suspicion: AnswerWatch;
+  readonly #healthCheckTimer: ResponseTimer;
   /** The address of the server that has the current stream. */
   #address: string | undefined;
   /**
    * The earliest time of the next health check. A new stream or a check
    * postpones it.
    */
-  #patientUntilMs = 0;
+  #nextHealthCheckMs = 0;
 
   /**
    * Use `ProglogClient.producer` instead.
@@ -165,23 +165,23 @@ export class Producer {
    */
   constructor(options: ProducerOptions) {
     this.#options = options;
-    this.#watch = new AnswerWatch({
+    this.#timeoutTimer = new ResponseTimer({
       ...options,
-      oldestMs: () => this.#unacknowledged[0]?.sinceMs,
-      onSilence: () => this.#giveUp(),
+      oldestMs: () => this.#unacknowledged[0]?.startedMs,
+      onTimeout: () => this.#failOnTimeout(),
     });
-    this.#suspicion = new AnswerWatch({
+    this.#healthCheckTimer = new ResponseTimer({
       ...options,
       timeoutMs: SUSPECT_AFTER_MS,
-      oldestMs: () => this.#quietSinceMs(),
-      onSilence: () => this.#suspect(),
+      oldestMs: () => this.#waitingSinceMs(),
+      onTimeout: () => this.#checkHealth(),
     });
     this.#producerId = this.#newId();
   }
 
   #newId(): bigint {
     const { identity, random } = this.#options;
-    return identity?.id ?? drawId(random);
+    return identity?.id ?? randomProducerId(random);
   }
 
   /**
@@ -205,8 +205,8 @@ export class Producer {
       // As a callback of Array.prototype.map, it gets an index in place of options.
       const transform = typeof options !== "object"
         ? undefined
-        : recordTransform(
-          readOptions(options, RECORD_OPTIONS, { call: "send()" }),
+        : createRecordTransform(
+          readOptions(options, RECORD_OPTION_CHECKS, { call: "send()" }),
           this.#options.clock,
         );
       return this.#send(encodeBatch(batch, transform).records);
@@ -229,18 +229,18 @@ export class Producer {
     return new Promise((resolve, reject) => {
       const sinceMs = this.#options.clock.monotonicMs();
       const sentCount = this.#call === undefined ? 0 : 1;
-      const answer = { resolve, reject };
       this.#unacknowledged.push({
-        sinceMs,
+        startedMs: sinceMs,
         records,
         message,
         sentCount,
-        isOpen: false,
-        ...answer,
+        mayBeAppended: false,
+        resolve,
+        reject,
       });
       this.#inFlightBytes += message.length;
-      this.#watch.begin();
-      this.#suspicion.begin();
+      this.#timeoutTimer.start();
+      this.#healthCheckTimer.start();
       this.#trySend(message);
       this.#running ??= this.#run();
     });
@@ -264,11 +264,16 @@ export class Producer {
    *
    * @throws {ProglogError} The producer's error, if it fails while it is full.
    */
-  async room(): Promise<void> {
+  async waitForCapacity(): Promise<void> {
     while (this.#isFull()) {
       if (this.#failure !== undefined) throw this.#failure;
       await new Promise<void>((resolve) => this.#wakeSender = resolve);
     }
+  }
+
+  /** @deprecated Use {@link waitForCapacity} instead. */
+  room(): Promise<void> {
+    return this.waitForCapacity();
   }
 
   #isFull(): boolean {
@@ -307,7 +312,7 @@ export class Producer {
       } catch (error) {
         if (this.#isDone()) return;
         const failure = asProglogError(error);
-        if (this.#beginAnew(failure)) continue;
+        if (this.#restartIfExpired(failure)) continue;
         this.#lastFailure = failure;
         await retry.pause(failure).catch((last) => this.#fail(last));
       }
@@ -321,14 +326,14 @@ export class Producer {
    * log, that is, if each was sent at most once and was rejected. Reports
    * whether it restarted.
    */
-  #beginAnew(failure: ProglogError): boolean {
-    const isForgotten = failure.code === "out_of_order" &&
+  #restartIfExpired(failure: ProglogError): boolean {
+    const isExpired = failure.code === "out_of_order" &&
       Number(failure.details["expectedSequence"]) === 1;
     const first = this.#sequence - this.#unacknowledged.length + 1;
     const isSafe = this.#unacknowledged.every(({ sentCount }) =>
       sentCount <= 1
     );
-    if (!isForgotten || !isSafe || first === 1) return false;
+    if (!isExpired || !isSafe || first === 1) return false;
     this.#producerId = this.#newId();
     this.#sequence = 0;
     for (const request of this.#unacknowledged) {
@@ -346,7 +351,7 @@ export class Producer {
   /**
    * Runs one stream: resends the unacknowledged requests, then reads responses.
    */
-  async #stream(onAnswer: () => void): Promise<void> {
+  async #stream(onResponse: () => void): Promise<void> {
     const { pool } = this.#options;
     const route = await pool.route("write");
     // The producer may have finished while connecting, and nothing would close
@@ -355,30 +360,30 @@ export class Producer {
     const call = route.client.bidi(PATH);
     this.#call = call;
     this.#address = route.address;
-    this.#lookAgainIn(SUSPECT_AFTER_MS);
+    this.#scheduleHealthCheck(SUSPECT_AFTER_MS);
     // Move to a new leader: a follower forwards writes, but that adds a hop.
     const leave = () => call.responses.return?.();
-    const forgetLeader = pool.onLeader((leader) => {
+    const stopWatchingLeader = pool.onLeader((leader) => {
       if (leader !== route.address) leave();
     });
     const stopListening = pool.onPartitioned((address) => {
       if (address === route.address) leave();
     });
     try {
-      await this.#converse(call, onAnswer);
+      await this.#exchange(call, onResponse);
     } catch (error) {
-      pool.failed(route, asProglogError(error));
-      this.#noteOutcomes(error);
+      pool.reportFailure(route, asProglogError(error));
+      this.#recordOutcomes(error);
       throw error;
     } finally {
-      forgetLeader();
+      stopWatchingLeader();
       stopListening();
       this.#call = undefined;
       this.#address = undefined;
     }
     if (this.#isDone()) return;
     const ended = new ProglogError("unavailable", "The agent ended the stream");
-    this.#noteOutcomes(ended);
+    this.#recordOutcomes(ended);
     throw ended;
   }
 
@@ -388,25 +393,25 @@ export class Producer {
    * later sequence number after a gap. However, the first request may have been
    * appended through an earlier stream.
    */
-  #noteOutcomes(error: unknown): void {
-    const isUnseen = error instanceof StatusError &&
+  #recordOutcomes(error: unknown): void {
+    const wasNotReceived = error instanceof StatusError &&
       error.outcome === "not_done";
-    if (isUnseen) return;
-    let isOpen = outcomeOf(asProglogError(error)) === "unknown";
+    if (wasNotReceived) return;
+    let mayBeAppended = outcomeOf(asProglogError(error)) === "unknown";
     for (const request of this.#unacknowledged) {
-      isOpen ||= request.isOpen;
-      request.isOpen = isOpen;
+      mayBeAppended ||= request.mayBeAppended;
+      request.mayBeAppended = mayBeAppended;
     }
   }
 
-  async #converse(call: BidiCall, onAnswer: () => void): Promise<void> {
+  async #exchange(call: BidiCall, onResponse: () => void): Promise<void> {
     for (const request of this.#unacknowledged) {
       request.sentCount += 1;
       call.requests.send(request.message);
     }
-    for await (const answer of call.responses) {
-      onAnswer();
-      this.#acknowledge(decodeProduceResponse(answer));
+    for await (const response of call.responses) {
+      onResponse();
+      this.#acknowledge(decodeProduceResponse(response));
       if (this.#isDone()) call.requests.end();
     }
   }
@@ -415,7 +420,7 @@ export class Producer {
     const request = this.#unacknowledged.shift();
     if (request === undefined) return;
     this.#inFlightBytes -= request.message.length;
-    if (this.#unacknowledged.length === 0) this.#endWatches();
+    if (this.#unacknowledged.length === 0) this.#stopTimers();
     request.resolve(acknowledgement);
     this.#wakeSender?.();
   }
@@ -430,37 +435,40 @@ export class Producer {
     }
   }
 
-  #endWatches(): void {
-    this.#watch.end();
-    this.#suspicion.end();
+  #stopTimers(): void {
+    this.#timeoutTimer.stop();
+    this.#healthCheckTimer.stop();
   }
 
   /**
    * Returns the time since which a response has been due on the current stream,
    * if any.
    */
-  #quietSinceMs(): number | undefined {
+  #waitingSinceMs(): number | undefined {
     const [oldest] = this.#unacknowledged;
     if (oldest === undefined || this.#address === undefined) return undefined;
-    return Math.max(oldest.sinceMs, this.#patientUntilMs - SUSPECT_AFTER_MS);
+    return Math.max(
+      oldest.startedMs,
+      this.#nextHealthCheckMs - SUSPECT_AFTER_MS,
+    );
   }
 
-  #suspect(): void {
+  #checkHealth(): void {
     if (this.#address === undefined) return;
     this.#options.pool.suspect(this.#address);
-    this.#lookAgainIn(SUSPECT_AGAIN_MS);
+    this.#scheduleHealthCheck(SUSPECT_AGAIN_MS);
   }
 
-  #lookAgainIn(delayMs: number): void {
-    this.#patientUntilMs = this.#options.clock.monotonicMs() + delayMs;
-    if (this.#unacknowledged.length > 0) this.#suspicion.begin();
+  #scheduleHealthCheck(delayMs: number): void {
+    this.#nextHealthCheckMs = this.#options.clock.monotonicMs() + delayMs;
+    if (this.#unacknowledged.length > 0) this.#healthCheckTimer.start();
   }
 
   /**
    * Fails the producer after a timeout, with the most recent error if there is
    * one.
    */
-  #giveUp(): void {
+  #failOnTimeout(): void {
     this.#fail(
       this.#lastFailure ?? new ProglogError(
         "deadline_exceeded",
@@ -473,11 +481,13 @@ export class Producer {
   #fail(failure: ProglogError): void {
     this.#failure ??= failure;
     this.#failed.resolve();
-    this.#endWatches();
+    this.#stopTimers();
     for (const request of this.#unacknowledged) {
-      const isOpen = request.isOpen ||
+      const mayBeAppended = request.mayBeAppended ||
         (this.#call !== undefined && request.sentCount > 0);
-      request.reject(withOutcome(failure, isOpen ? "unknown" : "not_done"));
+      request.reject(
+        withOutcome(failure, mayBeAppended ? "unknown" : "not_done"),
+      );
     }
     this.#unacknowledged = [];
     this.#wakeSender?.();
@@ -487,7 +497,7 @@ export class Producer {
 /**
  * Returns a random 64-bit producer ID. It is never 0, which means no producer.
  */
-function drawId(random: Random): bigint {
+function randomProducerId(random: Random): bigint {
   return BigInt(random.nextU32()) << 32n | BigInt(random.nextU32()) | 1n;
 }
 
@@ -495,21 +505,21 @@ function drawId(random: Random): bigint {
  * Detects an overdue response. One timer covers all requests of a stream,
  * because responses arrive in order.
  */
-class AnswerWatch {
-  readonly #options: AnswerWatchOptions;
+class ResponseTimer {
+  readonly #options: ResponseTimerOptions;
   #cancel: (() => void) | undefined;
 
-  constructor(options: AnswerWatchOptions) {
+  constructor(options: ResponseTimerOptions) {
     this.#options = options;
   }
 
   /** Starts the timer unless it is already running. */
-  begin(): void {
+  start(): void {
     this.#cancel ??= this.#after(this.#options.timeoutMs);
   }
 
   /** Stops the timer. */
-  end(): void {
+  stop(): void {
     this.#cancel?.();
     this.#cancel = undefined;
   }
@@ -520,14 +530,14 @@ class AnswerWatch {
       this.#cancel = undefined;
       const sinceMs = this.#options.oldestMs();
       if (sinceMs === undefined) return;
-      const leftMs = sinceMs + timeoutMs - clock.monotonicMs();
-      if (leftMs <= 0) this.#options.onSilence();
-      else this.#cancel = this.#after(leftMs);
+      const remainingMs = sinceMs + timeoutMs - clock.monotonicMs();
+      if (remainingMs <= 0) this.#options.onTimeout();
+      else this.#cancel = this.#after(remainingMs);
     });
   }
 }
 
-interface AnswerWatchOptions {
+interface ResponseTimerOptions {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly timeoutMs: number;
@@ -537,5 +547,5 @@ interface AnswerWatchOptions {
    */
   readonly oldestMs: () => number | undefined;
   /** Called when the oldest request has been pending for `timeoutMs`. */
-  readonly onSilence: () => void;
+  readonly onTimeout: () => void;
 }

@@ -20,15 +20,15 @@ import {
   Queues as QueueService,
 } from "../rpc/gen/proglog/v1/queues_pb.ts";
 import type { MessageInitShape } from "../rpc/protobuf.ts";
-import type { Ask } from "./ask.ts";
+import type { LeaderCall } from "./unary.ts";
 import {
   type ChangedJob,
   decodeJobInfo,
   encodeJobState,
-  JOB_DISCARD,
-  JOB_FILTER,
-  JOB_LOOKUP,
-  JOB_SELECTION,
+  JOB_DISCARD_CHECKS,
+  JOB_FILTER_CHECKS,
+  JOB_LOOKUP_CHECKS,
+  JOB_SELECTION_CHECKS,
   type JobChanges,
   type JobDiscard,
   type JobFilter,
@@ -148,7 +148,7 @@ export interface QueueSettings {
   readonly byKey?: boolean;
 }
 
-const SETTINGS = {
+const SETTINGS_CHECKS = {
   log: optional(text),
   queue: text,
   attemptsMax: optional(wholeNumber),
@@ -158,8 +158,8 @@ const SETTINGS = {
 /** Maximum number of jobs that one request lists or changes. */
 const JOBS_PER_REQUEST = 500;
 
-const LISTING = { log: optional(text) };
-const JOB = {
+const LIST_CHECKS = { log: optional(text) };
+const JOB_NAME_CHECKS = {
   log: optional(text),
   queue: text,
   offset: wholeNumber,
@@ -170,17 +170,17 @@ const JOB = {
  * `ProglogClient.queues`.
  */
 export class Queues {
-  readonly #ask: Ask;
-  readonly #askOnce: Ask;
+  readonly #callLeader: LeaderCall;
+  readonly #callLeaderOnce: LeaderCall;
 
   /**
    * Use `ProglogClient.queues` instead. The second function makes the calls
    * that must not be retried if their outcome is unknown.
    * @internal
    */
-  constructor(ask: Ask, askOnce: Ask = ask) {
-    this.#ask = ask;
-    this.#askOnce = askOnce;
+  constructor(callLeader: LeaderCall, callLeaderOnce: LeaderCall = callLeader) {
+    this.#callLeader = callLeader;
+    this.#callLeaderOnce = callLeaderOnce;
   }
 
   /**
@@ -190,11 +190,13 @@ export class Queues {
   async *list(
     options: { log?: string } = {},
   ): AsyncGenerator<QueueInfo, void, undefined> {
-    const { log } = readOptions(options, LISTING, { call: "queues.list()" });
+    const { log } = readOptions(options, LIST_CHECKS, {
+      call: "queues.list()",
+    });
     const { method } = QueueService;
     const request = log === undefined ? {} : { log };
-    const { queues } = await this.#ask(method.listQueues, request);
-    yield* queues.map(infoOf);
+    const { queues } = await this.#callLeader(method.listQueues, request);
+    yield* queues.map(toQueueInfo);
   }
 
   /**
@@ -206,7 +208,7 @@ export class Queues {
   async put(options: QueueSettings): Promise<void> {
     const { log = "", queue, attemptsMax, retryMs, byKey } = readOptions(
       options,
-      SETTINGS,
+      SETTINGS_CHECKS,
       {
         call: "queues.put()",
         critical: ["log", "byKey"],
@@ -229,7 +231,7 @@ export class Queues {
   async import(
     request: MessageInitShape<typeof PutQueueRequestSchema>,
   ): Promise<void> {
-    await this.#ask(QueueService.method.putQueue, request);
+    await this.#callLeader(QueueService.method.putQueue, request);
   }
 
   /**
@@ -258,17 +260,20 @@ export class Queues {
    * first.
    */
   async *jobs(filter: JobFilter): AsyncGenerator<JobInfo, void, undefined> {
-    const { log = "", queue, state } = readOptions(filter, JOB_FILTER, {
+    const { log = "", queue, state } = readOptions(filter, JOB_FILTER_CHECKS, {
       call: "queues.jobs()",
     });
     const request = { log, queue, state: encodeJobState(state) };
     let page = "";
     do {
-      const { jobs, nextPage } = await this.#ask(QueueService.method.listJobs, {
-        ...request,
-        page,
-        limit: JOBS_PER_REQUEST,
-      });
+      const { jobs, nextPage } = await this.#callLeader(
+        QueueService.method.listJobs,
+        {
+          ...request,
+          page,
+          limit: JOBS_PER_REQUEST,
+        },
+      );
       yield* jobs.map(decodeJobInfo);
       page = nextPage;
     } while (page !== "");
@@ -282,11 +287,13 @@ export class Queues {
   async job(lookup: JobLookup): Promise<JobInfo> {
     const { log = "", queue, offset, isLetter = false } = readOptions(
       lookup,
-      JOB_LOOKUP,
+      JOB_LOOKUP_CHECKS,
       { call: "queues.job()" },
     );
     const request = { log, queue, offset: BigInt(offset), isLetter };
-    return decodeJobInfo(await this.#ask(QueueService.method.getJob, request));
+    return decodeJobInfo(
+      await this.#callLeader(QueueService.method.getJob, request),
+    );
   }
 
   /**
@@ -297,7 +304,7 @@ export class Queues {
    * @param mode Pass "dry_run" to preview the change without applying it.
    */
   async retryJobs(selection: JobSelection, mode?: Mode): Promise<JobChanges> {
-    const checked = readOptions(selection, JOB_SELECTION, {
+    const checked = readOptions(selection, JOB_SELECTION_CHECKS, {
       call: "queues.retryJobs()",
       isDestructive: !isDryRun(mode),
     });
@@ -312,7 +319,7 @@ export class Queues {
    * @param mode Pass "dry_run" to preview the change without applying it.
    */
   async discardJobs(selection: JobDiscard, mode?: Mode): Promise<JobChanges> {
-    const checked = readOptions(selection, JOB_DISCARD, {
+    const checked = readOptions(selection, JOB_DISCARD_CHECKS, {
       call: "queues.discardJobs()",
       isDestructive: !isDryRun(mode),
     });
@@ -330,10 +337,13 @@ export class Queues {
     let skipped = 0;
     let page = "";
     do {
-      const response = await this.#askOnce(QueueService.method.requeueLetters, {
-        log: text(log, "log"),
-        page,
-      });
+      const response = await this.#callLeaderOnce(
+        QueueService.method.requeueLetters,
+        {
+          log: text(log, "log"),
+          page,
+        },
+      );
       for (const [name, count] of Object.entries(response.requeued)) {
         requeued.set(name, (requeued.get(name) ?? 0) + count);
       }
@@ -346,8 +356,8 @@ export class Queues {
   async #change(
     method: typeof QueueService.method.retryJobs,
     selection:
-      & CheckedOptions<typeof JOB_SELECTION>
-      & Partial<CheckedOptions<typeof JOB_DISCARD>>,
+      & CheckedOptions<typeof JOB_SELECTION_CHECKS>
+      & Partial<CheckedOptions<typeof JOB_DISCARD_CHECKS>>,
     mode: Mode | undefined,
   ): Promise<JobChanges> {
     const { log = "", queue, isLetter = false } = selection;
@@ -362,10 +372,13 @@ export class Queues {
     const skipped: SkippedJob[] = [];
     let otherQueues: readonly string[] = [];
     for (let at = 0; at < offsets.length; at += JOBS_PER_REQUEST) {
-      const response = await (dryRun ? this.#ask : this.#askOnce)(method, {
-        ...request,
-        offsets: offsets.slice(at, at + JOBS_PER_REQUEST),
-      });
+      const response = await (dryRun ? this.#callLeader : this.#callLeaderOnce)(
+        method,
+        {
+          ...request,
+          offsets: offsets.slice(at, at + JOBS_PER_REQUEST),
+        },
+      );
       for (const job of response.changed) {
         const { offset, state, worker, letter } = decodeJobInfo(job);
         changed.push({ offset, state, worker, letter });
@@ -383,13 +396,13 @@ export class Queues {
     result: { readonly outcome: Outcome; readonly reason?: string },
   ): Promise<void> {
     const isDiscard = result.outcome === Outcome.DEAD;
-    const { log = "", queue, offset } = readOptions(job, JOB, {
+    const { log = "", queue, offset } = readOptions(job, JOB_NAME_CHECKS, {
       call: isDiscard ? "queues.discard()" : "queues.retry()",
       extras: "all",
       critical: ["log"],
       isDestructive: true,
     });
-    const { lost } = await this.#ask(QueueService.method.settleJobs, {
+    const { lost } = await this.#callLeader(QueueService.method.settleJobs, {
       ...{ log, queue },
       results: [{ ...result, offset: BigInt(offset) }],
     });
@@ -400,7 +413,7 @@ export class Queues {
   }
 }
 
-function infoOf(queue: Queue): QueueInfo {
+function toQueueInfo(queue: Queue): QueueInfo {
   const { log, name, attemptsMax, retryMs, byKey } = queue;
   const { workers, running, failed, oldestOffset } = queue;
   return {

@@ -38,10 +38,10 @@ export interface RecordOptions {
  * Validators for the fields of {@link RecordOptions}.
  * @internal
  */
-export const RECORD_OPTIONS = {
+export const RECORD_OPTION_CHECKS = {
   key: optional(bytes),
   headers: optional(headersOf),
-  delayMs: optional(finiteMilliseconds),
+  delayMs: optional(checkFiniteMilliseconds),
 } satisfies Checks<RecordOptions>;
 
 /** @internal `RecordOptions` after validation. */
@@ -55,7 +55,7 @@ export interface CheckedRecordOptions {
 export type RecordTransform = (record: NewRecord) => NewRecord;
 
 /** @internal Returns the transform for `options`, or undefined if none is set. */
-export function recordTransform(
+export function createRecordTransform(
   { key, headers, delayMs }: CheckedRecordOptions,
   clock: Clock,
 ): RecordTransform | undefined {
@@ -77,7 +77,7 @@ export function recordTransform(
   };
 }
 
-function finiteMilliseconds(value: unknown, name: string): number {
+function checkFiniteMilliseconds(value: unknown, name: string): number {
   if (typeof value === "number" && Number.isFinite(value)) return value;
   throw invalidArgumentError(name, {
     actual: typeof value === "number" ? `${value}` : describeType(value),

@@ -50,19 +50,19 @@ export function encodeBatch(
   let records: NewRecord[];
   if (!isEncoded(input)) {
     records = newRecordsOf(input);
-    warnOfDelayField(Array.isArray(input) ? input[0] : input);
-  } else if (transform === undefined) return checkedBatch(input);
+    warnAboutDelayField(Array.isArray(input) ? input[0] : input);
+  } else if (transform === undefined) return checkBatch(input);
   else records = decodeBatch(input);
   if (transform !== undefined) records = records.map(transform);
   for (const { headers } of records) {
     const warning = headers && checkNotBefore(headers);
-    if (warning !== undefined) warnOfHeader(warning);
+    if (warning !== undefined) warnAboutHeader(warning);
   }
   return { records: encodeRecords(records), count: records.length };
 }
 
 function decodeBatch(batch: EncodedRecords): NewRecord[] {
-  const { records } = checkedBatch(batch);
+  const { records } = checkBatch(batch);
   if (checkRecords(records).ok) return decode(records);
   throw invalidArgumentError("records", {
     actual: "a malformed batch",
@@ -74,7 +74,7 @@ function decodeBatch(batch: EncodedRecords): NewRecord[] {
  * Warns about a `delay` or `delayMs` field in a record. Unknown fields are
  * ignored, and ignoring this one would run a job early.
  */
-function warnOfDelayField(record: unknown): void {
+function warnAboutDelayField(record: unknown): void {
   if (typeof record !== "object" || record === null) return;
   if (!("delayMs" in record || "delay" in record)) return;
   warnOnce(
@@ -82,7 +82,7 @@ function warnOfDelayField(record: unknown): void {
   );
 }
 
-function warnOfHeader({ kind, message }: NotBeforeWarning): void {
+function warnAboutHeader({ kind, message }: NotBeforeWarning): void {
   warnOnce(message, { key: kind, code: "PROGLOG_NOT_BEFORE" });
 }
 
@@ -91,7 +91,7 @@ function isEncoded(input: BatchInput): input is EncodedRecords {
     !("value" in input);
 }
 
-function checkedBatch({ records, count }: EncodedRecords): EncodedRecords {
+function checkBatch({ records, count }: EncodedRecords): EncodedRecords {
   const bytes = typeof records === "string" ? undefined : tryToBytes(records);
   if (bytes !== undefined) return { records: bytes, count };
   throw invalidArgumentError("records", {
@@ -144,8 +144,8 @@ export class RecordBuilder {
   add(record: RecordInput): void {
     const checked = recordOf(record);
     const warning = checked.headers && checkNotBefore(checked.headers);
-    if (warning !== undefined) warnOfHeader(warning);
-    warnOfDelayField(record);
+    if (warning !== undefined) warnAboutHeader(warning);
+    warnAboutDelayField(record);
     const encoded = encodeRecords([checked]);
     this.#reserve(encoded.length);
     this.#bytes.set(encoded, this.#size);
@@ -193,9 +193,9 @@ export class RecordBuilder {
   }
 
   #reserve(size: number): void {
-    const wanted = this.#size + size;
-    if (wanted <= this.#bytes.length) return;
-    const larger = new Uint8Array(Math.max(wanted, this.#bytes.length * 2));
+    const required = this.#size + size;
+    if (required <= this.#bytes.length) return;
+    const larger = new Uint8Array(Math.max(required, this.#bytes.length * 2));
     larger.set(this.#bytes.subarray(0, this.#size));
     this.#bytes = larger;
   }
@@ -257,7 +257,7 @@ export function decodeJson<T = unknown>(
 }
 
 /** Decodes batches, and yields their records with offsets and append times. */
-export async function* recordsOf(
+export async function* flattenBatches(
   batches: AsyncIterable<ConsumeBatch>,
 ): AsyncGenerator<LogRecord, void, undefined> {
   for await (const { baseOffset, appendTimeMs, records } of batches) {

@@ -37,7 +37,7 @@ export type ClientDial = (
   timeoutFactor?: number,
 ) => Promise<DialledConnection>;
 
-type PartitionedListener = (address: string, why: PartitionedState) => void;
+type PartitionedListener = (address: string, symptom: PartitionedState) => void;
 
 /** Discovers the seed addresses of a cluster, and its expected ID. */
 export type Locate = () => Promise<
@@ -71,7 +71,7 @@ const REFRESH_MS = 2_000;
 export class ConnectionPool {
   readonly #scheduler: Scheduler;
   readonly #connections: Connections;
-  readonly #survey: ServerSurvey;
+  readonly #discovery: ServerDiscovery;
   readonly #locate: Locate | undefined;
   readonly #picker = new Picker();
   readonly #onLeader = new Set<(leader: string) => void>();
@@ -80,9 +80,9 @@ export class ConnectionPool {
   /** Whether the server list must be fetched before the next call is routed. */
   #isStale = true;
   /** The fetch of the server list that is in flight, if any. */
-  #asking: Promise<void> | undefined;
+  #pendingFetch: Promise<void> | undefined;
   /** The address of the server that supplied the current list. */
-  #lastAnswer: string | undefined;
+  #lastResponder: string | undefined;
   #cancelRefresh: (() => void) | undefined;
   /** The addresses for which a health check is in progress. */
   readonly #suspects = new Set<string>();
@@ -95,7 +95,7 @@ export class ConnectionPool {
     this.#locate = options.locate;
     this.#connections = new Connections(options);
     const connections = this.#connections;
-    this.#survey = new ServerSurvey({ ...options, connections });
+    this.#discovery = new ServerDiscovery({ ...options, connections });
     this.#endpoints = initialEndpoints(options.addresses);
   }
 
@@ -115,23 +115,23 @@ export class ConnectionPool {
    */
   async route(kind: CallKind): Promise<Route> {
     this.#isUsed = true;
-    if (this.#isStale) await this.#ask();
+    if (this.#isStale) await this.#fetchServers();
     const order = this.#picker.order(kind, this.#endpoints);
     const connections = this.#connections;
-    return await connections.firstReachable(connections.reachableFirst(order));
+    return await connections.firstReachable(connections.avoidedLast(order));
   }
 
   /**
    * Records that a call failed. If the error suggests a wrong route, the server
    * list is refreshed before the next call.
    */
-  failed({ address, client }: Route, error: ProglogError): void {
-    const isStranger = error.code === "wrong_cluster";
-    const isMisled = error.code === "unavailable" ||
+  reportFailure({ address, client }: Route, error: ProglogError): void {
+    const isWrongCluster = error.code === "wrong_cluster";
+    const isMisrouted = error.code === "unavailable" ||
       error.code === "not_leader";
-    if (!isMisled && !isStranger) return;
+    if (!isMisrouted && !isWrongCluster) return;
     this.#isStale = true;
-    if (isStranger || !isUsable(client)) this.#connections.avoid(address);
+    if (isWrongCluster || !isUsable(client)) this.#connections.avoid(address);
   }
 
   /**
@@ -142,9 +142,9 @@ export class ConnectionPool {
   suspect(address: string): void {
     if (this.#isClosed || this.#suspects.has(address)) return;
     this.#suspects.add(address);
-    this.#examine(address)
+    this.#checkSuspect(address)
       // No other server responded either. The call's own deadline handles that.
-      .catch(() => this.#refreshLater())
+      .catch(() => this.#scheduleRefresh())
       .finally(() => this.#suspects.delete(address));
   }
 
@@ -175,21 +175,21 @@ export class ConnectionPool {
   }
 
   /** Fetches the server list. Concurrent callers share one request. */
-  #ask(): Promise<void> {
-    this.#asking ??= this.#runSurvey()
-      .then((answer) => this.#adopt(answer))
-      .finally(() => this.#asking = undefined);
-    return this.#asking;
+  #fetchServers(): Promise<void> {
+    this.#pendingFetch ??= this.#discover()
+      .then((list) => this.#applyServerList(list))
+      .finally(() => this.#pendingFetch = undefined);
+    return this.#pendingFetch;
   }
 
-  #runSurvey(): Promise<Answer> {
-    if (this.#locate === undefined || this.#lastAnswer !== undefined) {
-      return this.#survey.ask(this.#askOrder());
+  #discover(): Promise<ServerList> {
+    if (this.#locate === undefined || this.#lastResponder !== undefined) {
+      return this.#discovery.fetch(this.#discoveryOrder());
     }
     return this.#locate().then(({ addresses, clusterId = "" }) => {
       this.#endpoints = initialEndpoints(addresses);
       this.#connections.pin.set(clusterId);
-      return this.#survey.ask(this.#askOrder());
+      return this.#discovery.fetch(this.#discoveryOrder());
     });
   }
 
@@ -197,27 +197,29 @@ export class ConnectionPool {
    * Returns the addresses to ask for the server list: the last one that
    * responded, then the seeds, then the rest.
    */
-  #askOrder(): string[] {
-    const first = this.#lastAnswer === undefined ? [] : [this.#lastAnswer];
+  #discoveryOrder(): string[] {
+    const first = this.#lastResponder === undefined
+      ? []
+      : [this.#lastResponder];
     const all = allAddresses(this.#endpoints);
     const addresses = new Set([...first, ...this.#endpoints.seeds, ...all]);
-    return this.#connections.reachableFirst([...addresses]);
+    return this.#connections.avoidedLast([...addresses]);
   }
 
-  #adopt(answer: Answer): void {
-    this.#lastAnswer = answer.from;
-    this.#connections.keepTo(answer.clusterId);
+  #applyServerList(list: ServerList): void {
+    this.#lastResponder = list.from;
+    this.#connections.pinCluster(list.clusterId);
     const before = this.#endpoints.leader;
-    this.#endpoints = afterAnswer(this.#endpoints, answer);
+    this.#endpoints = updateEndpoints(this.#endpoints, list);
     this.#isStale = false;
     this.#connections.keepOnly(new Set(allAddresses(this.#endpoints)));
-    this.#refreshLater();
+    this.#scheduleRefresh();
     const { leader } = this.#endpoints;
     if (leader === undefined || leader === before) return;
     for (const listener of [...this.#onLeader]) listener(leader);
   }
 
-  #refreshLater(): void {
+  #scheduleRefresh(): void {
     if (this.#isClosed) return;
     this.#cancelRefresh?.();
     this.#cancelRefresh = this.#scheduler.after(REFRESH_MS, () => {
@@ -225,48 +227,50 @@ export class ConnectionPool {
         this.#isUsed = false;
         // Ignore the error: the next call fetches the list again and reports
         // it.
-        this.#refresh().catch(() => this.#refreshLater());
+        this.#refresh().catch(() => this.#scheduleRefresh());
       } else this.#isStale = true;
     });
   }
 
   async #refresh(): Promise<void> {
-    const partitioned = await this.#partitionedInUse();
+    const partitioned = await this.#findPartitioned();
     for (const { address } of partitioned) this.#connections.avoid(address);
-    await this.#ask();
+    await this.#fetchServers();
     if (this.#endpoints.leader === undefined) return;
-    for (const { address, state } of partitioned) this.#leave(address, state);
+    for (const { address, state } of partitioned) {
+      this.#markPartitioned(address, state);
+    }
   }
 
-  async #examine(address: string): Promise<void> {
-    const others = this.#askOrder().filter((it) => it !== address);
+  async #checkSuspect(address: string): Promise<void> {
+    const others = this.#discoveryOrder().filter((it) => it !== address);
     if (others.length === 0) return;
-    const looking = this.#survey.lookAt(address);
-    const answer = await this.#survey.ask(others);
-    if (this.#isClosed || !namesLeader(answer)) return;
-    this.#adopt(answer);
-    const state = await looking;
-    if (state !== "healthy") this.#leave(address, state);
+    const probe = this.#discovery.probe(address);
+    const list = await this.#discovery.fetch(others);
+    if (this.#isClosed || !hasLeader(list)) return;
+    this.#applyServerList(list);
+    const state = await probe;
+    if (state !== "healthy") this.#markPartitioned(address, state);
   }
 
   /**
    * Moves calls away from a partitioned server, unless it is the leader. In
    * that case it is merely slow, and no other server would be faster.
    */
-  #leave(address: string, state: PartitionedState): void {
+  #markPartitioned(address: string, state: PartitionedState): void {
     if (this.#endpoints.leader === address) return;
     this.#connections.avoid(address);
     for (const listener of [...this.#onPartitioned]) listener(address, state);
   }
 
-  async #partitionedInUse(): Promise<
+  async #findPartitioned(): Promise<
     { address: string; state: PartitionedState }[]
   > {
-    const looks = this.#connections.inUse.map(async (address) => {
-      const state = await this.#survey.lookAt(address);
+    const probes = this.#connections.inUse.map(async (address) => {
+      const state = await this.#discovery.probe(address);
       return state === "healthy" ? [] : [{ address, state }];
     });
-    return (await Promise.all(looks)).flat();
+    return (await Promise.all(probes)).flat();
   }
 }
 
@@ -281,7 +285,7 @@ export const SUSPECT_AFTER_MS = 400;
  */
 export const SUSPECT_AGAIN_MS = 150;
 
-interface SuspicionOptions {
+interface HealthCheckOptions {
   readonly pool: ConnectionPool;
   readonly scheduler: Scheduler;
   /** The address of the server that is handling the call. */
@@ -293,17 +297,17 @@ interface SuspicionOptions {
  * overdue. This is necessary because a paused or partitioned server does not
  * break its connections.
  */
-export async function suspecting<T>(
-  answer: Promise<T>,
-  { pool, scheduler, address }: SuspicionOptions,
+export async function awaitWithHealthChecks<T>(
+  response: Promise<T>,
+  { pool, scheduler, address }: HealthCheckOptions,
 ): Promise<T> {
-  const ask = () => {
+  const check = () => {
     pool.suspect(address);
-    cancel = scheduler.after(SUSPECT_AGAIN_MS, ask);
+    cancel = scheduler.after(SUSPECT_AGAIN_MS, check);
   };
-  let cancel = scheduler.after(SUSPECT_AFTER_MS, ask);
+  let cancel = scheduler.after(SUSPECT_AFTER_MS, check);
   try {
-    return await answer;
+    return await response;
   } finally {
     cancel();
   }
@@ -315,7 +319,7 @@ export interface StreamCall {
   /** Starts the call and returns its responses. */
   readonly open: (client: GrpcClient) => AsyncIterableIterator<Uint8Array>;
   /** Whether the stream may be idle indefinitely after its first response. */
-  readonly mayBeSilent: boolean;
+  readonly mayBeIdle: boolean;
   /** Runs before the call is closed, unless the call has failed. */
   readonly beforeEnd?: () => Promise<void>;
 }
@@ -325,30 +329,34 @@ export interface StreamCall {
  * Throws if the stream fails, a response misses the deadline of `retry`, or the
  * server is partitioned.
  */
-export async function* answersOf(
+export async function* streamResponses(
   { pool, scheduler, retry }: {
     readonly pool: ConnectionPool;
     readonly scheduler: Scheduler;
     readonly retry: Pick<Retry, "within">;
   },
-  { kind, open, mayBeSilent, beforeEnd }: StreamCall,
+  { kind, open, mayBeIdle: mayBeSilent, beforeEnd }: StreamCall,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const route = await retry.within(pool.route(kind));
   const { address, client } = route;
-  const answers = open(client);
-  let isCutOff = false;
+  const responses = open(client);
+  let isPartitioned = false;
   let hasFailed = false;
-  const forget = pool.onPartitioned((partitioned) => {
+  const stopListening = pool.onPartitioned((partitioned) => {
     if (partitioned !== address) return;
-    isCutOff = true;
-    answers.return?.();
+    isPartitioned = true;
+    responses.return?.();
   });
   try {
     for (let isFirst = true;; isFirst = false) {
-      const next = answers.next();
+      const next = responses.next();
       const { done, value } = await (mayBeSilent && !isFirst
         ? next
-        : suspecting(retry.within(next), { pool, scheduler, address }));
+        : awaitWithHealthChecks(retry.within(next), {
+          pool,
+          scheduler,
+          address,
+        }));
       if (done) {
         break;
       }
@@ -356,14 +364,14 @@ export async function* answersOf(
     }
   } catch (error) {
     hasFailed = true;
-    pool.failed(route, asProglogError(error));
+    pool.reportFailure(route, asProglogError(error));
     throw error;
   } finally {
-    forget();
+    stopListening();
     if (!hasFailed) await beforeEnd?.();
-    answers.return?.();
+    responses.return?.();
   }
-  if (!isCutOff) return;
+  if (!isPartitioned) return;
   throw new ProglogError(
     "unavailable",
     `The agent ${address} has lost contact with its cluster`,
@@ -371,13 +379,13 @@ export async function* answersOf(
 }
 
 /** Initial time limit of a GetServers request. */
-const ASK_TIMEOUT_MS = 2_000;
+const DISCOVERY_TIMEOUT_MS = 2_000;
 const TIMEOUT_FACTOR_MAX = 16;
 /**
  * Time after which a server counts as unresponsive, and the next one is tried
  * in parallel.
  */
-const PATIENCE_MS = 500;
+const HEDGE_DELAY_MS = 500;
 const GET_SERVERS = "/log.v1.Log/GetServers";
 const NO_BYTES = new Uint8Array(0);
 
@@ -391,7 +399,7 @@ type PartitionedState = "silent" | "leaderless";
  * Fetches the server list with GetServers. If a server is unresponsive or knows
  * of no leader, it may be down or partitioned, so the next one is asked.
  */
-class ServerSurvey {
+class ServerDiscovery {
   readonly #connections: Connections;
   readonly #clock: Clock;
   readonly #scheduler: Scheduler;
@@ -410,52 +418,53 @@ class ServerSurvey {
    * Asks the addresses in order, and returns the first list that includes a
    * leader, or otherwise any list. Throws if no server responds.
    */
-  async ask(addresses: readonly string[]): Promise<Answer> {
-    let leaderless: Answer | undefined;
+  async fetch(addresses: readonly string[]): Promise<ServerList> {
+    let leaderless: ServerList | undefined;
     let failure: unknown;
-    const leading = await firstOf(
+    const withLeader = await firstResult(
       addresses,
       this.#scheduler,
       async (address) => {
         try {
-          const answer = await this.#askOne(address);
-          if (namesLeader(answer)) return answer;
-          leaderless ??= answer;
+          const list = await this.#fetchFrom(address);
+          if (hasLeader(list)) return list;
+          leaderless ??= list;
         } catch (error) {
-          failure = worse(failure, surveyFailure(address, error));
+          failure = chooseError(failure, toDiscoveryError(address, error));
           this.#connections.avoid(address);
         }
         return undefined;
       },
     );
-    const answer = leading ?? leaderless;
+    const list = withLeader ?? leaderless;
     const connections = this.#connections;
     // Short timeouts skip a dead server quickly. If all servers time out, they
     // may just be slow.
-    connections.timeoutFactor = answer === undefined && isSilence(failure)
-      ? Math.min(2 * connections.timeoutFactor, TIMEOUT_FACTOR_MAX)
-      : 1;
-    if (answer === undefined) throw failure ?? closed();
-    return answer;
+    connections.timeoutFactor =
+      list === undefined && isUnresponsiveError(failure)
+        ? Math.min(2 * connections.timeoutFactor, TIMEOUT_FACTOR_MAX)
+        : 1;
+    if (list === undefined) throw failure ?? closedError();
+    return list;
   }
 
   /** Reports whether a server responds promptly and knows of a leader. */
-  async lookAt(address: string): Promise<"healthy" | PartitionedState> {
+  async probe(address: string): Promise<"healthy" | PartitionedState> {
     const silence = deferred<PartitionedState>();
     const cancel = this.#scheduler.after(
-      PATIENCE_MS,
+      HEDGE_DELAY_MS,
       () => silence.resolve("silent"),
     );
     try {
-      return await Promise.race([this.#stateOf(address), silence.promise]);
+      return await Promise.race([this.#fetchHealth(address), silence.promise]);
     } finally {
       cancel();
     }
   }
 
-  async #stateOf(address: string): Promise<"healthy" | PartitionedState> {
+  async #fetchHealth(address: string): Promise<"healthy" | PartitionedState> {
     try {
-      return namesLeader(await this.#askOne(address))
+      return hasLeader(await this.#fetchFrom(address))
         ? "healthy"
         : "leaderless";
     } catch (error) {
@@ -469,26 +478,32 @@ class ServerSurvey {
    * tries a new one, because the connection may be dead while the server is
    * alive.
    */
-  async #askOne(address: string): Promise<Answer> {
-    const connection = await this.#connections.to(address);
-    const askedMs = this.#clock.monotonicMs();
-    const ask = async ({ client }: DialledConnection): Promise<Answer> => {
+  async #fetchFrom(address: string): Promise<ServerList> {
+    const connection = await this.#connections.get(address);
+    const sentMs = this.#clock.monotonicMs();
+    const getServers = async (
+      { client }: DialledConnection,
+    ): Promise<ServerList> => {
       const options = {
-        timeoutMs: ASK_TIMEOUT_MS * this.#connections.timeoutFactor,
+        timeoutMs: DISCOVERY_TIMEOUT_MS * this.#connections.timeoutFactor,
       };
-      const answer = await client.unary(GET_SERVERS, NO_BYTES, options);
+      const response = await client.unary(GET_SERVERS, NO_BYTES, options);
       const { servers, clusterId } = decodeResponse(
         GetServersResponseSchema,
-        answer,
+        response,
       );
       this.#connections.pin.check(clusterId, address);
       return { from: address, servers, clusterId };
     };
     try {
-      return await ask(connection);
+      return await getServers(connection);
     } catch (error) {
-      if (connection.client.lastReceivedMs >= askedMs) throw error;
-      return await this.#connections.askBeside(address, connection, ask);
+      if (connection.client.lastReceivedMs >= sentMs) throw error;
+      return await this.#connections.retryOnNewConnection(
+        address,
+        connection,
+        getServers,
+      );
     }
   }
 }
@@ -497,7 +512,7 @@ class ServerSurvey {
  * Converts a discovery timeout to a retryable error, so that this short
  * deadline does not end the caller's call.
  */
-function surveyFailure(address: string, error: unknown): ProglogError {
+function toDiscoveryError(address: string, error: unknown): ProglogError {
   const cause = asProglogError(error);
   if (cause.code !== "deadline_exceeded") return cause;
   return new ProglogError(
@@ -508,12 +523,12 @@ function surveyFailure(address: string, error: unknown): ProglogError {
 }
 
 /** Reports whether an error means that a server did not respond in time. */
-export function isSilence(error: unknown): error is ProglogError {
+export function isUnresponsiveError(error: unknown): error is ProglogError {
   return isProglogError(error, "unavailable") &&
     error.details["kind"] === "silent";
 }
 
-function namesLeader({ servers }: Answer): boolean {
+function hasLeader({ servers }: ServerList): boolean {
   return servers.some(({ isLeader }) => isLeader);
 }
 
@@ -573,7 +588,7 @@ export class Connections {
    * Pins the client to a cluster unless it is already pinned. All later
    * requests carry the cluster ID.
    */
-  keepTo(clusterId: string): void {
+  pinCluster(clusterId: string): void {
     if (this.pin.id !== undefined) return;
     this.pin.set(clusterId);
     for (const { client } of this.#pool.open()) this.#announce(client);
@@ -587,7 +602,7 @@ export class Connections {
    * Returns an open connection to an address. Concurrent callers share one
    * connection attempt.
    */
-  to(address: string): Promise<DialledConnection> {
+  get(address: string): Promise<DialledConnection> {
     return this.#pool.to(address);
   }
 
@@ -597,15 +612,19 @@ export class Connections {
    */
   async firstReachable(addresses: readonly string[]): Promise<Route> {
     let failure: unknown;
-    const route = await firstOf(addresses, this.#scheduler, async (address) => {
-      try {
-        return { client: (await this.to(address)).client, address };
-      } catch (error) {
-        failure = worse(failure, error);
-        return undefined;
-      }
-    });
-    if (route === undefined) throw failure ?? closed();
+    const route = await firstResult(
+      addresses,
+      this.#scheduler,
+      async (address) => {
+        try {
+          return { client: (await this.get(address)).client, address };
+        } catch (error) {
+          failure = chooseError(failure, error);
+          return undefined;
+        }
+      },
+    );
+    if (route === undefined) throw failure ?? closedError();
     return route;
   }
 
@@ -614,7 +633,7 @@ export class Connections {
    * it. On success it replaces the unresponsive connection, whose calls then
    * fail.
    */
-  async askBeside<T>(
+  async retryOnNewConnection<T>(
     address: string,
     silent: DialledConnection,
     use: (connection: DialledConnection) => Promise<T>,
@@ -623,9 +642,9 @@ export class Connections {
     this.#announce(fresh.client);
     let isKept = false;
     try {
-      const answer = await use(fresh);
+      const result = await use(fresh);
       isKept = this.#pool.replace(address, { known: silent, next: fresh });
-      return answer;
+      return result;
     } finally {
       if (!isKept) fresh.close();
     }
@@ -638,7 +657,7 @@ export class Connections {
   }
 
   /** Returns the addresses with the avoided ones moved to the end. */
-  reachableFirst(addresses: readonly string[]): string[] {
+  avoidedLast(addresses: readonly string[]): string[] {
     const nowMs = this.#clock.monotonicMs();
     const isAvoided = (address: string) =>
       (this.#avoidedUntilMs.get(address) ?? 0) > nowMs;
@@ -659,11 +678,11 @@ export class Connections {
   /** Closes all connections. Calls in flight fail. */
   close(): void {
     this.#isClosed = true;
-    this.#pool.close(closed());
+    this.#pool.close(closedError());
   }
 
   async #connect(address: string): Promise<DialledConnection> {
-    if (this.#isClosed) throw closed();
+    if (this.#isClosed) throw closedError();
     try {
       const connection = await this.#dial(address, this.timeoutFactor);
       this.#announce(connection.client);
@@ -680,7 +699,7 @@ export class Connections {
  * undefined. If an attempt is slow, the next one starts in parallel (hedging),
  * because a paused server accepts connections but never responds.
  */
-async function firstOf<T>(
+async function firstResult<T>(
   addresses: readonly string[],
   scheduler: Scheduler,
   attempt: (address: string) => Promise<T | undefined>,
@@ -688,13 +707,13 @@ async function firstOf<T>(
   let found: T | undefined;
   const running = new Set<Promise<void>>();
   for (const address of addresses) {
-    const trying = attempt(address)
+    const pending = attempt(address)
       .then((result) => void (found ??= result))
-      .finally(() => running.delete(trying));
-    running.add(trying);
-    const patience = deferred<void>();
-    const cancel = scheduler.after(PATIENCE_MS, patience.resolve);
-    await Promise.race([trying, patience.promise]);
+      .finally(() => running.delete(pending));
+    running.add(pending);
+    const hedgeDelay = deferred<void>();
+    const cancel = scheduler.after(HEDGE_DELAY_MS, hedgeDelay.resolve);
+    await Promise.race([pending, hedgeDelay.promise]);
     cancel();
     if (found !== undefined) return found;
   }
@@ -708,14 +727,15 @@ async function firstOf<T>(
  * because the server may still respond. So does a wrong cluster, because a
  * reader would keep retrying a closed port.
  */
-function worse(known: unknown, next: unknown): unknown {
+function chooseError(known: unknown, next: unknown): unknown {
   if (isProglogError(known, "unauthenticated")) return known;
   if (!isProglogError(next, "unavailable")) return next;
-  const isForeign = isProglogError(known, "wrong_cluster") && !isSilence(next);
-  return isForeign || isSilence(known) ? known : next;
+  const isForeign = isProglogError(known, "wrong_cluster") &&
+    !isUnresponsiveError(next);
+  return isForeign || isUnresponsiveError(known) ? known : next;
 }
 
-function closed(): ProglogError {
+function closedError(): ProglogError {
   return new ProglogError("unavailable", "The client is closed", {
     details: { kind: "client_closed" },
   });
@@ -780,7 +800,7 @@ export interface ListedServer {
 }
 
 /** A GetServers response and its origin. */
-export interface Answer {
+export interface ServerList {
   /** The address of the server that responded. */
   readonly from: string;
   readonly servers: readonly ListedServer[];
@@ -794,9 +814,9 @@ export function initialEndpoints(seeds: readonly string[]): Endpoints {
 }
 
 /** Returns the endpoints that result from a server list. */
-export function afterAnswer(
+export function updateEndpoints(
   known: Endpoints,
-  { from, servers }: Answer,
+  { from, servers }: ServerList,
 ): Endpoints {
   const { seeds } = known;
   const [first, ...others] = servers;
@@ -852,7 +872,7 @@ export class Picker {
     if (kind !== "read" || followers.length === 0) return all;
     const start = this.#turn % followers.length;
     this.#turn += 1;
-    const inTurn = [...followers.slice(start), ...followers.slice(0, start)];
-    return [...new Set([...inTurn, ...all])];
+    const rotated = [...followers.slice(start), ...followers.slice(0, start)];
+    return [...new Set([...rotated, ...all])];
   }
 }

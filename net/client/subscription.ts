@@ -46,9 +46,9 @@ import {
   methodPath,
   toBinary,
 } from "../rpc/protobuf.ts";
-import { answersOf, type ConnectionPool } from "./routing.ts";
-import { OF_CURSORS } from "./cursors.ts";
-import { type LogRecord, recordsOf } from "./records.ts";
+import { type ConnectionPool, streamResponses } from "./routing.ts";
+import { CURSOR_INFO_FIELDS } from "./cursors.ts";
+import { flattenBatches, type LogRecord } from "./records.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { explainLoss, Reconnect } from "./reconnect.ts";
 import type { RetryEnvironment } from "./retry.ts";
@@ -109,7 +109,7 @@ export interface SubscribeOptions {
   readonly signal?: AbortSignal;
 }
 
-const SUBSCRIBING = {
+const SUBSCRIBE_CHECKS = {
   log: optional(text),
   cursor: text,
   clientId: optional(text),
@@ -127,7 +127,7 @@ const SUBSCRIBING = {
  * {@link SubscribeOptions} after validation.
  * @internal
  */
-export type CheckedOptions =
+export type CheckedSubscribeOptions =
   & {
     readonly [Name in Exclude<keyof SubscribeOptions, "offset">]-?:
       | SubscribeOptions[Name]
@@ -139,10 +139,12 @@ export type CheckedOptions =
  * Validates the options of `subscribe`. Throws `invalid_argument`.
  * @internal
  */
-export function subscribingOf(options: SubscribeOptions): CheckedOptions {
-  return readOptions(options, SUBSCRIBING, {
+export function checkSubscribeOptions(
+  options: SubscribeOptions,
+): CheckedSubscribeOptions {
+  return readOptions(options, SUBSCRIBE_CHECKS, {
     call: "subscribe()",
-    extras: OF_CURSORS,
+    extras: CURSOR_INFO_FIELDS,
   });
 }
 
@@ -160,14 +162,14 @@ export interface SubscribedRecord extends LogRecord {
  * The dependencies and settings of a {@link Subscription}.
  * @internal
  */
-export interface SubscriptionParts extends RetryEnvironment {
+export interface SubscriptionDependencies extends RetryEnvironment {
   readonly pool: ConnectionPool;
   readonly timeoutMs: number;
   readonly reconnectTimeoutMs: number;
-  readonly options: CheckedOptions;
+  readonly options: CheckedSubscribeOptions;
   /** Commits an offset durably, in a separate call to the leader. */
   readonly commit: (
-    place: { readonly epoch: number; readonly offset: number },
+    position: { readonly epoch: number; readonly offset: number },
   ) => Promise<void>;
 }
 
@@ -183,7 +185,7 @@ const PATH = methodPath(Consumers.method.subscribe);
  */
 export class Subscription
   implements AsyncIterable<SubscribedRecord>, AsyncDisposable {
-  readonly #parts: SubscriptionParts;
+  readonly #deps: SubscriptionDependencies;
   readonly #clientId: string;
   readonly #leaseMs: number;
   readonly #reconnect: Reconnect;
@@ -199,21 +201,21 @@ export class Subscription
    */
   #isLeased = false;
   #epoch = 0;
-  #next = 0;
-  #done = 0;
+  #nextToDeliver = 0;
+  #acknowledged = 0;
   #committed = 0;
   #cancelAck: (() => void) | undefined;
-  #cancelSign: (() => void) | undefined;
+  #cancelHeartbeat: (() => void) | undefined;
 
   /**
    * Use `ProglogClient.subscribe` instead.
    * @internal
    */
-  constructor(parts: SubscriptionParts) {
-    this.#parts = parts;
-    const { clientId, leaseMs, signal } = parts.options;
-    this.#reconnect = new Reconnect({ ...parts, signal });
-    this.#clientId = clientId ?? `client-${parts.random.nextU32()}`;
+  constructor(deps: SubscriptionDependencies) {
+    this.#deps = deps;
+    const { clientId, leaseMs, signal } = deps.options;
+    this.#reconnect = new Reconnect({ ...deps, signal });
+    this.#clientId = clientId ?? `client-${deps.random.nextU32()}`;
     this.#leaseMs = leaseMs ?? LEASE_DEFAULT_MS;
   }
 
@@ -222,8 +224,8 @@ export class Subscription
    * @internal
    */
   successor(): Subscription {
-    const next = new Subscription(this.#parts);
-    if (this.#hasResponse) next.#noteResponse(this.#logId);
+    const next = new Subscription(this.#deps);
+    if (this.#hasResponse) next.#recordResponse(this.#logId);
     return next;
   }
 
@@ -242,9 +244,9 @@ export class Subscription
    */
   ack(nextOffset: WholeNumber): void {
     const next = wholeNumber(nextOffset, "nextOffset");
-    if (next <= this.#done) return;
-    this.#done = next;
-    this.#cancelAck ??= this.#parts.scheduler.after(
+    if (next <= this.#acknowledged) return;
+    this.#acknowledged = next;
+    this.#cancelAck ??= this.#deps.scheduler.after(
       ACK_INTERVAL_MS,
       () => this.#sendAck(),
     );
@@ -257,9 +259,9 @@ export class Subscription
    * @throws {ProglogError} `fenced` if the lease was lost.
    */
   async flush(): Promise<void> {
-    const offset = this.#done;
+    const offset = this.#acknowledged;
     if (offset <= this.#committed) return;
-    await this.#parts.commit({ epoch: this.#epoch, offset });
+    await this.#deps.commit({ epoch: this.#epoch, offset });
     this.#committed = Math.max(this.#committed, offset);
   }
 
@@ -270,7 +272,7 @@ export class Subscription
    *   cursor was reset. Subscribe again to continue from the cursor's position.
    */
   async *[Symbol.asyncIterator](): AsyncGenerator<SubscribedRecord> {
-    for await (const record of recordsOf(this.batches())) {
+    for await (const record of flattenBatches(this.batches())) {
       yield { ...record, ack: () => this.ack(record.offset + 1) };
     }
   }
@@ -281,17 +283,17 @@ export class Subscription
    * subscription.
    */
   async *batches(): AsyncGenerator<ConsumeBatch> {
-    const { log = "" } = this.#parts.options;
+    const { log = "" } = this.#deps.options;
     const retry = this.#reconnect;
     while (!retry.isCancelled) {
       try {
         for await (const batch of this.#stream()) {
-          const fresh = batchFrom(batch, this.#next);
+          const fresh = sliceBatch(batch, this.#nextToDeliver);
           if (fresh === undefined) continue;
-          this.#next = fresh.baseOffset + fresh.count;
+          this.#nextToDeliver = fresh.baseOffset + fresh.count;
           yield fresh;
         }
-        await retry.pause(endedEarly());
+        await retry.pause(streamEndedError());
       } catch (error) {
         if (retry.isCancelled) return;
         await retry.pause(explainLoss(asProglogError(error), log));
@@ -312,7 +314,7 @@ export class Subscription
   async #end(call: BidiCall): Promise<void> {
     this.#cancelAck?.();
     this.#cancelAck = undefined;
-    this.#cancelSign?.();
+    this.#cancelHeartbeat?.();
     this.#call = undefined;
     try {
       if (this.#epoch > 0) await this.flush();
@@ -324,65 +326,65 @@ export class Subscription
   /** Runs one Subscribe call: waits for the lease, then yields batches. */
   async *#stream(): AsyncGenerator<ConsumeBatch> {
     const retry = this.#reconnect;
-    const answers = answersOf({ ...this.#parts, retry }, {
+    const responses = streamResponses({ ...this.#deps, retry }, {
       kind: "write",
-      mayBeSilent: true,
+      mayBeIdle: true,
       open: (client) => this.#open(client),
       beforeEnd: async () => {
         if (this.#call !== undefined) await this.#end(this.#call);
       },
     });
     try {
-      for await (const answer of answers) {
+      for await (const response of responses) {
         // Any response counts as success, because a subscriber may wait hours
         // for the lease.
-        const batch = decodeConsumeBatch(answer);
-        this.#noteResponse(batch.logId);
+        const batch = decodeConsumeBatch(response);
+        this.#recordResponse(batch.logId);
         if (batch.count > 0) yield batch;
-        else this.#take(answer);
+        else this.#handleControlMessage(response);
       }
     } catch (error) {
       this.#call = undefined;
-      this.#cancelSign?.();
+      this.#cancelHeartbeat?.();
       throw error;
     }
   }
 
-  #noteResponse(logId: number | undefined): void {
+  #recordResponse(logId: number | undefined): void {
     this.#reconnect.succeeded();
     this.#hasResponse = true;
     this.#logId ??= logId;
   }
 
-  #take(bytes: Uint8Array): void {
-    const { onWaiting } = this.#parts.options;
-    const answer = decodeResponse(SubscribeResponseSchema, bytes);
-    const { waiting, lease, committedOffset } = answer;
+  #handleControlMessage(bytes: Uint8Array): void {
+    const { onWaiting } = this.#deps.options;
+    const response = decodeResponse(SubscribeResponseSchema, bytes);
+    const { waiting, lease, committedOffset } = response;
     if (waiting !== undefined) onWaiting?.(waiting.holder);
-    if (lease !== undefined) this.#begin(lease);
+    if (lease !== undefined) this.#handleLease(lease);
     if (committedOffset !== undefined) {
       this.#committed = Math.max(this.#committed, Number(committedOffset));
     }
   }
 
-  #begin(lease: SubscribeResponse_Lease): void {
+  #handleLease(lease: SubscribeResponse_Lease): void {
     const nextOffset = Number(lease.nextOffset);
     const lostRecords = Number(lease.lostRecords);
     this.#epoch = Number(lease.epoch);
     this.#isLeased = true;
     // On the first lease, or if the cursor was moved backwards, local progress
     // is obsolete.
-    if (nextOffset < this.#committed || this.#next === 0) {
-      this.#next = nextOffset;
-      this.#done = nextOffset;
+    if (nextOffset < this.#committed || this.#nextToDeliver === 0) {
+      this.#nextToDeliver = nextOffset;
+      this.#acknowledged = nextOffset;
     }
     this.#committed = nextOffset;
-    this.#parts.options.onLease?.({ nextOffset, lostRecords });
-    if (this.#done > nextOffset) this.#sendAck();
+    this.#deps.options.onLease?.({ nextOffset, lostRecords });
+    if (this.#acknowledged > nextOffset) this.#sendAck();
   }
 
   #open(client: GrpcClient): BidiCall["responses"] {
-    const { options } = this.#parts;
+    const { options } = this.#deps;
     const { log = "", cursor, start = "offset", offset = 0 } = options;
     const { signal, appendTimes } = options;
     const call = client.bidi(PATH, signal === undefined ? {} : { signal });
@@ -401,7 +403,7 @@ export class Subscription
         mustExist: this.#hasResponse,
       },
     });
-    this.#signOfLife();
+    this.#scheduleHeartbeat();
     return call.responses;
   }
 
@@ -409,18 +411,21 @@ export class Subscription
    * Renews the lease periodically, because the application may take a long time
    * over one record.
    */
-  #signOfLife(): void {
-    this.#cancelSign = this.#parts.scheduler.after(this.#leaseMs / 3, () => {
-      this.#send({});
-      this.#signOfLife();
-    });
+  #scheduleHeartbeat(): void {
+    this.#cancelHeartbeat = this.#deps.scheduler.after(
+      this.#leaseMs / 3,
+      () => {
+        this.#send({});
+        this.#scheduleHeartbeat();
+      },
+    );
   }
 
   #sendAck(): void {
     this.#cancelAck?.();
     this.#cancelAck = undefined;
-    if (!this.#isLeased || this.#done <= this.#committed) return;
-    this.#send({ commit: { nextOffset: BigInt(this.#done) } });
+    if (!this.#isLeased || this.#acknowledged <= this.#committed) return;
+    this.#send({ commit: { nextOffset: BigInt(this.#acknowledged) } });
   }
 
   /**
@@ -437,23 +442,28 @@ export class Subscription
   }
 }
 
-function endedEarly(): ProglogError {
+function streamEndedError(): ProglogError {
   return new ProglogError("unavailable", "The agent ended the subscription");
 }
 
 /**
  * Returns a batch without the records before `next`; undefined if none remain.
  */
-function batchFrom(
+function sliceBatch(
   batch: ConsumeBatch,
   next: number,
 ): ConsumeBatch | undefined {
   const { baseOffset, count, records } = batch;
-  const known = next - baseOffset;
-  if (known <= 0) return batch;
-  if (known >= count) return undefined;
+  const skipCount = next - baseOffset;
+  if (skipCount <= 0) return batch;
+  if (skipCount >= count) return undefined;
   const cursor = new RecordCursor(records);
-  for (let n = 0; n < known; n++) cursor.next();
-  const left = records.subarray(cursor.end);
-  return { ...batch, baseOffset: next, count: count - known, records: left };
+  for (let n = 0; n < skipCount; n++) cursor.next();
+  const remaining = records.subarray(cursor.end);
+  return {
+    ...batch,
+    baseOffset: next,
+    count: count - skipCount,
+    records: remaining,
+  };
 }

@@ -33,7 +33,7 @@ import {
 } from "../rpc/protobuf.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { Retry, type RetryEnvironment } from "./retry.ts";
-import { answersOf, type ConnectionPool } from "./routing.ts";
+import { type ConnectionPool, streamResponses } from "./routing.ts";
 
 const PATH = methodPath(Queues.method.work);
 /**
@@ -53,7 +53,7 @@ const OUTAGE_WARNING_MS = 3_000;
  * The dependencies of a worker.
  * @internal
  */
-export interface WorkParts extends RetryEnvironment {
+export interface WorkDependencies extends RetryEnvironment {
   readonly pool: ConnectionPool;
   readonly timeoutMs: number;
 }
@@ -79,14 +79,14 @@ export interface HeldJob {
   /** Whether the job was aborted, for example because the lease expired. */
   readonly isAborted: boolean;
   /** Called when the job's result is committed. */
-  confirmed(): void;
+  onConfirmed(): void;
   /** Called when the worker no longer holds the job. */
-  lost(reason: ProglogError): void;
+  onLost(reason: ProglogError): void;
   /**
    * Called when the lease has expired. Returns whether to reclaim the job on
    * the next call.
    */
-  expired(reason: ProglogError): boolean;
+  onLeaseExpired(reason: ProglogError): boolean;
 }
 
 /** The settings and callbacks of a {@link WorkSession}. */
@@ -103,7 +103,7 @@ export interface WorkSessionOptions {
 
 /** A worker's connection to a queue, which spans any number of Work calls. */
 export class WorkSession {
-  readonly #parts: WorkParts;
+  readonly #deps: WorkDependencies;
   readonly #options: WorkSessionOptions;
   readonly #retry: Retry;
   readonly #held = new Map<number, HeldJob>();
@@ -120,24 +120,24 @@ export class WorkSession {
   #logId = 0;
   #capacity: number;
   #isClosing = false;
-  #isOver = false;
+  #hasEnded = false;
   #leaseMs: number;
   /** The send times of the heartbeats that are awaiting a response. */
   #heartbeatsMs: number[] = [];
   #cancelHeartbeat: () => void = () => undefined;
   #cancelLease: () => void = () => undefined;
   /** The time at which the previous call failed. */
-  #brokenMs = -Infinity;
+  #lastFailureMs = -Infinity;
   /**
    * The time at which to warn about the current outage; Infinity once that has
    * happened.
    */
   #warnAtMs: number | undefined;
 
-  constructor(parts: WorkParts, options: WorkSessionOptions) {
-    this.#parts = parts;
+  constructor(deps: WorkDependencies, options: WorkSessionOptions) {
+    this.#deps = deps;
     this.#options = options;
-    this.#retry = new Retry(parts, parts.timeoutMs);
+    this.#retry = new Retry(deps, deps.timeoutMs);
     this.#capacity = options.capacity;
     this.#leaseMs = Math.max(
       QUEUE_LEASE_MIN_MS,
@@ -153,10 +153,10 @@ export class WorkSession {
   async run(): Promise<void> {
     try {
       for (;;) {
-        const failure = await this.#serve();
+        const failure = await this.#runCall();
         if (this.#isDone) return;
         await this.#pause(
-          this.#isOwnCall(failure) ? displaced(failure) : failure,
+          this.#isOwnCall(failure) ? displacedError(failure) : failure,
         );
         if (this.#isDone) return;
       }
@@ -166,7 +166,7 @@ export class WorkSession {
       }
       throw error;
     } finally {
-      this.#isOver = true;
+      this.#hasEnded = true;
       this.#cancelLease();
     }
   }
@@ -177,7 +177,9 @@ export class WorkSession {
    */
   report(job: HeldJob): void {
     const isReplaced = (this.#held.get(job.offset) ?? job) !== job;
-    if (isReplaced || this.#isOver) return job.lost(lostJob(job.offset));
+    if (isReplaced || this.#hasEnded) {
+      return job.onLost(jobLostError(job.offset));
+    }
     this.#held.set(job.offset, job);
     // Batch all results of the current tick into one request.
     if (this.#unsent.push(job) === 1) queueMicrotask(() => this.#flush());
@@ -214,10 +216,10 @@ export class WorkSession {
   }
 
   /** Runs one Work call, and returns the reason why it ended. */
-  async #serve(): Promise<ProglogError> {
-    const responses = answersOf({ ...this.#parts, retry: this.#retry }, {
+  async #runCall(): Promise<ProglogError> {
+    const responses = streamResponses({ ...this.#deps, retry: this.#retry }, {
       kind: "write",
-      mayBeSilent: true,
+      mayBeIdle: true,
       open: (client) => {
         const call = this.#call = client.bidi(PATH, {});
         this.#sendOpen();
@@ -228,7 +230,7 @@ export class WorkSession {
       for await (const response of responses) this.#receive(response);
       return new ProglogError("unavailable", "The agent ended the call");
     } catch (error) {
-      return this.#retry.reasonOf(asProglogError(error));
+      return this.#retry.errorToReport(asProglogError(error));
     } finally {
       this.#isJoined = false;
       this.#call = undefined;
@@ -241,7 +243,7 @@ export class WorkSession {
       return await this.#retry.pause(failure);
     }
     await this.#retry.pauseWithoutDeadline(failure);
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     this.#warnAtMs ??= nowMs + OUTAGE_WARNING_MS;
     if (nowMs < this.#warnAtMs) return;
     this.#warnAtMs = Infinity;
@@ -260,19 +262,19 @@ export class WorkSession {
    * time of any other failure.
    */
   #isOwnCall({ details }: ProglogError): boolean {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     if (details["worker"] === this.#options.worker) {
-      return nowMs < this.#brokenMs + this.#leaseMs;
+      return nowMs < this.#lastFailureMs + this.#leaseMs;
     }
-    this.#brokenMs = nowMs;
+    this.#lastFailureMs = nowMs;
     return false;
   }
 
   #sendOpen(): void {
     const { queue, worker, capacity, leaseMs = 0 } = this.#options;
-    this.#heartbeatsMs = [this.#parts.clock.monotonicMs()];
+    this.#heartbeatsMs = [this.#deps.clock.monotonicMs()];
     const holding = [...this.#held.values()].map((job) => ({
-      ...nameOf(job),
+      ...toJobId(job),
       outcome: job.result?.outcome ?? Outcome.UNSPECIFIED,
     }));
     const isResuming = this.#hasEverJoined;
@@ -298,7 +300,7 @@ export class WorkSession {
     this.#logId ||= logId;
     for (const offset of settled) this.#confirm(Number(offset));
     for (const offset of lost) {
-      this.#lose(Number(offset), lostJob(Number(offset)));
+      this.#lose(Number(offset), jobLostError(Number(offset)));
     }
     for (const job of jobs) {
       const offset = Number(job.offset);
@@ -306,11 +308,11 @@ export class WorkSession {
       // A late success for this job is in flight, and also settles the new
       // delivery.
       if (earlier?.result?.outcome === Outcome.DONE) continue;
-      earlier?.lost(lostJob(offset));
+      earlier?.onLost(jobLostError(offset));
       this.#held.set(offset, this.#options.onJob(job));
     }
     if (ready) {
-      this.#joined(leaseMs || Math.min(this.#leaseMs, OLD_LEASE_MAX_MS));
+      this.#handleJoined(leaseMs || Math.min(this.#leaseMs, OLD_LEASE_MAX_MS));
     }
     if (ready || jobs.length + settled.length + lost.length === 0) {
       this.#extendLease();
@@ -318,7 +320,7 @@ export class WorkSession {
     this.#endIfDone();
   }
 
-  #joined(leaseMs: number): void {
+  #handleJoined(leaseMs: number): void {
     this.#leaseMs = leaseMs;
     this.#isJoined = this.#hasEverJoined = true;
     if (this.#warnAtMs === Infinity) {
@@ -345,7 +347,7 @@ export class WorkSession {
     for (let at = 0; at < unsent.length; at += RESULTS_PER_REQUEST) {
       const jobs = unsent.slice(at, at + RESULTS_PER_REQUEST);
       this.#send({
-        results: jobs.map(resultMessage),
+        results: jobs.map(toWireResult),
       });
     }
   }
@@ -354,9 +356,11 @@ export class WorkSession {
     const job = this.#held.get(offset);
     // Agents before 0.3.0 also report a running job as settled if it has failed
     // in the meantime.
-    if (job?.result === undefined) return this.#lose(offset, lostJob(offset));
+    if (job?.result === undefined) {
+      return this.#lose(offset, jobLostError(offset));
+    }
     this.#held.delete(offset);
-    job.confirmed();
+    job.onConfirmed();
     // After a release, those agents dispatch jobs only on a new call.
     const isStalled = job.epoch === 0n &&
       job.result.outcome === Outcome.RELEASED;
@@ -366,11 +370,11 @@ export class WorkSession {
   #lose(offset: number, reason: ProglogError): void {
     const job = this.#held.get(offset);
     this.#held.delete(offset);
-    job?.lost(reason);
+    job?.onLost(reason);
   }
 
   #heartbeat(): void {
-    this.#heartbeatsMs.push(this.#parts.clock.monotonicMs());
+    this.#heartbeatsMs.push(this.#deps.clock.monotonicMs());
     this.#send({});
     this.#scheduleHeartbeat();
   }
@@ -380,7 +384,7 @@ export class WorkSession {
     // Cap the interval: even with a long lease, an idle connection must be kept
     // alive and checked.
     const delayMs = Math.min(this.#leaseMs, QUEUE_LEASE_DEFAULT_MS) / 3;
-    this.#cancelHeartbeat = this.#parts.scheduler.after(
+    this.#cancelHeartbeat = this.#deps.scheduler.after(
       delayMs,
       () => this.#heartbeat(),
     );
@@ -390,12 +394,15 @@ export class WorkSession {
    * Extends the lease, counting from when the acknowledged heartbeat was sent.
    */
   #extendLease(): void {
-    const { scheduler, clock } = this.#parts;
+    const { scheduler, clock } = this.#deps;
     const sentMs = this.#heartbeatsMs.shift();
     if (sentMs === undefined) return;
     this.#cancelLease();
-    const leftMs = Math.max(0, sentMs + this.#leaseMs - clock.monotonicMs());
-    this.#cancelLease = scheduler.after(leftMs, () => this.#expire());
+    const remainingMs = Math.max(
+      0,
+      sentMs + this.#leaseMs - clock.monotonicMs(),
+    );
+    this.#cancelLease = scheduler.after(remainingMs, () => this.#expire());
   }
 
   #expire(): void {
@@ -408,7 +415,7 @@ export class WorkSession {
     // Reconnect: the next call establishes which jobs this worker still holds.
     this.#disconnect();
     for (const job of [...this.#held.values()]) {
-      if (job.result === undefined && !job.expired(reason)) {
+      if (job.result === undefined && !job.onLeaseExpired(reason)) {
         this.#held.delete(job.offset);
       }
     }
@@ -429,7 +436,7 @@ export class WorkSession {
   }
 }
 
-function nameOf(
+function toJobId(
   { offset, attempt, epoch }: HeldJob,
 ): { offset: bigint; attempt: number; epoch: bigint } {
   return { offset: BigInt(offset), attempt, epoch };
@@ -439,7 +446,7 @@ function nameOf(
  * Converts a job's result to protobuf. The epoch is slow to encode, so it is
  * set only for results that may be late.
  */
-function resultMessage(job: HeldJob): JobResult {
+function toWireResult(job: HeldJob): JobResult {
   const { offset, attempt, epoch, result, isAborted } = job;
   const message = create(JobResultSchema);
   message.offset = BigInt(offset);
@@ -448,11 +455,11 @@ function resultMessage(job: HeldJob): JobResult {
   return Object.assign(message, result);
 }
 
-function displaced(cause: ProglogError): ProglogError {
+function displacedError(cause: ProglogError): ProglogError {
   return new ProglogError("unavailable", cause.message, { cause });
 }
 
-function lostJob(offset: number): ProglogError {
+function jobLostError(offset: number): ProglogError {
   const message = `Job ${offset} is no longer held by this worker`;
   return new ProglogError("fenced", message, {
     details: { kind: "job_lost", offset },

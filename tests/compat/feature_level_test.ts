@@ -162,7 +162,7 @@ function run(cluster: Cluster, ...args: string[]) {
 function restoreQueues(client: ProglogClient): Promise<void> {
   const backup = new Sections({});
   backup.queues.markUsed();
-  return client.backups.begin({
+  return client.backups.beginRestore({
     backupId: "b",
     state: backup.encode(),
     epochsBefore: 0,

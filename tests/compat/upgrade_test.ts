@@ -69,9 +69,13 @@ testWithEachRelease(
             const found = await programFacts(cluster, TODAY);
             assert.deepEqual(breaksOf(ofProgram, found), []);
             await everydayCalls(ours);
-            const newCall = ours.pass("/proglog.v1.Logs/OfToday", NO_BYTES, {
-              isRepeatable: "yes",
-            });
+            const newCall = ours.proxyUnary(
+              "/proglog.v1.Logs/OfToday",
+              NO_BYTES,
+              {
+                isRepeatable: "yes",
+              },
+            );
             await assert.rejects(newCall, /does not have the call .*OfToday/);
             assertSame(file, await agentFacts(cluster), isOfAgents);
           }],

@@ -183,7 +183,7 @@ export async function produce(
   { producerId, count, ...request }: Omit<Repeated, "offset">,
 ): Promise<number> {
   const value = new TextEncoder().encode("once");
-  const answer = await client.pass(
+  const answer = await client.proxyUnary(
     "/log.v1.Log/Produce",
     encodeProduceRequest({
       ...request,

@@ -17,7 +17,7 @@ export const text = (bytes?: Uint8Array) => new TextDecoder().decode(bytes);
 /** Makes one call of the Queues service. */
 export function call(client: ProglogClient, method: string, request: object) {
   const send = (path, message) =>
-    client.pass(path, message, { isRepeatable: "no" });
+    client.proxyUnary(path, message, { isRepeatable: "no" });
   return callUnary(send, Queues.method[method], request);
 }
 

@@ -55,7 +55,7 @@ export async function checkTarget(
 }
 
 async function readState(client: ProglogClient): Promise<Sections> {
-  const { parts } = await client.backups.state();
+  const { parts } = await client.backups.readState();
   const sections = new Sections({});
   sections.reset(concatBytes(parts));
   return sections;
@@ -74,13 +74,13 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
   sections.logs.emptyAll(({ id, nextOffset }) => starts.get(id) ?? nextOffset);
   // The state replaces that of the target, including the label with its pin.
   sections.features.resetLabels((await readState(client)).features);
-  await client.backups.begin({
+  await client.backups.beginRestore({
     backupId,
     state: sections.encode(),
     epochsBefore: head.index + sections.restored.epochsBefore,
   });
   await appendAll(options);
-  await client.backups.end(backupId);
+  await client.backups.endRestore(backupId);
 }
 
 /** Batches of one log one after another, different logs at once. */
@@ -93,7 +93,10 @@ async function appendAll(
   const append = async (batch: BackupBatch) => {
     const { logId } = batch;
     if (batchEndOffset(batch) > (nextOffsets.get(logId) ?? 0)) {
-      nextOffsets.set(logId, await client.backups.restore(backupId, batch));
+      nextOffsets.set(
+        logId,
+        await client.backups.restoreRecords(backupId, batch),
+      );
     }
     onRecords(batchEndOffset(batch) - batch.baseOffset);
   };

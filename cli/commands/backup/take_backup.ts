@@ -91,7 +91,7 @@ export async function writeBackup(
 ): Promise<BackupSummary> {
   const writer = new BackupWriter(output);
   const { client, nowMs: createdMs } = options;
-  const state = await client.backups.state();
+  const state = await client.backups.readState();
   const { clusterId, index } = state;
   const { sections, logs } = wantedOf(state, options.patterns);
   const backupId = `${clusterId}-${index}-${createdMs}`;
@@ -168,7 +168,7 @@ async function writeRecords(
   })).filter(({ from, end }) => from < end);
   let recordCount = 0;
   let recordBytes = 0;
-  for await (const batch of client.backups.records(ranges)) {
+  for await (const batch of client.backups.readRecords(ranges)) {
     const count = batchEndOffset(batch) - batch.baseOffset;
     await writer.records(batch);
     recordCount += count;

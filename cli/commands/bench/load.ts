@@ -94,7 +94,7 @@ export async function loadStream(env: LoadEnvironment, options: {
       acknowledged += accepted.count;
       env.onProgress(accepted.count);
     }, () => undefined); // `close` throws the failure.
-    await producer.room();
+    await producer.waitForCapacity();
   }
   await producer.close();
   const elapsedMs = clock.monotonicMs() - startedMs;
@@ -195,7 +195,7 @@ export async function loadFailover(
       env.onProgress(1);
     }, () => undefined); // `close` throws the failure.
     await sleep(env, 1);
-    await producer.room();
+    await producer.waitForCapacity();
   }
   await producer.close();
   return { acknowledged, gapMs };

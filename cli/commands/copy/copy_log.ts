@@ -6,7 +6,7 @@ import type { Clock } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
   ConsumeBatch,
-  CursorPlace,
+  CursorPosition,
   LogInfo,
 } from "../../../net/client/mod.ts";
 import { type CopyEnd, describeSameLog } from "./copy_end.ts";
@@ -22,7 +22,7 @@ export interface CopyOptions extends OutageOptions {
   };
   readonly target: CopyEnd;
   /** Where a new copy begins; by default at the oldest record. */
-  readonly start?: CursorPlace | undefined;
+  readonly start?: CursorPosition | undefined;
   /** Whether to wait for new records, and for clusters that are unavailable. */
   readonly follow: boolean;
   readonly clock: Clock;

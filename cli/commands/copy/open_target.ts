@@ -1,7 +1,7 @@
 /** Prepares the target of a copy: resumes an earlier copy, or starts a new one. */
 import { isProglogError } from "../../../core/errors.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
-import type { CursorPlace, LogInfo } from "../../../net/client/mod.ts";
+import type { CursorPosition, LogInfo } from "../../../net/client/mod.ts";
 import { type CopyEnd, findLog } from "./copy_end.ts";
 import { CopyTarget, isPlaceLabel, positionsIn } from "./copy_target.ts";
 import { type DescribedEnd, findRestoredPosition } from "./restored_source.ts";
@@ -12,7 +12,7 @@ export interface OpenOptions {
   readonly source: DescribedEnd & { readonly clusterId: string };
   readonly target: CopyEnd;
   /** Where a new copy begins, if the user chose an offset. */
-  readonly start: CursorPlace | undefined;
+  readonly start: CursorPosition | undefined;
   readonly warn: (message: string) => void;
 }
 
@@ -72,7 +72,7 @@ async function createTarget(
 
 async function resolveStart(
   { client, log, info }: DescribedEnd,
-  start: CursorPlace | undefined,
+  start: CursorPosition | undefined,
 ): Promise<number> {
   if (start === undefined) return info.lowestOffset;
   for await (const { baseOffset } of client.consume({ ...start, log })) {

@@ -3,7 +3,7 @@
  * are lost; and cursors moved or deleted by hand.
  */
 import type { AnyCommand } from "../../options/commander.ts";
-import type { CursorInfo, CursorPlace } from "../../../net/client/mod.ts";
+import type { CursorInfo, CursorPosition } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
 import { parseFrom } from "../records/consume.ts";
 import {
@@ -85,7 +85,7 @@ function resetCommand(): AnyCommand {
     .action(async (cursor: string, _, own) => {
       const options = clientOptionsOf(own);
       const { log, to } = own.opts();
-      const place: CursorPlace = to;
+      const place: CursorPosition = to;
       const mode = modeOf(own);
       const request = { log, cursor, ...place };
       await askFirst(own, ({ cursors }) => cursors.reset(request, "dry_run"));

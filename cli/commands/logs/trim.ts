@@ -8,7 +8,11 @@ import {
   isProglogError,
   ProglogError,
 } from "../../../core/errors.ts";
-import type { Plan, ProglogClient, Trimming } from "../../../net/client/mod.ts";
+import type {
+  Plan,
+  ProglogClient,
+  TrimOptions,
+} from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
@@ -79,7 +83,7 @@ const FINAL: ReadonlySet<ErrorCode> = new Set([
 async function trimAll(
   client: ProglogClient,
   options: ClientOptions,
-  request: Pick<Trimming, "log" | "before">,
+  request: Pick<TrimOptions, "log" | "before">,
 ): Promise<void> {
   const trimmed: TrimmedServer[] = [];
   let plan: Plan | undefined;
@@ -123,7 +127,7 @@ async function trimAll(
 export function parseBefore(
   text: string,
   nowMs: number,
-): Parsed<Trimming["before"]> {
+): Parsed<TrimOptions["before"]> {
   if (/^\d+$/.test(text)) {
     return parseWholeNumber(text, { min: 0, max: 2 ** 53 - 1 });
   }

@@ -81,7 +81,9 @@ async function lastEpochOf(
     sequence: PROBE_SEQUENCE,
   });
   try {
-    await client.pass("/log.v1.Log/Produce", request, { isRepeatable: "yes" });
+    await client.proxyUnary("/log.v1.Log/Produce", request, {
+      isRepeatable: "yes",
+    });
   } catch (error) {
     if (!isProglogError(error)) throw error;
     if (error.code === "fenced") return Number(error.details["epoch"]);

@@ -15,7 +15,7 @@ import {
   type EncodedRecords,
   type ProglogClient,
 } from "../../../net/client/mod.ts";
-import { clusterReplaced } from "../../../net/client/retry.ts";
+import { clusterReplacedError } from "../../../net/client/retry.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { isThere } from "../../../net/os/files.ts";
 import { environment } from "../../../net/os/process.ts";
@@ -178,7 +178,7 @@ class Follower {
   /** Names the cause of an error if the cluster or the log has changed since the start. */
   #explain(error: ProglogError): ProglogError {
     const { code, details } = error;
-    if (code === "wrong_cluster") return clusterReplaced(error);
+    if (code === "wrong_cluster") return clusterReplacedError(error);
     if (!this.#hasAppended || details["kind"] !== "unknown_log") return error;
     const { file, log } = this.#context;
     return new ProglogError(

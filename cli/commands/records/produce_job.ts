@@ -41,7 +41,7 @@ export interface JobOptions extends LineForm {
   readonly progress: Progress | undefined;
 }
 
-type JobProducer = Pick<Producer, "send" | "room" | "close">;
+type JobProducer = Pick<Producer, "send" | "waitForCapacity" | "close">;
 
 /** Turns values and lines into batches, and knows which of them are in the log. */
 export class ProduceJob {
@@ -206,7 +206,7 @@ export class ProduceJob {
 
   async #sendAndWait(): Promise<void> {
     this.#send();
-    await this.#producer.room();
+    await this.#producer.waitForCapacity();
   }
 
   #send(): void {

@@ -240,7 +240,9 @@ function parseState(
   { rejection, headers }: AnswerResponse,
 ): AnswerState {
   if (rejection !== undefined) throw rejectionError(id, rejection);
-  const status = STATUSES.find((one) => one === headers.get("answer-status"));
+  const status = STATUSES.find((candidate) =>
+    candidate === headers.get("answer-status")
+  );
   const generation = headers.get("answer-generation");
   const offset = headers.get("stream-next-offset");
   if (status && generation && offset) return { status, generation, offset };

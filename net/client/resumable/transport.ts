@@ -152,8 +152,8 @@ function classify(
   { ok, status, headers }: Response,
   body: Uint8Array,
 ): AnswerResponse | ResumableStoreError {
-  const rejection = REJECTIONS.find((one) =>
-    one === headers.get("answer-rejection")
+  const rejection = REJECTIONS.find((candidate) =>
+    candidate === headers.get("answer-rejection")
   );
   if (ok || rejection !== undefined) {
     return { status, headers, body, rejection };

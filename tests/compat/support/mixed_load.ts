@@ -81,7 +81,7 @@ class Writer {
         this.acknowledged.push({ value, offset });
       }, (error) => this.failure ??= error);
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
-      await producer.room();
+      await producer.waitForCapacity();
     }
     await producer.close();
   }

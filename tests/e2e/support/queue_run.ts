@@ -70,7 +70,7 @@ async function addJobs(
       return { key: `k${number % keys}`, value: `job ${number}` };
     });
     producer.send(records);
-    await producer.room();
+    await producer.waitForCapacity();
   }
   await producer.close();
 }

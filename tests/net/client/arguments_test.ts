@@ -13,14 +13,14 @@ import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
 
 type Row = [
   name: string,
-  call: (client: ProglogClient, wrong: (value: unknown) => never) => unknown,
+  call: (client: ProglogClient, untyped: (value: unknown) => never) => unknown,
   message: string | RegExp,
 ];
 
 const ROWS: readonly Row[] = [
   [
     "a log name instead of settings",
-    (client, wrong) => client.produce("x", wrong("mail")),
+    (client, untyped) => client.produce("x", untyped("mail")),
     "Invalid settings: expected an object with log, expectNextOffset, key, headers, delayMs, got a string",
   ],
   [
@@ -30,28 +30,28 @@ const ROWS: readonly Row[] = [
   ],
   [
     "records that are not encoded",
-    (client, wrong) => client.produce(wrong({ records: ["x"], count: 1 })),
+    (client, untyped) => client.produce(untyped({ records: ["x"], count: 1 })),
     /^Invalid records: expected the result of RecordBuilder.*, got an array$/,
   ],
   [
     "a number as a record",
-    (client, wrong) => client.producer().send(wrong(5)),
+    (client, untyped) => client.producer().send(untyped(5)),
     "Invalid value: expected a string or bytes, got a number",
   ],
   [
     "an identity without an epoch",
-    (client, wrong) => client.producer({ identity: wrong({ id: 1n }) }),
+    (client, untyped) => client.producer({ identity: untyped({ id: 1n }) }),
     /^Invalid epoch: .*, got undefined$/,
   ],
   [
     "a producer ID that is not a bigint",
-    (client, wrong) =>
-      client.producer({ identity: wrong({ id: 1, epoch: 1 }) }),
+    (client, untyped) =>
+      client.producer({ identity: untyped({ id: 1, epoch: 1 }) }),
     /^Invalid id: expected a bigint.*, got a number$/,
   ],
   [
     "an unknown start",
-    (client, wrong) => client.consume({ start: wrong("beginning") }).next(),
+    (client, untyped) => client.consume({ start: untyped("beginning") }).next(),
     /^Invalid start: expected "offset" or "earliest".*, got "beginning"$/,
   ],
   [
@@ -61,7 +61,7 @@ const ROWS: readonly Row[] = [
   ],
   [
     "a cursor without a name",
-    (client, wrong) => client.subscribe(wrong({ name: "c" })),
+    (client, untyped) => client.subscribe(untyped({ name: "c" })),
     "Invalid cursor: expected a string, got undefined",
   ],
   [
@@ -71,7 +71,7 @@ const ROWS: readonly Row[] = [
   ],
   [
     "trim without a log",
-    (client, wrong) => client.trim(wrong({ before: 5 })),
+    (client, untyped) => client.trim(untyped({ before: 5 })),
     "Invalid log: expected a string, got undefined",
   ],
   [
@@ -81,52 +81,52 @@ const ROWS: readonly Row[] = [
   ],
   [
     "an object as the mode",
-    (client, wrong) => client.logs.delete("a", wrong({ dryRun: true })),
+    (client, untyped) => client.logs.delete("a", untyped({ dryRun: true })),
     'Invalid mode: expected "do" or "dry_run", got an object',
   ],
   [
     "a log without a name",
-    (client, wrong) => client.logs.create(wrong(undefined)),
+    (client, untyped) => client.logs.create(untyped(undefined)),
     "Invalid name: expected a string, got undefined",
   ],
   [
     "a string as a retention limit",
-    (client, wrong) => client.logs.alter("a", { retentionMs: wrong("7d") }),
+    (client, untyped) => client.logs.alter("a", { retentionMs: untyped("7d") }),
     /^Invalid retentionMs: expected a number.*, got a string$/,
   ],
   [
     "a label that is a number",
-    (client, wrong) => client.logs.create("a", { labels: { a: wrong(1) } }),
+    (client, untyped) => client.logs.create("a", { labels: { a: untyped(1) } }),
     "Invalid labels.a: expected a string, got a number",
   ],
   [
     "a prefix instead of options",
-    (client, wrong) => client.logs.list(wrong("orders/")).next(),
+    (client, untyped) => client.logs.list(untyped("orders/")).next(),
     "Invalid options: expected an object with prefix, got a string",
   ],
   [
     "a cursor name instead of options",
-    (client, wrong) => client.cursors.get(wrong("billing")),
+    (client, untyped) => client.cursors.get(untyped("billing")),
     /^Invalid options: expected an object with log, cursor.*, got a string$/,
   ],
   [
     "a commit without an offset",
-    (client, wrong) => client.cursors.commit(wrong({ cursor: "c" })),
+    (client, untyped) => client.cursors.commit(untyped({ cursor: "c" })),
     /^Invalid nextOffset: .*, got undefined$/,
   ],
   [
     "a node name instead of options",
-    (client, wrong) => client.removeNode(wrong("node-1")),
+    (client, untyped) => client.removeNode(untyped("node-1")),
     /^Invalid removal: .*, got a string$/,
   ],
   [
     "a level that is a number",
-    (client, wrong) => client.setLogLevel(wrong(3)),
+    (client, untyped) => client.setLogLevel(untyped(3)),
     "Invalid level: expected a string, got a number",
   ],
   [
     "one address instead of an array",
-    (_, wrong) => createClient({ addrs: wrong("127.0.0.1:1") }),
+    (_, untyped) => createClient({ addrs: untyped("127.0.0.1:1") }),
     "Invalid addrs: expected an array, got a string",
   ],
   [
@@ -136,18 +136,18 @@ const ROWS: readonly Row[] = [
   ],
   [
     "a string as a timeout",
-    (_, wrong) => createClient({ addrs: ["a:1"], timeoutMs: wrong("5s") }),
+    (_, untyped) => createClient({ addrs: ["a:1"], timeoutMs: untyped("5s") }),
     /^Invalid timeoutMs: expected a number of milliseconds.*, got a string$/,
   ],
   [
     "a key without a certificate",
-    (_, wrong) =>
-      createClient({ addrs: ["a:1"], tls: wrong({ ca: "x", key: "x" }) }),
+    (_, untyped) =>
+      createClient({ addrs: ["a:1"], tls: untyped({ ca: "x", key: "x" }) }),
     /^Invalid cert: .*, got undefined$/,
   ],
   [
     "a batch instead of its records",
-    (_, wrong) => decodeRecords(wrong({ records: new Uint8Array(0) })),
+    (_, untyped) => decodeRecords(untyped({ records: new Uint8Array(0) })),
     /^Invalid records: expected the records of a batch.*, got an object$/,
   ],
   [
@@ -176,13 +176,13 @@ Deno.test("the client accepts every input form, and its own results as arguments
         Uint8Array.of(119).buffer,
       ]);
       const records = await Array.fromAsync(client.records({ offset: "0" }));
-      const textOf = (bytes?: Uint8Array) => new TextDecoder().decode(bytes);
+      const decode = (bytes?: Uint8Array) => new TextDecoder().decode(bytes);
       const [first, second] = records;
       assert.deepEqual(
-        [first?.value, first?.key, first?.headers[0]?.value].map(textOf),
+        [first?.value, first?.key, first?.headers[0]?.value].map(decode),
         ["v", "k", "1"],
       );
-      assert.equal(textOf(second?.value), "w");
+      assert.equal(decode(second?.value), "w");
       // Pass results back in: one log's description as settings, and consumed
       // records as a batch.
       await client.logs.create("b", await client.logs.describe("default"));

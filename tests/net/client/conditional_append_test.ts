@@ -8,27 +8,27 @@ Deno.test("produce() with expectNextOffset appends at that offset or not at all"
   const options = agentOptions(directory, { kind: "insecure" });
   try {
     await withAgent(options, async ({ client }) => {
-      const one = client();
-      const first = await one.produce("a", { expectNextOffset: 0 });
+      const writer = client();
+      const first = await writer.produce("a", { expectNextOffset: 0 });
       assert.equal(first.offset, 0);
       await assert.rejects(
-        one.produce("b", { expectNextOffset: 0 }),
+        writer.produce("b", { expectNextOffset: 0 }),
         (error) =>
           isProglogError(error, "conflict") &&
           error.details["next_offset"] === "1",
       );
       // Send concurrently, so that most requests end up in the same group
       // commit.
-      const tries = await Promise.allSettled(
+      const attempts = await Promise.allSettled(
         Array.from(
           { length: 20 },
-          (_, n) => one.produce([`c${n}`, "more"], { expectNextOffset: 1 }),
+          (_, n) => writer.produce([`c${n}`, "more"], { expectNextOffset: 1 }),
         ),
       );
-      const won = tries.filter(({ status }) => status === "fulfilled");
-      assert.equal(won.length, 1);
+      const succeeded = attempts.filter(({ status }) => status === "fulfilled");
+      assert.equal(succeeded.length, 1);
       const values = await Array.fromAsync(
-        one.records(),
+        writer.records(),
         ({ value }) => new TextDecoder().decode(value),
       );
       assert.equal(values.length, 3);

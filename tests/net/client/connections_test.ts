@@ -19,19 +19,19 @@ Deno.test("Connections.get() opens a second connection when the first is full, a
       return Promise.resolve(dialled.at(-1)!);
     },
   });
-  const leave = new AbortController();
-  const fill = async (signal: AbortSignal) => {
-    const { client } = await connections.to("a");
+  const firstCalls = new AbortController();
+  const startCall = async (signal: AbortSignal) => {
+    const { client } = await connections.get("a");
     client.unary("/t/M", new Uint8Array(), { signal }).catch(() => undefined);
     return client;
   };
-  for (let n = 0; n < 1_000; n++) await fill(leave.signal);
-  const second = await fill(new AbortController().signal);
+  for (let n = 0; n < 1_000; n++) await startCall(firstCalls.signal);
+  const second = await startCall(new AbortController().signal);
   assert.equal(dialled.length, 2);
   assert.equal(second, dialled[1]?.client);
-  for (let n = 0; n < 999; n++) await fill(new AbortController().signal);
-  leave.abort();
-  const { client } = await connections.to("a");
+  for (let n = 0; n < 999; n++) await startCall(new AbortController().signal);
+  firstCalls.abort();
+  const { client } = await connections.get("a");
   assert.equal(client, dialled[0]?.client);
   connections.close();
 });

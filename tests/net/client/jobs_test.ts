@@ -24,12 +24,12 @@ import {
 } from "../../support/queue_fixture.ts";
 import { makeTestCertificates } from "../../support/test_certificates.ts";
 
-const offsetsIn = (client, state?: string) =>
+const listOffsets = (client, state?: string) =>
   Array.fromAsync(
     client.queues.jobs({ ...MAIL, state }),
     ({ offset }) => offset,
   );
-const stateOf = async (client, offset: number) =>
+const getState = async (client, offset: number) =>
   (await client.queues.job({ ...MAIL, offset })).state;
 
 Deno.test("job() and jobs() report each state with its details", () =>
@@ -52,9 +52,9 @@ Deno.test("job() and jobs() report each state with its details", () =>
         assert.ok(job.dueMs >= beforeMs + HOUR_MS);
       }
       if (job.state === "done") continue;
-      assert.deepEqual(await offsetsIn(client, job.state), [offset]);
+      assert.deepEqual(await listOffsets(client, job.state), [offset]);
     }
-    assert.deepEqual(await offsetsIn(client), [2, 3, 4, 5]);
+    assert.deepEqual(await listOffsets(client), [2, 3, 4, 5]);
     const letter = { ...MAIL, offset: 0, isLetter: true };
     assert.equal((await client.queues.job(letter)).offset, 1);
     await assert.rejects(client.queues.job({ ...MAIL, offset: 6 }), {
@@ -68,8 +68,8 @@ Deno.test("job() reports a job that waits for its key as blocked", () =>
     await produce(client, ["a", "b"].map((value) => ({ key: "k", value })));
     const worker = new TestWorker(client, MAIL, { byKey: true });
     await worker.take();
-    assert.equal(await stateOf(client, 1), "blocked");
-    assert.deepEqual(await offsetsIn(client, "blocked"), [1]);
+    assert.equal(await getState(client, 1), "blocked");
+    assert.deepEqual(await listOffsets(client, "blocked"), [1]);
   }));
 
 Deno.test("retryJobs() runs a job in any unfinished state once more", () =>
@@ -77,8 +77,8 @@ Deno.test("retryJobs() runs a job in any unfinished state once more", () =>
     const { worker, running } = await fillQueue(client);
     const selection = { ...MAIL, offsets: [0, 1, 2, 3, 4, 5, 99] };
     const planned = await client.queues.retryJobs(selection, "dry_run");
-    assert.equal(await stateOf(client, 1), "dead");
-    assert.equal(await stateOf(client, 3), "running");
+    assert.equal(await getState(client, 1), "dead");
+    assert.equal(await getState(client, 3), "running");
     const changes = await client.queues.retryJobs(selection);
     assert.deepEqual(changes.changed, planned.changed);
     assert.deepEqual(changes.skipped.map(({ offset }) => offset), [0, 99]);
@@ -89,7 +89,7 @@ Deno.test("retryJobs() runs a job in any unfinished state once more", () =>
         .sort(),
       ["dead 1", "delayed 1", "ready 1", "retrying 2", "running 1"],
     );
-    assert.equal(await stateOf(client, 1), "resolved");
+    assert.equal(await getState(client, 1), "resolved");
     const again = await client.queues.retryJobs({ ...MAIL, offsets: [1] });
     assert.deepEqual(again.changed, []);
     assert.equal((await valuesOf(client)).length, 7);
@@ -103,7 +103,7 @@ Deno.test("discardJobs() makes open jobs dead or drops them, and resolves dead o
     await client.queues.discardJobs({ ...MAIL, offsets: [4, 5], drop: true });
     assert.deepEqual(await worker.settle(running, "RETRY"), [3]);
     await until("no job is open", async () => (await worker.info()).open === 0);
-    const states = [1, 2, 3, 4, 5].map((offset) => stateOf(client, offset));
+    const states = [1, 2, 3, 4, 5].map((offset) => getState(client, offset));
     assert.deepEqual(await Promise.all(states), [
       "resolved",
       "dead",
@@ -155,8 +155,8 @@ Deno.test("ListJobs limits a page by count and by size, and omits jobs added aft
     ]);
     assert.equal(jobs.at(-1).valueBytes, 900_000n);
     assert.equal(jobs.at(-1).record.value.length, 256);
-    const whole = await client.queues.job({ ...MAIL, offset: 1_507 });
-    assert.equal(whole.record.value.length, 900_000);
+    const complete = await client.queues.job({ ...MAIL, offset: 1_507 });
+    assert.equal(complete.record.value.length, 900_000);
     for (const bad of [{ page: "7" }, { state: JobState.DONE }]) {
       await assert.rejects(call(client, "listJobs", { ...MAIL, ...bad }), {
         code: "invalid_argument",
@@ -164,7 +164,7 @@ Deno.test("ListJobs limits a page by count and by size, and omits jobs added aft
     }
     const offsets = [...Array(1_500).keys()];
     await client.queues.discardJobs({ ...MAIL, offsets, drop: true });
-    assert.equal((await offsetsIn(client)).length, 9);
+    assert.equal((await listOffsets(client)).length, 9);
   }));
 
 Deno.test("job operations check the permissions on both logs and the queue's owner", async () => {
@@ -186,7 +186,7 @@ Deno.test("job operations check the permissions on both logs and the queue's own
     await fillQueue(root);
     assert.equal((await queues.job({ ...MAIL, offset: 2 })).state, "retrying");
     await assert.rejects(queues.job({ ...MAIL, offset: 1 }), denied);
-    await assert.rejects(offsetsIn({ queues }, "dead"), denied);
+    await assert.rejects(listOffsets({ queues }, "dead"), denied);
     await assert.rejects(queues.requeue("jobs"), denied);
     for (const offsets of [[1], [2]]) {
       await assert.rejects(queues.retryJobs({ ...MAIL, offsets }), denied);

@@ -13,7 +13,7 @@ import { agentOptions, withAgent } from "../../support/agent_in_process.ts";
  * Runs `test` against a new agent. If `after` is given, it restarts the agent
  * and runs that too.
  */
-async function withOne(
+async function withClient(
   test: (client: ProglogClient) => Promise<void>,
   after?: (client: ProglogClient) => Promise<void>,
   segmentBytesMax = 1_000_000,
@@ -32,7 +32,7 @@ async function withOne(
   }
 }
 
-function valuesOf(client: ProglogClient, log: string): Promise<string[]> {
+function readValues(client: ProglogClient, log: string): Promise<string[]> {
   return Array.fromAsync(
     client.records({ log, start: "earliest" }),
     ({ value }) => new TextDecoder().decode(value),
@@ -43,21 +43,21 @@ Deno.test("each log has its own offsets and records, also after a restart", asyn
   const names = ["orders/eu", "orders/us", "sensors/7"];
   const check = async (client: ProglogClient) => {
     for (const log of names) {
-      const values = await valuesOf(client, log);
+      const values = await readValues(client, log);
       assert.equal(values.length, 10);
       assert.ok(values.every((value) => value.startsWith(log)));
       const info = await client.logs.describe(log);
       assert.equal(info.nextOffset, 10);
       assert.ok(info.sizeBytes > 0 && info.createdMs !== undefined);
     }
-    assert.deepEqual(await valuesOf(client, "default"), ["plain"]);
+    assert.deepEqual(await readValues(client, "default"), ["plain"]);
     const orders = client.logs.list({ prefix: "orders/" });
     assert.deepEqual(
       await Array.fromAsync(orders, ({ name }) => name),
       ["orders/eu", "orders/us"],
     );
   };
-  await withOne(async (client) => {
+  await withClient(async (client) => {
     for (const name of names) await client.logs.create(name);
     const numbers = Array.from({ length: 5 }, (_, n) => n);
     await Promise.all(
@@ -71,14 +71,14 @@ Deno.test("each log has its own offsets and records, also after a restart", asyn
 });
 
 Deno.test("ListLogs orders logs by size, last append or name", async () => {
-  await withOne(async (client) => {
+  await withClient(async (client) => {
     const names = ["a", "b", "c"];
     for (const name of names) await client.logs.create(name);
     await client.produce("x".repeat(5_000), { log: "b" });
     await client.produce("x".repeat(500), { log: "a" });
-    const listed = async (order: LogOrder, limit = 0) => {
+    const listNames = async (order: LogOrder, limit = 0) => {
       const request = create(ListLogsRequestSchema, { order, limit });
-      const bytes = await client.pass(
+      const bytes = await client.proxyUnary(
         "/proglog.v1.Logs/List",
         toBinary(ListLogsRequestSchema, request),
         { isRepeatable: "yes" },
@@ -86,15 +86,15 @@ Deno.test("ListLogs orders logs by size, last append or name", async () => {
       return fromBinary(ListLogsResponseSchema, bytes).logs
         .map(({ name }) => name);
     };
-    assert.deepEqual(await listed(LogOrder.SIZE, 2), ["b", "a"]);
-    assert.deepEqual(await listed(LogOrder.APPENDED, 1), ["a"]);
-    assert.deepEqual(await listed(LogOrder.NAME), [...names, "default"]);
-    assert.equal((await listed(LogOrder.SIZE)).length, 4);
+    assert.deepEqual(await listNames(LogOrder.SIZE, 2), ["b", "a"]);
+    assert.deepEqual(await listNames(LogOrder.APPENDED, 1), ["a"]);
+    assert.deepEqual(await listNames(LogOrder.NAME), [...names, "default"]);
+    assert.equal((await listNames(LogOrder.SIZE)).length, 4);
   });
 });
 
 Deno.test("describe() reports the lowest offset and size after a trim, also after a restart", async () => {
-  const isTrimmed = async (client: ProglogClient) => {
+  const assertTrimmed = async (client: ProglogClient) => {
     const { lowestOffset, nextOffset, sizeBytes } = await client.logs.describe(
       "default",
     );
@@ -102,19 +102,19 @@ Deno.test("describe() reports the lowest offset and size after a trim, also afte
     assert.equal(nextOffset, 10);
     assert.ok(sizeBytes < 5_000, `${sizeBytes} bytes`);
   };
-  await withOne(
+  await withClient(
     async (client) => {
       for (let n = 0; n < 10; n++) await client.produce("x".repeat(1_000));
       await client.trim({ log: "default", before: 8 });
-      await isTrimmed(client);
+      await assertTrimmed(client);
     },
-    isTrimmed,
+    assertTrimmed,
     1_500,
   );
 });
 
 Deno.test("trim() with a date deletes the records appended before it", async () => {
-  await withOne(async (client) => {
+  await withClient(async (client) => {
     for (const value of ["old", "older", "new"]) {
       await client.produce(value);
       // Give each record a different append time.
@@ -127,14 +127,14 @@ Deno.test("trim() with a date deletes the records appended before it", async () 
     const request = { log: "default", before };
     const { plan } = await client.trim({ ...request, mode: "dry_run" });
     assert.equal(plan.change, "delete the records of default before 2");
-    assert.equal((await valuesOf(client, "default")).length, 3);
+    assert.equal((await readValues(client, "default")).length, 3);
     await client.trim(request);
-    assert.deepEqual(await valuesOf(client, "default"), ["new"]);
+    assert.deepEqual(await readValues(client, "default"), ["new"]);
   });
 });
 
 Deno.test("trim() rejects an offset beyond the end of the log, and a future date", async () => {
-  await withOne(async (client) => {
+  await withClient(async (client) => {
     await client.produce(["a", "b", "c"]);
     const trim = (before: number | Date, mode: "do" | "dry_run" = "do") =>
       client.trim({ log: "default", before, mode });
@@ -151,19 +151,22 @@ Deno.test("trim() rejects an offset beyond the end of the log, and a future date
       code: "invalid_argument",
       message: /that time is in the future/,
     });
-    assert.deepEqual(await valuesOf(client, "default"), ["a", "b", "c"]);
+    assert.deepEqual(await readValues(client, "default"), ["a", "b", "c"]);
     assert.equal((await trim(3)).lowestOffset, 3);
-    assert.deepEqual(await valuesOf(client, "default"), []);
+    assert.deepEqual(await readValues(client, "default"), []);
   });
 });
 
 Deno.test("the error for a missing log suggests the most similar name", async () => {
-  await withOne(async (client) => {
+  await withClient(async (client) => {
     await client.logs.create("orders/eu");
-    const isNear = { code: "not_found", message: /did you mean "orders\/eu"/ };
-    await assert.rejects(client.produce("x", { log: "order/eu" }), isNear);
-    await assert.rejects(valuesOf(client, "order/eu"), isNear);
-    await assert.rejects(client.logs.describe("order/eu"), isNear);
+    const suggestion = {
+      code: "not_found",
+      message: /did you mean "orders\/eu"/,
+    };
+    await assert.rejects(client.produce("x", { log: "order/eu" }), suggestion);
+    await assert.rejects(readValues(client, "order/eu"), suggestion);
+    await assert.rejects(client.logs.describe("order/eu"), suggestion);
     await assert.rejects(client.logs.create("orders/eu"), {
       code: "already_exists",
     });
@@ -171,7 +174,7 @@ Deno.test("the error for a missing log suggests the most similar name", async ()
 });
 
 Deno.test("delete() previews its effect, and deletes the records and cursors", async () => {
-  await withOne(async (client) => {
+  await withClient(async (client) => {
     const log = "orders/eu";
     await client.logs.create(log, { labels: { site: "north" } });
     await client.produce(["a", "b"], { log });
@@ -180,20 +183,20 @@ Deno.test("delete() previews its effect, and deletes the records and cursors", a
     const plan = await client.logs.delete(log, "dry_run");
     assert.deepEqual([plan.records, plan.done], [2, false]);
     assert.deepEqual(plan.cursors.map(({ skipped }) => skipped), [2]);
-    assert.equal((await valuesOf(client, log)).length, 2);
+    assert.equal((await readValues(client, log)).length, 2);
     await client.logs.delete(log);
     await assert.rejects(client.produce("x", { log }), { code: "not_found" });
     const left = await Array.fromAsync(client.cursors.list());
     assert.deepEqual(left.map((cursor) => cursor.log), ["default"]);
     // A new log with the same name starts empty.
     await client.logs.create(log);
-    assert.deepEqual(await valuesOf(client, log), []);
+    assert.deepEqual(await readValues(client, log), []);
     assert.equal((await client.produce("new", { log })).offset, 0);
   });
 });
 
 Deno.test("alter() rejects an expiry time in the past, which would delete the log", async () => {
-  await withOne(async (client) => {
+  await withClient(async (client) => {
     await client.logs.create("session");
     await client.produce(["a", "b"], { log: "session" });
     // The value is in seconds, but the label takes milliseconds.
@@ -210,7 +213,7 @@ Deno.test("alter() rejects an expiry time in the past, which would delete the lo
 });
 
 Deno.test('retention limits treat 0 and Infinity as unlimited, and can be reset to "default"', async () => {
-  await withOne(async (client) => {
+  await withClient(async (client) => {
     for (const none of [0, Infinity]) {
       const limits = { retentionBytes: none, retentionMs: none };
       const { name } = await client.logs.create(`none/${none}`, limits);
@@ -225,7 +228,7 @@ Deno.test('retention limits treat 0 and Infinity as unlimited, and can be reset 
 });
 
 Deno.test("delete() lists the first 100 affected cursors and counts all of them", async () => {
-  await withOne(async (client) => {
+  await withClient(async (client) => {
     await client.logs.create("a");
     const names = Array.from({ length: 120 }, (_, n) => `c${1_000 + n}`);
     await Promise.all(
@@ -238,12 +241,12 @@ Deno.test("delete() lists the first 100 affected cursors and counts all of them"
 });
 
 Deno.test("rename() keeps the log's records and cursors", async () => {
-  await withOne(async (client) => {
+  await withClient(async (client) => {
     await client.logs.create("a");
     await client.produce("one", { log: "a" });
     await client.cursors.put({ log: "a", cursor: "billing" });
     await client.logs.rename("a", "b");
-    assert.deepEqual(await valuesOf(client, "b"), ["one"]);
+    assert.deepEqual(await readValues(client, "b"), ["one"]);
     const { lagRecords } = await client.cursors.get({
       log: "b",
       cursor: "billing",
@@ -254,7 +257,7 @@ Deno.test("rename() keeps the log's records and cursors", async () => {
 });
 
 Deno.test("a following consumer fails with not_found when its log is renamed", async () => {
-  await withOne(async (client) => {
+  await withClient(async (client) => {
     await client.logs.create("a");
     await client.produce("one", { log: "a" });
     const reader = client.records({
@@ -271,19 +274,19 @@ Deno.test("a following consumer fails with not_found when its log is renamed", a
 });
 
 Deno.test("a following consumer fails with not_found when its log is deleted", () =>
-  withOne(async (client) => {
+  withClient(async (client) => {
     await client.logs.create("orders");
     await client.produce("one", { log: "orders" });
     const records = client.records({ log: "orders", follow: true });
     await records.next();
     const next = records.next();
     await client.logs.delete("orders");
-    const waited = AbortSignal.timeout(5_000);
-    const late = new Promise((_, reject) =>
-      waited.addEventListener(
+    const deadline = AbortSignal.timeout(5_000);
+    const timeout = new Promise((_, reject) =>
+      deadline.addEventListener(
         "abort",
         () => reject(new Error("the consumer is still waiting")),
       )
     );
-    await assert.rejects(Promise.race([next, late]), { code: "not_found" });
+    await assert.rejects(Promise.race([next, timeout]), { code: "not_found" });
   }));

@@ -6,23 +6,23 @@ import { Retry } from "../../../net/client/retry.ts";
 import { InstantTime } from "../../support/instant_time.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
-const LATE = new ProglogError("deadline_exceeded", "The deadline passed");
+const TIMEOUT = new ProglogError("deadline_exceeded", "The deadline passed");
 
 Deno.test("errorToReport() prefers an earlier loss of quorum to a timeout", async () => {
   const time = new InstantTime();
   const env = { clock: time, scheduler: time, random: new SeededRandom(1) };
   const retry = new Retry(env, 10_000);
-  assert.equal(retry.reasonOf(LATE), LATE);
+  assert.equal(retry.errorToReport(TIMEOUT), TIMEOUT);
   await retry.pause(
     new ProglogError("not_leader", "1 of 3 voters can be reached", {
       details: { kind: "no_quorum" },
       outcome: "not_done",
     }),
   );
-  const told = retry.reasonOf(LATE);
-  assert.match(told.message, /1 of 3 voters/);
+  const reported = retry.errorToReport(TIMEOUT);
+  assert.match(reported.message, /1 of 3 voters/);
   assert.equal(
-    outcomeOf(told),
+    outcomeOf(reported),
     "unknown",
     "the last attempt may have been applied",
   );
@@ -39,6 +39,6 @@ Deno.test("errorToReport() prefers an earlier unsupported feature to a timeout",
         outcome: "not_done",
       }),
     );
-    assert.match(retry.reasonOf(LATE).message, /node-2/);
+    assert.match(retry.errorToReport(TIMEOUT).message, /node-2/);
   }
 });

@@ -67,15 +67,15 @@ async function consume(
   return values;
 }
 
-const TEN = Array.from({ length: 10 }, (_, n) => `r${n}`);
+const TEN_VALUES = Array.from({ length: 10 }, (_, n) => `r${n}`);
 
 async function fill(cluster: MemoryCluster): Promise<void> {
-  for (const value of TEN) {
+  for (const value of TEN_VALUES) {
     await cluster.node("a").backend.log("default")?.propose(record(value));
   }
 }
 
-function countOf(cluster: MemoryCluster, method: string): string[] {
+function countCalls(cluster: MemoryCluster, method: string): string[] {
   return [...cluster.nodes.values()].map(({ name, calls }) =>
     `${name} ${calls.filter((path) => path.endsWith(`/${method}`)).length}`
   );
@@ -91,7 +91,7 @@ Deno.test("produce() goes to the leader, regardless of the seed address", async 
       offset: 1,
       count: 1,
     });
-    assert.deepEqual(countOf(cluster, "Produce"), ["a 2", "b 0", "c 0"]);
+    assert.deepEqual(countCalls(cluster, "Produce"), ["a 2", "b 0", "c 0"]);
   });
 });
 
@@ -99,9 +99,16 @@ Deno.test("consume() rotates through the followers", async () => {
   await withCluster(async (cluster, client) => {
     await fill(cluster);
     for (let n = 0; n < 4; n++) {
-      assert.deepEqual(await consume(client, { start: "earliest" }), TEN);
+      assert.deepEqual(
+        await consume(client, { start: "earliest" }),
+        TEN_VALUES,
+      );
     }
-    assert.deepEqual(countOf(cluster, "ConsumeStream"), ["a 0", "b 2", "c 2"]);
+    assert.deepEqual(countCalls(cluster, "ConsumeStream"), [
+      "a 0",
+      "b 2",
+      "c 2",
+    ]);
   });
 });
 
@@ -109,7 +116,11 @@ Deno.test('consume() with consistency "leader" goes to the leader', async () => 
   await withCluster(async (cluster, client) => {
     await fill(cluster);
     await consume(client, { start: "earliest", consistency: "leader" });
-    assert.deepEqual(countOf(cluster, "ConsumeStream"), ["a 1", "b 0", "c 0"]);
+    assert.deepEqual(countCalls(cluster, "ConsumeStream"), [
+      "a 1",
+      "b 0",
+      "c 0",
+    ]);
   });
 });
 
@@ -151,7 +162,7 @@ Deno.test("servers() and status() go to the seed address", async () => {
   await withCluster(async (cluster, client) => {
     assert.deepEqual((await client.servers()).map(({ id }) => id), ABC);
     assert.equal((await client.status()).nodeName, "b");
-    assert.deepEqual(countOf(cluster, "GetStatus"), ["a 0", "b 1", "c 0"]);
+    assert.deepEqual(countCalls(cluster, "GetStatus"), ["a 0", "b 1", "c 0"]);
   });
 });
 
@@ -163,9 +174,9 @@ Deno.test("a Producer follows a leader change without losing or duplicating reco
       cluster.leader = "c";
       cluster.node("a").kill();
     };
-    const answers = TEN.map((value) => producer.send(record(value)));
-    const offsets = (await Promise.all(answers)).map(({ offset }) => offset);
-    assert.deepEqual(offsets, TEN.map((_, n) => n));
+    const results = TEN_VALUES.map((value) => producer.send(record(value)));
+    const offsets = (await Promise.all(results)).map(({ offset }) => offset);
+    assert.deepEqual(offsets, TEN_VALUES.map((_, n) => n));
     assert.equal(cluster.appended.length, 10);
     await producer.close();
   });
@@ -180,8 +191,8 @@ Deno.test("a Producer that the leader has expired continues with a new ID", asyn
       if (!forgotten?.key.startsWith(`${producer?.id}/`)) return;
       throw outOfOrder(1);
     };
-    const answers = [producer.send(record("two")), producer.send(record("x"))];
-    const offsets = (await Promise.all(answers)).map(({ offset }) => offset);
+    const results = [producer.send(record("two")), producer.send(record("x"))];
+    const offsets = (await Promise.all(results)).map(({ offset }) => offset);
     assert.deepEqual(offsets, [1, 2]);
     assert.equal(cluster.appended.length, 3);
     const keys = cluster.appended.map(({ key }) => key.split("/")[1]);
@@ -222,9 +233,9 @@ Deno.test("a Producer waits while there is no leader", async () => {
   await withCluster(async (cluster, client) => {
     cluster.leader = undefined;
     const producer = client.producer();
-    const answer = producer.send(record("x"));
+    const result = producer.send(record("x"));
     cluster.time.after(0, () => cluster.leader = "c");
-    assert.equal((await answer).offset, 0);
+    assert.equal((await result).offset, 0);
     await producer.close();
   });
 });
@@ -266,7 +277,11 @@ Deno.test("a Producer that times out while connecting opens no stream afterwards
       { code: "deadline_exceeded" },
     );
     await assert.rejects(producer.close(), { code: "deadline_exceeded" });
-    assert.deepEqual(countOf(cluster, "ProduceStream"), ["a 0", "b 0", "c 0"]);
+    assert.deepEqual(countCalls(cluster, "ProduceStream"), [
+      "a 0",
+      "b 0",
+      "c 0",
+    ]);
   }, { dialMs: 20_000 });
 });
 
@@ -278,8 +293,12 @@ Deno.test("consume() resumes at the next offset on another server", async () => 
     b.beforeRead = () => {
       if (++reads === 5) b.kill();
     };
-    assert.deepEqual(await consume(client, { start: "earliest" }), TEN);
-    assert.deepEqual(countOf(cluster, "ConsumeStream"), ["a 0", "b 1", "c 1"]);
+    assert.deepEqual(await consume(client, { start: "earliest" }), TEN_VALUES);
+    assert.deepEqual(countCalls(cluster, "ConsumeStream"), [
+      "a 0",
+      "b 1",
+      "c 1",
+    ]);
   });
 });
 
@@ -307,7 +326,10 @@ for (
           return original(name);
         },
       });
-      assert.deepEqual(await consume(client, { start: "earliest" }), TEN);
+      assert.deepEqual(
+        await consume(client, { start: "earliest" }),
+        TEN_VALUES,
+      );
     });
   });
 }
@@ -328,8 +350,8 @@ Deno.test("two clients share no routing state", async () => {
       first.leader = "c";
       await one.produce(record("x"));
       await two.produce(record("y"));
-      assert.deepEqual(countOf(first, "Produce"), ["a 0", "b 0", "c 1"]);
-      assert.deepEqual(countOf(second, "Produce"), ["a 1", "b 0", "c 0"]);
+      assert.deepEqual(countCalls(first, "Produce"), ["a 0", "b 0", "c 1"]);
+      assert.deepEqual(countCalls(second, "Produce"), ["a 1", "b 0", "c 0"]);
     });
   });
 });
@@ -343,11 +365,11 @@ Deno.test("a Producer leaves a hung leader once another server is elected", asyn
       hung.resolve();
       return new Promise(() => undefined);
     };
-    const answer = producer.send(record("two"));
+    const result = producer.send(record("two"));
     await hung.promise;
     cluster.leader = "c";
     const fromMs = cluster.time.monotonicMs();
-    assert.equal((await answer).offset, 1);
+    assert.equal((await result).offset, 1);
     assert.ok(cluster.time.monotonicMs() - fromMs < 700);
     assert.equal(cluster.appended.length, 2);
     await producer.close();
@@ -368,14 +390,14 @@ Deno.test("a Producer reports an unknown outcome if a new leader rejects a resen
         throw new ProglogError("overloaded", "full", { outcome: "not_done" });
       };
     }
-    const answers = await Promise.allSettled(
+    const results = await Promise.allSettled(
       ["two", "three"].map((value) => producer.send(record(value))),
     );
     assert.ok(cluster.appended.length > 1);
-    for (const answer of answers) {
-      assert.equal(answer.status, "rejected");
-      assert.equal(answer.reason.code, "overloaded");
-      assert.equal(answer.reason.outcome, "unknown");
+    for (const result of results) {
+      assert.equal(result.status, "rejected");
+      assert.equal(result.reason.code, "overloaded");
+      assert.equal(result.reason.outcome, "unknown");
     }
   });
 });
@@ -386,9 +408,9 @@ Deno.test("produce() fails with an unknown outcome when its leader hangs and is 
     const fromMs = cluster.time.monotonicMs();
     const a = cluster.node("a");
     a.isHung = true;
-    const answer = client.produce(record("two"));
+    const result = client.produce(record("two"));
     cluster.time.after(300, () => cluster.leader = "c");
-    await assert.rejects(answer, { code: "unavailable", outcome: "unknown" });
+    await assert.rejects(result, { code: "unavailable", outcome: "unknown" });
     assert.ok(cluster.time.monotonicMs() - fromMs < 1_500);
     assert.equal((await client.produce(record("three"))).count, 1);
   });
@@ -462,9 +484,13 @@ Deno.test("consume() with follow leaves a partitioned follower", async () => {
     let count = 0;
     for await (const batch of values) {
       count += batch.count;
-      if (count === TEN.length) break;
+      if (count === TEN_VALUES.length) break;
     }
-    assert.deepEqual(countOf(cluster, "ConsumeStream"), ["a 0", "b 1", "c 1"]);
+    assert.deepEqual(countCalls(cluster, "ConsumeStream"), [
+      "a 0",
+      "b 1",
+      "c 1",
+    ]);
   });
 });
 
@@ -477,7 +503,11 @@ Deno.test("consume() with follow keeps its stream while there is no leader", asy
     cluster.leader = undefined;
     cluster.time.after(60_000, () => stop.abort());
     for await (const _ of values) assert.fail("there is nothing to read");
-    assert.deepEqual(countOf(cluster, "ConsumeStream"), ["a 1", "b 0", "c 0"]);
+    assert.deepEqual(countCalls(cluster, "ConsumeStream"), [
+      "a 1",
+      "b 0",
+      "c 0",
+    ]);
   });
 });
 
@@ -491,7 +521,7 @@ Deno.test("consume() falls back to the leader when a follower's read barrier fai
       start: "earliest",
       consistency: "linearizable",
     });
-    assert.deepEqual(values, TEN);
+    assert.deepEqual(values, TEN_VALUES);
   }, { names: ["a", "b"] });
 });
 
@@ -538,7 +568,7 @@ for (
       }
       for (const node of cluster.nodes.values()) node.isReachable = true;
       const { value } = await first;
-      assert.equal(value?.baseOffset, TEN.length);
+      assert.equal(value?.baseOffset, TEN_VALUES.length);
       await batches.return();
     });
   });
@@ -576,9 +606,12 @@ Deno.test("consume() does not read from another cluster that has taken over a se
     replaceC(cluster);
     await fill(cluster);
     for (let n = 0; n < 4; n++) {
-      assert.deepEqual(await consume(client, { start: "earliest" }), TEN);
+      assert.deepEqual(
+        await consume(client, { start: "earliest" }),
+        TEN_VALUES,
+      );
     }
-    assert.equal(countOf(cluster, "ConsumeStream")[2], "c 0");
+    assert.equal(countCalls(cluster, "ConsumeStream")[2], "c 0");
   });
 });
 
@@ -619,6 +652,6 @@ Deno.test("a client avoids a fenced server if it has another seed", async () => 
   await withCluster(async (cluster, client) => {
     cluster.node("b").fenced = new ProglogError("unavailable", "copied");
     await client.produce(record("x"));
-    assert.deepEqual(countOf(cluster, "Produce"), ["a 1", "b 0", "c 0"]);
+    assert.deepEqual(countCalls(cluster, "Produce"), ["a 1", "b 0", "c 0"]);
   }, { seeds: ["b", "a"] });
 });

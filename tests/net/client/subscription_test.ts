@@ -17,7 +17,7 @@ import {
 
 const text = new TextDecoder();
 
-async function withOne(
+async function withClients(
   test: (client: () => ProglogClient) => Promise<void>,
 ): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "proglog_cursors_" });
@@ -52,7 +52,7 @@ async function read(
 }
 
 Deno.test("subscribe() resumes at the offset that the previous subscriber committed", async () => {
-  await withOne(async (client) => {
+  await withClients(async (client) => {
     await produce(client(), 5);
     const cursor = "billing";
     assert.deepEqual(await read(client(), { cursor, count: 2 }), ["r0", "r1"]);
@@ -71,7 +71,7 @@ Deno.test("subscribe() resumes at the offset that the previous subscriber commit
 });
 
 Deno.test("a second subscriber waits, and takes over when the first disconnects", async () => {
-  await withOne(async (client) => {
+  await withClients(async (client) => {
     await produce(client(), 3);
     const cursor = "billing";
     const first = client();
@@ -104,7 +104,7 @@ Deno.test("a second subscriber waits, and takes over when the first disconnects"
 });
 
 Deno.test("commits of an older lease are fenced, and a reset ends the lease", async () => {
-  await withOne(async (client) => {
+  await withClients(async (client) => {
     await produce(client(), 10);
     const cursor = "billing";
     const records = client().subscribe({ cursor });
@@ -145,18 +145,18 @@ Deno.test("only a cursor's creator and the log's administrators can reset or del
       await team.produce(["a", "b", "c"]);
       const theirs = { log: "default", cursor: "team-a" };
       await team.cursors.put({ ...theirs, holdBytesMax: 1_000 });
-      const refused = {
+      const denied = {
         code: "permission_denied",
         message: /nobody is not permitted to change cursor "team-a".*admin/,
       };
       const end = { start: "latest" } as const;
       for (const mode of ["do", "dry_run"] as const) {
         const reset = dashboard.cursors.reset({ ...theirs, ...end }, mode);
-        await assert.rejects(reset, refused);
-        await assert.rejects(dashboard.cursors.delete(theirs, mode), refused);
+        await assert.rejects(reset, denied);
+        await assert.rejects(dashboard.cursors.delete(theirs, mode), denied);
       }
       const unheld = dashboard.cursors.put({ ...theirs, holdBytesMax: 0 });
-      await assert.rejects(unheld, refused);
+      await assert.rejects(unheld, denied);
       const { nextOffset, holdBytesMax } = await team.cursors.get(theirs);
       assert.deepEqual([nextOffset, holdBytesMax], [0, 1_000]);
 
@@ -177,7 +177,7 @@ Deno.test("only a cursor's creator and the log's administrators can reset or del
 });
 
 Deno.test("cursors report their lag, reject a commit beyond the end, and can be deleted", async () => {
-  await withOne(async (client) => {
+  await withClients(async (client) => {
     await produce(client(), 4);
     const { cursors } = client();
     await cursors.put({ cursor: "b", start: "latest" });
@@ -204,7 +204,7 @@ Deno.test("cursors report their lag, reject a commit beyond the end, and can be 
 });
 
 Deno.test("disposing a subscription ends an iteration that is waiting for records", async () => {
-  await withOne(async (client) => {
+  await withClients(async (client) => {
     const { cursors } = client();
     const cursor = "billing";
     const reading = Promise.withResolvers<void>();

@@ -60,7 +60,7 @@ function handlerThatHangs(kind: MethodHandler["kind"]): MethodHandler {
   return { kind, handle } as MethodHandler;
 }
 
-const TROUBLES: Readonly<Record<string, Dial>> = {
+const FAILURES: Readonly<Record<string, Dial>> = {
   "no agent": () => Promise.reject(new ProglogError("unavailable", "refused")),
   "no quorum": (cluster, address) => {
     cluster.leader = undefined;
@@ -115,18 +115,18 @@ async function drain(
   for await (const batch of client.consume(range)) assert.ok(batch.count > 0);
 }
 
-interface Outcome {
-  readonly took: number;
+interface Measurement {
+  readonly elapsedMs: number;
   /** The call's error; undefined if it succeeded. */
   readonly failure: ProglogError | undefined;
 }
 
 /** Runs a call, and returns its duration and its `ProglogError`, if any. */
-async function outcomeOf(
+async function measureCall(
   dial: Dial,
   call: (client: ProglogClient) => Promise<unknown>,
   timeoutMs: number,
-): Promise<Outcome> {
+): Promise<Measurement> {
   const cluster = new MemoryCluster(["a", "b"]);
   const client = new ProglogClient({
     addresses: ["b", "a"],
@@ -146,14 +146,14 @@ async function outcomeOf(
   }
   const took = cluster.time.monotonicMs() - fromMs;
   await client.close();
-  return { took, failure };
+  return { elapsedMs: took, failure };
 }
 
-for (const [trouble, dial] of Object.entries(TROUBLES)) {
-  Deno.test(`no call exceeds its timeout with ${trouble}`, async () => {
+for (const [condition, dial] of Object.entries(FAILURES)) {
+  Deno.test(`no call exceeds its timeout with ${condition}`, async () => {
     for (const [name, call] of Object.entries(CALLS)) {
       for (const timeoutMs of [1_000, 7_000]) {
-        const { took } = await outcomeOf(dial, call, timeoutMs);
+        const { elapsedMs: took } = await measureCall(dial, call, timeoutMs);
         assert.ok(
           took <= timeoutMs + SLACK_MS,
           `${name} took ${took} ms of ${timeoutMs}`,
@@ -164,14 +164,14 @@ for (const [trouble, dial] of Object.entries(TROUBLES)) {
 }
 
 Deno.test("a consistent read that times out reports that there is no leader", async () => {
-  const dial = TROUBLES["no quorum"]!;
+  const dial = FAILURES["no quorum"]!;
   const read = CALLS["consume linearizable"]!;
-  const { failure } = await outcomeOf(dial, read, 1_000);
+  const { failure } = await measureCall(dial, read, 1_000);
   assert.equal(
     failure?.message,
     "Timed out after 1000 ms waiting for a response: no agent knows of a leader",
   );
-  const local = await outcomeOf(dial, CALLS["consume local"]!, 1_000);
+  const local = await measureCall(dial, CALLS["consume local"]!, 1_000);
   assert.equal(local.failure, undefined);
 });
 
@@ -194,7 +194,7 @@ const SLOW_AGENTS: Readonly<Record<string, Dial>> = {
     address === "a"
       ? frozenUntil(40_000)(cluster, address)
       : sleep(cluster, 5_000).then(() =>
-        TROUBLES["no agent"]!(cluster, address)
+        FAILURES["no agent"]!(cluster, address)
       ),
   "takes 5 s for every response": (cluster, address) => {
     cluster.node(address).delayMs = 5_000;
@@ -202,8 +202,8 @@ const SLOW_AGENTS: Readonly<Record<string, Dial>> = {
   },
 };
 
-for (const [trouble, dial] of Object.entries(SLOW_AGENTS)) {
-  Deno.test(`calls with a timeout of 60 s wait for an agent that ${trouble}`, async () => {
+for (const [condition, dial] of Object.entries(SLOW_AGENTS)) {
+  Deno.test(`calls with a timeout of 60 s wait for an agent that ${condition}`, async () => {
     for (
       const name of [
         "produce",
@@ -213,7 +213,7 @@ for (const [trouble, dial] of Object.entries(SLOW_AGENTS)) {
         "status",
       ]
     ) {
-      const { failure } = await outcomeOf(dial, CALLS[name]!, 60_000);
+      const { failure } = await measureCall(dial, CALLS[name]!, 60_000);
       assert.equal(failure?.message, undefined, name);
     }
   });
@@ -221,11 +221,14 @@ for (const [trouble, dial] of Object.entries(SLOW_AGENTS)) {
 
 Deno.test("a unary call fails at the timeout for a silent agent, and immediately for a closed port", async () => {
   const servers = CALLS["servers"]!;
-  const silent = await outcomeOf(frozenUntil(Infinity), servers, 60_000);
+  const silent = await measureCall(frozenUntil(Infinity), servers, 60_000);
   assert.equal(silent.failure?.details["kind"], "silent");
-  assert.ok(Math.abs(silent.took - 60_000) <= SLACK_MS, `${silent.took} ms`);
-  const refused = await outcomeOf(TROUBLES["no agent"]!, servers, 60_000);
-  assert.equal(refused.took, 0);
+  assert.ok(
+    Math.abs(silent.elapsedMs - 60_000) <= SLACK_MS,
+    `${silent.elapsedMs} ms`,
+  );
+  const refused = await measureCall(FAILURES["no agent"]!, servers, 60_000);
+  assert.equal(refused.elapsedMs, 0);
 });
 
 Deno.test("the time limit for connecting grows while every agent is silent", async () => {

@@ -43,7 +43,7 @@ function add(client, count, log = QUEUE.log) {
   return client.produce(Array(count).fill("job"), { log });
 }
 
-async function info(client, log = QUEUE.log) {
+async function queueInfo(client, log = QUEUE.log) {
   return (await Array.fromAsync(client.queues.list({ log })))[0];
 }
 
@@ -78,7 +78,10 @@ testWithJobs(
     assert.deepEqual([first.jobs.length, isClosed], [1, false]);
     for (const { finish } of [...first.jobs, ...second.jobs]) finish();
     await Promise.all([closing, first.ended, second.work.close()]);
-    assert.deepEqual([(await info(client)).open, second.jobs.length], [0, 20]);
+    assert.deepEqual([(await queueInfo(client)).open, second.jobs.length], [
+      0,
+      20,
+    ]);
   },
 );
 
@@ -91,7 +94,7 @@ testWithJobs(
       await sleep(1);
       await work.close();
     });
-    assert.equal((await info(client)).open, 1);
+    assert.equal((await queueInfo(client)).open, 1);
   },
 );
 
@@ -102,7 +105,7 @@ testWithJobs(
     const { work, jobs, has, ended } = start(client);
     await has(1);
     await Promise.all([work.close({ timeoutMs: 10 }), ended]);
-    const { open, running, failed } = await info(client);
+    const { open, running, failed } = await queueInfo(client);
     assert.deepEqual([jobs[0].job.signal.aborted, open, running, failed], [
       true,
       1,
@@ -119,13 +122,16 @@ testWithJobs(
     const signals = [];
     const work = client.work({ ...QUEUE, jobTimeoutMs: 20, attemptsMax: 1 });
     const ended = work.run(({ signal }) => signals.push(signal) && never());
-    await until("both are dead", async () => (await info(client))?.open === 0);
+    await until(
+      "both are dead",
+      async () => (await queueInfo(client))?.open === 0,
+    );
     await Promise.all([work.close(), ended]);
     assert.deepEqual(signals.map(({ reason }) => reason.message), [
       "Job 0 timed out after 20 ms",
       "Job 1 timed out after 20 ms",
     ]);
-    assert.equal((await info(client)).dead, 2);
+    assert.equal((await queueInfo(client)).dead, 2);
   },
 );
 
@@ -143,7 +149,7 @@ testWithJobs(
     });
     await until(
       "all have failed",
-      async () => (await info(client))?.failed === 1_000,
+      async () => (await queueInfo(client))?.failed === 1_000,
     );
     await Promise.all([work.close(), ended]);
   },
@@ -180,9 +186,12 @@ testWithJobs(
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100);
       await sleep(50);
     });
-    await until("it is finished", async () => (await info(client))?.open === 0);
+    await until(
+      "it is finished",
+      async () => (await queueInfo(client))?.open === 0,
+    );
     await Promise.all([work.close(), ended]);
-    assert.deepEqual([runCount, warnings, (await info(client)).dead], [1, [
+    assert.deepEqual([runCount, warnings, (await queueInfo(client)).dead], [1, [
       "lease_expired",
     ], 0]);
   },
@@ -217,7 +226,7 @@ Deno.test("a worker survives an outage, and reruns only the job whose handler sa
       worker.jobs[3].finish();
       await until(
         "all are done",
-        async () => (await info(running.client())).open === 0,
+        async () => (await queueInfo(running.client())).open === 0,
       );
       await Promise.all([worker.work.close(), worker.ended]);
     });
@@ -236,7 +245,7 @@ testWithJobs(
     await client.logs.rename("jobs", "tasks");
     jobs[0].finish();
     await assert.rejects(ended, /no log "jobs" any more: it was renamed/);
-    const { open, dead, failed } = await info(client, "tasks");
+    const { open, dead, failed } = await queueInfo(client, "tasks");
     assert.deepEqual([jobs.length, open, dead, failed], [1, 1, 0, 0]);
   },
 );
@@ -261,7 +270,7 @@ testWithJobs(
     await has(2);
     assert.equal(jobs[0].job.signal.aborted, true);
     jobs[0].finish();
-    const { attemptsMax, retryMs, byKey, open } = await info(client);
+    const { attemptsMax, retryMs, byKey, open } = await queueInfo(client);
     assert.deepEqual([attemptsMax, retryMs, byKey, open], [9, 7, true, 1]);
     await work.close({ timeoutMs: 0 });
   },
@@ -275,18 +284,18 @@ testWithJobs(
       proglog([...args, "--insecure", "--addr", address]);
     await client.trim({ log: QUEUE.log, before: 10 });
     const settings = { attemptsMax: 9, retryMs: 3_600_000, byKey: true };
-    let left = 390;
+    let remaining = 390;
     for await (
       const job of client.work({ ...QUEUE, ...settings, concurrency: 100 })
     ) {
       if (job.offset % 2 === 0) job.retry({ reason: "x".repeat(255) });
       else job.done();
-      if (--left === 0) break;
+      if (--remaining === 0) break;
     }
     const file = join(directory, "backup");
     assert.equal((await run("backup", file)).code, 0);
     assert.equal((await run("restore", file, "--log", "jobs=again")).code, 0);
-    const { attemptsMax, retryMs, byKey, open, failed } = await info(
+    const { attemptsMax, retryMs, byKey, open, failed } = await queueInfo(
       client,
       "again",
     );

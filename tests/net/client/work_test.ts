@@ -50,10 +50,10 @@ async function runUntil(
   { count, ...options }: Partial<WorkOptions> & { readonly count: number },
   handler: (job: Job) => unknown = () => undefined,
 ): Promise<string[]> {
-  const control = new AbortController();
+  const controller = new AbortController();
   const seen: string[] = [];
   const work = client.work({
-    ...{ log: LOG, queue: "mail", signal: control.signal },
+    ...{ log: LOG, queue: "mail", signal: controller.signal },
     ...options,
   });
   await work.run(async (job) => {
@@ -61,13 +61,13 @@ async function runUntil(
     try {
       await handler(job);
     } finally {
-      if (seen.length === count) control.abort();
+      if (seen.length === count) controller.abort();
     }
   });
   return seen;
 }
 
-const offsetOf = async (client: ProglogClient) =>
+const committedOffset = async (client: ProglogClient) =>
   (await client.cursors.get({ log: LOG, cursor: "mail" })).nextOffset;
 
 /** Waits for the first dead letter and returns it. */
@@ -86,20 +86,20 @@ Deno.test("work() shares the jobs among workers, and runs each once", async () =
     const values = Array.from({ length: 300 }, (_, n) => `job ${n}`);
     await add(client(), values);
     const seen: [number, string][] = [];
-    const control = new AbortController();
+    const controller = new AbortController();
     const workers = [1, 2, 3].map((n) =>
       client().work({
         ...{ log: LOG, queue: "mail", concurrency: 8, worker: `w${n}` },
-        signal: control.signal,
+        signal: controller.signal,
       }).run((job) => {
         seen.push([n, text(job.value)]);
-        if (seen.length === values.length) control.abort();
+        if (seen.length === values.length) controller.abort();
       })
     );
     await Promise.all(workers);
     assert.deepEqual(seen.map(([, value]) => value).sort(), values.sort());
     assert.equal(new Set(seen.map(([n]) => n)).size, 3);
-    assert.equal(await offsetOf(client()), 300);
+    assert.equal(await committedOffset(client()), 300);
   });
 });
 
@@ -109,7 +109,7 @@ Deno.test("work() retries a job whose handler throws, and runs later jobs in the
       if (text(job.value) === "a" && job.attempt === 1) throw new Error("no");
     });
     assert.deepEqual(seen, ["a 1", "b 1", "a 2"]);
-    assert.equal(await offsetOf(client()), 2);
+    assert.equal(await committedOffset(client()), 2);
   });
 });
 
@@ -147,9 +147,10 @@ Deno.test("work() with byKey runs the jobs of one key serially and in order", as
       await new Promise((resolve) => setTimeout(resolve, 5));
       running.delete(key);
     });
-    const of = (key: string) => seen.filter((value) => value.startsWith(key));
-    assert.deepEqual(of("a"), ["a:1 1", "a:2 1", "a:3 1"]);
-    assert.deepEqual(of("b"), ["b:1 1", "b:2 1", "b:3 1"]);
+    const withKey = (key: string) =>
+      seen.filter((value) => value.startsWith(key));
+    assert.deepEqual(withKey("a"), ["a:1 1", "a:2 1", "a:3 1"]);
+    assert.deepEqual(withKey("b"), ["b:1 1", "b:2 1", "b:3 1"]);
   });
 });
 
@@ -171,13 +172,13 @@ Deno.test("work() runs a delayed job when it is due, without blocking other jobs
 
 Deno.test("work() reassigns the jobs of a disconnected worker without counting an attempt", async () => {
   await withJobs(["a"], async (client) => {
-    const gone = client();
-    const first = gone.work({ log: LOG, queue: "mail", retryMs: 0 });
+    const disconnected = client();
+    const first = disconnected.work({ log: LOG, queue: "mail", retryMs: 0 });
     const jobs = first[Symbol.asyncIterator]();
     const { value: job } = await jobs.next();
     assert.equal(job && text(job.value), "a");
     // Simulate the exit of the worker's process.
-    await gone.close();
+    await disconnected.close();
     assert.deepEqual(await runUntil(client(), { count: 1 }), ["a 1"]);
     await first.close();
   });
@@ -199,14 +200,14 @@ Deno.test("a queue's cursor rejects commits and subscribers, but can be reset", 
   await withJobs(["a", "b"], async (client) => {
     await runUntil(client(), { count: 2 });
     const { cursors } = client();
-    const place = { log: LOG, cursor: "mail" };
+    const cursor = { log: LOG, cursor: "mail" };
     await assert.rejects(
-      cursors.commit({ ...place, nextOffset: 1 }),
+      cursors.commit({ ...cursor, nextOffset: 1 }),
       /is a work queue: only workers move it/,
     );
-    const subscription = client().subscribe(place)[Symbol.asyncIterator]();
+    const subscription = client().subscribe(cursor)[Symbol.asyncIterator]();
     await assert.rejects(subscription.next(), /is a work queue/);
-    await cursors.reset({ ...place, offset: 1 });
+    await cursors.reset({ ...cursor, offset: 1 });
     assert.deepEqual(await runUntil(client(), { count: 1 }), ["b 1"]);
   });
 });
@@ -241,10 +242,10 @@ Deno.test("queues.list() counts open and failed jobs, which retry() and discard(
 
 Deno.test("work() survives the late arrival of one of its own abandoned calls", async () => {
   await withJobs([], async (client) => {
-    const control = new AbortController();
+    const controller = new AbortController();
     const seen: string[] = [];
     const named = { log: LOG, queue: "mail", worker: "w" };
-    const first = client().work({ ...named, signal: control.signal })
+    const first = client().work({ ...named, signal: controller.signal })
       .run((job) => seen.push(text(job.value)));
     await add(client(), ["a"]);
     while (seen.length < 1) await client().status();
@@ -255,7 +256,7 @@ Deno.test("work() survives the late arrival of one of its own abandoned calls", 
     await assert.rejects(late, /Worker w connected again/);
     await add(client(), ["b"]);
     while (seen.length < 2) await client().status();
-    control.abort();
+    controller.abort();
     await first;
   });
 });
@@ -271,6 +272,6 @@ Deno.test("work() skips deleted jobs, and writes an empty dead letter for one th
     assert.deepEqual(seen, ["a 1", "d 1"]);
     const letter = await firstLetter(client());
     assert.equal(text(letter.value), "");
-    while (await offsetOf(client()) < 4);
+    while (await committedOffset(client()) < 4);
   });
 });

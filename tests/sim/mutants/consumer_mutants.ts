@@ -14,7 +14,7 @@ const LEASES: TestHunter = {
 };
 const MENDING: TestHunter = {
   kind: "test",
-  file: "tests/net/client/subscription_mending_test.ts",
+  file: "tests/net/client/subscription_reconnect_test.ts",
 };
 const NODES: SeedHunter = { kind: "seeds", simulator: "node", seedsMax: 60 };
 

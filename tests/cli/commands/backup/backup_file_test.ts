@@ -158,8 +158,8 @@ Deno.test("a restore that broke goes on, and nobody writes in between", async ()
     await onAgent(directory, "new", async (running) => {
       const breaking = running.client();
       const { backups } = breaking;
-      const go = backups.restore.bind(backups);
-      backups.restore = async (backupId, batch) => {
+      const go = backups.restoreRecords.bind(backups);
+      backups.restoreRecords = async (backupId, batch) => {
         if (batch.baseOffset === 7) throw new Error("the line went dead");
         return await go(backupId, batch);
       };

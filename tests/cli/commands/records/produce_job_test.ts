@@ -27,7 +27,7 @@ async function sayOf(outcome: Outcome): Promise<string> {
   });
   const job = new ProduceJob({
     send: () => Promise.reject(withOutcome(last, outcome)),
-    room: () => Promise.resolve(),
+    waitForCapacity: () => Promise.resolve(),
     close: () => Promise.reject(last),
   }, OPTIONS);
   await job.values([Uint8Array.of(1)]);
@@ -54,7 +54,7 @@ Deno.test("ProduceJob sends a long line once all before it are acknowledged", as
       first += count;
       return { offset, count };
     },
-    room: () => Promise.resolve(),
+    waitForCapacity: () => Promise.resolve(),
     close: () => lastDelay,
   }, OPTIONS);
   const text = `1\n2\n${"x".repeat(300_000)}\n4\n`;

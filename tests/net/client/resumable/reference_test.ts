@@ -52,11 +52,11 @@ async function observe(store, id: string, calls): Promise<unknown[]> {
   };
   const results = [];
   const ending = [{ kind: "finalize", status: "done" }, { kind: "inspect" }];
-  for (const [index, one] of [...calls, ...ending].entries()) {
+  for (const [index, step] of [...calls, ...ending].entries()) {
     // The reference store has no error code for a missing answer.
     const toCode = (error) =>
       /^Stream not found/.test(error.message) ? "missing" : error.code ?? error;
-    results.push(await run(one, index).catch(toCode));
+    results.push(await run(step, index).catch(toCode));
   }
   return results;
 }

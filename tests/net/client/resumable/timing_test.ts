@@ -12,7 +12,7 @@ import { drain } from "./support.ts";
 
 const accept = ({ method }) =>
   new Response(null, { status: method === "PUT" ? 201 : 204 });
-const refuse = () =>
+const refuseConnection = () =>
   Promise.reject(
     new TypeError("fetch failed", { cause: new Error("ECONNREFUSED") }),
   );
@@ -59,7 +59,7 @@ Deno.test("append() survives an outage and retries with the same sequence number
   const { world, time, store } = setUp();
   await store.acquire("x");
   world.respond = (request) =>
-    time.monotonicMs() < 25_000 ? refuse() : accept(request);
+    time.monotonicMs() < 25_000 ? refuseConnection() : accept(request);
   await time.settled(store.append("x", "word"), 27_000);
   const sequences = world.requests.filter(({ body }) => body).map((
     { headers },
@@ -80,7 +80,7 @@ Deno.test("a request fails over from a hung agent, and later requests avoid it",
 
 Deno.test("a request fails after the retry timeout and names the cause", async () => {
   const { world, time, store } = setUp();
-  world.respond = refuse;
+  world.respond = refuseConnection;
   await assert.rejects(time.settled(store.status("x"), 32_000), {
     code: "unavailable",
     message: /Cannot GET http:\/\/[ab]\/.*fetch failed \(ECONNREFUSED\)/,
@@ -109,7 +109,7 @@ Deno.test("a request skips an agent of version 0.2.0", async () => {
 
 Deno.test("read() stops retrying when it is aborted", async () => {
   const { world, time, store } = setUp();
-  world.respond = refuse;
+  world.respond = refuseConnection;
   const controller = new AbortController();
   const reading = drain(store.read("x", "", controller.signal));
   await time.run(5_000);
@@ -133,12 +133,15 @@ Deno.test("calls queued after a failed append also fail, except finalize() with 
     store.finalize("x", "done"),
     store.finalize("x", "error"),
   ]);
-  assert.deepEqual(results.map((one) => one.reason?.code ?? one.value), [
-    "rejected",
-    "rejected",
-    "rejected",
-    true,
-  ]);
+  assert.deepEqual(
+    results.map((result) => result.reason?.code ?? result.value),
+    [
+      "rejected",
+      "rejected",
+      "rejected",
+      true,
+    ],
+  );
 });
 
 Deno.test("an idle writer sends heartbeats until it finalizes", async () => {
@@ -158,7 +161,7 @@ Deno.test("an idle writer sends heartbeats until it finalizes", async () => {
 Deno.test("heartbeats resume within the grace period after a long outage", async () => {
   const { world, time, store, heartbeats } = setUp();
   await store.acquire("x");
-  world.respond = refuse;
+  world.respond = refuseConnection;
   await time.run(200_000);
   world.respond = accept;
   const count = heartbeats().length;

@@ -11,11 +11,13 @@ import type {
  * messages, so that it does not appear when the message is printed or converted
  * to JSON. Modifies and returns `message`.
  */
-export function plainAnswer<T extends object>(message: T): T {
+export function hideTypeNames<T extends object>(message: T): T {
   for (const [name, value] of Object.entries(message)) {
     if (name === "$typeName") {
       Object.defineProperty(message, name, { enumerable: false });
-    } else if (typeof value === "object" && value !== null) plainAnswer(value);
+    } else if (typeof value === "object" && value !== null) {
+      hideTypeNames(value);
+    }
   }
   return message;
 }
@@ -24,7 +26,7 @@ export function plainAnswer<T extends object>(message: T): T {
  * Makes a unary call to the leader, and retries it when that is safe. Rejects
  * with a `ProglogError`.
  */
-export type Ask = <I extends DescMessage, O extends DescMessage>(
+export type LeaderCall = <I extends DescMessage, O extends DescMessage>(
   method: DescMethodUnary<I, O>,
   request: MessageInitShape<I>,
 ) => Promise<MessageShape<O>>;

@@ -31,8 +31,8 @@ const LATE_LEASE_MS = 500;
 const TIMEOUT_MS = 5_000;
 
 /** The server's side of one Subscribe call. */
-interface Served {
-  send(answer: MessageInitShape<typeof SubscribeResponseSchema>): void;
+interface ScriptedCall {
+  send(response: MessageInitShape<typeof SubscribeResponseSchema>): void;
   /**
    * Waits for the next offset that the client commits; undefined if the call
    * ends first.
@@ -40,19 +40,22 @@ interface Served {
   committed(): Promise<number | undefined>;
 }
 
-type Script = (served: Served) => Promise<void>;
+type Script = (call: ScriptedCall) => Promise<void>;
 
 /**
  * Returns a client whose server runs the next script for each Subscribe call.
  */
-function clientOf(cluster: MemoryCluster, scripts: Script[]): ProglogClient {
+function createScriptedClient(
+  cluster: MemoryCluster,
+  scripts: Script[],
+): ProglogClient {
   const { backend } = cluster.node("a");
   const subscribe: MethodHandler = {
     kind: "bidi",
     handle: async (messages, sink) => {
       const script = scripts.shift();
       assert.ok(script !== undefined, "Unexpected additional Subscribe call");
-      await script(servedOver(messages[Symbol.asyncIterator](), sink));
+      await script(createScriptedCall(messages[Symbol.asyncIterator](), sink));
     },
   };
   const commit: MethodHandler = {
@@ -69,7 +72,7 @@ function clientOf(cluster: MemoryCluster, scripts: Script[]): ProglogClient {
     addresses: ["a"],
     dial: () => {
       const pair = makeGrpcPair({ methods, statusOf, peer: CLIENT, world });
-      const close = () => pair.clientWire.close(broken());
+      const close = () => pair.clientWire.close(callFailedError());
       return Promise.resolve({ client: pair.client, close });
     },
     clock: world,
@@ -79,13 +82,13 @@ function clientOf(cluster: MemoryCluster, scripts: Script[]): ProglogClient {
   });
 }
 
-function servedOver(
+function createScriptedCall(
   messages: AsyncIterator<Uint8Array>,
   sink: MessageSink,
-): Served {
+): ScriptedCall {
   return {
-    send: (answer) => {
-      const message = create(SubscribeResponseSchema, answer);
+    send: (response) => {
+      const message = create(SubscribeResponseSchema, response);
       sink.send(toBinary(SubscribeResponseSchema, message));
     },
     committed: async () => {
@@ -99,12 +102,12 @@ function servedOver(
   };
 }
 
-function broken(): ProglogError {
+function callFailedError(): ProglogError {
   return new ProglogError("unavailable", "The call failed");
 }
 
 function pause({ time }: MemoryCluster, ms: number): Promise<void> {
-  return new Promise((go) => time.after(ms, go));
+  return new Promise((resolve) => time.after(ms, resolve));
 }
 
 function record(offset: number) {
@@ -114,18 +117,18 @@ function record(offset: number) {
 
 Deno.test("after a reconnect, an ack is not sent until the lease is reacquired", async () => {
   const cluster = new MemoryCluster(["a"]);
-  const said: unknown[] = [];
-  const client = clientOf(cluster, [
+  const events: unknown[] = [];
+  const client = createScriptedClient(cluster, [
     ({ send }) => {
       send({ lease: { epoch: 1n } });
       send(record(0));
-      return Promise.reject(broken());
+      return Promise.reject(callFailedError());
     },
     async ({ send, committed }) => {
       const first = committed();
-      first.then((offset) => said.push(offset));
+      first.then((offset) => events.push(offset));
       await pause(cluster, LATE_LEASE_MS);
-      said.push("lease");
+      events.push("lease");
       send({ lease: { epoch: 2n } });
       await first;
       send(record(1));
@@ -136,14 +139,14 @@ Deno.test("after a reconnect, an ack is not sent until the lease is reacquired",
     if (offset === 1) break;
     ack();
   }
-  assert.deepEqual(said.slice(0, 2), ["lease", 1]);
+  assert.deepEqual(events.slice(0, 2), ["lease", 1]);
   await client.close();
 });
 
 Deno.test("acks are sent again after a call ends with an ack pending", async () => {
   const cluster = new MemoryCluster(["a"]);
   const second = Promise.withResolvers<number | undefined>();
-  const client = clientOf(cluster, [
+  const client = createScriptedClient(cluster, [
     ({ send }) => {
       send({ lease: { epoch: 1n } });
       send(record(0));
@@ -166,18 +169,18 @@ Deno.test("acks are sent again after a call ends with an ack pending", async () 
 });
 
 for (
-  const [state, answer] of Object.entries({
+  const [state, response] of Object.entries({
     "for the lease": { waiting: { holder: "ann" } },
     "at the end of the log": { lease: { epoch: 1n } },
   })
 ) {
   Deno.test(`a subscription reconnects after a long wait ${state}`, async () => {
     const cluster = new MemoryCluster(["a"]);
-    const client = clientOf(cluster, [
+    const client = createScriptedClient(cluster, [
       async ({ send }) => {
-        send(answer);
+        send(response);
         await pause(cluster, 2 * TIMEOUT_MS);
-        throw broken();
+        throw callFailedError();
       },
       async ({ send, committed }) => {
         send({ lease: { epoch: 2n } });

@@ -3,15 +3,15 @@
  */
 import assert from "node:assert/strict";
 import {
-  afterAnswer,
   type Endpoints,
   initialEndpoints,
   type ListedServer,
   Picker,
+  updateEndpoints,
 } from "../../../net/client/routing.ts";
 
 /** Returns a server list. A trailing "*" marks the leader. */
-function listed(...addresses: string[]): ListedServer[] {
+function toServers(...addresses: string[]): ListedServer[] {
   return addresses.map((address) => ({
     rpcAddr: address.replace("*", ""),
     isLeader: address.endsWith("*"),
@@ -19,17 +19,23 @@ function listed(...addresses: string[]): ListedServer[] {
 }
 
 function endpoints(...addresses: string[]): Endpoints {
-  const servers = listed(...addresses);
-  return afterAnswer(initialEndpoints(["seed"]), {
+  const servers = toServers(...addresses);
+  return updateEndpoints(initialEndpoints(["seed"]), {
     from: "seed",
     servers,
     clusterId: "",
   });
 }
 
-function picks(kind: "write" | "read" | "node", of: Endpoints): string[] {
+function firstPicks(
+  kind: "write" | "read" | "node",
+  known: Endpoints,
+): string[] {
   const picker = new Picker();
-  return Array.from({ length: 5 }, () => picker.order(kind, of)[0] ?? "none");
+  return Array.from(
+    { length: 5 },
+    () => picker.order(kind, known)[0] ?? "none",
+  );
 }
 
 Deno.test("updateEndpoints() separates the leader from the followers", () => {
@@ -40,9 +46,9 @@ Deno.test("updateEndpoints() separates the leader from the followers", () => {
 
 Deno.test("updateEndpoints() forgets a leader that the new list does not mark", () => {
   const before = endpoints("a*", "b");
-  const after = afterAnswer(before, {
+  const after = updateEndpoints(before, {
     from: "b",
-    servers: listed("a", "b"),
+    servers: toServers("a", "b"),
     clusterId: "",
   });
   assert.equal(after.leader, undefined);
@@ -61,13 +67,13 @@ Deno.test("updateEndpoints() keeps the responding address for an empty list", ()
 });
 
 Deno.test("order() returns the seeds before any server list is known", () => {
-  const nothing = initialEndpoints(["s1", "s2"]);
-  assert.deepEqual(new Picker().order("write", nothing), ["s1", "s2"]);
-  assert.deepEqual(new Picker().order("read", nothing), ["s1", "s2"]);
+  const initial = initialEndpoints(["s1", "s2"]);
+  assert.deepEqual(new Picker().order("write", initial), ["s1", "s2"]);
+  assert.deepEqual(new Picker().order("read", initial), ["s1", "s2"]);
 });
 
 Deno.test("order() sends writes to the leader", () => {
-  assert.deepEqual(picks("write", endpoints("a", "b*", "c")), [
+  assert.deepEqual(firstPicks("write", endpoints("a", "b*", "c")), [
     "b",
     "b",
     "b",
@@ -77,7 +83,7 @@ Deno.test("order() sends writes to the leader", () => {
 });
 
 Deno.test("order() rotates reads through the followers", () => {
-  assert.deepEqual(picks("read", endpoints("a", "b*", "c")), [
+  assert.deepEqual(firstPicks("read", endpoints("a", "b*", "c")), [
     "a",
     "c",
     "a",
@@ -87,11 +93,11 @@ Deno.test("order() rotates reads through the followers", () => {
 });
 
 Deno.test("order() sends reads to the leader if there is no follower", () => {
-  assert.equal(picks("read", endpoints("a*"))[0], "seed");
+  assert.equal(firstPicks("read", endpoints("a*"))[0], "seed");
 });
 
 Deno.test("order() sends node calls to the seed address", () => {
-  assert.equal(picks("node", endpoints("a*", "b"))[0], "seed");
+  assert.equal(firstPicks("node", endpoints("a*", "b"))[0], "seed");
 });
 
 Deno.test("order() lists every other server once as a fallback", () => {

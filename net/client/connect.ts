@@ -34,7 +34,8 @@ import {
   type Credentials,
   loadCredentials,
 } from "./credentials.ts";
-import type { ClientDial, Locate } from "./routing.ts";
+import type { ClientDial } from "./connections.ts";
+import type { Locate } from "./routing.ts";
 
 /** Client options with explicit addresses and certificates. */
 export interface ConnectOptions extends ClientOptions {

@@ -29,11 +29,8 @@ import {
   type Start,
   STARTS,
 } from "../rpc/log_messages.ts";
-import {
-  type CallKind,
-  type ConnectionPool,
-  streamResponses,
-} from "./routing.ts";
+import type { CallKind } from "./endpoints.ts";
+import { type ConnectionPool, streamResponses } from "./routing.ts";
 import { asProglogError } from "../rpc/error_status.ts";
 import { explainLoss, Reconnect } from "./reconnect.ts";
 import type { RetryEnvironment } from "./retry.ts";

@@ -1,6 +1,6 @@
 /** Tests when a client opens more than one connection to an address. */
 import assert from "node:assert/strict";
-import { Connections } from "../../../net/client/routing.ts";
+import { Connections } from "../../../net/client/connections.ts";
 import type { DialledConnection } from "../../../net/protocol/grpc/dialled_pool.ts";
 import { makeGrpcPair } from "../../support/grpc_pair.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";

@@ -8,7 +8,7 @@ import {
   type ListedServer,
   Picker,
   updateEndpoints,
-} from "../../../net/client/routing.ts";
+} from "../../../net/client/endpoints.ts";
 
 /** Returns a server list. A trailing "*" marks the leader. */
 function toServers(...addresses: string[]): ListedServer[] {

@@ -1,0 +1,288 @@
+/**
+ * Opens and reuses the connections of one client, and keeps them all within one
+ * cluster. routing.ts decides which server a call should use.
+ */
+import { deferred } from "../../core/deferred.ts";
+import type { Clock, Scheduler } from "../../core/env.ts";
+import { isProglogError, ProglogError } from "../../core/errors.ts";
+import {
+  type DialledConnection,
+  DialledPool,
+} from "../protocol/grpc/dialled_pool.ts";
+import type { GrpcClient } from "../protocol/grpc/grpc_client.ts";
+import { clusterMetadata } from "../rpc/cluster_metadata.ts";
+
+/** The server chosen for a call, and the connection to it. */
+export interface Route {
+  readonly client: GrpcClient;
+  readonly address: string;
+}
+
+/**
+ * Connects to "host:port", or rejects with a ProglogError. `timeoutFactor` multiplies
+ * the time limit of the attempt.
+ */
+export type ClientDial = (
+  address: string,
+  timeoutFactor?: number,
+) => Promise<DialledConnection>;
+
+/**
+ * Time after which a server counts as unresponsive, and the next one is tried
+ * in parallel.
+ */
+export const HEDGE_DELAY_MS = 500;
+
+/** How long an unreachable address is tried only after all others. */
+const AVOIDED_MS = 5_000;
+
+/**
+ * Maximum number of concurrent calls on one connection. Servers commonly allow
+ * 1,024 streams, and a following consumer holds one indefinitely, so further
+ * calls would block without an error.
+ */
+const CALLS_PER_CONNECTION_MAX = 1_000;
+
+/**
+ * The connections of one client, all to the same cluster. It connects on
+ * demand, replaces dead connections, and temporarily deprioritizes addresses
+ * that have failed.
+ */
+export class Connections {
+  readonly #dial: ClientDial;
+  readonly #clock: Clock;
+  readonly #scheduler: Scheduler;
+  readonly pin: ClusterPin;
+  readonly #pool: DialledPool;
+  readonly #avoidedUntilMs = new Map<string, number>();
+  /**
+   * The multiplier for the timeouts of connecting and of fetching the server
+   * list.
+   */
+  timeoutFactor = 1;
+  #isClosed = false;
+
+  constructor(options: {
+    readonly dial: ClientDial;
+    readonly clock: Clock;
+    readonly scheduler: Scheduler;
+    /** The required cluster ID, if it is known in advance. */
+    readonly clusterId?: string | undefined;
+  }) {
+    this.pin = new ClusterPin(options.clusterId);
+    this.#dial = options.dial;
+    this.#clock = options.clock;
+    this.#scheduler = options.scheduler;
+    this.#pool = new DialledPool({
+      dial: (address) => this.#connect(address),
+      callsMax: CALLS_PER_CONNECTION_MAX,
+    });
+  }
+
+  /** The addresses that have calls in flight. */
+  get inUse(): string[] {
+    return this.#pool.addresses.filter((address) =>
+      this.#pool.open(address).some(({ client }) => client.callCount > 0)
+    );
+  }
+
+  /**
+   * Pins the client to a cluster unless it is already pinned. All later
+   * requests carry the cluster ID.
+   */
+  pinCluster(clusterId: string): void {
+    if (this.pin.id !== undefined) return;
+    this.pin.set(clusterId);
+    for (const { client } of this.#pool.open()) this.#announce(client);
+  }
+
+  #announce(client: GrpcClient): void {
+    client.announce(clusterMetadata(this.pin.id ?? ""));
+  }
+
+  /**
+   * Returns an open connection to an address. Concurrent callers share one
+   * connection attempt.
+   */
+  get(address: string): Promise<DialledConnection> {
+    return this.#pool.to(address);
+  }
+
+  /**
+   * Connects to the first of the addresses that is reachable promptly. Rejects
+   * if none is reachable.
+   */
+  async firstReachable(addresses: readonly string[]): Promise<Route> {
+    let failure: unknown;
+    const route = await firstResult(
+      addresses,
+      this.#scheduler,
+      async (address) => {
+        try {
+          return { client: (await this.get(address)).client, address };
+        } catch (error) {
+          failure = chooseError(failure, error);
+          return undefined;
+        }
+      },
+    );
+    if (route === undefined) throw failure ?? closedError();
+    return route;
+  }
+
+  /**
+   * Opens a second connection next to an unresponsive one, and runs `use` on
+   * it. On success it replaces the unresponsive connection, whose calls then
+   * fail.
+   */
+  async retryOnNewConnection<T>(
+    address: string,
+    silent: DialledConnection,
+    use: (connection: DialledConnection) => Promise<T>,
+  ): Promise<T> {
+    const fresh = await this.#dial(address, this.timeoutFactor);
+    this.#announce(fresh.client);
+    let isKept = false;
+    try {
+      const result = await use(fresh);
+      isKept = this.#pool.replace(address, { known: silent, next: fresh });
+      return result;
+    } finally {
+      if (!isKept) fresh.close();
+    }
+  }
+
+  /** Deprioritizes an address for a few seconds. */
+  avoid(address: string): void {
+    const untilMs = this.#clock.monotonicMs() + AVOIDED_MS;
+    this.#avoidedUntilMs.set(address, untilMs);
+  }
+
+  /** Returns the addresses with the avoided ones moved to the end. */
+  avoidedLast(addresses: readonly string[]): string[] {
+    const nowMs = this.#clock.monotonicMs();
+    const isAvoided = (address: string) =>
+      (this.#avoidedUntilMs.get(address) ?? 0) > nowMs;
+    return [
+      ...addresses.filter((address) => !isAvoided(address)),
+      ...addresses.filter(isAvoided),
+    ];
+  }
+
+  /** Closes the connections to all other addresses once they are idle. */
+  keepOnly(needed: ReadonlySet<string>): void {
+    this.#pool.keepOnly(needed);
+    for (const address of this.#avoidedUntilMs.keys()) {
+      if (!needed.has(address)) this.#avoidedUntilMs.delete(address);
+    }
+  }
+
+  /** Closes all connections. Calls in flight fail. */
+  close(): void {
+    this.#isClosed = true;
+    this.#pool.close(closedError());
+  }
+
+  async #connect(address: string): Promise<DialledConnection> {
+    if (this.#isClosed) throw closedError();
+    try {
+      const connection = await this.#dial(address, this.timeoutFactor);
+      this.#announce(connection.client);
+      return connection;
+    } catch (error) {
+      this.avoid(address);
+      throw error;
+    }
+  }
+}
+
+/**
+ * Tries the addresses in order, and returns the first result that is not
+ * undefined. If an attempt is slow, the next one starts in parallel (hedging),
+ * because a paused server accepts connections but never responds.
+ */
+export async function firstResult<T>(
+  addresses: readonly string[],
+  scheduler: Scheduler,
+  attempt: (address: string) => Promise<T | undefined>,
+): Promise<T | undefined> {
+  let found: T | undefined;
+  const running = new Set<Promise<void>>();
+  for (const address of addresses) {
+    const pending = attempt(address)
+      .then((result) => void (found ??= result))
+      .finally(() => running.delete(pending));
+    running.add(pending);
+    const hedgeDelay = deferred<void>();
+    const cancel = scheduler.after(HEDGE_DELAY_MS, hedgeDelay.resolve);
+    await Promise.race([pending, hedgeDelay.promise]);
+    cancel();
+    if (found !== undefined) return found;
+  }
+  while (running.size > 0 && found === undefined) await Promise.race(running);
+  return found;
+}
+
+/**
+ * Chooses which of two errors to report. A rejected certificate is permanent
+ * and has the highest priority. A timeout takes priority over a closed port,
+ * because the server may still respond. So does a wrong cluster, because a
+ * reader would keep retrying a closed port.
+ */
+export function chooseError(known: unknown, next: unknown): unknown {
+  if (isProglogError(known, "unauthenticated")) return known;
+  if (!isProglogError(next, "unavailable")) return next;
+  const isForeign = isProglogError(known, "wrong_cluster") &&
+    !isUnresponsiveError(next);
+  return isForeign || isUnresponsiveError(known) ? known : next;
+}
+
+/** Reports whether an error means that a server did not respond in time. */
+export function isUnresponsiveError(error: unknown): error is ProglogError {
+  return isProglogError(error, "unavailable") &&
+    error.details["kind"] === "silent";
+}
+
+/** Returns the error for a call on a closed client. */
+export function closedError(): ProglogError {
+  return new ProglogError("unavailable", "The client is closed", {
+    details: { kind: "client_closed" },
+  });
+}
+
+/**
+ * Restricts a client to one cluster: the configured one, or otherwise the first
+ * to respond.
+ */
+class ClusterPin {
+  #id: string | undefined;
+
+  constructor(id: string | undefined) {
+    this.#id = id;
+  }
+
+  get id(): string | undefined {
+    return this.#id;
+  }
+
+  /**
+   * Sets the cluster ID unless it is already set. An empty ID, from a server
+   * that has not joined a cluster, is ignored.
+   */
+  set(id: string): void {
+    if (id !== "") this.#id ??= id;
+  }
+
+  /**
+   * Throws `wrong_cluster` if the server at `address` belongs to another
+   * cluster.
+   */
+  check(id: string, address: string): void {
+    if (id === "" || this.#id === undefined || id === this.#id) return;
+    throw new ProglogError(
+      "wrong_cluster",
+      `Cannot use the agent ${address}: it belongs to cluster ${id}, but this client uses cluster ${this.#id}`,
+      { details: { named: this.#id, ours: id } },
+    );
+  }
+}

@@ -1,0 +1,105 @@
+/** The known servers of a cluster, and the order in which each call tries them. */
+
+/**
+ * The known server addresses. Each GetServers response replaces the leader and
+ * the followers entirely, so that a former leader is forgotten.
+ */
+export interface Endpoints {
+  /** The leader's "host:port"; undefined if no leader is known. */
+  readonly leader: string | undefined;
+  readonly followers: readonly string[];
+  /**
+   * The configured addresses. They are asked first for the server list, and
+   * used last for reads and writes.
+   */
+  readonly seeds: readonly string[];
+}
+
+/** A server in a GetServers response. */
+export interface ListedServer {
+  readonly rpcAddr: string;
+  readonly isLeader: boolean;
+}
+
+/** A GetServers response and its origin. */
+export interface ServerList {
+  /** The address of the server that responded. */
+  readonly from: string;
+  readonly servers: readonly ListedServer[];
+  /** The server's cluster ID; empty if it has not joined a cluster. */
+  readonly clusterId: string;
+}
+
+/** Returns the endpoints of a client that knows only its seed addresses. */
+export function initialEndpoints(seeds: readonly string[]): Endpoints {
+  return freeze({ leader: undefined, followers: [], seeds });
+}
+
+/** Returns the endpoints that result from a server list. */
+export function updateEndpoints(
+  known: Endpoints,
+  { from, servers }: ServerList,
+): Endpoints {
+  const { seeds } = known;
+  const [first, ...others] = servers;
+  if (first === undefined) {
+    return freeze({ leader: undefined, followers: [from], seeds });
+  }
+  // Keep the address that we used: a single server may advertise one that we
+  // cannot reach.
+  if (others.length === 0) {
+    return first.isLeader
+      ? freeze({ leader: from, followers: [], seeds })
+      : freeze({ leader: undefined, followers: [from], seeds });
+  }
+  const leader = servers.find(({ isLeader }) => isLeader)?.rpcAddr;
+  const followers = servers.map(({ rpcAddr }) => rpcAddr)
+    .filter((address) => address !== leader);
+  return freeze({ leader, followers: [...new Set(followers)], seeds });
+}
+
+/** Reports whether a server list includes a leader. */
+export function hasLeader({ servers }: ServerList): boolean {
+  return servers.some(({ isLeader }) => isLeader);
+}
+
+/**
+ * Returns the leader, the followers and the seeds, in that order and without
+ * duplicates.
+ */
+export function allAddresses(endpoints: Endpoints): string[] {
+  const { leader, followers, seeds } = endpoints;
+  const first = leader === undefined ? [] : [leader];
+  return [...new Set([...first, ...followers, ...seeds])];
+}
+
+function freeze(endpoints: Endpoints): Endpoints {
+  Object.freeze(endpoints.followers);
+  return Object.freeze(endpoints);
+}
+
+/**
+ * Determines a call's preferred server: the leader for "write", a follower for
+ * "read", and a configured address for "node", which concerns the server
+ * itself.
+ */
+export type CallKind = "write" | "read" | "node";
+
+/**
+ * Orders the servers for each call, and balances reads across the followers.
+ */
+export class Picker {
+  #turn = 0;
+
+  /** Returns all addresses in the order in which to try them. */
+  order(kind: CallKind, endpoints: Endpoints): string[] {
+    const all = allAddresses(endpoints);
+    const { followers, seeds } = endpoints;
+    if (kind === "node") return [...new Set([...seeds, ...all])];
+    if (kind !== "read" || followers.length === 0) return all;
+    const start = this.#turn % followers.length;
+    this.#turn += 1;
+    const rotated = [...followers.slice(start), ...followers.slice(0, start)];
+    return [...new Set([...rotated, ...all])];
+  }
+}

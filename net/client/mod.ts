@@ -32,7 +32,8 @@ export type { AlteredLog, LogChanges, LogInfo, LogRetention } from "./logs.ts";
 export { Subscription } from "./subscription.ts";
 export type { SubscribedRecord, SubscribeOptions } from "./subscription.ts";
 export { Queues } from "./queues.ts";
-export type { JobName, OldestJob, QueueInfo, QueueSettings } from "./queues.ts";
+export type { OldestJob, QueueStats } from "../../core/cluster/queue_stats.ts";
+export type { JobName, QueueInfo, QueueSettings } from "./queues.ts";
 export type {
   ChangedJob,
   JobChanges,

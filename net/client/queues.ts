@@ -12,6 +12,7 @@ import {
   wholeNumber,
 } from "../../core/arguments.ts";
 import { readOptions } from "../os/options.ts";
+import type { QueueStats } from "../../core/cluster/queue_stats.ts";
 import { ProglogError } from "../../core/errors.ts";
 import {
   JobResult_Outcome as Outcome,
@@ -41,7 +42,7 @@ import {
 import { isDryRun, type Mode } from "./plan.ts";
 
 /** The settings and statistics of a work queue, as reported by the leader. */
-export interface QueueInfo {
+export interface QueueInfo extends QueueStats {
   /** The name of the log. */
   readonly log: string;
   /** The name of the queue, which is also the name of its cursor. */
@@ -55,25 +56,6 @@ export interface QueueInfo {
   readonly retryMs: number;
   /** Whether jobs with the same record key run one at a time, in order. */
   readonly byKey: boolean;
-  /** The number of connected workers. */
-  readonly workers: number;
-  /** The number of open jobs: those that are neither done nor dead. */
-  readonly open: number;
-  /** The number of open jobs that workers currently hold. */
-  readonly running: number;
-  /** The number of open jobs that have failed and are waiting to be retried. */
-  readonly failed: number;
-  /** The number of dead letters written since the queue was created. */
-  readonly dead: number;
-  /**
-   * The number of open jobs that are not due yet, among those that the leader
-   * has scanned.
-   */
-  readonly delayed: number;
-  /**
-   * The number of jobs that a trim or retention deleted before they were done.
-   */
-  readonly deleted: number;
   /**
    * The number of dead letters that were neither retried nor discarded. It is
    * undefined for agents older than 0.3.0.
@@ -82,35 +64,10 @@ export interface QueueInfo {
   /** The name of the dead-letter log; undefined until that log exists. */
   readonly deadLog: string | undefined;
   /**
-   * Whether so many jobs are delayed, failed or blocked that later jobs are not
-   * being dispatched.
-   */
-  readonly isAtLimit: boolean;
-  /**
    * How many milliseconds the first open job has been kept beyond the log's age
    * limit; 0 if it is within the limit.
    */
   readonly retentionHeldMs: number;
-  /**
-   * The oldest job that is due or has failed, or otherwise the first open job.
-   * It is undefined if no job is open.
-   */
-  readonly oldest: OldestJob | undefined;
-}
-
-/** The job that has waited longest in a queue. */
-export interface OldestJob {
-  /** The offset of the job's record. */
-  readonly offset: number;
-  /** The number of failed attempts. */
-  readonly attempts: number;
-  /**
-   * Milliseconds since the job was appended or became due; 0 if it is not due
-   * yet.
-   */
-  readonly ageMs: number;
-  /** The name of the worker that holds the job; undefined if there is none. */
-  readonly worker: string | undefined;
 }
 
 /** Identifies an open job of a queue. */

@@ -3,15 +3,13 @@
  * deletes records that are not done. Only the leader exports them, so that a sum over
  * all nodes is right.
  */
+import type { QueueStats } from "../../../core/cluster/queue_stats.ts";
 import { isInternal } from "../../../core/cluster/dead_log.ts";
 import type { Clock } from "../../../core/env.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { type LagFacts, lagOf } from "../../service/consumers/cursor_facts.ts";
 import type { LeaderQueues } from "../../service/queues/leader_queues.ts";
-import {
-  type QueueFacts,
-  queueFactsOf,
-} from "../../service/queues/queue_facts.ts";
+import { queueFactsOf } from "../../service/queues/queue_facts.ts";
 import { retentionHeldMs } from "../../service/queues/retention_hold.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import type { GroupPart } from "../group_part.ts";
@@ -116,7 +114,7 @@ function lagsOf({ clock, groups }: ConsumerSources): CursorLag[] {
 /** Others have no series: clients create queues. */
 const QUEUES_MAX = 200;
 
-interface NamedFacts extends QueueFacts {
+interface NamedFacts extends QueueStats {
   readonly log: string;
   readonly queue: string;
   readonly retentionHeldMs: number;

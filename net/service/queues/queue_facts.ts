@@ -1,39 +1,13 @@
 /** The figures of a work queue, for listings and metrics. */
+import type {
+  OldestJob,
+  QueueStats,
+} from "../../../core/cluster/queue_stats.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
 import { notBeforeIn } from "../../../core/log/job_headers.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
-
-export interface QueueFacts {
-  readonly workers: number;
-  /** Number of jobs that are neither done nor dead. */
-  readonly open: number;
-  /** Number of open jobs that workers hold. */
-  readonly running: number;
-  /** Number of open jobs that have failed and will be retried. */
-  readonly failed: number;
-  /** Number of open jobs, as far as they are scanned, that are not due yet. */
-  readonly delayed: number;
-  /** Number of dead letters since the queue was created. */
-  readonly dead: number;
-  /** Number of jobs that were deleted from the log before they were done. */
-  readonly deleted: number;
-  /** Whether waiting jobs keep later ones from being read. */
-  readonly isAtLimit: boolean;
-  /** The oldest job that is due or has failed, else the first open one, if any. */
-  readonly oldest: OldestJob | undefined;
-}
-
-export interface OldestJob {
-  readonly offset: number;
-  /** Number of its failed attempts. */
-  readonly attempts: number;
-  /** Time since it was appended or became due; 0 if it is delayed. */
-  readonly ageMs: number;
-  /** The worker that holds it; empty if none does. */
-  readonly worker: string;
-}
 
 export interface QueueView {
   readonly state: QueueState;
@@ -44,7 +18,7 @@ export interface QueueView {
 }
 
 /** Returns the figures of a queue at the leader. Throws if the oldest job is unreadable. */
-export function queueFactsOf(view: QueueView): QueueFacts {
+export function queueFactsOf(view: QueueView): QueueStats {
   const { state, log, queue } = view;
   const { finished } = state;
   const running = queue?.running().map(({ offset }) => offset) ?? [];
@@ -92,7 +66,7 @@ function findOldest(
     offset,
     attempts: state.failed.get(offset)?.attempts ?? 0,
     ageMs: Math.max(0, nowMs - (dueTimeOf(log, offset) ?? nowMs)),
-    worker: queue?.describe(offset)?.worker ?? "",
+    worker: queue?.describe(offset)?.worker,
   })).sort((a, b) => b.ageMs - a.ageMs || a.offset - b.offset)[0];
 }
 

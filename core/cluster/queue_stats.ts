@@ -1,0 +1,49 @@
+/** The statistics of a work queue, which the leader computes and clients receive. */
+
+/** The numbers of workers and jobs in a work queue. */
+export interface QueueStats {
+  /** The number of connected workers. */
+  readonly workers: number;
+  /** The number of open jobs: those that are neither done nor dead. */
+  readonly open: number;
+  /** The number of open jobs that workers currently hold. */
+  readonly running: number;
+  /** The number of open jobs that have failed and are waiting to be retried. */
+  readonly failed: number;
+  /** The number of dead letters written since the queue was created. */
+  readonly dead: number;
+  /**
+   * The number of open jobs that are not due yet, among those that the leader
+   * has scanned.
+   */
+  readonly delayed: number;
+  /**
+   * The number of jobs that a trim or retention deleted before they were done.
+   */
+  readonly deleted: number;
+  /**
+   * Whether so many jobs are delayed, failed or blocked that later jobs are not
+   * being dispatched.
+   */
+  readonly isAtLimit: boolean;
+  /**
+   * The oldest job that is due or has failed, or otherwise the first open job.
+   * It is undefined if no job is open.
+   */
+  readonly oldest: OldestJob | undefined;
+}
+
+/** The job that has waited longest in a queue. */
+export interface OldestJob {
+  /** The offset of the job's record. */
+  readonly offset: number;
+  /** The number of failed attempts. */
+  readonly attempts: number;
+  /**
+   * Milliseconds since the job was appended or became due; 0 if it is not due
+   * yet.
+   */
+  readonly ageMs: number;
+  /** The name of the worker that holds the job; undefined if there is none. */
+  readonly worker: string | undefined;
+}

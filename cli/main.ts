@@ -54,10 +54,10 @@ export async function buildProgram(verb?: string): Promise<AnyCommand> {
     .addHelpText(
       "after",
       `
-\`proglog help COMMAND\` explains a command, \`proglog help TOPIC\` a topic:
+Run \`proglog help COMMAND\` for a command, or \`proglog help TOPIC\` for a topic:
   ${[...TOPICS.keys()].join(", ")}
 
-To begin, run \`proglog dev\`: three agents on this machine, and what to try.
+To get started, run \`proglog dev\`, which starts a local three-node cluster.
 `,
     );
   for (const command of await loadVerbs(verb)) {

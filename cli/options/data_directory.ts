@@ -38,11 +38,11 @@ export function findData(env: Environment): FoundData {
   if (!hasData(former)) return { directory, remarks: [] };
   if (hasData(directory)) {
     const remark =
-      `${former} has data of an earlier version, which is not used: ${directory} has some, too`;
+      `ignoring the data of an earlier version in ${former}, because ${directory} also contains data`;
     return { directory, remarks: [remark] };
   }
   const remark =
-    `the data is in ${former}, the default of earlier versions: move it to ${directory} while the agent is stopped, or name it with --data-dir`;
+    `the data is in ${former}, the default of earlier versions: move it to ${directory} while the agent is stopped, or set --data-dir`;
   return { directory: former, remarks: [remark] };
 }
 

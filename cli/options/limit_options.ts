@@ -21,15 +21,15 @@ export function limitOptions() {
   return new Command()
     .addOption(
       listOption(
-        "--limit <subject:what=n>",
-        "limit for a subject on this node: connections, or requests or bytes a second, such as *:requests=1000 for each subject, alice:bytes=10MB",
+        "--limit <subject:resource=n>",
+        "per-subject limit on this node for connections, requests per second or bytes per second, such as *:requests=1000 (every subject) or alice:bytes=10MB",
         parseLimitRule,
       ),
     )
     .addOption(
       valueOption(
         "--disk-free-min <size>",
-        "with less free disk space, accept no records and hand over leadership (256MiB, or a twentieth of a smaller disk)",
+        "minimum free disk space; below it the node rejects writes and gives up leadership (default: 256MiB, or 5% of a smaller disk)",
         parseSizeBytes,
       ),
     );
@@ -41,7 +41,7 @@ function parseLimitRule(text: string): Parsed<LimitRule> {
   const what = LIMITED.find((one): one is Limited => one === name);
   if (what === undefined) {
     const message =
-      `"${text}" is no limit: write one like *:requests=1000, alice:bytes=10MB or alice:connections=20`;
+      `Invalid limit "${text}": use a form such as *:requests=1000, alice:bytes=10MB or alice:connections=20`;
     return { ok: false, message };
   }
   const range = { min: 1, max: Number.MAX_SAFE_INTEGER };
@@ -56,20 +56,21 @@ function parseLimitRule(text: string): Parsed<LimitRule> {
     }
     : {
       ok: false,
-      message: "0 would refuse every call: remove the permission instead",
+      message:
+        "A limit of 0 would reject every request: remove the permission instead",
     };
 }
 
 /** The retention options of an agent, which apply to logs without limits of their own. */
 export function agentRetentionOptions() {
   const suffix =
-    " of each log that has no limit of its own; none or 0: no limit";
+    " (default for logs without their own limit); none or 0: no limit";
   return retentionOptions(suffix, parseLimit);
 }
 
 /** The retention options of one log. */
 export function logRetentionOptions() {
-  const suffix = "; none: no limit; default: the agents' limit";
+  const suffix = "; none: no limit; default: use the agent's setting";
   return retentionOptions(suffix, parseLogLimit);
 }
 
@@ -84,14 +85,14 @@ function retentionOptions<Limit>(
     .addOption(
       valueOption(
         "--retention-bytes <size>",
-        `keep at least this many of the newest bytes${descriptionSuffix}`,
+        `minimum amount of the newest data to keep in a log${descriptionSuffix}`,
         (text) => parse(text, parseSizeBytes),
       ),
     )
     .addOption(
       valueOption(
         "--retention-age <duration>",
-        `delete records that are older${descriptionSuffix}`,
+        `maximum age of records${descriptionSuffix}`,
         (text) => parse(text, parseDurationMs),
       ),
     );
@@ -113,7 +114,8 @@ function parseLogLimit(
   if (text === "default") return { ok: true, value: text };
   const parsed = parseLimit(text, parse);
   if (!parsed.ok || parsed.value > 0) return parsed;
-  const message = `"${text}" would keep nothing: write none for no limit`;
+  const message =
+    `A limit of "${text}" would keep no records: use none for no limit`;
   return { ok: false, message };
 }
 
@@ -134,7 +136,5 @@ export function zeroRetentionWarnings(
   };
   return Object.entries(flags).filter(([, value]) => value === 0).map((
     [flag],
-  ) =>
-    `${flag} is 0, which means no limit; write none to silence this warning`
-  );
+  ) => `${flag} is 0, which means no limit; use none to silence this warning`);
 }

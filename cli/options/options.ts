@@ -158,16 +158,20 @@ function connectionOptions() {
   const defaults = certificateFilesIn(configDirectory(environment));
   const group = new Command()
     .addOption(
-      listOption("--addr <host:port>", "an agent of the cluster", parseAgent)
+      listOption(
+        "--addr <host:port>",
+        "address of an agent in the cluster",
+        parseAgent,
+      )
         .default([DEFAULT_ADDRESS], formatEndpoint(DEFAULT_ADDRESS)),
     )
     .option(
       "--as <name>",
-      "use the certificate that `proglog certs issue NAME` made",
+      "use the client certificate created by `proglog certs issue NAME`",
     )
     .option(
       "--context <name>",
-      "use the settings with this name in the config file",
+      "use this context from the config file",
     )
     .option(
       "--tls-cert-file <path>",
@@ -176,39 +180,39 @@ function connectionOptions() {
     )
     .option(
       "--tls-key-file <path>",
-      "its private key",
+      "private key of the client certificate",
       defaults.keyFile,
     )
     .option(
       "--tls-ca-file <path>",
-      "authority of the agents' certificates",
+      "CA certificate for verifying agents",
       defaults.caFile,
     )
     .option(
       "--insecure",
-      "no TLS: for agents on this machine that run with --insecure",
+      "connect without TLS to a local agent that runs with --insecure",
       false,
     )
     .addOption(
       valueOption(
         "--timeout <duration>",
-        "how long to wait for an answer",
+        "how long to wait for a response",
         parseDurationMs,
       )
         .default(10_000, TIMEOUT_DEFAULT),
     )
     .option(
       "--cluster-id <id>",
-      "refuse agents of other clusters (default: the cluster of the first agent)",
+      "expected cluster ID; agents of other clusters are rejected (default: the ID of the first agent that responds)",
     )
     .option(
       "--otlp-endpoint <url>",
-      "send a trace of this command to this collector, such as http://127.0.0.1:4318",
+      "send a trace of this command to an OTLP collector, such as http://127.0.0.1:4318",
     )
     .option("--json", "print JSON", false)
     .option(
       "--config-file <path>",
-      "YAML or JSON file with options",
+      "YAML or JSON config file",
     );
   for (const option of group.options) {
     if (option.name() !== "json") option.helpGroup(CONNECTION);

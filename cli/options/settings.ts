@@ -161,7 +161,7 @@ function advice(
   const both = isThere(value) && isThere(meant)
     ? "; both paths exist, so check which one has your data"
     : "";
-  return `${problem}: write ${before}${meant}${both}`;
+  return `${problem}: use ${before}${meant}${both}`;
 }
 
 /**
@@ -283,7 +283,7 @@ function valueIn(
   env: Environment,
 ): Read {
   if (texts.length > 1 && !isRepeatable(option)) {
-    return { ok: false, problem: "is a list, and takes one value" };
+    return { ok: false, problem: "must be a single value, not a list" };
   }
   let read: Read = { ok: true, value: undefined };
   // The parser of a repeatable option returns all values so far.
@@ -303,7 +303,7 @@ function parseText(option: Option, text: string, env: Environment): Read {
   if (option.isBoolean() || option.negate) {
     const value = parseSwitch(text);
     return value === undefined
-      ? { ok: false, problem: `is "${text}", which is not true or false` }
+      ? { ok: false, problem: `must be true or false, not "${text}"` }
       : { ok: true, value: option.negate ? !value : value };
   }
   const { parseArg } = option;
@@ -344,7 +344,7 @@ function unknownKey(
 ): string {
   const guess = nearest(key, known);
   const hint = guess === undefined ? "" : ` Did you mean ${guess}?`;
-  return `the key ${key} in ${path} is not known.${hint}`;
+  return `unknown key ${key} in ${path}.${hint}`;
 }
 
 /** What is wrong in a file, a sentence each, with the options of all verbs. */

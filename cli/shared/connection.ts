@@ -32,7 +32,7 @@ export async function withClient<T>(
   });
   const tellSilence = () => {
     if (client.clusterId !== undefined) return;
-    printRemark(`no answer from ${addrs.join(", ")} yet`);
+    printRemark(`no response from ${addrs.join(", ")} yet`);
   };
   try {
     return await use(client);
@@ -55,6 +55,6 @@ function tellAfter(silenceMs: number): (error: ProglogError) => void {
     lastMs = nowMs;
     if (isTold || nowMs - sinceMs < silenceMs) return;
     isTold = true;
-    printRemark(`${message}. Trying again`);
+    printRemark(`${message}. Retrying`);
   };
 }

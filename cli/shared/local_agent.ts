@@ -55,6 +55,6 @@ function useCertificates(
       formatEndpoint(agent.address)
     } and the certificates in ${agent.configDirectory}: those in ${
       configDirectory(env)
-    } are of another authority`,
+    } are from a different CA`,
   );
 }

@@ -47,7 +47,7 @@ type DryRunValues = OptionsOf<typeof dryRunOptions>;
 function planOptions() {
   return dryRunOptions().option(
     "--yes",
-    "do not ask for confirmation; scripts are not asked",
+    "skip the confirmation prompt (scripts are never prompted)",
     false,
   );
 }
@@ -55,7 +55,7 @@ function planOptions() {
 function dryRunOptions() {
   return new Command().option(
     "--dry-run",
-    "show the effect and change nothing",
+    "show what would change, without changing anything",
     false,
   );
 }

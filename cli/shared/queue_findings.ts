@@ -62,7 +62,7 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
     add(
       "at_limit",
       `at its limit of ${limit} that are delayed, failed or blocked, so later jobs wait`,
-      `Move long delays to a log of their own, or discard jobs: \`proglog queues jobs ${target}\` lists them`,
+      `Move jobs with long delays to a separate log, or discard jobs: \`proglog queues jobs ${target}\` lists them`,
     );
   }
   if (deleted > 0) {
@@ -103,7 +103,9 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
 }
 
 function describeHolder({ oldest, workers }: QueueInfo): string {
-  if (oldest?.worker !== undefined) return ` and runs at ${oldest.worker}`;
+  if (oldest?.worker !== undefined) {
+    return ` and is running on ${oldest.worker}`;
+  }
   if (workers === 0) return ", and no worker is connected";
   return oldest?.attempts
     ? ` and has failed ${counted(oldest.attempts, "time")}`

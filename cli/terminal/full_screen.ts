@@ -91,7 +91,7 @@ export class FullScreen {
     const space = Array<Line>(size.rows - above.length).fill({ text: "" });
     const last: Line = this.#trouble === ""
       ? { text: this.#parts.footer, colour: "dim" }
-      : { text: ` NO ANSWER: ${this.#trouble}`, colour: "red" };
+      : { text: ` NO RESPONSE: ${this.#trouble}`, colour: "red" };
     const lines = [...above, ...space, last]
       .map(({ text, colour }) =>
         shownLine({ text: fitted(text, colour, size.columns), colour })

@@ -18,22 +18,22 @@ export function hintFor(error: ProglogError, verb = ""): string {
 /** Under a kind alone, or a kind and a code. */
 const BY_CAUSE: Readonly<Record<string, string>> = {
   advertised_host:
-    "Or advertise a name that it has, with --advertise-addr NAME:PORT",
+    "Or advertise a name that is in the certificate, with --advertise-addr NAME:PORT",
   "certificate not_found":
-    "Make certificates with `proglog certs init`, name others with the --tls flags, or use --insecure for the agent and all commands",
+    "Create certificates with `proglog certs init`, select others with the --tls flags, or use --insecure for the agent and all commands",
   "certificate already_exists":
-    "Use --force to replace all of them; certificates of the old authority stop working",
+    "Use --force to replace all of them; certificates signed by the old CA will stop working",
   "backup already_exists":
     "Choose another name, or replace the file with --force",
-  backup_log: "See its logs with `proglog backup verify FILE`",
+  backup_log: "List its logs with `proglog backup verify FILE`",
   backup: "Use another backup: this one is incomplete",
   client_certificate:
     "Copy root-client.pem and root-client-key.pem from the machine that has ca-key.pem, or create others there with `proglog certs issue NAME` and add --as NAME",
   bench:
     "Omit --log to use a temporary log, or add --yes to keep the records in this one",
   cluster_replaced:
-    "If the cluster was restored, run the command again; else check --addr",
-  config: "Correct the file, or name another with --config-file",
+    "If the cluster was restored, run the command again; otherwise check --addr",
+  config: "Correct the file, or select another with --config-file",
   copy:
     "`proglog logs describe` shows the positions of copies; `proglog logs set LOG --label NAME=` deletes one, and the next copy starts from the beginning",
   copy_cluster:
@@ -42,7 +42,7 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "Copy into a new log, or add --offset with the first source offset that the target lacks",
   copy_log_gone:
     "After a rename, run the command with the new name to resume; after a deletion, it starts a new copy",
-  deleted_cursor: "List them with `proglog logs` and `proglog cursors`",
+  deleted_cursor: "Check with `proglog logs` and `proglog cursors`",
   dev:
     "Stop the process that uses these ports or this directory, or choose others with --base-port and --dir",
   exec:
@@ -58,7 +58,7 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
   feature_unsupported:
     "Upgrade these nodes, or remove them with `proglog remove NODE`",
   "follow locked": "Stop the other process first",
-  follow_directory: "Name one file, and run one command for each file",
+  follow_directory: "Specify a single file, and run one command per file",
   follow_pipe: "Read it without --follow: `proglog produce < FILE`",
   "input permission_denied":
     "Check the permissions of the file and its directories",
@@ -67,13 +67,13 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "Repair the file, or delete it to append the followed file again from its beginning",
   foreign_file:
     "Move that file to another directory, and try again: the log is not damaged",
-  directory: "Name a file, or pass several with `cat FILE... |`",
+  directory: "Specify a file, or pass several with `cat FILE... |`",
   gossip_key:
-    "Create it with `proglog certs init` or copy it from another node; --gossip-key-file none turns encryption of gossip off",
+    "Create it with `proglog certs init` or copy it from another node; --gossip-key-file none disables gossip encryption",
   gzip: "Use another copy of the file: this one is damaged or incomplete",
   input_file: "Check the path and its permissions",
   join:
-    "Check that --join has gossip addresses, and that all nodes have the same gossip.key",
+    "Check that --join lists gossip addresses, and that all nodes have the same gossip.key",
   join_certificate:
     "Copy the certificates of the cluster from its first machine: all of ~/.proglog except ca-key.pem",
   join_insecure:
@@ -85,56 +85,56 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
     "To run a second agent on this machine, add --data-dir DIR --node-name NAME FLAGS",
   listen:
     "Stop the process that uses it, or choose another address with --rpc-port, --bind-addr or --http-addr",
-  long_line: "Split it, or set the end of a record with --delimiter",
+  long_line: "Split the line, or set another record delimiter with --delimiter",
   log_files:
     "Keep the files, and start this node with an empty directory if the other nodes have the records",
   newer_format:
-    "Start the newer version again; if none ever ran here, the file is damaged",
+    "Run the newer version again; if no newer version has run here, the file is damaged",
   older_format:
-    "Convert the data with `proglog log upgrade DIR`; the old files stay",
+    "Convert the data with `proglog log upgrade DIR`; the old files are kept",
   majority:
-    "Start their agents unchanged: they are a majority, and the others join them",
+    "Start their agents as usual: they form a majority, and other nodes can join them",
   no_match: "List the logs with `proglog logs`",
   no_text:
     "To append its bytes unchanged, use --file, or add --delimiter '\\n'",
   no_leader:
-    "`proglog status` shows the missing nodes; --consistency local reads what this node has",
+    "`proglog status` shows the missing nodes; --consistency local reads from this node without a leader",
   no_tls:
-    "Check that the port is that for clients (8400 by default), not that of gossip; for agents that run with --insecure, add it here too",
+    "Check that this is the client port (8400 by default), not the gossip port; if the agent runs with --insecure, add that flag here too",
   no_quorum:
-    "Start them or repair their network; --consistency local reads what this node has",
+    "Start them or repair their network; --consistency local reads from this node without a quorum",
   not_a_backup:
-    "Name a file that `proglog backup` wrote, uncompressed or compressed with gzip",
-  not_confirmed: "Answer y to do it, or add --yes",
+    "Specify a file written by `proglog backup`, uncompressed or compressed with gzip",
+  not_confirmed: "Enter y to confirm, or add --yes",
   other_version:
     "Use the same version as the agents; `proglog --version` prints the version of this program",
   older_agent:
     "Upgrade the agents; `proglog status --json` prints their versions",
   older_leader:
     "Upgrade one node, and make it the leader with `proglog transfer-leader --to NODE`",
-  output: "Free space there, or write to another place",
+  output: "Free some disk space, or write to another destination",
   own_certificate:
-    "Make new certificates with `proglog certs renew`, or name others with the --tls flags",
-  recover: "Name only the directories of one cluster",
+    "Renew the certificates with `proglog certs renew`, or select others with the --tls flags",
+  recover: "Specify only directories that belong to the same cluster",
   restored_log:
     "Restore it under another name, as `--log orders=orders-restored` does, or rename or delete that log first",
   restore:
-    "Start a new cluster with empty data directories, and name one of its agents with --addr",
+    "Start a new cluster with empty data directories, and point --addr at one of its agents",
   rotation:
     "Run this command again when the agents have loaded the files: it continues where it stopped",
   silent:
-    "Check that the agent runs and that no firewall blocks its port, or raise --timeout",
+    "Check that the agent is running and that no firewall blocks its port, or raise --timeout",
   spawn: "Check that sh is in PATH, and the limits on processes and open files",
   stdout_closed: "Keep the reader running, or redirect stdout to a file",
   state_missing:
     "Put the file back, or move the directory away and start with an empty one and --join",
   temporary_file:
-    "Set TMPDIR to a directory with enough space, or name an uncompressed file",
+    "Set TMPDIR to a directory with enough space, or use an uncompressed file",
   too_old: "Install that version and try again; the data is intact",
   unknown_log:
-    "List all with `proglog logs`, or create it with `proglog logs create NAME`",
+    "List the logs with `proglog logs`, or create it with `proglog logs create NAME`",
   upgrade:
-    "Name the data directory of an older version, and with --to an empty one with enough space",
+    "Specify the data directory of an older version; --to must be an empty directory with enough space",
   wants_tls: "Omit --insecure",
 };
 
@@ -146,43 +146,43 @@ const BY_VERB: Readonly<Record<string, string>> = {
   "agent unavailable":
     "Check addresses, ports and the network, and start again",
   "gossip unavailable":
-    "Run it again when all nodes answer; running it twice is safe",
+    "Run the command again when all nodes are reachable; it is safe to repeat",
   "queues conflict": "See the state of a job with `proglog queues show`",
   "recover locked": "Stop the agent of this directory first",
   "trim offset_out_of_range":
-    "Write a time as 7d or 2026-01-31, or see the offsets with `proglog logs describe`",
+    "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog logs describe`",
 };
 
 const BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
   already_exists: "Choose another name or remove it first",
   cancelled: "Run the command again",
-  conflict: "Read the new records, and decide again",
+  conflict: "Check the current state, then try again",
   corrupt: "First examine the damage with `proglog log verify DIR`",
   deadline_exceeded:
     "Try again, raise --timeout, or check the cluster with `proglog status`",
   disk_full:
     "Free space on that disk or raise its quota, lower --retention-bytes, or drop old records with `proglog trim --before 7d`",
   disk_failed: "Check the disk and the permissions of the directory",
-  fenced: "Start it again: it continues from the cursor",
+  fenced: "Run the command again: it resumes from the cursor",
   invalid_argument: "Correct it and run the command again",
   locked: "Stop the other process first, or use another --data-dir",
   not_found: "Check the name",
   not_leader:
-    "Try again: the cluster is choosing a leader; `proglog health` says whether it can",
+    "Try again: the cluster is electing a leader; `proglog health` shows whether it has a quorum",
   offset_out_of_range:
     "Use `earliest` or `latest`, or see the range with `proglog status`",
-  out_of_order: "Use a new producer id: this one skipped a sequence",
+  out_of_order: "Use a new producer ID: this one skipped a sequence number",
   outcome_unknown:
-    "Before you send it again, check with `proglog consume --offset -10` whether the log has it",
+    "Before resending, check with `proglog consume --offset -10` whether the records were appended",
   overloaded: "Try again with smaller requests",
   permission_denied:
-    "Permit it in the agent's policy.csv, or use another certificate with --tls-cert-file",
+    "Grant the permission in the agent's policy.csv, or use another certificate with --tls-cert-file",
   too_large:
-    "Send smaller requests, or raise --message-bytes-max or --record-bytes-max of the agents",
+    "Send smaller requests, or raise --message-bytes-max or --record-bytes-max on the agents",
   unauthenticated:
     "Use a certificate of this cluster with --tls-cert-file, --tls-key-file and --tls-ca-file",
   unavailable:
-    "Start an agent with `proglog agent`, or name a running one with --addr",
+    "Start an agent with `proglog agent`, or point --addr at a running one",
   wrong_cluster:
-    "Name agents of one cluster only with --addr, or the cluster with --cluster-id",
+    "Make sure that all --addr values belong to one cluster, or select the cluster with --cluster-id",
 };

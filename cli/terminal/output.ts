@@ -21,7 +21,7 @@ export class Verdict extends Error {
   readonly exitCode: number;
 
   constructor(exitCode: number) {
-    super(`The verb ends with ${exitCode}`);
+    super(`The command exits with code ${exitCode}`);
     this.exitCode = exitCode;
   }
 }
@@ -106,11 +106,11 @@ export function describeFailure(error: unknown, verb = ""): Failure {
     ? error.stack ?? error.message
     : String(error);
   const what = error instanceof AssertionError
-    ? "a check failed"
+    ? "an assertion failed"
     : "an unexpected error";
   return {
     text:
-      `proglog: ${what}, which is a fault in proglog itself. Please report it with this text:\n${stack}`,
+      `proglog: ${what}, which is a bug in proglog. Please report it with this output:\n${stack}`,
     exitCode: EXIT.failed,
   };
 }

@@ -28,7 +28,7 @@ export function parseMoment(
   text: string,
   nowMs: number,
   formatError =
-    `"${text}" is no time: write one like 1h (ago), 08:30, 2026-01-31 or 2026-01-31T08:30:00Z`,
+    `Invalid time "${text}": use a form such as 1h (ago), 08:30, 2026-01-31 or 2026-01-31T08:30:00Z`,
 ): Parsed<number> {
   const ago = parseDurationMs(text);
   if (ago.ok) return { ok: true, value: Math.max(nowMs - ago.value, 0) };
@@ -72,6 +72,6 @@ export function stillToCome(ms: number): Parsed<never> {
     ok: false,
     message: `${
       localTime(ms)
-    } is still to come: write a time that has been, with its date where it was not today`,
+    } is in the future: use a past time, and include the date if it is not today`,
   };
 }

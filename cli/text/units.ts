@@ -38,7 +38,7 @@ const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
 /** "250ms", "5s", "1h30m", "7d", "2w" and "0" in milliseconds. */
 export function parseDurationMs(text: string): Parsed<number> {
   const refused = refuse(
-    `"${text}" is no duration: write one like 250ms, 5s, 1h30m or 7d`,
+    `Invalid duration "${text}": use a unit, as in 250ms, 5s, 1h30m or 7d`,
   );
   if (text === "0") return { ok: true, value: 0 };
   if (!/^(\d+(\.\d+)?(ms|s|m|h|d|w))+$/.test(text)) return refused;
@@ -55,7 +55,7 @@ export function parseDurationMs(text: string): Parsed<number> {
 /** "1024", "64MiB", "10GB" in bytes; units are not case-sensitive. */
 export function parseSizeBytes(text: string): Parsed<number> {
   const refused = refuse(
-    `"${text}" is no size: write one like 65536, 64KiB, 256MiB or 10GB`,
+    `Invalid size "${text}": use a form such as 65536, 64KiB, 256MiB or 10GB`,
   );
   const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text);
   const unit = (match?.[2] ?? "").toLowerCase();
@@ -67,7 +67,7 @@ export function parseSizeBytes(text: string): Parsed<number> {
 /** "127.0.0.1:8400", "log.example.net:8400", "[::1]:8400", ":8400" (this machine). */
 export function parseHostPort(text: string): Parsed<Endpoint> {
   const refused = refuse(
-    `"${text}" is no address: write one like 127.0.0.1:8400 or [::1]:8400`,
+    `Invalid address "${text}": use host:port, as in 127.0.0.1:8400 or [::1]:8400`,
   );
   const value = parseEndpoint(text.startsWith(":") ? `127.0.0.1${text}` : text);
   return value === undefined ? refused : { ok: true, value };
@@ -76,9 +76,9 @@ export function parseHostPort(text: string): Parsed<Endpoint> {
 /** "https://app.example.net": scheme, host and port of a web page, and no more. */
 export function parseOrigin(text: string): Parsed<string> {
   const isOrigin = URL.canParse(text) && new URL(text).origin === text;
-  return isOrigin
-    ? { ok: true, value: text }
-    : refuse(`"${text}" is no origin, such as https://app.example.net`);
+  return isOrigin ? { ok: true, value: text } : refuse(
+    `Invalid origin "${text}": use a scheme and a host, as in https://app.example.net`,
+  );
 }
 
 /** A whole number in a range, both ends included. */
@@ -91,7 +91,7 @@ export function parseWholeNumber(
     return { ok: true, value };
   }
   return refuse(
-    `"${text}" is not a whole number from ${range.min} to ${range.max}`,
+    `"${text}" is not an integer from ${range.min} to ${range.max}`,
   );
 }
 

@@ -113,7 +113,7 @@ groups:
           severity: warning
         annotations:
           summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
-          description: "Make new ones with `proglog certs renew`: agents load them without a restart."
+          description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart."
 
       - alert: ProglogDamagedLog
         expr: proglog_disk_damaged_ranges > 0

@@ -354,7 +354,7 @@ tests:
             }
             exp_annotations:
               summary: "The server certificate of a ends in 10d 0h 0m 0s"
-              description: "Make new ones with `proglog certs renew`: agents load them without a restart."
+              description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart."
       - alertname: ProglogDamagedLog
         eval_time: 20m
         exp_alerts:

@@ -36,7 +36,9 @@ const CASES: [name: string, strike: Strike, why: (leader: string) => RegExp][] =
         return () => stage.network.heal();
       },
       (leader) =>
-        new RegExp(`because ${leader} ran, and a majority did not hear it`),
+        new RegExp(
+          `because ${leader} was running, but could not reach a majority`,
+        ),
     ],
     [
       "a slow disk",
@@ -53,7 +55,7 @@ const CASES: [name: string, strike: Strike, why: (leader: string) => RegExp][] =
         return () => stage.machine(leader).set({});
       },
       (leader) =>
-        new RegExp(`because the disk of ${leader} takes no more records`),
+        new RegExp(`because the disk of ${leader} stopped accepting records`),
     ],
   ];
 

@@ -44,7 +44,7 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
     cursor_delete: continues,
     restore: ends(/another cluster/),
     leader_change: continues,
-    long_outage: warns(/Trying again/),
+    long_outage: warns(/Retrying/),
     client_restart: continues,
   },
   cursor_reader: {
@@ -73,10 +73,12 @@ export const TABLE: Record<string, Record<string, Expectation>> = {
       disconnected: warns(/deleted 2 records/),
     },
     cursor_reset: continues,
-    cursor_delete: ends(/cursor "position": it was deleted/),
+    cursor_delete: ends(
+      /cursor "position": the cursor or its log .* was deleted/,
+    ),
     restore: ends(/another cluster/),
     leader_change: continues,
-    long_outage: warns(/Trying again/),
+    long_outage: warns(/Retrying/),
     client_restart: continues,
   },
   worker: {

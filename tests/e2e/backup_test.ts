@@ -67,10 +67,10 @@ Deno.test("backup replaces a file and goes through pipes, and restore brings sin
       assert.equal(code, 1);
       assert.match(
         stderr,
-        /the cluster has a log of this name.*--log orders=/s,
+        /a log with this name already exists.*--log orders=/s,
       );
       const missing = await run("restore", path, "--log", "nothing");
-      assert.match(missing.stderr, /the backup has no log of this name/);
+      assert.match(missing.stderr, /it is not in the backup/);
     });
     await t.step("a log comes back with keys, times, cursors", async () => {
       const json = ["consume", "--json", "--log"];
@@ -84,7 +84,7 @@ Deno.test("backup replaces a file and goes through pipes, and restore brings sin
       );
       assert.equal(
         restored.stdout,
-        "orders: restored, 3 records; offset 1 of the backup is 0 there\n" +
+        "orders: restored, 3 records; offset 1 in the backup becomes offset 0\n" +
           "other-monday: restored, 1 record\n",
         restored.stderr,
       );

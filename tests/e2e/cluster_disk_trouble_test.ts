@@ -50,7 +50,7 @@ testWith(
         );
         assert.doesNotMatch(log, /write_failed|ENOSPC/);
         const health = await workspace.run(["health", ...address]);
-        assert.match(health.stdout, /appends are refused: .* are kept free/);
+        assert.match(health.stdout, /appends are rejected: .* are kept free/);
 
         await Deno.remove(`${disk}/ballast`);
         await until(

@@ -15,7 +15,7 @@ Deno.test("status, health and drain on a cluster that loses nodes", async (t) =>
           workspace.run([...args, ...cluster.addresses]);
         const well = await run("health", "--wait", "--timeout", "20s");
         assert.equal(well.code, 0, well.stdout + well.stderr);
-        assert.match(well.stdout, /^healthy: 3 of 3 voters answer/);
+        assert.match(well.stdout, /^healthy: 3 of 3 voters reachable/);
         const leader = await cluster.leader();
         await cluster.run("logs", "create", "orders/eu");
         await cluster.run("produce", "x", "--log", "orders/eu");
@@ -49,7 +49,7 @@ Deno.test("status, health and drain on a cluster that loses nodes", async (t) =>
         await cluster.agent(first).end("SIGKILL");
         await until("one is missed", async () => {
           const { code, stdout } = await run("health");
-          return code === 3 && stdout.includes(`${first}: does not answer`);
+          return code === 3 && stdout.includes(`${first}: is unreachable`);
         });
         assert.match(
           (await run("status")).stdout,
@@ -59,7 +59,7 @@ Deno.test("status, health and drain on a cluster that loses nodes", async (t) =>
           const { stdout } = await run("servers");
           return new RegExp(`^${first}  .*  FAILED$`, "m").test(stdout);
         });
-        const missed = `${first}: does not answer`;
+        const missed = `${first}: is unreachable`;
         await until(
           "who asked it first sees it, too",
           () => watched.includes(missed),
@@ -72,7 +72,7 @@ Deno.test("status, health and drain on a cluster that loses nodes", async (t) =>
         await until("writes have stopped", async () => {
           const { code, stdout } = await run("health");
           return code === 1 &&
-            /1 of 3 voters answers, 2 are needed/.test(stdout);
+            /1 of 3 voters reachable, 2 needed/.test(stdout);
         });
         assert.match((await run("status")).stdout, /NO LEADER/);
 
@@ -134,7 +134,7 @@ Deno.test("doctor finds nothing on a cluster that is well, and the node that is 
     for (
       const what of [
         /^certificate ca.pem/,
-        /^the clock of node-2 agrees with ours/,
+        /^the clock of node-2 agrees with the local clock/,
       ]
     ) {
       assert.ok(all.some((one) => what.test(one.what)), `${what}`);
@@ -142,9 +142,11 @@ Deno.test("doctor finds nothing on a cluster that is well, and the node that is 
     await cluster.agent("node-2").end("SIGKILL");
     const { bad, code } = await diagnoses();
     assert.equal(code, 3);
-    const gossip = bad.find(({ what }) => what.startsWith("gossip of node-2"));
-    assert.match(gossip?.what ?? "", /is not reached at 127/);
-    assert.match(gossip?.remedy ?? "", /^Start it/);
+    const gossip = bad.find(({ what }) =>
+      what.startsWith("the gossip port of node-2")
+    );
+    assert.match(gossip?.what ?? "", /is unreachable at 127/);
+    assert.match(gossip?.remedy ?? "", /^Start the node/);
   });
 });
 

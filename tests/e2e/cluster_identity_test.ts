@@ -38,7 +38,7 @@ Deno.test("agents: three nodes with the same flags make one cluster, and a first
     const refused = await workspace.run(lost);
     assert.deepEqual([refused.code, refused.stdout], [1, ""]);
     const status = await workspace.run(["status", ...stray.address]);
-    assert.match(status.stdout, /appends are refused: This node has stopped/);
+    assert.match(status.stdout, /appends are rejected: This node has stopped/);
     await wipe(cluster, first);
     await cluster.launch(first, flags);
     await cluster.untilVoters(cluster.names);

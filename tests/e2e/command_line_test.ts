@@ -196,7 +196,7 @@ Deno.test("every mistake is told in words with what to do next, and the right ex
         name: "bad offset",
         args: ["consume", "--offset", "soon", ...address],
         code: 2,
-        says: /"soon" is no offset/,
+        says: /Invalid offset "soon"/,
       },
       {
         name: "offset outside the log",
@@ -278,7 +278,7 @@ Deno.test("status shows what an acknowledgement promises, and --fsync never warn
       "node1",
       ...agent.address,
     ]);
-    assert.match(stdout, /fsync +never: one loss of power can cost/);
+    assert.match(stdout, /fsync +never: a power failure can lose/);
     const json = await workspace.run([
       "status",
       "node1",
@@ -391,7 +391,10 @@ Deno.test("bench puts every load on an agent and says what it measured", async (
     const short = ["--duration", "500ms"];
     const unasked = ["bench", "produce", ...short, ...here, ...address];
     const refused = await workspace.run(unasked);
-    assert.match(refused.stderr, /has records from offset 0 on\..*add --yes /);
+    assert.match(
+      refused.stderr,
+      /has records, starting at offset 0\..*add --yes /,
+    );
     assert.equal(refused.code, 1);
     const unary = await json("produce", ...short);
     assert.equal(unary.latency?.count, unary.records);

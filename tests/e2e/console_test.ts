@@ -468,7 +468,7 @@ async function loseNode({ page, cluster }: Running): Promise<void> {
   await cluster.agent(dead).end("SIGKILL");
   await page.getByRole("link", { name: "Cluster" }).click();
   await page.getByText(`${dead} silent; tolerates 0 more failures`).waitFor();
-  await page.getByText(`${dead} does not answer at`).first().waitFor();
+  await page.getByText(`${dead} is unreachable at`).first().waitFor();
   await page.getByRole("link", { name: "History" }).click();
   // A busy machine may have changed its leader before: the newest comes first.
   await page.getByText(`took over from ${dead}`).first().waitFor();

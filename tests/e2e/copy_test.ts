@@ -121,7 +121,10 @@ Deno.test("copy of a pattern copies each log that matches, and with --follow als
     assert.equal(code, 0);
 
     const again = await run("copy", "--from", "*", "--to", "all/*");
-    assert.match(again.stderr, /that name matches, too/);
+    assert.match(again.stderr, /the target also matches the pattern/);
     const one = await run("copy", "--from", "orders/*", "--to", "all");
-    assert.match(one.stderr, /--from and --to have one \* each/);
+    assert.match(
+      one.stderr,
+      /--from and --to must each contain exactly one \*/,
+    );
   }));

@@ -82,7 +82,7 @@ async function produceUntilKilled(
   assert.equal(code, 1, "produce must fail when its agent is gone");
   assert.match(
     await stderr,
-    /^proglog: .*refused.*Trying again.*look at its end/s,
+    /^proglog: .*refused.*Retrying.*check the end of the log/s,
   );
   return stdout.split("\n").filter((line) => line !== "")
     .map((line) => JSON.parse(line).count as number)

@@ -66,7 +66,10 @@ Deno.test("consume --cursor: a second process takes over from a killed one, and 
     const second = new Reader(cluster);
     await until(
       "the second waits",
-      () => Promise.resolve(second.errors.includes("waiting for its end")),
+      () =>
+        Promise.resolve(
+          second.errors.includes("waiting for it to be released"),
+        ),
     );
     assert.deepEqual(second.printed, []);
     await first.end("SIGKILL");

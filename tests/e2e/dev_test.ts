@@ -31,25 +31,25 @@ async function tryOut(
   args: string[],
   first: Running,
 ): Promise<void> {
-  await first.untilSaid("Three agents run");
+  await first.untilSaid("Three agents are running");
 
   const second = await workspace.run(args);
   assert.equal(second.code, 1);
-  assert.doesNotMatch(second.stdout, /Three agents run/);
+  assert.doesNotMatch(second.stdout, /Three agents are running/);
   assert.match(
     second.stderr,
-    /node-\d has ended, see above\. Stop the process/,
+    /node-\d exited, see its log above\. Stop the process/,
   );
 
   await killAgent(workspace.path("dev/node-2"));
-  await first.untilSaid("node-2 has ended; the others go on");
+  await first.untilSaid("node-2 exited; the cluster works as long as");
   const client = { env: { CONFIG_DIR: workspace.path("dev/config") } };
   const addr = ["--addr", `127.0.0.1:${args[4]}`];
   const produced = await workspace.run(["produce", "x", ...addr], client);
   assert.equal(produced.stdout, "0\n", produced.stderr);
 
   assert.equal(await first.end(), 0);
-  assert.doesNotMatch(first.text, /node-[13] has ended/);
+  assert.doesNotMatch(first.text, /node-[13] exited/);
 }
 
 testWith(
@@ -70,17 +70,17 @@ testWith(
         }).spawn(),
       );
       try {
-        await terminal.untilSaid("Three agents run");
+        await terminal.untilSaid("Three agents are running");
         const keys = terminal.child.stdin.getWriter();
         const press = (key: string) =>
           keys.write(new TextEncoder().encode(key));
         const areRunning = (count: number) => async () =>
           (await agentsIn(directory)).length === count;
         await press("2");
-        await terminal.untilSaid("node-2 was killed; 2 starts it again");
+        await terminal.untilSaid("node-2 was killed; press 2 to restart it");
         await until("two are left", areRunning(2));
         await press("2");
-        await terminal.untilSaid("node-2 starts again");
+        await terminal.untilSaid("node-2 is restarting");
         await until("all run again", areRunning(3));
         keys.releaseLock();
         terminal.child.kill("SIGKILL");

@@ -43,7 +43,7 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
   assert.equal(tooMuch.code, 1);
   assert.match(tooMuch.stderr, /No space|disk is full|ENOSPC/i);
   const status = await run(["status"]);
-  assert.match(status.stdout, /appends are refused/);
+  assert.match(status.stdout, /appends are rejected/);
 
   const read = await run(["consume"]);
   assert.equal(read.code, 0, read.stderr);

@@ -111,7 +111,7 @@ const PAGES: readonly Page[] = [
   {
     page: "scripts/release/npm_readme.md",
     blocks: [0, 1],
-    said: [/Three agents run/, /^0\n$/, /^hello\n$/, /Open http/],
+    said: [/Three agents are running/, /^0\n$/, /^hello\n$/, /Open http/],
   },
 ];
 

@@ -81,7 +81,7 @@ Deno.test("produce --follow --timeout 30d waits for an agent that starts later",
     });
     const stderr = shipper.stderr.pipeThrough(new TextDecoderStream())
       .getReader();
-    assert.match((await stderr.read()).value, /Trying again/);
+    assert.match((await stderr.read()).value, /Retrying/);
     await workspace.agent({ rpcPort });
     const read = ["consume", "--follow", "--count", "1", ...address];
     assert.equal((await workspace.run(read)).stdout, "first\n");

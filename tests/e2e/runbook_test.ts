@@ -31,7 +31,7 @@ const SECTIONS: readonly [
 ][] = [
   ["First look", async (cluster, run) => {
     const said = await run();
-    assert.match(said, /^healthy: 3 of 3 voters answer/);
+    assert.match(said, /^healthy: 3 of 3 voters reachable/);
     for (const name of cluster.names) assert.match(said, new RegExp(name));
   }],
   ["Backup", backup],
@@ -132,7 +132,7 @@ async function nobodyLeads(cluster: Cluster, run: Run): Promise<void> {
   assert.equal(await run({}, { at: first }), "a\nb\nc\n");
   const health = await cluster.workspace.run(["health", ...cluster.addresses]);
   assert.equal(health.code, 1, health.stdout);
-  assert.match(health.stdout, new RegExp(`${others.join(", ")} do not`));
+  assert.match(health.stdout, new RegExp(`unreachable: ${others.join(", ")}`));
   for (const name of others) await cluster.launch(name);
   await cluster.untilVoters(cluster.names);
 }

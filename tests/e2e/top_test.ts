@@ -86,7 +86,7 @@ testWith(
         async (shown) => {
           await until("it is drawn", () => shown().includes("q quit"));
           await agent.end("SIGKILL");
-          await until("it says so", () => shown().includes("NO ANSWER: "));
+          await until("it says so", () => shown().includes("NO RESPONSE: "));
         },
       );
       const [, first = ""] = shown.split(BEGIN);

@@ -69,7 +69,7 @@ Deno.test("proglog work: a command for each job; its failure, its reason, and it
     );
     const requeue = ["work", "jobs.dead", "--requeue"];
     assert.equal(await cluster.run(...requeue), "1 to jobs\n");
-    assert.equal(await cluster.run(...requeue), "no dead letters to return\n");
+    assert.equal(await cluster.run(...requeue), "no dead letters to requeue\n");
     const last = ["consume", "--log", "jobs", "--offset", "2", "--json"];
     const { value, headers } = JSON.parse(await cluster.run(...last));
     assert.equal(value, "bad");

@@ -69,7 +69,7 @@ testWith(
       }
       const nodes = reader.start(named("dev"));
       try {
-        await t.step("dev", () => nodes.untilSaid("Three agents run"));
+        await t.step("dev", () => nodes.untilSaid("Three agents are running"));
         const step = (name: string, code = "", expected: RegExp) =>
           t.step(name, async () => {
             assert.match(await reader.run(`${exports}\n${code}`), expected);

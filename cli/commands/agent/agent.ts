@@ -74,7 +74,8 @@ async function runAgent(
     ...literalPathWarnings(command, environment),
   ];
   for (const warning of warnings) logger.warn(warning);
-  let reload = () => logger.warn("nothing is read again before the start");
+  let reload = () =>
+    logger.warn("ignoring the reload signal: the agent is still starting");
   using signals = listenForSignals(() => reload());
   const { stopSignal } = signals;
   const choosing = withAddresses({ ...asked, dataDirectory }, {
@@ -117,7 +118,9 @@ function record(
       environment,
     );
   } catch (error) {
-    logger.debug("verbs on this machine need --addr", { error });
+    logger.debug("cannot register the agent: local commands need --addr", {
+      error,
+    });
     return () => undefined;
   }
 }
@@ -167,14 +170,16 @@ function reloadSettings(
         settings: needRestart.join(", "),
       });
     }
-    logger.info("read the settings again", {
+    logger.info("reloaded the settings", {
       in_force: Object.keys(LIVE).join(", "),
     });
   } catch (error) {
     if (!(error instanceof CommanderError) && !isProglogError(error)) {
       throw error;
     }
-    logger.error("kept all settings: the new ones cannot be read", { error });
+    logger.error("cannot reload the settings: keeping the current ones", {
+      error,
+    });
   }
 }
 

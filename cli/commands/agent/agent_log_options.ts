@@ -11,31 +11,31 @@ import { parseWholeNumber } from "../../text/units.ts";
 export function logOptions() {
   return new Command()
     .addOption(
-      new Option("--log-level <level>", "lowest level to log").choices(
+      new Option("--log-level <level>", "minimum level to log").choices(
         LOG_LEVELS,
       ).default("info"),
     )
     .addOption(
       new Option(
         "--audit-file <path>",
-        "file for one JSON line for each denied call and each change by an operator",
+        "append a JSON line to this file for each denied request and each administrative change",
       ),
     )
     .addOption(
       new Option(
         "--otlp-endpoint <url>",
-        "collector for traces of calls, such as http://127.0.0.1:4318",
+        "send request traces to an OTLP collector, such as http://127.0.0.1:4318",
       ),
     )
     .addOption(
       valueOption(
         "--trace-percent <n>",
-        "share of calls to trace, besides those whose caller is traced",
+        "percentage of requests to trace, in addition to those that the client traces",
         (text) => parseWholeNumber(text, { min: 0, max: 100 }),
       ).default(0),
     )
     .addOption(
-      new Option("--log-format <format>", "for people or for machines").choices(
+      new Option("--log-format <format>", "format of log lines").choices(
         LOG_FORMATS,
       ).default("text"),
     );

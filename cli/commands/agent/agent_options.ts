@@ -63,7 +63,7 @@ export function addAgentOptions(
 ) {
   const withConfig = command.option(
     "--config-file <path>",
-    "YAML or JSON file with options",
+    "YAML or JSON config file",
   );
   const withPlace = addOptions(withConfig, placeOptions(env));
   const withMembership = addOptions(withPlace, membershipOptions());
@@ -86,7 +86,10 @@ function placeOptions(env: Environment) {
         .default(defaultDataDirectory(env)),
     )
     .addOption(
-      new Option("--node-name <name>", "unique in the cluster").default(
+      new Option(
+        "--node-name <name>",
+        "name of this node, unique in the cluster",
+      ).default(
         hostName(),
         "host name",
       ),
@@ -94,7 +97,7 @@ function placeOptions(env: Environment) {
     .addOption(
       valueOption(
         "--bind-addr <host:port>",
-        "gossip, TCP and UDP; with TLS and a seed on the network, the default host is the address that routes to the seed",
+        "gossip listen address (TCP and UDP); with TLS and a remote seed, the host defaults to the local address that routes to the seed",
         parseHostPort,
       )
         .default(
@@ -105,35 +108,35 @@ function placeOptions(env: Environment) {
     .addOption(
       valueOption(
         "--rpc-port <port>",
-        "clients and peers, on the host of --bind-addr",
+        "port for clients and peers, on the host of --bind-addr",
         (text) => parseWholeNumber(text, { min: 0, max: 65_535 }),
       ).default(8400),
     )
     .addOption(
       valueOption(
         "--rpc-addr <host:port>",
-        "instead of --rpc-port, for another host than that of --bind-addr",
+        "listen address for clients and peers; overrides --rpc-port and the host of --bind-addr",
         parseHostPort,
       ),
     )
     .addOption(
       valueOption(
         "--advertise-addr <host:port>",
-        "address for other nodes, if it is not --bind-addr; clients and peers use its host with the port of --rpc-port",
+        "gossip address to advertise, if it differs from --bind-addr; clients and peers use its host with --rpc-port",
         parseHostPort,
       ),
     )
     .addOption(
       valueOption(
         "--advertise-rpc-addr <host:port>",
-        "address for clients and peers, if --advertise-addr does not give it",
+        "address to advertise to clients and peers, if it differs from the one derived from --advertise-addr",
         parseHostPort,
       ),
     )
     .addOption(
       valueOption(
         "--http-addr <host:port>",
-        "health and metrics over HTTP, without certificates; none: off",
+        "listen address for health checks and metrics over plain HTTP; none disables it",
         parseHttpAddress,
       ).default({ host: "127.0.0.1", port: 8402 }, "127.0.0.1:8402"),
     );
@@ -150,7 +153,7 @@ function membershipOptions() {
         .default([], "none"),
     )
     .addOption(
-      listOption("--start-join-addrs <seed>", "the same as --join", parseSeed)
+      listOption("--start-join-addrs <seed>", "alias of --join", parseSeed)
         .default([], "none"),
     )
     .addOption(
@@ -163,27 +166,27 @@ function membershipOptions() {
     .addOption(
       new Option(
         "--bootstrap",
-        "start a new cluster of one node at once, if there is no data; use it once, on the first node",
+        "start a new single-node cluster if the data directory is empty; use it once, on the first node",
       ).default(false),
     )
     .addOption(
       valueOption(
         "--bootstrap-expect <n>",
-        "start one new cluster when N nodes without data have met; give all of them the same N",
+        "start a new cluster once N nodes without data have found each other; use the same N on all of them",
         (text) => parseWholeNumber(text, { min: 1, max: 99 }),
       ),
     )
     .addOption(
       valueOption(
         "--left-grace <duration>",
-        "remove a member that was stopped this long ago (10m)",
+        "remove a member this long after it stopped gracefully (default: 10m)",
         parseDurationMs,
       ),
     )
     .addOption(
       valueOption(
         "--failed-reap <duration>",
-        "remove a member that failed this long ago (72h)",
+        "remove a member this long after it failed (default: 72h)",
         parseDurationMs,
       ),
     );
@@ -196,29 +199,35 @@ function securityOptions(env: Environment) {
     SECURITY_FILES;
   return new Command()
     .addOption(
-      new Option("--acl-model-file <path>", "casbin model").default(
+      new Option("--acl-model-file <path>", "Casbin model").default(
         path(aclModel),
       ),
     )
     .addOption(
       new Option(
         "--acl-policy-file <path>",
-        "casbin policy; changes apply without a restart",
+        "Casbin policy; changes apply without a restart",
       ).default(path(aclPolicy)),
     )
     .addOption(
-      new Option("--server-tls-cert-file <path>", "certificate for clients")
+      new Option(
+        "--server-tls-cert-file <path>",
+        "server certificate presented to clients",
+      )
         .default(path(server.certificate)),
     )
     .addOption(
-      new Option("--server-tls-key-file <path>", "its private key").default(
+      new Option(
+        "--server-tls-key-file <path>",
+        "private key of the server certificate",
+      ).default(
         path(server.key),
       ),
     )
     .addOption(
       new Option(
         "--server-tls-ca-file <path>",
-        "authority of the clients' certificates",
+        "CA certificate for verifying clients",
       ).default(path(authority.certificate)),
     )
     .addOption(
@@ -228,39 +237,42 @@ function securityOptions(env: Environment) {
       ).default(path(peer.certificate)),
     )
     .addOption(
-      new Option("--peer-tls-key-file <path>", "its private key").default(
+      new Option(
+        "--peer-tls-key-file <path>",
+        "private key of the peer certificate",
+      ).default(
         path(peer.key),
       ),
     )
     .addOption(
       new Option(
         "--peer-tls-ca-file <path>",
-        "authority of the other agents' certificates",
+        "CA certificate for verifying other agents",
       ).default(path(authority.certificate)),
     )
     .addOption(
       new Option(
         "--gossip-key-file <path>",
-        "key that encrypts gossip, base64 of 32 bytes; none: no encryption",
+        "file with the gossip encryption key (32 bytes in base64); none disables encryption",
       ).default(path(gossipKey)),
     )
     .addOption(
       new Option(
         "--tokens-file <path>",
-        "accept clients without a certificate that send a token of this file (proglog tokens)",
+        "accept bearer tokens from this file instead of client certificates (see proglog tokens)",
       ),
     )
     .addOption(
       listOption(
         "--cors-origin <origin>",
-        "accept calls from web pages of this origin, such as https://app.example.net",
+        "allow cross-origin requests from this origin, such as https://app.example.net",
         parseOrigin,
       ).default([], "none"),
     )
     .addOption(
       new Option(
         "--insecure",
-        "no TLS and no permissions; only on loopback addresses",
+        "disable TLS and authorization; loopback addresses only",
       ).default(false),
     );
 }
@@ -270,7 +282,7 @@ function storageOptions() {
     .addOption(
       valueOption(
         "--fsync <policy>",
-        "always, interval:MS or never",
+        "when to sync the log to disk: always, interval:MS or never",
         parseFsync,
       )
         .default({ kind: "always" }, "always"),
@@ -278,7 +290,7 @@ function storageOptions() {
     .addOption(
       valueOption(
         "--segment-bytes-max <size>",
-        "maximum size of a segment file; at most 1/80 of the disk is used",
+        "maximum size of a segment file; capped at 1/80 of the disk",
         parseSizeBytes,
       )
         .default(SEGMENT_BYTES_DEFAULT, "256MiB"),
@@ -294,7 +306,7 @@ function storageOptions() {
     .addOption(
       valueOption(
         "--scrub-rate <size>",
-        "bytes a second to read in search of damage; 0: off",
+        "bytes per second that the background scan for corruption reads; 0 disables it",
         parseSizeBytes,
       )
         .default(SCRUB_DEFAULT.bytesPerSecond, "1MiB"),
@@ -308,7 +320,7 @@ function storageOptions() {
     .addOption(
       valueOption(
         "--message-bytes-max <size>",
-        "largest message of a client",
+        "maximum size of a client message",
         parseSizeBytes,
       )
         .default(MESSAGE_BYTES_DEFAULT, "9MiB"),
@@ -316,7 +328,7 @@ function storageOptions() {
     .addOption(
       valueOption(
         "--record-bytes-max <size>",
-        "largest record; for a higher value, consumers must raise their limit of 4 MiB",
+        "maximum size of a record; above the default, consumers must raise their 4 MiB limit",
         parseSizeBytes,
       )
         .default(RECORD_BYTES_DEFAULT, "4MiB - 1KiB"),
@@ -337,7 +349,7 @@ function parseSeed(text: string): Parsed<string> {
   return {
     ok: false,
     message:
-      `"${text}" is not a valid seed: write one like 10.0.0.1:8401 or [fd00::1]:8401`,
+      `Invalid seed "${text}": use a form such as 10.0.0.1:8401 or [fd00::1]:8401`,
   };
 }
 
@@ -358,7 +370,7 @@ function parseFsync(text: string): Parsed<FsyncPolicy> {
   return {
     ok: false,
     message:
-      `"${text}" is no policy: write always, never or interval:MS, such as interval:100`,
+      `Invalid fsync policy "${text}": use always, never or interval:MS, such as interval:100`,
   };
 }
 
@@ -463,7 +475,7 @@ function refuseUnreachable(
   for (const [flag, { host }] of Object.entries(addresses)) {
     if (host !== "0.0.0.0" && host !== "::") continue;
     command.error(
-      `Others cannot reach this node at ${host}: give it an address with ${flag}`,
+      `Other nodes cannot reach this node at ${host}: set a routable address with ${flag}`,
     );
   }
 }

@@ -39,7 +39,7 @@ function showCommand(): AnyCommand {
       "PROGLOG_CONTEXT=prod proglog config show status --json",
     ],
   })
-    .argument("<verb...>", "such as agent, or consume")
+    .argument("<command...>", "the command, such as agent or consume")
     .option("--json", "print JSON", false)
     .action((names: string[], { json }, own) => {
       const root = rootOf(own);
@@ -91,7 +91,7 @@ function checkCommand(): AnyCommand {
     summary: "list all errors in a config file",
     examples: ["proglog config check /etc/proglog/config.yaml"],
   })
-    .argument("<file>", "YAML or JSON")
+    .argument("<file>", "YAML or JSON config file")
     .action((path: string, _, own) => {
       const file = readConfigFile(path);
       const faults = faultsOf(rootOf(own), file, environment);
@@ -99,7 +99,7 @@ function checkCommand(): AnyCommand {
       if (faults.length > 0) {
         throw new ProglogError(
           "invalid_argument",
-          `Cannot use ${path}: ${faults.length} of its keys are wrong`,
+          `Invalid config file ${path}: ${faults.length} of its keys have errors`,
           { details: { path, kind: "config" } },
         );
       }
@@ -132,7 +132,8 @@ export function schemaOf(program: AnyCommand): unknown {
     properties: {
       ...properties,
       contexts: {
-        description: "names for clusters and users, for --context",
+        description:
+          "named sets of options for clusters and users, selected with --context",
         type: "object",
         additionalProperties: { ...settings },
       },
@@ -175,7 +176,7 @@ function commandAt(root: AnyCommand, names: readonly string[]): AnyCommand {
     if (next === undefined) {
       throw new ProglogError(
         "invalid_argument",
-        `There is no verb "${names.join(" ")}"`,
+        `Unknown command "${names.join(" ")}"`,
       );
     }
     found = next;

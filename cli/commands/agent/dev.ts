@@ -41,21 +41,25 @@ interface Plan {
 
 export function devCommand(): AnyCommand {
   return verb("dev", {
-    summary: "run a cluster of three on this machine",
+    summary: "run a local three-node cluster",
     examples: ["proglog dev", "proglog dev --dir /tmp/try --base-port 9000"],
   })
-    .option("--dir <path>", "data and certificates", ".proglog-dev")
+    .option(
+      "--dir <path>",
+      "directory for data and certificates",
+      ".proglog-dev",
+    )
     .addOption(
       valueOption(
         "--base-port <port>",
-        "first port; each node uses three",
+        "first port to use; each node needs three",
         (text) => parseWholeNumber(text, { min: 1, max: 65_000 }),
       ).default(8400),
     )
     .addOption(
       new Option(
         "--log-level <level>",
-        "show log lines of the agents from this level on",
+        "show the agents' log lines at this level and above",
       )
         .choices(["debug", "info", "warn", "error"]),
     )
@@ -165,7 +169,7 @@ function notStarted(
   }
   const what = which === "late"
     ? `no leader in ${READY_TIMEOUT_MS} ms`
-    : `node-${which} has ended, see above`;
+    : `node-${which} exited, see its log above`;
   return new ProglogError(
     "unavailable",
     `Cannot run three agents in ${plan.directory}: ${what}`,
@@ -214,7 +218,7 @@ function showCommands({ directory, basePort }: Plan): void {
   const addr = basePort === 8400 ? "" : ` --addr 127.0.0.1:${basePort}`;
   const keys = isTerminal("stdin")
     ? `
-Keys: 1 2 3 kill a node, or start it again   l kill the leader   q quit
+Keys: 1 2 3 kill or restart a node   l kill the leader   q quit
 `
     : `
 Kill one of them, and the others continue; Ctrl-C stops all.`;
@@ -222,7 +226,7 @@ Kill one of them, and the others continue; Ctrl-C stops all.`;
   const variable = environment("PROGLOG_CONFIG_DIR")
     ? "PROGLOG_CONFIG_DIR"
     : "CONFIG_DIR";
-  printLine(`Three agents run. In another terminal:
+  printLine(`Three agents are running. In another terminal:
 
   export ${variable}=${resolve(directory, "config")}
   proglog produce hello world${addr}
@@ -231,7 +235,7 @@ Kill one of them, and the others continue; Ctrl-C stops all.`;
   proglog console${addr}
   curl http://127.0.0.1:${httpPortOf(basePort, 1)}/metrics
 ${keys}
-Data stays in ${directory}.`);
+Data is kept in ${directory}.`);
 }
 
 function untilInterrupted(): Promise<"interrupted"> {

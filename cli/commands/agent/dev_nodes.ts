@@ -73,10 +73,12 @@ export class DevNode {
     if (this.#state === "runs") {
       this.#state = "killed";
       this.#process.end("SIGKILL");
-      printRemark(`${this.name} was killed; ${this.number} starts it again`);
+      printRemark(
+        `${this.name} was killed; press ${this.number} to restart it`,
+      );
     } else {
       this.#process = this.#start();
-      printRemark(`${this.name} starts again`);
+      printRemark(`${this.name} is restarting`);
     }
   }
 
@@ -86,10 +88,10 @@ export class DevNode {
     if (isOver() || this.#state !== "ended") return;
     this.tellLog();
     const again = isTerminal("stdin")
-      ? `${this.number} starts it again`
-      : "Ctrl-C, then `proglog dev`, starts all again";
+      ? `Press ${this.number} to restart it`
+      : "To restart all nodes, press Ctrl-C and run `proglog dev` again";
     printRemark(
-      `${this.name} has ended; the others go on while two are left. ${again}`,
+      `${this.name} exited; the cluster works as long as two nodes run. ${again}`,
     );
   }
 
@@ -119,7 +121,7 @@ export async function playWith(
     const running = nodes.filter(({ isRunning }) => isRunning).length;
     if (running < majority(nodes.length)) {
       printRemark(
-        `${running} of ${nodes.length} run: writes wait until another does`,
+        `${running} of ${nodes.length} nodes running: writes block until another one starts`,
       );
     }
     watch(node);

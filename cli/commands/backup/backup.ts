@@ -79,7 +79,7 @@ function declareTake() {
       "proglog backup take monday.backup",
       "proglog backup take orders.backup --log 'orders/*' --rate 20MiB",
     ],
-  }).argument("<file>", "where to write it; - is standard output");
+  }).argument("<file>", "output file; - is standard output");
   return addClientOptions(command)
     .addOption(
       typedOption(
@@ -96,7 +96,7 @@ function declareTake() {
     .addOption(
       valueOption(
         "--rate <size>",
-        "bytes of records a second at most (default: no limit)",
+        "maximum bytes of records per second (default: no limit)",
         parseSizeBytes,
       ),
     );
@@ -109,7 +109,7 @@ async function take(path: string, _: unknown, own: TakeCommand): Promise<void> {
   const { log: patterns = ["*"], rate = Infinity, force } = own.opts();
   if (path === STANDARD && isTerminal("stdout")) {
     own.error(
-      "a terminal cannot take a backup: send it to a file or a program",
+      "cannot write a backup to a terminal: redirect it to a file or a pipe",
     );
   }
   const clock = createClock();
@@ -148,7 +148,7 @@ const STANDARD_OUTPUT = {
     if (writeStream("stdout", bytes) === "written") return;
     throw new ProglogError(
       "cancelled",
-      "Cannot write the backup: the program that read it has ended",
+      "Cannot write the backup: the reader closed the pipe",
       { details: { kind: "output" } },
     );
   },
@@ -224,10 +224,13 @@ function* summaryInWords(path: string, summary: BackupSummary) {
 
 function verifyCommand(): AnyCommand {
   return verb("verify", {
-    summary: "check every byte of a backup and list its content",
+    summary: "check the integrity of a backup and list its contents",
     examples: ["proglog backup verify monday.backup --json"],
   })
-    .argument("<file>", "a file of `proglog backup`; - is standard input")
+    .argument(
+      "<file>",
+      "a file written by `proglog backup`; - is standard input",
+    )
     .option("--json", "print JSON", false)
     .action(async (path: string, { json }) => {
       using backup = await openBackup(path);

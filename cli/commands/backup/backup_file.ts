@@ -121,13 +121,17 @@ export async function* blocksIn(
     const header = decodeBlockHeader(head);
     if (typeof header === "string") throw fail(header);
     const { kind, lengthBytes } = header;
-    if (position + lengthBytes > sizeBytes) throw fail("it is cut short");
+    if (position + lengthBytes > sizeBytes) {
+      throw fail("the block is truncated");
+    }
     const block = new Uint8Array(lengthBytes);
     file.readAt(block, position);
-    if (!isBlockIntact(block)) throw fail("its checksum does not match");
+    if (!isBlockIntact(block)) {
+      throw fail("the block's checksum does not match");
+    }
     if (header.number !== number) throw fail(`block ${number} is missing`);
     const content = await contentOf(header, block);
-    if (content === undefined) throw fail("it cannot be decompressed");
+    if (content === undefined) throw fail("the block cannot be decompressed");
     yield { kind, content, position };
     position += lengthBytes;
   }
@@ -158,7 +162,7 @@ export function damaged(
 ): ProglogError {
   return new ProglogError(
     "corrupt",
-    `Cannot use the backup ${path}: there is damage at byte ${position}: ${reason}`,
+    `Cannot use the backup ${path}: it is damaged at byte ${position}: ${reason}`,
     { details: { file: path, position, kind: "backup" } },
   );
 }

@@ -91,10 +91,11 @@ class Inspection {
   #isEnded = false;
 
   take({ kind, content }: Block): void {
-    if (this.#isEnded) throw corrupt("something follows the end");
+    if (this.#isEnded) throw corrupt("unexpected data after the end block");
     if (kind === "head") this.#head = decodeHead(content);
-    else if (this.#head === undefined) throw corrupt("it has no head");
-    else if (kind === "state") this.#parts.push(content);
+    else if (this.#head === undefined) {
+      throw corrupt("the head block is missing");
+    } else if (kind === "state") this.#parts.push(content);
     else if (kind === "records") {
       for (const batch of decodeBatches(content)) this.#records(batch);
     } else this.#atEnd(content);
@@ -113,11 +114,13 @@ class Inspection {
   #records(batch: BackupBatch): void {
     const { logId, baseOffset, records } = batch;
     const log = this.#state.logs.get(logId);
-    if (log === undefined) throw corrupt(`it has no log ${logId}`);
+    if (log === undefined) throw corrupt(`records of unknown log ${logId}`);
     const next = batchEndOffset(batch);
     const check = checkRecords(records);
     if (!check.ok || check.count !== next - baseOffset) {
-      throw corrupt(`records of log "${log.name}" from ${baseOffset} on`);
+      throw corrupt(
+        `invalid records in log "${log.name}" at offset ${baseOffset}`,
+      );
     }
     const found = this.#found.get(logId) ??
       { firstOffset: baseOffset, nextOffset: baseOffset, recordBytes: 0 };
@@ -138,7 +141,9 @@ class Inspection {
 
   end(): Omit<BackupContents, "fileBytes"> {
     const [head, sections] = [this.#head, this.#state];
-    if (head === undefined || !this.#isEnded) throw corrupt("it has no end");
+    if (head === undefined || !this.#isEnded) {
+      throw corrupt("the end block is missing");
+    }
     const logs = [...sections.logs.ids()].flatMap((id) => {
       const log = sections.logs.get(id);
       return log === undefined ? [] : [this.#logOf(log)];

@@ -45,13 +45,16 @@ type RestoreCommand = CommandWith<OptionsOf<typeof declareRestore>>;
 function declareRestore() {
   const command = verb("restore", {
     summary:
-      "restore a backup into a new cluster, or single logs into any cluster",
+      "restore a backup into a new cluster, or selected logs into any cluster",
     examples: [
       "proglog restore monday.backup --addr new1:8400 --dry-run",
       "proglog restore monday.backup --addr new1:8400",
       "proglog restore monday.backup --log orders,payments=payments-monday",
     ],
-  }).argument("<file>", "a file of `proglog backup`; - is standard input");
+  }).argument(
+    "<file>",
+    "a file written by `proglog backup`; - is standard input",
+  );
   return addClientOptions(command)
     .addOption(
       typedOption(
@@ -62,7 +65,10 @@ function declareRestore() {
         ),
       ),
     )
-    .option("--dry-run", "check the file and the cluster, and change nothing");
+    .option(
+      "--dry-run",
+      "check the file and the cluster, without changing anything",
+    );
 }
 
 interface Restoring extends Pick<BackupInput, "disk" | "path"> {
@@ -94,7 +100,7 @@ async function restoreAll(
   const words = [...contentsInWords(contents)];
   await withClient(options, async (client) => {
     const target = await checkTarget(client, contents);
-    if (target === "begun") printRemark("an earlier restore goes on");
+    if (target === "begun") printRemark("resuming an earlier restore");
     if (isDry) return;
     await withProgress(
       recordCount,
@@ -110,8 +116,8 @@ async function restoreAll(
   for (const line of words) printNames(line);
   printLine(
     isDry
-      ? "can be restored there; nothing was changed"
-      : `restored ${recordsText(recordCount)}: the cluster is open for all`,
+      ? "the backup can be restored; nothing was changed"
+      : `restored ${recordsText(recordCount)}: the cluster now accepts clients`,
   );
 }
 
@@ -146,7 +152,7 @@ async function restoreSome(
     const count = countOf([log]);
     const moved = firstOffset === 0
       ? ""
-      : `; offset ${firstOffset} of the backup is 0 there`;
+      : `; offset ${firstOffset} in the backup becomes offset 0`;
     const verb = isDry ? "can be restored" : "restored";
     printNames(`${name}: ${verb}, ${recordsText(count)}${moved}`);
   }
@@ -160,7 +166,9 @@ async function withProgress(
   try {
     await work((count) => progress.add(count));
   } catch (error) {
-    printRemark("not all is there: run the same command again, it goes on");
+    printRemark(
+      "the restore is incomplete: run the same command again to resume it",
+    );
     throw error;
   } finally {
     progress.stop();
@@ -183,14 +191,14 @@ function parseLogNames(text: string): Parsed<LogNames> {
   const isGood = more.length === 0 && isLogName(from) && isLogName(to);
   return isGood ? { ok: true, value: { from, to } } : {
     ok: false,
-    message: `"${text}" is no log: write NAME, or NAME=NEW-NAME`,
+    message: `Invalid log name "${text}": use NAME or NAME=NEW-NAME`,
   };
 }
 
 function notInBackup(name: string): ProglogError {
   return new ProglogError(
     "not_found",
-    `Cannot restore log "${name}": the backup has no log of this name`,
+    `Cannot restore log "${name}": it is not in the backup`,
     { details: { kind: "backup_log" } },
   );
 }

@@ -41,7 +41,7 @@ export async function checkTarget(
   if (!isUnused) {
     throw new ProglogError(
       "already_exists",
-      `Cannot restore the backup there: ${whyNot(restored, head.backupId)}`,
+      `Cannot restore the backup: ${whyNot(restored, head.backupId)}`,
       { details: { kind: "restore" } },
     );
   }
@@ -62,9 +62,9 @@ async function readState(client: ProglogClient): Promise<Sections> {
 }
 
 function whyNot({ isOpen, backup }: RestoreState, backupId: string): string {
-  if (isOpen) return `another one, ${backup}, is being restored`;
-  if (backup === backupId) return "it was restored there before";
-  return "that cluster has logs, records or cursors";
+  if (isOpen) return `another backup, ${backup}, is being restored`;
+  if (backup === backupId) return "it was already restored to this cluster";
+  return "the cluster already has logs, records or cursors";
 }
 
 export async function restoreBackup(options: RestoreOptions): Promise<void> {

@@ -117,7 +117,7 @@ async function open(
 function nameTaken({ log, name }: LogChoice): ProglogError {
   return new ProglogError(
     "already_exists",
-    `Cannot restore log "${log.name}" as "${name}": the cluster has a log of this name`,
+    `Cannot restore log "${log.name}" as "${name}": a log with this name already exists`,
     { details: { kind: "restored_log", log: name } },
   );
 }

@@ -123,7 +123,7 @@ function wantedOf(
   if (sections.restored.isOpen) {
     throw new ProglogError(
       "unavailable",
-      "Cannot back this cluster up: a backup is being restored there",
+      "Cannot back up the cluster: a restore is in progress",
       { details: { kind: "restore" } },
     );
   }

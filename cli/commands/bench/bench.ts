@@ -57,7 +57,7 @@ interface Workload {
 
 export function benchCommand(): AnyCommand {
   return verb("bench", {
-    summary: "measure a running agent; uses a temporary log",
+    summary: "benchmark a running cluster; uses a temporary log",
     examples: [
       "proglog bench produce --in-flight 64",
       "proglog bench stream --size 1KiB --records 500000",
@@ -72,9 +72,16 @@ export function benchCommand(): AnyCommand {
 }
 
 function produceCommand(): AnyCommand {
-  const command = workloadVerb("produce", "one record in each request (unary)")
+  const command = workloadVerb(
+    "produce",
+    "measure unary appends of one record per request",
+  )
     .addOption(sizeOption())
-    .addOption(countOption("--in-flight <n>", "requests at a time").default(64))
+    .addOption(
+      countOption("--in-flight <n>", "number of concurrent requests").default(
+        64,
+      ),
+    )
     .addOption(durationOption());
   return addOptions(command, logOptions()).action((
     { size, inFlight, duration },
@@ -88,10 +95,12 @@ function produceCommand(): AnyCommand {
 }
 
 function streamCommand(): AnyCommand {
-  const command = workloadVerb("stream", "pipelined batches")
+  const command = workloadVerb("stream", "measure pipelined appends of batches")
     .addOption(sizeOption())
     .addOption(recordsOption())
-    .addOption(countOption("--batch <n>", "records a request").default(1_000));
+    .addOption(
+      countOption("--batch <n>", "records per request").default(1_000),
+    );
   return addOptions(command, logOptions()).action((
     { size, records, batch },
     own,
@@ -105,7 +114,7 @@ function streamCommand(): AnyCommand {
 }
 
 function consumeCommand(): AnyCommand {
-  return workloadVerb("consume", "read records from an offset on")
+  return workloadVerb("consume", "measure reading from an offset")
     .addOption(
       valueOption(
         "--offset <n>",
@@ -124,10 +133,11 @@ function consumeCommand(): AnyCommand {
 }
 
 function latencyCommand(): AnyCommand {
-  const summary = "from a producer to a live consumer, at a fixed rate";
+  const summary =
+    "measure the latency from producer to consumer at a fixed rate";
   const command = workloadVerb("latency", summary)
     .addOption(sizeOption())
-    .addOption(countOption("--rate <n>", "records a second").default(1_000))
+    .addOption(countOption("--rate <n>", "records per second").default(1_000))
     .addOption(durationOption());
   return addOptions(command, logOptions()).action((
     { size, rate, duration },
@@ -158,16 +168,16 @@ function countOption<Flags extends string>(flags: Flags, description: string) {
 }
 
 function sizeOption() {
-  return valueOption("--size <bytes>", "bytes of a record", parseSizeBytes)
+  return valueOption("--size <bytes>", "size of each record", parseSizeBytes)
     .default(128);
 }
 
 function recordsOption() {
-  return countOption("--records <n>", "how many records").default(1_000_000);
+  return countOption("--records <n>", "number of records").default(1_000_000);
 }
 
 function durationOption() {
-  return valueOption("--duration <time>", "how long", parseDurationMs)
+  return valueOption("--duration <time>", "how long to run", parseDurationMs)
     .default(5_000, "5s");
 }
 
@@ -201,7 +211,8 @@ async function measuredWith(client: ProglogClient): Promise<string> {
 
 function failoverCommand(): AnyCommand {
   const command = verb("failover", {
-    summary: "the longest gap between acknowledgements while something fails",
+    summary:
+      "measure the longest gap between acknowledgements during a failure",
     examples: ["proglog bench failover --duration 10s"],
   });
   return addOptions(addClientOptions(command), logOptions())
@@ -281,7 +292,11 @@ function logOptions() {
       "--log <name>",
       "append to this log and keep the records (default: a temporary log)",
     )
-    .option("--yes", "with --log: also if the log has records", false);
+    .option(
+      "--yes",
+      "with --log: append even if the log already has records",
+      false,
+    );
 }
 
 /** Runs in a new log, or in the log that the command names. */
@@ -317,7 +332,7 @@ async function refuseRecords(
   if (nextOffset === lowestOffset) return;
   throw new ProglogError(
     "already_exists",
-    `Cannot run a load that appends to ${log}: it has records from offset ${lowestOffset} on`,
+    `Cannot run a benchmark that appends to ${log}: it already has records, starting at offset ${lowestOffset}`,
     { details: { kind: "bench" } },
   );
 }

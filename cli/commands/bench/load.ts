@@ -258,6 +258,6 @@ function expectCount(actual: number, expected: number): void {
   if (actual === expected) return;
   throw new ProglogError(
     "corrupt",
-    `Cannot trust the figures: ${actual} of ${expected} records were seen`,
+    `Invalid benchmark result: saw ${actual} of ${expected} records`,
   );
 }

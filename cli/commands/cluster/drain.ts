@@ -15,21 +15,20 @@ import { addDryRun, modeOf, printPlan } from "../../shared/plan.ts";
 
 export function drainCommand(): AnyCommand {
   const command = verb("drain", {
-    summary:
-      "prepare the agent at --addr for a stop that clients do not notice",
+    summary: "prepare the agent at --addr to stop without disrupting clients",
     examples: [
       "proglog drain --addr log2:8400",
       "proglog drain --addr log2:8400 --end",
     ],
   });
   return addDryRun(addClientOptions(command))
-    .option("--end", "end the drain", false)
+    .option("--end", "end the drain and return the agent to service", false)
     .action(async (_, own) => {
       const options = clientOptionsOf(own);
       if (options.addrs.length > 1) {
         throw new ProglogError(
           "invalid_argument",
-          "Cannot drain: --addr names several agents; name one",
+          "Cannot drain: --addr lists several agents; specify only one",
         );
       }
       const end = own.opts().end;

@@ -32,7 +32,11 @@ export function featureLevelCommand(): AnyCommand {
   const pin = verb("pin", {
     summary: "reject features above a level, so that rollback stays possible",
     examples: ["proglog feature-level pin", "proglog feature-level pin 2"],
-  }).argument("[level]", "default: the current level", parseLevel);
+  }).argument(
+    "[level]",
+    "level to pin (default: the current level)",
+    parseLevel,
+  );
   const unpin = verb("unpin", {
     summary: "allow the level to rise when a new feature is used",
     examples: ["proglog feature-level unpin"],

@@ -29,7 +29,7 @@ export function leaveCommand(): AnyCommand {
       if (options.addrs.length > 1) {
         throw new ProglogError(
           "invalid_argument",
-          "Cannot leave: --addr names several agents; name the agent to remove",
+          "Cannot leave: --addr lists several agents; specify the agent to remove",
         );
       }
       await askFirst(own, async (client) => {
@@ -44,7 +44,9 @@ export function leaveCommand(): AnyCommand {
       if (options.json || !plan.done) {
         return printPlan(plan, { ...options, more: { node } });
       }
-      printLine(`${node.name} (${node.id}) has left, and stops`);
+      printLine(
+        `${node.name} (${node.id}) has left the cluster and is stopping`,
+      );
     },
   );
 }

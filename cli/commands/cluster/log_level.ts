@@ -18,7 +18,10 @@ export function logLevelCommand(): AnyCommand {
   });
   return addClientOptions(command)
     .addArgument(
-      new Argument("[level]", "in force until it is changed or the agent ends")
+      new Argument(
+        "[level]",
+        "new level; applies until it is changed or the agent exits",
+      )
         .choices(LOG_LEVELS),
     )
     .action(async (asked: string | undefined, _, own) => {

@@ -18,7 +18,7 @@ import { duration } from "../../text/units.ts";
 
 export function membersCommand(): AnyCommand {
   const command = verb("members", {
-    summary: "list all nodes known by gossip, including stopped ones",
+    summary: "list all nodes known to gossip, including stopped ones",
     examples: ["proglog members", "proglog members --watch"],
   });
   return addClientOptions(command)

@@ -20,7 +20,7 @@ export function removeCommand(): AnyCommand {
   const command = verb("remove", {
     summary: "remove a dead node from the cluster",
     examples: ["proglog remove node-3 --dry-run", "proglog remove node-3"],
-  }).argument("<node>", "name or id of the node");
+  }).argument("<node>", "name or ID of the node");
   return addPlanOptions(addClientOptions(command))
     .option("--force", "remove the node even if it is alive", false)
     .action(async (node: string, _, own) => {

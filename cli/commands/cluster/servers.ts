@@ -34,9 +34,10 @@ export function serversCommand(): AnyCommand {
       });
       return;
     }
-    if (servers.length === 0) printRemark("this agent is in no cluster yet");
-    else if (!servers.some(({ isLeader }) => isLeader)) {
-      printRemark("no leader: `proglog health` names the missing nodes");
+    if (servers.length === 0) {
+      printRemark("this agent has not joined a cluster yet");
+    } else if (!servers.some(({ isLeader }) => isLeader)) {
+      printRemark("no leader: `proglog health` lists the missing nodes");
     }
     for (const server of servers) {
       const state = stateOf(server.id) ?? ALIVE;

@@ -21,9 +21,9 @@ export function transferLeaderCommand(): AnyCommand {
   return addClientOptions(command)
     .option(
       "--to <node>",
-      "name or id; default: the voter with the most entries",
+      "name or ID of the new leader (default: the most up-to-date voter)",
     )
-    .option("--log <name>", "log whose leader moves", "default")
+    .option("--log <name>", "log whose leadership to transfer", "default")
     .action(async (_, own) => {
       const options = clientOptionsOf(own);
       const { to, log } = own.opts();

@@ -48,7 +48,7 @@ type CopyCommand = CommandWith<OptionsOf<typeof declareCopy>>;
 
 function declareCopy() {
   const command = verb("copy", {
-    summary: "copy logs, also between clusters; continues where it stopped",
+    summary: "copy logs within or between clusters; resumes where it stopped",
     examples: [
       "proglog copy --from orders --to orders-2026",
       "proglog copy --from prod/orders --to backup/orders --follow",
@@ -58,21 +58,21 @@ function declareCopy() {
   });
   return addClientOptions(command)
     .requiredOption(
-      "--from <place>",
-      "LOG, or CONTEXT/LOG of the config file, or HOST:PORT/LOG; with one * in it, all logs that match",
+      "--from <log>",
+      "source: LOG, CONTEXT/LOG or HOST:PORT/LOG; one * selects all matching logs",
     )
     .requiredOption(
-      "--to <place>",
-      "the same, made where it does not exist; the * is what it was in --from",
+      "--to <log>",
+      "target, in the same forms, created if missing; * stands for the text that it matched in --from",
     )
     .addOption(
       valueOption(
-        "-o, --offset <where>",
-        "where a new copy begins: as with `proglog consume`",
+        "-o, --offset <position>",
+        "where a new copy starts, as in `proglog consume`",
         parseFrom,
       ).default({ start: "earliest", offset: 0 }, "earliest"),
     )
-    .option("-f, --follow", "continue with new records until Ctrl-C", false);
+    .option("-f, --follow", "keep copying new records until Ctrl-C", false);
 }
 
 async function copy(command: CopyCommand): Promise<void> {
@@ -88,7 +88,9 @@ async function copy(command: CopyCommand): Promise<void> {
   );
   const isOfMany = Math.max(...starCounts) > 0;
   if (isOfMany && starCounts.some((count) => count !== 1)) {
-    command.error("to copy many logs, --from and --to have one * each");
+    command.error(
+      "to copy several logs, --from and --to must each contain exactly one *",
+    );
   }
   [from, to].forEach((text, n) => {
     if (named[n] === undefined) warnOfSimilarContext(command, text);
@@ -183,7 +185,7 @@ async function copyBetween(command: CopyCommand, ends: Ends): Promise<Report> {
       target,
       onBegin: ({ next, end }) => {
         if (next > 0 && next < end) {
-          printRemark(`${to} gets ${from} from offset ${next} on`);
+          printRemark(`copying ${from} to ${to} from offset ${next}`);
         }
         progress.stop();
         progress = new Progress("records", follow ? undefined : end - next);

@@ -192,6 +192,6 @@ function noMatch(pattern: string): ProglogError {
 function copiedAgain(pattern: string, to: string): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Cannot copy ${pattern} to ${to}: that name matches, too, and would be copied again`,
+    `Cannot copy ${pattern} to ${to}: the target also matches the pattern and would be copied again`,
   );
 }

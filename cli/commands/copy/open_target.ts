@@ -58,7 +58,7 @@ async function createTarget(
   );
   const omitted = labels.splice(USER_LABELS_MAX).map(([label]) => label);
   if (omitted.length > 0) {
-    warn(`${log} has no room for the labels ${omitted.join(", ")}`);
+    warn(`${log} has too many labels: omitted ${omitted.join(", ")}`);
   }
   try {
     return await client.logs.create(log, {

@@ -17,12 +17,16 @@ export function completionCommand(): AnyCommand {
     ],
   })
     .addArgument(
-      new Argument("<shell>", "your shell").choices(["bash", "zsh", "fish"]),
+      new Argument("<shell>", "shell to generate the script for").choices([
+        "bash",
+        "zsh",
+        "fish",
+      ]),
     )
     .addOption(
       new Option(
         "--values <option>",
-        "print what this option may be here and now: for the scripts",
+        "print the current candidates for an option (used by the completion scripts)",
       ).hideHelp(),
     )
     .action(async (shell, { values }, command) => {

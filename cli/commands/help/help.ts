@@ -10,11 +10,12 @@ import { TOPICS } from "./topics.ts";
 
 export function helpCommand(): AnyCommand {
   return verb("help", {
-    summary: "explain a command or a topic: offsets, times, formats and others",
+    summary:
+      "show help for a command or a topic: offsets, times, formats and others",
     examples: ["proglog help offsets", "proglog help consume"],
   })
     .addArgument(
-      new Argument("[topic]", "one of these").choices([...TOPICS.keys()]),
+      new Argument("[topic]", "topic to show").choices([...TOPICS.keys()]),
     )
     .action((name: string | undefined) => {
       const topic = TOPICS.get(name ?? "");

@@ -9,7 +9,7 @@ export interface Topic {
 
 export const TOPICS: ReadonlyMap<string, Topic> = new Map([
   ["offsets", {
-    summary: "where in a log: numbers, earliest, latest, -10, @TIME",
+    summary: "positions in a log: numbers, earliest, latest, -10, @TIME",
     text: `
 The records of a log have the offsets 0, 1, 2 and so on. An offset is never used
 twice, even after its record was deleted.
@@ -25,16 +25,16 @@ twice, even after its record was deleted.
   $ proglog logs describe orders              # its first and next offset`,
   }],
   ["times", {
-    summary: "how to write times and durations, and which clock counts",
+    summary: "formats of times and durations, and which clock applies",
     text: `
   1h  90m  7d          this long ago; also 250ms, 5s, 1h30m
   08:30                today
   2026-01-31           that day at 00:00
   2026-01-31 08:30     with a time; or ISO 8601: 2026-01-31T08:30:00Z
 
-Times without a zone are local times of this machine. The time of a record is
-when the leader appended it, by the leader's clock. A producer can add a time of
-its own: --json prints it as timestamp_ms; --since and --until do not use it.
+Times without a zone are in this machine's time zone. The time of a record is
+when the leader appended it, by the leader's clock. A producer can add its own
+timestamp: --json prints it as timestamp_ms; --since and --until ignore it.
 
   $ proglog consume --since 08:00 --until 08:30 --format '%t %v\\n'
   $ proglog explain --since 1h`,
@@ -42,34 +42,34 @@ its own: --json prints it as timestamp_ms; --since and --until do not use it.
   ["consistency", {
     summary: "what a read can miss, and what an acknowledgement means",
     text: `
-A record is acknowledged when a majority of the nodes has it on disk. With
---consistency a read returns
+A record is acknowledged when a majority of the nodes has it on disk. The
+--consistency option selects what a read returns:
 
-  linearizable   every record that was acknowledged before it began, from any
+  linearizable   every record acknowledged before the read began, from any
                  node (default)
-  leader         the same, from the leader only
-  local          what the asked node has: it can lack new records, and works
+  leader         the same, but from the leader only
+  local          the records on the contacted node: may be stale, but works
                  without a majority
 
-A write without an answer may be in the log. The command says so, and
-\`proglog consume --offset -10\` shows it.`,
+A write that gets no response may still have been appended. The command reports
+this case; check with \`proglog consume --offset -10\`.`,
   }],
   ["formats", {
     summary: "how records are printed and read: lines, JSON, --format",
     text: `
-  (nothing)      each value, and a newline
-  --raw          values one after another
+  (default)      each value, followed by a newline
+  --raw          values without separators
   --table        offset, time, key and value in columns
-  --json         one object a line: offset, append_time_ms, key, headers, value;
-                 value_base64 for bytes that are not text
+  --json         one object per line: offset, append_time_ms, key, headers,
+                 value; value_base64 for bytes that are not text
   --format TEXT  %o offset   %t time, %T in ms   %k key   %v value
                  %S size of the value   %h headers   %%   \\n \\t \\0
 
 \`proglog produce\` reads lines of text that end in \\n or \\r\\n. It skips a byte
-order mark, and refuses compressed files and UTF-16. With --delimiter it keeps
-all other bytes; --file makes one record of a whole file.
+order mark, and rejects compressed files and UTF-16. With --delimiter it keeps
+all other bytes; --file appends a whole file as one record.
 
-\`proglog produce --json-input\` reads the output of --json, also after jq:
+\`proglog produce --json-input\` reads the output of --json, even after jq:
 
   $ proglog consume --json | proglog produce --json-input --addr other:8400
   $ proglog consume --format '%k=%v\\n'`,
@@ -77,26 +77,26 @@ all other bytes; --file makes one record of a whole file.
   ["certificates", {
     summary: "certificates of agents and clients, and how to renew them",
     text: `
-\`proglog certs init\` creates an authority (ca.pem) and certificates for agents
-(server, peer) and clients (root, nobody), in ~/.proglog or $CONFIG_DIR. The
-common name of a client's certificate is its subject in policy.csv.
+\`proglog certs init\` creates a CA (ca.pem) and certificates for agents (server,
+peer) and clients (root, nobody), in ~/.proglog or $CONFIG_DIR. The common name
+of a client certificate is its subject in policy.csv.
 
-  $ proglog certs issue alice                 # a certificate for alice
-  $ proglog produce hi --as alice             # uses it
+  $ proglog certs issue alice        # create a certificate for alice
+  $ proglog produce hi --as alice    # use it
   $ proglog certs bundle log2 --host log2.example.net
-                                     # the files for another machine
-  $ proglog certs show               # with the days until they expire
-  $ proglog certs renew              # agents load the new files by themselves
+                                     # create the files for another machine
+  $ proglog certs show               # show the days until they expire
+  $ proglog certs renew              # agents reload the files automatically
 
 Keep ca-key.pem away from the agents: its holder can act as anyone.`,
   }],
   ["contexts", {
     summary:
-      "names for clusters and users; options in files and the environment",
+      "named clusters and users; options in config files and the environment",
     text: `
-An option comes from the command line, else from the environment (PROGLOG_ADDR
-for --addr), else from the config file: --config-file, or config.yaml in
-~/.proglog or $CONFIG_DIR. Contexts in this file name clusters and users:
+Options are read from the command line first, then the environment (PROGLOG_ADDR
+for --addr), then the config file: --config-file, or config.yaml in ~/.proglog
+or $CONFIG_DIR. A context in that file names a cluster and a user:
 
   context: dev
   contexts:
@@ -109,14 +109,14 @@ for --addr), else from the config file: --config-file, or config.yaml in
   $ proglog config check FILE`,
   }],
   ["exit-codes", {
-    summary: "0 done, 1 failed, 2 wrong usage, 3 needs attention",
+    summary: "0 success, 1 failure, 2 usage error, 3 needs attention",
     text: `
-  0          done
-  1          failed; stderr has the reason and what to do
-  2          wrong usage: an unknown option, or an invalid value
+  0          success
+  1          failure; stderr has the reason and a suggested fix
+  2          usage error: an unknown option, or an invalid value
   3          health, doctor: the cluster works, but something needs attention
-  130, 143   ended by Ctrl-C or SIGTERM before the end; what was printed until
-             then is done
+  130, 143   interrupted by Ctrl-C or SIGTERM; everything reported until then
+             was completed
 
   $ proglog health --wait --timeout 60s && ./after_the_start.sh`,
   }],

@@ -26,7 +26,8 @@ import { duration, sizeText } from "../../text/units.ts";
 
 export function cursorsCommand(): AnyCommand {
   return verb("cursors", {
-    summary: "stored positions of readers, and their lag",
+    summary:
+      "list, reset and delete cursors: the stored positions of consumers",
     examples: [
       "proglog cursors",
       "proglog cursors reset billing --to -100 --dry-run",
@@ -39,7 +40,7 @@ export function cursorsCommand(): AnyCommand {
 
 function listCommand(): AnyCommand {
   const command = verb("list", {
-    summary: "show the cursors and work queues of one log, or of all",
+    summary: "list cursors and work queues, with their lag",
     examples: ["proglog cursors list --log orders/eu"],
   });
   return addClientOptions(command)
@@ -67,18 +68,18 @@ function listCommand(): AnyCommand {
 
 function resetCommand(): AnyCommand {
   const command = verb("reset", {
-    summary: "move a cursor forward or back; its readers continue from there",
+    summary: "move a cursor forward or back; its consumers continue from there",
     examples: [
       "proglog cursors reset billing --to earliest --dry-run",
       "proglog cursors reset billing --to 2026-01-31T08:00:00Z",
     ],
-  }).argument("<cursor>", "its name");
+  }).argument("<cursor>", "name of the cursor");
   return addPlanOptions(addClientOptions(command))
     .option("--log <name>", "log of the cursor", "default")
     .addOption(
       valueOption(
-        "--to <where>",
-        "a number, earliest, latest, -N for the last N, or @TIME such as @1h or @2026-01-31",
+        "--to <position>",
+        "new position: an offset, earliest, latest, -N for the last N records, or @TIME such as @1h or @2026-01-31",
         parseFrom,
       ).makeOptionMandatory(),
     )
@@ -101,7 +102,7 @@ function deleteCommand(): AnyCommand {
   const command = verb("delete", {
     summary: "delete a cursor",
     examples: ["proglog cursors delete billing --dry-run"],
-  }).argument("<cursor>", "its name");
+  }).argument("<cursor>", "name of the cursor");
   return addPlanOptions(addClientOptions(command))
     .option("--log <name>", "log of the cursor", "default")
     .action(async (cursor: string, _, own) => {

@@ -36,8 +36,7 @@ import { duration, type Parsed, sizeText } from "../../text/units.ts";
 
 export function logsCommand(): AnyCommand {
   return verb("logs", {
-    summary:
-      "list, create and change logs: one for each topic, device or session",
+    summary: "list, create and change logs: one per topic, device or session",
     examples: ["proglog logs", "proglog logs create orders/eu"],
   })
     .addCommand(listCommand(), { isDefault: true })
@@ -52,7 +51,7 @@ function listCommand(): AnyCommand {
   const command = verb("list", {
     summary: "list all logs, or those with a prefix",
     examples: ["proglog logs list orders/"],
-  }).argument("[prefix]", "first characters of the names", "");
+  }).argument("[prefix]", "list only logs whose names start with this", "");
   return addClientOptions(command)
     .action(async (prefix: string, _, own) => {
       const options = clientOptionsOf(own);
@@ -140,12 +139,12 @@ async function previewRetention(logs: Logs, name: string): Promise<AlteredLog> {
 }
 
 function settingsVerb(name: string, about: Parameters<typeof verb>[1]) {
-  const command = verb(name, about).argument("<log>", "its name");
+  const command = verb(name, about).argument("<log>", "name of the log");
   return addClientOptions(addOptions(command, logRetentionOptions()))
     .addOption(
       listOption(
         "--label <key=value>",
-        "an empty value removes it",
+        "set a label; an empty value removes it",
         parseLabel,
       ),
     );
@@ -162,9 +161,9 @@ function changesOf(values: OptionsOf<typeof settingsVerb>): LogChanges {
 
 function describeCommand(): AnyCommand {
   const command = verb("describe", {
-    summary: "show one log and its readers",
+    summary: "show a log and its cursors",
     examples: ["proglog logs describe orders/eu"],
-  }).argument("<log>", "its name");
+  }).argument("<log>", "name of the log");
   return addClientOptions(command)
     .action(async (log: string, _, own) => {
       const options = clientOptionsOf(own);
@@ -188,9 +187,9 @@ function describeCommand(): AnyCommand {
 
 function renameCommand(): AnyCommand {
   const command = verb("rename", {
-    summary: "rename a log; its records and cursors stay",
+    summary: "rename a log, keeping its records and cursors",
     examples: ["proglog logs rename orders/eu orders/europe"],
-  }).argument("<log>", "its name").argument("<new-name>", "its new name");
+  }).argument("<log>", "name of the log").argument("<new-name>", "new name");
   return addClientOptions(command)
     .action(async (log: string, newName: string, _, own) => {
       const options = clientOptionsOf(own);
@@ -207,7 +206,7 @@ function deleteCommand(): AnyCommand {
   const command = verb("delete", {
     summary: "delete a log with its records and cursors",
     examples: ["proglog logs delete orders/eu --dry-run"],
-  }).argument("<log>", "its name");
+  }).argument("<log>", "name of the log");
   return addPlanOptions(addClientOptions(command))
     .action(async (log: string, _, own) => {
       const options = clientOptionsOf(own);
@@ -257,7 +256,7 @@ function logLines(log: LogInfo): string[] {
     .map(([key, value]) => `${key}=${value}`).join(" ");
   const by = log.createdBy === "" ? "" : ` by ${log.createdBy}`;
   const made = log.createdMs === undefined
-    ? "there from the start"
+    ? "with the cluster"
     : `${localSecond(log.createdMs)}${by}`;
   return table([
     ["log", `${log.name} (number ${log.id})`],
@@ -271,7 +270,7 @@ function logLines(log: LogInfo): string[] {
 function retentionInWords(log: Required<LogRetention>): string {
   const { retentionBytes: bytes, retentionMs: ms } = log;
   if (bytes === "default" && ms === "default") {
-    return "what --retention-bytes and --retention-age of the agents say";
+    return "the agents' --retention-bytes and --retention-age";
   }
   const size = bytes === "default"
     ? "the agents' --retention-bytes"
@@ -308,5 +307,5 @@ function parseLabel(text: string): Parsed<[string, string]> {
   if (key !== "" && rest.length > 0) {
     return { ok: true, value: [key, rest.join("=")] };
   }
-  return { ok: false, message: `"${text}" is no label: write key=value` };
+  return { ok: false, message: `Invalid label "${text}": use key=value` };
 }

@@ -50,7 +50,7 @@ export function trimCommand(): AnyCommand {
   return addPlanOptions(addClientOptions(command))
     .addOption(
       valueOption(
-        "--before <where>",
+        "--before <position>",
         "new start of the log: an offset, or a local time such as 7d (ago), 08:30, 2026-01-31, or ISO 8601",
         (text) => parseBefore(text, Date.now()),
       ).makeOptionMandatory(),
@@ -119,7 +119,9 @@ async function trimAll(
   if (failed.length === 0) return;
   throw new ProglogError(
     "unavailable",
-    `Not trimmed on ${failed.join(", ")}: run it again when they are back`,
+    `Not trimmed on ${
+      failed.join(", ")
+    }: run the command again when they are reachable`,
   );
 }
 
@@ -134,7 +136,7 @@ export function parseBefore(
   const time = parseMoment(
     text.replace(/^@/, ""),
     nowMs,
-    `"${text}" is neither an offset nor a time: write 1000000, 7d (ago), 08:30, 2026-01-31 or 2026-01-31T08:30:00Z`,
+    `Invalid offset or time "${text}": use a form such as 1000000, 7d (ago), 08:30, 2026-01-31 or 2026-01-31T08:30:00Z`,
   );
   if (!time.ok) return time;
   return time.value <= nowMs

@@ -40,15 +40,9 @@ export function quorumInWords({ nodes }: ClusterLook): string {
   const silent = voters.filter(({ status }) => status === undefined);
   const up = voters.length - silent.length;
   const needed = majority(voters.length);
-  const missing = silent.length === 0
-    ? ""
-    : `: ${silent.map(({ name }) => name).join(", ")} ${
-      silent.length === 1 ? "does" : "do"
-    } not`;
-  const verb = up === 1 ? "answers" : "answer";
-  return `${up} of ${voters.length} voters ${verb}, ${needed} ${
-    needed === 1 ? "is" : "are"
-  } needed${missing}`;
+  const names = silent.map(({ name }) => name).join(", ");
+  const missing = silent.length === 0 ? "" : ` (unreachable: ${names})`;
+  return `${up} of ${voters.length} voters reachable, ${needed} needed${missing}`;
 }
 
 function leadership(look: ClusterLook): Finding[] {
@@ -57,16 +51,15 @@ function leadership(look: ClusterLook): Finding[] {
     return [{
       severity: "down",
       node: "",
-      problem: "this agent is in no cluster yet",
-      remedy: "It is added to one when what is named below is there",
+      problem: "this agent has not joined a cluster yet",
+      remedy: "It joins one when the problems listed below are resolved",
     }];
   }
   return [{
     severity: "down",
     node: "",
     problem: `no leader: ${quorumInWords(look)}`,
-    remedy:
-      "Start the agents that do not answer, and repair what is listed below",
+    remedy: "Start the unreachable agents, and fix the problems listed below",
   }];
 }
 
@@ -120,7 +113,7 @@ function ofNode(
       ? ` with version ${featureLevel.minVersion} or later`
       : "";
     return [care(
-      `does not answer at ${node.address}${since}`,
+      `is unreachable at ${node.address}${since}`,
       `Start it again${version}, or remove it with \`proglog remove ${name}\``,
     )];
   }
@@ -132,7 +125,7 @@ function ofNode(
       `is ${progress.lagRecords} records (${
         duration(Number(progress.lagMs))
       }) behind`,
-      "Check its disk and network; it catches up by itself",
+      "Check its disk and network; it catches up automatically",
     ));
   }
   return found;
@@ -145,8 +138,8 @@ function describeFailedCheck(
   switch (name) {
     case "disk_writable":
       return [
-        `appends are refused: ${problem}`,
-        "They resume by themselves when the cause is gone",
+        `appends are rejected: ${problem}`,
+        "Appends resume automatically when the cause is fixed",
       ];
     case "records_complete":
       return [
@@ -156,7 +149,7 @@ function describeFailedCheck(
     default:
       return [
         `fails the check ${name}: ${problem}`,
-        "The check passes by itself when its cause is gone",
+        "The check passes again when its cause is fixed",
       ];
   }
 }
@@ -173,8 +166,8 @@ function* ofStatus(
   );
   if (status.tls && daysLeft < CERTIFICATE_DAYS_MIN) {
     yield [
-      `has a certificate that ends in ${daysLeft} days`,
-      "Make new ones with `proglog certs renew`: agents load them without a restart",
+      `has a certificate that expires in ${daysLeft} days`,
+      "Renew the certificates with `proglog certs renew`: agents reload them without a restart",
     ];
   }
   if (Number(status.diskFreeBytes) < FREE_BYTES_MIN) {

@@ -39,16 +39,16 @@ const CONNECT_MS_MAX = 2_000;
 export function ofCertificates(directory: string): Diagnosis[] {
   try {
     return describeCertificates(directory, Date.now()).map((one) => ({
-      what: `certificate ${one.file} ends in ${one.daysLeft} days`,
+      what: `certificate ${one.file} expires in ${one.daysLeft} days`,
       remedy: one.daysLeft < DAYS_LEFT_WARNING
-        ? "Make new ones with `proglog certs renew`"
+        ? "Renew the certificates with `proglog certs renew`"
         : undefined,
     }));
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return [{
       what: error.message,
-      remedy: "Make them with `proglog certs init`, or set CONFIG_DIR",
+      remedy: "Create them with `proglog certs init`, or set CONFIG_DIR",
     }];
   }
 }
@@ -56,9 +56,9 @@ export function ofCertificates(directory: string): Diagnosis[] {
 export function ofOpenFiles(): Diagnosis {
   const max = openFilesMax();
   return {
-    what: `${max} files may be open at once`,
+    what: `the open file limit is ${max}`,
     remedy: max < OPEN_FILES_MIN
-      ? "Raise it with `ulimit -n` or LimitNOFILE: each connection is one"
+      ? "Raise it with `ulimit -n` or LimitNOFILE: each connection uses a file descriptor"
       : undefined,
   };
 }
@@ -83,12 +83,12 @@ export async function ofDisk(directory: string): Promise<Diagnosis> {
   }
   const [medianMs = 0, mostMs = 0, worstMs = 0] = ranked(tookMs);
   return {
-    what: `a sync in ${directory} takes ${medianMs.toFixed(1)} ms, ${
+    what: `a sync in ${directory} takes ${medianMs.toFixed(1)} ms (maximum ${
       worstMs.toFixed(1)
-    } ms at the most`,
+    } ms)`,
     // One hiccup among all is what any shared disk has.
     remedy: mostMs > SYNC_MS_MAX
-      ? "Each write waits for it: use a separate disk with a power-protected cache"
+      ? "Every write waits for a sync: use a dedicated disk with a power-protected cache"
       : undefined,
   };
 }
@@ -110,8 +110,11 @@ export async function ofNodes(
   const version = look.nodes.find(({ status }) => status)?.status?.version;
   const ofEach = await Promise.all(look.nodes.map(async (node) => [
     await ofClock(node, options),
-    await ofPort(`gossip of ${node.name}`, options.gossip.get(node.id)),
-    await ofPort(`RPC of ${node.name}`, node.address),
+    await ofPort(
+      `the gossip port of ${node.name}`,
+      options.gossip.get(node.id),
+    ),
+    await ofPort(`the RPC port of ${node.name}`, node.address),
     node.status === undefined ? await ofHandshake(node, options) : undefined,
   ]));
   return [
@@ -119,7 +122,7 @@ export async function ofNodes(
       what: `the nodes run version ${versions ?? version ?? "unknown"}`,
       remedy: versions === undefined
         ? undefined
-        : "Upgrade the others: two versions are for the time of an upgrade",
+        : "Finish the upgrade: mixed versions are meant to be temporary",
     },
     ...ofEach.flat().filter((one) => one !== undefined),
   ];
@@ -143,7 +146,7 @@ async function ofClock(
           aheadMs > 0 ? "ahead of" : "behind"
         }`
         : "agrees with"
-    } ours`,
+    } the local clock`,
     remedy: isOff
       ? "Synchronize both clocks: retention by age and append times use them"
       : undefined,
@@ -168,7 +171,7 @@ async function ofHandshake(
     return {
       what: `${name}: ${error.message}`,
       remedy:
-        "Nodes need certificates of one authority with the names by which others reach them: `proglog certs renew --host NAME`",
+        "Node certificates must come from the same CA and contain the names that others connect to: `proglog certs renew --host NAME`",
     };
   }
 }
@@ -179,13 +182,13 @@ async function ofPort(
 ): Promise<Diagnosis> {
   const endpoint = parseEndpoint(address ?? "");
   const failure = endpoint === undefined
-    ? "its address is not known"
+    ? "its address is unknown"
     : await unreachableAt(endpoint);
   return failure === undefined
-    ? { what: `${what} is reached at ${address}` }
+    ? { what: `${what} is reachable at ${address}` }
     : {
-      what: `${what} is not reached at ${address ?? "any address"}: ${failure}`,
+      what: `${what} is unreachable at ${address ?? "any address"}: ${failure}`,
       remedy:
-        "Start it, or open the port in the firewalls: nodes need both ports, gossip also over UDP",
+        "Start the node, or open the port in the firewall: nodes need both ports, and gossip also uses UDP",
     };
 }

@@ -30,13 +30,13 @@ import { type Line, printLines } from "../../terminal/lines.ts";
 
 export function doctorCommand(): AnyCommand {
   const command = verb("doctor", {
-    summary: "find problems here and on all nodes, with their solution",
+    summary: "diagnose this machine and all nodes, and suggest fixes",
     examples: ["proglog doctor", "proglog doctor --dir /var/lib/proglog"],
   });
   return addClientOptions(command)
     .option(
       "--dir <path>",
-      "directory in which to measure the disk's syncs",
+      "directory in which to measure disk sync latency",
       ".",
     )
     .action(async (_, own) => {

@@ -23,7 +23,7 @@ const DAY_MS = 86_400_000;
 
 export function explainCommand(): AnyCommand {
   const command = verb("explain", {
-    summary: "explain changes of leader and refused writes",
+    summary: "explain leader changes and rejected writes",
     examples: ["proglog explain", "proglog explain --since 10m --events"],
   });
   return addClientOptions(command)
@@ -46,7 +46,7 @@ export function explainCommand(): AnyCommand {
         ...explanations.flatMap(explanationLines),
         ...(explanations.length === 0
           ? [{
-            text: "The leader did not change, nothing was refused or stalled",
+            text: "No leader changes, rejected writes or stalls",
           }]
           : []),
         ...findings.map(findingLine),

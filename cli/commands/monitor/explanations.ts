@@ -127,7 +127,7 @@ function wanted({ before, now, around }: Case): Cause | undefined {
     Math.abs(timeMs - now.timeMs) <= Math.abs(timeMs - before.timeMs)
   );
   if (transfer !== undefined) {
-    const why = `${transfer.fields["subject"]} handed leadership over`;
+    const why = `${transfer.fields["subject"]} transferred leadership`;
     return { why, evidence: [transfer] };
   }
   const drain = acts.find(({ node, fields }) =>
@@ -153,7 +153,7 @@ function wanted({ before, now, around }: Case): Cause | undefined {
   );
   return leaving === undefined
     ? undefined
-    : { why: `${old} was stopped in order`, evidence: [leaving] };
+    : { why: `${old} was shut down gracefully`, evidence: [leaving] };
 }
 
 /** Killed, crashed, without power: its own lines are lost with it. */
@@ -167,10 +167,8 @@ function ended({ before, now, around, timeline }: Case): Cause | undefined {
   );
   const startedMs = timeline.startedMs.get(old);
   const after = startedMs === undefined
-    ? "it does not answer now, either"
-    : `it was started again ${
-      duration(Math.max(0, startedMs - now.timeMs))
-    } later`;
+    ? "it is still unreachable"
+    : `it was restarted ${duration(Math.max(0, startedMs - now.timeMs))} later`;
   return {
     why:
       `the process of ${old} ended without a log line (killed, crashed, or its machine failed); ${after}`,
@@ -205,8 +203,8 @@ function forgotten({ before, now, timeline }: Case): Cause | undefined {
   const startedMs = timeline.startedMs.get(old) ?? Infinity;
   return {
     why: startedMs <= now.timeMs
-      ? `${old} ran; what it logged then is not kept any more`
-      : `${old} was restarted since; what it logged then is lost`,
+      ? `${old} was running, but its log lines from that time are no longer kept`
+      : `${old} has been restarted since, so its log lines from that time are lost`,
     evidence: [],
   };
 }
@@ -244,7 +242,7 @@ function awayOf(one: Case, nodes: ReadonlySet<string>) {
   const still = [...new Set(stalls.map(({ node }) => node))];
   const words = [
     ...down.length === 0 ? [] : [`${listOf(down)} down`],
-    ...still.length === 0 ? [] : [`${still.join(" and ")} stood still`],
+    ...still.length === 0 ? [] : [`${still.join(" and ")} stalled`],
   ].join(", and ");
   const gone = around.filter((event) =>
     down.some((node) => isGone(event, node))
@@ -299,7 +297,7 @@ function diskTrouble({ before, around }: Case): Cause | undefined {
   if (isFull || full !== undefined && !isOther) {
     const problem = full === undefined ? "" : `: ${problemOf(full)}`;
     return {
-      why: `the disk of ${old} takes no more records${problem}`,
+      why: `the disk of ${old} stopped accepting records${problem}`,
       evidence: full === undefined ? evidence : [...evidence, full],
     };
   }
@@ -325,7 +323,7 @@ function stoodStill({ before, now, around }: Case): Cause | undefined {
   const seconds = Number(still.fields["took_ms"]) / 1_000;
   return {
     why:
-      `the process of ${before.leader} stood still for ${seconds} s (paused, or without CPU)`,
+      `the process of ${before.leader} stalled for ${seconds} s (paused, or starved of CPU)`,
     evidence: [still],
   };
 }
@@ -341,7 +339,7 @@ function cutOff(one: Case): Cause {
   const away = words === "" ? "" : ` (${words})`;
   return {
     why:
-      `${old} ran, and a majority did not hear it${away}: the network between them was cut, slow or lost packets`,
+      `${old} was running, but could not reach a majority${away}: the network was partitioned, slow or losing packets`,
     evidence,
   };
 }
@@ -358,7 +356,7 @@ function refusals(events: readonly TimelineEvent[]): Explanation[] {
   };
   return events.filter(begins).map((event) => ({
     timeMs: event.timeMs,
-    what: `${event.node} refused appends`,
+    what: `${event.node} rejected appends`,
     why: problemOf(event),
     evidence: [event],
   }));
@@ -383,15 +381,13 @@ function stallOf(
   { node, message, fields }: TimelineEvent,
 ): Pick<Explanation, "what" | "why"> | undefined {
   if (message === WORDS.stoodStill) {
-    const what = `${node} stood still for ${
-      Number(fields["took_ms"]) / 1_000
-    } s`;
-    return { what, why: "its process was paused, or had no CPU" };
+    const what = `${node} stalled for ${Number(fields["took_ms"]) / 1_000} s`;
+    return { what, why: "its process was paused or starved of CPU" };
   }
   const tookMs = Number(fields["last_ms"]);
   return message === WORDS.slowSyncs && tookMs >= SLOW_SYNC_MS
     ? {
-      what: `writes on ${node} waited`,
+      what: `writes on ${node} were delayed`,
       why: `its disk is too slow: a sync took ${tookMs / 1_000} s`,
     }
     : undefined;

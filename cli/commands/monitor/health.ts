@@ -44,7 +44,7 @@ interface Health {
 export function healthCommand(): AnyCommand {
   const command = verb("health", {
     summary:
-      "check whether the cluster works: exit code 0, 1 if not, 3 if something needs attention",
+      "check the health of the cluster: exit code 0 if healthy, 1 if down, 3 if something needs attention",
     examples: [
       "proglog health",
       "proglog health --wait --timeout 60s && ./after_the_start.sh",
@@ -53,11 +53,23 @@ export function healthCommand(): AnyCommand {
     ],
   });
   return addClientOptions(command)
-    .option("--wait", "wait until the cluster works, at most --timeout", false)
+    .option(
+      "--wait",
+      "wait until the cluster is healthy, up to --timeout",
+      false,
+    )
     .option("--watch", "report every change until Ctrl-C", false)
-    .option("--live", "only check that the agent at --http-addr runs", false)
+    .option(
+      "--live",
+      "only check that the agent at --http-addr is running",
+      false,
+    )
     .addOption(
-      valueOption("--http-addr <host:port>", "for --live", parseHostPort)
+      valueOption(
+        "--http-addr <host:port>",
+        "HTTP address of the agent, for --live",
+        parseHostPort,
+      )
         .default(HTTP_DEFAULT, formatEndpoint(HTTP_DEFAULT)),
     )
     .action(async (_, own) => {
@@ -93,9 +105,13 @@ async function checkLife(
     if (answer.ok) return;
     throw new Error(`status ${answer.status}`);
   } catch (cause) {
-    throw new ProglogError("unavailable", `No agent lives at ${where}`, {
-      cause,
-    });
+    throw new ProglogError(
+      "unavailable",
+      `The liveness check at ${where} failed`,
+      {
+        cause,
+      },
+    );
   }
 }
 
@@ -140,9 +156,7 @@ async function askOrDown(options: ClientOptions): Promise<Health> {
 function judge(look: ClusterLook): Health {
   const findings = findingsOf(look, Date.now());
   const isDown = findings.some(({ severity }) => severity === "down");
-  const led = look.leader === undefined
-    ? "nobody leads"
-    : `${look.leader} leads`;
+  const led = look.leader === undefined ? "no leader" : `${look.leader} leads`;
   return {
     status: isDown ? "down" : findings.length > 0 ? "care" : "healthy",
     summary: `${quorumInWords(look)}; ${led}`,

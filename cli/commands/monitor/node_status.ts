@@ -45,7 +45,7 @@ function logLines(log: LogStatus): string[] {
     } in ${log.segmentCount} segments, index ${log.lastIndex}, term ${log.lastTerm}`,
   ];
   if (log.appendBlocked !== "") {
-    lines.push(`          appends are refused: ${log.appendBlocked}`);
+    lines.push(`          appends are rejected: ${log.appendBlocked}`);
   }
   for (const damage of log.damage) lines.push(damageLine(damage));
   if (log.atRisk !== "") lines.push(`          at risk: ${log.atRisk}`);
@@ -67,7 +67,7 @@ function raftLines(raft: RaftStatus): string[] {
   if (raft.isLeader) lines.push(`          ${toleranceInWords(raft)}`);
   if (raft.isDoubtful) {
     lines.push(
-      "          may lack records that it acknowledged, and elects nobody before it has them again",
+      "          may have lost acknowledged records, and does not vote until it has recovered them",
     );
   }
   return [...lines, ...raft.replicas.map((one) => replicaLine(raft, one))];
@@ -87,18 +87,18 @@ function replicaLine(raft: RaftStatus, replica: ReplicaStatus): string {
   const head = `          ${name}  ${address}  `;
   if (replica.isLeader) return `${head}leader`;
   if (!raft.isLeader) return `${head}${role}`;
-  if (!replica.isHeard) return `${head}${role}, not heard yet`;
+  if (!replica.isHeard) return `${head}${role}, no contact yet`;
   const lag = lagRecords === 0n
     ? "up to date"
     : `${lagRecords} records (${(Number(lagMs) / 1000).toFixed(1)} s) behind`;
   const lost = replica.lostIndex === 0n
     ? ""
-    : `, lost what it had acknowledged up to entry ${replica.lostIndex}`;
-  return `${head}${role}, ${state}, ${lag}, heard ${silentMs} ms ago${blocked}${lost}`;
+    : `, lost acknowledged entries up to ${replica.lostIndex}`;
+  return `${head}${role}, ${state}, ${lag}, last contact ${silentMs} ms ago${blocked}${lost}`;
 }
 
 function fsyncInWords(fsync: string): string {
   return fsync === "always"
     ? "always: an acknowledged record is on disk"
-    : `${fsync}: one loss of power can cost acknowledged records`;
+    : `${fsync}: a power failure can lose acknowledged records`;
 }

@@ -46,7 +46,7 @@ export function statusCommand(): AnyCommand {
     ],
   });
   return addClientOptions(command)
-    .argument("[node]", "name or id of one node")
+    .argument("[node]", "name or ID of a node")
     .option("--watch", "show every change until Ctrl-C", false)
     .action(async (node: string | undefined, _, own) => {
       const options = clientOptionsOf(own);
@@ -120,7 +120,7 @@ function nodeLines(
   if (found?.status === undefined) {
     const why = found === undefined
       ? `There is no node "${node}" in the cluster`
-      : `The node ${found.name} does not answer at ${found.address}`;
+      : `The node ${found.name} is unreachable at ${found.address}`;
     throw new ProglogError(
       found === undefined ? "not_found" : "unavailable",
       why,

@@ -20,7 +20,7 @@ import { type Order, ORDERS, topLines, type View } from "./top_view.ts";
 import { parseDurationMs } from "../../text/units.ts";
 import { type Line, pause, printLines } from "../../terminal/lines.ts";
 
-const FOOTER = " q quit  logs by: r rate s size n name";
+const FOOTER = " q quit  sort logs by: r rate s size n name";
 /** Of a pipe: all there is. */
 const ENDLESS = { columns: 200, rows: 1_000 };
 /** After this time a node is shown as silent. */
@@ -29,7 +29,8 @@ const HISTORY_MAX = 500;
 
 export function topCommand(): AnyCommand {
   const command = verb("top", {
-    summary: "show the cluster live: nodes, rates, busiest logs, lags",
+    summary:
+      "show live cluster activity: nodes, rates, busiest logs, consumer lag",
     examples: [
       "proglog top",
       "proglog top --interval 5s",

@@ -63,7 +63,7 @@ async function watchAsText(
   for (;;) {
     const lines = await show().catch((error): Line[] => {
       if (shown === undefined || !isProglogError(error)) throw error;
-      return [{ text: `NO ANSWER: ${error.message}` }];
+      return [{ text: `NO RESPONSE: ${error.message}` }];
     });
     const text = lines.map((line) => line.text).join("\n");
     if (text !== shown) {

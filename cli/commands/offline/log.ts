@@ -43,7 +43,7 @@ export function logCommand(): AnyCommand {
 
 function verifyCommand(): AnyCommand {
   return verb("verify", {
-    summary: "check every byte; print JSON; exit 1 if there is damage",
+    summary: "check all data and print a JSON report; exit 1 if it is damaged",
     examples: ["proglog log verify ~/.local/state/proglog"],
   })
     .argument("<dir>", "a data directory, or the directory of one log in it")
@@ -54,7 +54,7 @@ function verifyCommand(): AnyCommand {
       if (damaged.length === 0) return;
       throw new ProglogError(
         "corrupt",
-        `There is damage in ${damaged.join(" and ")}`,
+        `Found damage in ${damaged.join(" and ")}`,
         {
           details: { kind: "log_files" },
         },
@@ -68,7 +68,7 @@ function repairCommand(): AnyCommand {
 
 function declareRepair() {
   return verb("repair", {
-    summary: "replace damaged entries by those of a copy of the log",
+    summary: "replace damaged entries with those from a copy of the log",
     examples: [
       "proglog log repair ~/.local/state/proglog",
       "proglog log repair ~/.local/state/proglog --from /backup --dry-run",
@@ -78,9 +78,12 @@ function declareRepair() {
     .argument("<dir>", "a data directory, or the directory of one log in it")
     .option(
       "--from <dir>",
-      "a copy of this log or of another node's; without it, only list what is lost",
+      "a copy of this log, or another node's log; without it, only list what is lost",
     )
-    .option("--dry-run", "list what would be repaired and change nothing");
+    .option(
+      "--dry-run",
+      "list what would be repaired, without changing anything",
+    );
 }
 
 async function repair(
@@ -107,7 +110,7 @@ async function repair(
   if (damaged.length === 0) return;
   throw new ProglogError(
     "corrupt",
-    `There is damage in ${damaged.join(" and ")}`,
+    `Found damage in ${damaged.join(" and ")}`,
     { details: { kind: "log_files" } },
   );
 }
@@ -209,7 +212,7 @@ function upgradeCommand(): AnyCommand {
 
 function declareUpgrade() {
   return verb("upgrade", {
-    summary: "convert the data of an older version; the old files stay",
+    summary: "convert the data of an older version; the old files are kept",
     examples: [
       "proglog log upgrade ~/.proglog/data",
       "proglog log upgrade /old/data --to /var/lib/proglog",
@@ -221,7 +224,7 @@ function declareUpgrade() {
     )
     .option(
       "--to <dir>",
-      "directory for the new files (default: beside the old ones)",
+      "directory for the new files (default: next to the old ones)",
     )
     .option("--json", "print JSON", false);
 }
@@ -232,7 +235,9 @@ async function upgrade(
   command: AnyCommand,
 ): Promise<void> {
   if (to !== undefined && directories.length > 1) {
-    command.error("--to is for one directory: name them one by one");
+    command.error(
+      "--to accepts only one source directory: convert them one at a time",
+    );
   }
   for (const directory of directories) {
     const from = resolve(directory);
@@ -266,11 +271,11 @@ async function upgradeOne(from: string, to: string): Promise<Upgraded> {
 
 function* inWords({ from, to, outcome, recordCount }: Upgraded) {
   if (outcome === "done_before") {
-    yield `${to}: this version reads it already`;
+    yield `${to}: already in the current format`;
     return;
   }
-  yield `${to}: ${recordCount} records, which this version reads`;
-  yield `start its agent with --data-dir ${to}; the old files in ${from}/logs can go when all is well`;
+  yield `${to}: converted ${recordCount} records to the current format`;
+  yield `start its agent with --data-dir ${to}; once it works, you can delete the old files in ${from}/logs`;
 }
 
 function asJson({ from, to, outcome, entryCount, recordCount }: Upgraded) {

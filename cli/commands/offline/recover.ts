@@ -25,7 +25,7 @@ import { table } from "../../text/table.ts";
 
 export function recoverCommand(): AnyCommand {
   return verb("recover", {
-    summary: "start a new cluster from one node after most nodes are lost",
+    summary: "start a new cluster from one node after a majority is lost",
     examples: [
       "proglog recover /mnt/log1 /mnt/log2",
       "proglog recover /mnt/log1 /mnt/log2 --yes",
@@ -33,11 +33,11 @@ export function recoverCommand(): AnyCommand {
   })
     .argument(
       "<dir...>",
-      "data directories of all remaining agents, stopped",
+      "data directories of all surviving agents, which must be stopped",
     )
     .option(
       "--yes",
-      "make the node with the most entries a cluster of one, with a new identity",
+      "turn the node with the most entries into a single-node cluster with a new identity",
       false,
     )
     .option("--json", "print JSON", false)
@@ -76,7 +76,7 @@ function notLost(
   const count = `${survivors.length} of ${votersIn(configuration).length}`;
   return new ProglogError(
     "already_exists",
-    `Cannot recover what is not lost: ${count} voters are here, which is a majority`,
+    `Recovery is not needed: these directories hold ${count} voters, which is a majority`,
     { details: { kind: "majority" } },
   );
 }
@@ -143,9 +143,9 @@ function* resultInWords(
   { directory }: Survivor,
   { clusterId, copies }: AloneResult,
 ) {
-  yield `${directory} is cluster ${clusterId} now, with one node`;
+  yield `${directory} is now the single-node cluster ${clusterId}`;
   yield `copies of the changed files: ${copies}`;
-  yield "start its agent as before; then others, with empty data directories and --join";
+  yield "start its agent as before, then start the others with empty data directories and --join";
 }
 
 function foundJson(

@@ -53,7 +53,7 @@ interface Action {
 
 export function retryCommand(): AnyCommand {
   return changeCommand("retry", {
-    summary: "run jobs now: delayed, failed, running or dead ones",
+    summary: "run delayed, failed, running or dead jobs again now",
     examples: [
       "proglog queues retry jobs 42",
       "proglog queues retry jobs --all dead --dry-run",
@@ -70,12 +70,13 @@ export function retryCommand(): AnyCommand {
 export function discardCommand(): AnyCommand {
   const reason = new Option(
     "--reason <text>",
-    "the reason in the dead letters",
+    "reason to record in the dead letters",
   );
   const drop = new Option("--drop", "finish open jobs without a dead letter")
     .default(false).conflicts("reason");
   return changeCommand("discard", {
-    summary: "give up jobs: an open one becomes dead, a dead one is resolved",
+    summary:
+      "give up on jobs: open jobs become dead, and dead jobs are resolved",
     examples: [
       "proglog queues discard jobs 42 --reason 'order was cancelled'",
       "proglog queues discard jobs --all dead --dry-run",
@@ -94,7 +95,7 @@ export function discardCommand(): AnyCommand {
 }
 
 function changeCommand(name: string, about: Parameters<typeof verb>[1]) {
-  const all = new Option("--all <state>", "all jobs in this state")
+  const all = new Option("--all <state>", "select all jobs in this state")
     .choices(UNFINISHED_JOB_STATES).conflicts("letter");
   return addPlanOptions(jobCommand(name, about))
     .argument(
@@ -120,7 +121,7 @@ async function change(
 ): Promise<void> {
   const { all } = command.opts();
   if ((all === undefined) === (target.offsets.length === 0)) {
-    command.error("give either the offsets of the jobs or --all <state>");
+    command.error("specify either job offsets or --all <state>");
   }
   const options = clientOptionsOf(command);
   // The selection is made once, so that only the jobs that were confirmed change.
@@ -242,7 +243,7 @@ function reportSkipped(
     `Cannot ${action.verb} ${noun} ${job.offset}: ${job.reason}`
   );
   if (skipped.length > messages.length) {
-    messages.push(`Skipped ${counted(skipped.length, noun)} in all`);
+    messages.push(`Skipped ${counted(skipped.length, noun)} in total`);
   }
   const last = isFailure ? messages.pop() : undefined;
   for (const message of messages) printRemark(message);

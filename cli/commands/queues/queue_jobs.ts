@@ -34,7 +34,7 @@ export function letterOption() {
   return typedOption(
     new Option(
       "--letter",
-      "offsets are those of letters in the dead-letter log",
+      "interpret offsets as offsets in the dead-letter log",
     ).default(false),
   );
 }

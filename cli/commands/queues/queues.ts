@@ -55,7 +55,7 @@ export function queuesCommand(): AnyCommand {
 
 function listCommand(): AnyCommand {
   const command = verb("list", {
-    summary: "list the work queues of one log, or of all",
+    summary: "list the work queues of one log, or of all logs",
     examples: ["proglog queues list --log jobs"],
   });
   return addClientOptions(command)

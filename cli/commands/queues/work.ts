@@ -40,40 +40,41 @@ type WorkCommand = CommandWith<WorkValues>;
 
 function declareWork() {
   const command = verb("work", {
-    summary: "run a command for each job of a log: many workers share them",
+    summary:
+      "run a command for each job in a log: several workers can share the jobs",
     examples: [
       "proglog work jobs --exec ./job.sh --workers 8 --by-key",
       "proglog work jobs --queue mail --exec ./mail.sh --job-timeout 5m",
       "proglog work jobs --requeue",
     ],
-  }).argument("<log>", "its records are the jobs");
+  }).argument("<log>", "log whose records are the jobs");
   return addClientOptions(command)
     .option(
       "--queue <name>",
-      "all workers of a queue share its jobs",
+      "name of the queue; its workers share the jobs",
       "workers",
     )
     .addOption(
       new Option(
         "--exec <command>",
-        "run it for each job, with the value as its input and PROGLOG_RECORD_KEY, _OFFSET and _ATTEMPT set; 0 means done, anything else failed",
+        "command to run for each job, with the value on stdin and PROGLOG_RECORD_KEY, _OFFSET and _ATTEMPT set; exit code 0 completes the job, any other fails the attempt",
       ).conflicts("requeue"),
     )
     .addOption(
       valueOption(
         "--workers <n>",
-        "how many commands run at a time",
+        "number of commands to run concurrently",
         (text) => parseWholeNumber(text, { min: 1, max: 1_000 }),
       ).default(1),
     )
     .option(
       "--by-key",
-      "jobs with the same record key run one after another (default: the queue's setting; off for a new queue)",
+      "run jobs with the same record key one at a time (default: the queue's setting; off for a new queue)",
     )
     .addOption(
       valueOption(
         "--max-attempts <n>",
-        "a job that has failed this often goes to the log LOG.dead (default: the queue's setting; 5 for a new queue)",
+        "attempts before a job moves to the log LOG.dead (default: the queue's setting; 5 for a new queue)",
         (text) => parseWholeNumber(text, { min: 1, max: 1_000_000 }),
       ),
     )
@@ -110,7 +111,7 @@ async function work(log: string, command: WorkCommand): Promise<void> {
   if (options.requeue) return await returnLetters(log, command);
   const { exec } = options;
   if (exec === undefined) {
-    command.error("--exec is missing: the command that does a job");
+    command.error("--exec is required: it is the command to run for each job");
   }
   using shutdown = listenForShutdown({
     signals: ["SIGHUP", "SIGINT", "SIGTERM"],
@@ -165,7 +166,7 @@ async function returnLetters(log: string, command: WorkCommand): Promise<void> {
   const options = clientOptionsOf(command);
   const counts = await withClient(options, (client) => requeue(client, log));
   if (options.json) printJson({ requeued: Object.fromEntries(counts) });
-  else if (counts.size === 0) printLine("no dead letters to return");
+  else if (counts.size === 0) printLine("no dead letters to requeue");
   for (const [to, count] of options.json ? [] : counts) {
     printLine(`${count} to ${to}`);
   }

@@ -45,7 +45,7 @@ type ConsumeCommand = CommandWith<ConsumeValues>;
 
 function declareConsume() {
   const command = verb("consume", {
-    summary: "print records, by default all",
+    summary: "print the records of a log",
     examples: [
       "proglog consume --offset 3",
       "proglog consume --offset -10 --follow --table",
@@ -60,22 +60,22 @@ function declareConsume() {
     .option("--log <name>", "log to read", "default")
     .addOption(
       valueOption(
-        "-o, --offset <where>",
-        "a number, earliest, latest, -N for the last N, or @TIME as with --since",
+        "-o, --offset <position>",
+        "where to start: an offset, earliest, latest, -N for the last N records, or @TIME as in --since",
         parseFrom,
       ).default({ start: "earliest", offset: 0 }, "earliest"),
     )
     .addOption(
       valueOption(
         "--since <time>",
-        "start with records appended since then: 1h (ago), 08:30, 2026-01-31, or ISO 8601; local time",
+        "start at the first record appended at or after this local time: 1h (ago), 08:30, 2026-01-31, or ISO 8601",
         (text) => parseSince(text),
       ).conflicts(["offset", "cursor"]),
     )
     .addOption(
       valueOption(
         "--until <time>",
-        "end with records appended until then",
+        "stop after the last record appended at or before this time",
         parseTime,
       ).conflicts("cursor"),
     )
@@ -93,16 +93,16 @@ function declareConsume() {
         ).conflicts("cursor"),
       ),
     )
-    .option("-f, --follow", "wait for more at the end of the log", false)
+    .option("-f, --follow", "wait for new records at the end of the log", false)
     .addOption(
       valueOption(
         "-n, --count <n>",
-        "end after this many records",
+        "stop after this many records",
         (text) => parseWholeNumber(text, { min: 1, max: 2 ** 53 - 1 }),
       ),
     )
     .addOption(
-      new Option("--raw", "values one after another, without newlines")
+      new Option("--raw", "print values without separators")
         .default(false).conflicts("json"),
     )
     .addOption(
@@ -113,28 +113,28 @@ function declareConsume() {
       ).conflicts(["json", "raw"]),
     )
     .addOption(
-      new Option("--table", "offset, time, key and value in columns")
+      new Option("--table", "print offset, time, key and value in columns")
         .default(false).conflicts(["json", "raw", "format"]),
     )
     .option(
       "--cursor <name>",
-      "continue from this cursor, follow, and store the position (to read a part, use --count, not head); one reader at a time",
+      "resume from this cursor, follow the log and commit the position; one consumer at a time (to stop early, use --count, not head)",
     )
     .addOption(
       valueOption(
         "--ack-every <n-or-duration>",
-        "with --cursor: store the position after this many records or this time (default: after each write)",
+        "with --cursor: commit the position after this many records or this much time (default: after each write)",
         parseAckEvery,
       ),
     )
     .option(
       "--exec <command>",
-      "with --cursor: run it for each record, with the value as its input and PROGLOG_RECORD_KEY, _OFFSET and _COUNT set; 0 means done",
+      "with --cursor: command to run for each record, with the value on stdin and PROGLOG_RECORD_KEY, _OFFSET and _COUNT set; exit code 0 commits the record",
     )
     .addOption(
       valueOption(
         "--exec-batch <n>",
-        "with --exec: pass up to n records at once, as they would be printed",
+        "with --exec: pass up to n records per run, in the output format",
         (text) => parseWholeNumber(text, { min: 1, max: 1_000_000 }),
       ),
     );
@@ -176,7 +176,9 @@ async function consume(command: ConsumeCommand): Promise<void> {
     }, printerOf(command));
   }
   if (options.exec !== undefined) {
-    command.error("--exec needs --cursor, which remembers what is done");
+    command.error(
+      "--exec requires --cursor, which tracks the processed records",
+    );
   }
   const stop = new AbortController();
   const unlisten = onSignal(["SIGINT"], () => stop.abort());
@@ -261,7 +263,7 @@ export function parseFrom(text: string): Parsed<From> {
     return { ok: true, value: { start, offset: Math.abs(Number(text)) } };
   }
   const message =
-    `"${text}" is no offset: write a number, earliest, latest, -10 or a time like @1h or @2026-01-31T08:00`;
+    `Invalid offset "${text}": use a number, earliest, latest, -10, or a time such as @1h or @2026-01-31T08:00`;
   if (!/^@|^\d{4}-/.test(text)) return { ok: false, message };
   const time = parseSince(text.replace(/^@/, ""), Date.now(), message);
   return time.ok

@@ -36,7 +36,8 @@ export function parseAckEvery(text: string): Parsed<AckEvery> {
   if (duration.ok) return { ok: true, value: { ms: duration.value } };
   return {
     ok: false,
-    message: `"${text}" is neither a number of records nor a duration like 5s`,
+    message:
+      `Invalid interval "${text}": use a number of records or a duration such as 5s`,
   };
 }
 
@@ -83,7 +84,9 @@ export async function consumeFromCursor(
     appendTimes: printer.appendTimes,
     clientId: `${hostName()}-${crypto.randomUUID().slice(0, 8)}`,
     onWaiting: (holder) =>
-      printRemark(`${holder} reads from cursor ${cursor}: waiting for its end`),
+      printRemark(
+        `${holder} holds cursor ${cursor}: waiting for it to be released`,
+      ),
     onLease: ({ lostRecords }) => {
       if (lostRecords === 0) return;
       printRemark(
@@ -129,7 +132,7 @@ async function untilStopped(
 function gone({ log, cursor }: SubscribeOptions): ProglogError {
   return new ProglogError(
     "not_found",
-    `Cannot go on with cursor "${cursor}": it was deleted, or log "${log}" with it`,
+    `Cannot continue with cursor "${cursor}": the cursor or its log "${log}" was deleted`,
     { details: { kind: "deleted_cursor" } },
   );
 }

@@ -47,7 +47,7 @@ type ProduceCommand = CommandWith<ProduceValues>;
 
 function declareProduce() {
   const command = verb("produce", {
-    summary: "append records: the values, or each line of stdin",
+    summary: "append records: the arguments, or each line of stdin",
     examples: [
       "proglog produce hello world",
       "proglog produce < access.log",
@@ -56,21 +56,24 @@ function declareProduce() {
       "proglog produce --key-separator : < users.txt",
       "proglog consume --json | proglog produce --json-input --addr other:8400",
     ],
-  }).argument("[value...]", "records; without one, lines of stdin are read");
+  }).argument(
+    "[value...]",
+    "record values; if there are none, each line of stdin is a record",
+  );
   return addOptions(addClientOptions(command), recordOptions())
     .option("--log <name>", "log to append to", "default")
     .addOption(
       typedOption(
         new Option(
           "--follow <file>",
-          "append each line that a program writes to this log file, once, also over rotations and restarts",
+          "follow a log file and append each line exactly once, across rotations and restarts",
         ).conflicts(["file", "jsonInput", "jsonBase64"]),
       ),
     )
     .addOption(
       valueOption(
         "--batch <count>",
-        "lines a request at most; 1 makes every line its own batch",
+        "maximum lines per request; 1 sends each line separately",
         (text) => parseWholeNumber(text, { min: 1, max: 1_000_000 }),
       ).default(BATCH_COUNT_DEFAULT),
     )
@@ -81,7 +84,7 @@ function declareProduce() {
     )
     .option(
       "--json-base64",
-      "the same, as it printed them before they had append_time_ms: value and key are base64",
+      "like --json-input, for the older output without append_time_ms, in which value and key are base64",
       false,
     );
 }
@@ -99,7 +102,7 @@ async function produce(
     const files = options.file ?? [];
     const readsLines = values.length + files.length === 0;
     const isTyped = readsLines && isTerminal("stdin");
-    if (isTyped) printRemark("each line is a record; Ctrl-D ends");
+    if (isTyped) printRemark("each line is a record; press Ctrl-D to finish");
     // Who looks on wants to know how far it is, and not thousands of offsets.
     const isWatched = readsLines && !isTyped && isTerminal("stdout") &&
       !options.json;
@@ -134,7 +137,9 @@ async function follow(
   command: ProduceCommand,
 ): Promise<void> {
   const options = command.opts();
-  if (values.length > 0) command.error("--follow appends lines, not values");
+  if (values.length > 0) {
+    command.error("--follow cannot be combined with values");
+  }
   const stop = new AbortController();
   const unlisten = onSignal(["SIGINT", "SIGTERM"], () => stop.abort());
   try {

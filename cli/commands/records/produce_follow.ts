@@ -238,7 +238,7 @@ async function retry<T>(
       if (!isProglogError(error) || !isTransient(error)) throw error;
       // The client itself reports unreachable agents.
       if (error.code === "disk_full" && !isReported) {
-        context.warn(`${error.message}. Trying again`);
+        context.warn(`${error.message}. Retrying`);
         isReported = true;
       }
     }

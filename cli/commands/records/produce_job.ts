@@ -74,8 +74,8 @@ export class ProduceJob {
   /** The last line for who looked on. */
   get summary(): string {
     const done = this.#options.progress?.summary ?? "";
-    if (this.#firstOffset === undefined) return "No records came";
-    return `Appended ${done} from offset ${this.#firstOffset} on`;
+    if (this.#firstOffset === undefined) return "No records were appended";
+    return `Appended ${done}, starting at offset ${this.#firstOffset}`;
   }
 
   async values(values: Iterable<Uint8Array>): Promise<void> {
@@ -123,7 +123,7 @@ export class ProduceJob {
     const isAlone = this.#lineNumber === 0 && delimiter === undefined;
     if (isAlone && last.some(hasInnerReturn)) {
       printRemark(
-        `the input has no newline, and is one record: ${NO_NEWLINE_ADVICE}`,
+        `the input has no newline, so it is a single record: ${NO_NEWLINE_ADVICE}`,
       );
     }
     await this.#addLines(last);
@@ -139,7 +139,7 @@ export class ProduceJob {
     if (pendingBytes <= LINE_BYTES_MAX) return;
     throw new ProglogError(
       "too_large",
-      `Cannot append line ${next}: it is longer than ${LINE_BYTES_MAX} bytes, which no agent takes as a record`,
+      `Cannot append line ${next}: it is longer than ${LINE_BYTES_MAX} bytes, the maximum size of a record`,
       { details: { kind: "long_line", line: next } },
     );
   }
@@ -174,7 +174,9 @@ export class ProduceJob {
   /** Throws where the offsets could not be written; the records are in the log. */
   checkReports(): void {
     if (this.#reportFailure === undefined) return;
-    printRemark("all records are in the log, but not all offsets were written");
+    printRemark(
+      "all records were appended, but not all offsets could be printed",
+    );
     throw this.#reportFailure;
   }
 
@@ -240,21 +242,21 @@ function whatIsOpen(doneLine: number): string {
   const done = doneLine === 0
     ? "no line was acknowledged"
     : `lines 1 to ${doneLine} are in the log`;
-  return `${done}, and some of those behind may be: look at its end before you go on with line ${
+  return `${done}, and later lines may have been appended: check the end of the log before you resume at line ${
     doneLine + 1
   }`;
 }
 
 function whereToGoOn(doneLine: number, failure: unknown): string | undefined {
   const next = doneLine + 1;
-  const after = `\`tail -n +${next + 1} FILE\` leaves line ${next} out`;
+  const after = `\`tail -n +${next + 1} FILE\` skips line ${next}`;
   const isLong = isProglogError(failure, "too_large");
   if (doneLine === 0) {
     return isLong ? `nothing was appended; ${after}` : undefined;
   }
   const isOfLine = isLong ||
     (isProglogError(failure) && "line" in failure.details);
-  return `lines 1 to ${doneLine} are in the log. Go on with line ${next}, as \`tail -n +${next} FILE\` prints it${
+  return `lines 1 to ${doneLine} are in the log. Resume at line ${next} with \`tail -n +${next} FILE\`${
     isOfLine ? `; ${after}` : ""
   }`;
 }

@@ -14,39 +14,39 @@ const utf8 = new TextEncoder();
 
 export function recordOptions() {
   return new Command()
-    .option("--key <text>", "key of all records")
+    .option("--key <text>", "key for every record")
     .addOption(
       eachOption(
         "--header <name=value>",
-        "header of all records",
+        "header for every record",
         parseHeader,
       ),
     )
     .addOption(
       valueOption(
         "--delay <duration>",
-        "workers of a queue get the records this much later (proglog work)",
+        "delay before queue workers receive the records (see proglog work)",
         parseDurationMs,
       ).conflicts(["jsonInput", "jsonBase64"]),
     )
     .addOption(
       eachOption(
         "--file <path>",
-        "the whole content of this file is a record",
+        "append the contents of this file as one record",
         (path) => ({ ok: true, value: path }),
       ),
     )
     .addOption(
       valueOption(
         "--key-separator <text>",
-        "in a line, what is before it is the key, quotes and blanks included",
+        "split each line at this text into key and value; quotes and spaces are kept",
         parseBytes,
       ).conflicts(["key", "jsonInput", "jsonBase64"]),
     )
     .addOption(
       valueOption(
         "--delimiter <text>",
-        "what ends a record of stdin, such as \\0; all other bytes are kept (default: \\n or \\r\\n, of text)",
+        "record delimiter on stdin, such as \\0; all other bytes are kept (default: \\n or \\r\\n for text)",
         parseBytes,
       ),
     );
@@ -114,7 +114,7 @@ function parseHeader(text: string): Parsed<RecordHeader> {
     const value = utf8.encode(text.slice(at + 1));
     return { ok: true, value: { name: text.slice(0, at), value } };
   }
-  return { ok: false, message: `"${text}" is no header: write name=value` };
+  return { ok: false, message: `Invalid header "${text}": use name=value` };
 }
 
 /** Some bytes, which a shell hands over as text. */
@@ -122,7 +122,7 @@ function parseBytes(text: string): Parsed<Uint8Array> {
   const value = utf8.encode(unescaped(text));
   return value.length > 0
     ? { ok: true, value }
-    : { ok: false, message: "it is empty" };
+    : { ok: false, message: "The value must not be empty" };
 }
 
 /** A line without the separator is a value without a key. */

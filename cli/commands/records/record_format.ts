@@ -75,7 +75,7 @@ export function parseFormat(format: string): Parsed<RecordFormat> {
       return {
         ok: false,
         message:
-          `"${piece}" is no field: there are %o offset, %t and %T time, %k key, %v value, %S its size, %h headers, %%`,
+          `Unknown field "${piece}": use %o offset, %t or %T time, %k key, %v value, %S value size, %h headers, or %%`,
       };
     }
     parts.push(field);

@@ -242,7 +242,9 @@ class ObjectReader {
     const value = this.#bytes(fields, "value");
     if (value === undefined) throw this.refuse(`it has no "value"`);
     const headers = fields["headers"] ?? [];
-    if (!Array.isArray(headers)) throw this.refuse(`"headers" is no list`);
+    if (!Array.isArray(headers)) {
+      throw this.refuse(`"headers" must be an array`);
+    }
     return {
       value,
       key: this.#bytes(fields, "key") ?? new Uint8Array(0),
@@ -261,14 +263,14 @@ class ObjectReader {
 
   #object(value: unknown, what: string, known: readonly string[]): Fields {
     if (typeof value !== "object" || value === null || Array.isArray(value)) {
-      throw this.refuse(`${what} is no JSON object`);
+      throw this.refuse(`${what} is not a JSON object`);
     }
     const unknown = Object.keys(value).find((name) => !known.includes(name));
     if (unknown === undefined) return value as Fields;
     throw this.refuse(
-      `"${unknown}" is none of ${
+      `unknown field "${unknown}" (expected ${
         known.join(", ")
-      }; without --json-input the whole line is the value`,
+      }); without --json-input the whole line is the value`,
     );
   }
 
@@ -281,7 +283,7 @@ class ObjectReader {
     if (typeof text === "string") {
       return this.#isBase64 ? this.#decoded(text, name) : utf8.encode(text);
     }
-    if (text !== undefined) throw this.refuse(`"${name}" is no text`);
+    if (text !== undefined) throw this.refuse(`"${name}" must be a string`);
     return base64 === undefined
       ? undefined
       : this.#decoded(base64, `${name}_base64`);
@@ -298,7 +300,7 @@ class ObjectReader {
   #time(fields: Fields): number {
     const time = fields["timestamp_ms"] ?? 0;
     if (typeof time !== "number" || !Number.isSafeInteger(time) || time < 0) {
-      throw this.refuse(`"timestamp_ms" is no whole number of milliseconds`);
+      throw this.refuse(`"timestamp_ms" must be a non-negative integer`);
     }
     return time;
   }
@@ -313,8 +315,8 @@ function whatIsWrong(text: string): string {
   return text.startsWith("{") && !text.endsWith("}") ? LONG : "it is not JSON";
 }
 
-const NO_NAME = `a header has no "name" that is text`;
+const NO_NAME = `a header's "name" must be a string`;
 const ARRAY =
-  "it begins an array, and each record is a line: `jq -c '.[]' FILE` writes them so";
+  "it starts an array, but each record must be a separate object: convert it with `jq -c '.[]' FILE`";
 const LONG =
-  "it is a part of an object, and each record is a line: `jq -c . FILE` writes them so";
+  "it is an incomplete object: put each record on one line with `jq -c . FILE`";

@@ -17,9 +17,9 @@ const RETURN = 13;
 
 /** Number of bytes at the start of a file that are enough for `layoutOf`. */
 export const LAYOUT_BYTES = 8 * 1024;
-export const NO_NEWLINE_ADVICE = "--delimiter '\\r' divides it";
+export const NO_NEWLINE_ADVICE = "use --delimiter '\\r' to split it";
 export const NULS_WARNING =
-  "left out NUL bytes before a line: a log file has them after it was truncated while a program wrote to it";
+  "skipped NUL bytes before a line: they appear when a log file is truncated while a program writes to it";
 
 /** An input, and what divides it into records. */
 export interface Input {

@@ -48,16 +48,20 @@ export function certsCommand(): AnyCommand {
 
 function bundleCommand(): AnyCommand {
   return verb("bundle", {
-    summary: "create the files that one more machine needs",
+    summary: "create the certificates and keys for an additional machine",
     examples: [
       "proglog certs bundle log4 --host log4.example.net --host 10.0.0.14",
     ],
   })
     .argument(
       "<directory>",
-      "new directory: copy it to the machine as its config directory",
+      "output directory; copy it to the machine as its config directory",
     )
-    .addOption(hostOption("that clients and agents use to reach the machine"))
+    .addOption(
+      hostOption(
+        "host name or address at which clients and agents reach the machine",
+      ),
+    )
     .addOption(validityOption())
     .option("--force", "replace the files of an earlier bundle", false)
     .option("--json", "print JSON", false)
@@ -78,13 +82,17 @@ function bundleCommand(): AnyCommand {
 
 function initCommand(): AnyCommand {
   return verb("init", {
-    summary: "create an authority, certificates, permissions and a gossip key",
+    summary: "create a CA, certificates, permissions and a gossip key",
     examples: [
       "proglog certs init",
       "CONFIG_DIR=/etc/proglog proglog certs init --host log1.example.net --host 10.0.0.7",
     ],
   })
-    .addOption(hostOption("in addition to localhost and this machine"))
+    .addOption(
+      hostOption(
+        "host name or address to include, in addition to localhost and this machine",
+      ),
+    )
     .addOption(validityOption())
     .option("--force", "replace existing files", false)
     .option("--json", "print JSON", false)
@@ -146,13 +154,15 @@ function issueCommand(): AnyCommand {
 
 function renewCommand(): AnyCommand {
   return verb("renew", {
-    summary: "create all certificates again with the same authority",
+    summary: "reissue all certificates with the same CA",
     examples: [
       "proglog certs renew",
       "proglog certs renew --host log4.example.net",
     ],
   })
-    .addOption(hostOption("in addition to those in the certificates"))
+    .addOption(
+      hostOption("host name or address to add to those in the certificates"),
+    )
     .addOption(validityOption())
     .option("--json", "print JSON", false)
     .action((options, command) =>
@@ -191,7 +201,7 @@ function hostOption(description: string) {
 function validityOption() {
   return valueOption(
     "--validity-days <n>",
-    "days that certificates are valid",
+    "validity period of the certificates, in days",
     (text) => parseWholeNumber(text, { min: 1, max: VALIDITY_DAYS_MAX }),
   ).default(VALIDITY_DAYS_DEFAULT);
 }
@@ -247,9 +257,9 @@ function textOf(one: CertificateDescription): string {
     `  issuer   ${one.issuer}`,
     ...(one.hosts.length === 0 ? [] : [`  hosts    ${one.hosts.join(", ")}`]),
     `  valid    ${from} to ${to} (${one.daysLeft} days left)`,
-    ...(one.endsFirst === undefined
-      ? []
-      : [`  limited  by ${one.endsFirst} in the same file, which ends first`]),
+    ...(one.endsFirst === undefined ? [] : [
+      `  limited  by ${one.endsFirst} in the same file, which expires first`,
+    ]),
   ].join("\n");
 }
 
@@ -258,12 +268,12 @@ function failIfEnded(certificates: readonly CertificateDescription[]): void {
   if (ended.length === 0) return;
   throw new ProglogError(
     "invalid_argument",
-    `Not valid any more: ${ended.map(({ file }) => file).join(", ")}`,
+    `Expired certificates: ${ended.map(({ file }) => file).join(", ")}`,
     { details: { path: directory(), kind: "own_certificate" } },
   );
 }
 
 function warnAbout(one: CertificateDescription): void {
   if (one.daysLeft >= DAYS_LEFT_WARNING || one.daysLeft < 0) return;
-  printRemark(`warning: ${one.file} ends in ${one.daysLeft} days`);
+  printRemark(`warning: ${one.file} expires in ${one.daysLeft} days`);
 }

@@ -24,7 +24,7 @@ const SAME_FILES =
 export function rotateCommand(): AnyCommand {
   const command = verb("rotate-ca", {
     summary:
-      "replace the authority and the gossip key of a running cluster, one step for each run",
+      "replace the CA and the gossip key of a running cluster, one step per run",
     examples: ["proglog certs rotate-ca --addr log1:8400"],
   });
   return addClientOptions(command).action(async (_, own) => {
@@ -35,33 +35,33 @@ export function rotateCommand(): AnyCommand {
       case "begin":
         rotation.beginRotation(directory);
         return printLine(
-          `Step 1 of 3: ca.pem has the old and the new authority. ${SAME_FILES}`,
+          `Step 1 of 3: ca.pem now contains the old and the new CA. ${SAME_FILES}`,
         );
       case "sign": {
         await checkEach(servers, rotation.proofOfTrust(directory), {
           own,
-          lacks: "does not trust the new authority yet: copy ca.pem there",
+          lacks: "does not trust the new CA yet: copy ca.pem there",
         });
         const key = await onAll(own, useNewKey);
         if (key !== undefined) rotation.writeGossipKey(directory, key);
         rotation.signByNext(directory);
         const gossip = key === undefined ? "" : ", and gossip has a new key";
         return printLine(
-          `Step 2 of 3: the new authority has signed all certificates here${gossip}. ` +
-            "Copy all files, or what `proglog certs bundle` makes, to every machine, then " +
-            "run this again.",
+          `Step 2 of 3: the new CA has signed all local certificates${gossip}. ` +
+            "Copy all files, or the output of `proglog certs bundle`, to every machine, then " +
+            "run this command again.",
         );
       }
       case "finish":
         await checkEach(servers, rotation.proofOfSigning(directory), {
           own,
           lacks:
-            "has a certificate of the old authority: copy the new one there",
+            "still has a certificate from the old CA: copy the new one there",
         });
         await onAll(own, removeUnusedKeys);
         rotation.finishRotation(directory);
         return printLine(
-          "Step 3 of 3: ca.pem has the new authority alone. Copy it to every machine: then " +
+          "Step 3 of 3: ca.pem now contains only the new CA. Copy it to every machine, so that " +
             "no machine trusts the old one.",
         );
     }
@@ -94,7 +94,7 @@ async function checkEach(
     } catch (cause) {
       throw new ProglogError(
         "unavailable",
-        `Cannot go on: ${address} ${lacks}`,
+        `Cannot continue the rotation: ${address} ${lacks}`,
         { cause, details: { kind: "rotation" } },
       );
     }

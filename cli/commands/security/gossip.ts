@@ -18,7 +18,7 @@ import {
 import { printJson, printLine, printRemark } from "../../terminal/output.ts";
 
 const STDIN = "-";
-const KEY_HELP = "base64 of 32 bytes; - reads it from stdin";
+const KEY_HELP = "32 bytes in base64; - reads the key from stdin";
 
 interface KeyVerb {
   readonly name: string;
@@ -30,19 +30,19 @@ interface KeyVerb {
 const VERBS: readonly KeyVerb[] = [
   {
     name: "list",
-    summary: "list keys, and how many nodes have and use each",
+    summary: "list the keys, and how many nodes have and use each",
     operation: KeyOperation.LIST,
     key: "none",
   },
   {
     name: "add",
-    summary: "add a key to all nodes; without an argument, a new one",
+    summary: "install a key on all nodes; generates one if none is given",
     operation: KeyOperation.INSTALL,
     key: "given_or_new",
   },
   {
     name: "use",
-    summary: "make all nodes encrypt with a key that they have",
+    summary: "make an installed key the primary encryption key on all nodes",
     operation: KeyOperation.USE,
     key: "given",
   },
@@ -56,7 +56,7 @@ const VERBS: readonly KeyVerb[] = [
 
 export function gossipCommand(): AnyCommand {
   const keys = verb("keys", {
-    summary: "list and rotate the keys that encrypt gossip",
+    summary: "list and rotate gossip encryption keys",
     examples: [
       "proglog gossip keys list",
       "proglog gossip keys add > new.key && proglog gossip keys use - < new.key",
@@ -64,7 +64,7 @@ export function gossipCommand(): AnyCommand {
   });
   for (const keyVerb of VERBS) keys.addCommand(keyCommand(keyVerb));
   return verb("gossip", {
-    summary: "manage the keys that encrypt gossip",
+    summary: "manage gossip encryption keys",
     examples: ["proglog gossip keys list"],
   }).addCommand(keys);
 }
@@ -108,7 +108,9 @@ async function changeKey(
   const key = await keyOf(keyVerb, command);
   const { length } = Buffer.from(key, "base64");
   if (keyVerb.key !== "none" && ![16, 24, 32].includes(length)) {
-    command.error(`a key is base64 of 16, 24 or 32 bytes, not of ${length}`);
+    command.error(
+      `invalid key: expected 16, 24 or 32 bytes in base64, got ${length}`,
+    );
   }
   const report = await withClient(
     options,

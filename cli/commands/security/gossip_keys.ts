@@ -21,7 +21,7 @@ export function assertDone({ nodeCount, failures }: GossipKeyResponse): void {
   if (first === undefined) return;
   throw new ProglogError(
     "unavailable",
-    `${failures.length} of ${nodeCount} nodes did not do it, first ${first.node}: ${first.message}`,
+    `The key operation failed on ${failures.length} of ${nodeCount} nodes, first on ${first.node}: ${first.message}`,
   );
 }
 
@@ -46,7 +46,7 @@ export async function removeUnusedKeys(client: KeyClient): Promise<void> {
   if (left.length === 0) return;
   throw new ProglogError(
     "unavailable",
-    "Cannot go on: a node keeps an old gossip key",
+    "Cannot continue the rotation: a node still has an old gossip key",
     { details: { kind: "rotation" } },
   );
 }

@@ -40,14 +40,18 @@ function issueCommand(): AnyCommand {
   }))
     .argument("<subject>", "the subject in policy.csv")
     .addOption(
-      valueOption("--expires <duration>", "from now", parseDurationMs)
+      valueOption(
+        "--expires <duration>",
+        "lifetime of the token",
+        parseDurationMs,
+      )
         .default(30 * DAY_MS, "30d"),
     )
     .action((subject: string, { file, expires }) => {
       const untilMs = Date.now() + expires;
       printLine(issueToken(file, { subject, untilMs }));
       printRemark(
-        `Its hash is in ${file}: agents with --tokens-file load it`,
+        `The token's hash is stored in ${file}; agents with --tokens-file load it`,
       );
     });
 }
@@ -67,16 +71,16 @@ function listCommand(): AnyCommand {
 
 function revokeCommand(): AnyCommand {
   return withFile(verb("revoke", {
-    summary: "revoke tokens; effective within seconds",
+    summary: "revoke tokens; takes effect within seconds",
     examples: ["proglog tokens revoke alice"],
   }))
     .argument(
       "<name>",
-      "the subject, or the first characters of a token's hash",
+      "a subject, or a prefix of a token's hash",
     )
     .action((name: string, { file }, command) => {
       const gone = revokeTokens(file, name);
-      if (gone.length === 0) command.error(`There is no token of ${name}`);
+      if (gone.length === 0) command.error(`No token matches ${name}`);
       for (const one of gone) printLine(`revoked ${textOf(one)}`);
     });
 }

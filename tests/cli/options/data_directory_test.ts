@@ -36,5 +36,5 @@ Deno.test("findData() goes on with data at the default of earlier versions, and 
 Deno.test("findData() prefers the default of today where both have data, and says so", () => {
   const { place, remark } = foundIn(FORMER, PRESENT);
   assert.equal(place, PRESENT);
-  assert.match(remark, /\.proglog\/data has data .* which is not used/);
+  assert.match(remark, /^ignoring the data .*\.proglog\/data, because/);
 });

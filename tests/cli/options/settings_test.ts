@@ -212,27 +212,27 @@ Deno.test("applySettings() and agentOptionsOf() refuse with the reason", () => {
     [
       "unknown key",
       { file: "acl-mode-file: /m" },
-      /the key acl-mode-file in FILE is not known. Did you mean acl-model-file\?/,
+      /unknown key acl-mode-file in FILE. Did you mean acl-model-file\?/,
     ],
     [
       "unknown key far from all",
       { file: "zzz: 1" },
-      /the key zzz in FILE is not known.$/,
+      /unknown key zzz in FILE.$/,
     ],
     [
       "bad value in the environment",
       { env: { PROGLOG_RPC_PORT: "x" } },
-      /environment variable PROGLOG_RPC_PORT cannot be used: "x" is not a whole number/,
+      /environment variable PROGLOG_RPC_PORT cannot be used: "x" is not an integer/,
     ],
     [
       "bad value in the file",
       { file: "retention-age: 5" },
-      /key retention-age in FILE cannot be used: "5" is no duration/,
+      /key retention-age in FILE cannot be used: Invalid duration "5"/,
     ],
     [
       "bad boolean",
       { env: { PROGLOG_INSECURE: "maybe" } },
-      /is "maybe", which is not true or false/,
+      /must be true or false, not "maybe"/,
     ],
     [
       "bad choice",
@@ -242,7 +242,7 @@ Deno.test("applySettings() and agentOptionsOf() refuse with the reason", () => {
     [
       "bad policy",
       { args: ["--fsync", "sometimes"] },
-      /write always, never or interval:MS/,
+      /use always, never or interval:MS/,
     ],
     ["insecure and reachable", {
       args: ["--insecure", "--bind-addr", "0.0.0.0:8401"],
@@ -252,14 +252,14 @@ Deno.test("applySettings() and agentOptionsOf() refuse with the reason", () => {
       {
         args: ["--bind-addr", "0.0.0.0:8401"],
       },
-      /cannot reach this node at 0.0.0.0: give it an address with --advertise-addr/,
+      /cannot reach this node at 0.0.0.0: set a routable address with --advertise-addr/,
     ],
     [
       "clients and peers bound to all addresses",
       {
         args: ["--rpc-addr", "[::]:8400"],
       },
-      /cannot reach this node at ::: give it an address with --advertise-rpc-addr/,
+      /cannot reach this node at ::: set a routable address with --advertise-rpc-addr/,
     ],
     [
       "insecure rpc",
@@ -281,11 +281,11 @@ Deno.test("applySettings() refuses a value that no shell has read, with the righ
   const rows: [Given, string | RegExp][] = [
     [
       { env: { PROGLOG_DATA_DIR: '"/data"' } },
-      "the environment variable PROGLOG_DATA_DIR has quotes around it: write PROGLOG_DATA_DIR=/data",
+      "the environment variable PROGLOG_DATA_DIR has quotes around it: use PROGLOG_DATA_DIR=/data",
     ],
     [
       { env: { PROGLOG_DATA_DIR: "~/x" } },
-      /write PROGLOG_DATA_DIR=\/home\/u\/x$/,
+      /use PROGLOG_DATA_DIR=\/home\/u\/x$/,
     ],
     [{ env: { PROGLOG_DATA_DIR: "${HOME}/x" } }, /DIR=\/home\/u\/x$/],
     [
@@ -314,14 +314,14 @@ Deno.test("applySettings() refuses a value that no shell has read, with the righ
     ],
     [
       { args: ["--data-dir=~/x"] },
-      /--data-dir begins with "~", .*: write \/home\/u\/x$/,
+      /--data-dir begins with "~", .*: use \/home\/u\/x$/,
     ],
     [{ args: ["--data-dir", ""] }, /--data-dir is empty$/],
     [{ args: ["--node-name=$(POD_NAME)"] }, /has \$\(POD_NAME\), which only/],
     [{ file: "data-dir: ~/x" }, /the key data-dir in FILE begins with "~"/],
     [
       { args: ["--data-dir", `${there}/data `] },
-      /write .*\/data; both paths exist, so check which one has your data$/,
+      /use .*\/data; both paths exist, so check which one has your data$/,
     ],
   ];
   try {
@@ -437,7 +437,7 @@ Deno.test("applySettings() takes a list in the file for an option given many tim
     command.exitOverride().configureOutput({ writeErr: () => undefined });
     assert.throws(
       () => applySettings(command, sources),
-      /key .* is a list, and takes one value/,
+      /key .* must be a single value, not a list/,
     );
   } finally {
     Deno.removeSync(path);
@@ -539,7 +539,7 @@ Deno.test("a numeric setting in YAML accepts every form of a YAML number", () =>
   );
   assert.match(
     agentWith({ file: "rpc-port: 1e9\n" }),
-    /"1e9" is not a whole number/,
+    /"1e9" is not an integer/,
   );
 });
 
@@ -558,7 +558,7 @@ Deno.test("a seed without a port uses the default gossip port", () => {
   ) {
     assert.match(
       agentWith({ args: ["--join", seed] }),
-      /write one like 10.0.0.1:8401/,
+      /use a form such as 10.0.0.1:8401/,
       seed,
     );
   }

@@ -15,7 +15,7 @@ Deno.test("describeFailure() says what happened and what to do next", () => {
       new ProglogError("not_found", "There is no certificate file x", {
         details: { kind: "certificate" },
       }),
-      /^proglog: There is no certificate file x\. Make certificates with `proglog certs init`/,
+      /^proglog: There is no certificate file x\. Create certificates with `proglog certs init`/,
     ],
     [
       "an agent that cannot listen",
@@ -30,7 +30,7 @@ Deno.test("describeFailure() says what happened and what to do next", () => {
         "permission_denied",
         "nobody not permitted to produce to default",
       ),
-      /^proglog: nobody not permitted to produce to default\. Permit it in the agent's policy\.csv/,
+      /^proglog: nobody not permitted to produce to default\. Grant the permission in the agent's policy\.csv/,
     ],
   ];
   for (const [name, error, text] of rows) {
@@ -46,7 +46,7 @@ Deno.test("describeFailure() tells an agent that fails nothing of starting one",
     [
       "no seed answered",
       new ProglogError("unavailable", "x", { details: { kind: "join" } }),
-      /Check that --join has gossip addresses/,
+      /Check that --join lists gossip addresses/,
     ],
     ["anything else", new ProglogError("unavailable", "x"), /Check addresses/],
     [
@@ -59,7 +59,7 @@ Deno.test("describeFailure() tells an agent that fails nothing of starting one",
       new ProglogError("permission_denied", "x", {
         details: { kind: "config" },
       }),
-      /Correct the file, or name another with --config-file/,
+      /Correct the file, or select another with --config-file/,
     ],
   ];
   for (const [name, error, text] of rows) {
@@ -70,7 +70,7 @@ Deno.test("describeFailure() tells an agent that fails nothing of starting one",
 Deno.test("describeFailure() shows the stack of our own faults", () => {
   for (const error of [new AssertionError("x < 0"), new TypeError("no such")]) {
     const failure = describeFailure(error);
-    assert.match(failure.text, /a fault in proglog itself/);
+    assert.match(failure.text, /a bug in proglog/);
     assert.ok(failure.text.includes(error.message));
     assert.equal(failure.exitCode, 1);
   }

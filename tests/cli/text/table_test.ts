@@ -40,7 +40,7 @@ Deno.test("help of a narrow terminal has descriptions below their terms", async 
   const help = trim?.helpInformation() ?? "";
   assert.match(
     help,
-    /^ {2}--dry-run\n {4}show the effect and change nothing$/m,
+    /^ {2}--dry-run\n {4}show what would change, without\n {4}changing anything$/m,
   );
   const options = help.slice(help.indexOf("Options:"));
   assert.deepEqual(

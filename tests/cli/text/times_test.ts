@@ -51,11 +51,11 @@ Deno.test("what is no moment is refused with one that is", () => {
 Deno.test("consume refuses a time that is still to come, which nothing was appended since", () => {
   const midnight = new Date(2026, 0, 31, 0, 30).getTime();
   const evening = parseSince("23:30", midnight);
-  assert.ok(!evening.ok && evening.message.includes("still to come"));
+  assert.ok(!evening.ok && evening.message.includes("is in the future"));
   // The clock of another machine may be ahead.
   assert.ok(parseSince(localTime(midnight + 1_000), midnight).ok);
   const at = parseFrom(`@${localTime(Date.now() + 3_600_000)}`);
-  assert.ok(!at.ok && at.message.includes("still to come"));
+  assert.ok(!at.ok && at.message.includes("is in the future"));
 });
 
 Deno.test("dates that do not exist are errors in every option that takes a time", () => {

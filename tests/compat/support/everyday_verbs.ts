@@ -242,7 +242,7 @@ function check(
     codes.includes(code),
     `${what} ends with ${code}: ${stdout}${stderr}`,
   );
-  assert.doesNotMatch(stderr, /fault in proglog itself/, what);
+  assert.doesNotMatch(stderr, /fault in proglog itself|bug in proglog/, what);
   if (prints !== undefined) assert.equal(withoutTimes(stdout), prints, what);
   if (has === undefined) return;
   const value = JSON.parse(stdout);

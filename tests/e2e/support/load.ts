@@ -267,5 +267,5 @@ async function* linesOf(stream: ReadableStream<Uint8Array>) {
 
 /** Who waits says for whom (cli/shared/connection.ts): that is no failure. */
 function withoutRemarks(stderr: string): string {
-  return stderr.replaceAll(/^proglog: .*\. Trying again\n/gm, "");
+  return stderr.replaceAll(/^proglog: .*\. Retrying\n/gm, "");
 }

@@ -112,11 +112,11 @@ Deno.test("config check names every fault of a file, with the nearest key", asyn
       "f",
     ),
   );
-  assert.match(faults[0]!, /retention-aeg in f is not known. Did you mean/);
+  assert.match(faults[0]!, /unknown key retention-aeg in f. Did you mean/);
   assert.match(faults[1]!, /rpc-port in f cannot be used: "x"/);
-  assert.match(faults[2]!, /node-name in f is a list, and takes one value/);
+  assert.match(faults[2]!, /node-name in f must be a single value, not a list/);
   assert.match(faults[3]!, /data-dir in f has \$X, which only a shell expands/);
-  assert.match(faults[4]!, /the key ass in f is not known/);
+  assert.match(faults[4]!, /unknown key ass in f/);
 });
 
 Deno.test("the schema has every option that a file may set, and contexts", async () => {

@@ -32,7 +32,7 @@ Deno.test("servers says that an agent is in no cluster yet", () =>
     async (flags) => {
       const { out, err } = await proglog(["servers", ...flags]);
       assert.equal(out, "");
-      assert.match(err, /in no cluster yet/);
+      assert.match(err, /has not joined a cluster yet/);
     },
   ));
 

@@ -18,7 +18,7 @@ Deno.test("parseBefore() takes an offset, or a time that has been", () => {
 
 Deno.test("parseBefore() refuses a time that is still to come, which would take all", () => {
   const evening = parseBefore("20:00", NOW);
-  assert.ok(!evening.ok && evening.message.includes("still to come"));
+  assert.ok(!evening.ok && evening.message.includes("is in the future"));
   const word = parseBefore("yesterday", NOW);
-  assert.ok(!word.ok && word.message.includes("neither an offset nor a time"));
+  assert.ok(!word.ok && word.message.includes("Invalid offset or time"));
 });

@@ -52,7 +52,9 @@ testWith(
           gossip: new Map(),
         });
         const texts = found.map(({ what }) => what);
-        assert.ok(texts.includes(`RPC of a is reached at ${node.address}`));
+        assert.ok(
+          texts.includes(`the RPC port of a is reachable at ${node.address}`),
+        );
         const [named] = found.filter(({ what }) => /does not name/.test(what));
         assert.match(
           named?.what ?? texts.join("\n"),

@@ -53,7 +53,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
   [
     "an end in order",
     [[98, "c", "member leave", { member: "a" }]],
-    /^a was stopped in order/,
+    /^a was shut down gracefully/,
     { a: 120 },
   ],
   [
@@ -62,7 +62,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
       act: "TransferLeader",
       subject: "root",
     }]],
-    /^root handed leadership over/,
+    /^root transferred leadership/,
   ],
   [
     "a node that was drained",
@@ -72,7 +72,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
   [
     "another node that was drained",
     [[101, "c", "an operator's call", { act: "Drain", subject: "root" }]],
-    /^a ran, and a majority did not hear it/,
+    /^a was running, but could not reach a majority/,
   ],
   [
     "a node that was taken back into service",
@@ -81,7 +81,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
       end: true,
       subject: "root",
     }]],
-    /^a ran, and a majority did not hear it/,
+    /^a was running, but could not reach a majority/,
   ],
   [
     "a network that loses packets",
@@ -89,7 +89,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
       [98, "a", "stepped down", { reason: "quorum_late", term: 1 }],
       [98.5, "a", "not ready", { problem: "disk_writable: No space left" }],
     ],
-    /^a ran, and a majority did not hear it.*lost packets/,
+    /^a was running, but could not reach a majority.*losing packets/,
   ],
   [
     "a disk that stalls",
@@ -105,14 +105,14 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
       [98, "a", "stepped down", { reason: "write_failed", term: 1 }],
       [98.5, "a", "not ready", { problem: "disk_writable: No space left" }],
     ],
-    /^the disk of a takes no more records: No space left/,
+    /^the disk of a stopped accepting records: No space left/,
   ],
   [
     "a disk with little room left",
     [[98, "a", "left the lead to a node with a better disk", {
       disk: "low",
     }]],
-    /^the disk of a takes no more records/,
+    /^the disk of a stopped accepting records/,
   ],
   [
     "a pause",
@@ -120,7 +120,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
       [103, "a", "the process stood still", { took_ms: 8_000 }],
       [103, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
     ],
-    /^the process of a stood still for 8 s/,
+    /^the process of a stalled for 8 s/,
   ],
   [
     "a majority that was killed while a disk was slow",
@@ -148,7 +148,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
       [98, "b", "the process stood still", { took_ms: 5_000 }],
       [98, "c", "the process stood still", { took_ms: 5_000 }],
     ],
-    /^b and c stood still: a had no majority/,
+    /^b and c stalled: a had no majority/,
   ],
   [
     "a cut beside one node that was down",
@@ -156,7 +156,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
       [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
       [97, "a", "member failed", { member: "c" }],
     ],
-    /^a ran, and a majority did not hear it \(c was down\): the network/,
+    /^a was running, but could not reach a majority \(c was down\): the network/,
     { c: 98 },
   ],
   [
@@ -166,18 +166,18 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
       [105, "b", "member join", { member: "a" }],
       [3_600, "b", "member leave", { member: "a" }],
     ],
-    /^a was restarted since; what it logged then is lost/,
+    /^a has been restarted since, so its log lines from that time are lost/,
     { a: 3_601 },
   ],
   [
     "a pause that was over long before",
     [[78, "a", "the process stood still", { took_ms: 2_000 }]],
-    /^a ran, and a majority did not hear it/,
+    /^a was running, but could not reach a majority/,
   ],
   [
     "a cut",
     [[98, "a", "stepped down", { reason: "quorum_lost", term: 1 }]],
-    /^a ran, and a majority did not hear it/,
+    /^a was running, but could not reach a majority/,
   ],
 ];
 
@@ -230,7 +230,10 @@ Deno.test("explain() guesses nothing of a leader whose lines reach back less far
   const events = [leads(0, "a", 1), leads(10_000, "b", 2), later];
   const startedMs = new Map([["a", -1_000], ["b", -1_000]]);
   const [change] = explain({ events, startedMs });
-  assert.equal(change?.why, "a ran; what it logged then is not kept any more");
+  assert.equal(
+    change?.why,
+    "a was running, but its log lines from that time are no longer kept",
+  );
 });
 
 Deno.test("explain() lays a transfer to the change that it made, not to the next", () => {
@@ -250,8 +253,8 @@ Deno.test("explain() lays a transfer to the change that it made, not to the next
   events.unshift({ ...leads(0, "a", 1), node: "a" });
   const startedMs = new Map([["a", -1_000], ["b", -1_000]]);
   const [first, second] = explain({ events, startedMs });
-  assert.match(first!.why, /^root handed leadership over/);
-  assert.match(second!.why, /^b ran, and a majority did not hear it/);
+  assert.match(first!.why, /^root transferred leadership/);
+  assert.match(second!.why, /^b was running, but could not reach a majority/);
 });
 
 Deno.test("explain() tells a stall that cost nobody the lead once, with its cause", () => {
@@ -270,9 +273,9 @@ Deno.test("explain() tells a stall that cost nobody the lead once, with its caus
   ];
   const told = explain({ events, startedMs: new Map() });
   assert.deepEqual(told.map(({ what, why }) => `${what} as ${why}`), [
-    "b stood still for 3 s as its process was paused, or had no CPU",
-    "writes on b waited as its disk is too slow: a sync took 2 s",
-    "writes on b waited as its disk is too slow: a sync took 0.9 s",
+    "b stalled for 3 s as its process was paused or starved of CPU",
+    "writes on b were delayed as its disk is too slow: a sync took 2 s",
+    "writes on b were delayed as its disk is too slow: a sync took 0.9 s",
   ]);
 });
 

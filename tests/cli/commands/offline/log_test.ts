@@ -64,7 +64,7 @@ Deno.test("log verify exits 1 and says what to do when a byte has changed", () =
     assert.equal(JSON.parse(out).ok, false);
     assert.match(
       err,
-      /^proglog: There is damage in .*groups\/0\/log\. Keep the files/,
+      /^proglog: Found damage in .*groups\/0\/log\. Keep the files/,
     );
   }));
 

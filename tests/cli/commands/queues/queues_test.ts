@@ -89,8 +89,8 @@ Deno.test("queues explains bad arguments", () =>
       ["show jobs 1.5", /1\.5/],
       ["failures plain", /Log "plain" has no queue/],
       ["failures nope", /There is no log "nope"/],
-      ["retry jobs", /either the offsets of the jobs or --all/],
-      ["discard jobs 1 --all dead", /either the offsets of the jobs or --all/],
+      ["retry jobs", /either job offsets or --all/],
+      ["discard jobs 1 --all dead", /either job offsets or --all/],
       ["discard jobs x", /"x"/],
       ["jobs jobs --state done", /ready, delayed/],
     ] as const;
@@ -108,7 +108,7 @@ Deno.test("work --requeue finds the dead-letter log of a log, and reports other 
     await client.queues.put(MAIL);
     assert.deepEqual(await run("work jobs --requeue"), {
       code: 0,
-      out: "no dead letters to return\n",
+      out: "no dead letters to requeue\n",
       err: "",
     });
     await new TestWorker(client).kill(2);
@@ -165,7 +165,7 @@ Deno.test("findQueueProblems() names each problem, and only that one", () => {
     [{ deleted: 3 }, /deleted 3 open jobs/],
     [{ workers: 0 }, /no workers, .* 60 min beyond the log's age limit/],
     [{ deadLetters: 2 }, /^2 dead letters$/],
-    [{ oldest: old }, /job 7 has been due for 60 min and runs at w1/],
+    [{ oldest: old }, /job 7 has been due for 60 min and is running on w1/],
   ] as const;
   assert.deepEqual(findQueueProblems(healthy), []);
   for (const [change, problem] of rows) {

@@ -83,7 +83,7 @@ Deno.test("followFile() reports CR line ends once", async () => {
   scene.write("c\r");
   await scene.run();
   assert.deepEqual(scene.warnings, [
-    "app.log has no newline: --delimiter '\\r' divides it",
+    "app.log has no newline: use --delimiter '\\r' to split it",
   ]);
 });
 
@@ -143,7 +143,7 @@ Deno.test("produce names the cause if it cannot read a file", async () => {
   scene.write("", "large");
   fs.truncateSync(large, 3 * 1024 ** 3);
   const rows = [
-    ["--follow", scene.path("."), /it is a directory.*Name one file/s],
+    ["--follow", scene.path("."), /it is a directory.*Specify a single file/s],
     ["--follow", pipe, /it is a pipe.*proglog produce < FILE/s],
     ["--follow", "/dev/null", /it is a pipe, socket or device/],
     ["--follow", loop, /symbolic links form a loop/],

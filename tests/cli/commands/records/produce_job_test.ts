@@ -36,7 +36,7 @@ async function sayOf(outcome: Outcome): Promise<string> {
 }
 
 Deno.test("ProduceJob.finish() does not advise to repeat a record that an earlier try may have appended", async () => {
-  assert.match(await sayOf("unknown"), /Before you send it again, check/);
+  assert.match(await sayOf("unknown"), /Before resending, check/);
   assert.match(await sayOf("not_done"), /Try again/);
 });
 

@@ -37,7 +37,7 @@ Deno.test("produce that fails in the middle of a file says with which line to go
     );
     assert.equal(code, 1);
     assert.equal(out, "0..2\n");
-    assert.match(err, /lines 1 to 3 are in the log\. Go on with line 4/);
+    assert.match(err, /lines 1 to 3 are in the log\. Resume at line 4/);
     assert.match(err, /limit/);
   }));
 
@@ -52,7 +52,7 @@ Deno.test("produce appends all, whoever reads its report", () =>
     });
     const full = await shell(`${input} ${to} > /dev/full`);
     assert.equal(full.code, 1);
-    assert.match(full.err, /all records are in the log/);
+    assert.match(full.err, /all records were appended/);
     assert.match(full.err, /Cannot write to stdout/);
     const { out } = await proglog(["consume", "--format", "%o\n", ...flags]);
     assert.equal(out.trimEnd().split("\n").at(-1), "39999");
@@ -73,7 +73,7 @@ Deno.test("produce refuses what is no text before anything is appended", () =>
     assert.equal(directory.code, 1);
     assert.match(
       directory.err,
-      /Cannot read stdin: it is a directory\. Name a file/,
+      /Cannot read stdin: it is a directory\. Specify a file/,
     );
     const { out } = await proglog(["produce", "first", ...flags]);
     assert.equal(out, "0\n");
@@ -86,7 +86,7 @@ Deno.test("produce counts the lines of JSON that have no record", () =>
       { input: '\ufeff{"value":"a"}\r\n\r\n{"value":"b"}\n\nwhat\n' },
     );
     assert.equal(out, "0..1\n");
-    assert.match(err, /lines 1 to 4 are in the log\. Go on with line 5/);
+    assert.match(err, /lines 1 to 4 are in the log\. Resume at line 5/);
   }));
 
 Deno.test("produce keeps the lines before one that is no JSON, and says so", () =>
@@ -97,7 +97,7 @@ Deno.test("produce keeps the lines before one that is no JSON, and says so", () 
     );
     assert.equal(code, 1);
     assert.equal(out, "0..1\n");
-    assert.match(err, /lines 1 to 2 are in the log\. Go on with line 3/);
+    assert.match(err, /lines 1 to 2 are in the log\. Resume at line 3/);
   }));
 
 Deno.test("produce resumes at the first line of an indented object that fails", () =>
@@ -109,7 +109,7 @@ Deno.test("produce resumes at the first line of an indented object that fails", 
     assert.deepEqual([code, out], [1, "0\n"]);
     assert.match(
       err,
-      /lines 1 to 3 are in the log\. Go on with line 4, .* prints it\n/,
+      /lines 1 to 3 are in the log\. Resume at line 4 with `tail -n \+4 FILE`\n/,
     );
   }));
 
@@ -119,7 +119,7 @@ Deno.test("a verb that waits for an agent says after a second for which", async 
   );
   assert.equal(code, 1);
   const [remark, failure] = err.trim().split("\n");
-  assert.match(remark ?? "", /Cannot connect to 127\.0\.0\.1:1.*Trying again/);
+  assert.match(remark ?? "", /Cannot connect to 127\.0\.0\.1:1.*Retrying/);
   assert.match(failure ?? "", /Start an agent/);
 });
 
@@ -191,7 +191,10 @@ testWith(
         const to = flags.join(" ");
         const produced = await typed(`proglog produce ${to} < in`);
         assert.match(produced, /0 % of 1\.\d MB/);
-        assert.match(produced, /Appended 50,000 records, .* from offset 0 on/);
+        assert.match(
+          produced,
+          /Appended 50,000 records, .* starting at offset 0/,
+        );
         const consumed = await typed(`proglog consume ${to} > out`);
         assert.match(consumed, /proglog: 50,000 records in .* s \(.*\/s\)/);
         assert.equal(Deno.readTextFileSync(join(directory, "out")), lines);

@@ -56,18 +56,21 @@ Deno.test("records as JSON: what is wrong is named, with its line", () => {
   for (
     const [text, reason] of [
       ["what", "Cannot read line 3: it is not JSON"],
-      ['{"value":', /is a part of an object, .*`jq -c \. FILE`/],
-      ["[", /begins an array, .*`jq -c '\.\[\]' FILE`/],
-      ['[{"value":"x"}]', /begins an array/],
-      ["5", /no JSON object/],
+      ['{"value":', /is an incomplete object: .*`jq -c \. FILE`/],
+      ["[", /starts an array, .*`jq -c '\.\[\]' FILE`/],
+      ['[{"value":"x"}]', /starts an array/],
+      ["5", /not a JSON object/],
       ["{}", /has no "value"/],
-      ['{"valeu":"x"}', /"valeu" is none of offset/],
+      ['{"valeu":"x"}', /unknown field "valeu" \(expected offset/],
       ['{"value":"x","value_base64":"eA=="}', /both "value"/],
-      ['{"value":3}', /"value" is no text/],
+      ['{"value":3}', /"value" must be a string/],
       ['{"value_base64":"?"}', /not base64/],
-      ['{"value":"x","headers":{}}', /"headers" is no list/],
-      ['{"value":"x","headers":[{"value":"y"}]}', /header has no "name"/],
-      ['{"value":"x","timestamp_ms":-1}', /no whole number of milliseconds/],
+      ['{"value":"x","headers":{}}', /"headers" must be an array/],
+      [
+        '{"value":"x","headers":[{"value":"y"}]}',
+        /header's "name" must be a string/,
+      ],
+      ['{"value":"x","timestamp_ms":-1}', /must be a non-negative integer/],
       ['{"offset":0,"value":null}', /has no "value"/],
     ] as const
   ) assert.throws(() => parse(text), { message: reason });
@@ -140,7 +143,7 @@ Deno.test("JsonRecords reads indented objects, as jq prints them", () => {
       "Cannot read the object on line 2: the input ends before its closing brace",
   });
   assert.throws(() => readAll('{\n  "value": 5\n}'), {
-    message: /^Cannot read the object on line 1: "value" is/,
+    message: /^Cannot read the object on line 1: "value" must be/,
   });
   assert.throws(() => readAll(`{\n${`${"x".repeat(1 << 20)}\n`.repeat(80)}`), {
     message: /^Cannot read the object on line 1: it is longer than/,

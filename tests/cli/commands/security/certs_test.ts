@@ -61,17 +61,17 @@ Deno.test("certs show warns before the end, and issue needs an authority", () =>
   withDirectory(async (directory) => {
     const empty = await proglog(directory, "certs", "show");
     assert.equal(empty.code, 1);
-    assert.match(empty.err, /Make certificates with `proglog certs init`/);
+    assert.match(empty.err, /Create certificates with `proglog certs init`/);
     await proglog(directory, "certs", "init", "--validity-days", "10");
     const shown = await proglog(directory, "certs", "show", "--json");
     assert.equal(shown.code, 0);
     assert.equal(JSON.parse(shown.out).certificates.length, 5);
-    assert.match(shown.err, /warning: server\.pem ends in 9 days/);
+    assert.match(shown.err, /warning: server\.pem expires in 9 days/);
     const old = new Date(Date.now() - 400 * 86_400_000);
     endAt(join(directory, "old.pem"), old);
     const ended = await proglog(directory, "certs", "show");
     assert.equal(ended.code, 1);
-    assert.match(ended.err, /Not valid any more: old\.pem/);
+    assert.match(ended.err, /Expired certificates: old\.pem/);
     Deno.removeSync(join(directory, "old.pem"));
     Deno.removeSync(join(directory, "ca-key.pem"));
     const issued = await proglog(directory, "certs", "issue", "alice");
@@ -130,7 +130,7 @@ Deno.test("an output that takes no more is named, without a stack", () =>
     }).output();
     assert.match(
       new TextDecoder().decode(stderr),
-      /^proglog: Cannot write to stdout: No space left.*\. Free space there, or.*\n$/,
+      /^proglog: Cannot write to stdout: No space left.*\. Free some disk space, or.*\n$/,
     );
     assert.equal(code, 1);
   }));

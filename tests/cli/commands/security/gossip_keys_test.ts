@@ -51,7 +51,7 @@ Deno.test("removeUnusedKeys() rejects where a node keeps an old key", async () =
   const client = clientOf([["new", "old"]], { isStuck: true });
   await assert.rejects(removeUnusedKeys(client), (error) => {
     const { text } = describeFailure(error, "certs");
-    return /keeps an old gossip key\. Run this command again/.test(text);
+    return /still has an old gossip key\. Run this command again/.test(text);
   });
 });
 

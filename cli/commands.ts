@@ -1,7 +1,7 @@
 /**
- * The verbs, in the order of the help. Each is a module that is loaded when it
- * is called: an agent starts without the code of clients, and a client without
- * that of agents.
+ * The registry of top-level commands, in the order in which the help lists
+ * them. Each command is imported on demand, so that an agent does not load
+ * client code and a client does not load agent code.
  */
 import type { AnyCommand } from "./options/commander.ts";
 
@@ -139,11 +139,15 @@ const VERBS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
   ],
 ]);
 
+/** Reports whether `name` is a top-level command. */
 export function isVerb(name: string | undefined): name is string {
   return name !== undefined && VERBS.has(name);
 }
 
-/** All verbs, or the named one. */
+/**
+ * Loads the named command, or all commands if `name` is undefined. An unknown
+ * name loads none.
+ */
 export async function loadVerbs(name?: string): Promise<AnyCommand[]> {
   const loaders = name === undefined ? [...VERBS.values()] : [VERBS.get(name)];
   return await Promise.all(loaders.flatMap((load) => load?.() ?? []));

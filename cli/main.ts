@@ -1,7 +1,8 @@
 /**
- * The command line of proglog: puts the verbs together, gives each its settings,
- * and turns every outcome into words and an exit code (0 done, 1 failed,
- * 2 wrongly called). Only the verb that is called is loaded (verbs.ts).
+ * The entry point of the CLI. Builds the command tree, applies settings from
+ * the environment and the config file, and converts every outcome to a message
+ * and an exit code (0 success, 1 failure, 2 usage error). Where possible, only
+ * the requested command is loaded (see commands.ts).
  */
 import { setWarningHandler } from "../net/os/options.ts";
 import {
@@ -42,11 +43,20 @@ import {
 import type { VerbTrace } from "./shared/command_trace.ts";
 import { isVerb, loadVerbs } from "./commands.ts";
 
+/**
+ * Commands that inspect other commands, and therefore need all of them loaded.
+ */
 const ABOUT_ALL_VERBS = ["completion", "config"];
-/** Its agents are where --from and --to say. */
+/**
+ * The client command that takes its addresses from --from and --to instead of
+ * the local agent.
+ */
 const NAMES_ITS_AGENTS = "copy";
 
-/** The whole program, or with one verb only; a word that is none loads none. */
+/**
+ * Builds the command tree. If `only` is given, the tree contains just that
+ * command, or no command if the name is unknown.
+ */
 export async function buildProgram(verb?: string): Promise<AnyCommand> {
   const program = new Command("proglog")
     .description("a distributed commit log in one executable")
@@ -72,7 +82,10 @@ To get started, run \`proglog dev\`, which starts a local three-node cluster.
   return program;
 }
 
-/** Makes a command and all below it report usage errors our way, by throwing. */
+/**
+ * Configures a command and its subcommands to use our output streams and help
+ * format, and to throw instead of exiting.
+ */
 function harden(command: AnyCommand): void {
   command.exitOverride().helpCommand(false).configureOutput({
     writeOut: (text) => void writeStream("stdout", text),
@@ -82,7 +95,10 @@ function harden(command: AnyCommand): void {
   for (const child of command.commands) harden(child);
 }
 
-/** Runs a command line and answers with the exit code; never throws. */
+/**
+ * Runs a command line and returns the exit code. Errors are printed, not
+ * thrown.
+ */
 export async function run(args: readonly string[]): Promise<number> {
   let trace: VerbTrace | undefined;
   const exitCode = await runVerb(args, async (command) => {
@@ -102,6 +118,10 @@ async function traceOf(command: ClientCommand): Promise<VerbTrace | undefined> {
   return new VerbTrace({ endpoint, name: fullName(command) });
 }
 
+/**
+ * Parses `args` and runs the command. `before` is called just before its
+ * action.
+ */
 async function runVerb(
   args: readonly string[],
   before: (command: AnyCommand) => Promise<void>,
@@ -130,7 +150,10 @@ async function runVerb(
   }
 }
 
-/** An agent has a log for it, and the scripts of completion have nobody who reads. */
+/**
+ * Warns about misspelled environment variables. An agent writes the warnings to
+ * its log instead, and `completion` omits them because its stderr is not shown.
+ */
 async function tellMisspelt(
   program: AnyCommand,
   command: CommandWith<StartupWarnings>,
@@ -146,15 +169,17 @@ async function remarksOnVariables(program: AnyCommand): Promise<string[]> {
   const find = (from: AnyCommand) =>
     misspeltVariables(variables, optionNamesOf(from));
   if (find(program).length === 0) return [];
-  // What this verb does not know may be meant for another one.
+  // A variable that this command does not know may belong to another command.
   return find(await buildProgram()).map(({ name, meant }) =>
     `the environment variable ${name} has no effect: did you mean ${meant}?`
   );
 }
 
 /**
- * The verb that is enough, or any other word where none is needed; undefined for
- * all: the help, a wrong word, and settings that may be those of other verbs.
+ * Returns the argument for `buildProgram`: the only command that must be
+ * loaded, or undefined to load all. All are needed for the top-level help, for
+ * an unknown command, and for validating a config file, which may contain
+ * options of any command.
  */
 function verbAlone(words: readonly string[]): string | undefined {
   const [first] = words;
@@ -166,8 +191,8 @@ function verbAlone(words: readonly string[]): string | undefined {
 }
 
 /**
- * `help VERB` and `version`, as many programs have them. The reference has one
- * verb and no name for it: `--config-file` alone starts an agent.
+ * Expands shorthand forms: `help COMMAND` becomes `COMMAND --help`, `version`
+ * becomes `--version`, and a leading `--config-file` starts an agent.
  */
 function inOptions(args: readonly string[]): readonly string[] {
   const [first, ...rest] = args;
@@ -179,6 +204,10 @@ function inOptions(args: readonly string[]): readonly string[] {
   return first === "version" ? ["--version", ...rest] : args;
 }
 
+/**
+ * Reformats a usage error from Commander as one line that points to the
+ * command's help.
+ */
 function usageText(command: AnyCommand, text: string): string {
   const what = text.trim().replace(/^error: /, "").replace(/\s+/g, " ")
     .replace(/\.$/, "")

@@ -1,6 +1,6 @@
 /**
- * Where an agent keeps its data when nobody says where, and where it finds what an
- * earlier version left at the default of its time.
+ * Chooses the default data directory of an agent, taking into account data that
+ * an earlier version left in its own default location.
  */
 import { join } from "node:path";
 import { isProglogError } from "../../core/errors.ts";
@@ -14,24 +14,30 @@ import {
 
 export { stateDirectory };
 
-/** What a data directory has, of any version. */
+/** Entries whose presence identifies a data directory of any version. */
 const TRACES = ["node", "groups", "logs"];
 
 /**
- * As the XDG base directories have it: never in the directory of certificates,
- * which is copied from node to node, nor below /tmp, which may be emptied.
+ * Returns the default data directory, following the XDG Base Directory
+ * Specification. It is separate from the config directory, which gets copied
+ * between nodes, and is not under /tmp, which may be cleared.
  */
 export function defaultDataDirectory(env: Environment): string {
   return join(stateDirectory(env), "proglog");
 }
 
+/** The result of {@link findData}. */
 export interface FoundData {
   readonly directory: string;
-  /** What to say about data at the default of earlier versions. */
+  /** Warnings about data in the legacy default directory. */
   readonly remarks: readonly string[];
 }
 
-/** For an agent that was not told: an update of the program must not lose its log. */
+/**
+ * Returns the data directory to use when --data-dir is not set. It is the
+ * legacy default if only that directory has data, so that an upgrade does not
+ * lose the log.
+ */
 export function findData(env: Environment): FoundData {
   const directory = defaultDataDirectory(env);
   const former = join(env("HOME") || "/", ".proglog", "data");
@@ -47,8 +53,8 @@ export function findData(env: Environment): FoundData {
 }
 
 /**
- * Throws where the data of the agent on this machine is of another version: then
- * that is why none answers.
+ * Throws if the local data directory has an older or newer format. Used to
+ * explain why no local agent is running.
  */
 export function refuseOtherVersion(env: Environment): void {
   const { directory } = findData(env);

@@ -1,6 +1,7 @@
 /**
- * The variables of the environment that are settings: PROGLOG_ADDR for --addr. Others
- * begin with the same letters: those that Kubernetes sets, and misspelt ones.
+ * Maps options to environment variables (--addr is PROGLOG_ADDR), and
+ * classifies other variables with the same prefix: those injected by
+ * Kubernetes, and misspellings.
  */
 import type { Option } from "./commander.ts";
 import { nearest } from "../../core/nearest.ts";
@@ -9,7 +10,10 @@ import {
   variableOf,
 } from "../../net/settings/sources.ts";
 
-/** Not of an option: directories, and what `consume --exec` gives its command. */
+/**
+ * Known variables that do not correspond to an option: directories, and the
+ * variables passed to `--exec` commands.
+ */
 const OTHERS: readonly string[] = [
   "PROGLOG_CACHE_DIR",
   "PROGLOG_CONFIG_DIR",
@@ -20,17 +24,23 @@ const OTHERS: readonly string[] = [
   "PROGLOG_RUNTIME_DIR",
 ];
 
-/** Of the machine, whatever the cluster. */
+/**
+ * Variables for machine-wide directories, which do not depend on the cluster.
+ */
 const DIRECTORIES = ["PROGLOG_CACHE_DIR", "PROGLOG_RUNTIME_DIR"];
 
-/** "--tls-cert-file" is PROGLOG_TLS_CERT_FILE. */
+/**
+ * Returns the environment variable of an option, such as PROGLOG_TLS_CERT_FILE
+ * for --tls-cert-file.
+ */
 export function environmentNameOf(option: Pick<Option, "name">): string {
   return variableOf(option.name());
 }
 
 /**
- * Each container beside a Service named "proglog" or "proglog-rpc" has such variables,
- * of which PROGLOG_PORT=tcp://10.0.0.1:8400 has the name of a setting.
+ * Reports whether Kubernetes injected this variable for a Service. For a
+ * Service named "proglog-rpc", for example,
+ * PROGLOG_RPC_PORT=tcp://10.0.0.1:8400 collides with the name of an option.
  */
 export function isOfService(name: string, value: string): boolean {
   return /_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_\w+)?$/
@@ -39,8 +49,9 @@ export function isOfService(name: string, value: string): boolean {
 }
 
 /**
- * For agents that get all their settings on the command line: those of the user's own
- * agents and clusters count as not set.
+ * Returns overrides that set every proglog setting in `variables` to "", which
+ * counts as unset. Used to keep the user's settings away from child agents that
+ * are configured entirely by flags.
  */
 export function withoutSettings(
   variables: Readonly<Record<string, string>>,
@@ -51,13 +62,16 @@ export function withoutSettings(
   return Object.fromEntries(settings.map((name) => [name, ""]));
 }
 
-/** Variables that no verb reads and that look like one of a known option. */
+/**
+ * Returns the unknown PROGLOG_ variables that resemble a known one, each with
+ * the probably intended name.
+ */
 export function misspeltVariables(
   variables: Readonly<Record<string, string>>,
   knownOptions: Iterable<string>,
 ): { readonly name: string; readonly meant: string }[] {
   const known = new Set([...knownOptions].map(variableOf).concat(OTHERS));
-  // The letters that all have would make any two of them look alike.
+  // Compare without the common prefix, which would make all names look similar.
   const bare = (name: string) => name.slice(PREFIX.length).replaceAll("_", "");
   const byBareName = new Map([...known].map((name) => [bare(name), name]));
   return Object.entries(variables).flatMap(([name, value]) => {
@@ -68,5 +82,8 @@ export function misspeltVariables(
   });
 }
 
-/** The warnings about misspelt variables, which main.ts passes to the agent command. */
+/**
+ * The warnings about misspelled variables, which main.ts passes to the agent
+ * command.
+ */
 export type StartupWarnings = { remarks?: readonly string[] };

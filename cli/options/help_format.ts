@@ -1,14 +1,18 @@
 /**
- * How the help looks: verbs in groups, by what one wants to do, and the options by
- * which a cluster is reached behind those of the verb itself. Caller: main.ts.
+ * The layout of the help: commands are grouped by task, and the connection
+ * options follow a command's own options.
  */
 import { type AnyCommand, Help, type HelpConfiguration } from "./commander.ts";
 
-/** Heading of the options that all client verbs have. */
+/** The heading of the options that all client commands share. */
 export const CONNECTION = "Connection:";
 
 const INDENT = "  ";
 
+/**
+ * The headings of the top-level help, each with its commands separated by
+ * spaces.
+ */
 const GROUPS: readonly (readonly [heading: string, verbs: string])[] = [
   ["Start:", "dev agent certs tokens config"],
   ["Read and write:", "produce consume work queues copy logs cursors trim"],
@@ -22,13 +26,15 @@ const GROUPS: readonly (readonly [heading: string, verbs: string])[] = [
 const OTHERS = "More:";
 const ORDER = [...GROUPS.map(([heading]) => heading), OTHERS];
 
+/** Returns the heading under which the help lists a command. */
 export function groupOf(verb: string): string {
   const found = GROUPS.find(([, verbs]) => verbs.split(" ").includes(verb));
   return found?.[0] ?? OTHERS;
 }
 
+/** Commander's help configuration for all commands. */
 export const HELP_PAGES: HelpConfiguration = {
-  /** That a verb has options is no news. */
+  /** Formats a command with its arguments, omitting the usual "[options]". */
   subcommandTerm: (command: AnyCommand) =>
     [
       command.name(),
@@ -38,13 +44,16 @@ export const HELP_PAGES: HelpConfiguration = {
           : `[${argument.name()}${argument.variadic ? "..." : ""}]`
       ),
     ].join(" "),
-  /** The list has one thing of each; the verb's own page has the rest. */
+  /**
+   * Returns the summary up to the first colon or semicolon. The command's own
+   * help has the full text.
+   */
   subcommandDescription: (command: AnyCommand) =>
     command.description().split(/[:;]/)[0] ?? "",
-  /** That a flag is off before it is given is no news either. */
+  /** Returns the description of an option, omitting "(default: false)". */
   optionDescription: (option) =>
     new Help().optionDescription(option).replace(/ \(default: false\)$/, ""),
-  /** Narrower, a description stands below its term. */
+  /** With fewer columns available, a description is printed below its term. */
   minWidthToWrap: 24,
   formatItem(term, termWidth, description, helper) {
     const { helpWidth = 80, minWidthToWrap } = helper;

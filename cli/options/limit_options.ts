@@ -1,6 +1,6 @@
 /**
- * Limits: what one subject may take of a node, how much room the disk keeps, and
- * how much is kept of a log.
+ * Options for limits: per-subject quotas, minimum free disk space, and log
+ * retention.
  */
 import { Command, type OptionsOf } from "./commander.ts";
 import { normalizeName } from "../../core/names.ts";
@@ -17,6 +17,7 @@ import {
   parseWholeNumber,
 } from "../text/units.ts";
 
+/** Declares --limit and --disk-free-min. */
 export function limitOptions() {
   return new Command()
     .addOption(
@@ -61,14 +62,17 @@ function parseLimitRule(text: string): Parsed<LimitRule> {
     };
 }
 
-/** The retention options of an agent, which apply to logs without limits of their own. */
+/**
+ * Declares the retention options of an agent, which apply to logs without
+ * limits of their own.
+ */
 export function agentRetentionOptions() {
   const suffix =
     " (default for logs without their own limit); none or 0: no limit";
   return retentionOptions(suffix, parseLimit);
 }
 
-/** The retention options of one log. */
+/** Declares the retention options of a single log. */
 export function logRetentionOptions() {
   const suffix = "; none: no limit; default: use the agent's setting";
   return retentionOptions(suffix, parseLogLimit);

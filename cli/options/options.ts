@@ -1,6 +1,6 @@
 /**
- * What the verbs share: how a verb is made, how its options are read, and the
- * options by which a client finds and trusts an agent.
+ * Helpers for declaring commands and options, and the connection options that
+ * all client commands share.
  */
 import type { Trace } from "../../core/trace.ts";
 import { environment } from "../../net/os/process.ts";
@@ -28,7 +28,9 @@ import {
 import { CONNECTION } from "./help_format.ts";
 import { type Parsed, parseDurationMs, parseHostPort } from "../text/units.ts";
 
-/** A verb with its one-line summary and examples that work as they stand. */
+/**
+ * Creates a command with a one-line summary and runnable examples in its help.
+ */
 export function verb(
   name: string,
   about: { summary: string; examples: readonly string[] },
@@ -39,7 +41,7 @@ export function verb(
     .addHelpText("after", `\nExamples:\n${examples}\n`);
 }
 
-/** The program that a verb belongs to. */
+/** Returns the root of the command tree that contains `command`. */
 export function rootOf(command: AnyCommand): AnyCommand {
   return command.parent === null ? command : rootOf(command.parent);
 }
@@ -52,7 +54,10 @@ type ParsedOption<Flags extends string, T> = Option<
   T
 >;
 
-/** An option whose text goes through `parse`; a refusal is a usage error. */
+/**
+ * Creates an option whose value is parsed by `parse`. A parse failure is a
+ * usage error.
+ */
 export function valueOption<Flags extends string, T>(
   flags: Flags,
   description: string,
@@ -63,7 +68,7 @@ export function valueOption<Flags extends string, T>(
   );
 }
 
-/** As valueOption, but may be given many times; or once, with commas between. */
+/** Creates a repeatable option that also accepts a comma-separated list. */
 export function listOption<Flags extends string, T>(
   flags: Flags,
   description: string,
@@ -76,7 +81,7 @@ export function listOption<Flags extends string, T>(
   );
 }
 
-/** As valueOption, but may be given many times; a comma is a part of the value. */
+/** Creates a repeatable option whose values may contain commas. */
 export function eachOption<Flags extends string, T>(
   flags: Flags,
   description: string,
@@ -86,19 +91,22 @@ export function eachOption<Flags extends string, T>(
 }
 
 /**
- * For the command line alone: the environment and config files serve several verbs,
- * and mean the option of this name that another verb has.
+ * Marks an option as settable only on the command line. The environment and the
+ * config file are shared by all commands, and another command may use the same
+ * option name with a different meaning.
  */
 export function typedOption<T extends Option>(option: T): T {
   return Object.assign(option, { isTyped: true });
 }
 
+/** Reports whether an option can be set only on the command line. */
 export function isTypedOption(option: Option): boolean {
   return "isTyped" in option;
 }
 
 const REPEATABLE = "(repeatable)";
 
+/** Reports whether an option may be given more than once. */
 export function isRepeatable({ description }: Option): boolean {
   return description.endsWith(REPEATABLE);
 }
@@ -108,7 +116,8 @@ function repeated<Flags extends string, T>(
   description: string,
   valuesIn: (text: string) => T[],
 ): ParsedOption<Flags, T[]> {
-  // Commander hands the default over as `previous`: it must not be added to.
+  // Collect the values here: Commander passes the default as `previous`, and it
+  // must be replaced, not extended.
   const given: T[] = [];
   return new Option(flags, `${description} ${REPEATABLE}`).argParser((text) => {
     given.push(...valuesIn(text));
@@ -122,19 +131,25 @@ export function accepted<T>(parsed: Parsed<T>): T {
   throw new InvalidArgumentError(parsed.message);
 }
 
-/** How a client verb reaches the cluster. */
+/** The connection and output settings of a client command. */
 export interface ClientOptions {
-  /** "host:port" of one or more agents. */
+  /** The "host:port" addresses of one or more agents. */
   readonly addrs: readonly string[];
-  /** Undefined with --insecure. */
+  /** The client certificate, key and CA; undefined with --insecure. */
   readonly tls: CertificateFiles | undefined;
   readonly timeoutMs: number;
-  /** Undefined: that of the first agent that answers. */
+  /**
+   * The expected cluster ID. If undefined, the ID of the first agent that
+   * responds is used.
+   */
   readonly clusterId: string | undefined;
   readonly json: boolean;
-  /** Nothing is said while it waits: somebody else tells. */
+  /** Whether to suppress the warnings about slow or unreachable agents. */
   readonly isQuiet?: boolean;
-  /** Of this verb, where it has one (verb_trace.ts). */
+  /**
+   * The span of the running command, if tracing is enabled (see
+   * command_trace.ts).
+   */
   readonly trace?: Trace | undefined;
 }
 
@@ -233,7 +248,10 @@ export function isClientCommand(command: AnyCommand): command is ClientCommand {
   return command.options.some((option) => option.name() === "addr");
 }
 
-/** The values of addClientOptions, once the command line has been read. */
+/**
+ * Returns the client options of a parsed command. Exits with a usage error if
+ * --insecure is combined with a remote address.
+ */
 export function clientOptionsOf(command: ClientCommand): ClientOptions {
   const values = command.opts();
   if (values.insecure) refuseRemote(command, values.addr);
@@ -266,7 +284,10 @@ function certificateOf(command: ClientCommand): CertificateFiles {
   });
 }
 
-/** What is sent without TLS must not leave this machine. */
+/**
+ * Exits with a usage error if an address is not a loopback address, because
+ * plaintext traffic must not leave the machine.
+ */
 function refuseRemote(command: AnyCommand, addrs: readonly Endpoint[]): void {
   const remote = findRemote(addrs);
   if (remote === undefined) return;

@@ -1,7 +1,8 @@
 /**
- * Options that are not on the command line: from the environment (PROGLOG_ADDR
- * for --addr), then from the context and the rest of the config file (addr:), then
- * the default. All forms of an option go through the same parser.
+ * Fills in the options that are not on the command line. In order of
+ * precedence, they come from the environment (PROGLOG_ADDR for --addr), the
+ * selected context, the top level of the config file (addr:), and the default.
+ * Every source goes through the option's own parser.
  */
 import {
   type AnyCommand,
@@ -30,9 +31,13 @@ import { findShellSyntax, type ShellSyntax } from "../../core/shell_syntax.ts";
 import { type ClientValues, isRepeatable, isTypedOption } from "./options.ts";
 import { environmentNameOf, isOfService } from "./environment.ts";
 
+/** The inputs of {@link applySettings}. */
 export interface SettingsSources {
   readonly env: Environment;
-  /** All option names of all verbs: one file may serve several of them. */
+  /**
+   * The option names of all commands, since one config file may serve several
+   * commands.
+   */
   readonly knownKeys: ReadonlySet<string>;
 }
 
@@ -43,21 +48,26 @@ type ConfigurableCommand = CommandWith<
 
 type Text = string | AmbiguousScalar;
 
-/** What a source says of an option. */
+/** The unparsed value of an option from the environment or the config file. */
 export interface Setting {
-  /** Several where the option may be repeated. */
+  /** The values; more than one for a repeatable option. */
   readonly texts: readonly Text[];
-  /** "environment variable PROGLOG_ADDR" */
+  /**
+   * The origin for error messages, such as "environment variable PROGLOG_ADDR".
+   */
   readonly origin: string;
   readonly source: "env" | "config";
-  /** Why the texts cannot be read, where that is known already. */
+  /** A more specific message to report if parsing fails. */
   readonly problem?: string | undefined;
 }
 
-/** Options that make no sense in an environment or a file. */
+/** Options that cannot be set in the environment or a config file. */
 const NOT_SETTINGS = ["help", "version"];
 
-/** Fills in what the command line left open; ends with a usage error (exit 2). */
+/**
+ * Sets the options that the command line left unset. Exits with a usage error
+ * (code 2) if a value or a config key is invalid.
+ */
 export function applySettings(
   command: AnyCommand,
   sources: SettingsSources,
@@ -79,13 +89,20 @@ export function applySettings(
   }
 }
 
+/**
+ * Returns the options of a command that the environment or a config file may
+ * set.
+ */
 export function settingsOf(command: AnyCommand): Option[] {
   return command.options.filter((option) =>
     !NOT_SETTINGS.includes(option.name()) && !isTypedOption(option)
   );
 }
 
-/** The named file, or the file of the config directory. */
+/**
+ * Reads the file given by --config-file, or else the default config file if it
+ * exists and the command supports one.
+ */
 export function configFileOf(
   command: ConfigurableCommand,
   env: Environment,
@@ -100,11 +117,15 @@ export function configFileOf(
     : undefined;
 }
 
+/** Reports whether the config directory contains a config file. */
 export function hasDefaultConfigFile(env: Environment): boolean {
   return isThere(defaultConfigFile(env));
 }
 
-/** Of client verbs; empty where none is chosen. */
+/**
+ * Returns the values of the selected context; empty if none is selected or the
+ * command has no --context.
+ */
 function contextOf(
   command: ConfigurableCommand,
   file: ConfigFile,
@@ -127,7 +148,11 @@ export function optionNamesOf(command: AnyCommand): Set<string> {
   return new Set([...own, ...below]);
 }
 
-/** Ends with a usage error for a value in the quotes or with the remark of an env file. */
+/**
+ * Reads an option from the environment. Exits with a usage error if the value
+ * contains unprocessed shell syntax, such as the quotes or trailing comment of
+ * an env file.
+ */
 function inEnvironment(
   command: AnyCommand,
   { option, env }: { readonly option: Option; readonly env: Environment },
@@ -141,7 +166,8 @@ function inEnvironment(
   const found = isFreeText(option)
     ? undefined
     : findShellSyntax(text, { env, comments: "possible" });
-  // What is parsed may have blanks and "#"; quotes around all of it are never meant.
+  // A parser may accept spaces and "#", so it gets to decide. Leading quotes
+  // are always a mistake.
   const isWrong = option.parseArg === undefined || /^\s*["']/.test(text);
   const problem = found && !isExistingPath(option, text, found)
     ? advice(text, found, `${name}=`)
@@ -152,6 +178,10 @@ function inEnvironment(
   return { texts: [text], origin, source: "env", problem };
 }
 
+/**
+ * Formats a shell syntax problem together with the corrected value, if it is
+ * known.
+ */
 function advice(
   value: string,
   { problem, intended: meant }: ShellSyntax,
@@ -203,7 +233,10 @@ function isFreeText({ flags }: Option): boolean {
   return /<(text|command|character)>/.test(flags);
 }
 
-/** On the command line: what a shell does not replace behind "=" or in a container. */
+/**
+ * Exits with a usage error if a path or node name on the command line contains
+ * unexpanded shell syntax, as in `--data-dir=~/x` or a container's arguments.
+ */
 function refuseShellText(command: AnyCommand, env: Environment): void {
   for (const option of settingsOf(command)) {
     const key = option.attributeName();
@@ -217,8 +250,9 @@ function refuseShellText(command: AnyCommand, env: Environment): void {
 }
 
 /**
- * Directories and files that no one means would be made, and a node would start anew
- * there; nodes with one name would be taken for each other.
+ * Returns the problem with a path or node name that is empty or contains
+ * unexpanded shell syntax. Such a path would silently start the node with an
+ * empty directory, and such a name could be identical on several nodes.
  */
 function problemOfPlace(
   option: Option,
@@ -253,7 +287,10 @@ interface Given {
   readonly env: Environment;
 }
 
-/** What came before it stays: the command line, then the environment. */
+/**
+ * Parses and stores a setting, unless the command line or the environment has
+ * already set the option.
+ */
 function apply(command: AnyCommand, { option, setting, env }: Given): void {
   const key = option.attributeName();
   const before = command.getOptionValueSource(key);
@@ -332,7 +369,7 @@ function refuseUnknownKeys(
   }
 }
 
-/** All keys, those of contexts too. */
+/** Returns all entries of a config file, including those in contexts. */
 function pairsIn({ values, contexts }: ConfigFile): [string, ConfigValue][] {
   return [values, ...contexts.values()].flatMap((map) => [...map]);
 }
@@ -347,7 +384,10 @@ function unknownKey(
   return `unknown key ${key} in ${path}.${hint}`;
 }
 
-/** What is wrong in a file, a sentence each, with the options of all verbs. */
+/**
+ * Validates a config file against the options of all commands, and returns one
+ * message per error.
+ */
 export function faultsOf(
   program: AnyCommand,
   file: ConfigFile,

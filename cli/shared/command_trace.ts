@@ -1,6 +1,6 @@
 /**
- * The trace of one verb: a span of its own, of which the calls to agents are steps.
- * Only with --otlp-endpoint.
+ * Tracing for a client command, enabled by --otlp-endpoint. The command is one
+ * span, and its requests to agents are child spans.
  */
 import { readTraceContext, type Trace } from "../../core/trace.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
@@ -11,15 +11,18 @@ import { Tracer } from "../../net/telemetry/tracer.ts";
 import { VERSION } from "../../net/version.ts";
 import { printRemark } from "../terminal/output.ts";
 
-/** A missing collector delays a command by no more. */
+/** Maximum time that an unreachable collector may delay a command. */
 const TIMEOUT_MS = 1_000;
 
+/** The span of a running command, and the exporter that sends it. */
 export class VerbTrace {
   readonly #exporter: OtlpExporter;
-  /** Undefined where the caller's trace is not kept. */
+  /** The command's span; undefined if the parent trace is not sampled. */
   readonly span: Trace | undefined;
 
-  /** `name`: "proglog logs create" */
+  /**
+   * Starts a span with the full command name, such as "proglog logs create".
+   */
   constructor({ endpoint, name }: { endpoint: string; name: string }) {
     this.#exporter = new OtlpExporter({
       endpoint,
@@ -35,7 +38,8 @@ export class VerbTrace {
       ratio: 1,
       take: this.#exporter.take,
     });
-    // Who started us may have a trace: it is handed on as headers are.
+    // Continue the trace of the parent process, passed in W3C Trace Context
+    // variables.
     const parent = readTraceContext(
       environment("TRACEPARENT"),
       environment("TRACESTATE"),
@@ -47,7 +51,7 @@ export class VerbTrace {
     });
   }
 
-  /** Sends what waits. */
+  /** Ends the span and flushes the exporter. */
   async end(exitCode: number): Promise<void> {
     this.span?.end(exitCode === 0 ? undefined : `exit code ${exitCode}`);
     await this.#exporter.stop();

@@ -1,5 +1,6 @@
 /**
- * Opens a client for the time of one verb, and tells once why it takes long.
+ * Manages the client connection of a command, and warns when agents are slow or
+ * unreachable.
  */
 import type { ProglogError } from "../../core/errors.ts";
 import { createClient, type ProglogClient } from "../../net/client/mod.ts";
@@ -7,11 +8,12 @@ import { isTerminal } from "../../net/os/terminal.ts";
 import type { ClientOptions } from "../options/options.ts";
 import { printRemark } from "../terminal/output.ts";
 
-/** After this silence the command says what it waits for. */
+/** How long a command waits before it prints a warning. */
 const SILENCE_MAX_MS = 1_000;
 /** A failure after this long without one begins a new outage, which is reported again. */
 const NEW_OUTAGE_AFTER_MS = 60_000;
 
+/** Calls `use` with a new client, and closes the client afterwards. */
 export async function withClient<T>(
   options: ClientOptions,
   use: (client: ProglogClient) => Promise<T>,
@@ -25,7 +27,8 @@ export async function withClient<T>(
     clusterId,
     trace,
     ...(!isQuiet && { onUnreachable: tellAfter(SILENCE_MAX_MS) }),
-    // Somebody who types records may take long before there is anything to ask.
+    // Start the timer at the first dial: an interactive `produce` may not send
+    // anything for a long time.
     ...(!isQuiet && isTerminal("stderr") && {
       onDial: () => waiting ??= setTimeout(tellSilence, SILENCE_MAX_MS),
     }),
@@ -42,14 +45,18 @@ export async function withClient<T>(
   }
 }
 
-/** Tells one failure once they have gone on for so long: a short one is nobody's business. */
+/**
+ * Returns a handler that reports a connection error once per outage, and only
+ * after errors have persisted for `silenceMs`.
+ */
 function tellAfter(silenceMs: number): (error: ProglogError) => void {
   let sinceMs = -Infinity;
   let lastMs = -Infinity;
   let isTold = false;
   return ({ message }) => {
     const nowMs = performance.now();
-    // Tries are further and further apart: only a long pause ends a trouble.
+    // Retries back off, so only a long gap between errors means that the outage
+    // has ended.
     if (nowMs - lastMs > 5 * silenceMs) sinceMs = nowMs;
     if (nowMs - lastMs > NEW_OUTAGE_AFTER_MS) isTold = false;
     lastMs = nowMs;

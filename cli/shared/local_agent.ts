@@ -1,4 +1,4 @@
-/** Points a command at the agent of this machine if no setting names an agent. */
+/** Points a command at the local agent if no address is configured. */
 import { formatEndpoint } from "../../core/address.ts";
 import { isProglogError } from "../../core/errors.ts";
 import { configDirectory } from "../../net/auth/security_files.ts";

@@ -1,6 +1,7 @@
 /**
- * What a change did, or would do: the same lines and the same JSON for every verb
- * that takes something away, and the question before it at a terminal.
+ * Shared behavior of destructive commands: the --dry-run and --yes options, the
+ * confirmation prompt, and the text and JSON output of a plan, which describes
+ * what a change did or would do.
  */
 import {
   addOptions,
@@ -27,7 +28,7 @@ import { table } from "../text/table.ts";
 import { isTypedCommand } from "./typed_command.ts";
 import { moreFailures, recordsText, sizeText } from "../text/units.ts";
 
-/** For verbs that take something away. */
+/** Adds --dry-run and --yes. */
 export function addPlanOptions<
   Args extends unknown[],
   Values extends OptionValues,
@@ -35,6 +36,7 @@ export function addPlanOptions<
   return addOptions(command, planOptions());
 }
 
+/** Adds --dry-run. */
 export function addDryRun<Args extends unknown[], Values extends OptionValues>(
   command: Command<Args, Values>,
 ): Command<Args, Values & DryRunValues> {
@@ -60,14 +62,19 @@ function dryRunOptions() {
   );
 }
 
+/** Returns the mode that --dry-run selects. */
 export function modeOf(command: CommandWith<DryRunValues>): Mode {
   return command.opts().dryRun ? "dry_run" : "do";
 }
 
-/** The operator who confirms a deletion. */
+/** Prompts the user for confirmation. Tests replace it. */
 export interface Questioner {
+  /** Whether a user is present to respond. */
   readonly isThere: boolean;
-  /** Resolves to the line that was typed; undefined at the end of the input. */
+  /**
+   * Prints a question and returns the line that the user typed, or undefined at
+   * the end of input.
+   */
   ask(question: string): Promise<string | undefined>;
 }
 
@@ -80,8 +87,9 @@ const TERMINAL: Questioner = {
 };
 
 /**
- * At a terminal, before a change: shows what it would take away, and asks. Throws
- * `cancelled` unless the answer is yes. A script is not asked.
+ * Shows the plan of a destructive change and prompts for confirmation. Throws
+ * `cancelled` unless the user confirms. There is no prompt in scripts, or with
+ * --yes, --json or --dry-run.
  */
 export async function askFirst(
   command: CommandWith<ClientValues & PlanValues>,
@@ -93,7 +101,8 @@ export async function askFirst(
     !options.json && !command.opts().yes && questioner.isThere;
   if (!isAsked) return;
   const plan = await withClient(options, planOf);
-  // The servers refuse with a reason, and what is only read again is not lost.
+  // No prompt is needed if the server will reject the change, or if nothing is
+  // lost.
   if (plan.refusal !== undefined || !losesSomething(plan)) return;
   const change = `${plan.change[0]?.toUpperCase()}${plan.change.slice(1)}`;
   const lines = [...planLines(plan), `${change}? [y/N] `].map(escapeInvisible);
@@ -107,6 +116,10 @@ export async function askFirst(
 /** A plan, and whether it needs confirmation although it deletes no records. */
 export type QuestionedPlan = Plan & { readonly isDestructive?: boolean };
 
+/**
+ * Reports whether a plan needs confirmation. Rewinding a cursor does not: it
+ * only repeats records.
+ */
 function losesSomething(
   { records, voters, cursors, isDestructive = false }: QuestionedPlan,
 ): boolean {
@@ -114,12 +127,15 @@ function losesSomething(
     cursors.some(({ repeated }) => repeated === 0);
 }
 
-/** Throws where the change would be refused, so that a script learns it. */
+/**
+ * Prints a plan as text or JSON. Throws `invalid_argument` if the plan was
+ * rejected, so that the command fails.
+ */
 export function printPlan(
   plan: Plan,
   { json, more = {} }: {
     readonly json: boolean;
-    /** What this verb knows besides. */
+    /** Additional fields for the JSON output. */
     readonly more?: Readonly<Record<string, unknown>>;
   },
 ): void {
@@ -143,6 +159,7 @@ function planJson(plan: Plan) {
   return plainJson({ ...rest, refusal, before, after, cursors }) as object;
 }
 
+/** Formats a plan as lines of text. */
 export function planLines(plan: Plan): string[] {
   const { change, done, remarks, voters, records, bytes } = plan;
   return [
@@ -161,7 +178,10 @@ export function planLines(plan: Plan): string[] {
   ];
 }
 
-/** "remove node a" is "removed node a". */
+/**
+ * Puts the leading verb in the past tense: "remove node a" becomes "removed
+ * node a".
+ */
 function past(change: string): string {
   return change.replace(
     /^\w+/,

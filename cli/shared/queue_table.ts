@@ -4,7 +4,10 @@ import type { ProglogClient, QueueInfo } from "../../net/client/mod.ts";
 import { table } from "../text/table.ts";
 import { duration } from "../text/units.ts";
 
-/** Of one log, or of all; none where the agents run a version without queues. */
+/**
+ * Returns the queues of one log, or of all logs. Returns none if the agents are
+ * too old to support queues.
+ */
 export async function listQueues(
   client: ProglogClient,
   only: { readonly log?: string } = {},
@@ -31,10 +34,12 @@ const HEAD = [
   "OLDEST JOB",
 ];
 
-/** Left out where a line has no room for them, the first one first. */
+/** The columns to drop, in this order, if the table is too wide. */
 const SPARE = ["DELAYED", "WORKERS", "RUNNING", "OLDEST JOB", "LOG"];
 
-/** The queue with the oldest job first. */
+/**
+ * Formats queues as a table, starting with the queue that has the oldest job.
+ */
 export function queueTable(
   queues: readonly QueueInfo[],
   width: number,
@@ -71,7 +76,10 @@ export function counted(count: number, noun: string): string {
   return `${count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
 }
 
-/** For the column of readers: a queue has workers. */
+/**
+ * Returns the worker count, such as "2 workers", if the cursor belongs to a
+ * queue.
+ */
 export function workersText(
   queues: readonly QueueInfo[],
   { log, cursor }: { readonly log: string; readonly cursor: string },
@@ -81,6 +89,7 @@ export function workersText(
   return found.workers === 1 ? "1 worker" : `${found.workers} workers`;
 }
 
+/** Returns the fields of a queue for `--json`. */
 export function queueJson({ oldest, ...info }: QueueInfo) {
   return {
     log: info.log,

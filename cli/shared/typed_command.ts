@@ -1,8 +1,8 @@
 /**
- * Tells a command that a person typed from one that a script runs. Both may have
- * a terminal on stdin, so the test is job control: an interactive shell starts
- * each command in a new process group, while the commands of a script stay in the
- * script's group. Pure.
+ * Distinguishes a command that a user typed from one that a script runs. Both
+ * may have a terminal on stdin, so the test relies on job control: an
+ * interactive shell starts each command in a new process group, while the
+ * commands of a script stay in the script's group.
  */
 import type { ProcessInfo } from "../../net/os/process_table.ts";
 

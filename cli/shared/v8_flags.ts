@@ -1,14 +1,17 @@
+// The V8 flags that proglog runs with. The tasks in deno.json repeat them,
+// because JSON cannot import.
+
 /**
- * How V8 is run; the tasks of deno.json say the same, as JSON cannot import.
+ * The `--v8-flags` argument for Deno:
  *
- * - A young generation of 16 MiB: a smaller one promotes requests that are under
- *   way, a larger one is resident twice.
- * - No pretenuring of allocation sites: what survives while a process warms up
- *   decides it for good, and then each request is garbage that only a full
- *   collection finds.
- * - No memory reducer: 20 s into a pause it collects the whole heap, with it the
- *   code that was optimized for requests, and the next calls cost a fifth more.
- * - `gc` can be called: net/os/memory.ts collects buffers early.
+ * - A 16 MiB young generation. A smaller one promotes in-flight requests to the
+ *   old generation, and a larger one costs twice its size in resident memory.
+ * - No allocation-site pretenuring. Objects that survive during warm-up would
+ *   cause all later requests to be allocated in the old generation, where only
+ *   a full collection frees them.
+ * - No memory reducer. After 20 s of idleness it collects the whole heap,
+ *   including optimized code, which makes the next requests about 20% slower.
+ * - An exposed `gc`, which net/os/memory.ts calls to free buffers early.
  */
 export const V8_FLAGS =
   "--v8-flags=--min-semi-space-size=16,--max-semi-space-size=16,--no-allocation-site-pretenuring,--no-memory-reducer,--expose-gc";

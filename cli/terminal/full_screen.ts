@@ -1,7 +1,7 @@
 /**
- * The whole terminal for one verb that looks again and again: a screen of its own,
- * redrawn in place, and keys without Enter. Whatever ends the verb, the terminal is
- * as it was.
+ * A full-screen terminal view that refreshes periodically and reads single
+ * keys. It uses the alternate screen, and restores the terminal however the
+ * command ends.
  */
 import { isProglogError } from "../../core/errors.ts";
 import { onSignal } from "../../net/os/process.ts";
@@ -10,35 +10,43 @@ import { listenToKeys } from "./keys.ts";
 import { writeOut } from "./output.ts";
 import { type Line, pause, shownLine } from "./lines.ts";
 
-/** Another screen without a cursor, and back. */
+/**
+ * Escape sequence that switches to the alternate screen and hides the cursor.
+ */
 const BEGIN = "\x1b[?1049h\x1b[?25l";
 const END = "\x1b[?25h\x1b[?1049l";
 const HOME = "\x1b[H";
 const REST_OF_LINE = "\x1b[K";
 const REST_OF_SCREEN = "\x1b[J";
 
+/** The content and behavior of a {@link FullScreen}. */
 export interface ScreenParts {
-  /** What fits; called again when the terminal has another size. */
+  /**
+   * Returns the lines to show. Called after each refresh, key press and resize.
+   */
   readonly draw: (size: TerminalSize) => readonly Line[];
-  /** Before each drawing but the first. */
+  /**
+   * Fetches new data. Called once per interval, starting after the first draw.
+   */
   readonly look: () => Promise<void>;
   readonly intervalMs: number;
-  /** Default: q alone is a key. */
+  /** Handles any key except q, which quits. */
   readonly onKey?: (key: string) => void;
-  /** Which keys there are. */
+  /** The bottom line, which lists the available keys. */
   readonly footer: string;
 }
 
+/** A periodically refreshed view that occupies the whole terminal. */
 export class FullScreen {
   readonly #parts: ScreenParts;
-  /** Why there is nothing new. */
+  /** The error message of the last refresh; empty if it succeeded. */
   #trouble = "";
 
   private constructor(parts: ScreenParts) {
     this.#parts = parts;
   }
 
-  /** Until the user or a signal ends it. */
+  /** Shows the view until the user presses q or a signal arrives. */
   static async use(parts: ScreenParts): Promise<void> {
     const screen = new FullScreen(parts);
     const ended = Promise.withResolvers<void>();
@@ -83,7 +91,7 @@ export class FullScreen {
   #redraw(): void {
     const { columns, rows } = terminalSize();
     const size = { columns, rows: rows - 1 };
-    // What is old is seen to be old.
+    // Dim the content while it is stale.
     const above = this.#parts.draw(size).slice(0, size.rows)
       .map((line): Line =>
         this.#trouble === "" ? line : { ...line, colour: "dim" }
@@ -100,7 +108,10 @@ export class FullScreen {
   }
 }
 
-/** A bar goes from edge to edge. */
+/**
+ * Truncates a line to the terminal width. A title bar is also padded to that
+ * width.
+ */
 function fitted(text: string, colour: Line["colour"], columns: number): string {
   const cut = text.slice(0, columns);
   return colour === "bar" ? cut.padEnd(columns) : cut;

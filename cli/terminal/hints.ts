@@ -1,10 +1,13 @@
 /**
- * What to do next after a failure: by its cause where one is named (`kind` of the
- * details), else by the verb, else by its code.
+ * The hints that follow error messages and suggest what to do next. A hint is
+ * selected by the error's `details.kind`, then by the command and error code,
+ * then by the error code alone.
  */
 import type { ProglogError } from "../../core/errors.ts";
 
-/** One imperative sentence, without a period. */
+/**
+ * Returns the hint for an error: an imperative sentence without a final period.
+ */
 export function hintFor(error: ProglogError, verb = ""): string {
   if (verb === "produce" && error.outcome === "unknown") {
     return BY_CODE.outcome_unknown;
@@ -15,7 +18,10 @@ export function hintFor(error: ProglogError, verb = ""): string {
   return hint.replace("DIR", `${directory}`).replace("FLAGS", `${flags}`);
 }
 
-/** Under a kind alone, or a kind and a code. */
+/**
+ * Hints keyed by "KIND" or "KIND CODE". DIR and FLAGS are replaced with values
+ * from the error's details.
+ */
 const BY_CAUSE: Readonly<Record<string, string>> = {
   advertised_host:
     "Or advertise a name that is in the certificate, with --advertise-addr NAME:PORT",
@@ -138,7 +144,10 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
   wants_tls: "Omit --insecure",
 };
 
-/** A verb and a code: an agent is not told to start one. */
+/**
+ * Hints keyed by "COMMAND CODE", for commands where the generic hint would be
+ * misleading.
+ */
 const BY_VERB: Readonly<Record<string, string>> = {
   "agent invalid_argument": "Correct it and start again",
   "agent permission_denied":
@@ -153,6 +162,7 @@ const BY_VERB: Readonly<Record<string, string>> = {
     "Use a time such as 7d or 2026-01-31, or check the offsets with `proglog logs describe`",
 };
 
+/** The fallback hint for each error code. */
 const BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
   already_exists: "Choose another name or remove it first",
   cancelled: "Run the command again",

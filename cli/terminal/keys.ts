@@ -1,11 +1,14 @@
-/** Keys without Enter, where somebody is at a terminal. */
+/** Reads single key presses from the terminal. */
 import {
   isTerminal,
   readKeysAs,
   standardInput,
 } from "../../net/os/terminal.ts";
 
-/** Answers how to stop, after which the terminal is as it was. */
+/**
+ * Puts the terminal in raw mode and calls `onKey` for each key. Returns a
+ * function that restores line mode. Does nothing if stdin is not a terminal.
+ */
 export function listenToKeys(onKey: (key: string) => void): () => void {
   if (!isTerminal("stdin")) return () => undefined;
   readKeysAs("keys");
@@ -18,7 +21,7 @@ export function listenToKeys(onKey: (key: string) => void): () => void {
       onKey(decoder.decode(value));
     }
   };
-  // A terminal that is gone has no more keys; its signal ends the verb.
+  // A read fails if the terminal is closed. SIGHUP then ends the command.
   read().catch(() => undefined);
   return () => readKeysAs("lines");
 }

@@ -1,5 +1,6 @@
 /**
- * Lines for people. Colours are for terminals, and not where NO_COLOR is set.
+ * Prints lines of text with optional colors. Colors are used only if stdout is
+ * a terminal and NO_COLOR is not set.
  */
 import { escapeInvisible } from "../../core/names.ts";
 import { environment } from "../../net/os/process.ts";
@@ -7,6 +8,7 @@ import { isTerminal } from "../../net/os/terminal.ts";
 import { printLine } from "./output.ts";
 import { wrapped } from "../text/table.ts";
 
+/** ANSI SGR codes by style name. "bar" is reverse video. */
 const COLOURS = {
   red: 31,
   green: 32,
@@ -17,16 +19,21 @@ const COLOURS = {
   bar: 7,
 } as const;
 
+/** A line of output and its style. */
 export interface Line {
   readonly text: string;
   readonly colour?: keyof typeof COLOURS | undefined;
 }
 
+/** Prints lines to stdout. */
 export function printLines(lines: readonly Line[]): void {
   for (const line of lines) printLine(shownLine(line));
 }
 
-/** Names and words of others stay on their line, and bring no colours along. */
+/**
+ * Returns the text of a line with its color codes. Control characters in the
+ * text are escaped, because it may come from a server or another user.
+ */
 export function shownLine({ text, colour }: Line): string {
   const seen = escapeInvisible(text);
   const isColoured = isTerminal("stdout") &&
@@ -36,11 +43,12 @@ export function shownLine({ text, colour }: Line): string {
     : seen;
 }
 
-/** The same line as several that fit. */
+/** Wraps a line at `width` columns, keeping its color. */
 export function wrappedLine({ text, colour }: Line, width: number): Line[] {
   return wrapped(text, width).map((part) => ({ text: part, colour }));
 }
 
+/** Resolves after `delayMs` milliseconds. */
 export function pause(delayMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, delayMs));
 }

@@ -1,11 +1,12 @@
 /**
- * Text out: results on stdout, failures on stderr in the form
+ * Output helpers. Results go to stdout, and errors go to stderr in the form
  * `proglog: what happened. What to do next`.
  *
- * A reader may leave before the end (`| head`, `| grep -q`). That ends a verb whose
- * whole work is to print without an end: it prints with `writeOut`. All others print
- * reports with the functions below it, and go on: who reads of an append, a repair or
- * a check must not decide whether it is done, nor what the exit code says.
+ * The reader of stdout may exit early, as in `| head` or `| grep -q`. A command
+ * whose only job is to print uses `writeOut`, which then exits. All other
+ * commands use the print functions, which drop the output and continue: a
+ * closed pipe must not interrupt an append, a repair or a check, nor change its
+ * exit code.
  */
 import { exitProcess } from "../../net/os/process.ts";
 import { tryWriteStderr, writeStream } from "../../net/os/terminal.ts";
@@ -14,9 +15,12 @@ import { isProglogError } from "../../core/errors.ts";
 import { escapeInvisible } from "../../core/names.ts";
 import { hintFor } from "./hints.ts";
 
+/** The exit codes. `care` means that the cluster works but needs attention. */
 export const EXIT = { ok: 0, failed: 1, usage: 2, care: 3 } as const;
 
-/** A verb has said all that there is to say: only the exit code is left. */
+/**
+ * Thrown to exit with a code after the command has already printed its result.
+ */
 export class Verdict extends Error {
   readonly exitCode: number;
 
@@ -26,30 +30,37 @@ export class Verdict extends Error {
   }
 }
 
+/** The message and exit code of a failed command. */
 export interface Failure {
   readonly text: string;
   readonly exitCode: number;
 }
 
 /**
- * Writes all of it to stdout, and waits while the reader is slow. Without a reader
- * the process ends with 0.
+ * Writes to stdout, blocking while the reader is slow. Exits with code 0 if the
+ * reader has closed the pipe.
  */
 export function writeOut(data: string | Uint8Array): void {
   if (writeStream("stdout", data) === "reader_gone") exitProcess(EXIT.ok);
 }
 
-/** A line of a report. Without a reader it is dropped. */
+/**
+ * Prints a line to stdout. The line is dropped if the reader has closed the
+ * pipe.
+ */
 export function printLine(text: string): void {
   writeStream("stdout", `${text}\n`);
 }
 
-/** What cannot be seen is escaped, as terminals act on some of it. */
+/** Prints a value as one line of JSON (see {@link jsonText}). */
 export function printJson(value: unknown): void {
   printLine(jsonText(value));
 }
 
-/** The same value, in characters that are all seen. Pure. */
+/**
+ * Serializes a value as JSON, escaping control and other invisible characters
+ * that a terminal might interpret.
+ */
 export function jsonText(value: unknown): string {
   return JSON.stringify(value).replace(
     /[\p{C}\p{Zl}\p{Zp}]/gu,
@@ -57,7 +68,10 @@ export function jsonText(value: unknown): string {
   );
 }
 
-/** Names as in the rest of our JSON, and numbers as numbers. Pure. */
+/**
+ * Converts a message to plain JSON data: keys become snake_case, bigints become
+ * numbers, and protobuf's `$` fields are dropped.
+ */
 export function plainJson(message: unknown): unknown {
   if (typeof message === "bigint") return Number(message);
   if (Array.isArray(message)) return message.map(plainJson);
@@ -76,25 +90,30 @@ function escapedUnit(unit: string): string {
   return `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
 }
 
-/** A line with names or words that come from others: it stays one line. */
+/**
+ * Prints a line that may contain untrusted text, escaping control characters.
+ */
 export function printNames(line: string): void {
   printLine(escapeInvisible(line));
 }
 
-/** Writes a failure, which is a whole line already, to stderr. */
+/** Prints an already formatted message to stderr. */
 export function printError(text: string): void {
   tryWriteStderr(`${text}\n`);
 }
 
 /**
- * For remarks and warnings, which must not mix with results. Some are words of a
- * server.
+ * Prints a notice or warning to stderr with the prefix "proglog: ". Control
+ * characters are escaped, because the text may come from a server.
  */
 export function printRemark(text: string): void {
   tryWriteStderr(`proglog: ${escapeInvisible(text)}\n`);
 }
 
-/** Turns whatever `verb` threw into words and an exit code. Pure. */
+/**
+ * Returns the message and exit code for an error thrown by a command. Anything
+ * other than a ProglogError is reported as a bug, with its stack trace.
+ */
 export function describeFailure(error: unknown, verb = ""): Failure {
   if (isProglogError(error)) {
     return {

@@ -1,6 +1,6 @@
 /**
- * A line on stderr that tells how far something long is, on a terminal only:
- * results stay clean in pipes. The one door to cli-progress.
+ * A progress bar on stderr, shown only if stderr is a terminal. This is the
+ * only module that imports cli-progress.
  */
 import { isTerminal, tryWriteStderr } from "../../net/os/terminal.ts";
 import { sizeText } from "../text/units.ts";
@@ -9,11 +9,14 @@ import process from "node:process";
 import cliProgress from "cli-progress";
 
 const UPDATES_PER_SECOND = 5;
-/** With the words beside it a line has less than 80 characters. */
+/** Width of the bar, chosen so that the whole line fits in 80 columns. */
 const BAR_CHARACTERS = 20;
 const number = new Intl.NumberFormat("en");
 
-/** What cli-progress needs of a terminal. `process.stderr` fails if it is non-blocking. */
+/**
+ * A minimal stream for cli-progress. Writing to `process.stderr` directly fails
+ * if it is non-blocking.
+ */
 const STDERR = {
   isTTY: true,
   get columns(): number {
@@ -22,18 +25,19 @@ const STDERR = {
   write: tryWriteStderr,
 } as unknown as NodeJS.WritableStream;
 
+/** Counts processed items and displays the progress and rate. */
 export class Progress {
   readonly #bar: cliProgress.SingleBar | undefined;
   readonly #unit: string;
-  /** The bar is about what was read, not about records. */
+  /** Whether the bar measures input bytes instead of items. */
   readonly #isOfInput: boolean;
   readonly #startedMs = performance.now();
   #count = 0;
   #bytes = 0;
 
   /**
-   * `total` is unknown where it is left out: then only the count is shown. Of an
-   * input only the size may be known.
+   * Starts the display. `total` is the expected number of items, or the size of
+   * the input. If it is omitted, only the count is shown.
    */
   constructor(
     unit: string,
@@ -59,6 +63,10 @@ export class Progress {
     this.#bar.start(size, 0, { all, count: "0", rate: "0/s" });
   }
 
+  /**
+   * Records that `count` more items, with a total size of `bytes`, were
+   * processed.
+   */
   add(count: number, bytes = 0): void {
     this.#count += count;
     this.#bytes += bytes;
@@ -69,17 +77,17 @@ export class Progress {
     });
   }
 
-  /** Adds to the bytes that were read. */
+  /** Records that `bytes` more bytes of the input were read. */
   read(bytes: number): void {
     if (this.#isOfInput) this.#bar?.increment(bytes);
   }
 
-  /** Takes the line away. */
+  /** Removes the progress bar. Safe to call more than once. */
   stop(): void {
     if (this.#bar?.isActive === true) this.#bar.stop();
   }
 
-  /** "1,000 records, 1.2 MB in 2.5 s (400/s)": for the last line. */
+  /** The totals so far, such as "1,000 records, 1.2 MB in 2.5 s (400/s)". */
   get summary(): string {
     const seconds = ((performance.now() - this.#startedMs) / 1000).toFixed(1);
     const size = this.#bytes === 0 ? "" : `, ${sizeText(this.#bytes)}`;

@@ -1,15 +1,23 @@
-/** Text in columns, and in lines of words, that fits a terminal. Pure. */
+/** Lays out text for a terminal: aligned tables and word wrapping. */
 
+/** The options of {@link table}. */
 export interface TableOptions {
-  /** Columns whose cells are at the right, as one reads numbers. */
+  /** The indexes of the columns to right-align. */
   readonly right?: readonly number[];
-  /** Characters that a line has room for. Default: any number. */
+  /** Maximum line width, in terminal columns. Unlimited by default. */
   readonly width?: number;
-  /** Heads of columns that are left out where there is no room, the first one first. */
+  /**
+   * The headings of the columns to drop, in this order, if the table is too
+   * wide.
+   */
   readonly spare?: readonly string[];
 }
 
-/** One line a row; every column but the last is as wide as its widest cell. */
+/**
+ * Formats rows as aligned lines. The first row holds the headings. If the table
+ * is still too wide after dropping columns, the cells of the first column are
+ * shortened.
+ */
 export function table(
   rows: readonly (readonly string[])[],
   { right = [], width = Infinity, spare = [] }: TableOptions = {},
@@ -37,10 +45,13 @@ export function table(
 }
 
 const BETWEEN = "  ";
-/** Characters that the first column, which has names, keeps on any terminal. */
+/** Minimum width to which the first column, which holds names, is shortened. */
 const NAME_MIN = 8;
 
-/** Both ends of a name: names of one kind often begin or end alike. */
+/**
+ * Shortens a name by eliding its middle, since related names often share a
+ * prefix or a suffix.
+ */
 function shortened(name: string, width: number): string {
   if (name.length <= width) return name;
   const end = Math.floor((width - 1) / 2);
@@ -70,7 +81,7 @@ function columnsThatFit(
   return shown;
 }
 
-/** Lines that end between words; a word that is longer stays whole. */
+/** Wraps text at spaces. A word longer than `width` is not split. */
 export function wrapped(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = "";

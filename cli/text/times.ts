@@ -1,8 +1,11 @@
-/** Moments as people write and read them, in the time zone of this machine. Pure. */
+/** Parses and formats timestamps in the local time zone. */
 import { checkDate } from "../../core/calendar.ts";
 import { type Parsed, parseDurationMs } from "./units.ts";
 
-/** "2026-01-31T08:00:00.000+01:00": what `parseMoment` reads again. */
+/**
+ * Formats a Unix time in milliseconds as ISO 8601 with the local offset, such
+ * as "2026-01-31T08:00:00.000+01:00".
+ */
 export function localTime(ms: number): string {
   const minutes = -new Date(ms).getTimezoneOffset();
   const local = new Date(ms + minutes * 60_000).toISOString().slice(0, -1);
@@ -14,15 +17,16 @@ export function localTime(ms: number): string {
   }`;
 }
 
-/** The same, to the second. */
+/** Like {@link localTime}, but without fractional seconds. */
 export function localSecond(ms: number): string {
   return localTime(ms).replace(/\.\d+/, "");
 }
 
 /**
- * "1h" (ago), "08:30" (today), "2026-01-31", "2026-01-31 08:30", ISO 8601 and the forms
- * of log files, in milliseconds since 1970. Without a zone it is local time, also for a
- * date alone. `formatError` is the message for a text that has none of these forms.
+ * Parses a point in time and returns it as Unix milliseconds. Accepts "1h"
+ * (ago), "08:30" (today), "2026-01-31", "2026-01-31 08:30", ISO 8601, and
+ * common log file formats. A time without a zone is local, even if it is only a
+ * date. `formatError` is the message for text in none of these forms.
  */
 export function parseMoment(
   text: string,
@@ -58,7 +62,10 @@ function skippedTimeProblem(text: string, ms: number): string | undefined {
     : undefined;
 }
 
-/** "2026-01-31 08:30:00,123 UTC" with its dot, its "T" and its "Z". */
+/**
+ * Converts a log file timestamp, such as "2026-01-31 08:30:00,123 UTC", to ISO
+ * 8601.
+ */
 function asInIso8601(text: string): string {
   return text.trim().replace(/(:\d\d),(\d+)/, "$1.$2")
     .replace(/(:\d\d(?:\.\d+)?) ?(?:UTC|GMT|Z)$/, "$1Z")
@@ -66,7 +73,10 @@ function asInIso8601(text: string): string {
     .replace(" ", "T");
 }
 
-/** Why a time is refused where only the past has a meaning: 23:30 at half past midnight. */
+/**
+ * Returns the parse error for a future time where only past times make sense,
+ * such as "23:30" entered shortly after midnight.
+ */
 export function stillToCome(ms: number): Parsed<never> {
   return {
     ok: false,

@@ -1,9 +1,10 @@
 /**
- * Durations, sizes and addresses as people write them. Pure; a refusal says what
- * would be right.
+ * Parses and formats durations, sizes, counts and addresses. Parse errors
+ * include an example of a valid value.
  */
 import { type Endpoint, parseEndpoint } from "../../core/address.ts";
 
+/** The result of a parser: a value, or an error message for the user. */
 export type Parsed<T> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly message: string };
@@ -28,14 +29,17 @@ const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
   mib: 2 ** 20,
   gib: 2 ** 30,
   tib: 2 ** 40,
-  // As Kubernetes writes them.
+  // The suffixes that Kubernetes uses.
   ki: 2 ** 10,
   mi: 2 ** 20,
   gi: 2 ** 30,
   ti: 2 ** 40,
 };
 
-/** "250ms", "5s", "1h30m", "7d", "2w" and "0" in milliseconds. */
+/**
+ * Parses a duration such as "250ms", "5s", "1h30m", "7d", "2w" or "0", and
+ * returns milliseconds.
+ */
 export function parseDurationMs(text: string): Parsed<number> {
   const refused = refuse(
     `Invalid duration "${text}": use a unit, as in 250ms, 5s, 1h30m or 7d`,
@@ -52,7 +56,10 @@ export function parseDurationMs(text: string): Parsed<number> {
   return Number.isSafeInteger(value) ? { ok: true, value } : refused;
 }
 
-/** "1024", "64MiB", "10GB" in bytes; units are not case-sensitive. */
+/**
+ * Parses a size such as "1024", "64MiB" or "10GB", and returns bytes. Units are
+ * case-insensitive.
+ */
 export function parseSizeBytes(text: string): Parsed<number> {
   const refused = refuse(
     `Invalid size "${text}": use a form such as 65536, 64KiB, 256MiB or 10GB`,
@@ -64,7 +71,10 @@ export function parseSizeBytes(text: string): Parsed<number> {
   return Number.isSafeInteger(value) ? { ok: true, value } : refused;
 }
 
-/** "127.0.0.1:8400", "log.example.net:8400", "[::1]:8400", ":8400" (this machine). */
+/**
+ * Parses an address such as "log.example.net:8400" or "[::1]:8400". An empty
+ * host, as in ":8400", means 127.0.0.1.
+ */
 export function parseHostPort(text: string): Parsed<Endpoint> {
   const refused = refuse(
     `Invalid address "${text}": use host:port, as in 127.0.0.1:8400 or [::1]:8400`,
@@ -73,7 +83,9 @@ export function parseHostPort(text: string): Parsed<Endpoint> {
   return value === undefined ? refused : { ok: true, value };
 }
 
-/** "https://app.example.net": scheme, host and port of a web page, and no more. */
+/**
+ * Parses a web origin such as "https://app.example.net". A path is not allowed.
+ */
 export function parseOrigin(text: string): Parsed<string> {
   const isOrigin = URL.canParse(text) && new URL(text).origin === text;
   return isOrigin ? { ok: true, value: text } : refuse(
@@ -81,7 +93,7 @@ export function parseOrigin(text: string): Parsed<string> {
   );
 }
 
-/** A whole number in a range, both ends included. */
+/** Parses a non-negative decimal integer within an inclusive range. */
 export function parseWholeNumber(
   text: string,
   range: { min: number; max: number },
@@ -101,7 +113,10 @@ function refuse(
   return { ok: false, message };
 }
 
-/** "20 s", "4 min", "30 h", "12 d": as much as one reads at a glance. */
+/**
+ * Formats a duration, rounded down to a single unit: "20 s", "4 min", "30 h" or
+ * "12 d".
+ */
 export function duration(ms: number): string {
   const seconds = Math.floor(ms / 1000);
   if (seconds < 120) return `${seconds} s`;
@@ -110,20 +125,22 @@ export function duration(ms: number): string {
   return `${Math.floor(seconds / 86_400)} d`;
 }
 
-/** How many voters can still fail: "1 more failure". */
+/**
+ * Formats the number of voters that may still fail, such as "1 more failure".
+ */
 export function moreFailures(faultToleranceLeft: number): string {
   const count = Math.max(0, faultToleranceLeft);
   return `${count} more ${count === 1 ? "failure" : "failures"}`;
 }
 
-/** "1 record", "3,000 records" */
+/** Formats a record count, such as "1 record" or "3,000 records". */
 export function recordsText(count: number | bigint): string {
   return `${count.toLocaleString("en-US")} ${
     count === 1 ? "record" : "records"
   }`;
 }
 
-/** "512 B", "10.0 MB", "79.2 GB" */
+/** Formats a size in decimal units, such as "512 B" or "10.0 MB". */
 export function sizeText(bytes: number): string {
   if (bytes < 1e3) return `${bytes} B`;
   const [unit, size] = bytes < 1e6

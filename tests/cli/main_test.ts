@@ -1,3 +1,5 @@
+// Tests of the command tree and of `run()`, the entry point of the CLI.
+
 import assert from "node:assert/strict";
 import type { Command } from "commander";
 import { buildProgram, run } from "../../cli/main.ts";
@@ -15,7 +17,7 @@ function helpOf(command: Command): string {
   return text;
 }
 
-Deno.test("buildProgram() gives every verb a summary and an example", async () => {
+Deno.test("buildProgram() gives every command a summary and an example", async () => {
   for (const command of verbsBelow(await buildProgram())) {
     const help = helpOf(command);
     assert.notEqual(command.description(), "", command.name());
@@ -46,24 +48,29 @@ Deno.test("VERSION equals the version in deno.json", () => {
   assert.equal(VERSION, JSON.parse(config).version);
 });
 
-Deno.test("run() of a client with --insecure stays on this machine", async () => {
+Deno.test("run() rejects --insecure with a remote address", async () => {
   const addr = ["--addr", "127.0.0.1:1,10.255.255.1:1"];
   assert.equal(await run(["servers", "--insecure", ...addr]), 2);
 });
 
-Deno.test("run() without a verb starts an agent where --config-file is given", async () => {
+Deno.test("run() starts an agent if the first argument is --config-file", async () => {
   const file = Deno.makeTempFileSync({ suffix: ".yaml" });
   const directory = Deno.makeTempDirSync();
-  // An agent by its name, and one that ends at once.
-  Deno.writeTextFileSync(file, `data-dir: ${file}\nnode-name: of-the-book\n`);
+  // The data directory is a regular file, so the agent fails at once with exit
+  // code 1.
+  Deno.writeTextFileSync(file, `data-dir: ${file}\nnode-name: from-file\n`);
   assert.equal(await run([`--config-file=${file}`]), 1);
   assert.equal(await run(["--config-file", file, "--node-nam", "x"]), 2);
-  assert.equal(await run(["--data-dir", directory]), 2, "no other option");
+  assert.equal(
+    await run(["--data-dir", directory]),
+    2,
+    "only --config-file implies the agent command",
+  );
   Deno.removeSync(file);
   Deno.removeSync(directory);
 });
 
-Deno.test("run() of dev refuses a directory that others can write to", async () => {
+Deno.test("dev rejects a world-writable directory", async () => {
   const dir = Deno.makeTempDirSync();
   Deno.chmodSync(dir, 0o777);
   assert.equal(await run(["dev", "--dir", dir]), 1);
@@ -71,7 +78,7 @@ Deno.test("run() of dev refuses a directory that others can write to", async () 
   Deno.removeSync(dir);
 });
 
-Deno.test("help explains topics, verbs, and says which topics there are", async () => {
+Deno.test("help prints each topic within 80 columns, rejects unknown topics, and groups the commands", async () => {
   for (const [name, { text }] of TOPICS) {
     assert.equal(await run(["help", name]), 0);
     const long = text.split("\n").filter((line) => line.length > 80);

@@ -1,5 +1,6 @@
 /**
- * `proglog agent`: runs a node until a signal or a failure ends it.
+ * `proglog agent`: runs a node until it receives a stop signal, fails or leaves
+ * the cluster. SIGHUP reloads the settings.
  */
 import { environment, onSignal, type Signal } from "../../../net/os/process.ts";
 import { isTerminal } from "../../../net/os/terminal.ts";
@@ -42,6 +43,7 @@ import {
 } from "../../options/settings.ts";
 import type { StartupWarnings } from "../../options/environment.ts";
 
+/** Creates the `proglog agent` command. */
 export function agentCommand(): AnyCommand {
   const command = verb("agent", {
     summary: "run a node",
@@ -93,7 +95,8 @@ async function runAgent(
   const forget = record(options, agent, logger);
   try {
     const { failure, resigned } = agent;
-    // A failure ends the process as it is: a drain could acknowledge and lose more.
+    // A failure rejects here and skips the graceful stop, which could
+    // acknowledge and then lose more writes.
     const cause = await Promise.race([stopSignal, failure, resigned]);
     logger.info(WORDS.stopping, { cause });
   } finally {
@@ -103,7 +106,10 @@ async function runAgent(
   logger.info("stopped");
 }
 
-/** For verbs on this machine; an agent runs without it, too. */
+/**
+ * Registers the agent so that local commands can find it, and returns a
+ * function that unregisters it. A failure is logged and otherwise ignored.
+ */
 function record(
   options: AgentOptions,
   agent: Agent,
@@ -125,7 +131,10 @@ function record(
   }
 }
 
-/** SIGHUP is the end where a terminal was closed, else the wish to read again. */
+/**
+ * Listens for stop and reload signals. SIGHUP means reload, unless stderr is a
+ * terminal: then the terminal was closed, and the agent stops.
+ */
 function listenForSignals(
   readAgain: () => void,
 ): { stopSignal: Promise<Signal> } & Disposable {
@@ -137,7 +146,10 @@ function listenForSignals(
   return { stopSignal: promise, [Symbol.dispose]: unlisten };
 }
 
-/** Options that take effect at once, by what they are in LiveOptions. */
+/**
+ * The options that can change without a restart, mapped to their fields in
+ * LiveOptions.
+ */
 const LIVE: Readonly<Record<string, keyof LiveOptions>> = {
   "log-level": "logLevel",
   "limit": "limits",
@@ -145,9 +157,10 @@ const LIVE: Readonly<Record<string, keyof LiveOptions>> = {
 };
 
 /**
- * SIGHUP: the settings are read again as at the start, from the command line, the
- * environment and the config file. An agent takes over what can change while it
- * runs; what cannot is named.
+ * Reads the settings again from the command line, the environment and the
+ * config file. Applies those that can change at run time, and logs the changed
+ * ones that need a restart. If the new settings are invalid, the current ones
+ * stay in effect.
  */
 function reloadSettings(
   command: AnyCommand,
@@ -183,7 +196,10 @@ function reloadSettings(
   }
 }
 
-/** The same options, with what the command line said and new values for the rest. */
+/**
+ * Returns a new command with the original flags and freshly read values for all
+ * other options.
+ */
 function readAgain(command: AnyCommand): AgentCommand {
   const fresh = addAgentOptions(new Command("agent"))
     .exitOverride()

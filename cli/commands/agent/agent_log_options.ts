@@ -1,6 +1,5 @@
 /**
- * The flags of `proglog agent` by which one sees what it does: log lines, audit,
- * traces.
+ * The observability options of `proglog agent`: logging, auditing and tracing.
  */
 import { Command, Option, type OptionsOf } from "../../options/commander.ts";
 import type { AgentOptions } from "../../../net/agent/agent_config.ts";
@@ -8,6 +7,7 @@ import { LOG_FORMATS, LOG_LEVELS } from "../../../net/telemetry/logger.ts";
 import { valueOption } from "../../options/options.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
+/** Declares the logging, audit and tracing options. */
 export function logOptions() {
   return new Command()
     .addOption(
@@ -43,7 +43,10 @@ export function logOptions() {
 
 type LogValues = OptionsOf<typeof logOptions>;
 
-/** Undefined without a collector. */
+/**
+ * Returns the tracing configuration, or undefined if --otlp-endpoint is not
+ * set.
+ */
 export function tracesOf(values: LogValues): AgentOptions["traces"] {
   const { otlpEndpoint: endpoint, tracePercent } = values;
   return endpoint === undefined

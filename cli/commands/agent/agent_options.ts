@@ -1,6 +1,6 @@
 /**
- * The flags of `proglog agent`, names as in the book and ours besides, and their
- * typed form.
+ * Declares the options of `proglog agent`, validates them, and converts them to
+ * AgentOptions.
  */
 import { environment, hostName } from "../../../net/os/process.ts";
 import {
@@ -49,14 +49,14 @@ import { SCRUB_DEFAULT } from "../../../core/replica/repair/scrubber.ts";
 
 type Environment = (name: string) => string | undefined;
 
-/** Batches of 8 MiB, and room for what is around them. */
+/** Default maximum message size: an 8 MiB batch plus 1 MiB for overhead. */
 const MESSAGE_BYTES_DEFAULT = 9 * 1024 * 1024;
-/** In place of a path, or an address. */
+/** The value that disables an option which takes a path or an address. */
 const NONE = "none";
 const GOSSIP_PORT_DEFAULT = 8401;
 const FSYNC_INTERVAL_MAX_MS = 3_600_000;
 
-/** Adds all flags of an agent. */
+/** Adds all agent options to `command`. `env` determines the default paths. */
 export function addAgentOptions(
   command: Command,
   env: Environment = environment,
@@ -335,7 +335,10 @@ function storageOptions() {
     );
 }
 
-/** DNS names are looked up when joining, not before. */
+/**
+ * Parses a seed address and adds the default port. DNS names are resolved
+ * later, when the agent joins.
+ */
 function parseSeed(text: string): Parsed<string> {
   if (/^(dns|srv):./.test(text)) return { ok: true, value: text };
   // IPv6 always needs brackets: fd00::1:8401 could be an address with or without a port.
@@ -353,7 +356,10 @@ function parseSeed(text: string): Parsed<string> {
   };
 }
 
-/** An option whose value is undefined counts as not given. */
+/**
+ * Parses --http-addr. "none" stays a string, because Commander treats undefined
+ * as an unset option.
+ */
 function parseHttpAddress(text: string): Parsed<Endpoint | typeof NONE> {
   return text === NONE ? { ok: true, value: NONE } : parseHostPort(text);
 }
@@ -374,7 +380,10 @@ function parseFsync(text: string): Parsed<FsyncPolicy> {
   };
 }
 
-/** The values of addAgentOptions, once they have been read; ends with a usage error. */
+/**
+ * Returns the agent options of a parsed command. Exits with a usage error if
+ * its addresses are invalid.
+ */
 export function agentOptionsOf(command: AgentCommand): AgentOptions {
   const values = command.opts();
   const bindAddress: Endpoint = values.bindAddr;
@@ -432,7 +441,11 @@ export function agentOptionsOf(command: AgentCommand): AgentOptions {
   };
 }
 
-/** Several agents on one machine need not be told apart to start. */
+/**
+ * Returns the HTTP listen address. If the default port is in use, the agent
+ * runs without HTTP, so that several agents can share a machine without extra
+ * flags.
+ */
 function httpAddressOf(command: AgentCommand): HttpAddress | undefined {
   const address = command.opts().httpAddr;
   if (address === NONE) return undefined;
@@ -459,7 +472,10 @@ function securityOf(values: AgentValues): AgentSecurity {
   };
 }
 
-/** A host that is advertised for gossip is the node's host for all. */
+/**
+ * Derives the advertised RPC address from the host of the advertised gossip
+ * address.
+ */
 function advertisedRpc(
   advertised: Endpoint | undefined,
   { port }: Endpoint,
@@ -467,7 +483,10 @@ function advertisedRpc(
   return advertised === undefined ? undefined : { host: advertised.host, port };
 }
 
-/** An address that stands for all of this machine's is none for others. */
+/**
+ * Exits with a usage error if an advertised address is a wildcard, which other
+ * nodes cannot connect to.
+ */
 function refuseUnreachable(
   command: AnyCommand,
   addresses: Record<string, Endpoint>,
@@ -480,6 +499,10 @@ function refuseUnreachable(
   }
 }
 
+/**
+ * Exits with a usage error if an address is not a loopback address. Used with
+ * --insecure.
+ */
 function refuseReachable(
   command: AnyCommand,
   addresses: Record<string, Endpoint>,

@@ -1,4 +1,7 @@
-/** Chooses the addresses of `proglog agent`, and explains the usual failures of a start. */
+/**
+ * Chooses the addresses of `proglog agent`, and selects hints for common
+ * start-up errors.
+ */
 import { optionSource } from "../../options/commander.ts";
 import { formatEndpoint } from "../../../core/address.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -12,7 +15,7 @@ import { dnsResolver } from "../../../net/gossip/dns_resolver.ts";
 import type { AgentCommand } from "./agent_options.ts";
 import { unreachableAt } from "../../../net/settings/reach.ts";
 
-/** The suggested ports of a second agent are this much higher. */
+/** The offset added to the ports that are suggested for a second agent. */
 const PORT_STEP = 10;
 
 /** Returns the options with the addresses that the agent will use on this machine. */

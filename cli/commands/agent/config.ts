@@ -1,6 +1,7 @@
 /**
- * `proglog config`: what the settings are and where they come from, whether a file
- * is a good one, and its schema for editors. Made from the options themselves.
+ * `proglog config`: shows the effective options and their sources, validates
+ * config files, and prints their JSON Schema. Everything is derived from the
+ * option declarations.
  */
 import type { AnyCommand, Option } from "../../options/commander.ts";
 import { environment } from "../../../net/os/process.ts";
@@ -17,6 +18,7 @@ import {
 import { table } from "../../text/table.ts";
 import { environmentNameOf } from "../../options/environment.ts";
 
+/** Creates the `proglog config` command. */
 export function configCommand(): AnyCommand {
   return verb("config", {
     summary: "show options and their sources, and check config files",
@@ -114,7 +116,7 @@ function schemaCommand(): AnyCommand {
   }).action((_, own) => printJson(schemaOf(rootOf(own))));
 }
 
-/** JSON Schema 2020-12. */
+/** Returns the JSON Schema (draft 2020-12) of the config file. */
 export function schemaOf(program: AnyCommand): unknown {
   const options = Map.groupBy(optionsIn(program), (option) => option.name());
   const properties = Object.fromEntries(
@@ -141,13 +143,20 @@ export function schemaOf(program: AnyCommand): unknown {
   };
 }
 
-/** As it would stand in the file, where all verbs with the option have the same. */
+/**
+ * Returns the schema's `default` for options with the same name, if they all
+ * have the same default.
+ */
 function commonDefault(same: readonly Option[]): { default?: unknown } {
   const [value, ...others] = new Set(same.map(defaultIn));
   return value === undefined || others.length > 0 ? {} : { default: value };
 }
 
-/** Undefined where there is none, or only words for what depends on the machine. */
+/**
+ * Returns an option's default as it would be written in a config file. Returns
+ * undefined if there is none, or if only a description such as "host name" is
+ * available.
+ */
 function defaultIn({ defaultValue, defaultValueDescription: words }: Option) {
   if (words === undefined) {
     return typeof defaultValue === "object" ? undefined : defaultValue;
@@ -169,6 +178,10 @@ function optionsIn(command: AnyCommand): Option[] {
   return [...settingsOf(command), ...command.commands.flatMap(optionsIn)];
 }
 
+/**
+ * Returns the subcommand at a path of names. Throws `invalid_argument` if there
+ * is none.
+ */
 function commandAt(root: AnyCommand, names: readonly string[]): AnyCommand {
   let found = root;
   for (const name of names) {

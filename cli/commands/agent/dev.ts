@@ -1,7 +1,7 @@
 /**
- * `proglog dev`: three agents with certificates on this machine, and the
- * commands to try. Everything is in one directory; Ctrl-C ends all of it.
- * What happens while they run is in dev_nodes.ts.
+ * `proglog dev`: starts a local three-node cluster with TLS, and prints
+ * commands to try. All state is kept in one directory, and Ctrl-C stops all
+ * agents. See dev_nodes.ts for the interactive part.
  */
 import {
   allVariables,
@@ -29,16 +29,20 @@ import { withoutSettings } from "../../options/environment.ts";
 const NODE_COUNT = 3;
 const READY_TIMEOUT_MS = 30_000;
 const POLL_MS = 100;
-/** Mode bit: all others may write. */
+/** The file mode bit that makes a directory world-writable. */
 const OTHERS_WRITE = 0o002;
 
 interface Plan {
   readonly directory: string;
   readonly basePort: number;
-  /** Undefined: what they log is shown where they do not start. */
+  /**
+   * The level at which the agents' logs are shown. If undefined, they are shown
+   * only when an agent fails.
+   */
   readonly logLevel: string | undefined;
 }
 
+/** Creates the `proglog dev` command. */
 export function devCommand(): AnyCommand {
   return verb("dev", {
     summary: "run a local three-node cluster",
@@ -98,7 +102,10 @@ async function runDev(plan: Plan): Promise<void> {
   }
 }
 
-/** Another user could have chosen the certificates and records in it. */
+/**
+ * Throws if the directory belongs to another user or is world-writable, since
+ * someone else could then control its certificates and data.
+ */
 function refuseForeign(directory: string): void {
   if (!existsSync(directory)) return;
   const { uid, mode } = statSync(directory);
@@ -114,6 +121,9 @@ function refuseForeign(directory: string): void {
   );
 }
 
+/**
+ * Returns the command line and environment of agent number `n`, counted from 1.
+ */
 function startAgent(
   { directory, basePort, logLevel }: Plan,
   n: number,
@@ -147,19 +157,28 @@ function startAgent(
   };
 }
 
-/** Behind the ports of all nodes. */
+/**
+ * Returns the HTTP port of agent `n`. HTTP ports follow the RPC and gossip
+ * ports of all nodes.
+ */
 function httpPortOf(basePort: number, n: number): number {
   return basePort + 2 * NODE_COUNT + n - 1;
 }
 
-/** The gossip addresses of the other agents. */
+/**
+ * Returns the --join arguments for agent `n`: the gossip addresses of the other
+ * agents.
+ */
 function seedsOf(basePort: number, n: number): string[] {
   return Array.from({ length: NODE_COUNT }, (_, at) => at + 1)
     .filter((other) => other !== n)
     .flatMap((other) => ["--join", `127.0.0.1:${basePort + 2 * other - 1}`]);
 }
 
-/** `which`: the agent that ended, or that none did in time. */
+/**
+ * Prints the relevant logs and returns the error for a failed start. `which` is
+ * the number of the agent that exited, or "late" after a timeout.
+ */
 function notStarted(
   which: number | "late",
   plan: Plan & { readonly nodes: readonly DevNode[] },
@@ -177,7 +196,10 @@ function notStarted(
   );
 }
 
-/** Three voters of this plan, and a leader among them. */
+/**
+ * Waits until the cluster has three servers and a leader. Returns "late" on
+ * timeout.
+ */
 async function untilReady(
   client: ProglogClient,
   startedMs: number,
@@ -187,7 +209,8 @@ async function untilReady(
     const hasLeader = servers.some(({ isLeader }) => isLeader);
     if (servers.length === NODE_COUNT && hasLeader) {
       const { uptimeMs } = await client.status();
-      // An older one is another `proglog dev`, and ours are about to end.
+      // An agent that started before us belongs to another `proglog dev` on the
+      // same ports, and ours are about to exit.
       if (Number(uptimeMs) <= performance.now() - startedMs) return "ready";
     }
     await pause(POLL_MS);
@@ -222,7 +245,7 @@ Keys: 1 2 3 kill or restart a node   l kill the leader   q quit
 `
     : `
 Kill one of them, and the others continue; Ctrl-C stops all.`;
-  // Where the first is set, the second has no effect.
+  // PROGLOG_CONFIG_DIR takes precedence over CONFIG_DIR.
   const variable = environment("PROGLOG_CONFIG_DIR")
     ? "PROGLOG_CONFIG_DIR"
     : "CONFIG_DIR";
@@ -240,7 +263,8 @@ Data is kept in ${directory}.`);
 
 function untilInterrupted(): Promise<"interrupted"> {
   return new Promise((resolve) => {
-    // Agents outlive a terminal that is closed, as for them its signal means "reload".
+    // Handle SIGHUP too: the agents treat it as a reload, and would outlive a
+    // closed terminal.
     onSignal(["SIGHUP", "SIGINT", "SIGTERM"], () => resolve("interrupted"));
   });
 }

@@ -1,6 +1,6 @@
 /**
- * The agents of `proglog dev` while they run: keys kill and restart them, and a line
- * names each new leader.
+ * Supervises the agent processes of `proglog dev`. Key presses kill and restart
+ * them, and each leader change is reported.
  */
 import { majority } from "../../../core/raft/quorum.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
@@ -10,17 +10,19 @@ import { listenToKeys } from "../../terminal/keys.ts";
 import { printError, printRemark } from "../../terminal/output.ts";
 import { pause } from "../../terminal/lines.ts";
 
+/** Describes how to start an agent process. */
 export interface AgentCommand {
   readonly command: readonly string[];
   readonly env: Readonly<Record<string, string>>;
-  /** Whether what it logs is for the user. */
+  /** Whether to print the agent's log as it is written. */
   readonly isShown: boolean;
 }
 
-/** Lines that are kept of each agent. */
+/** Maximum number of log lines buffered per agent. */
 const LINES_MAX = 20;
 const LOOK_MS = 100;
 
+/** An agent process that can be killed and restarted. */
 export class DevNode {
   readonly number: number;
   readonly #commandOf: () => AgentCommand;
@@ -38,6 +40,7 @@ export class DevNode {
     return `node-${this.number}`;
   }
 
+  /** Resolves when the current process exits. */
   get ended(): Promise<void> {
     return this.#process.ended;
   }
@@ -62,13 +65,15 @@ export class DevNode {
     return process;
   }
 
-  /** What it logged last, where that was not seen yet. */
+  /** Prints and clears the buffered log lines. */
   tellLog(): void {
     for (const line of this.#lines) printError(`${this.name} | ${line}`);
     this.#lines = [];
   }
 
-  /** By kill -9, as a machine that loses its power; or as it was. */
+  /**
+   * Kills the agent with SIGKILL if it is running, and restarts it otherwise.
+   */
   toggle(): void {
     if (this.#state === "runs") {
       this.#state = "killed";
@@ -82,7 +87,10 @@ export class DevNode {
     }
   }
 
-  /** Tells where it ends by itself, until `isOver`. */
+  /**
+   * Waits for the process to exit, and reports an unexpected exit unless the
+   * session has ended.
+   */
   async watch(isOver: () => boolean): Promise<void> {
     await this.ended;
     if (isOver() || this.#state !== "ended") return;
@@ -95,6 +103,7 @@ export class DevNode {
     );
   }
 
+  /** Stops the agent gracefully and waits for it to exit. */
   async stop(): Promise<void> {
     this.#state = "killed";
     this.#process.end();
@@ -102,7 +111,11 @@ export class DevNode {
   }
 }
 
-/** Until it is interrupted, or all have ended and nobody can start them again. */
+/**
+ * Handles key presses and reports leader changes until the user quits or a
+ * signal arrives. Without a terminal, it also returns once all agents have
+ * exited.
+ */
 export async function playWith(
   nodes: readonly DevNode[],
   { client, interrupted }: {
@@ -146,12 +159,12 @@ export async function playWith(
   }
 }
 
-/** Prints each change of the leader, as the nodes report it. */
+/** Polls the cluster and reports each leader change. */
 export class Leaders {
   readonly #client: Pick<ProglogClient, "status">;
   readonly #nodes: readonly DevNode[];
   leader: DevNode | undefined;
-  /** The last time at which `leader` was known to lead. */
+  /** The last time at which the current leader was seen leading. */
   #ledMs = 0;
   readonly #nowMs: () => number;
 
@@ -165,11 +178,15 @@ export class Leaders {
     this.#nowMs = nowMs;
   }
 
-  /** Restarts the election timer, because a key has killed or started a node. */
+  /**
+   * Restarts the measurement of the election time, after a node was killed or
+   * started.
+   */
   expectChange(): void {
     this.#ledMs = this.#nowMs();
   }
 
+  /** Prints leader changes until the session ends. */
   async tell(isOver: () => boolean): Promise<void> {
     while (!isOver()) {
       const change = await this.poll();
@@ -178,7 +195,7 @@ export class Leaders {
     }
   }
 
-  /** Returns a message if another node leads than at the previous call. */
+  /** Returns a message if the leader has changed since the previous call. */
   async poll(): Promise<string | undefined> {
     const name = await this.#ask();
     const leader = this.#nodes.find((node) => node.name === name);
@@ -198,7 +215,7 @@ export class Leaders {
       const { logs: [log] } = await this.#client.status();
       return log?.raft?.leaderName;
     } catch (_) {
-      // Nobody answers: that is what one tries here.
+      // Errors are expected here: the user is killing nodes on purpose.
       return undefined;
     }
   }

@@ -1,6 +1,6 @@
 /**
- * `proglog backup FILE`: a file with logs, cursors and producers of a cluster that
- * works; `proglog backup verify FILE` says what is in one, and whether it is whole.
+ * `proglog backup`: writes the logs, cursors and producers of a running cluster
+ * to a file, or verifies such a file and lists its contents.
  */
 import {
   type AnyCommand,
@@ -53,6 +53,7 @@ import { table } from "../../text/table.ts";
 import { localSecond } from "../../text/times.ts";
 import { parseSizeBytes, recordsText, sizeText } from "../../text/units.ts";
 
+/** Creates the `proglog backup` command. */
 export function backupCommand(): AnyCommand {
   return verb("backup", {
     summary: "back up a running cluster, or verify a backup",
@@ -102,6 +103,7 @@ function declareTake() {
     );
 }
 
+/** The file name that stands for stdin or stdout. */
 const STANDARD = "-";
 
 async function take(path: string, _: unknown, own: TakeCommand): Promise<void> {
@@ -154,7 +156,10 @@ const STANDARD_OUTPUT = {
   },
 };
 
-/** Beside a backup on stdout the report goes to stderr. */
+/**
+ * Prints the summary of a backup. It goes to stderr if the backup itself was
+ * written to stdout.
+ */
 function report(path: string, summary: BackupSummary, isJson: boolean): void {
   const isBeside = path === STANDARD;
   if (isJson) {
@@ -258,7 +263,7 @@ function contentsJson({ head, logs, sections, fileBytes }: BackupContents) {
   };
 }
 
-/** Also what `restore` shows. */
+/** Yields lines that describe the contents of a backup. */
 export function* contentsInWords(contents: BackupContents) {
   const { head, logs, sections } = contents;
   const when = localSecond(head.createdMs);

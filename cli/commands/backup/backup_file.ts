@@ -1,6 +1,6 @@
 /**
- * Writes and reads the file of a backup, block by block; core/cluster/
- * backup_codec.ts has its bytes.
+ * Writes and reads a backup file as a sequence of compressed, checksummed
+ * blocks. The format is defined in core/cluster/backup_codec.ts.
  */
 import { ByteWriter } from "../../../core/byte_codec.ts";
 import {
@@ -22,10 +22,10 @@ import {
 } from "../../../core/format_version.ts";
 import { compress, decompress } from "../../../net/os/zstd.ts";
 
-/** About how many bytes of records a block has. */
+/** Target size of the records in one block, before compression. */
 const CONTENT_BYTES_TARGET = 1024 * 1024;
 
-/** Written from its first byte to its last: a file, or a pipe. */
+/** The destination of a backup. Writes are sequential, so it may be a pipe. */
 export type BackupOutput = Pick<DiskFile, "writeAt">;
 
 /** The part of a `Disk` that reading a backup needs. */
@@ -36,6 +36,7 @@ export interface BackupDisk {
   ): Pick<DiskFile, "size" | "readAt" | "close">;
 }
 
+/** Writes the blocks of a backup in order. */
 export class BackupWriter {
   readonly #file: BackupOutput;
   #position = 0;
@@ -46,16 +47,18 @@ export class BackupWriter {
     this.#file = file;
   }
 
+  /** The number of bytes written so far. */
   get writtenBytes(): number {
     return this.#position;
   }
 
+  /** Buffers a batch of records, and writes a block once the buffer is full. */
   async records(batch: BackupBatch): Promise<void> {
     writeRecords(this.#records, batch);
     if (this.#records.length >= CONTENT_BYTES_TARGET) await this.flush();
   }
 
-  /** Writes the records that gathered. */
+  /** Writes the buffered records as a block. */
   async flush(): Promise<void> {
     const records = this.#records;
     if (records.length === 0) return;
@@ -63,6 +66,7 @@ export class BackupWriter {
     await this.block("records", records.finish());
   }
 
+  /** Writes one block, compressed if that makes it smaller. */
   async block(kind: BlockHeader["kind"], content: Uint8Array): Promise<void> {
     const packed = await compress(content);
     const isSmaller = packed.length < content.length;
@@ -79,10 +83,11 @@ export class BackupWriter {
   }
 }
 
+/** A verified and decompressed block. */
 export interface Block {
   readonly kind: BlockHeader["kind"];
   readonly content: Uint8Array;
-  /** Of its first byte in the file. */
+  /** The byte position of the block in the file. */
   readonly position: number;
 }
 
@@ -103,7 +108,10 @@ export function checkBackupPrefix(prefix: Uint8Array, path: string): void {
   );
 }
 
-/** All blocks in order, each checked. Throws `corrupt` with file and position. */
+/**
+ * Yields the verified blocks of a backup in order. Throws `corrupt` with the
+ * file name and position.
+ */
 export async function* blocksIn(
   file: Pick<DiskFile, "size" | "readAt">,
   path: string,
@@ -137,6 +145,9 @@ export async function* blocksIn(
   }
 }
 
+/**
+ * Returns the decompressed content of a block, or undefined if it is invalid.
+ */
 async function contentOf(
   { codec, contentBytes }: BlockHeader,
   block: Uint8Array,
@@ -147,12 +158,13 @@ async function contentOf(
     const content = await decompress(packed, { bytesMax: BLOCK_BYTES_MAX });
     return content.length === contentBytes ? content : undefined;
   } catch (error) {
-    // What the library says is no more than this.
+    // The decompressor's message adds nothing to the caller's.
     if (error instanceof Error) return undefined;
     throw error;
   }
 }
 
+/** Returns a `corrupt` error for damage at a position in a backup. */
 export function damaged(
   { path, position, reason }: {
     readonly path: string;

@@ -1,6 +1,6 @@
 /**
- * Reads a backup and checks all of it: every block, every record, and that each
- * log has what the state of the cluster says.
+ * Reads and validates a backup: every block, every record, and that the records
+ * of each log match the saved cluster state.
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import {
@@ -23,13 +23,17 @@ import {
   damaged,
 } from "./backup_file.ts";
 
-/** A log as the backup has it. */
+/** A log in a backup. */
 export interface BackupLog extends LogState {
-  /** Retention may have taken more than `startOffset` says while the backup ran. */
+  /**
+   * The first offset in the backup. It exceeds `startOffset` if retention
+   * deleted records while the backup ran.
+   */
   readonly firstOffset: number;
   readonly recordBytes: number;
 }
 
+/** Everything in a backup except the records themselves. */
 export interface BackupContents {
   readonly head: BackupHead;
   readonly sections: Sections;
@@ -37,13 +41,17 @@ export interface BackupContents {
   readonly fileBytes: number;
 }
 
+/** The offset range and size of the records read so far for one log. */
 interface Found {
   readonly firstOffset: number;
   nextOffset: number;
   recordBytes: number;
 }
 
-/** All of it. Throws `corrupt` with the file and the position of the damage. */
+/**
+ * Reads and validates an entire backup. Throws `corrupt` with the file name and
+ * the position of the damage.
+ */
 export async function inspectBackup(
   disk: BackupDisk,
   path: string,
@@ -67,7 +75,10 @@ export async function inspectBackup(
   }
 }
 
-/** The records alone, of a backup that was inspected. */
+/**
+ * Yields the record batches of a backup that {@link inspectBackup} has
+ * validated.
+ */
 export async function* recordsIn(
   disk: BackupDisk,
   path: string,
@@ -82,6 +93,7 @@ export async function* recordsIn(
   }
 }
 
+/** Validates the blocks of a backup in order, and collects its contents. */
 class Inspection {
   #head: BackupHead | undefined;
   readonly #parts: Uint8Array[] = [];
@@ -151,7 +163,10 @@ class Inspection {
     return { head, sections, logs };
   }
 
-  /** One without records has lost them all to retention. */
+  /**
+   * Verifies that a log is complete. A log with no records in the backup was
+   * emptied by retention.
+   */
   #logOf(log: LogState): BackupLog {
     const { nextOffset } = log;
     const found = this.#found.get(log.id) ??
@@ -164,7 +179,7 @@ class Inspection {
   }
 }
 
-/** Where it is says who reads the file. */
+/** Returns a `corrupt` error. inspectBackup adds the file name and position. */
 function corrupt(reason: string): ProglogError {
   return new ProglogError("corrupt", reason);
 }

@@ -1,6 +1,7 @@
 /**
- * `proglog restore FILE`: a backup into a new cluster, with the offsets and times
- * that its records had; with --log some of its logs into a cluster that works.
+ * `proglog restore FILE`: restores a backup into a new cluster, preserving
+ * offsets and append times. With --log, it restores selected logs into any
+ * running cluster.
  */
 import type {
   AnyCommand,
@@ -36,6 +37,7 @@ import { Progress } from "../../terminal/progress.ts";
 import type { Parsed } from "../../text/units.ts";
 import { recordsText } from "../../text/units.ts";
 
+/** Creates the `proglog restore` command. */
 export function restoreCommand(): AnyCommand {
   return declareRestore().action(restore);
 }
@@ -185,7 +187,7 @@ interface LogNames {
   readonly to: string;
 }
 
-/** "orders" or "orders=orders-restored": names of logs have no "=". */
+/** Parses "NAME" or "NAME=NEW-NAME". Log names cannot contain "=". */
 function parseLogNames(text: string): Parsed<LogNames> {
   const [from = "", to = from, ...more] = text.split("=");
   const isGood = more.length === 0 && isLogName(from) && isLogName(to);

@@ -1,7 +1,6 @@
 /**
- * Brings a backup into a new cluster. The whole file is checked first. What is
- * there from an earlier try is not sent again, so that a restore that broke is
- * simply begun again.
+ * Restores a complete backup into a new cluster. An interrupted restore resumes
+ * when it is run again, skipping the records that the cluster already has.
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import {
@@ -17,20 +16,27 @@ import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import { type BackupContents, recordsIn } from "./read_backup.ts";
 
-/** Logs that are written to at once: many small ones share their syncs. */
+/**
+ * Maximum number of logs appended to concurrently. Concurrency lets small logs
+ * share disk syncs.
+ */
 const LOGS_AT_ONCE_MAX = 32;
 
+/** The arguments of {@link restoreBackup}. */
 export interface RestoreOptions {
   readonly client: ProglogClient;
   readonly disk: BackupDisk;
   readonly path: string;
   readonly contents: BackupContents;
+  /** Called with the number of records in each processed batch. */
   readonly onRecords: (count: number) => void;
 }
 
 /**
- * Throws `already_exists` if the cluster is in use, and `invalid_argument` if it is
- * pinned below the feature level of the backup.
+ * Checks that the backup can be restored into the cluster. Returns "begun" if a
+ * restore of the same backup is in progress. Throws `already_exists` if the
+ * cluster is in use, and `invalid_argument` if it is pinned below the feature
+ * level of the backup.
  */
 export async function checkTarget(
   client: ProglogClient,
@@ -67,6 +73,7 @@ function whyNot({ isOpen, backup }: RestoreState, backupId: string): string {
   return "the cluster already has logs, records or cursors";
 }
 
+/** Restores the cluster state and all records of a validated backup. */
 export async function restoreBackup(options: RestoreOptions): Promise<void> {
   const { client, contents: { head, sections, logs } } = options;
   const { backupId } = head;
@@ -83,7 +90,9 @@ export async function restoreBackup(options: RestoreOptions): Promise<void> {
   await client.backups.endRestore(backupId);
 }
 
-/** Batches of one log one after another, different logs at once. */
+/**
+ * Appends all records: sequentially within a log, and concurrently across logs.
+ */
 async function appendAll(
   { client, disk, path, contents, onRecords }: RestoreOptions,
 ): Promise<void> {
@@ -112,7 +121,7 @@ async function appendAll(
       const forget = () => {
         if (underWay.get(logId) === appending) underWay.delete(logId);
       };
-      // The failure stays in the promise for its waiter.
+      // A failed append stays in the map, so that awaiting it later throws.
       appending.then(forget, () => undefined);
     }
   } finally {

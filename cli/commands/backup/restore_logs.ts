@@ -1,7 +1,7 @@
 /**
- * Brings single logs of a backup into a cluster that works. They are new logs: no log
- * that is there is touched, and offsets begin at 0. A restore that was interrupted
- * continues, as a copy does (cli/commands/copy).
+ * Restores selected logs of a backup into a running cluster. They are created
+ * as new logs whose offsets start at 0, and existing logs are never modified.
+ * An interrupted restore resumes by the same mechanism as `proglog copy`.
  */
 import {
   type BackupBatch,
@@ -27,12 +27,13 @@ import {
 } from "./read_backup.ts";
 import { restoreQueues } from "./restore_queues.ts";
 
-/** A log of the backup, and the name that it gets. */
+/** A log in the backup, and the name to restore it under. */
 export interface LogChoice {
   readonly log: BackupLog;
   readonly name: string;
 }
 
+/** The arguments of {@link restoreLogs}. */
 export interface RestoreLogsOptions {
   readonly client: ProglogClient;
   readonly disk: BackupDisk;
@@ -44,7 +45,11 @@ export interface RestoreLogsOptions {
 
 type Target = Pick<RestoreLogsOptions, "client" | "contents">;
 
-/** Throws `already_exists` where a log has one of the names, but for this restore. */
+/**
+ * Checks that the target names are distinct and available. Throws
+ * `already_exists` if one is taken, unless an earlier run of this restore
+ * created that log.
+ */
 export async function checkNames(
   { client, contents }: Target,
   choices: readonly LogChoice[],
@@ -65,6 +70,7 @@ export async function checkNames(
   }
 }
 
+/** Restores the chosen logs with their records, cursors and work queues. */
 export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
   const { client, disk, path, contents, choices, onRecords } = options;
   // One log of the backup may be restored under several names.
@@ -89,7 +95,10 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
   }
 }
 
-/** The place is there from the first moment on: so a second try knows its log. */
+/**
+ * Opens the target log, creating it if necessary. It is created with its
+ * position label, so that a later run can recognize it.
+ */
 async function open(
   { client, contents }: Target,
   { log, name }: LogChoice,
@@ -137,11 +146,14 @@ async function restoreCursors(
   }
 }
 
+/**
+ * Returns the source ID under which the restore position of a log is stored.
+ */
 function sourceOf({ head }: BackupContents, { id }: BackupLog): string {
   return `${head.backupId}.${id}`;
 }
 
-/** Records of one append time each. */
+/** Splits a batch into batches whose records share an append time. */
 function appendsOf(batch: BackupBatch): ConsumeBatch[] {
   const nextOffset = batchEndOffset(batch);
   let { baseOffset } = batch;

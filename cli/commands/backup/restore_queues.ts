@@ -4,12 +4,15 @@ import type { Sections } from "../../../core/cluster/sections.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { BackupLog } from "./read_backup.ts";
 
-/** This many ranges and failures, with their reasons, fit one request. */
+/**
+ * Maximum number of finished ranges, and of failed jobs, in one import request.
+ */
 const ITEMS_PER_REQUEST = 150;
 
 /**
- * Must be called when the log has its records and cursors. Offsets shift with the
- * records, which begin at 0. It can be repeated.
+ * Recreates the queues of a log whose records and cursors are already restored.
+ * Job offsets are shifted to match the records, which start at 0. It is
+ * idempotent.
  */
 export async function restoreQueues(
   client: ProglogClient,
@@ -40,6 +43,10 @@ export async function restoreQueues(
   }
 }
 
+/**
+ * Returns the finished ranges and failed jobs of a queue, with offsets relative
+ * to `firstOffset`.
+ */
 function progressOf(queue: QueueState, firstOffset: number) {
   const finished = queue.finished.runs
     .filter(({ end }) => end > firstOffset)

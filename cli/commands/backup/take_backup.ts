@@ -1,7 +1,7 @@
 /**
- * Takes a backup of a cluster that works: first its state as of one entry, then
- * the records that the state speaks of, from whichever agent answers. The file
- * has its name once it is whole and durable.
+ * Takes a backup of a running cluster: first a snapshot of its replicated state
+ * at one log index, then the records that the snapshot refers to, read from any
+ * available agent.
  */
 import { dirname } from "node:path";
 import {
@@ -21,40 +21,50 @@ import { VERSION } from "../../../net/version.ts";
 import { type BackupOutput, BackupWriter } from "./backup_file.ts";
 import type { Pace } from "./throttle.ts";
 
-/** Of the encoded state in one block. */
+/** Maximum bytes of encoded state per block. */
 const PART_BYTES = 1024 * 1024;
 
+/** The arguments of {@link writeBackup}. */
 export interface BackupOptions {
   readonly client: ProglogClient;
   /** Selects logs by name; `*` matches any text. Each pattern must match a log. */
   readonly patterns: readonly string[];
   readonly pace: Pace;
   readonly nowMs: number;
-  /** How many records there will be, before the first of them. */
+  /** Called with the expected number of records, before any is read. */
   readonly onBegin: (recordCount: number) => void;
   readonly onRecords: (count: number) => void;
 }
 
+/** The destination of {@link takeBackup}. */
 export interface BackupFile {
   readonly disk: Disk;
   readonly path: string;
-  /** What becomes of a file that has this name. Default: "refused". */
+  /** What to do if the file already exists. By default, the backup fails. */
   readonly existing?: "refused" | "replaced";
   /** Called with the complete temporary file, before it is synced and renamed. */
   readonly onWritten?: (temporaryPath: string) => void;
 }
 
+/** Statistics of a finished backup. */
 export interface BackupSummary {
   readonly clusterId: string;
   readonly index: number;
   readonly logCount: number;
   readonly recordCount: number;
-  /** Retention took them while the backup ran. */
+  /**
+   * The number of records that retention deleted before the backup reached
+   * them.
+   */
   readonly expiredCount: number;
   readonly recordBytes: number;
   readonly fileBytes: number;
 }
 
+/**
+ * Writes a backup to a temporary file, and renames it once it is complete and
+ * synced.
+ */
 export async function takeBackup(
   options: BackupOptions & BackupFile,
 ): Promise<BackupSummary> {
@@ -84,7 +94,10 @@ export async function takeBackup(
   }
 }
 
-/** Without an end, which a reader finds, where it throws. */
+/**
+ * Writes a backup to `output`. If it throws, the output has no end block, so
+ * readers detect that it is incomplete.
+ */
 export async function writeBackup(
   options: BackupOptions,
   output: BackupOutput,
@@ -114,6 +127,9 @@ export async function writeBackup(
   };
 }
 
+/**
+ * Decodes the cluster state and reduces it to the logs that match `patterns`.
+ */
 function wantedOf(
   { parts }: ClusterState,
   patterns: readonly string[],

@@ -1,14 +1,15 @@
 /**
- * Bounds how many bytes pass in a second: a faster writer waits. What is not
- * taken is not read by the agent either.
+ * Limits the throughput of a backup. Back-pressure passes the limit on to the
+ * agent's reads.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 
+/** Delays its caller to keep to a maximum number of bytes per second. */
 export class Pace {
   readonly #options: {
     readonly clock: Pick<Clock, "monotonicMs">;
     readonly scheduler: Scheduler;
-    /** Infinity for no bound. */
+    /** The maximum rate; Infinity for no limit. */
     readonly bytesPerSecond: number;
   };
   #dueMs = 0;
@@ -21,6 +22,9 @@ export class Pace {
     this.#options = options;
   }
 
+  /**
+   * Accounts for `bytes` transferred, and waits as long as the rate requires.
+   */
   async passed(bytes: number): Promise<void> {
     const { clock, scheduler, bytesPerSecond } = this.#options;
     const nowMs = clock.monotonicMs();

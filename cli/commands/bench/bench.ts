@@ -1,6 +1,7 @@
 /**
- * `proglog bench`: puts a bounded load on a running agent and prints a table. What
- * it appends is in a log of its own, which goes at the end.
+ * `proglog bench`: runs a bounded workload against a running cluster and prints
+ * throughput and latency. By default it appends to a temporary log, which is
+ * deleted afterwards.
  */
 import {
   addOptions,
@@ -55,6 +56,7 @@ interface Workload {
   readonly run: (env: LoadEnvironment) => Promise<LoadResult>;
 }
 
+/** Creates the `proglog bench` command. */
 export function benchCommand(): AnyCommand {
   return verb("bench", {
     summary: "benchmark a running cluster; uses a temporary log",
@@ -199,7 +201,10 @@ async function runWorkload(
   for (const line of [about, ...table(result)]) printLine(line);
 }
 
-/** "measured  3 agents of version 0.2.0, fsync always, TLS" */
+/**
+ * Returns a line that describes the cluster, such as "measured   3 agents of
+ * version 0.2.0, fsync always, TLS".
+ */
 async function measuredWith(client: ProglogClient): Promise<string> {
   const { version, fsync, tls } = await client.status();
   const { length: count } = await client.servers();
@@ -282,10 +287,7 @@ function latencyRow(name: string, latency: LatencySummary): string {
   return `${name.padEnd(12)} ${cells.join(" ")}`;
 }
 
-/**
- * The log that a load of `proglog bench` is appended to: one of its own that goes
- * at the end, whatever that is, or a named one.
- */
+/** Declares the options that select the log which a workload appends to. */
 function logOptions() {
   return new Command()
     .option(
@@ -299,7 +301,10 @@ function logOptions() {
     );
 }
 
-/** Runs in a new log, or in the log that the command names. */
+/**
+ * Calls `use` with the log given by --log, or with a temporary log that is
+ * deleted afterwards, even on a signal.
+ */
 async function inLog<T>(
   client: ProglogClient,
   command: BenchCommand,
@@ -323,7 +328,10 @@ async function inLog<T>(
   }
 }
 
-/** Consumers of the log would read what a load appends, for good. */
+/**
+ * Throws if the log has records: it is probably in use, and its consumers would
+ * receive the benchmark's data.
+ */
 async function refuseRecords(
   client: ProglogClient,
   log: string,

@@ -1,7 +1,7 @@
-/**
- * Latencies of a load run: all of them are kept and sorted once at the end, so
- * that percentiles are exact. 8 bytes a request.
- */
+// Exact latency percentiles for benchmarks. Every sample is kept, at 8 bytes
+// each, and sorted once at the end.
+
+/** The number of samples and their percentiles, in milliseconds. */
 export interface LatencySummary {
   readonly count: number;
   readonly p50Ms: number;
@@ -10,10 +10,12 @@ export interface LatencySummary {
   readonly maxMs: number;
 }
 
+/** A growable collection of latency samples. */
 export class Latencies {
   #values = new Float64Array(4096);
   #count = 0;
 
+  /** Records one sample. */
   add(ms: number): void {
     if (this.#count === this.#values.length) {
       const larger = new Float64Array(this.#count * 2);
@@ -23,6 +25,7 @@ export class Latencies {
     this.#values[this.#count++] = ms;
   }
 
+  /** Returns the percentiles of all samples; all are 0 if there are none. */
   summary(): LatencySummary {
     const sorted = this.#values.slice(0, this.#count).sort();
     return {
@@ -35,7 +38,10 @@ export class Latencies {
   }
 }
 
-/** Nearest rank: the smallest value with at least this share at or below it. */
+/**
+ * Returns the nearest-rank percentile: the smallest value such that at least
+ * `share` of the samples are at or below it.
+ */
 function percentile(sorted: Float64Array, share: number): number {
   const rank = Math.max(1, Math.ceil(sorted.length * share));
   return sorted[rank - 1] ?? 0;

@@ -1,6 +1,6 @@
 /**
- * Loads that measure a running agent through the ordinary client. Each is
- * bounded in count or time.
+ * The workloads of `proglog bench`. They use the regular client, and each is
+ * bounded by a record count or a duration.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -8,34 +8,44 @@ import { RecordCursor } from "../../../core/log/record_walk.ts";
 import { type ProglogClient, RecordBuilder } from "../../../net/client/mod.ts";
 import { Latencies, type LatencySummary } from "./latencies.ts";
 
+/** The dependencies of a workload. */
 export interface LoadEnvironment {
   readonly client: ProglogClient;
-  /** Written to and read from. */
+  /** The log to append to and read from. */
   readonly log: string;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** Called now and then, for a progress bar. */
+  /** Called periodically with the number of records since the previous call. */
   readonly onProgress: (records: number) => void;
 }
 
+/** The measured throughput and latency of a workload. */
 export interface LoadResult {
   readonly records: number;
   readonly seconds: number;
   readonly recordsPerSecond: number;
-  /** 10^6 bytes of record values. */
+  /** The throughput of record values, in units of 10^6 bytes. */
   readonly megabytesPerSecond: number;
-  /** Of acknowledgements, or to a live consumer where the load has one. */
+  /**
+   * The latency until a live consumer receives a record, or until the
+   * acknowledgement if the workload has no consumer.
+   */
   readonly latency?: LatencySummary;
-  /** Of acknowledgements, where `latency` is something else. */
+  /**
+   * The acknowledgement latency, if `latency` measures delivery to a consumer.
+   */
   readonly acknowledged?: LatencySummary;
 }
 
-/** Not counted: connecting, and what the compiler learns from first calls. */
+/**
+ * Duration of the unmeasured warm-up, which covers connection set-up and JIT
+ * compilation.
+ */
 const WARM_UP_MS = 500;
 
 /**
- * Unary Produce of one record each, `inFlight` at a time, for `durationMs` after
- * a warm-up.
+ * Measures unary Produce requests of one record each, `inFlight` at a time, for
+ * `durationMs` after a warm-up.
  */
 export async function loadProduce(env: LoadEnvironment, options: {
   readonly sizeBytes: number;
@@ -73,7 +83,7 @@ async function runProduce(env: LoadEnvironment, options: {
   return { ...rates(records, elapsedMs, options.sizeBytes), latency };
 }
 
-/** ProduceStream with `batchCount` records a request. */
+/** Measures ProduceStream with `batchCount` records per request. */
 export async function loadStream(env: LoadEnvironment, options: {
   readonly sizeBytes: number;
   readonly records: number;
@@ -93,7 +103,7 @@ export async function loadStream(env: LoadEnvironment, options: {
     producer.send(builder.take()).then((accepted) => {
       acknowledged += accepted.count;
       env.onProgress(accepted.count);
-    }, () => undefined); // `close` throws the failure.
+    }, () => undefined); // `close` rethrows the error.
     await producer.waitForCapacity();
   }
   await producer.close();
@@ -102,14 +112,15 @@ export async function loadStream(env: LoadEnvironment, options: {
   return rates(acknowledged, elapsedMs, options.sizeBytes);
 }
 
-/** Reads records from `offset` on by ConsumeStream, and checks each. */
+/** Measures ConsumeStream from `offset`, decoding each record. */
 export async function loadConsume(env: LoadEnvironment, options: {
   readonly offset: number;
   readonly records: number;
 }): Promise<LoadResult> {
   const { client, clock, log } = env;
   const { offset } = options;
-  // 0 is the beginning, also where retention has removed that record.
+  // Offset 0 means the start of the log, even if retention has deleted that
+  // record.
   const start = offset === 0 ? "earliest" : "offset";
   let records = 0;
   let bytes = 0;
@@ -126,7 +137,10 @@ export async function loadConsume(env: LoadEnvironment, options: {
   return rates(records, elapsedMs, bytes / records);
 }
 
-/** A record each 1 / `ratePerSecond`: from just before the send to a live consumer. */
+/**
+ * Produces records at a fixed rate, and measures the time from each send until
+ * a live consumer receives the record.
+ */
 export async function loadLatency(env: LoadEnvironment, options: {
   readonly sizeBytes: number;
   readonly ratePerSecond: number;
@@ -165,6 +179,7 @@ export async function loadLatency(env: LoadEnvironment, options: {
   };
 }
 
+/** The result of {@link loadFailover}. */
 export interface FailoverResult {
   readonly acknowledged: number;
   /** The longest time without an acknowledgement. */
@@ -172,8 +187,8 @@ export interface FailoverResult {
 }
 
 /**
- * 1,000 small requests a second through one idempotent producer, for
- * `durationMs`: how long a failure under way kept acknowledgements away.
+ * Sends about 1,000 small requests per second through an idempotent producer
+ * for `durationMs`, and measures the longest gap between acknowledgements.
  */
 export async function loadFailover(
   env: LoadEnvironment,
@@ -193,7 +208,7 @@ export async function loadFailover(
       lastMs = nowMs;
       acknowledged += 1;
       env.onProgress(1);
-    }, () => undefined); // `close` throws the failure.
+    }, () => undefined); // `close` rethrows the error.
     await sleep(env, 1);
     await producer.waitForCapacity();
   }
@@ -235,7 +250,7 @@ function encodeRecord(sizeBytes: number): Uint8Array {
   return builder.take().records;
 }
 
-/** Printable, does not repeat within 64 bytes. */
+/** Returns printable bytes with no repetition within 64 bytes. */
 function payload(sizeBytes: number): Uint8Array {
   return Uint8Array.from({ length: sizeBytes }, (_, n) => 33 + (n * 37) % 94);
 }

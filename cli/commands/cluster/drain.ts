@@ -1,6 +1,7 @@
 /**
- * `proglog drain`: prepares a short stop of an agent. Another node takes the lead, and
- * the readiness check fails, so that load balancers send no calls here.
+ * `proglog drain`: prepares an agent for a short downtime. It gives up
+ * leadership and fails its readiness check, so that load balancers stop sending
+ * it requests.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -13,6 +14,7 @@ import {
 import { printNames, printRemark } from "../../terminal/output.ts";
 import { addDryRun, modeOf, printPlan } from "../../shared/plan.ts";
 
+/** Creates the `proglog drain` command. */
 export function drainCommand(): AnyCommand {
   const command = verb("drain", {
     summary: "prepare the agent at --addr to stop without disrupting clients",

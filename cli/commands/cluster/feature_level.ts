@@ -24,6 +24,7 @@ import {
 import { table } from "../../text/table.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
+/** Creates the `proglog feature-level` command. */
 export function featureLevelCommand(): AnyCommand {
   const show = verb("show", {
     summary: "show the level, the pin, and the level that each node supports",
@@ -102,7 +103,10 @@ async function changePin(
   });
 }
 
-/** Version 0.2.0 has work queues and does not know the pin. */
+/**
+ * Warns about nodes of version 0.2.0, which supports work queues but ignores
+ * the pin.
+ */
 async function warnIfUnenforced(client: ProglogClient): Promise<void> {
   const names = (await client.members())
     .filter(({ tags }) => tags["version"] === "0.2.0")

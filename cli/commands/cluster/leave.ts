@@ -1,6 +1,6 @@
 /**
- * `proglog leave`: the agent at --addr resigns. It is a member no more, as a node
- * that was removed, and ends by itself.
+ * `proglog leave`: makes the agent at --addr remove itself from the cluster and
+ * exit.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -18,6 +18,7 @@ import {
   printPlan,
 } from "../../shared/plan.ts";
 
+/** Creates the `proglog leave` command. */
 export function leaveCommand(): AnyCommand {
   const command = verb("leave", {
     summary: "remove the agent at --addr from the cluster and stop it",

@@ -1,6 +1,4 @@
-/**
- * `proglog log-level`: how much the agent at --addr logs, from now to its end.
- */
+/** `proglog log-level`: shows or changes the log level of a running agent. */
 import { type AnyCommand, Argument } from "../../options/commander.ts";
 import { LOG_LEVELS } from "../../../net/telemetry/logger.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -11,6 +9,7 @@ import {
 } from "../../options/options.ts";
 import { printJson, printLine } from "../../terminal/output.ts";
 
+/** Creates the `proglog log-level` command. */
 export function logLevelCommand(): AnyCommand {
   const command = verb("log-level", {
     summary: "show or change the log level of the agent at --addr",

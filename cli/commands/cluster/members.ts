@@ -1,5 +1,6 @@
 /**
- * `proglog members`: everyone that gossip knows, the gone ones too.
+ * `proglog members`: lists the nodes known to gossip, including those that have
+ * left or failed.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { escapeInvisible } from "../../../core/names.ts";
@@ -16,6 +17,7 @@ import { jsonText, writeOut } from "../../terminal/output.ts";
 import { table } from "../../text/table.ts";
 import { duration } from "../../text/units.ts";
 
+/** Creates the `proglog members` command. */
 export function membersCommand(): AnyCommand {
   const command = verb("members", {
     summary: "list all nodes known to gossip, including stopped ones",
@@ -74,7 +76,7 @@ function membersTable(members: Members): string[] {
   const rows = members.map(({ name, address, status, sinceMs, tags }) => [
     name,
     address,
-    // A serf agent has none.
+    // A plain Serf agent has no RPC address.
     tags["rpc_addr"] ?? "-",
     `${status} for ${duration(Number(sinceMs))}`,
   ]);

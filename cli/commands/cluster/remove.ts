@@ -1,6 +1,6 @@
 /**
- * `proglog remove NODE`: takes a node out of the cluster for good. Shows the
- * voters before and after; with --dry-run that is all it does.
+ * `proglog remove NODE`: permanently removes a node from the cluster, and shows
+ * the voters before and after the change.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { withClient } from "../../shared/connection.ts";
@@ -16,6 +16,7 @@ import {
   printPlan,
 } from "../../shared/plan.ts";
 
+/** Creates the `proglog remove` command. */
 export function removeCommand(): AnyCommand {
   const command = verb("remove", {
     summary: "remove a dead node from the cluster",

@@ -1,6 +1,4 @@
-/**
- * `proglog servers`: who is in the cluster and who leads.
- */
+/** `proglog servers`: lists the servers of the cluster and marks the leader. */
 import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
@@ -12,6 +10,7 @@ import {
 } from "../../options/options.ts";
 import { printJson, printNames, printRemark } from "../../terminal/output.ts";
 
+/** Creates the `proglog servers` command. */
 export function serversCommand(): AnyCommand {
   const command = verb("servers", {
     summary: "list the servers of the cluster",
@@ -54,12 +53,15 @@ export function serversCommand(): AnyCommand {
 
 const ALIVE = "alive";
 
-/** The members of the cluster, and what gossip says of each. */
+/**
+ * Returns the servers, and a function that looks up the gossip state of a
+ * server.
+ */
 async function lookAround(client: ProglogClient) {
   const [servers, members] = await Promise.all([
     client.servers(),
     client.members().catch((error) => {
-      // Clients may ask for servers without a right to more.
+      // A client may be allowed to list servers but not gossip members.
       if (isProglogError(error, "permission_denied")) return [];
       throw error;
     }),

@@ -1,6 +1,4 @@
-/**
- * `proglog transfer-leader`: hands leadership of a log to another node.
- */
+/** `proglog transfer-leader`: transfers leadership of a log to another node. */
 import type { AnyCommand } from "../../options/commander.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
@@ -10,6 +8,7 @@ import {
 } from "../../options/options.ts";
 import { printJson, printLine } from "../../terminal/output.ts";
 
+/** Creates the `proglog transfer-leader` command. */
 export function transferLeaderCommand(): AnyCommand {
   const command = verb("transfer-leader", {
     summary: "move leadership to another node",

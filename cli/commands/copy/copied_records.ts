@@ -1,6 +1,7 @@
 /**
- * What a copy of a log gets: the records as they were, each with the time when it
- * was written, and in the last one of a batch how far the copy is. Pure.
+ * Encodes the records that a copy appends to its target. Each record keeps its
+ * contents and gets a timestamp, and the last record of an append carries a
+ * checkpoint header with the copy's position.
  */
 import { ByteWriter } from "../../../core/byte_codec.ts";
 import { concatBytes } from "../../../core/bytes.ts";
@@ -9,11 +10,11 @@ import { decodeRecord, RecordCursor } from "../../../core/log/record_walk.ts";
 import type { ConsumeBatch, EncodedRecords } from "../../../net/client/mod.ts";
 import { shiftStreamEnd } from "./stream_metadata.ts";
 
-/** How far a copy is. */
+/** The position of a copy, as stored in a record header. */
 export interface CopyMark {
-  /** Which log was copied, as no other is called. */
+  /** The unique ID of the source log. */
   readonly source: string;
-  /** All records of it below this offset are there. */
+  /** The first source offset that is not yet copied. */
   readonly nextOffset: number;
 }
 
@@ -81,8 +82,9 @@ function translateHeaders(
 }
 
 /**
- * Without times and mark, where a record has no room for them: better than no copy,
- * though a copy that is killed before it notes its place appends them twice.
+ * Concatenates batches without adding timestamps or a checkpoint. This is the
+ * fallback for records that would otherwise exceed the size limit. If the copy
+ * is killed before it saves its position, these records are appended twice.
  */
 export function unchangedRecords(
   batches: readonly ConsumeBatch[],
@@ -93,7 +95,10 @@ export function unchangedRecords(
   };
 }
 
-/** Fields behind others are fields of the same message (core/log/record.ts). */
+/**
+ * Writes the current record with extra encoded fields appended to it.
+ * Concatenated protobuf fields form one message (see core/log/record.ts).
+ */
 function writeRecord(
   writer: ByteWriter,
   { bytes, start, bodyStart, end }: RecordCursor,
@@ -106,7 +111,7 @@ function writeRecord(
   for (const fields of more) writer.raw(fields);
 }
 
-/** The bytes of these fields, without a record around them. */
+/** Encodes record fields without the enclosing tag and length. */
 function fieldsOf(fields: Omit<NewRecord, "value">): Uint8Array {
   const cursor = new RecordCursor(
     encodeRecords([{ ...fields, value: NO_BYTES }]),
@@ -120,7 +125,10 @@ function headerOf({ source, nextOffset }: CopyMark) {
   return { name: MARK_HEADER, value };
 }
 
-/** The newest mark of a source; undefined where these records have none. */
+/**
+ * Returns the source offset in the last checkpoint of `source`, or undefined if
+ * the records contain none.
+ */
 export function markIn(
   records: Uint8Array,
   source: string,

@@ -1,6 +1,7 @@
 /**
- * `proglog copy`: the records of a log into another one, here or in another
- * cluster. It goes on where it was, whatever ended it; with --follow it is a mirror.
+ * `proglog copy`: copies the records of a log to another log, in the same or
+ * another cluster. An interrupted copy resumes where it stopped. With --follow
+ * it runs continuously as a mirror.
  */
 import {
   type AnyCommand,
@@ -40,6 +41,7 @@ import {
 import { printJson, printNames, printRemark } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
 
+/** Creates the `proglog copy` command. */
 export function copyCommand(): AnyCommand {
   return declareCopy().action((_, own) => copy(own));
 }
@@ -234,16 +236,19 @@ function refuseItself(from: Connected, to: Connected): void {
   );
 }
 
+/** One side of a copy: a log, and the options for connecting to its cluster. */
 interface End {
   readonly options: ClientOptions;
   readonly log: string;
 }
 
 /**
- * Where a copy begins or ends, if its text names the cluster: CONTEXT/LOG or
- * HOST:PORT/LOG. Undefined for a LOG of the cluster that the options name.
+ * Parses a --from or --to value of the form CONTEXT/LOG or HOST:PORT/LOG.
+ * Returns undefined for a plain log name, which refers to the cluster at
+ * --addr.
  *
- * Names of logs have a "/" too: what is before the first is a context only if there is one.
+ * Log names may also contain "/", so the first segment counts as a context only
+ * if the config file defines it.
  */
 export function namedEndOf(
   command: ClientCommand,
@@ -257,7 +262,8 @@ export function namedEndOf(
     if (!addr.ok) command.error(addr.message);
     const addrs = [formatEndpoint(addr.value)];
     const { clusterId, ...options } = clientOptionsOf(command);
-    // That of the settings is another cluster's: this one has an address of its own.
+    // A cluster ID from the environment or the config file belongs to the
+    // default cluster, not to this address.
     const isMeant = optionSource(command, "clusterId") === "cli";
     return {
       options: {
@@ -274,7 +280,10 @@ export function namedEndOf(
     : undefined;
 }
 
-/** Neither the environment nor other options say anything of it: they name one cluster. */
+/**
+ * Returns the client options of a context. Connection flags and environment
+ * variables are ignored, because they describe the default cluster.
+ */
 function inContext(command: ClientCommand, context: string): ClientOptions {
   const end = addClientOptions(new Command(command.name()));
   const { configFile, timeout } = command.opts();

@@ -149,6 +149,10 @@ class LogCopy {
     }
   }
 
+  /**
+   * Appends batches from the source until it ends, and saves the position
+   * periodically and when idle.
+   */
   async #appendAll(target: CopyTarget): Promise<"end" | "moved"> {
     const options = this.#options;
     const { source: { client, log }, follow, clock } = options;

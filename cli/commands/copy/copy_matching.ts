@@ -39,7 +39,10 @@ export interface CopiedLog extends LogPair {
 }
 
 const STAR = "*";
-/** The limit of copies that start at once, or that run at once without `follow`. */
+/**
+ * Maximum number of copies that start concurrently, or that run concurrently
+ * without `follow`.
+ */
 const CONCURRENCY = 16;
 const LIST_INTERVAL_MS = 5_000;
 /** Spreads the idle checks of many logs, to at most 20 per second. */

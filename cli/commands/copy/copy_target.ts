@@ -33,9 +33,12 @@ export interface CopyPosition {
 
 type DescribedTarget = CopyEnd & { readonly info: LogInfo };
 
-/** A search from the end reads 1 record, then in each step this many times more. */
+/**
+ * The factor by which each step of the backward search grows, starting from one
+ * record.
+ */
 const STEP_GROWTH = 16;
-/** The limit of consecutive appends with an unknown outcome. */
+/** Maximum number of consecutive appends with an unknown outcome. */
 const UNKNOWN_MAX = 3;
 /** The prefix of position labels. The permission to produce is enough to set them. */
 const LABEL = "copy.";

@@ -16,7 +16,10 @@ export interface OpenOptions {
   readonly warn: (message: string) => void;
 }
 
-/** Leaves room for the labels of a stream and for the positions of copies. */
+/**
+ * Maximum number of user labels to copy. The rest are reserved for stream
+ * metadata and copy positions.
+ */
 const USER_LABELS_MAX = LOG_LABELS_MAX - 6;
 
 /** Opens the target log, and creates it if it does not exist. */

@@ -1,12 +1,13 @@
 /**
- * `proglog completion SHELL`: a completion script made from the commands
- * themselves, so that it knows every verb and option there is.
+ * `proglog completion SHELL`: generates a shell completion script from the
+ * command tree.
  */
 import { type AnyCommand, Argument, Option } from "../../options/commander.ts";
 import { isKnownByCluster, valuesOf } from "./completion_values.ts";
 import { rootOf, verb } from "../../options/options.ts";
 import { printNames, writeOut } from "../../terminal/output.ts";
 
+/** Creates the `proglog completion` command. */
 export function completionCommand(): AnyCommand {
   return verb("completion", {
     summary: "print a completion script for bash, zsh or fish",
@@ -38,8 +39,10 @@ export function completionCommand(): AnyCommand {
     });
 }
 
+/** A shell for which a completion script can be generated. */
 export type Shell = "bash" | "zsh" | "fish";
 
+/** Returns the completion script for `program`. */
 export function completionScript(program: AnyCommand, shell: Shell): string {
   const words = wordsOf(program);
   switch (shell) {
@@ -54,7 +57,10 @@ export function completionScript(program: AnyCommand, shell: Shell): string {
   }
 }
 
-/** What may follow a command: "" is the program, "certs init" a verb. */
+/**
+ * The completion candidates after a command. `path` is "" for the root, or a
+ * command such as "certs init".
+ */
 interface Words {
   readonly path: string;
   readonly verbs: readonly Word[];
@@ -64,7 +70,7 @@ interface Words {
 interface Word {
   readonly word: string;
   readonly description: string;
-  /** What may follow an option; undefined for any text. */
+  /** The allowed values of an option; undefined if it accepts any text. */
   readonly values?: readonly string[] | undefined;
 }
 
@@ -127,7 +133,10 @@ complete -F _proglog proglog
 `;
 }
 
-/** The shell asks at each Tab, because logs come and go. */
+/**
+ * Returns a command substitution that fetches the current values of an option
+ * each time the user presses Tab.
+ */
 function askFor(option: string, shell: Shell): string {
   return `$(proglog completion ${shell} --values ${option} 2>/dev/null)`;
 }
@@ -156,7 +165,7 @@ function fishScript(words: readonly Words[]): string {
 function fishValues({ word, values }: Word): string {
   if (values !== undefined) return ` -x -a ${quoted(values.join(" "))}`;
   const name = word.slice(2);
-  // In single quotes fish asks when it is needed.
+  // Single quotes make fish run the command at completion time.
   return isKnownByCluster(name)
     ? ` -x -a ${quoted(askFor(name, "fish").slice(1))}`
     : "";

@@ -1,6 +1,6 @@
 /**
- * Values that only the cluster or the config directory knows, for completion: names
- * of logs, cursors, contexts and users. Says nothing where it cannot tell.
+ * Dynamic completion candidates from the cluster and the config directory:
+ * names of logs, cursors, contexts and users.
  */
 import { type AnyCommand, Command } from "../../options/commander.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -20,13 +20,16 @@ import {
   optionNamesOf,
 } from "../../options/settings.ts";
 
-/** Nobody waits for longer after a Tab. */
+/** Maximum time that a completion waits for the cluster. */
 const PATIENCE_MS = 1_000;
 const NAMES_MAX = 1_000;
-/** Hidden files are those of desktops: "._alice-client.pem". */
+/**
+ * Matches client certificate files, except hidden ones such as macOS's
+ * "._alice-client.pem".
+ */
 const CLIENT_CERTIFICATE = /^([^.].*)-client\.pem$/;
 
-/** By the name of an option. */
+/** The functions that list candidates, by option name. */
 const SOURCES: Readonly<
   Record<string, (program: AnyCommand) => Promise<string[]>>
 > = {
@@ -40,10 +43,15 @@ const SOURCES: Readonly<
   as: () => Promise.resolve(users()),
 };
 
+/**
+ * Reports whether the candidates for an option are looked up at completion
+ * time.
+ */
 export function isKnownByCluster(option: string): boolean {
   return Object.hasOwn(SOURCES, option);
 }
 
+/** Returns the candidates for an option, or none if the lookup fails. */
 export async function valuesOf(
   option: string,
   program: AnyCommand,
@@ -56,7 +64,10 @@ export async function valuesOf(
   }
 }
 
-/** Shells expand what they are offered: a server must not have them run anything. */
+/**
+ * Returns the names that contain no shell metacharacters. Shells expand
+ * candidates, so a name from a server could otherwise run a command.
+ */
 export function harmless(names: readonly string[]): string[] {
   return names.filter((name) => /^[\w./@-]+$/.test(name));
 }
@@ -78,7 +89,9 @@ async function asked<T>(
   });
 }
 
-/** What `proglog copy` takes: logs here, and the contexts where others are. */
+/**
+ * Returns the candidates for `proglog copy`: context prefixes and log names.
+ */
 async function places(program: AnyCommand): Promise<string[]> {
   const there = contexts(program).map((name) => `${name}/`);
   return [...there, ...await valuesOf("log", program)];
@@ -94,7 +107,10 @@ function users(): string[] {
     .flatMap(({ name }) => CLIENT_CERTIFICATE.exec(name)?.[1] ?? []);
 }
 
-/** As any client verb that is called here and now without options. */
+/**
+ * Returns a client command without flags, configured from the environment and
+ * the config file.
+ */
 function verbWithSettings(program: AnyCommand): ClientCommand {
   const verb = addClientOptions(new Command("completion"));
   verb.exitOverride().configureOutput({ writeErr: () => undefined });

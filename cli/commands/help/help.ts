@@ -1,6 +1,6 @@
 /**
- * `proglog help TOPIC`: what several verbs have in common. `help VERB` is the same
- * as `VERB --help` (main.ts).
+ * `proglog help TOPIC`: prints a help topic. main.ts rewrites `help COMMAND` to
+ * `COMMAND --help`.
  */
 import { type AnyCommand, Argument } from "../../options/commander.ts";
 import { verb } from "../../options/options.ts";
@@ -8,6 +8,7 @@ import { printLine } from "../../terminal/output.ts";
 import { table } from "../../text/table.ts";
 import { TOPICS } from "./topics.ts";
 
+/** Creates the `proglog help` command. */
 export function helpCommand(): AnyCommand {
   return verb("help", {
     summary:
@@ -24,7 +25,7 @@ export function helpCommand(): AnyCommand {
     });
 }
 
-/** Each with what it is about. */
+/** Returns the list of topics with their summaries. */
 function topicLines(): string[] {
   const rows = [...TOPICS].map(([name, { summary }]) => [`  ${name}`, summary]);
   return ["Topics, for `proglog help TOPIC`:", ...table(rows)];

@@ -1,12 +1,13 @@
-/**
- * What `proglog help TOPIC` says: what several verbs have in common, on one screen
- * each.
- */
+// The texts of `proglog help TOPIC`. Each covers a concept that several
+// commands share, and fits on one screen.
+
+/** A help topic: a one-line summary and the full text. */
 export interface Topic {
   readonly summary: string;
   readonly text: string;
 }
 
+/** The help topics by name. */
 export const TOPICS: ReadonlyMap<string, Topic> = new Map([
   ["offsets", {
     summary: "positions in a log: numbers, earliest, latest, -10, @TIME",

@@ -1,6 +1,6 @@
 /**
- * `proglog cursors`: who reads what, how far behind, and how long until records
- * are lost; and cursors moved or deleted by hand.
+ * `proglog cursors`: lists cursors with their lag and the time until retention
+ * deletes unread records, and resets or deletes cursors.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import type { CursorInfo, CursorPosition } from "../../../net/client/mod.ts";
@@ -24,6 +24,7 @@ import { listQueues, queueJson, queueTable } from "../../shared/queue_table.ts";
 import { table } from "../../text/table.ts";
 import { duration, sizeText } from "../../text/units.ts";
 
+/** Creates the `proglog cursors` command. */
 export function cursorsCommand(): AnyCommand {
   return verb("cursors", {
     summary:
@@ -118,6 +119,7 @@ function deleteCommand(): AnyCommand {
     });
 }
 
+/** Formats cursors as a table that fits in `width` columns. */
 export function cursorTable(
   cursors: readonly CursorInfo[],
   width: number,
@@ -153,6 +155,7 @@ function rowOf(info: CursorInfo): string[] {
   ];
 }
 
+/** Returns the fields of a cursor for `--json`. */
 export function cursorJson(info: CursorInfo) {
   return {
     log: info.log,

@@ -1,5 +1,5 @@
 /**
- * `proglog logs`: the logs that there are, made, looked at, changed and deleted.
+ * `proglog logs`: lists, creates, describes, changes, renames and deletes logs.
  */
 import {
   addOptions,
@@ -34,6 +34,7 @@ import { table } from "../../text/table.ts";
 import { localSecond } from "../../text/times.ts";
 import { duration, type Parsed, sizeText } from "../../text/units.ts";
 
+/** Creates the `proglog logs` command. */
 export function logsCommand(): AnyCommand {
   return verb("logs", {
     summary: "list, create and change logs: one per topic, device or session",
@@ -124,8 +125,9 @@ function isEmpty(
 }
 
 /**
- * Plans what the limits in force would delete now. The request repeats the log's
- * limits, so that agents of earlier versions answer it too, before an upgrade.
+ * Returns a plan of what the current retention limits would delete. The request
+ * repeats the log's limits, so that it also works on agents of earlier
+ * versions, before an upgrade.
  */
 async function previewRetention(logs: Logs, name: string): Promise<AlteredLog> {
   const { retentionBytes, retentionMs } = await logs.describe(name);
@@ -138,6 +140,7 @@ async function previewRetention(logs: Logs, name: string): Promise<AlteredLog> {
   return { log, plan: { ...plan, change } };
 }
 
+/** Declares a subcommand that takes a log name, retention limits and labels. */
 function settingsVerb(name: string, about: Parameters<typeof verb>[1]) {
   const command = verb(name, about).argument("<log>", "name of the log");
   return addClientOptions(addOptions(command, logRetentionOptions()))
@@ -219,12 +222,13 @@ function deleteCommand(): AnyCommand {
     });
 }
 
-/** What a table shows of a log. */
+/** The fields of a log that {@link logTable} shows. */
 export type LogRow = Pick<
   LogInfo,
   "name" | "lowestOffset" | "nextOffset" | "sizeBytes" | "appendedMs"
 >;
 
+/** Formats logs as a table that fits in `width` columns. */
 export function logTable(
   logs: readonly LogRow[],
   nowMs: number,

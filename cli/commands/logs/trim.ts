@@ -1,6 +1,7 @@
 /**
- * `proglog trim --before WHERE`: a log begins later, and gives back room. The
- * leader moves the start for all; each server is asked what that gave back.
+ * `proglog trim`: deletes the oldest records of a log. The leader advances the
+ * start offset for all nodes, and each server then reports how much disk space
+ * it freed.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import {
@@ -31,7 +32,7 @@ import {
 import { parseMoment, stillToCome } from "../../text/times.ts";
 import { type Parsed, parseWholeNumber } from "../../text/units.ts";
 
-/** What one server says. */
+/** The result from one server, with the field names of the JSON output. */
 interface TrimmedServer {
   readonly id: string;
   readonly rpc_addr: string;
@@ -39,6 +40,7 @@ interface TrimmedServer {
   readonly removed_bytes: number;
 }
 
+/** Creates the `proglog trim` command. */
 export function trimCommand(): AnyCommand {
   const command = verb("trim", {
     summary: "delete the oldest records of a log",
@@ -72,6 +74,10 @@ export function trimCommand(): AnyCommand {
     });
 }
 
+/**
+ * Errors that every server would return, so there is no point in trying the
+ * others.
+ */
 const FINAL: ReadonlySet<ErrorCode> = new Set([
   "invalid_argument",
   "not_found",
@@ -79,7 +85,10 @@ const FINAL: ReadonlySet<ErrorCode> = new Set([
   "permission_denied",
 ]);
 
-/** Goes on after a failure, so that one dead server does not save the others. */
+/**
+ * Sends the trim to every server and prints the results. Continues past
+ * unreachable servers, and throws `unavailable` at the end if there were any.
+ */
 async function trimAll(
   client: ProglogClient,
   options: ClientOptions,
@@ -102,11 +111,10 @@ async function trimAll(
         lowest_offset: answer.lowestOffset,
         removed_bytes: answer.removedBytes,
       });
-      // For those who come later, everything has gone.
+      // Keep the first plan: later servers find the records already deleted.
       if (answer.plan.done) plan ??= answer.plan;
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      // No server takes this request, whether it is back or not.
       if (FINAL.has(error.code)) throw error;
       failed.push(id);
       printRemark(`${id}: ${error.message}`);
@@ -125,7 +133,10 @@ async function trimAll(
   );
 }
 
-/** A time that is still to come, such as 08:30 at seven, would take everything. */
+/**
+ * Parses --before as an offset or a time. A future time is rejected, because it
+ * would delete every record.
+ */
 export function parseBefore(
   text: string,
   nowMs: number,

@@ -1,14 +1,18 @@
-/** What is wrong with a cluster, in words, worst first. Pure. */
+/**
+ * Derives the problems of a cluster from a snapshot, each with a suggested
+ * remedy.
+ */
 import { describeTooOld } from "../../../core/cluster/feature_levels.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import type { ClusterLook, NodeLook } from "./cluster_snapshot.ts";
 import { duration, sizeText } from "../../text/units.ts";
 
+/** A problem of the cluster or of one node. */
 export interface Finding {
-  /** "down": writes do not work. "care": they do, and somebody must see to it. */
+  /** "down" if writes fail; "care" if they work but an operator should act. */
   readonly severity: "down" | "care";
-  /** The node's name; empty for the cluster. */
+  /** The name of the affected node; empty for the cluster as a whole. */
   readonly node: string;
   readonly problem: string;
   readonly remedy: string;
@@ -19,6 +23,7 @@ const CERTIFICATE_DAYS_MIN = 30;
 const FREE_BYTES_MIN = 1e9;
 const LAG_MS_MAX = 10_000;
 
+/** Returns the problems of a cluster, most severe first. */
 export function findingsOf(look: ClusterLook, nowMs: number): Finding[] {
   const all = [
     ...leadership(look),
@@ -32,7 +37,10 @@ export function findingsOf(look: ClusterLook, nowMs: number): Finding[] {
   );
 }
 
-/** "1 of 3 voters answers, 2 are needed: log2 and log3 do not" */
+/**
+ * Describes the quorum, such as "2 of 3 voters reachable, 2 needed
+ * (unreachable: log3)".
+ */
 export function quorumInWords({ nodes }: ClusterLook): string {
   const voters = nodes.filter(({ role }) =>
     role !== "learner" && role !== "joining"
@@ -63,7 +71,10 @@ function leadership(look: ClusterLook): Finding[] {
   }];
 }
 
-/** A leader of version 0.2.0 does not know the pin, and can exceed it. */
+/**
+ * Reports a feature level above the pin, which a leader of version 0.2.0 can
+ * cause.
+ */
 function checkPin({ featureLevel }: ClusterLook): Finding[] {
   const { level = 0, pinnedLevel = 0 } = featureLevel ?? {};
   if (pinnedLevel === 0 || level <= pinnedLevel) return [];

@@ -1,6 +1,6 @@
 /**
- * Asks every node of a cluster how it is: those that Raft counts as members, and
- * those that gossip sees and that are not taken in yet.
+ * Takes a snapshot of a cluster by querying the status of every node: the Raft
+ * members, and the nodes known to gossip that are still joining.
  */
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import type {
@@ -15,40 +15,52 @@ import { isProglogError } from "../../../core/errors.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
 
-/** A node that needs longer counts as silent. */
+/** How long to wait for a node before treating it as unreachable. */
 const ANSWER_MS_MAX = 2_000;
 
+/** The state of one node at the time of a snapshot. */
 export interface NodeLook {
   readonly name: string;
   readonly id: string;
-  /** "host:port" for clients. */
+  /** The RPC address, as "host:port". */
   readonly address: string;
   readonly role: "leader" | "voter" | "learner" | "joining";
-  /** What gossip says: "alive", "leaving", "left", "failed", or "unknown". */
+  /** The gossip state: "alive", "leaving", "left", "failed" or "unknown". */
   readonly state: string;
-  /** How long it has said so. */
+  /** How long the node has been in that state, in milliseconds. */
   readonly sinceMs: number;
   /** The highest feature level that it supports; undefined if gossip does not know it. */
   readonly supportedLevel: number | undefined;
-  /** As the leader knows it; undefined for itself, and where nobody leads. */
+  /**
+   * The replication progress reported by the leader; undefined for the leader
+   * itself, or if there is no leader.
+   */
   readonly progress: ReplicaStatus | undefined;
-  /** Undefined where it does not answer. */
+  /** The node's own status; undefined if it is unreachable. */
   readonly status: GetStatusResponse | undefined;
 }
 
+/** The state of a cluster at one point in time. */
 export interface ClusterLook {
   readonly clusterId: string;
-  /** The log as the leader has it, else as the node that was asked first. */
+  /** The first of `logs`, which carries the Raft status. */
   readonly log: LogStatus | undefined;
+  /**
+   * The logs as reported by the leader, or by the first agent contacted if
+   * there is no leader.
+   */
   readonly logs: readonly LogStatus[];
-  /** Name of who leads; undefined for nobody. */
+  /** The name of the leader; undefined if there is none. */
   readonly leader: string | undefined;
   readonly nodes: readonly NodeLook[];
-  /** Undefined if only agents before 0.3.0 respond. */
+  /** The feature level; undefined if only agents older than 0.3.0 responded. */
   readonly featureLevel: FeatureLevel | undefined;
 }
 
-/** From now on any node may answer: the named one may stop. */
+/**
+ * Returns `options` extended with the addresses of all reachable nodes, so that
+ * later requests succeed even if the configured agent stops.
+ */
 export function withNodes(
   options: ClientOptions,
   { nodes }: ClusterLook,
@@ -58,7 +70,10 @@ export function withNodes(
   return { ...options, addrs: [...new Set([...addrs, ...options.addrs])] };
 }
 
-/** "0.1.0 on log1, 0.2.0 on log2, log3"; undefined where all run the same. */
+/**
+ * Describes mixed versions, such as "0.1.0 on log1, 0.2.0 on log2, log3".
+ * Returns undefined if all nodes run the same version.
+ */
 export function versionsInWords({ nodes }: ClusterLook): string | undefined {
   const answering = nodes.flatMap(({ name, status }) =>
     status === undefined ? [] : [{ name, version: status.version }]
@@ -71,7 +86,10 @@ export function versionsInWords({ nodes }: ClusterLook): string | undefined {
     ).join(", ");
 }
 
-/** Throws when no agent of `options` answers. */
+/**
+ * Queries all nodes and returns a snapshot. Throws if none of the agents in
+ * `options` responds.
+ */
 export async function lookAtCluster(
   options: ClientOptions,
 ): Promise<ClusterLook> {
@@ -117,7 +135,10 @@ function latestFeatureLevel(
     .find((status) => status?.featureLevel !== undefined)?.featureLevel;
 }
 
-/** Runs `ask` at this node and no other; undefined where it does not answer. */
+/**
+ * Runs a query against one specific node. Returns undefined if the node is
+ * unreachable, but rethrows `permission_denied`.
+ */
 export async function askNode<T>(
   options: ClientOptions,
   { id, address }: Pick<NodeLook, "id" | "address">,
@@ -129,7 +150,7 @@ export async function askNode<T>(
       { ...options, addrs: [address], timeoutMs },
       async (client) => {
         const status = await client.status();
-        // The client goes on to the others where this one is gone.
+        // The client fails over to other nodes, so check which one responded.
         return status.nodeId === id ? await ask(client, status) : undefined;
       },
     );
@@ -152,7 +173,10 @@ type Place = Pick<
   "name" | "id" | "address" | "state" | "sinceMs" | "supportedLevel"
 >;
 
-/** Sorted by name. Gossip knows newer addresses, Raft who is a member. */
+/**
+ * Returns the Raft members and the joining nodes, sorted by name. Addresses
+ * come from gossip where possible, because they are more recent there.
+ */
 function placesOf(
   { clusterId, nodeId, nodeName, logs }: GetStatusResponse,
   members: readonly Member[],

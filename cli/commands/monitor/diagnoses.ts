@@ -1,7 +1,6 @@
 /**
- * What `proglog doctor` looks at besides the findings of `health`: this machine
- * and its certificates, the clocks and versions of the nodes, and the way to each
- * of their ports.
+ * The checks that `proglog doctor` runs in addition to those of `health`: local
+ * certificates, limits and disk, and the version, clock and ports of each node.
  */
 import { join } from "node:path";
 import { parseEndpoint } from "../../../core/address.ts";
@@ -22,9 +21,11 @@ import type { ClientOptions } from "../../options/options.ts";
 import { unreachableAt } from "../../../net/settings/reach.ts";
 import { duration } from "../../text/units.ts";
 
+/** The result of one check. */
 export interface Diagnosis {
+  /** What the check observed. */
   readonly what: string;
-  /** Undefined: it is as it should be. */
+  /** How to fix the problem; undefined if the check passed. */
   readonly remedy?: string | undefined;
   /** Whether it reports a past event, which does not affect the exit code. */
   readonly isHistorical?: boolean;
@@ -36,6 +37,7 @@ const SYNC_MS_MAX = 50;
 const SKEW_MS_MAX = 1_000;
 const CONNECT_MS_MAX = 2_000;
 
+/** Checks the expiry of each certificate in `directory`. */
 export function ofCertificates(directory: string): Diagnosis[] {
   try {
     return describeCertificates(directory, Date.now()).map((one) => ({
@@ -53,6 +55,7 @@ export function ofCertificates(directory: string): Diagnosis[] {
   }
 }
 
+/** Checks the limit on open files. */
 export function ofOpenFiles(): Diagnosis {
   const max = openFilesMax();
   return {
@@ -63,7 +66,9 @@ export function ofOpenFiles(): Diagnosis {
   };
 }
 
-/** Writes and syncs as a log does, in a file that is removed again. */
+/**
+ * Measures the latency of disk syncs in `directory`, using a temporary file.
+ */
 export async function ofDisk(directory: string): Promise<Diagnosis> {
   const disk = createDisk();
   const path = join(directory, `proglog-doctor-${crypto.randomUUID()}`);
@@ -86,14 +91,15 @@ export async function ofDisk(directory: string): Promise<Diagnosis> {
     what: `a sync in ${directory} takes ${medianMs.toFixed(1)} ms (maximum ${
       worstMs.toFixed(1)
     } ms)`,
-    // One hiccup among all is what any shared disk has.
+    // Judge by the 90th percentile: any shared disk has an occasional slow
+    // sync.
     remedy: mostMs > SYNC_MS_MAX
       ? "Every write waits for a sync: use a dedicated disk with a power-protected cache"
       : undefined,
   };
 }
 
-/** The median, what nine of ten are below, and the worst. */
+/** Returns the median, the 90th percentile and the maximum. */
 function ranked(values: readonly number[]): (number | undefined)[] {
   const sorted = values.toSorted((a, b) => a - b);
   return [0.5, 0.9, 1].map((share) =>
@@ -101,7 +107,10 @@ function ranked(values: readonly number[]): (number | undefined)[] {
   );
 }
 
-/** Versions, clocks, and both ports of each node as seen from here. */
+/**
+ * Checks the version and clock of each node, and that its gossip and RPC ports
+ * are reachable. `options.gossip` maps node IDs to gossip addresses.
+ */
 export async function ofNodes(
   look: ClusterLook,
   options: ClientOptions & { readonly gossip: ReadonlyMap<string, string> },
@@ -153,7 +162,7 @@ async function ofClock(
   };
 }
 
-/** Of a silent agent: its port may be open and its certificate wrong. */
+/** Checks whether a node is unreachable because of a certificate problem. */
 async function ofHandshake(
   { name, address }: ClusterLook["nodes"][number],
   options: ClientOptions,

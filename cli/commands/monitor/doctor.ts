@@ -1,7 +1,7 @@
 /**
- * `proglog doctor`: looks for what is wrong or will be, here and on all nodes, and
- * says what to do. Ends with 3 when it has found something, with 1 when no agent
- * answers.
+ * `proglog doctor`: checks this machine and all nodes for current and upcoming
+ * problems, and suggests fixes. Exits with 3 if it finds a problem, and with 1
+ * if no agent responds.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -28,6 +28,7 @@ import { EXIT, printJson, Verdict } from "../../terminal/output.ts";
 import { checkQueues } from "../../shared/queue_findings.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 
+/** Creates the `proglog doctor` command. */
 export function doctorCommand(): AnyCommand {
   const command = verb("doctor", {
     summary: "diagnose this machine and all nodes, and suggest fixes",

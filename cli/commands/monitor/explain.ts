@@ -1,6 +1,7 @@
 /**
- * `proglog explain`: why the leader changed and appends were refused, from the
- * flight recorders of all nodes.
+ * `proglog explain`: reports the probable causes of leader changes, rejected
+ * writes and stalls, based on the recent log events that each node keeps in
+ * memory.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { type Finding, findingsOf } from "./cluster_findings.ts";
@@ -21,6 +22,7 @@ import { type Line, printLines } from "../../terminal/lines.ts";
 
 const DAY_MS = 86_400_000;
 
+/** Creates the `proglog explain` command. */
 export function explainCommand(): AnyCommand {
   const command = verb("explain", {
     summary: "explain leader changes and rejected writes",
@@ -54,7 +56,9 @@ export function explainCommand(): AnyCommand {
     });
 }
 
-/** What happened, why, and what is wrong now. */
+/**
+ * Recent events, their explanations, and the current problems of the cluster.
+ */
 interface Story {
   readonly explanations: readonly Explanation[];
   readonly events: readonly TimelineEvent[];
@@ -75,7 +79,10 @@ async function readStory(
   };
 }
 
-/** For the console: all that `explain --events --json` says of the last day. */
+/**
+ * Returns the output of `explain --events --json` for the last 24 hours. Used
+ * by the console.
+ */
 export async function explainAsJson(options: ClientOptions): Promise<string> {
   return jsonText(plain(await readStory(options, Date.now() - DAY_MS)));
 }
@@ -100,7 +107,7 @@ function eventText({ timeMs, node, message, fields }: TimelineEvent): string {
   return [timeText(timeMs), ` ${node}:`, message, ...words].join(" ");
 }
 
-/** By the clock and the zone of who reads it. */
+/** Formats a timestamp in the local time zone, with milliseconds. */
 function timeText(timeMs: number): string {
   const time = new Date(timeMs);
   const two = (value: number) => String(value).padStart(2, "0");

@@ -1,36 +1,44 @@
 /**
- * Why the leader changed, appends were refused, or a node stalled: the probable
- * cause of each, from what all nodes have logged. Pure.
+ * Infers the probable causes of leader changes, rejected appends and stalls
+ * from the merged log events of all nodes.
  */
 import { majority } from "../../../core/raft/quorum.ts";
 import { WORDS } from "../../../net/telemetry/log_words.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 import { duration } from "../../text/units.ts";
 
+/** An incident and its probable cause. */
 export interface Explanation {
   readonly timeMs: number;
   readonly what: string;
   /** The probable cause, in a sentence. */
   readonly why: string;
-  /** The lines that say so. */
+  /** The log events that support the explanation. */
   readonly evidence: readonly TimelineEvent[];
 }
 
+/** A term and the node that led in it. */
 interface Reign {
   readonly leader: string;
   readonly term: number;
-  /** When the first node saw it. */
+  /** When the first node reported this leader. */
   readonly timeMs: number;
 }
 
-/** What came so long before an election may have caused it. */
+/** How long before an election an event may have caused it. */
 const BEFORE_MS = 30_000;
-/** A process that stood still logs it afterwards. */
+/**
+ * How long after an election evidence may appear, since a stalled process logs
+ * only when it resumes.
+ */
 const AFTER_MS = 30_000;
 const SLOW_SYNC_MS = 500;
-/** What follows a change directly belongs to it, by clocks that differ a little. */
+/**
+ * Tolerance for clock skew and logging delay when matching an event to an
+ * election.
+ */
 const SETTLED_MS = 5_000;
-/** Lines of gossip. */
+/** Log messages of the gossip layer. */
 const MEMBER_FAILED = "member failed";
 const MEMBER_LEFT = "member leave";
 const GONE: ReadonlySet<string> = new Set([MEMBER_FAILED, MEMBER_LEFT]);
@@ -39,15 +47,18 @@ const SIGNS_OF_LIFE: ReadonlySet<string> = new Set([
   "member update",
   MEMBER_LEFT,
 ]);
+/** Log messages that report a change in the readiness checks. */
 const OF_CHECKS: ReadonlySet<string> = new Set([
   WORDS.notReady,
   WORDS.checksFail,
   WORDS.ready,
 ]);
-/** What comes again sooner is the same stall. */
+/**
+ * Minimum gap between two stall events for them to count as separate stalls.
+ */
 const STALL_OVER_MS = 60_000;
 
-/** Oldest first. */
+/** Returns an explanation for each incident in the timeline, oldest first. */
 export function explain(timeline: Timeline): Explanation[] {
   const reigns = reignsOf(timeline.events);
   const changes = reigns.flatMap((reign, n) => {
@@ -62,7 +73,10 @@ export function explain(timeline: Timeline): Explanation[] {
     .sort((a, b) => a.timeMs - b.timeMs);
 }
 
-/** By term: two nodes tell of one leader. */
+/**
+ * Returns the leader of each term, in order. Several nodes report the same
+ * election.
+ */
 function reignsOf(events: readonly TimelineEvent[]): Reign[] {
   const byTerm = new Map<number, Reign>();
   const names = namesOf(events);
@@ -76,7 +90,10 @@ function reignsOf(events: readonly TimelineEvent[]): Reign[] {
   return [...byTerm.values()].sort((a, b) => a.term - b.term);
 }
 
-/** By id: who saw a leader before gossip had told its name wrote the id for it. */
+/**
+ * Maps node IDs to names. A node logs a leader's ID in place of its name until
+ * gossip supplies the name.
+ */
 function namesOf(events: readonly TimelineEvent[]): Map<unknown, string> {
   const names = new Map<unknown, string>();
   for (const { message, node, fields } of events) {
@@ -101,6 +118,7 @@ function changeOf(before: Reign, now: Reign, timeline: Timeline): Explanation {
   return { timeMs: now.timeMs, what, ...cause };
 }
 
+/** A leader change, with the events around it. */
 interface Case {
   readonly before: Reign;
   readonly now: Reign;
@@ -110,18 +128,26 @@ interface Case {
 
 type Cause = Pick<Explanation, "why" | "evidence">;
 
-/** The first that fits: what somebody wanted, then what broke, then the network. */
+/**
+ * Returns the first cause that matches. Deliberate changes are tried first,
+ * then failures; a network problem is the fallback.
+ */
 function causeOf(one: Case): Cause {
   return wanted(one) ?? ended(one) ?? forgotten(one) ?? majorityAway(one) ??
     diskTrouble(one) ?? stoodStill(one) ?? cutOff(one);
 }
 
+/**
+ * Detects a deliberate change: a transfer, a drain, a removal or a graceful
+ * shutdown.
+ */
 function wanted({ before, now, around }: Case): Cause | undefined {
   const old = before.leader;
   const acts = around.filter(({ message, timeMs }) =>
     message === WORDS.administered && timeMs <= now.timeMs + SETTLED_MS
   );
-  // It is written down when it is done: what is nearer to the reign before made that.
+  // A transfer is logged on completion, so one closer to the previous election
+  // caused that election instead.
   const transfer = acts.find(({ fields, timeMs }) =>
     fields["act"] === "TransferLeader" &&
     Math.abs(timeMs - now.timeMs) <= Math.abs(timeMs - before.timeMs)
@@ -156,7 +182,10 @@ function wanted({ before, now, around }: Case): Cause | undefined {
     : { why: `${old} was shut down gracefully`, evidence: [leaving] };
 }
 
-/** Killed, crashed, without power: its own lines are lost with it. */
+/**
+ * Detects that the old leader was killed, crashed or lost power. Its own events
+ * are lost in that case.
+ */
 function ended({ before, now, around, timeline }: Case): Cause | undefined {
   const old = before.leader;
   if (!hasEnded(old, { atMs: before.timeMs, now, timeline })) return undefined;
@@ -177,8 +206,9 @@ function ended({ before, now, around, timeline }: Case): Cause | undefined {
 }
 
 /**
- * Whether the process that a node had at `atMs` ended around the change `now`. One
- * that was seen alive after it ended later, when nobody knows.
+ * Reports whether the process that ran on `node` at `atMs` exited around the
+ * time of the election. A process that was seen alive afterwards must have
+ * exited later.
  */
 function hasEnded(
   node: string,
@@ -195,7 +225,10 @@ function hasEnded(
   );
 }
 
-/** A node keeps its last lines only: what is not there is no ground for a guess. */
+/**
+ * Detects that the old leader's events from that time are no longer available,
+ * in which case no cause is guessed.
+ */
 function forgotten({ before, now, timeline }: Case): Cause | undefined {
   const old = before.leader;
   const oldest = timeline.events.find(({ node }) => node === old);
@@ -209,7 +242,10 @@ function forgotten({ before, now, timeline }: Case): Cause | undefined {
   };
 }
 
-/** Other nodes were down or stood still, and the rest was no majority. */
+/**
+ * Detects that the old leader lost its majority because other nodes were down
+ * or stalled.
+ */
 function majorityAway(one: Case): Cause | undefined {
   const old = one.before.leader;
   const nodes = othersOf(one);
@@ -220,6 +256,10 @@ function majorityAway(one: Case): Cause | undefined {
     : { why: `${words}: ${old} had no majority`, evidence };
 }
 
+/**
+ * Finds those of `nodes` that were down or stalled when the old leader stepped
+ * down.
+ */
 function awayOf(one: Case, nodes: ReadonlySet<string>) {
   const { before, now, around, timeline } = one;
   const lost = around.find(({ message, node, timeMs }) =>
@@ -227,7 +267,7 @@ function awayOf(one: Case, nodes: ReadonlySet<string>) {
     timeMs <= now.timeMs
   );
   const atMs = lost?.timeMs ?? now.timeMs;
-  // What gossip misses later may have been there, and have voted.
+  // A node that gossip reports as gone only later may still have voted.
   const isGone = ({ message, fields, timeMs }: TimelineEvent, node: string) =>
     GONE.has(message) && fields["member"] === node &&
     timeMs <= now.timeMs + SETTLED_MS;
@@ -251,12 +291,15 @@ function awayOf(one: Case, nodes: ReadonlySet<string>) {
   return { words, evidence, count: down.length + still.length };
 }
 
-/** "b was", "b and c were" */
+/** Formats nodes as the subject of a sentence: "b was" or "b and c were". */
 function listOf(nodes: readonly string[]): string {
   return `${nodes.join(" and ")} ${nodes.length === 1 ? "was" : "were"}`;
 }
 
-/** Beside the old leader: those that answer now, and those that went then. */
+/**
+ * Returns the nodes other than the old leader: those reachable now, and those
+ * that failed or left around the election.
+ */
 function othersOf(one: Case): ReadonlySet<string> {
   const gone = one.around.filter(({ message }) => GONE.has(message))
     .map(({ fields }) => String(fields["member"]));
@@ -266,7 +309,10 @@ function othersOf(one: Case): ReadonlySet<string> {
   );
 }
 
-/** It began its life in this cluster later, and had no vote then. */
+/**
+ * Reports whether a node joined the cluster after the election, and so could
+ * not vote in it.
+ */
 function joinedAfter(node: string, { now, timeline }: Case): boolean {
   return timeline.events.some((event) =>
     event.node === node && event.message === WORDS.joinedCluster &&
@@ -274,13 +320,17 @@ function joinedAfter(node: string, { now, timeline }: Case): boolean {
   );
 }
 
-/** A process that stood still tells it when that is over. */
+/**
+ * Reports whether an event describes a stall that included `atMs`. A stall is
+ * logged when it ends.
+ */
 function isDuring({ message, fields, timeMs }: TimelineEvent, atMs: number) {
   return message === WORDS.stoodStill &&
     timeMs - Number(fields["took_ms"]) <= atMs + SETTLED_MS &&
     timeMs >= atMs - SETTLED_MS;
 }
 
+/** Detects that the old leader's disk was full or slow. */
 function diskTrouble({ before, around }: Case): Cause | undefined {
   const old = before.leader;
   const own = around.filter(({ node }) => node === old);
@@ -315,6 +365,7 @@ function diskTrouble({ before, around }: Case): Cause | undefined {
   };
 }
 
+/** Detects that the old leader's process was stalled. */
 function stoodStill({ before, now, around }: Case): Cause | undefined {
   const still = around.find((event) =>
     event.node === before.leader && isDuring(event, now.timeMs)
@@ -328,6 +379,7 @@ function stoodStill({ before, now, around }: Case): Cause | undefined {
   };
 }
 
+/** Attributes the change to the network. */
 function cutOff(one: Case): Cause {
   const { before, now, around } = one;
   const old = before.leader;
@@ -344,7 +396,10 @@ function cutOff(one: Case): Cause {
   };
 }
 
-/** A node that refused appends, once for each time: other checks are logged with it. */
+/**
+ * Returns one explanation for each period in which a node rejected appends.
+ * Changes in other checks repeat the problem in the log, and are ignored.
+ */
 function refusals(events: readonly TimelineEvent[]): Explanation[] {
   const refusing = new Set<string>();
   const begins = (event: TimelineEvent) => {
@@ -362,7 +417,7 @@ function refusals(events: readonly TimelineEvent[]): Explanation[] {
   }));
 }
 
-/** The first line of each; a stall that ended a leadership is explained there. */
+/** Returns one explanation for each stall, based on its first event. */
 function stallsIn(events: readonly TimelineEvent[]): Explanation[] {
   const lastMs = new Map<string, number>();
   return events.flatMap((event) => {

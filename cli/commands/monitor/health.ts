@@ -1,8 +1,8 @@
 /**
- * `proglog health`: whether the cluster works, for scripts and for people. Ends
- * with 0 when all is well, 1 when writes do not work or nobody answers, 3 when
- * they do and somebody must see to something. With --live it is the health check
- * of a container: whether the agent beside it runs, whatever the cluster does.
+ * `proglog health`: checks the health of the cluster. Exits with 0 if it is
+ * healthy, 1 if writes fail or no agent responds, and 3 if it works but needs
+ * attention. With --live it checks only that one agent is running, which suits
+ * container health checks.
  */
 import { type AnyCommand, optionSource } from "../../options/commander.ts";
 import { type Endpoint, formatEndpoint } from "../../../core/address.ts";
@@ -32,15 +32,16 @@ const HTTP_DEFAULT = { host: "127.0.0.1", port: 8402 };
 
 interface Health {
   readonly status: "healthy" | "care" | "down";
-  /** For the last line. */
+  /** A one-line description of the quorum and the leader. */
   readonly summary: string;
   readonly findings: readonly Finding[];
   /** Problems of work queues. They do not affect the status of the cluster. */
   readonly queues?: readonly QueueFinding[];
-  /** Undefined where nobody answers. */
+  /** The snapshot behind the result; undefined if no agent responded. */
   readonly look: ClusterLook | undefined;
 }
 
+/** Creates the `proglog health` command. */
 export function healthCommand(): AnyCommand {
   const command = verb("health", {
     summary:
@@ -116,8 +117,9 @@ async function checkLife(
 }
 
 /**
- * Also where the agent of this machine is still starting: only then it records where
- * it listens, and where the certificates are.
+ * Polls until the cluster is healthy or --timeout expires. The local agent is
+ * looked up in each round, because it registers its address and certificates
+ * only once it has started.
  */
 async function untilHealthy(command: ClientCommand): Promise<Health> {
   const endMs = performance.now() + command.opts().timeout;
@@ -142,7 +144,10 @@ async function ask(options: ClientOptions): Promise<Health> {
   return { ...judge(look), queues: await checkQueues(look, options) };
 }
 
-/** Where nobody answers, that is what there is to say. */
+/**
+ * Checks the health, reporting an unreachable cluster as "down" instead of
+ * throwing.
+ */
 async function askOrDown(options: ClientOptions): Promise<Health> {
   try {
     return await ask(options);

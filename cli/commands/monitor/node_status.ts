@@ -1,4 +1,4 @@
-/** All that one agent tells of itself and its logs, in lines. Pure. */
+/** Formats the detailed status of one node for `proglog status NODE`. */
 import type {
   DamagedEntries,
   GetStatusResponse,
@@ -9,6 +9,7 @@ import type {
 import { formatFeatureLevel } from "../../shared/feature_level_text.ts";
 import { duration, moreFailures, sizeText } from "../../text/units.ts";
 
+/** Returns lines that describe a node, its logs and its Raft state. */
 export function statusLines(status: GetStatusResponse): string[] {
   return [
     `node      ${status.nodeName}, proglog ${status.version}, up ${
@@ -78,7 +79,10 @@ function toleranceInWords({ faultToleranceLeft }: RaftStatus): string {
   return `tolerates ${moreFailures(faultToleranceLeft)}`;
 }
 
-/** Lags are the leader's knowledge: others do not show any. */
+/**
+ * Formats one replica. Replication lag is shown only on the leader, since other
+ * nodes do not know it.
+ */
 function replicaLine(raft: RaftStatus, replica: ReplicaStatus): string {
   const { name, address, role, state, lagRecords, lagMs, silentMs } = replica;
   const blocked = replica.blockedBy === ""

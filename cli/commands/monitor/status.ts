@@ -1,5 +1,6 @@
 /**
- * `proglog status`: the whole cluster as a table, or all of one node.
+ * `proglog status`: shows an overview of the cluster, or the details of one
+ * node.
  */
 import { type AnyCommand, optionSource } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -36,6 +37,7 @@ import { duration, moreFailures, sizeText } from "../../text/units.ts";
 import { type Line, printLines, wrappedLine } from "../../terminal/lines.ts";
 import { watch } from "./watch.ts";
 
+/** Creates the `proglog status` command. */
 export function statusCommand(): AnyCommand {
   const command = verb("status", {
     summary: "show the state of the cluster, or of one node",
@@ -69,9 +71,11 @@ export function statusCommand(): AnyCommand {
 }
 
 interface Shown extends ClientOptions {
-  /** All of this one alone. */
+  /**
+   * The name or ID of the node to show in detail; undefined for the overview.
+   */
   readonly node: string | undefined;
-  /** That there is room for. */
+  /** The number of terminal rows available. */
   readonly rows: number;
 }
 
@@ -89,7 +93,10 @@ async function linesOf(look: ClusterLook, options: Shown): Promise<Line[]> {
     : clusterLines(view, rows);
 }
 
-/** The first ones by name; where nobody leads, what the node says of itself. */
+/**
+ * Returns the first logs by name, at most LOGS_MAX + 1. Without a leader,
+ * returns those in the contacted node's status.
+ */
 async function logsOf(
   { leader, logs }: ClusterLook,
   options: ClientOptions,
@@ -133,13 +140,16 @@ function nodeLines(
 
 interface ClusterView {
   readonly look: ClusterLook;
-  /** One more than are shown, where there are more. */
+  /** The logs to show. One extra entry indicates that the list is truncated. */
   readonly logs: readonly LogRow[];
   readonly queues: readonly QueueInfo[];
   readonly findings: readonly Finding[];
 }
 
-/** The leader, how many nodes may fail, a row for each node and log, and problems. */
+/**
+ * Formats the overview: leader, fault tolerance, nodes, logs, queues and
+ * problems.
+ */
 function clusterLines(
   { look, logs, queues, findings }: ClusterView,
   rows: number,
@@ -189,7 +199,7 @@ function clusterLines(
   ];
 }
 
-/** Those with the oldest jobs, behind an empty line. */
+/** Formats the queues with the oldest jobs, preceded by a blank line. */
 function queueLines(queues: readonly QueueInfo[], width: number): Line[] {
   if (queues.length === 0) return [];
   const [head = "", ...rows] = queueTable(queues, width);
@@ -203,6 +213,7 @@ function queueLines(queues: readonly QueueInfo[], width: number): Line[] {
   ];
 }
 
+/** Formats a finding as a line, colored by severity. */
 export function findingLine({ severity, node, problem }: Finding): Line {
   return {
     text: `! ${node === "" ? "" : `${node}: `}${problem}`,
@@ -221,9 +232,9 @@ const NODE_HEAD = [
   "UP",
 ];
 const NODE_SPARE = ["CERT", "RPC", "UP", "DISK FREE", "LAG"];
-/** Headlines, heads of tables and what is between them. */
+/** The number of rows taken by headlines, table headings and blank lines. */
 const LINES_AROUND = 9;
-/** With the nodes they fit on one screen. */
+/** Maximum number of logs shown, so that the overview fits on one screen. */
 const LOGS_MAX = 10;
 const QUEUES_MAX = 5;
 const DAY_MS = 86_400_000;
@@ -234,8 +245,8 @@ function headlines({ clusterId, log, leader, nodes }: ClusterLook): Line[] {
   );
   const answering = voters.filter(({ status }) => status !== undefined).length;
   const { term = 0n, faultToleranceLeft = 0 } = log?.raft ?? {};
-  // By the leader where there is one, as what may fail is: a node that has just
-  // started or ended is heard by one of us before the other.
+  // Prefer the leader's count, so that it agrees with the fault tolerance. Our
+  // own view may differ briefly when a node starts or stops.
   const up = leader === undefined
     ? answering
     : faultToleranceLeft + majority(voters.length);
@@ -285,7 +296,7 @@ function nodeRow(node: NodeLook, nowMs: number): string[] {
   ];
 }
 
-/** In records; what only the leader knows. */
+/** Formats the replication lag in records, as reported by the leader. */
 function lagOf({ progress }: NodeLook): string {
   if (progress === undefined) return "-";
   return progress.isHeard ? `${progress.lagRecords}` : "?";

@@ -1,9 +1,11 @@
 /**
- * What the nodes of a cluster have logged last, as one timeline by our own clock.
+ * Merges the recent log events of all nodes into one timeline, corrected for
+ * clock skew.
  */
 import { askNode, type ClusterLook } from "./cluster_snapshot.ts";
 import type { ClientOptions } from "../../options/options.ts";
 
+/** A log event of one node, with its time converted to the local clock. */
 export interface TimelineEvent {
   readonly timeMs: number;
   readonly node: string;
@@ -11,13 +13,15 @@ export interface TimelineEvent {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
+/** The recent history of a cluster. */
 export interface Timeline {
-  /** Oldest first. */
+  /** The events of all reachable nodes, oldest first. */
   readonly events: readonly TimelineEvent[];
-  /** When the process of each node began that answered. */
+  /** The start time of each reachable node's process, by node name. */
   readonly startedMs: ReadonlyMap<string, number>;
 }
 
+/** Fetches the recent events of every reachable node and merges them. */
 export async function readTimeline(
   look: ClusterLook,
   options: ClientOptions,
@@ -44,8 +48,8 @@ export async function readTimeline(
 }
 
 /**
- * Replaces ids by names: a node logs the id of a peer until gossip reports its
- * name. Fields whose name says that they hold an id stay.
+ * Replaces node IDs in log fields with names, except in fields ending in "_id".
+ * A node logs a peer's ID until gossip supplies its name.
  */
 export function withNames(
   fields: Readonly<Record<string, unknown>>,

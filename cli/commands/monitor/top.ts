@@ -1,6 +1,6 @@
 /**
- * `proglog top`: a cluster at work, redrawn every second: nodes, syncs, rates, the
- * busiest logs and how far readers are. Without a terminal it says it once.
+ * `proglog top`: a live view of nodes, sync latency, throughput, the busiest
+ * logs and consumer lag. If stdout is not a terminal, it prints the view once.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { isTerminal, type TerminalSize } from "../../../net/os/terminal.ts";
@@ -21,12 +21,13 @@ import { parseDurationMs } from "../../text/units.ts";
 import { type Line, pause, printLines } from "../../terminal/lines.ts";
 
 const FOOTER = " q quit  sort logs by: r rate s size n name";
-/** Of a pipe: all there is. */
+/** The screen size assumed for a pipe, large enough to show everything. */
 const ENDLESS = { columns: 200, rows: 1_000 };
-/** After this time a node is shown as silent. */
+/** How long to wait for a response before showing a node as unreachable. */
 const PATIENCE_MS = 3_000;
 const HISTORY_MAX = 500;
 
+/** Creates the `proglog top` command. */
 export function topCommand(): AnyCommand {
   const command = verb("top", {
     summary:
@@ -53,6 +54,7 @@ export function topCommand(): AnyCommand {
     });
 }
 
+/** Samples the cluster and renders the view. */
 class Top {
   #options: ClientOptions;
   readonly #intervalMs: number;
@@ -65,7 +67,9 @@ class Top {
     this.#intervalMs = intervalMs;
   }
 
-  /** Rates take two looks. */
+  /**
+   * Prints the view once. Rates need two samples, so this takes one interval.
+   */
   async once(): Promise<void> {
     this.#take(await takeSample(this.#options));
     await pause(this.#intervalMs);
@@ -74,10 +78,11 @@ class Top {
     else printLines(topLines(view, ENDLESS));
   }
 
+  /** Shows the view full-screen until the user quits. */
   async live(): Promise<void> {
-    // Without any answer the command fails with the usual error.
+    // If the first sample fails, the command exits with the usual error.
     this.#take(await takeSample(this.#options));
-    // Remarks would be written across the screen.
+    // Warnings would corrupt the full-screen view.
     this.#options = { ...this.#options, isQuiet: true };
     await FullScreen.use({
       draw: (size) => this.#draw(size),

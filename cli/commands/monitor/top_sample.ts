@@ -1,6 +1,6 @@
 /**
- * What `proglog top` knows of a cluster at one moment, and what happened between
- * two of them.
+ * Samples a cluster for `proglog top`, and computes rates and latencies from
+ * two consecutive samples.
  */
 import type {
   CursorInfo,
@@ -17,7 +17,9 @@ import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { listQueues } from "../../shared/queue_table.ts";
 
+/** The state of the cluster at one point in time. */
 export interface Sample {
+  /** When the sample was taken, on the monotonic clock. */
   readonly atMs: number;
   readonly look: ClusterLook;
   readonly logs: readonly LogInfo[];
@@ -25,6 +27,7 @@ export interface Sample {
   readonly queues: readonly QueueInfo[];
 }
 
+/** Queries the nodes, logs, cursors and queues of the cluster. */
 export async function takeSample(options: ClientOptions): Promise<Sample> {
   const [look, lists] = await Promise.all([
     lookAtCluster(options),
@@ -37,24 +40,31 @@ export async function takeSample(options: ClientOptions): Promise<Sample> {
   return { atMs: performance.now(), look, ...lists };
 }
 
-/** What a node does now. */
+/**
+ * The activity of a node between two samples. Rates are in bytes per second.
+ */
 export interface NodeWork {
   readonly writtenPerSecond: number;
   readonly readPerSecond: number;
-  /** Of its disk. */
+  /** The latency of disk syncs. */
   readonly syncs: Times;
-  /** Until a majority had what was written; of the leader. */
+  /**
+   * The time until a write is on a majority of nodes. Only the leader measures
+   * it.
+   */
   readonly commits: Times;
 }
 
-/** Undefined where there was none. */
+/** Latency percentiles for one interval; undefined if it had no samples. */
 export interface Times {
-  /** Half took no longer. */
   readonly usualMs: number | undefined;
-  /** 99 of 100 took no longer. */
   readonly slowMs: number | undefined;
 }
 
+/**
+ * Returns the activity of a node between two samples, or undefined if either
+ * lacks its metrics.
+ */
 export function workOf(
   node: NodeLook,
   now: Sample,
@@ -95,7 +105,10 @@ function timesBetween(
   return { usualMs: quantile(0.5), slowMs: quantile(0.99) };
 }
 
-/** Records a second by name; a log that is new, or was made anew, has none yet. */
+/**
+ * Returns the records per second of each log, by name. A log that is not in the
+ * earlier sample has a rate of 0.
+ */
 export function ratesOf(
   now: Sample,
   before: Sample | undefined,

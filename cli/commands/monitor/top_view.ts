@@ -1,6 +1,6 @@
 /**
- * The screen of `proglog top`: the cluster, its nodes, the busiest logs and the
- * cursors that are furthest behind, in as many lines as there are. Pure.
+ * Renders the screen of `proglog top`: the cluster, its nodes, the busiest logs
+ * and the cursors with the most lag, fitted to the terminal.
  */
 import type { TerminalSize } from "../../../net/os/terminal.ts";
 import { type Finding, findingsOf, quorumInWords } from "./cluster_findings.ts";
@@ -11,13 +11,15 @@ import { ratesOf, type Sample, workOf } from "./top_sample.ts";
 import { duration, sizeText } from "../../text/units.ts";
 import type { Line } from "../../terminal/lines.ts";
 
+/** The sort orders of the log table. The first letter of each is its key. */
 export const ORDERS = ["rate", "size", "name"] as const;
 export type Order = typeof ORDERS[number];
 
+/** The data that one screen is rendered from. */
 export interface View {
   readonly now: Sample;
   readonly before: Sample | undefined;
-  /** Records a second in all logs, the newest last. */
+  /** The total records per second in each past interval, newest last. */
   readonly history: readonly number[];
   readonly order: Order;
   readonly nowMs: number;
@@ -26,10 +28,11 @@ export interface View {
 const GAP = "   ";
 const STEPS = "▁▂▃▄▅▆▇█";
 const NODES_MAX = 9;
-/** The curve begins behind it. */
+/** The width of the activity text, after which the sparkline starts. */
 const ACTIVITY_COLUMNS = 58;
 const number = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 
+/** Renders the screen for a terminal of the given size. */
 export function topLines(view: View, { columns, rows }: TerminalSize): Line[] {
   const head = [
     headline(view, columns),
@@ -39,7 +42,8 @@ export function topLines(view: View, { columns, rows }: TerminalSize): Line[] {
   ];
   const left = rows - head.length - 1;
   const cursors = cursorRows(view);
-  // Cursors get what they need of a third of the room, and what logs leave.
+  // Reserve up to a third of the rows for cursors. They also get any rows that
+  // the logs leave unused.
   const logsMax = Math.max(left - Math.min(cursors.length, left / 3), 3);
   const logs = withHead([LOG_HEAD, ...logRows(view)], {
     linesMax: Math.floor(logsMax),
@@ -98,7 +102,10 @@ function widthOf(parts: readonly string[]): number {
   return parts.join(GAP).length;
 }
 
-/** As many of the newest as there is room for; the highest has the full height. */
+/**
+ * Renders the last `width` values as block characters, scaled to the largest of
+ * them.
+ */
 export function sparkline(values: readonly number[], width: number): string {
   const shown = width > 0 ? values.slice(-width) : [];
   const top = Math.max(...shown, 1);
@@ -182,7 +189,10 @@ function nodeRow(node: NodeLook, { now, before }: View): string[] {
   ];
 }
 
-/** "129 MB": with all digits a line has more than 80 characters. */
+/**
+ * Formats a size without decimals, such as "129 MB", so that a row fits in 80
+ * columns.
+ */
 function roughly(bytes: bigint): string {
   return sizeText(Number(bytes)).replace(/\.\d/, "");
 }
@@ -225,7 +235,7 @@ const CURSOR_HEAD = ["CURSOR", "LOG", "LAG", "BEHIND", "LOSS IN", "READER"];
 const CURSOR_NUMBERS = [2, 3, 4];
 const CURSOR_SPARE = ["READER", "BEHIND", "LOSS IN", "LOG"];
 
-/** The furthest behind first. */
+/** Returns a row for each cursor, largest lag first. */
 function cursorRows({ now: { cursors, queues } }: View): string[][] {
   return cursors.toSorted((a, b) => b.lagRecords - a.lagRecords)
     .map((cursor) => [
@@ -238,7 +248,10 @@ function cursorRows({ now: { cursors, queues } }: View): string[][] {
     ]);
 }
 
-/** Behind an empty line; nothing where there is room or need for the head alone. */
+/**
+ * Formats a table in at most `linesMax` lines, preceded by a blank line.
+ * Returns nothing if no data row is shown.
+ */
 function withHead(
   rows: readonly (readonly string[])[],
   { linesMax, ...options }: TableOptions & { readonly linesMax: number },

@@ -1,6 +1,6 @@
 /**
- * Shows something again and again until Ctrl-C: on a terminal in the same place,
- * elsewhere one below the other at every change.
+ * Implements --watch. On a terminal the view is redrawn in place; otherwise it
+ * is printed again whenever it changes.
  */
 import { isProglogError } from "../../../core/errors.ts";
 import { isTerminal, terminalSize } from "../../../net/os/terminal.ts";
@@ -16,16 +16,20 @@ import type { ClientOptions } from "../../options/options.ts";
 import { writeOut } from "../../terminal/output.ts";
 
 const INTERVAL_MS = 1_000;
-/** After this time a node is shown as silent. */
+/** How long to wait for a response before showing a node as unreachable. */
 const PATIENCE_MS = 3_000;
 
+/** One rendering of the watched output. */
 export interface View {
   readonly lines: readonly Line[];
-  /** Undefined where nobody answers. */
+  /** The snapshot behind the lines; undefined if no agent responded. */
   readonly look: ClusterLook | undefined;
 }
 
-/** `show` gets how many rows there is room for. */
+/**
+ * Calls `show` every second and displays the result until the user quits.
+ * `show` receives the number of rows available.
+ */
 export async function watch(
   options: ClientOptions,
   show: (options: ClientOptions, rows: number) => Promise<View>,
@@ -39,10 +43,10 @@ export async function watch(
   if (!isTerminal("stdout") || options.json) {
     return await watchAsText(() => showAgain(Infinity));
   }
-  // Without any answer the command fails with the usual error.
+  // If the first request fails, the command exits with the usual error.
   let lines = await showAgain(terminalSize().rows - 1);
   const timeoutMs = Math.min(options.timeoutMs, PATIENCE_MS);
-  // Remarks would be written across the screen.
+  // Warnings would corrupt the full-screen view.
   known = { ...known, timeoutMs, isQuiet: true };
   await FullScreen.use({
     draw: () => lines,
@@ -52,7 +56,7 @@ export async function watch(
     intervalMs: INTERVAL_MS,
     footer: " q quit",
   });
-  // What was seen last is there to be copied.
+  // Leave the last view on the normal screen, so that it can be copied.
   printLines(lines);
 }
 

@@ -1,6 +1,6 @@
 /**
- * `proglog log verify DIR`, `repair DIR`, `dump DIR` and `upgrade DIR`: work on the
- * files of an agent that does not run.
+ * `proglog log`: verifies, repairs, dumps and upgrades the data files of a
+ * stopped agent.
  */
 import { isSystemName } from "../../../core/system_files.ts";
 import { namesIn } from "../../../net/os/files.ts";
@@ -27,6 +27,7 @@ import { createRandom } from "../../../net/os/random.ts";
 import { upgradeData, type UpgradeResult } from "../../../core/node/upgrade.ts";
 import { Progress } from "../../terminal/progress.ts";
 
+/** Creates the `proglog log` command. */
 export function logCommand(): AnyCommand {
   return verb("log", {
     summary: "check, print, repair or upgrade the files of a stopped agent",
@@ -127,7 +128,10 @@ function dumpCommand(): AnyCommand {
     });
 }
 
-/** Directories with segments: DIR/groups/NAME/log, DIR/log, or DIR itself. */
+/**
+ * Returns the segment directories under `directory`: DIR/groups/NAME/log,
+ * DIR/log, or DIR itself.
+ */
 function logsIn(directory: string): string[] {
   const groups = join(directory, "groups");
   const names = namesIn(groups)?.filter((name) =>
@@ -136,7 +140,8 @@ function logsIn(directory: string): string[] {
   if (names !== undefined) {
     return names.map((name) => join(groups, name, "log"));
   }
-  // Data of the first format: reading it fails with the command that helps.
+  // Include the format 1 location: reading it fails with a hint to run `log
+  // upgrade`.
   const old = join(directory, FORMAT_1_LOG, "log");
   const own = join(directory, "log");
   return [[old, own].find((path) => namesIn(path) !== undefined) ?? directory];
@@ -203,8 +208,9 @@ interface Upgraded extends UpgradeResult {
 }
 
 /**
- * `proglog log upgrade DIR...`: data of the first format as files of today. The old
- * files stay as they are: the older version can open them again.
+ * Creates the `log upgrade` command, which converts format 1 data to the
+ * current format. The old files are left unchanged, so the older version can
+ * still open them.
  */
 function upgradeCommand(): AnyCommand {
   return declareUpgrade().action(upgrade);

@@ -1,7 +1,8 @@
 /**
- * `proglog recover DIR...`: for a cluster that has lost its majority for ever.
- * Shows what the data directories that are left hold, and which is furthest; with
- * --yes that one becomes a cluster of its own. No agent may run on them.
+ * `proglog recover DIR...`: recovers a cluster that has permanently lost its
+ * majority. It compares the surviving data directories and, with --yes, turns
+ * the most up-to-date one into a new single-node cluster. Their agents must be
+ * stopped.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import type { Configuration } from "../../../core/raft/configuration.ts";
@@ -23,6 +24,7 @@ import { verb } from "../../options/options.ts";
 import { printJson, printNames } from "../../terminal/output.ts";
 import { table } from "../../text/table.ts";
 
+/** Creates the `proglog recover` command. */
 export function recoverCommand(): AnyCommand {
   return verb("recover", {
     summary: "start a new cluster from one node after a majority is lost",

@@ -177,8 +177,9 @@ export class JobRunner {
 }
 
 /**
- * Leaves a result to the worker, which waits for its confirmation and warns if the job
- * was lost. A handler that waited too would keep the worker from stopping in an outage.
+ * Ignores the confirmation of a job result. The worker awaits it and warns if
+ * the job was lost; awaiting it here too would keep the worker from stopping
+ * during an outage.
  */
 function report(confirmation: Promise<void>): void {
   confirmation.catch(() => undefined);
@@ -192,7 +193,10 @@ async function fail(job: Job, cause: string, errorLine = ""): Promise<void> {
   report(job.retry({ reason: errorLine || cause }));
 }
 
-/** Producers that use HTTP or gRPC directly get no warning, so the worker gives one. */
+/**
+ * Warns if a job's delay header was ignored. Producers that use HTTP or gRPC
+ * directly get no such warning.
+ */
 function warnOfIgnoredDelay({ offset, headers }: Job): void {
   const warning = checkNotBefore(headers);
   if (warning === undefined) return;

@@ -1,4 +1,7 @@
-/** `proglog queues retry` and `proglog queues discard`. */
+/**
+ * `proglog queues retry` and `proglog queues discard`: change the state of
+ * selected jobs, with a plan and a confirmation prompt.
+ */
 import {
   type AnyCommand,
   type CommandWith,
@@ -39,7 +42,7 @@ import { counted } from "../../shared/queue_table.ts";
 
 const SKIPPED_SHOWN_MAX = 20;
 
-/** Retrying or discarding, as far as the two differ. */
+/** The behavior that differs between retrying and discarding. */
 interface Action {
   readonly verb: "retry" | "discard";
   apply(
@@ -51,6 +54,7 @@ interface Action {
   remarks(changes: JobChanges, log: string): string[];
 }
 
+/** Creates the `queues retry` command. */
 export function retryCommand(): AnyCommand {
   return changeCommand("retry", {
     summary: "run delayed, failed, running or dead jobs again now",
@@ -67,6 +71,7 @@ export function retryCommand(): AnyCommand {
   );
 }
 
+/** Creates the `queues discard` command. */
 export function discardCommand(): AnyCommand {
   const reason = new Option(
     "--reason <text>",
@@ -229,7 +234,10 @@ function countByState({ changed }: JobChanges) {
   return { dead, running, waiting: changed.length - dead - running };
 }
 
-/** Prints the skipped jobs. If they are a failure, it throws for the last of them. */
+/**
+ * Prints why jobs were skipped. If `isFailure` is set, the last message is
+ * thrown as a `conflict` error.
+ */
 function reportSkipped(
   { skipped }: JobChanges,
   { selection, action, isFailure }: {

@@ -18,7 +18,7 @@ import { table } from "../../text/table.ts";
 import { localSecond } from "../../text/times.ts";
 import { duration, parseWholeNumber, sizeText } from "../../text/units.ts";
 
-/** How much of a value `show` prints without --json. */
+/** Maximum number of bytes of a value that `show` prints without --json. */
 const SHOWN_BYTES_MAX = 4_096;
 const VALUE_COLUMN_MAX = 40;
 const REASON_COLUMN_MIN = 24;
@@ -30,6 +30,7 @@ export function jobCommand(name: string, about: Parameters<typeof verb>[1]) {
     .option("--queue <name>", "the queue (default: the log's only queue)");
 }
 
+/** Declares --letter. */
 export function letterOption() {
   return typedOption(
     new Option(
@@ -102,7 +103,8 @@ export function jobTable(
         )
       ),
     ], { width, spare });
-  // Other columns give way to the start of the reason, which then takes what is left.
+  // Drop other columns until the start of the reason fits, then give the reason
+  // all remaining width.
   const spare = ["LETTER", "VALUE", "WORKER", "WHEN"];
   const [head = "", ...narrow] = layOut(REASON_COLUMN_MIN, spare);
   if (!heads.includes("REASON")) return [head, ...narrow];
@@ -175,7 +177,9 @@ export function jobLines(
   return table(rows.filter((row): row is [string, string] => Boolean(row[1])));
 }
 
-/** A producer can ask for a time beyond the range of `Date`. */
+/**
+ * Formats a due time, which a producer may have set beyond the range of `Date`.
+ */
 function formatDue(dueMs: number, moment: (ms: number) => string): string {
   return dueMs < Date.UTC(10_000) ? moment(dueMs) : `${dueMs} ms since 1970`;
 }

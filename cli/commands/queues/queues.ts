@@ -36,6 +36,7 @@ import { parseWholeNumber } from "../../text/units.ts";
 
 const LIMIT_DEFAULT = 100;
 
+/** Creates the `proglog queues` command. */
 export function queuesCommand(): AnyCommand {
   return verb("queues", {
     summary: "list work queues; inspect, retry and discard their jobs",
@@ -163,7 +164,7 @@ async function listJobs(
   { states, limit, ...name }: {
     readonly log: string;
     readonly queue: string | undefined;
-    /** Undefined stands for all open jobs. */
+    /** The states to list; an undefined element selects all open jobs. */
     readonly states: readonly (UnfinishedJobState | undefined)[];
     readonly limit: number;
   },

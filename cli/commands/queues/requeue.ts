@@ -1,7 +1,7 @@
 /**
- * `proglog work LOG --requeue`: appends dead letters to the logs that they came from.
- * The leader does the work. For an agent of version 0.2.0 this process does it, with
- * the same cursor.
+ * `proglog work LOG --requeue`: appends dead letters to their original logs.
+ * The leader normally does this. For agents of version 0.2.0 the client does
+ * it, using the same cursor.
  */
 import {
   DEAD_LOG_SUFFIX,
@@ -19,8 +19,8 @@ import { printRemark } from "../../terminal/output.ts";
 import { recordsText } from "../../text/units.ts";
 
 /**
- * Returns all unresolved letters of a dead-letter log, or of the log that it belongs
- * to. The result is the number of jobs appended to each log.
+ * Requeues all unresolved dead letters. `log` is a dead-letter log or the log
+ * that it belongs to. Returns the number of jobs appended, by log name.
  */
 export async function requeue(
   client: ProglogClient,
@@ -56,7 +56,10 @@ async function findLetterLog(
   return log;
 }
 
-/** A letter that is in flight when this process is killed may be returned twice. */
+/**
+ * Requeues dead letters on the client side. A letter that is in flight when
+ * this process is killed may be requeued twice.
+ */
 async function requeueInClient(
   client: ProglogClient,
   log: string,

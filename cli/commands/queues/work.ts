@@ -1,6 +1,6 @@
 /**
- * `proglog work LOG`: a worker of a work queue, which runs a command for each job;
- * and `--requeue`, which returns dead letters to their log (requeue.ts).
+ * `proglog work LOG`: a queue worker that runs a command for each job. With
+ * --requeue, it returns dead letters to their log instead (see requeue.ts).
  */
 import {
   type AnyCommand,
@@ -31,6 +31,7 @@ import {
   parseWholeNumber,
 } from "../../text/units.ts";
 
+/** Creates the `proglog work` command. */
 export function workCommand(): AnyCommand {
   return declareWork().action((log: string, _, own) => work(log, own));
 }

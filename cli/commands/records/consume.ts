@@ -1,5 +1,6 @@
 /**
- * `proglog consume`: records from the log to stdout, as lines, raw bytes or JSON.
+ * `proglog consume`: prints the records of a log as lines, raw bytes, JSON, a
+ * table or a custom format.
  */
 import { createScheduler } from "../../../net/os/clock.ts";
 import { onSignal } from "../../../net/os/process.ts";
@@ -36,6 +37,7 @@ import { type Parsed, parseWholeNumber } from "../../text/units.ts";
 
 type From = Required<Pick<ConsumeRange, "start" | "offset">>;
 
+/** Creates the `proglog consume` command. */
 export function consumeCommand(): AnyCommand {
   return declareConsume().action((_, own) => consume(own));
 }
@@ -140,7 +142,7 @@ function declareConsume() {
     );
 }
 
-/** What the options ask for. */
+/** Creates the printer that the output options select. */
 function printerOf(command: ConsumeCommand): Printer {
   const { count, key, until } = command.opts();
   return new Printer({
@@ -220,7 +222,10 @@ async function consume(command: ConsumeCommand): Promise<void> {
   }
 }
 
-/** For who sees nothing else of it. */
+/**
+ * Returns a progress bar if the output is redirected to a file and stderr is a
+ * terminal.
+ */
 function progressIntoFile(
   { count }: ConsumeValues,
 ): Progress | undefined {
@@ -229,7 +234,10 @@ function progressIntoFile(
   return new Progress("records", count);
 }
 
-/** A quiet log ends at `--until` too. Returns how to cancel it. */
+/**
+ * Schedules `stop` for the --until time, so that --follow also ends on an idle
+ * log. Returns a function that cancels the timer.
+ */
 function endOfFollowing(
   { follow, until }: ConsumeValues,
   stop: () => void,
@@ -240,9 +248,13 @@ function endOfFollowing(
 
 const parseTime = (text: string) => parseMoment(text, Date.now());
 
-/** By how much the clock that a time comes from may be ahead of ours. */
+/**
+ * How far in the future a start time may be, to allow for clock skew between
+ * machines.
+ */
 const CLOCK_AHEAD_MAX_MS = 60_000;
 
+/** Parses a start time, and rejects one in the future. */
 export function parseSince(
   text: string,
   nowMs = Date.now(),
@@ -253,7 +265,9 @@ export function parseSince(
   return isToCome ? stillToCome(time.value) : time;
 }
 
-/** What --offset understands. */
+/**
+ * Parses a start position: an offset, "earliest", "latest", "-N" or "@TIME".
+ */
 export function parseFrom(text: string): Parsed<From> {
   if (text === "earliest" || text === "latest") {
     return { ok: true, value: { start: text, offset: 0 } };

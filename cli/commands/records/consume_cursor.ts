@@ -1,7 +1,8 @@
 /**
- * `proglog consume --cursor NAME`: goes on where the last one stopped, and says
- * what is done only after it was written, or the program for it ended with 0.
- * Where another reader has the cursor it waits, and takes over.
+ * `proglog consume --cursor NAME`: resumes from a stored cursor, and
+ * acknowledges records only after they were printed or their --exec command
+ * succeeded. If another consumer holds the cursor, it waits and then takes
+ * over.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
@@ -23,12 +24,16 @@ import {
   recordsText,
 } from "../../text/units.ts";
 
-/** When what is done is said. */
+/**
+ * How often to acknowledge: after a number of records, or after an interval.
+ */
 export type AckEvery =
   | { readonly records: number }
   | { readonly ms: number };
 
-/** "100" or "5s". */
+/**
+ * Parses --ack-every: a record count such as "100", or a duration such as "5s".
+ */
 export function parseAckEvery(text: string): Parsed<AckEvery> {
   const count = parseWholeNumber(text, { min: 1, max: 2 ** 53 - 1 });
   if (count.ok) return { ok: true, value: { records: count.value } };
@@ -54,6 +59,10 @@ interface CursorOptions {
   readonly reconnectTimeoutMs: number;
 }
 
+/**
+ * Consumes from a cursor until a signal arrives, --count is reached or a
+ * command fails.
+ */
 export async function consumeFromCursor(
   connection: ClientOptions,
   options: CursorOptions,
@@ -108,7 +117,10 @@ interface Work {
   readonly stop: AbortSignal;
 }
 
-/** A fenced reader waits in line again, and continues where the cursor is. */
+/**
+ * Consumes until stopped. If the consumer is fenced, it waits for the lease
+ * again and resumes from the cursor.
+ */
 async function untilStopped(
   client: ProglogClient,
   options: SubscribeOptions,
@@ -163,8 +175,9 @@ async function readAll(records: Subscription, work: Work): Promise<void> {
 }
 
 /**
- * A stop ends the waiting, not the work: what was begun is done, and said, before
- * the lease goes to another reader.
+ * Yields items until `stop` is aborted. An abort interrupts only the wait for
+ * the next item, so the current one is still processed and acknowledged before
+ * the lease is released.
  */
 async function* untilAborted<T>(
   items: AsyncIterator<T>,
@@ -182,7 +195,7 @@ async function* untilAborted<T>(
   }
 }
 
-/** Holds acks back until there are enough, or it is time. */
+/** Batches acknowledgements according to --ack-every. */
 class Acks {
   readonly #records: Subscription;
   readonly #every: AckEvery;
@@ -195,6 +208,10 @@ class Acks {
     this.#every = every;
   }
 
+  /**
+   * Records that `count` records before `nextOffset` were processed, and
+   * acknowledges them if due.
+   */
   done(nextOffset: number, count: number): void {
     this.#next = nextOffset;
     this.#count += count;

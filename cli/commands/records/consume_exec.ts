@@ -1,6 +1,6 @@
 /**
- * `consume --cursor --exec`: runs a program for each record or batch, with the
- * records as its input. Exit code 0 means that they are done.
+ * `proglog consume --cursor --exec`: runs a command for each record or batch,
+ * with the records on stdin. Exit code 0 marks them as processed.
  */
 import { ProglogError } from "../../../core/errors.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
@@ -15,24 +15,35 @@ import type { Printer } from "./record_printer.ts";
 import { recordVariables } from "./record_variables.ts";
 import type { Shutdown } from "../../shared/shutdown.ts";
 
+/** Describes how to run the --exec command. */
 export interface Execution {
   readonly command: string;
-  /** Undefined: a run for each record, whose value alone is the input. */
+  /**
+   * Maximum number of records per run. If undefined, each run receives the raw
+   * value of one record.
+   */
   readonly batchCountMax: number | undefined;
   readonly printer: Printer;
   readonly shutdown?: Shutdown;
 }
 
+/** The result of one run of the command. */
 export interface Run {
-  /** Behind the records that it was for. */
+  /** The offset after the last record of the run. */
   readonly nextOffset: number;
-  /** How many they are. */
+  /** The number of records in the run. */
   readonly done: number;
-  /** It ended with something else than 0: they stay to be done. */
+  /**
+   * The error if the command failed, in which case its records must not be
+   * acknowledged.
+   */
   readonly failure: ProglogError | undefined;
 }
 
-/** One run after another; ends with the first that fails. */
+/**
+ * Runs the command for the records of a batch in order, and yields each result.
+ * Stops after the first failure.
+ */
 export async function* runFor(
   batch: ConsumeBatch,
   { command, batchCountMax, printer, shutdown }: Execution,
@@ -62,7 +73,10 @@ export async function* runFor(
   }
 }
 
-/** The first `count` records, up to `countMax` in each piece. */
+/**
+ * Splits the first `batch.count` records into batches of at most `countMax`
+ * records.
+ */
 function* piecesOf(
   batch: ConsumeBatch,
   countMax: number,

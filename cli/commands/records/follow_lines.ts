@@ -21,12 +21,13 @@ import {
   NULS_WARNING,
 } from "./text_input.ts";
 
-/** Bytes read at a time. A longer line is a batch of its own. */
+/** The number of bytes read at a time. A longer line forms its own batch. */
 const CHUNK_BYTES = 256 * 1024;
 
+/** Configures a {@link LineReader}. */
 export interface LineReaderOptions extends LineForm {
   readonly batchCountMax: number;
-  /** What ends a line; undefined for text. */
+  /** The line delimiter; undefined for text lines. */
   readonly delimiter: Uint8Array | undefined;
   readonly warn: (message: string) => void;
 }
@@ -37,7 +38,10 @@ export interface LineBatch {
   readonly span: FileSpan;
 }
 
-/** "skipped": the position moved without a record. "idle": no line is complete. */
+/**
+ * The result of a read: a batch, "skipped" if the position advanced without a
+ * record, or "idle" if there is no complete line.
+ */
 export type ReadResult = LineBatch | "skipped" | "idle";
 
 /** Reads the complete lines of a rotating file, and advances its positions. */
@@ -85,7 +89,10 @@ export class LineReader {
     }
   }
 
-  /** Returns undefined for a rotated file that is not text: it must not block the rest. */
+  /**
+   * Detects the layout of a file. Returns undefined for a rotated file that is
+   * not text, so that it is skipped instead of blocking newer files.
+   */
   #layoutOf({ state }: UnreadFile, start: Uint8Array): Layout | undefined {
     try {
       return layoutOf(start, this.#options.delimiter);
@@ -96,7 +103,10 @@ export class LineReader {
     }
   }
 
-  /** Makes a batch of the lines in `bytes`. "longer": the first line needs more bytes. */
+  /**
+   * Builds a batch from the lines in `bytes`. Returns "longer" if the first
+   * line needs more bytes.
+   */
   #split(
     file: UnreadFile,
     { bytes, layout, isAtEnd }: {
@@ -152,7 +162,10 @@ export class LineReader {
     return skip(file, bytes);
   }
 
-  /** Advances past `used`, the bytes of `lines`. `isOpen`: the last line has no end. */
+  /**
+   * Builds a batch from `lines` and advances the file past `used`, the bytes
+   * they came from. `isOpen` means that the last line is unterminated.
+   */
   #batchOf(
     file: UnreadFile,
     { lines, used, isOpen = false }: {

@@ -36,7 +36,10 @@ import {
 } from "./follow_position_format.ts";
 
 const PRIVATE = 0o600;
-/** Leaves room for the hash and the suffix of a temporary file in 255 bytes. */
+/**
+ * Maximum length of the name prefix, leaving space for the hash and a temporary
+ * suffix within 255 bytes.
+ */
 const NAME_BYTES_MAX = 221;
 const HISTORY_MAX = 64;
 
@@ -71,10 +74,12 @@ export class PositionFile {
     }
   }
 
+  /** The current state, including unsaved changes. */
   get state(): FollowState {
     return this.#state;
   }
 
+  /** The producer ID and epoch with which to send the pending batch. */
   get identity(): { readonly id: bigint; readonly epoch: number } {
     const { producerId, epoch } = this.#state;
     return { id: BigInt(producerId), epoch };
@@ -172,12 +177,15 @@ export class PositionFile {
     this.#saved = text;
   }
 
+  /** Releases the lock without saving. */
   close(): void {
     this.#lock.release();
   }
 }
 
-/** Returns the hash of a record's value, as `FollowState.lastRecord` has it. */
+/**
+ * Returns the hash of a record's value, as stored in `FollowState.lastRecord`.
+ */
 export function digestOfValue(value: Uint8Array): string {
   return createHash("sha256").update(value).digest("base64url").slice(0, 22);
 }

@@ -43,7 +43,7 @@ export interface AppendedSpan extends FileSpan {
 
 /** The content of a position file. */
 export interface FollowState {
-  /** Undefined in version 1. */
+  /** The followed file and its destination; undefined in version 1. */
   readonly target?: FollowTarget | undefined;
   /** The producer ID in decimal: JSON has no 64-bit numbers. */
   readonly producerId: string;
@@ -76,6 +76,7 @@ interface Place {
   readonly modifiedMs: number;
 }
 
+/** Serializes a state as version 2, including the version 1 fields. */
 export function encodeState(state: FollowState): string {
   const place = placeOf(state.rotation);
   return JSON.stringify({ version: VERSION, ...state, place });

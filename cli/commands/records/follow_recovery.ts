@@ -50,7 +50,10 @@ export async function recoverPosition(
   }
 }
 
-/** Reports whether a state is that of `file`. Version 1 has only the inode to tell. */
+/**
+ * Reports whether a state belongs to `file`. Version 1 states are matched by
+ * inode.
+ */
 function isOfFile({ target, rotation }: FollowState, file: string): boolean {
   if (target !== undefined) return true;
   const stats = statSync(file, { throwIfNoEntry: false });

@@ -1,6 +1,6 @@
 /**
- * Cuts a stream of bytes into records, without making text of them. What ends a
- * record is not part of it; a last one without an end counts. Pure.
+ * Splits a byte stream into lines without decoding it. Delimiters are removed,
+ * and an unterminated last line counts as a line.
  */
 import { concatBytes, equalBytes } from "../../../core/bytes.ts";
 
@@ -9,48 +9,58 @@ const NEWLINE = 10;
 const RETURN = 13;
 const NO_BYTES = new Uint8Array(0);
 
-/** A record as a part of some bytes: `start..end`. */
+/** A line, as the range `start` to `end` (exclusive) of `bytes`. */
 export interface Line {
   readonly bytes: Uint8Array;
   readonly start: number;
   readonly end: number;
 }
 
+/** Incrementally splits chunks of bytes at a delimiter. */
 export class LineSplitter {
   readonly #delimiter: Uint8Array;
   readonly #isText: boolean;
-  /** The line that has begun and not ended, in pieces: it may be long. */
+  /**
+   * The chunks of the current incomplete line. They are joined only once, to
+   * avoid quadratic copying.
+   */
   #rest: Uint8Array[] = [];
   #restBytes = 0;
   #nulCount = 0;
   #lastLineEnd = 0;
 
   /**
-   * `delimiter` is what stands behind each record; all other bytes are kept. "text":
-   * lines that end in "\n" or "\r\n". NUL bytes before a line are left out: a log
-   * file has them where it was truncated while a program wrote to it.
+   * Creates a splitter. With a byte delimiter, all other bytes are preserved.
+   * With "text", lines end in "\n" or "\r\n" and leading NUL bytes are dropped:
+   * they appear when a log file is truncated while a program writes to it.
    */
   constructor(delimiter: Uint8Array | "text" = "text") {
     this.#isText = delimiter === "text";
     this.#delimiter = delimiter === "text" ? Uint8Array.of(NEWLINE) : delimiter;
   }
 
-  /** Bytes of the record that has not ended yet. */
+  /** The length of the incomplete line, in bytes. */
   get pendingBytes(): number {
     return this.#restBytes;
   }
 
-  /** How many NUL bytes were left out. */
+  /** The number of NUL bytes dropped so far. */
   get nulCount(): number {
     return this.#nulCount;
   }
 
-  /** Index after the delimiter of the last line that `split` yielded, in its chunk. */
+  /**
+   * The index just past the delimiter of the last line yielded by `split`,
+   * within its chunk.
+   */
   get lastLineEnd(): number {
     return this.#lastLineEnd;
   }
 
-  /** The records that end in this chunk, which must not change afterwards. */
+  /**
+   * Yields the lines that end in `chunk`. The caller must not modify `chunk`
+   * afterwards.
+   */
   *split(chunk: Uint8Array): Generator<Line, void, undefined> {
     let start = this.#begin(chunk, 0);
     for (
@@ -67,12 +77,15 @@ export class LineSplitter {
     this.#keep(chunk.subarray(start));
   }
 
-  /** The last record, if nothing ended it. */
+  /** Yields the unterminated last line, if there is one. */
   *end(): Generator<Line, void, undefined> {
     if (this.#restBytes > 0) yield this.#joined(NO_BYTES, 0);
   }
 
-  /** Where the line at `at` begins. */
+  /**
+   * Returns the start of the line at `at`, skipping leading NUL bytes in text
+   * mode.
+   */
   #begin(chunk: Uint8Array, at: number): number {
     if (!this.#isText || this.#restBytes > 0) return at;
     let start = at;
@@ -81,7 +94,10 @@ export class LineSplitter {
     return start;
   }
 
-  /** Behind the next delimiter, whose beginning may be in the rest; -1 for none. */
+  /**
+   * Returns the index just past the next delimiter, or -1. The delimiter may
+   * start in an earlier chunk.
+   */
   #endIn(chunk: Uint8Array, start: number): number {
     const { length } = this.#delimiter;
     const last = this.#delimiter[length - 1] ?? NEWLINE;
@@ -116,7 +132,10 @@ export class LineSplitter {
     return last.subarray(last.length - count);
   }
 
-  /** With what ends it, which may have begun in the rest. */
+  /**
+   * Completes the buffered line with `tail`, and strips the last `endBytes`
+   * bytes, which are the delimiter.
+   */
   #joined(tail: Uint8Array, endBytes: number): Line {
     const bytes = concatBytes([...this.#rest, tail]);
     this.#rest = [];

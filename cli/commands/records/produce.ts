@@ -1,6 +1,6 @@
 /**
- * `proglog produce`: values from the command line or lines of stdin into the
- * log. Prints offsets as they are acknowledged, never earlier.
+ * `proglog produce`: appends arguments, files or the lines of stdin to a log.
+ * Offsets are printed only after they are acknowledged.
  */
 import {
   fileSizeOf,
@@ -36,6 +36,7 @@ import { parseWholeNumber } from "../../text/units.ts";
 const BATCH_COUNT_DEFAULT = 1_000;
 const utf8 = new TextEncoder();
 
+/** Creates the `proglog produce` command. */
 export function produceCommand(): AnyCommand {
   return declareProduce().action((values: string[], _, own) =>
     produce(values, own)
@@ -103,7 +104,8 @@ async function produce(
     const readsLines = values.length + files.length === 0;
     const isTyped = readsLines && isTerminal("stdin");
     if (isTyped) printRemark("each line is a record; press Ctrl-D to finish");
-    // Who looks on wants to know how far it is, and not thousands of offsets.
+    // On a terminal, show progress and a summary instead of thousands of
+    // offsets.
     const isWatched = readsLines && !isTyped && isTerminal("stdout") &&
       !options.json;
     const job = new ProduceJob(producer, {
@@ -172,7 +174,10 @@ function jsonOf(options: ProduceValues): JsonRecords | undefined {
     : undefined;
 }
 
-/** With the time that is left where the input is a file. */
+/**
+ * Creates a progress bar, which estimates the remaining time if stdin is a
+ * file.
+ */
 function progressOfInput(): Progress {
   const inputBytes = fileSizeOf("stdin");
   return new Progress(

@@ -30,11 +30,12 @@ import { recoverPosition } from "./follow_recovery.ts";
 import { printRemark } from "../../terminal/output.ts";
 import type { LineForm } from "./produce_options.ts";
 
+/** The arguments of {@link followFile}. */
 export interface FollowOptions extends LineForm {
   readonly file: string;
   readonly log: string;
   readonly batchCountMax: number;
-  /** What ends a line; undefined for text. */
+  /** The line delimiter; undefined for text lines. */
   readonly delimiter: Uint8Array | undefined;
   /** How long the agents may be unreachable at the start. */
   readonly timeoutMs: number;
@@ -43,7 +44,7 @@ export interface FollowOptions extends LineForm {
   readonly report: (accepted: Accepted) => void;
 }
 
-/** What a follower uses of its process. Tests replace it. */
+/** The dependencies of a follower. Tests replace them. */
 export interface FollowEnvironment {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -55,7 +56,7 @@ export interface FollowEnvironment {
 const POLL_MS = 250;
 /** How long a follower that is stopping waits for the response to a request in flight. */
 const STOP_GRACE_MS = 1_000;
-/** Bytes of a skipped line that its warning quotes. */
+/** The number of bytes of a skipped line to quote in the warning. */
 const QUOTED_BYTES = 40;
 
 /** Follows a file until the signal aborts, or until an error that a retry cannot fix. */

@@ -1,6 +1,6 @@
 /**
- * Records on their way into a log, for `proglog produce`: batches, what was
- * acknowledged of them, and with which line to go on where it breaks.
+ * Batches and sends the records of `proglog produce`. It tracks which input
+ * lines were acknowledged, so that a failed run can report where to resume.
  */
 import {
   isProglogError,
@@ -27,43 +27,59 @@ import {
   openInput,
 } from "./text_input.ts";
 
-/** A request is sent when its records have this many bytes. */
+/** The size at which a batch is sent. */
 const BATCH_BYTES = 256 * 1024;
-/** No agent takes a longer record: reading on would only fill the memory. */
+/**
+ * Maximum length of an input line. No agent accepts a larger record, so
+ * buffering more would be pointless.
+ */
 export const LINE_BYTES_MAX = PROPOSAL_BYTES_MAX;
 
+/** Configures a {@link ProduceJob}. */
 export interface JobOptions extends LineForm {
-  /** Undefined: lines of text (text_input.ts). */
+  /** The line delimiter; undefined for text lines (see text_input.ts). */
   readonly delimiter: Uint8Array | undefined;
   readonly batchCountMax: number;
+  /** Called for each acknowledged batch, in order. */
   readonly report: (acknowledgement: Accepted) => void;
-  /** Undefined where it would be in the way. */
+  /** The progress bar, if one is shown. */
   readonly progress: Progress | undefined;
 }
 
 type JobProducer = Pick<Producer, "send" | "waitForCapacity" | "close">;
 
-/** Turns values and lines into batches, and knows which of them are in the log. */
+/**
+ * One run of `proglog produce`: turns values or lines into batches and sends
+ * them.
+ */
 export class ProduceJob {
   readonly #producer: JobProducer;
   readonly #options: JobOptions;
   readonly #builder = new RecordBuilder();
   #waiting = 0;
-  /** Resolves when the last request has its answer, also a refusal. */
+  /** Resolves when the most recent request has succeeded or failed. */
   #lastAnswer = Promise.resolve();
-  /** The longest line of the next request. */
+  /** The length of the longest line in the unsent batch. */
   #longestBytes = 0;
-  /** The longest line that is in the log: the agent takes others of that length. */
+  /**
+   * The length of the longest acknowledged line. The agent is known to accept
+   * lines up to this length.
+   */
   #takenBytes = 0;
-  /** The last line that was read, and is no fault of its own. */
+  /** The number of the last line that was parsed successfully. */
   #lineNumber = 0;
   #saidNuls = false;
-  /** The last line of what is acknowledged, which is so in its order. */
+  /**
+   * The number of the last acknowledged line. Acknowledgements arrive in order.
+   */
   #doneLine = 0;
   #firstOffset: number | undefined;
-  /** Why a report could not be written: that does not stop the work. */
+  /** The first error from `report`. It does not stop the appends. */
   #reportFailure: unknown;
-  /** Of the first record without an acknowledgement, where one was refused. */
+  /**
+   * The outcome of failed requests: "unknown" if any of them may have been
+   * appended.
+   */
   #outcome: Outcome = "not_done";
 
   constructor(producer: JobProducer, options: JobOptions) {
@@ -71,13 +87,14 @@ export class ProduceJob {
     this.#options = options;
   }
 
-  /** The last line for who looked on. */
+  /** A one-line summary of the appended records. */
   get summary(): string {
     const done = this.#options.progress?.summary ?? "";
     if (this.#firstOffset === undefined) return "No records were appended";
     return `Appended ${done}, starting at offset ${this.#firstOffset}`;
   }
 
+  /** Adds each value as a record. Call `finish` afterwards. */
   async values(values: Iterable<Uint8Array>): Promise<void> {
     for (const value of values) {
       const { json } = this.#options;
@@ -91,7 +108,10 @@ export class ProduceJob {
     this.#options.json?.end();
   }
 
-  /** Tells in its failure with which line to go on. */
+  /**
+   * Appends all lines of `input` and waits for the acknowledgements. On
+   * failure, prints where to resume and rethrows.
+   */
   async allLines(input: ReadableStream<Uint8Array>): Promise<void> {
     let failure: unknown;
     try {
@@ -99,7 +119,8 @@ export class ProduceJob {
     } catch (error) {
       failure = error;
     }
-    // What was sent before a line that is wrong is still on its way.
+    // Even after an invalid line, wait for the batches that are already in
+    // flight.
     await this.finish().catch((error) => failure ??= error);
     if (failure === undefined) return;
     const remark = this.#outcome === "unknown"
@@ -116,7 +137,8 @@ export class ProduceJob {
       await this.#addLines(splitter.split(chunk));
       this.#checkRest(splitter);
       this.#options.progress?.read(chunk.length);
-      // Nothing on its way: do not let a slow typist wait for a full batch.
+      // If nothing is in flight, send now, so that slow input does not wait for
+      // a full batch.
       if (this.#waiting === 0) this.#send();
     }
     const last = [...splitter.end()];
@@ -149,7 +171,8 @@ export class ProduceJob {
       const length = line.end - line.start;
       if (length > BATCH_BYTES) {
         await this.#sendAndWait();
-        // A refusal would also reject what is on its way, and not say for which line.
+        // If this line is rejected as too large, the requests in flight fail
+        // with it and the line cannot be identified.
         if (length > this.#takenBytes) await this.#lastAnswer;
       }
       this.#longestBytes = Math.max(this.#longestBytes, length);
@@ -158,7 +181,10 @@ export class ProduceJob {
     }
   }
 
-  /** Throws the last failure; an earlier try may have appended the records. */
+  /**
+   * Sends the remaining records and waits for all responses. An error has the
+   * outcome "unknown" if an earlier attempt may have appended the records.
+   */
   async finish(): Promise<void> {
     this.#send();
     try {
@@ -171,7 +197,9 @@ export class ProduceJob {
     }
   }
 
-  /** Throws where the offsets could not be written; the records are in the log. */
+  /**
+   * Throws if reporting an offset failed. The records themselves were appended.
+   */
   checkReports(): void {
     if (this.#reportFailure === undefined) return;
     printRemark(
@@ -230,7 +258,7 @@ export class ProduceJob {
       this.#report(acknowledgement);
       this.#options.progress?.add(count, bytes);
     }, (error) => {
-      // `finish` throws the failure, once for all requests.
+      // `finish` throws the error, once for all requests.
       if (isProglogError(error) && outcomeOf(error) === "unknown") {
         this.#outcome = "unknown";
       }
@@ -238,6 +266,10 @@ export class ProduceJob {
   }
 }
 
+/**
+ * Returns the advice for a failure after which unacknowledged lines may be in
+ * the log.
+ */
 function whatIsOpen(doneLine: number): string {
   const done = doneLine === 0
     ? "no line was acknowledged"
@@ -247,6 +279,10 @@ function whatIsOpen(doneLine: number): string {
   }`;
 }
 
+/**
+ * Returns the advice for a failure after which exactly `doneLine` lines are in
+ * the log.
+ */
 function whereToGoOn(doneLine: number, failure: unknown): string | undefined {
   const next = doneLine + 1;
   const after = `\`tail -n +${next + 1} FILE\` skips line ${next}`;

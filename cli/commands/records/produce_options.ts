@@ -1,4 +1,7 @@
-/** What the records of `proglog produce` are made of: keys, headers, files, lines. */
+/**
+ * The options of `proglog produce` that shape records (keys, headers, delays,
+ * files and delimiters), and the conversion of an input line to a record.
+ */
 import { Command, type OptionsOf } from "../../options/commander.ts";
 import { equalBytes } from "../../../core/bytes.ts";
 import { withNotBefore } from "../../../core/log/job_headers.ts";
@@ -12,6 +15,7 @@ import { type Parsed, parseDurationMs } from "../../text/units.ts";
 
 const utf8 = new TextEncoder();
 
+/** Declares the options that shape records. */
 export function recordOptions() {
   return new Command()
     .option("--key <text>", "key for every record")
@@ -52,19 +56,22 @@ export function recordOptions() {
     );
 }
 
-/** What all records of a `produce` have. */
+/** The fields that --key, --header and --delay set on every record. */
 export type CommonFields = Pick<NewRecord, "key" | "headers">;
 
-/** What a line becomes. */
+/** Describes how an input line is converted to a record. */
 export interface LineForm {
-  /** What all records have. */
+  /** The fields to set on every record. */
   readonly common: CommonFields | undefined;
   readonly keySeparator: Uint8Array | undefined;
-  /** Undefined where a line is a value. */
+  /** The parser for JSON input; undefined if each line is a plain value. */
   readonly json: JsonRecords | undefined;
 }
 
-/** Adds the record of a line; an empty line of JSON is none. */
+/**
+ * Converts a line to a record and adds it to `builder`. A JSON line that does
+ * not complete an object adds nothing.
+ */
 export function addLine(
   builder: RecordBuilder,
   line: Line & { readonly number: number },
@@ -86,6 +93,9 @@ export function addLine(
   builder.add(common === undefined ? record : { ...record, ...common });
 }
 
+/**
+ * Returns the fields to set on every record, or undefined if there are none.
+ */
 export function commonFieldsOf(
   options: OptionsOf<typeof recordOptions>,
 ): CommonFields | undefined {
@@ -98,7 +108,10 @@ export function commonFieldsOf(
   return key === undefined && headers === undefined ? undefined : common;
 }
 
-/** The delay of a record begins when the record is read. */
+/**
+ * Adds the header for --delay. It is a getter, so each record's delay starts
+ * when the record is read.
+ */
 function delayed(common: CommonFields, delayMs: number): CommonFields {
   return {
     ...common,
@@ -117,7 +130,7 @@ function parseHeader(text: string): Parsed<RecordHeader> {
   return { ok: false, message: `Invalid header "${text}": use name=value` };
 }
 
-/** Some bytes, which a shell hands over as text. */
+/** Parses a non-empty byte string that may contain backslash escapes. */
 function parseBytes(text: string): Parsed<Uint8Array> {
   const value = utf8.encode(unescaped(text));
   return value.length > 0
@@ -125,7 +138,10 @@ function parseBytes(text: string): Parsed<Uint8Array> {
     : { ok: false, message: "The value must not be empty" };
 }
 
-/** A line without the separator is a value without a key. */
+/**
+ * Splits a line into key and value at the first separator. Without a separator,
+ * the whole line is the value.
+ */
 function splitAtKey(separator: Uint8Array, line: Uint8Array): NewRecord {
   const [first = 0] = separator;
   let at = line.indexOf(first);

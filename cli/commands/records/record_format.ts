@@ -1,11 +1,12 @@
 /**
- * `consume --format '%o %t %k %v\n'`: a record in the form that the user wants.
- * The letters are those of `kcat` where it has them. Pure.
+ * Format strings for `consume --format`, such as '%o %t %k %v\n'. The field
+ * letters match those of kcat where possible.
  */
 import type { RecordHeader } from "../../../core/log/record.ts";
 import { localTime } from "../../text/times.ts";
 import type { Parsed } from "../../text/units.ts";
 
+/** The fields of a record that a format can print. */
 export interface FormatSource {
   readonly offset: number;
   readonly appendTimeMs: number;
@@ -44,12 +45,13 @@ const ESCAPES: Readonly<Record<string, string>> = {
   "\\": "\\",
 };
 
-/** Whatever turns a record into what is printed. */
+/** Converts records to output bytes. */
 export interface RecordWriter {
-  /** The pieces of one record, to be written one after another. */
+  /** Returns the output for one record, as chunks to be written in order. */
   write(record: FormatSource): Uint8Array[];
 }
 
+/** A parsed format string. */
 export class RecordFormat implements RecordWriter {
   readonly #parts: readonly Part[];
 
@@ -62,6 +64,7 @@ export class RecordFormat implements RecordWriter {
   }
 }
 
+/** Parses a format string. Fails on an unknown field. */
 export function parseFormat(format: string): Parsed<RecordFormat> {
   const parts: Part[] = [];
   for (const piece of format.match(/%.|[^%]+|%$/gsu) ?? []) {
@@ -83,7 +86,10 @@ export function parseFormat(format: string): Parsed<RecordFormat> {
   return { ok: true, value: new RecordFormat(parts) };
 }
 
-/** "\n", "\t", "\0", "\\" as a shell hands them over in quotes. */
+/**
+ * Replaces the escape sequences \n, \r, \t, \0 and \\ with the characters they
+ * stand for.
+ */
 export function unescaped(text: string): string {
   return text.replace(
     /\\([nrt0\\])/g,

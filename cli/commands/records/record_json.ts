@@ -1,16 +1,19 @@
 /**
- * Records as JSON lines: what `consume --json` prints and `produce --json-input`
- * reads. Bytes that are text are shown as text; others as base64, under a name
- * that says so, so that any record survives the round trip. Pure.
+ * The JSON form of records, printed by `consume --json` and read by `produce
+ * --json-input`. Valid UTF-8 is written as a string, and other bytes as base64
+ * in a field with the suffix "_base64", so every record survives a round trip.
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
 
+/** A record with its offset and append time. */
 export interface ShownRecord extends NewRecord {
   readonly offset: number;
-  /** When the leader took it, in milliseconds since 1970; 0 where nobody knows. */
+  /**
+   * When the leader appended the record, in Unix milliseconds; 0 if unknown.
+   */
   readonly appendTimeMs: number;
 }
 
@@ -31,6 +34,7 @@ const HEADER_FIELDS = ["name", "value", "value_base64"];
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const utf8 = new TextEncoder();
 
+/** Serializes a record as one line of JSON, omitting empty optional fields. */
 export function recordToJson(record: ShownRecord): string {
   const { offset, appendTimeMs, timestampMs, key, headers, value } = record;
   return JSON.stringify({
@@ -50,7 +54,10 @@ export function recordToJson(record: ShownRecord): string {
   });
 }
 
-/** `{ value: "text" }`, or `{ value_base64: "/w==" }` where it is no UTF-8. */
+/**
+ * Returns `{ NAME: "text" }`, or `{ NAME_base64: "/w==" }` if the bytes are not
+ * valid UTF-8.
+ */
 function shown(name: string, bytes: Uint8Array): Fields {
   try {
     return { [name]: strictUtf8.decode(bytes) };
@@ -61,7 +68,9 @@ function shown(name: string, bytes: Uint8Array): Fields {
 
 /** Configures `JsonRecords`. */
 export interface JsonRecordsOptions {
-  /** "value" and "key" are base64, as builds before 0.1.0 printed them. */
+  /**
+   * Whether "value" and "key" are base64, as builds before 0.1.0 printed them.
+   */
   readonly isBase64?: boolean;
   /** Reports input that is valid but probably a mistake, once for each kind. */
   readonly warn: (message: string) => void;
@@ -138,7 +147,10 @@ export class JsonRecords {
     return record;
   }
 
-  /** Builds before 0.1.0 printed base64 values and no append_time_ms. */
+  /**
+   * Warns once if the input looks like the output of a build before 0.1.0:
+   * base64 values and no append_time_ms.
+   */
   #checkBase64(fields: Fields, { line }: Source): void {
     if (this.#hasCheckedBase64) return;
     this.#hasCheckedBase64 = true;
@@ -188,7 +200,7 @@ function isEncodedText(value: unknown): boolean {
 /** Where an object starts in the input. */
 interface Source {
   readonly line: number;
-  /** The object spans several lines. */
+  /** Whether the object spans several lines. */
   readonly isIndented: boolean;
 }
 
@@ -309,7 +321,7 @@ class ObjectReader {
 /** Unix times in seconds from 2001 to 2286. As milliseconds they fall in 1970. */
 const SECONDS = { from: 1e9, end: 1e10 } as const;
 
-/** Of text that is not JSON. */
+/** Returns the likely reason why a line is not valid JSON. */
 function whatIsWrong(text: string): string {
   if (text.startsWith("[")) return ARRAY;
   return text.startsWith("{") && !text.endsWith("}") ? LONG : "it is not JSON";

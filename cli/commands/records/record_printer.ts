@@ -1,5 +1,6 @@
 /**
- * Records to stdout: as lines, raw bytes, JSON or in a form of the user's own.
+ * Prints consumed records to stdout as lines, raw bytes, JSON or a custom
+ * format.
  */
 import { concatBytes, equalBytes } from "../../../core/bytes.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
@@ -8,24 +9,26 @@ import { writeOut } from "../../terminal/output.ts";
 import type { RecordWriter } from "./record_format.ts";
 import { recordToJson } from "./record_json.ts";
 
+/** Configures a {@link Printer}. */
 export interface PrintOptions {
   readonly form: "lines" | "raw" | "json" | RecordWriter;
+  /** Maximum number of records to print. */
   readonly countMax: number;
-  /** Only records with this key are printed. Default: all. */
+  /** If set, only records with this key are printed. */
   readonly key?: Uint8Array | undefined;
-  /** What was appended later is not printed; milliseconds since 1970. */
+  /** The latest append time to print, in Unix milliseconds. */
   readonly untilMs: number;
 }
 
 const NEWLINE = 10;
 
-/** Prints a batch with one write. */
+/** Filters and formats records, and prints each batch with a single write. */
 export class Printer {
   readonly #form: PrintOptions["form"];
   readonly #key: Uint8Array | undefined;
   readonly #untilMs: number;
   #left: number;
-  /** Records so far. */
+  /** The number of records printed so far. */
   printed = 0;
 
   constructor({ form, countMax, key, untilMs }: PrintOptions) {
@@ -35,20 +38,26 @@ export class Printer {
     this.#untilMs = untilMs;
   }
 
-  /** What has to be known of the batches. */
+  /**
+   * Which append times the server must send: all of them if they are printed or
+   * filtered on.
+   */
   get appendTimes(): AppendTimes {
     const isTold = this.#form === "json" || typeof this.#form === "object";
     return isTold || this.#untilMs < Infinity ? "all" : "first";
   }
 
-  /** Returns true when all that is wanted is printed. */
+  /** Prints a batch. Returns true once the count or time limit is reached. */
   print(batch: ConsumeBatch): boolean {
     if (batch.count > 0 && batch.appendTimeMs > this.#untilMs) return true;
     writeOut(this.formatted(batch));
     return this.#left === 0;
   }
 
-  /** What `print` writes. */
+  /**
+   * Returns the output for a batch without writing it. Its records count as
+   * printed.
+   */
   formatted(batch: ConsumeBatch): Uint8Array {
     const cursor = new RecordCursor(batch.records);
     if (this.#form === "json") return this.#asJson(cursor, batch);
@@ -91,7 +100,10 @@ export class Printer {
     }
   }
 
-  /** Steps to the next record to print. Returns the count of steps; 0: none is left. */
+  /**
+   * Advances to the next record to print. Returns the number of records
+   * advanced, or 0 if there is none.
+   */
   #next(cursor: RecordCursor): number {
     if (this.#left === 0) return 0;
     for (let steps = 1; cursor.next(); steps++) {
@@ -110,7 +122,8 @@ export class Printer {
 
   #values(cursor: RecordCursor): Uint8Array {
     const newline = this.#form === "lines" ? 1 : 0;
-    // A value is shorter than its record by at least one byte: tag or length.
+    // A record is at least one byte longer than its value, which leaves space
+    // for the newline.
     const out = new Uint8Array(cursor.bytes.length);
     let at = 0;
     while (this.#next(cursor) > 0) {

@@ -1,4 +1,7 @@
-/** Records for people: as a table, and as lines that do a terminal no harm. */
+/**
+ * Human-readable output of records: a table, and plain lines that are safe to
+ * print on a terminal.
+ */
 import { escapeInvisible } from "../../../core/names.ts";
 import type { FormatSource, RecordWriter } from "./record_format.ts";
 import { localTime } from "../../text/times.ts";
@@ -7,13 +10,23 @@ const utf8 = new TextEncoder();
 const text = new TextDecoder();
 const OFFSET_CHARACTERS = 9;
 const KEY_CHARACTERS = 12;
-/** Of "2026-12-18 17:24:15.123+01:00". */
+/**
+ * The part of a timestamp like "2026-12-18 17:24:15.123+01:00" that the wide
+ * layout shows.
+ */
 const TIME = { start: 0, end: 23 } as const;
+/** The part that the narrow layout shows: the time of day. */
 const CLOCK = { start: 11, end: 19 } as const;
-/** Narrower, the value needs the room of the key and the date. */
+/**
+ * Minimum terminal width for the wide layout. The narrow one omits the key and
+ * the date.
+ */
 const WIDE_COLUMNS = 60;
 
-/** A line each, cut where the terminal ends; `columns` is Infinity elsewhere. */
+/**
+ * Formats each record as a table row, truncated to `columns`. Pass Infinity for
+ * no limit.
+ */
 export class RecordTable implements RecordWriter {
   readonly #columns: number;
   readonly #isWide: boolean;
@@ -59,7 +72,10 @@ function cut(words: string, length: number): string {
   return words.length > length ? `${words.slice(0, length - 1)}…` : words;
 }
 
-/** Values as they are, but for what a terminal would act on. */
+/**
+ * Prints each value on its own line, escaping all control characters except
+ * newline and tab.
+ */
 export const SAFE_LINES: RecordWriter = {
   write: ({ value }) => {
     const parts = text.decode(value).split(/([\n\t])/);

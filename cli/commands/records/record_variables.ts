@@ -2,7 +2,10 @@
 import { isUtf8 } from "node:buffer";
 import { warnOnce } from "../../../net/os/options.ts";
 
-/** Linux limits a variable to 128 KiB, and an invalid byte is replaced by three. */
+/**
+ * Maximum key length. Linux limits a variable to 128 KiB, and each invalid byte
+ * expands to three.
+ */
 const KEY_BYTES_MAX = 32 * 1024;
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });

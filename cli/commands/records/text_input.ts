@@ -1,6 +1,6 @@
 /**
- * Looks at the first bytes of an input before any line of it is appended: what a log
- * has can be changed no more.
+ * Detects the format of an input from its first bytes. This happens before any
+ * line is appended, because records cannot be changed afterwards.
  */
 import { concatBytes } from "../../../core/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -17,11 +17,13 @@ const RETURN = 13;
 
 /** Number of bytes at the start of a file that are enough for `layoutOf`. */
 export const LAYOUT_BYTES = 8 * 1024;
+/** The advice for input whose lines end in CR alone. */
 export const NO_NEWLINE_ADVICE = "use --delimiter '\\r' to split it";
+/** The warning for NUL bytes at the start of a line. */
 export const NULS_WARNING =
   "skipped NUL bytes before a line: they appear when a log file is truncated while a program writes to it";
 
-/** An input, and what divides it into records. */
+/** An open input and the splitter for its lines. */
 export interface Input {
   readonly chunks: AsyncIterable<Uint8Array>;
   readonly splitter: LineSplitter;
@@ -88,7 +90,10 @@ function rejectForeignFormat(start: Uint8Array): void {
   );
 }
 
-/** Enough to know the format, or a line: somebody may type them. */
+/**
+ * Reads enough bytes to detect the format, but stops at the first newline so
+ * that interactive input is not delayed.
+ */
 async function firstBytes(
   chunks: AsyncIterator<Uint8Array>,
 ): Promise<Uint8Array> {

@@ -1,6 +1,6 @@
 /**
- * `proglog certs`: makes, shows and issues the security files of a cluster.
- * The work is in net/auth; this is words only.
+ * `proglog certs`: creates, shows and renews the certificates and other
+ * security files of a cluster. This file only handles arguments and output.
  */
 import { environment } from "../../../net/os/process.ts";
 import type { AnyCommand } from "../../options/commander.ts";
@@ -29,6 +29,7 @@ import {
 import { localSecond } from "../../text/times.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
+/** Creates the `proglog certs` command. */
 export function certsCommand(): AnyCommand {
   return verb("certs", {
     summary: "create and show certificates, permissions and the gossip key",
@@ -180,7 +181,9 @@ function renewCommand(): AnyCommand {
     );
 }
 
-/** Loaded when used: it brings node-forge, which costs every start 30 ms. */
+/**
+ * Imports the PKI code on demand, because node-forge adds 30 ms to start-up.
+ */
 function loadPki() {
   return import("../../../net/auth/pki.ts");
 }
@@ -206,7 +209,7 @@ function validityOption() {
   ).default(VALIDITY_DAYS_DEFAULT);
 }
 
-/** Here an invalid argument can only be one of the command line. */
+/** Calls `run`, and reports an `invalid_argument` error as a usage error. */
 async function asUsage(
   command: AnyCommand,
   run: () => Promise<void>,

@@ -1,6 +1,7 @@
 /**
- * `proglog certs rotate-ca`: a new authority and a new gossip key in three steps,
- * each checked on every server before it is taken.
+ * `proglog certs rotate-ca`: replaces the CA and the gossip key in three steps,
+ * one per run. Each step first verifies that every server has the files from
+ * the previous one.
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { ProglogError } from "../../../core/errors.ts";
@@ -21,6 +22,7 @@ import { printLine } from "../../terminal/output.ts";
 const SAME_FILES =
   "Copy it to the config directory of every machine, then run this command again.";
 
+/** Creates the `certs rotate-ca` command. */
 export function rotateCommand(): AnyCommand {
   const command = verb("rotate-ca", {
     summary:
@@ -80,7 +82,10 @@ async function serversOf(command: ClientCommand): Promise<string[]> {
   return servers.map(({ rpcAddr }) => rpcAddr);
 }
 
-/** Throws for the first that does not take this certificate, or gives another. */
+/**
+ * Connects to each server with `tls`. Throws `unavailable` for the first one
+ * that fails, with `lacks` as the reason.
+ */
 async function checkEach(
   servers: readonly string[],
   tls: ProofMaterial,

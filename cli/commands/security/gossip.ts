@@ -1,6 +1,7 @@
 /**
- * `proglog gossip keys`: lists and rotates the keys that encrypt gossip, on all
- * nodes and without a restart: add the new one, use it, remove the old one.
+ * `proglog gossip keys`: lists and rotates the gossip encryption keys on all
+ * nodes, without a restart. To rotate, add a new key, use it, and remove the
+ * old one.
  */
 import { Buffer } from "node:buffer";
 import type { AnyCommand } from "../../options/commander.ts";
@@ -20,6 +21,7 @@ import { printJson, printLine, printRemark } from "../../terminal/output.ts";
 const STDIN = "-";
 const KEY_HELP = "32 bytes in base64; - reads the key from stdin";
 
+/** The definition of a `gossip keys` subcommand. */
 interface KeyVerb {
   readonly name: string;
   readonly summary: string;
@@ -54,6 +56,7 @@ const VERBS: readonly KeyVerb[] = [
   },
 ];
 
+/** Creates the `proglog gossip` command. */
 export function gossipCommand(): AnyCommand {
   const keys = verb("keys", {
     summary: "list and rotate gossip encryption keys",
@@ -87,7 +90,10 @@ function keyCommand(keyVerb: KeyVerb): AnyCommand {
   return client.action(() => changeKey(keyVerb, client));
 }
 
-/** From stdin for "-": arguments are shown to everybody on the machine. */
+/**
+ * Returns the key argument, or a new key for `add` without one. "-" reads the
+ * key from stdin, which keeps it out of the process list.
+ */
 async function keyOf(keyVerb: KeyVerb, command: AnyCommand): Promise<string> {
   const [given] = command.args;
   if (given === STDIN) {

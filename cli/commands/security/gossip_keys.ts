@@ -1,4 +1,7 @@
-/** Gossip keys of all nodes, which hand them on and keep them by themselves. */
+/**
+ * Cluster-wide gossip key operations, shared by `gossip keys` and `certs
+ * rotate-ca`.
+ */
 import { randomBytes } from "node:crypto";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type {
@@ -11,11 +14,12 @@ const KEY_BYTES = 32;
 
 type KeyClient = Pick<ProglogClient, "gossipKey">;
 
+/** Returns a random 32-byte key in base64. */
 export function newGossipKey(): string {
   return randomBytes(KEY_BYTES).toString("base64");
 }
 
-/** Throws for the first node that did not do it. */
+/** Throws `unavailable` if a key operation failed on any node. */
 export function assertDone({ nodeCount, failures }: GossipKeyResponse): void {
   const [first] = failures;
   if (first === undefined) return;
@@ -25,7 +29,10 @@ export function assertDone({ nodeCount, failures }: GossipKeyResponse): void {
   );
 }
 
-/** Answers the key with which all nodes encrypt now; undefined: gossip is plain. */
+/**
+ * Installs a new key on all nodes, makes it the primary key, and returns it.
+ * Returns undefined if gossip is not encrypted.
+ */
 export async function useNewKey(
   client: KeyClient,
 ): Promise<string | undefined> {
@@ -36,7 +43,11 @@ export async function useNewKey(
   return key;
 }
 
-/** Rejects where a node keeps one; not every node needs to have had each. */
+/**
+ * Removes every key that no node uses for encryption. Throws `unavailable` if
+ * one remains. Failures of individual removals are ignored, since a node may
+ * never have had the key.
+ */
 export async function removeUnusedKeys(client: KeyClient): Promise<void> {
   const operation = KeyOperation.REMOVE;
   for (const key of unused(await list(client))) {
@@ -56,6 +67,9 @@ function unused(answer: GossipKeyResponse | undefined): string[] {
   return keys?.map(({ key }) => key) ?? [];
 }
 
+/**
+ * Lists the keys of all nodes. Returns undefined if gossip is not encrypted.
+ */
 async function list(client: KeyClient): Promise<GossipKeyResponse | undefined> {
   try {
     const operation = KeyOperation.LIST;

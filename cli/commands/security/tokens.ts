@@ -1,6 +1,6 @@
 /**
- * `proglog tokens`: for callers without a certificate. Agents that are given the
- * file (`--tokens-file`) follow its changes.
+ * `proglog tokens`: manages bearer tokens for clients without a certificate.
+ * Agents started with --tokens-file reload the file when it changes.
  */
 import type { AnyCommand, Command } from "../../options/commander.ts";
 import { join } from "node:path";
@@ -19,6 +19,7 @@ import { parseDurationMs } from "../../text/units.ts";
 
 const DAY_MS = 86_400_000;
 
+/** Creates the `proglog tokens` command. */
 export function tokensCommand(): AnyCommand {
   return verb("tokens", {
     summary: "issue, list and revoke tokens for clients without a certificate",

@@ -1,3 +1,5 @@
+// Tests of how options are read from flags, the environment and config files.
+
 import assert from "node:assert/strict";
 import { Command, CommanderError } from "commander";
 import {
@@ -19,7 +21,10 @@ interface Given {
   readonly file?: string;
 }
 
-/** Reads agent options from all sources; a usage error comes back as its text. */
+/**
+ * Reads the agent options from all sources. Returns the message if there is a
+ * usage error.
+ */
 function agentWith(
   { args = [], env = {}, file }: Given,
 ): AgentOptions | string {
@@ -56,7 +61,7 @@ function optionsWith(given: Given): AgentOptions {
   return options;
 }
 
-Deno.test("an agent's retention of none or 0 is no limit, from every source", () => {
+Deno.test("a retention limit of none or 0 means no limit, in every source", () => {
   const given = (value: string): Given[] => [
     { args: ["--retention-bytes", value, "--retention-age", value] },
     {
@@ -70,7 +75,7 @@ Deno.test("an agent's retention of none or 0 is no limit, from every source", ()
   }
 });
 
-Deno.test("agentOptionsOf() has the defaults of the book, and data outside /tmp", () => {
+Deno.test("agentOptionsOf() returns the documented defaults", () => {
   const options = optionsWith({});
   assert.equal(options.dataDirectory, "/home/u/.local/state/proglog");
   assert.equal(options.nodeName, Deno.hostname());
@@ -91,7 +96,7 @@ Deno.test("agentOptionsOf() looks for security files in $CONFIG_DIR", () => {
   assert.equal(security.acl.policyFile, "/etc/proglog/policy.csv");
 });
 
-Deno.test("applySettings() puts flag before environment before file before default", () => {
+Deno.test("applySettings() prefers a flag, then the environment, then the file, then the default", () => {
   const all: Given = {
     args: ["--rpc-port", "1"],
     env: { PROGLOG_RPC_PORT: "2" },
@@ -118,13 +123,13 @@ Deno.test("applySettings() reads the ACL model under the name of its flag", () =
   }
 });
 
-Deno.test("agentOptionsOf() serves health and metrics nowhere with --http-addr none", () => {
+Deno.test("agentOptionsOf() disables HTTP for --http-addr none", () => {
   const { httpAddress } = optionsWith({ args: ["--http-addr", "none"] });
   assert.equal(httpAddress, undefined);
   assert.equal(optionsWith({}).httpAddress?.port, 8402);
 });
 
-Deno.test("applySettings() takes every option of an agent from environment and file", () => {
+Deno.test("applySettings() reads every agent option from the environment and from a file", () => {
   const command = addAgentOptions(new Command("agent"));
   const values: Record<string, string> = {
     "bind-addr": "127.0.0.1:1",
@@ -185,7 +190,7 @@ Deno.test("applySettings() reads lists and JSON", () => {
   ) assert.deepEqual(optionsWith(given).joinSeeds, expected);
 });
 
-Deno.test("applySettings() takes false for false", () => {
+Deno.test("applySettings() parses boolean values", () => {
   assert.equal(
     optionsWith({ env: { PROGLOG_INSECURE: "false" } }).security.kind,
     "tls",
@@ -197,7 +202,7 @@ Deno.test("applySettings() takes false for false", () => {
   assert.equal(optionsWith({ file: "insecure: false" }).security.kind, "tls");
 });
 
-Deno.test("applySettings() takes the config file from the environment", () => {
+Deno.test("applySettings() reads the path of the config file from the environment", () => {
   const path = Deno.makeTempFileSync();
   Deno.writeTextFileSync(path, "node-name: from-file\n");
   assert.equal(
@@ -207,7 +212,7 @@ Deno.test("applySettings() takes the config file from the environment", () => {
   Deno.removeSync(path);
 });
 
-Deno.test("applySettings() and agentOptionsOf() refuse with the reason", () => {
+Deno.test("applySettings() and agentOptionsOf() reject invalid values with a reason", () => {
   const rows: [string, Given, RegExp][] = [
     [
       "unknown key",
@@ -215,7 +220,7 @@ Deno.test("applySettings() and agentOptionsOf() refuse with the reason", () => {
       /unknown key acl-mode-file in FILE. Did you mean acl-model-file\?/,
     ],
     [
-      "unknown key far from all",
+      "unknown key without a similar one",
       { file: "zzz: 1" },
       /unknown key zzz in FILE.$/,
     ],
@@ -244,7 +249,7 @@ Deno.test("applySettings() and agentOptionsOf() refuse with the reason", () => {
       { args: ["--fsync", "sometimes"] },
       /use always, never or interval:MS/,
     ],
-    ["insecure and reachable", {
+    ["--insecure on a non-loopback address", {
       args: ["--insecure", "--bind-addr", "0.0.0.0:8401"],
     }, /loopback addresses only, and --bind-addr is 0.0.0.0/],
     [
@@ -274,7 +279,7 @@ Deno.test("applySettings() and agentOptionsOf() refuse with the reason", () => {
   }
 });
 
-Deno.test("applySettings() refuses a value that no shell has read, with the right form", () => {
+Deno.test("applySettings() rejects unexpanded shell syntax and suggests the correct value", () => {
   const there = Deno.makeTempDirSync();
   Deno.mkdirSync(`${there}/data `);
   Deno.mkdirSync(`${there}/data`);
@@ -362,7 +367,7 @@ Deno.test("applySettings() accepts an unexpanded path that version 0.1.0 has cre
   }
 });
 
-Deno.test("applySettings() passes over the variables that Kubernetes sets for a Service", () => {
+Deno.test("applySettings() ignores the variables that Kubernetes sets for a Service", () => {
   const env = {
     PROGLOG_RPC_PORT: "tcp://10.0.0.1:8400",
     PROGLOG_RPC_SERVICE_HOST: "10.0.0.1",
@@ -372,7 +377,7 @@ Deno.test("applySettings() passes over the variables that Kubernetes sets for a 
   assert.deepEqual(misspeltVariables(env, ["rpc-port", "http-addr"]), []);
 });
 
-Deno.test("withoutSettings() takes the user's own settings from the agents of proglog dev", () => {
+Deno.test("withoutSettings() clears the user's settings but keeps machine directories", () => {
   const variables = {
     PROGLOG_CONFIG_DIR: "/etc/proglog",
     PROGLOG_RPC_ADDR: "10.0.0.1:8400",
@@ -385,7 +390,7 @@ Deno.test("withoutSettings() takes the user's own settings from the agents of pr
   assert.equal(env.PROGLOG_CONFIG_DIR, "");
 });
 
-Deno.test("misspeltVariables() names the variable that was probably meant", () => {
+Deno.test("misspeltVariables() suggests the intended variable", () => {
   const known = optionNamesOf(addAgentOptions(new Command("agent")));
   const meantBy = (name: string) =>
     misspeltVariables({ [name]: "x" }, known)[0]?.meant;
@@ -405,7 +410,7 @@ Deno.test("misspeltVariables() names the variable that was probably meant", () =
   ) assert.equal(meantBy(name), undefined, name);
 });
 
-Deno.test("applySettings() takes a list in the file for an option given many times", () => {
+Deno.test("applySettings() accepts a list in the file only for a repeatable option", () => {
   const command = new Command("produce")
     .addOption(
       eachOption(
@@ -445,7 +450,7 @@ Deno.test("applySettings() takes a list in the file for an option given many tim
   assert.deepEqual(optionsWith({ file: "join: []" }).joinSeeds, []);
 });
 
-Deno.test("agentOptionsOf() advertises clients' address on the host of --advertise-addr", () => {
+Deno.test("agentOptionsOf() derives the advertised RPC address from --advertise-addr", () => {
   const args = ["--bind-addr", "0.0.0.0:8401", "--advertise-addr", "log1:9401"];
   const advertised = (more: string[]) =>
     optionsWith({ args: [...args, ...more] }).advertiseRpcAddress;
@@ -472,13 +477,13 @@ Deno.test("agentOptionsOf() reads the three fsync policies", () => {
   });
 });
 
-Deno.test("agentOptionsOf() leaves gossip plain when told so", () => {
+Deno.test("agentOptionsOf() disables gossip encryption for --gossip-key-file none", () => {
   const keyFileOf = (...args: string[]) => optionsWith({ args }).gossipKeyFile;
   assert.match(keyFileOf() ?? "", /gossip\.key$/);
   assert.equal(keyFileOf("--gossip-key-file", "none"), undefined);
 });
 
-Deno.test("settings for one verb do not become options of the same name that mean something else", async () => {
+Deno.test("applySettings() does not set options that are restricted to the command line", async () => {
   const values: Record<string, string> = {
     PROGLOG_KEY: "sensor-7",
     PROGLOG_FOLLOW: "true",
@@ -503,7 +508,7 @@ Deno.test("settings for one verb do not become options of the same name that mea
   assert.equal((await optionsOf("restore"))["log"], undefined);
 });
 
-Deno.test("a text setting in YAML is taken as written", () => {
+Deno.test("a string setting in YAML keeps its literal text", () => {
   const names = [
     "1e3",
     "0x1F",

@@ -1,4 +1,6 @@
-/** A verb, its calls and what an agent does for them, as one trace in a collector. */
+/**
+ * Tests that a command, its requests and the agent's work form a single trace.
+ */
 import assert from "node:assert/strict";
 import { run } from "../../../cli/main.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
@@ -11,7 +13,7 @@ import {
 import { collect, type Received } from "../../support/otlp_collector.ts";
 import { until } from "../../support/serf_agent.ts";
 
-Deno.test("a verb with --otlp-endpoint is the first span of what all agents do for it", async () => {
+Deno.test("a command with --otlp-endpoint is the root span of the agent's spans", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_verb_trace_" });
   const spans: Received[] = [];
   const collector = collect(spans);
@@ -61,5 +63,9 @@ Deno.test("a verb with --otlp-endpoint is the first span of what all agents do f
   const served = inTrace.find((span) => span.parentSpanId === call?.spanId);
   assert.equal(served?.name, name);
   assert.equal(served.node, "only");
-  assert.deepEqual(find("proglog logs delete"), [], "nobody asked for it");
+  assert.deepEqual(
+    find("proglog logs delete"),
+    [],
+    "a command without --otlp-endpoint is not traced",
+  );
 });

@@ -1,4 +1,6 @@
-/** Which agent verbs take where no setting names one. */
+/**
+ * Tests of how a command finds the local agent when no address is configured.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Command } from "commander";
@@ -11,11 +13,11 @@ import {
   verb,
 } from "../../../cli/options/options.ts";
 
-/** A machine with directories of its own, and addresses where something listens. */
+/** A simulated machine with its own directories and listening addresses. */
 class Machine {
   readonly directory = Deno.makeTempDirSync({ prefix: "proglog_local_" });
   readonly #listeners: Deno.Listener[] = [];
-  /** In the place of 127.0.0.1:8400, which may be in use. */
+  /** Stands in for the default address, 127.0.0.1:8400, which may be in use. */
   readonly usual: Endpoint;
 
   constructor({ usual }: { readonly usual: "listens" | "silent" }) {
@@ -37,7 +39,7 @@ class Machine {
     return (name) => variables[name];
   }
 
-  /** Certificates are texts here: "authority" says which made them. */
+  /** Writes fake certificate files whose content is the name of their CA. */
   certificates(config: string, authority: string): void {
     const directory = join(this.directory, config);
     Deno.mkdirSync(directory);
@@ -51,7 +53,7 @@ class Machine {
     return recordAgent({ name, ...place }, this.env("agents"));
   }
 
-  /** Where a verb goes, and with which certificate. */
+  /** Returns the address and the certificate that a command would use. */
   async ask(): Promise<{ addr: Endpoint[]; tlsCertFile: string }> {
     return (await this.command()).opts();
   }
@@ -70,7 +72,7 @@ class Machine {
   }
 }
 
-Deno.test("useLocalAgent() finds the one agent of this machine, with its certificates", async () => {
+Deno.test("useLocalAgent() selects the only local agent and its certificates", async () => {
   using machine = new Machine({ usual: "silent" });
   machine.certificates("agents", "A");
   const place = machine.listen("127.0.0.2");
@@ -85,7 +87,7 @@ Deno.test("useLocalAgent() finds the one agent of this machine, with its certifi
   assert.deepEqual((await machine.ask()).addr, [machine.usual]);
 });
 
-Deno.test("useLocalAgent() leaves the caller the certificates that the agent's authority made", async () => {
+Deno.test("useLocalAgent() keeps the user's certificates if they are from the agent's CA", async () => {
   using machine = new Machine({ usual: "silent" });
   machine.certificates("agents", "A");
   machine.certificates("own", "A");
@@ -94,7 +96,7 @@ Deno.test("useLocalAgent() leaves the caller the certificates that the agent's a
   assert.ok(!tlsCertFile.startsWith(machine.directory), tlsCertFile);
 });
 
-Deno.test("useLocalAgent() names the agent's directory where nobody has a client certificate", async () => {
+Deno.test("useLocalAgent() reports the agent's directory if there is no client certificate", async () => {
   using machine = new Machine({ usual: "silent" });
   machine.certificates("agents", "A");
   Deno.removeSync(join(machine.directory, "agents", "root-client.pem"));
@@ -106,27 +108,27 @@ Deno.test("useLocalAgent() names the agent's directory where nobody has a client
   });
 });
 
-Deno.test("useLocalAgent() keeps the default where something listens there", async () => {
+Deno.test("useLocalAgent() keeps the default address if something listens on it", async () => {
   using machine = new Machine({ usual: "listens" });
   machine.record("log1", machine.listen("127.0.0.2"));
   assert.deepEqual((await machine.ask()).addr, [machine.usual]);
 });
 
-Deno.test("useLocalAgent() overlooks agents that were killed, and addresses of other machines", async () => {
+Deno.test("useLocalAgent() ignores killed agents and addresses of other machines", async () => {
   using machine = new Machine({ usual: "silent" });
   machine.record("killed", machine.usual);
   machine.record("other", { host: "192.0.2.1", port: 8400 });
   assert.deepEqual((await machine.ask()).addr, [machine.usual]);
 });
 
-Deno.test("useLocalAgent() does not choose between two agents", async () => {
+Deno.test("useLocalAgent() fails if several local agents are running", async () => {
   using machine = new Machine({ usual: "silent" });
   machine.record("log1", machine.listen("127.0.0.2"));
   machine.record("log2", machine.listen("127.0.0.3"));
   await assert.rejects(machine.ask(), /2 agents run on this machine: name one/);
 });
 
-Deno.test("clientOptionsOf() says that the directory of an agent's machine has no client certificate", () => {
+Deno.test("clientOptionsOf() reports a config directory that has no client certificate", () => {
   using machine = new Machine({ usual: "silent" });
   machine.certificates("own", "A");
   const path = join(machine.directory, "own", "root-client.pem");

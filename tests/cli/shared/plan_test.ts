@@ -1,4 +1,4 @@
-/** What is asked at a terminal before something is deleted. */
+/** Tests of the confirmation prompt of destructive commands. */
 import assert from "node:assert/strict";
 import { Command } from "commander";
 import { addClientOptions } from "../../../cli/options/options.ts";
@@ -27,7 +27,10 @@ const CURSOR = {
   repeated: 10,
 };
 
-/** The question, "none", or why the change was given up. */
+/**
+ * Runs the confirmation. Returns the prompt, "none" if there was none, or the
+ * error message if it was declined.
+ */
 async function asked(
   { plan = RECORDS, answer = "y", args = [], isThere = true }: {
     readonly plan?: Plan;
@@ -52,7 +55,7 @@ async function asked(
   }
 }
 
-Deno.test("at a terminal a deletion shows its plan and asks", async () => {
+Deno.test("askFirst() shows the plan, and cancels unless the user confirms", async () => {
   assert.equal(
     await asked({}),
     "would delete log payments\nwould delete 3,000,000 records, about 1.2 GB\nDelete log payments? [y/N] ",
@@ -62,7 +65,7 @@ Deno.test("at a terminal a deletion shows its plan and asks", async () => {
   }
 });
 
-Deno.test("nobody is asked in a script, with --yes, for JSON, or where nothing goes", async () => {
+Deno.test("askFirst() does not prompt in a script, with --yes, --json or --dry-run, or if nothing is lost", async () => {
   const back = { ...NOTHING, cursors: [CURSOR], cursorCount: 1 };
   const rows = [
     { isThere: false },

@@ -1,4 +1,7 @@
-/** The cases that tests/e2e/prompt_test.ts cannot set up with real processes. */
+/**
+ * Tests of isTypedCommand() on process trees that tests/e2e/prompt_test.ts
+ * cannot create with real processes.
+ */
 import assert from "node:assert/strict";
 import { isTypedCommand } from "../../../cli/shared/typed_command.ts";
 

@@ -5,6 +5,10 @@ import { createLogger } from "../../../net/telemetry/logger.ts";
 import { agentOptions } from "../../support/agent_in_process.ts";
 import { proglog } from "./proglog.ts";
 
+/**
+ * An insecure single-node cluster in a temporary directory, with a connected
+ * client.
+ */
 export class TestCluster {
   readonly directory = Deno.makeTempDirSync({ prefix: "proglog_cli_" });
   client!: ProglogClient;

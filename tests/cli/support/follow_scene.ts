@@ -1,4 +1,7 @@
-/** A real directory, a follower on a virtual clock, and a log in memory. */
+/**
+ * A fixture for `produce --follow`: real files, a follower on a virtual clock,
+ * and an in-memory log.
+ */
 import { Buffer } from "node:buffer";
 import * as fs from "node:fs";
 import { join } from "node:path";
@@ -23,6 +26,10 @@ export const DEFAULT_FOLLOW_OPTIONS = {
   report: () => {},
 };
 
+/**
+ * Manipulates the followed files, runs the follower, and collects its records
+ * and warnings.
+ */
 export class FollowScene {
   readonly root = fs.realpathSync(
     Deno.makeTempDirSync({ prefix: "proglog_follow_" }),
@@ -105,7 +112,7 @@ export class FollowScene {
     fs.rmSync(from);
   }
 
-  /** Starts the follower, and lets it read what is there. */
+  /** Starts the follower and lets it read the existing data. */
   async start(options: Partial<FollowOptions> = {}) {
     const stop = new AbortController();
     const done = followFile(this.#client(), {
@@ -124,7 +131,7 @@ export class FollowScene {
     await this.run(0);
   }
 
-  /** Lets time pass. Throws if the follower has failed. */
+  /** Advances the virtual clock. Throws if the follower has failed. */
   async run(forMs = 500) {
     await this.time.run(forMs);
     const failure = this.#failure;
@@ -170,7 +177,9 @@ export class FollowScene {
     const unavailable = new ProglogError("unavailable", "No agent responds");
     if (this.network === "down") throw unavailable;
     const last = this.#epochs.get(id) ?? 0;
-    if (epoch < last) throw new ProglogError("fenced", "The epoch is over");
+    if (epoch < last) {
+      throw new ProglogError("fenced", "The producer epoch is stale");
+    }
     this.#epochs.set(id, epoch);
     for (const { value } of epoch > last ? decodeRecords(records) : []) {
       this.records.push(Buffer.from(value).toString("latin1"));

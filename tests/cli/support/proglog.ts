@@ -1,18 +1,23 @@
 /**
- * The command line as a script sees it, run in this process: a process of its own
- * takes ten times as long to start.
+ * Runs the CLI inside the test process with captured standard streams, which is
+ * about ten times faster than starting a subprocess.
  */
 import { run } from "../../../cli/main.ts";
 import { nonBlocking } from "../../../net/os/nonblocking.ts";
 
+/** The input and environment of one run. */
 export interface Surroundings {
-  /** What stdin has. */
+  /** The contents of stdin. */
   readonly input?: string;
-  /** Variables, in addition to those of the test. */
+  /** Environment variables to set in addition to those of the test process. */
   readonly env?: Readonly<Record<string, string>>;
 }
 
-/** One at a time: while it runs, all that this thread reads and writes is its own. */
+/**
+ * Runs a command line and returns its exit code and output. Calls must not
+ * overlap, because the standard streams and the environment are replaced while
+ * it runs.
+ */
 export async function proglog(
   args: readonly string[],
   { input = "", env = {} }: Surroundings = {},

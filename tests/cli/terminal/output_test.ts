@@ -1,9 +1,11 @@
+// Tests of error messages, hints and the escaping of untrusted text.
+
 import assert from "node:assert/strict";
 import { AssertionError } from "../../../core/assert.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { describeFailure, jsonText } from "../../../cli/terminal/output.ts";
 
-Deno.test("describeFailure() says what happened and what to do next", () => {
+Deno.test("describeFailure() returns the error and a hint on one line", () => {
   const rows: [string, ProglogError, RegExp][] = [
     [
       "no agent",
@@ -41,10 +43,10 @@ Deno.test("describeFailure() says what happened and what to do next", () => {
   }
 });
 
-Deno.test("describeFailure() tells an agent that fails nothing of starting one", () => {
+Deno.test("describeFailure() does not tell a failing agent to start an agent", () => {
   const rows: [string, ProglogError, RegExp][] = [
     [
-      "no seed answered",
+      "no seed responded",
       new ProglogError("unavailable", "x", { details: { kind: "join" } }),
       /Check that --join lists gossip addresses/,
     ],
@@ -67,7 +69,7 @@ Deno.test("describeFailure() tells an agent that fails nothing of starting one",
   }
 });
 
-Deno.test("describeFailure() shows the stack of our own faults", () => {
+Deno.test("describeFailure() reports an unexpected error as a bug, with its stack", () => {
   for (const error of [new AssertionError("x < 0"), new TypeError("no such")]) {
     const failure = describeFailure(error);
     assert.match(failure.text, /a bug in proglog/);
@@ -76,7 +78,7 @@ Deno.test("describeFailure() shows the stack of our own faults", () => {
   }
 });
 
-Deno.test("jsonText() is the same value, in characters that are seen", () => {
+Deno.test("jsonText() escapes invisible characters and preserves the value", () => {
   const value = { name: "a\x1b\u009b\u202eb\u2028\u{e0041}zoë" };
   const text = jsonText(value);
   assert.match(text, /^[\x20-\x7e\u00a1-\uffff]+$/);
@@ -84,12 +86,12 @@ Deno.test("jsonText() is the same value, in characters that are seen", () => {
   assert.deepEqual(JSON.parse(text), value);
 });
 
-Deno.test("describeFailure() shows words of others in characters that are seen", () => {
+Deno.test("describeFailure() escapes control characters in the message", () => {
   const error = new ProglogError("not_found", "no \x1b[2Jnode \u202e");
   assert.match(describeFailure(error).text, /no \\u\{1b\}\[2Jnode \\u\{202e\}/);
 });
 
-Deno.test("printRemark() shows a terminal nothing that it would act on", async () => {
+Deno.test("printRemark() escapes terminal control sequences", async () => {
   const module =
     new URL("../../../cli/terminal/output.ts", import.meta.url).href;
   const code = `import { printRemark } from "${module}";

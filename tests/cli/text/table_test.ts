@@ -1,3 +1,5 @@
+// Tests of table layout and word wrapping.
+
 import assert from "node:assert/strict";
 import { buildProgram } from "../../../cli/main.ts";
 import { table, wrapped } from "../../../cli/text/table.ts";
@@ -7,7 +9,7 @@ const ROWS = [
   ["orders", "100 .. 199", "100", "12 MB"],
 ];
 
-Deno.test("table() leaves out spare columns until a line fits, and no others", () => {
+Deno.test("table() drops only as many optional columns as needed to fit", () => {
   const spare = ["OFFSETS", "SIZE"];
   const at = (width: number) => table(ROWS, { width, spare, right: [2] });
   assert.deepEqual(at(Infinity), [
@@ -19,7 +21,7 @@ Deno.test("table() leaves out spare columns until a line fits, and no others", (
   assert.deepEqual(at(5), ["LOG     RECORDS", "orders      100"]);
 });
 
-Deno.test("table() shortens names in the middle where no column is spare", () => {
+Deno.test("table() elides the middle of names if no column can be dropped", () => {
   const rows = [["LOG", "RECORDS"], ["devices/thermostat-1/temperature", "12"]];
   assert.deepEqual(table(rows, { width: 24 }), [
     "LOG              RECORDS",
@@ -27,13 +29,13 @@ Deno.test("table() shortens names in the middle where no column is spare", () =>
   ]);
 });
 
-Deno.test("wrapped() ends lines between words, and keeps long words", () => {
+Deno.test("wrapped() breaks lines at spaces and does not split long words", () => {
   assert.deepEqual(wrapped("a leader of 3", 8), ["a leader", "of 3"]);
   assert.deepEqual(wrapped("see 127.0.0.1:8400", 8), ["see", "127.0.0.1:8400"]);
   assert.deepEqual(wrapped("", 8), [""]);
 });
 
-Deno.test("help of a narrow terminal has descriptions below their terms", async () => {
+Deno.test("the help puts descriptions below their terms on a narrow terminal", async () => {
   const program = await buildProgram("trim");
   const trim = program.commands.find((command) => command.name() === "trim");
   trim?.configureOutput({ getOutHelpWidth: () => 40 });

@@ -1,3 +1,5 @@
+// Tests of timestamp parsing.
+
 import assert from "node:assert/strict";
 import {
   parseFrom,
@@ -14,7 +16,7 @@ function moment(text: string): number {
   return parsed.value;
 }
 
-Deno.test("moments are local, also a date alone, unless they name a zone", () => {
+Deno.test("parseMoment() uses local time unless the text has a zone", () => {
   assert.equal(moment("1h30m"), NOW - 5_400_000);
   assert.equal(moment("08:00"), new Date(2026, 0, 31, 8).getTime());
   assert.equal(moment("2026-01-30"), new Date(2026, 0, 30).getTime());
@@ -23,7 +25,7 @@ Deno.test("moments are local, also a date alone, unless they name a zone", () =>
   assert.equal(moment(localTime(NOW)), NOW);
 });
 
-Deno.test("moments are read in the forms of log files", () => {
+Deno.test("parseMoment() accepts common log file formats", () => {
   const written = Date.UTC(2026, 0, 30, 8, 30);
   assert.equal(moment("2026-01-30 08:30:00 UTC"), written);
   assert.equal(moment("2026-01-30 08:30:00,123 UTC"), written + 123);
@@ -39,7 +41,7 @@ Deno.test("moments are read in the forms of log files", () => {
   );
 });
 
-Deno.test("what is no moment is refused with one that is", () => {
+Deno.test("parseMoment() rejects invalid text and gives an example", () => {
   for (
     const text of ["yesterday", "25", "2026-13-01", "2026-01-30T99:00", ""]
   ) {
@@ -48,17 +50,17 @@ Deno.test("what is no moment is refused with one that is", () => {
   }
 });
 
-Deno.test("consume refuses a time that is still to come, which nothing was appended since", () => {
+Deno.test("parseSince() and parseFrom() reject a time in the future", () => {
   const midnight = new Date(2026, 0, 31, 0, 30).getTime();
   const evening = parseSince("23:30", midnight);
   assert.ok(!evening.ok && evening.message.includes("is in the future"));
-  // The clock of another machine may be ahead.
+  // A small clock skew is tolerated.
   assert.ok(parseSince(localTime(midnight + 1_000), midnight).ok);
   const at = parseFrom(`@${localTime(Date.now() + 3_600_000)}`);
   assert.ok(!at.ok && at.message.includes("is in the future"));
 });
 
-Deno.test("dates that do not exist are errors in every option that takes a time", () => {
+Deno.test("every time parser rejects dates that do not exist", () => {
   const parsers = [parseMoment, parseSince, parseBefore, parseFrom];
   const dates = [
     "2025-02-30",
@@ -79,7 +81,7 @@ Deno.test("dates that do not exist are errors in every option that takes a time"
   assert.equal(moment("2025-12-31T24:00:00Z"), Date.UTC(2026, 0, 1));
 });
 
-Deno.test("a local time that daylight saving time skips is an error", async () => {
+Deno.test("parseMoment() rejects a local time that daylight saving time skips", async () => {
   const times = new URL("../../../cli/text/times.ts", import.meta.url);
   const texts = [
     "2025-09-07 00:30",

@@ -1,3 +1,5 @@
+// Tests of the parsers for durations, sizes, addresses and integers.
+
 import assert from "node:assert/strict";
 import { formatEndpoint } from "../../../core/address.ts";
 import { parseAgent } from "../../../cli/options/options.ts";
@@ -12,34 +14,34 @@ import { fc } from "../../support/property.ts";
 function valueOf<T>(
   parsed: { ok: true; value: T } | { ok: false; message: string },
 ): T | string {
-  return parsed.ok ? parsed.value : "refused";
+  return parsed.ok ? parsed.value : "invalid";
 }
 
-Deno.test("parseDurationMs() reads units and their sums", () => {
-  const rows: [string, number | "refused"][] = [
+Deno.test("parseDurationMs() parses single and combined units", () => {
+  const rows: [string, number | "invalid"][] = [
     ["250ms", 250],
     ["5s", 5000],
     ["1.5s", 1500],
     ["1h30m", 5_400_000],
     ["7d", 604_800_000],
     ["0", 0],
-    ["5", "refused"],
-    ["-5s", "refused"],
-    ["5 s", "refused"],
-    ["s", "refused"],
-    ["", "refused"],
+    ["5", "invalid"],
+    ["-5s", "invalid"],
+    ["5 s", "invalid"],
+    ["s", "invalid"],
+    ["", "invalid"],
     ["2w", 1_209_600_000],
-    ["5y", "refused"],
-    ["1e3s", "refused"],
-    ["99999999999999999d", "refused"],
+    ["5y", "invalid"],
+    ["1e3s", "invalid"],
+    ["99999999999999999d", "invalid"],
   ];
   for (const [text, expected] of rows) {
     assert.equal(valueOf(parseDurationMs(text)), expected, text);
   }
 });
 
-Deno.test("parseSizeBytes() tells 1000 from 1024", () => {
-  const rows: [string, number | "refused"][] = [
+Deno.test("parseSizeBytes() distinguishes decimal and binary units", () => {
+  const rows: [string, number | "invalid"][] = [
     ["1024", 1024],
     ["64KiB", 65_536],
     ["64 KiB", 65_536],
@@ -48,76 +50,76 @@ Deno.test("parseSizeBytes() tells 1000 from 1024", () => {
     ["10Gi", 10_737_418_240],
     ["10GB", 1e10],
     ["0", 0],
-    ["", "refused"],
-    ["MiB", "refused"],
-    ["-1", "refused"],
-    ["1XB", "refused"],
-    ["1constructor", "refused"],
-    ["9e15", "refused"],
-    ["9999999TiB", "refused"],
+    ["", "invalid"],
+    ["MiB", "invalid"],
+    ["-1", "invalid"],
+    ["1XB", "invalid"],
+    ["1constructor", "invalid"],
+    ["9e15", "invalid"],
+    ["9999999TiB", "invalid"],
   ];
   for (const [text, expected] of rows) {
     assert.equal(valueOf(parseSizeBytes(text)), expected, text);
   }
 });
 
-Deno.test("parseHostPort() reads names, addresses and brackets", () => {
+Deno.test("parseHostPort() parses host names, IPv4 and bracketed IPv6 addresses", () => {
   const rows: [string, string][] = [
     ["127.0.0.1:8400", "127.0.0.1:8400"],
     ["log.example.net:1", "log.example.net:1"],
     ["[::1]:8400", "[::1]:8400"],
     [":8400", "127.0.0.1:8400"],
     ["localhost:0", "localhost:0"],
-    ["localhost", "refused"],
-    ["localhost:", "refused"],
-    ["localhost:65536", "refused"],
-    ["::1:8400", "refused"],
-    ["http://localhost:1", "refused"],
-    ["a b:1", "refused"],
+    ["localhost", "invalid"],
+    ["localhost:", "invalid"],
+    ["localhost:65536", "invalid"],
+    ["::1:8400", "invalid"],
+    ["http://localhost:1", "invalid"],
+    ["a b:1", "invalid"],
   ];
   for (const [text, expected] of rows) {
     const parsed = parseHostPort(text);
     assert.equal(
-      parsed.ok ? formatEndpoint(parsed.value) : "refused",
+      parsed.ok ? formatEndpoint(parsed.value) : "invalid",
       expected,
       text,
     );
   }
 });
 
-Deno.test("parseAgent() takes a host alone, and a URL with its port", () => {
+Deno.test("parseAgent() accepts a bare host, or a URL with a port", () => {
   const rows: [string, string][] = [
     ["log1", "log1:8400"],
     ["log1:9400", "log1:9400"],
     ["https://log1:8400", "log1:8400"],
     ["http://[::1]:8400/", "[::1]:8400"],
-    ["https://log1", "refused"],
-    ["https://log1:8400/x", "refused"],
+    ["https://log1", "invalid"],
+    ["https://log1:8400/x", "invalid"],
   ];
   for (const [text, expected] of rows) {
     const parsed = parseAgent(text);
-    const address = parsed.ok ? formatEndpoint(parsed.value) : "refused";
+    const address = parsed.ok ? formatEndpoint(parsed.value) : "invalid";
     assert.equal(address, expected, text);
   }
 });
 
-Deno.test("parseWholeNumber() keeps to its range", () => {
+Deno.test("parseWholeNumber() enforces its range", () => {
   const range = { min: 1, max: 10 };
-  const rows: [string, number | "refused"][] = [
+  const rows: [string, number | "invalid"][] = [
     ["1", 1],
     ["10", 10],
-    ["0", "refused"],
-    ["11", "refused"],
-    ["1.5", "refused"],
-    ["1e0", "refused"],
-    ["", "refused"],
+    ["0", "invalid"],
+    ["11", "invalid"],
+    ["1.5", "invalid"],
+    ["1e0", "invalid"],
+    ["", "invalid"],
   ];
   for (const [text, expected] of rows) {
     assert.equal(valueOf(parseWholeNumber(text, range)), expected, text);
   }
 });
 
-Deno.test("the parsers answer any text without throwing", () => {
+Deno.test("the parsers never throw, and quote invalid input in their message", () => {
   fc.assert(fc.property(fc.string(), (text) => {
     for (const parse of [parseDurationMs, parseSizeBytes, parseHostPort]) {
       const parsed = parse(text);

@@ -1,4 +1,4 @@
-/** Settings with contexts, as `proglog config` shows and checks them. */
+/** Tests of config file contexts, validation and the JSON Schema. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { buildProgram } from "../../../../cli/main.ts";
@@ -25,7 +25,10 @@ contexts:
     timeout: 1s
 `;
 
-/** What `proglog status` would do with this file in its config directory. */
+/**
+ * Returns the settings that `proglog status` would use with FILE as the default
+ * config file.
+ */
 async function statusWith(args: string[], env: Record<string, string> = {}) {
   const directory = Deno.makeTempDirSync();
   try {
@@ -45,7 +48,7 @@ async function statusWith(args: string[], env: Record<string, string> = {}) {
   }
 }
 
-Deno.test("a context names cluster and user, and counts more than the rest of the file", async () => {
+Deno.test("a context selects the cluster and user, and overrides the top level of the file", async () => {
   assert.deepEqual(await statusWith([]), {
     addrs: ["log1:8400", "log2:8400"],
     timeoutMs: 3_000,
@@ -68,7 +71,7 @@ Deno.test("a context names cluster and user, and counts more than the rest of th
   );
 });
 
-Deno.test("an end of a copy has the settings of its own cluster alone", async () => {
+Deno.test("namedEndOf() uses only the settings of the named cluster", async () => {
   const directory = Deno.makeTempDirSync();
   try {
     const path = join(directory, "config.yaml");
@@ -102,7 +105,7 @@ Deno.test("an end of a copy has the settings of its own cluster alone", async ()
   }
 });
 
-Deno.test("config check names every fault of a file, with the nearest key", async () => {
+Deno.test("faultsOf() reports every error in a file and suggests similar keys", async () => {
   const program = await buildProgram();
   assert.deepEqual(faultsOf(program, parseConfig(FILE, "f")), []);
   const faults = faultsOf(
@@ -119,7 +122,7 @@ Deno.test("config check names every fault of a file, with the nearest key", asyn
   assert.match(faults[4]!, /unknown key ass in f/);
 });
 
-Deno.test("the schema has every option that a file may set, and contexts", async () => {
+Deno.test("schemaOf() includes every option that a file may set, and contexts", async () => {
   const program = await buildProgram();
   const schema = schemaOf(program) as {
     properties: Record<string, { type?: unknown; default?: unknown }>;
@@ -134,6 +137,6 @@ Deno.test("the schema has every option that a file may set, and contexts", async
     .map((name) => schema.properties[name]?.default);
   assert.deepEqual(defaults, [
     ...["10s", 8400, "127.0.0.1:8401", "always"],
-    undefined, // Each workload has its own.
+    undefined, // The default differs between workloads.
   ]);
 });

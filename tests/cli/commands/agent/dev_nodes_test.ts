@@ -1,7 +1,9 @@
+// Tests of how `proglog dev` reports leader changes.
+
 import assert from "node:assert/strict";
 import { Leaders } from "../../../../cli/commands/agent/dev_nodes.ts";
 
-Deno.test("Leaders times an election from when the old leader last led", async () => {
+Deno.test("Leaders measures an election from the last time the old leader was seen leading", async () => {
   const nodes = ["a", "b"].map((name) => ({ name, isRunning: true }));
   let [nowMs, leaderName] = [0, ""];
   const status = () => Promise.resolve({ logs: [{ raft: { leaderName } }] });

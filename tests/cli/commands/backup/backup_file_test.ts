@@ -1,4 +1,4 @@
-/** A backup of one agent, restored into another: files, refusals, what is kept. */
+/** Tests that back up one agent and restore the backup into another. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { isProglogError } from "../../../../core/errors.ts";
@@ -67,7 +67,7 @@ async function restore(client: ProglogClient, path: string) {
   return count;
 }
 
-/** Two logs, of which one was trimmed, and a cursor. */
+/** Fills two logs, trims one of them, and creates a cursor. */
 async function fill(client: ProglogClient) {
   await client.logs.create("orders/eu", { labels: { team: "shop" } });
   const headers = [{ name: "kind", value: utf8.encode("x") }];
@@ -116,7 +116,7 @@ Deno.test("a restored cluster has the same records, times, logs and cursors", as
   });
 });
 
-Deno.test("a backup of some logs has nothing of the others", async () => {
+Deno.test("a backup of selected logs excludes the records and cursors of other logs", async () => {
   await inDirectory(async (directory) => {
     const path = join(directory, "one.backup");
     await onAgent(directory, "old", async (running) => {
@@ -145,7 +145,7 @@ Deno.test("a backup of some logs has nothing of the others", async () => {
   });
 });
 
-Deno.test("a restore that broke goes on, and nobody writes in between", async () => {
+Deno.test("an interrupted restore resumes, and writes are rejected until it completes", async () => {
   await inDirectory(async (directory) => {
     const path = join(directory, "one.backup");
     let before: unknown[] = [];
@@ -160,10 +160,10 @@ Deno.test("a restore that broke goes on, and nobody writes in between", async ()
       const { backups } = breaking;
       const go = backups.restoreRecords.bind(backups);
       backups.restoreRecords = async (backupId, batch) => {
-        if (batch.baseOffset === 7) throw new Error("the line went dead");
+        if (batch.baseOffset === 7) throw new Error("connection lost");
         return await go(backupId, batch);
       };
-      await assert.rejects(restore(breaking, path), /went dead/);
+      await assert.rejects(restore(breaking, path), /connection lost/);
       const addrs = [running.address];
       await using hasty = createClient({ addrs, timeoutMs: 300 });
       await assert.rejects(
@@ -178,7 +178,7 @@ Deno.test("a restore that broke goes on, and nobody writes in between", async ()
   });
 });
 
-Deno.test("inspectBackup() finds every damaged byte, and every cut", async () => {
+Deno.test("inspectBackup() detects any corrupted byte and any truncation", async () => {
   await inDirectory(async (directory) => {
     const path = join(directory, "one.backup");
     await onAgent(directory, "old", async (running) => {
@@ -201,7 +201,7 @@ Deno.test("inspectBackup() finds every damaged byte, and every cut", async () =>
       await refuses(bytes, `byte ${at}`);
     }
     for (let end = 0; end < whole.length; end += 7) {
-      await refuses(whole.slice(0, end), `cut at ${end}`);
+      await refuses(whole.slice(0, end), `truncated at ${end}`);
     }
     await Deno.writeFile(path, whole);
     assert.equal((await inspectBackup(disk, path)).logs[0]?.nextOffset, 1);

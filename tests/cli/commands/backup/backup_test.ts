@@ -1,8 +1,10 @@
+// Tests of the `backup` and `restore` commands.
+
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { TestCluster } from "../../support/cluster.ts";
 
-Deno.test("backup and restore", async (t) => {
+Deno.test("the backup and restore commands", async (t) => {
   await using cluster = await TestCluster.start();
   await cluster.create("a", "a1", "a2");
   await cluster.create("b", "b1");
@@ -11,18 +13,21 @@ Deno.test("backup and restore", async (t) => {
   await cluster.run(["backup", file]);
   const bytes = await Deno.readFile(file);
 
-  await t.step("ambient settings do not select logs", async () => {
-    await Deno.writeTextFile(path("log.yaml"), "log: a\n");
-    for (
-      const env of [{ PROGLOG_LOG: "a" }, {
-        PROGLOG_CONFIG_FILE: path("log.yaml"),
-      }]
-    ) {
-      const args = ["backup", path("x"), "--force", "--json"];
-      const { out } = await cluster.run(args, env);
-      assert.equal(JSON.parse(out).logs, 3);
-    }
-  });
+  await t.step(
+    "the environment and the config file do not select logs",
+    async () => {
+      await Deno.writeTextFile(path("log.yaml"), "log: a\n");
+      for (
+        const env of [{ PROGLOG_LOG: "a" }, {
+          PROGLOG_CONFIG_FILE: path("log.yaml"),
+        }]
+      ) {
+        const args = ["backup", path("x"), "--force", "--json"];
+        const { out } = await cluster.run(args, env);
+        assert.equal(JSON.parse(out).logs, 3);
+      }
+    },
+  );
 
   await t.step("every pattern must match a log", async () => {
     const args = ["backup", path("y"), "--log", "a", "--log", "typo"];
@@ -57,7 +62,7 @@ Deno.test("backup and restore", async (t) => {
     assert.deepEqual(await cluster.values("pipe"), ["b1"]);
   });
 
-  await t.step("an error names what is wrong with the input", async () => {
+  await t.step("an invalid input is reported with its cause", async () => {
     await Deno.writeFile(path("cut"), gzipSync(bytes).subarray(0, -20));
     await Deno.writeTextFile(path("empty"), "");
     for (

@@ -1,4 +1,6 @@
-/** What verbs about the cluster say besides their answer, with an agent in this process. */
+/**
+ * Tests of `servers`, `members` and `gossip keys` against an in-process agent.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { AgentOptions } from "../../../../net/agent/agent_config.ts";
@@ -26,7 +28,7 @@ async function withAddress(
   }
 }
 
-Deno.test("servers says that an agent is in no cluster yet", () =>
+Deno.test("servers reports an agent that has not joined a cluster", () =>
   withAddress(
     { bootstrap: false, joinSeeds: ["127.0.0.1:1"] },
     async (flags) => {
@@ -36,7 +38,7 @@ Deno.test("servers says that an agent is in no cluster yet", () =>
     },
   ));
 
-Deno.test("members --watch --json has an object a line, and keys use says who needs the key", () =>
+Deno.test("members --watch --json prints one object per line, and keys use mentions gossip.key", () =>
   withAddress({}, async (flags) => {
     const watch = ["members", "--watch", "--json", ...flags];
     const watching = new Deno.Command(Deno.execPath(), {

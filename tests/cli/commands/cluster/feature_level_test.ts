@@ -1,4 +1,7 @@
-/** The feature level as operators and programs see it, with an agent in this process. */
+/**
+ * Tests of the feature level through the CLI and the client, against an
+ * in-process agent.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { initSecurityFiles } from "../../../../net/auth/pki.ts";
@@ -91,7 +94,7 @@ Deno.test("feature-level shows, pins and unpins, and status shows the result", (
     assert.equal(status.nodes[0].supported_feature_level, 3);
   }));
 
-Deno.test("an invalid pin is an error, and leaves the pin as it was", () =>
+Deno.test("an invalid pin is rejected and leaves the pin unchanged", () =>
   withNode(async (node) => {
     const { run, client } = node;
     await runJob(client);
@@ -175,7 +178,7 @@ Deno.test("a backup has the level of its contents, and a restore keeps the targe
     });
   }));
 
-Deno.test("changing the pin needs the permission admin, and is audited", () =>
+Deno.test("changing the pin requires the admin permission and is audited", () =>
   withDirectory(async (directory) => {
     initSecurityFiles({ directory });
     const auditFile = join(directory, "audit.jsonl");

@@ -1,6 +1,6 @@
 /**
- * Copies between two logs of a real agent, whose end is as sudden as a kill: the
- * program never hears of its last append, or never makes it.
+ * Tests of copyLog() between two logs of a real agent. Injected faults simulate
+ * a copy that is killed just before or just after an append.
  */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../../core/errors.ts";
@@ -17,7 +17,10 @@ import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 const text = new TextDecoder();
 const [FROM, TO] = ["orders", "mirror"];
 
-/** What happens to each append, in turn; afterwards they work. */
+/**
+ * The fault to inject into one append. Appends beyond the list of faults
+ * succeed.
+ */
 type Fate = "works" | "dies_before" | "dies_after" | "unknown_after";
 
 interface Run {
@@ -48,7 +51,10 @@ async function withLogs(
   }
 }
 
-/** Answers where it began; throws "killed" where it died. */
+/**
+ * Runs a copy and returns the range that it began with. Throws "killed" for an
+ * injected crash.
+ */
 async function copy(client: ProglogClient, run: Run = {}): Promise<CopyPlace> {
   let begun: CopyPlace | undefined;
   await copyLog({
@@ -84,7 +90,7 @@ function faulty(client: ProglogClient, run: Run): CopyClient {
       const accepted = await client.produce(batch, settings);
       if (fate === "dies_after") throw new Error("killed");
       if (fate === "unknown_after") {
-        throw new ProglogError("outcome_unknown", "The answer was lost");
+        throw new ProglogError("outcome_unknown", "The response was lost");
       }
       return accepted;
     },
@@ -136,7 +142,7 @@ Deno.test("copyLog() keeps values, keys, headers and times", async () => {
   });
 });
 
-Deno.test("copyLog() loses and doubles nothing, wherever it is killed", async () => {
+Deno.test("copyLog() neither loses nor duplicates records when it is killed", async () => {
   await withLogs(async (client) => {
     let end = 0;
     const lives: Fate[][] = [
@@ -157,7 +163,7 @@ Deno.test("copyLog() loses and doubles nothing, wherever it is killed", async ()
   });
 });
 
-Deno.test("copyLog() goes on among the records of others, and two at once copy each record once", async () => {
+Deno.test("copyLog() copies each record once despite concurrent producers and copies", async () => {
   await withLogs(async (client) => {
     await write(client, 0, 10);
     await client.logs.create(TO);
@@ -175,7 +181,7 @@ Deno.test("copyLog() goes on among the records of others, and two at once copy e
   });
 });
 
-Deno.test("copyLog() remembers its place when retention took all, and begins where it is told", async () => {
+Deno.test("copyLog() starts at the given offset, and keeps its position when either log is trimmed", async () => {
   await withLogs(async (client) => {
     await write(client, 0, 6);
     assert.equal((await copy(client, { start: 2 })).next, 2);
@@ -191,7 +197,7 @@ Deno.test("copyLog() remembers its place when retention took all, and begins whe
   });
 });
 
-Deno.test("copyLog() goes on where it was among records that came by way of another copy", async () => {
+Deno.test("copyLog() ignores the checkpoints of records that arrived through another copy", async () => {
   await withLogs(async (client) => {
     const through = { from: FROM, to: "between" };
     await write(client, 0, 3);
@@ -213,9 +219,9 @@ Deno.test("copyLog() goes on where it was among records that came by way of anot
   });
 });
 
-Deno.test("copyLog() copies the largest record there may be", async () => {
+Deno.test("copyLog() copies a record of the maximum size", async () => {
   const recordBytesMax = 1_000;
-  // Tag and length, of the record and of its value.
+  // Six bytes are the tags and lengths of the record and its value.
   const largest = new Uint8Array(recordBytesMax - 6);
   await withLogs(async (client) => {
     await client.produce(["0", largest], { log: FROM });

@@ -1,3 +1,5 @@
+// Tests of the `copy` command within one cluster.
+
 import assert from "node:assert/strict";
 import { TestCluster } from "../../support/cluster.ts";
 
@@ -12,19 +14,22 @@ Deno.test("copy", async (t) => {
     assert.match(err, /no log matches "typo\/\*"/);
   });
 
-  await t.step("reports lost records once, also by pattern", async () => {
-    await cluster.create("gap/a", "1");
-    const forms = [["gap/a", "one"], ["gap/*", "many/*"]] as const;
-    for (const [from, to] of forms) await copy(from, to);
-    await cluster.client.produce(["2", "3"], { log: "gap/a" });
-    await cluster.client.trim({ log: "gap/a", before: 3 });
-    for (const [from, to] of forms) {
-      assert.match((await copy(from, to)).err, /deleted 2 records of gap\/a/);
-      assert.equal((await copy(from, to)).err, "");
-    }
-  });
+  await t.step(
+    "reports lost records once, for a single log and for a pattern",
+    async () => {
+      await cluster.create("gap/a", "1");
+      const forms = [["gap/a", "one"], ["gap/*", "many/*"]] as const;
+      for (const [from, to] of forms) await copy(from, to);
+      await cluster.client.produce(["2", "3"], { log: "gap/a" });
+      await cluster.client.trim({ log: "gap/a", before: 3 });
+      for (const [from, to] of forms) {
+        assert.match((await copy(from, to)).err, /deleted 2 records of gap\/a/);
+        assert.equal((await copy(from, to)).err, "");
+      }
+    },
+  );
 
-  await t.step("keeps a closed stream, also at other offsets", async () => {
+  await t.step("keeps a stream closed when its offsets shift", async () => {
     const url = (log: string) => `http://${cluster.address}/v1/stream/${log}`;
     const created = await fetch(url("s/a"), {
       method: "PUT",
@@ -53,14 +58,17 @@ Deno.test("copy", async (t) => {
     }
   });
 
-  await t.step("names the target, and warns of a similar context", async () => {
-    await Deno.writeTextFile(
-      `${cluster.directory}/config.yaml`,
-      `contexts: { backup: { addr: "${cluster.address}" } }`,
-    );
-    await cluster.create("nginx", "1");
-    const { out, err } = await copy("nginx", "bakup/nginx");
-    assert.match(err, /"bakup" is not a context \(did you mean "backup"\?\)/);
-    assert.ok(out.includes(`is bakup/nginx at ${cluster.address}`), out);
-  });
+  await t.step(
+    "prints the target, and warns about a misspelled context",
+    async () => {
+      await Deno.writeTextFile(
+        `${cluster.directory}/config.yaml`,
+        `contexts: { backup: { addr: "${cluster.address}" } }`,
+      );
+      await cluster.create("nginx", "1");
+      const { out, err } = await copy("nginx", "bakup/nginx");
+      assert.match(err, /"bakup" is not a context \(did you mean "backup"\?\)/);
+      assert.ok(out.includes(`is bakup/nginx at ${cluster.address}`), out);
+    },
+  );
 });

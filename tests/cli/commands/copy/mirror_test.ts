@@ -1,4 +1,7 @@
-/** Mirrors between two clusters, through events that affect their logs. */
+/**
+ * Tests of mirrors between two clusters, under outages, restores and changes to
+ * their logs.
+ */
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { copyLog } from "../../../../cli/commands/copy/copy_log.ts";
@@ -89,25 +92,28 @@ Deno.test("a mirror", async (t) => {
     }
   }
 
-  await t.step("outlasts outages, and reports a trim meanwhile", async () => {
-    await source.create("outage/a", "1");
-    await using mirror = startMirror(source, target, "outage/*");
-    await hasValues(target, "outage/a", ["1"]);
-    for (const [role, cluster] of clusters) {
-      await cluster.stop();
-      const { retries } = mirror.events;
-      await until(() => mirror.events.retries > retries);
-      if (role === "target") {
-        await source.client.produce(["2", "3"], { log: "outage/a" });
-        await source.client.trim({ log: "outage/a", before: 2 });
+  await t.step(
+    "survives outages, and reports records trimmed during them",
+    async () => {
+      await source.create("outage/a", "1");
+      await using mirror = startMirror(source, target, "outage/*");
+      await hasValues(target, "outage/a", ["1"]);
+      for (const [role, cluster] of clusters) {
+        await cluster.stop();
+        const { retries } = mirror.events;
+        await until(() => mirror.events.retries > retries);
+        if (role === "target") {
+          await source.client.produce(["2", "3"], { log: "outage/a" });
+          await source.client.trim({ log: "outage/a", before: 2 });
+        }
+        await cluster.resume();
       }
-      await cluster.resume();
-    }
-    await hasValues(target, "outage/a", ["1", "3"]);
-    await mirror.warned(/deleted 1 record of outage\/a/);
-  });
+      await hasValues(target, "outage/a", ["1", "3"]);
+      await mirror.warned(/deleted 1 record of outage\/a/);
+    },
+  );
 
-  await t.step("with failsOnOutage ends during an outage", async () => {
+  await t.step("fails during an outage if failsOnOutage is set", async () => {
     await source.create("limit", "1");
     await using mirror = startMirror(source, target, "limit", {
       failsOnOutage: true,
@@ -129,7 +135,7 @@ Deno.test("a mirror", async (t) => {
     await hasValues(target, "trim", ["2"]);
   });
 
-  await t.step("of a pattern follows the logs that match", async () => {
+  await t.step("follows all logs that match a pattern", async () => {
     const start = { start: "latest" };
     await using mirror = startMirror(source, target, "p/*", { start });
     await mirror.warned(/no log matches "p\/\*" yet/);

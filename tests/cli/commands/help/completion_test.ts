@@ -1,9 +1,11 @@
+// Tests of the generated shell completion scripts.
+
 import assert from "node:assert/strict";
 import { completionScript } from "../../../../cli/commands/help/completion.ts";
 import { harmless } from "../../../../cli/commands/help/completion_values.ts";
 import { buildProgram } from "../../../../cli/main.ts";
 
-/** What bash would offer for the last of these words. */
+/** Returns the completions that bash offers for the last word. */
 async function offered(...words: string[]): Promise<string[]> {
   const script = completionScript(await buildProgram(), "bash");
   const quoted = words.map((word) => `'${word}'`).join(" ");
@@ -18,7 +20,7 @@ async function offered(...words: string[]): Promise<string[]> {
   return new TextDecoder().decode(stdout).trim().split(" ");
 }
 
-Deno.test("completionScript() completes verbs, verbs below and options in bash", async () => {
+Deno.test("completionScript() completes commands, subcommands and options in bash", async () => {
   assert.ok((await offered("proglog", "")).includes("certs"));
   assert.deepEqual(await offered("proglog", "cer"), ["certs"]);
   assert.deepEqual(await offered("proglog", "certs", "i"), ["init", "issue"]);
@@ -31,7 +33,7 @@ Deno.test("completionScript() completes verbs, verbs below and options in bash",
   );
 });
 
-Deno.test("completionScript() names every verb for every shell", async () => {
+Deno.test("completionScript() includes every command for every shell", async () => {
   const program = await buildProgram();
   for (const shell of ["bash", "zsh", "fish"] as const) {
     const script = completionScript(program, shell);
@@ -42,7 +44,7 @@ Deno.test("completionScript() names every verb for every shell", async () => {
   assert.ok(completionScript(program, "zsh").startsWith("#compdef proglog\n"));
 });
 
-Deno.test("completionScript() completes the values that an option may have", async () => {
+Deno.test("completionScript() completes the choices of an option", async () => {
   assert.deepEqual(await offered("proglog", "consume", "--consistency", "l"), [
     "local",
     "leader",
@@ -54,12 +56,12 @@ Deno.test("completionScript() completes the values that an option may have", asy
   ]);
 });
 
-Deno.test("harmless() offers nothing to a shell that it would run", () => {
+Deno.test("harmless() removes names that contain shell metacharacters", () => {
   const names = ["orders/eu-1", "$(id)", "`id`", "a b", "x;id", "a@b.c", "*"];
   assert.deepEqual(harmless(names), ["orders/eu-1", "a@b.c"]);
 });
 
-Deno.test("completionScript() asks for names of logs and users at the Tab", async () => {
+Deno.test("completionScript() looks up log and user names at completion time", async () => {
   const program = await buildProgram();
   for (const shell of ["bash", "fish"] as const) {
     const script = completionScript(program, shell);

@@ -1,9 +1,11 @@
+// Tests of the --before option of `proglog trim`.
+
 import assert from "node:assert/strict";
 import { parseBefore } from "../../../../cli/commands/logs/trim.ts";
 
 const NOW = new Date(2026, 0, 31, 12, 30).getTime();
 
-Deno.test("parseBefore() takes an offset, or a time that has been", () => {
+Deno.test("parseBefore() accepts an offset or a past time", () => {
   const rows: readonly [string, number | Date][] = [
     ["1000000", 1_000_000],
     ["2h", new Date(NOW - 7_200_000)],
@@ -16,7 +18,7 @@ Deno.test("parseBefore() takes an offset, or a time that has been", () => {
   }
 });
 
-Deno.test("parseBefore() refuses a time that is still to come, which would take all", () => {
+Deno.test("parseBefore() rejects a future time and invalid text", () => {
   const evening = parseBefore("20:00", NOW);
   assert.ok(!evening.ok && evening.message.includes("is in the future"));
   const word = parseBefore("yesterday", NOW);

@@ -1,4 +1,7 @@
-/** What `proglog doctor` says of nodes that run and are reached by nobody. */
+/**
+ * Tests of how `proglog doctor` diagnoses a running node that clients cannot
+ * connect to.
+ */
 import assert from "node:assert/strict";
 import type { NodeLook } from "../../../../cli/commands/monitor/cluster_snapshot.ts";
 import { ofNodes } from "../../../../cli/commands/monitor/diagnoses.ts";
@@ -11,12 +14,12 @@ import {
 } from "../../../support/agent_in_process.ts";
 import { LINUX, testWith } from "../../../support/requirements.ts";
 
-/** On the loopback, and in no certificate. */
+/** A loopback address that is not in any certificate. */
 const HOST = "127.0.0.2";
 
 testWith(
   LINUX,
-  "doctor says that a certificate does not have the name of its node",
+  "doctor reports a certificate that lacks the address of its node",
   async () => {
     const directory = Deno.makeTempDirSync({ prefix: "proglog_doctor_" });
     try {

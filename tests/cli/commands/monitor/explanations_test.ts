@@ -1,4 +1,7 @@
-/** Causes told from log lines; that real nodes write these lines is shown in e2e. */
+/**
+ * Tests of explain() on synthetic log events. End-to-end tests verify that real
+ * nodes log these events.
+ */
 import assert from "node:assert/strict";
 import { explain } from "../../../../cli/commands/monitor/explanations.ts";
 import type { TimelineEvent } from "../../../../cli/commands/monitor/timeline.ts";
@@ -20,7 +23,7 @@ const NEXT: readonly Line[] = [
   [100.1, "c", "leader changed", { leader: "b", term: 2 }],
 ];
 
-/** When each process began, unless it is said: -1. */
+/** The start time of each node's process, in seconds. The default is -1. */
 type Started = Partial<Record<"a" | "b" | "c", number>>;
 
 function whyOf(lines: readonly Line[], started: Started = {}) {
@@ -35,7 +38,7 @@ function whyOf(lines: readonly Line[], started: Started = {}) {
       message,
       fields,
     }))
-    // The lines of an earlier process are lost with it.
+    // A restart loses the events of the previous process.
     .filter(({ node, timeMs }) => timeMs >= (startedMs.get(node) ?? 0))
     .sort((x, y) => x.timeMs - y.timeMs);
   const what = "b took over from a (term 2)";
@@ -45,19 +48,19 @@ function whyOf(lines: readonly Line[], started: Started = {}) {
 
 const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
   [
-    "a kill, and a start later",
+    "a killed leader that is restarted later",
     [],
     /^the process of a ended .* 20 s later/,
     { a: 120 },
   ],
   [
-    "an end in order",
+    "a graceful shutdown",
     [[98, "c", "member leave", { member: "a" }]],
     /^a was shut down gracefully/,
     { a: 120 },
   ],
   [
-    "a transfer",
+    "a leadership transfer",
     [[99, "a", "an operator's call", {
       act: "TransferLeader",
       subject: "root",
@@ -65,17 +68,17 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
     /^root transferred leadership/,
   ],
   [
-    "a node that was drained",
+    "a drained leader",
     [[101, "a", "an operator's call", { act: "Drain", subject: "root" }]],
     /^root drained a/,
   ],
   [
-    "another node that was drained",
+    "that the drain of another node is unrelated",
     [[101, "c", "an operator's call", { act: "Drain", subject: "root" }]],
     /^a was running, but could not reach a majority/,
   ],
   [
-    "a node that was taken back into service",
+    "that the end of a drain is unrelated",
     [[99, "a", "an operator's call", {
       act: "Drain",
       end: true,
@@ -92,7 +95,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
     /^a was running, but could not reach a majority.*losing packets/,
   ],
   [
-    "a disk that stalls",
+    "a stalled disk",
     [
       [98, "a", "stepped down", { reason: "disk_stalled", term: 1 }],
       [101, "a", "syncs of the log are slow", { last_ms: 2_000 }],
@@ -108,14 +111,14 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
     /^the disk of a stopped accepting records: No space left/,
   ],
   [
-    "a disk with little room left",
+    "a disk that is low on space",
     [[98, "a", "left the lead to a node with a better disk", {
       disk: "low",
     }]],
     /^the disk of a stopped accepting records/,
   ],
   [
-    "a pause",
+    "a paused process",
     [
       [103, "a", "the process stood still", { took_ms: 8_000 }],
       [103, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
@@ -132,7 +135,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
     { b: 98, c: 99 },
   ],
   [
-    "a majority that was killed, and of which one is still away",
+    "a killed majority of which one node is still down",
     [
       [90, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
       [94, "a", "member failed", { member: "b" }],
@@ -142,7 +145,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
     { b: 99, c: 4_000 },
   ],
   [
-    "a majority that stood still",
+    "a stalled majority",
     [
       [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
       [98, "b", "the process stood still", { took_ms: 5_000 }],
@@ -151,7 +154,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
     /^b and c stalled: a had no majority/,
   ],
   [
-    "a cut beside one node that was down",
+    "a partition while one node is down",
     [
       [96, "a", "stepped down", { reason: "quorum_lost", term: 1 }],
       [97, "a", "member failed", { member: "c" }],
@@ -160,7 +163,7 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
     { c: 98 },
   ],
   [
-    "a cut before all nodes were restarted in order",
+    "that a later restart lost the evidence",
     [
       [96, "b", "member failed", { member: "a" }],
       [105, "b", "member join", { member: "a" }],
@@ -170,24 +173,24 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
     { a: 3_601 },
   ],
   [
-    "a pause that was over long before",
+    "that a much earlier pause is unrelated",
     [[78, "a", "the process stood still", { took_ms: 2_000 }]],
     /^a was running, but could not reach a majority/,
   ],
   [
-    "a cut",
+    "a partition",
     [[98, "a", "stepped down", { reason: "quorum_lost", term: 1 }]],
     /^a was running, but could not reach a majority/,
   ],
 ];
 
 for (const [name, lines, why, started] of CASES) {
-  Deno.test(`explain() knows ${name}`, () => {
+  Deno.test(`explain() recognizes ${name}`, () => {
     assert.match(whyOf(lines, started), why);
   });
 }
 
-Deno.test("explain() says that a leader does not answer, and has nothing to say of a first election", () => {
+Deno.test("explain() reports nothing for the first election", () => {
   const events = LEADS.map(([atS, node, message, fields = {}]) => ({
     timeMs: atS,
     node,
@@ -197,7 +200,7 @@ Deno.test("explain() says that a leader does not answer, and has nothing to say 
   assert.deepEqual(explain({ events, startedMs: new Map() }), []);
 });
 
-Deno.test("explain() names a leader whose name nobody knew when it was elected", () => {
+Deno.test("explain() resolves the name of a leader that was logged only by its ID", () => {
   const line = (
     timeMs: number,
     node: string,
@@ -219,7 +222,7 @@ Deno.test("explain() names a leader whose name nobody knew when it was elected",
   assert.match(change.why, /^the process of a ended without a log line/);
 });
 
-Deno.test("explain() guesses nothing of a leader whose lines reach back less far", () => {
+Deno.test("explain() does not guess a cause if the leader's events are no longer kept", () => {
   const leads = (timeMs: number, leader: string, term: number) => ({
     timeMs,
     node: "b",
@@ -236,7 +239,7 @@ Deno.test("explain() guesses nothing of a leader whose lines reach back less far
   );
 });
 
-Deno.test("explain() lays a transfer to the change that it made, not to the next", () => {
+Deno.test("explain() attributes a transfer to the change that it caused, not to the next one", () => {
   const leads = (timeMs: number, leader: string, term: number) => ({
     timeMs,
     node: "b",
@@ -257,7 +260,7 @@ Deno.test("explain() lays a transfer to the change that it made, not to the next
   assert.match(second!.why, /^b was running, but could not reach a majority/);
 });
 
-Deno.test("explain() tells a stall that cost nobody the lead once, with its cause", () => {
+Deno.test("explain() reports each stall without a leader change once", () => {
   const line = (atS: number, message: string, fields = {}) => ({
     timeMs: atS * 1_000,
     node: "b",
@@ -279,7 +282,7 @@ Deno.test("explain() tells a stall that cost nobody the lead once, with its caus
   ]);
 });
 
-Deno.test("explain() tells a refusal of appends once, whatever else fails meanwhile", () => {
+Deno.test("explain() reports a period of rejected appends once, even if other checks change", () => {
   const line = (atS: number, message: string, problem = "") => ({
     timeMs: atS * 1_000,
     node: "b",

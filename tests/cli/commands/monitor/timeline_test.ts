@@ -1,7 +1,9 @@
+// Tests of the merged event timeline of `proglog explain`.
+
 import assert from "node:assert/strict";
 import { withNames } from "../../../../cli/commands/monitor/timeline.ts";
 
-Deno.test("withNames() puts names where a node was known by its id alone", () => {
+Deno.test("withNames() replaces node IDs with names, except in ID fields", () => {
   const fields = { leader: "3f78", leader_id: "3f78", term: 2, peer: "x" };
   const names = new Map([["3f78", "node-1"]]);
   assert.deepEqual(withNames(fields, names), { ...fields, leader: "node-1" });

@@ -1,4 +1,4 @@
-/** The screen of `proglog top`, drawn from made-up samples. */
+/** Tests of the `proglog top` screen, rendered from synthetic samples. */
 import assert from "node:assert/strict";
 import type { NodeLook } from "../../../../cli/commands/monitor/cluster_snapshot.ts";
 import type { Sample } from "../../../../cli/commands/monitor/top_sample.ts";
@@ -82,7 +82,7 @@ function textOf(view: View, size = { columns: 80, rows: 24 }): string {
   return topLines(view, size).map(({ text }) => text).join("\n");
 }
 
-Deno.test("topLines() has rates, the times of syncs, and who is missing in red", () => {
+Deno.test("topLines() shows rates and sync latency, and marks a failed node in red", () => {
   const text = textOf(VIEW);
   assert.match(text, /^in 1,500\/s/m);
   assert.match(text, /^log1 +leader +- +0\.1ms +0\.2ms/m);
@@ -92,7 +92,7 @@ Deno.test("topLines() has rates, the times of syncs, and who is missing in red",
   assert.equal(dead?.colour, "red");
 });
 
-Deno.test("topLines() sorts logs by what is asked for, and fits the screen", () => {
+Deno.test("topLines() sorts logs in the selected order and fits the screen", () => {
   assert.match(textOf(VIEW), /\nbb +1,500 .*\na /);
   assert.match(textOf({ ...VIEW, order: "size" }), /\na .*\nbb /);
   const logs = Array.from({ length: 500 }, (_, n) => log(`log-${n}`, n, n));
@@ -102,7 +102,7 @@ Deno.test("topLines() sorts logs by what is asked for, and fits the screen", () 
   assert.match(textOf(many), /LAST RECORD +\(4\d\d more\)/);
 });
 
-Deno.test("topLines() fits 40 columns with the names and what is wrong", () => {
+Deno.test("topLines() keeps names and problems visible at 40 columns", () => {
   const text = textOf(VIEW, { columns: 40, rows: 24 });
   const lines = text.split("\n").map((line) => line.trimEnd());
   assert.deepEqual(lines.filter((line) => line.length > 40), []);
@@ -111,7 +111,7 @@ Deno.test("topLines() fits 40 columns with the names and what is wrong", () => {
   assert.match(text, /^bb +1,500/m);
 });
 
-Deno.test("sparkline() shows the newest, the highest as high as it goes", () => {
+Deno.test("sparkline() shows the newest values, scaled to the largest", () => {
   assert.equal(sparkline([9, 0, 4, 8], 3), "▁▅█");
   assert.equal(sparkline([], 10), "");
 });

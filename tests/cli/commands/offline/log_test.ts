@@ -1,4 +1,4 @@
-/** `proglog log` on real files: what a person and a script see. */
+/** Tests of `proglog log` on real files. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Log } from "../../../../core/log/log.ts";
@@ -7,7 +7,10 @@ import { appendCount } from "../../../core/log/support/log_fixture.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 import { proglog } from "../../support/proglog.ts";
 
-/** A data directory as an agent leaves it, with three records. */
+/**
+ * Calls `run` with a data directory that contains three records and some
+ * unrelated files.
+ */
 async function withData(run: (data: string) => Promise<void>): Promise<void> {
   const data = Deno.makeTempDirSync();
   try {
@@ -28,7 +31,7 @@ async function withData(run: (data: string) => Promise<void>): Promise<void> {
   }
 }
 
-Deno.test("log verify finds the logs in a data directory, a log's and a segments' directory", () =>
+Deno.test("log verify accepts a data, group or segment directory", () =>
   withData(async (data) => {
     const directories = ["", "groups/0", "groups/0/log"];
     for (const directory of directories) {
@@ -49,7 +52,7 @@ Deno.test("log dump prints lines of JSON", () =>
     assert.deepEqual(records.map(({ value }) => value), ["v1", "v2", "v3"]);
   }));
 
-Deno.test("log verify exits 1 and says what to do when a byte has changed", () =>
+Deno.test("log verify exits 1 with a hint if a byte is corrupted", () =>
   withData(async (data) => {
     const directory = join(data, "groups/0/log");
     const [segment] = [...Deno.readDirSync(directory)].filter(({ name }) =>
@@ -68,7 +71,7 @@ Deno.test("log verify exits 1 and says what to do when a byte has changed", () =
     );
   }));
 
-Deno.test("log verify reports a directory that is not there", async () => {
+Deno.test("log verify reports a missing directory", async () => {
   const { code, err } = await proglog(["log", "verify", "/nonexistent"]);
   assert.equal(code, 1);
   assert.match(err, /^proglog: Cannot .*\/nonexistent/);

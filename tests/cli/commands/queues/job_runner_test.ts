@@ -1,3 +1,5 @@
+// Tests of JobRunner with fake jobs and real shell commands.
+
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { JobRunner } from "../../../../cli/commands/queues/job_runner.ts";
@@ -19,7 +21,7 @@ function newJob(script, results, fields = {}) {
   };
 }
 
-Deno.test("JobRunner starts no command until that of a lost job has ended", async () => {
+Deno.test("JobRunner starts no command until the command of a lost job has exited", async () => {
   const directory = await Deno.makeTempDir({ prefix: "proglog_runner_" });
   try {
     const runner = new JobRunner({

@@ -1,4 +1,7 @@
-/** `proglog queues`, and what `doctor`, `health` and `work --requeue` report about queues. */
+/**
+ * Tests of `proglog queues`, and of what `doctor`, `health` and `work
+ * --requeue` report about queues.
+ */
 import assert from "node:assert/strict";
 import { findQueueProblems } from "../../../../cli/shared/queue_findings.ts";
 import { jobTable } from "../../../../cli/commands/queues/queue_jobs.ts";
@@ -135,7 +138,7 @@ Deno.test("health and doctor report dead letters, and health still succeeds", ()
     assert.deepEqual(JSON.parse((await run("health --json")).out).queues, []);
   }));
 
-Deno.test("queues names deleted jobs, and a queue without workers that holds back retention", () =>
+Deno.test("queues reports deleted jobs, and a queue without workers that holds back retention", () =>
   withCli(async (client, run) => {
     await client.queues.put(MAIL);
     await produce(client, ["a", "b", "c"]);
@@ -148,7 +151,7 @@ Deno.test("queues names deleted jobs, and a queue without workers that holds bac
     assert.match((await run("queues")).out, /has deleted 2 open jobs/);
   }));
 
-Deno.test("findQueueProblems() names each problem, and only that one", () => {
+Deno.test("findQueueProblems() reports exactly one finding for each problem", () => {
   const healthy = {
     ...MAIL,
     workers: 1,

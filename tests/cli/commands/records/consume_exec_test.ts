@@ -1,3 +1,5 @@
+// Tests of how `consume --exec` passes records to its command.
+
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { runFor } from "../../../../cli/commands/records/consume_exec.ts";
@@ -33,7 +35,7 @@ Deno.test("runFor() runs the command for each record, and warns of keys that a v
   const runs = runFor(batch, {
     command:
       `echo "$(cat) $PROGLOG_RECORD_OFFSET $PROGLOG_RECORD_COUNT $PROGLOG_RECORD_KEY" >> ${seen}; ` +
-      // An option of a \`proglog\` in the command, if it were set.
+      // These variables would set options of a nested proglog command.
       'test -z "$PROGLOG_OFFSET$PROGLOG_COUNT$PROGLOG_KEY"',
     batchCountMax: undefined,
     printer: new Printer({

@@ -1,4 +1,7 @@
-/** `produce --follow` with real agents: record limits, restores, and changes to its log. */
+/**
+ * Tests of `produce --follow` against real agents: record limits, restores, and
+ * changes to the target log.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
@@ -11,7 +14,10 @@ import {
 } from "../../support/follow_scene.ts";
 import { proglog } from "../../support/proglog.ts";
 
-/** A new cluster of one agent, and followers of the scene's file. */
+/**
+ * Starts a single-node cluster, and calls `test` with helpers for following the
+ * fixture's file.
+ */
 function withCluster(scene: FollowScene, test, overrides = {}) {
   const directory = join(scene.root, crypto.randomUUID());
   const options = agentOptions(directory, { kind: "insecure" });

@@ -1,4 +1,7 @@
-/** What `produce --follow` accepts as its file, its lines and its position file. */
+/**
+ * Tests of how `produce --follow` handles file types, encodings and its
+ * position file.
+ */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { execFileSync } from "node:child_process";
@@ -33,7 +36,9 @@ Deno.test("followFile() makes the same records as produce < FILE", async () => {
     "Latin-1": ["M\xfcller\n", ["M\xfcller"]],
     "binary data": ["a\0b\r\n\0c\n", ["a\0b\r", "\0c"]],
     "CR with a delimiter": ["a\rb\r", ["a", "b"], "\r"],
-    "a mark with a delimiter": ["\xef\xbb\xbfa\r\n", ["\xef\xbb\xbfa\r"], "\n"],
+    "a byte order mark with a delimiter": ["\xef\xbb\xbfa\r\n", [
+      "\xef\xbb\xbfa\r",
+    ], "\n"],
     "UTF-16 with a delimiter": ["\xff\xfea\0\n\0", ["\xff\xfea\0"], "\n\0"],
   };
   for (const [name, [text, records, end]] of Object.entries(rows)) {
@@ -133,7 +138,7 @@ Deno.test("followFile() follows a file with a name of 255 bytes", async () => {
   assert.deepEqual(scene.records, ["1", "2"]);
 });
 
-Deno.test("produce names the cause if it cannot read a file", async () => {
+Deno.test("produce reports why it cannot read a file", async () => {
   await using scene = new FollowScene();
   const [pipe, loop, large] = ["pipe", "loop", "large"].map((one) =>
     scene.path(one)

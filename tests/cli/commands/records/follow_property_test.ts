@@ -1,10 +1,12 @@
 /**
- * `produce --follow` under random writes, rotations, replacements, neighbors, outages and
- * restarts. The model knows only what the test wrote and what it destroyed:
+ * A property test of `produce --follow` under random writes, rotations,
+ * replacements, unrelated files, outages and restarts. The model tracks only
+ * what the test wrote and destroyed, and checks that:
  *
- * 1. No line arrives twice, and no line of another file arrives.
- * 2. Lines arrive in the order of writing. A late line only follows those of its file.
- * 3. A line may be missing only if its file was destroyed, and then with a warning.
+ * 1. No line is appended twice, and no line of an unrelated file is appended.
+ * 2. Lines are appended in write order. A late write to a rotated file is
+ *    ordered only within that file.
+ * 3. A line is missing only if its file was destroyed, and there is a warning.
  * 4. Every warning has such a cause.
  */
 import assert from "node:assert/strict";
@@ -12,7 +14,10 @@ import * as fs from "node:fs";
 import { fc } from "../../../support/property.ts";
 import { FollowScene } from "../../support/follow_scene.ts";
 
-/** The name of the n-th rotation, of which `age` newer ones exist. */
+/**
+ * Rotation naming schemes. Each returns the name of the n-th rotated file when
+ * `age` newer ones exist.
+ */
 const SCHEMES = {
   numbered: (_: number, age: number) => `app.log.${age + 1}`,
   olddir: (_: number, age: number) => `old/app.log.${age + 1}`,
@@ -61,10 +66,17 @@ interface Generation {
   name: string;
   readonly number: number;
   readonly lines: string[];
-  /** The follower has polled while this was the log file and had a line. */
+  /**
+   * Whether the follower has polled this file while it was current and
+   * non-empty.
+   */
   isSeen: boolean;
 }
 
+/**
+ * The files, the follower and the model. Each public method is one step of a
+ * run.
+ */
 class World {
   readonly scene = new FollowScene();
   readonly #setup;
@@ -72,12 +84,12 @@ class World {
   /** The rotated files, the newest first. */
   readonly #rotated: Generation[] = [];
   #current = this.#newGeneration();
-  /** All lines but the late ones, in the order of writing. */
+  /** All lines except late writes, in write order. */
   readonly #ordered: string[] = [];
   #lineCount = 0;
   /** The unwritten end of the last line. */
   #rest = "";
-  /** Since the last verification: the lines of each destroyed file. */
+  /** The lines of each file destroyed since the last verification. */
   #destroyed: string[][] = [];
   #editCount = 0;
   readonly #lost = new Set<string>();
@@ -153,7 +165,8 @@ class World {
   }
 
   touchRotated(n: number) {
-    // The order of unread rotations follows from their times, so only read ones qualify.
+    // Unread rotated files are ordered by modification time, so touch only
+    // files that were read.
     const file = this.#rotated[n];
     const isRead = file?.lines.every((one) => this.scene.records.includes(one));
     if (isRead) this.scene.touch(file.name);
@@ -172,7 +185,10 @@ class World {
     this.#destroy(() => this.scene.truncate());
   }
 
-  /** A file that comes and goes between two polls leaves no trace, so it must be seen. */
+  /**
+   * Destroys the current file, but only if the follower has seen it: otherwise
+   * it could not detect the loss.
+   */
   #destroy(action: () => void) {
     if (!this.#current.isSeen) return;
     this.#endLine();
@@ -271,7 +287,8 @@ Deno.test("followFile() appends every line once and in order, or warns about its
       const world = new World(setup);
       await using _ = world.scene;
       await world.toggleFollower();
-      // Only a file that the follower has read can identify another directory as ours.
+      // The follower recognizes a rotation directory only after a file that it
+      // has read moves there.
       const lesson = [["write", 0], ["wait", 0], ["rotate", 1], ["wait", 0]];
       if (setup.scheme === "olddir") steps = [...lesson, ...steps];
       for (const [step, n] of steps) {

@@ -1,4 +1,7 @@
-/** `produce --follow` across rotations, replacements and neighboring files. */
+/**
+ * Tests of `produce --follow` across rotations, replacements and unrelated
+ * files in the same directory.
+ */
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { FollowScene } from "../../support/follow_scene.ts";

@@ -1,4 +1,4 @@
-/** What `proglog produce` says of records that may be in the log. */
+/** Tests of ProduceJob with a fake producer. */
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { describeFailure } from "../../../../cli/terminal/output.ts";
@@ -20,7 +20,10 @@ const OPTIONS = {
   progress: undefined,
 };
 
-/** The last try was refused; `outcome` is of all tries. */
+/**
+ * Returns the error message of a job whose last attempt was rejected. `outcome`
+ * covers all attempts.
+ */
 async function sayOf(outcome: Outcome): Promise<string> {
   const last = new ProglogError("not_leader", "Cannot find a leader", {
     outcome: "not_done",
@@ -35,12 +38,12 @@ async function sayOf(outcome: Outcome): Promise<string> {
   return describeFailure(error, "produce").text;
 }
 
-Deno.test("ProduceJob.finish() does not advise to repeat a record that an earlier try may have appended", async () => {
+Deno.test("ProduceJob.finish() does not suggest a retry if an earlier attempt may have appended the record", async () => {
   assert.match(await sayOf("unknown"), /Before resending, check/);
   assert.match(await sayOf("not_done"), /Try again/);
 });
 
-Deno.test("ProduceJob sends a long line once all before it are acknowledged", async () => {
+Deno.test("ProduceJob sends a long line only after earlier lines are acknowledged", async () => {
   const events: string[] = [];
   let first = 0;
   let lastDelay = Promise.resolve();
@@ -49,7 +52,7 @@ Deno.test("ProduceJob sends a long line once all before it are acknowledged", as
       const { count, records } = encodeBatch(batch);
       events.push(records.length > 300_000 ? "long sent" : `${count} sent`);
       await (lastDelay = delay(0));
-      events.push("answered");
+      events.push("acknowledged");
       const offset = first;
       first += count;
       return { offset, count };
@@ -60,5 +63,5 @@ Deno.test("ProduceJob sends a long line once all before it are acknowledged", as
   const text = `1\n2\n${"x".repeat(300_000)}\n4\n`;
   const input = ReadableStream.from([new TextEncoder().encode(text)]);
   await job.allLines(input);
-  assert.deepEqual(events.slice(0, 3), ["2 sent", "answered", "long sent"]);
+  assert.deepEqual(events.slice(0, 3), ["2 sent", "acknowledged", "long sent"]);
 });

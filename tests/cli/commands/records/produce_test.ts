@@ -1,4 +1,7 @@
-/** The verbs of a client, with an agent in this process; in a shell where that matters. */
+/**
+ * Tests of `produce` and `consume` against an in-process agent. Tests that need
+ * pipes or a terminal use a real shell.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { scriptProgram } from "../../../interop/programs.ts";
@@ -17,7 +20,7 @@ async function withAddress(test: (flags: string[]) => Promise<void>) {
   ).finally(() => Deno.removeSync(directory, { recursive: true }));
 }
 
-/** In a shell, where "proglog" is this one. */
+/** Runs a bash command line in which "proglog" refers to this checkout. */
 async function shell(
   line: string,
 ): Promise<{ code: number; out: string; err: string }> {
@@ -29,7 +32,7 @@ async function shell(
   return { code, out: text.decode(stdout), err: text.decode(stderr) };
 }
 
-Deno.test("produce that fails in the middle of a file says with which line to go on", () =>
+Deno.test("produce reports the line to resume at when it fails in the middle of its input", () =>
   withAddress(async (flags) => {
     const { code, out, err } = await shell(
       `(seq 3; head -c 3000000 /dev/zero | tr '\\0' x; echo; echo 5) |
@@ -41,7 +44,7 @@ Deno.test("produce that fails in the middle of a file says with which line to go
     assert.match(err, /limit/);
   }));
 
-Deno.test("produce appends all, whoever reads its report", () =>
+Deno.test("produce appends all records even if stdout is closed or full", () =>
   withAddress(async (flags) => {
     const to = flags.join(" ");
     const input = "seq 20000 | proglog produce --batch 10";
@@ -56,12 +59,12 @@ Deno.test("produce appends all, whoever reads its report", () =>
     assert.match(full.err, /Cannot write to stdout/);
     const { out } = await proglog(["consume", "--format", "%o\n", ...flags]);
     assert.equal(out.trimEnd().split("\n").at(-1), "39999");
-    // What only prints ends with its reader.
+    // A command that only prints exits when its reader does.
     const read = await shell(`proglog consume --follow ${to} | head -1`);
     assert.deepEqual(read, { code: 0, out: "1\n", err: "" });
   }));
 
-Deno.test("produce refuses what is no text before anything is appended", () =>
+Deno.test("produce rejects compressed input and directories before appending anything", () =>
   withAddress(async (flags) => {
     const to = flags.join(" ");
     const [compressed, directory] = await Promise.all([
@@ -79,7 +82,7 @@ Deno.test("produce refuses what is no text before anything is appended", () =>
     assert.equal(out, "0\n");
   }));
 
-Deno.test("produce counts the lines of JSON that have no record", () =>
+Deno.test("produce counts blank JSON lines in its line numbers", () =>
   withAddress(async (flags) => {
     const { out, err } = await proglog(
       ["produce", "--json-input", ...flags],
@@ -89,7 +92,7 @@ Deno.test("produce counts the lines of JSON that have no record", () =>
     assert.match(err, /lines 1 to 4 are in the log\. Resume at line 5/);
   }));
 
-Deno.test("produce keeps the lines before one that is no JSON, and says so", () =>
+Deno.test("produce appends the lines before invalid JSON and reports them", () =>
   withAddress(async (flags) => {
     const { code, out, err } = await proglog(
       ["produce", "--json-input", ...flags],
@@ -113,7 +116,7 @@ Deno.test("produce resumes at the first line of an indented object that fails", 
     );
   }));
 
-Deno.test("a verb that waits for an agent says after a second for which", async () => {
+Deno.test("a command warns about an unreachable agent while it retries", async () => {
   const { code, err } = await proglog(
     ["produce", "x", "--insecure", "--addr", "127.0.0.1:1", "--timeout", "2s"],
   );
@@ -123,7 +126,7 @@ Deno.test("a verb that waits for an agent says after a second for which", async 
   assert.match(failure ?? "", /Start an agent/);
 });
 
-Deno.test("the short forms of other programs are understood", () =>
+Deno.test("the short options and the help and version commands work", () =>
   withAddress(async (flags) => {
     assert.equal((await proglog(["produce", "a", "b", "c", ...flags])).code, 0);
     const read = await proglog(["consume", "-o", "1", "-n", "1", ...flags]);
@@ -136,7 +139,7 @@ Deno.test("the short forms of other programs are understood", () =>
     assert.match(help.out, /-n, --count/);
   }));
 
-Deno.test("produce makes keys of lines, records of files, and other ends of records", () =>
+Deno.test("produce supports --file, --header, --key-separator and --delimiter", () =>
   withAddress(async (flags) => {
     const file = await Deno.makeTempFile();
     try {
@@ -167,7 +170,7 @@ Deno.test("produce makes keys of lines, records of files, and other ends of reco
 
 testWith(
   scriptProgram(),
-  "on a terminal long work shows how far it is, and ends with one line",
+  "produce and consume show progress and a summary on a terminal",
   () =>
     withAddress(async (flags) => {
       const directory = Deno.makeTempDirSync({ prefix: "proglog_progress_" });

@@ -1,3 +1,5 @@
+// Tests of the format strings of `consume --format`.
+
 import assert from "node:assert/strict";
 import { parseFormat } from "../../../../cli/commands/records/record_format.ts";
 
@@ -20,14 +22,14 @@ function write(format: string): string {
     .map((piece) => new TextDecoder("latin1").decode(piece)).join("");
 }
 
-Deno.test("--format writes fields, escapes of the shell, and bytes as they are", () => {
+Deno.test("RecordFormat writes fields, escape sequences and raw bytes", () => {
   assert.equal(write("%o\\t%k %S%%\\n"), "7\tk\\n 2%\n");
   assert.equal(write("%v"), "ÿ%");
   assert.equal(write("%h|%T"), "a=1,b=2|1700000000123");
   assert.equal(write(""), "");
 });
 
-Deno.test("--format names the fields that there are", () => {
+Deno.test("parseFormat() lists the valid fields for an unknown one", () => {
   for (const format of ["%x", "100%", "%"]) {
     const parsed = parseFormat(format);
     assert.ok(!parsed.ok && parsed.message.includes("%o offset"), format);

@@ -1,3 +1,5 @@
+// Tests of the JSON form of records.
+
 import assert from "node:assert/strict";
 import {
   JsonRecords,
@@ -23,7 +25,7 @@ function readAll(input: string) {
   return { records, values, warnings };
 }
 
-Deno.test("records as JSON: text is text, and any bytes survive the round trip", () => {
+Deno.test("recordToJson() writes UTF-8 as strings, and any bytes survive a round trip", () => {
   const shown = recordToJson({
     offset: 1,
     appendTimeMs: 5,
@@ -52,7 +54,7 @@ Deno.test("records as JSON: text is text, and any bytes survive the round trip",
   ));
 });
 
-Deno.test("records as JSON: what is wrong is named, with its line", () => {
+Deno.test("JsonRecords reports the reason and line number of invalid input", () => {
   for (
     const [text, reason] of [
       ["what", "Cannot read line 3: it is not JSON"],
@@ -79,7 +81,7 @@ Deno.test("records as JSON: what is wrong is named, with its line", () => {
   assert.throws(() => records.read(latin1, 1), /line 1: it is not UTF-8/);
 });
 
-Deno.test("records as JSON: a line without anything is none, and a read record keeps its time", () => {
+Deno.test("JsonRecords skips blank lines and keeps the timestamp of a consumed record", () => {
   for (const text of ["", " \t\r"]) assert.equal(parse(text), undefined);
   const read =
     '{"offset":1,"append_time_ms":5,"timestamp_ms":1767225600,"value":"YQ=="}';

@@ -1,3 +1,5 @@
+// Tests of the human-readable output of `consume`.
+
 import assert from "node:assert/strict";
 import type { FormatSource } from "../../../../cli/commands/records/record_format.ts";
 import {
@@ -19,7 +21,7 @@ function record(key: string, value: string): FormatSource {
   };
 }
 
-Deno.test("RecordTable has a head once, and cuts what does not fit", () => {
+Deno.test("RecordTable prints its heading once and truncates long cells", () => {
   const table = new RecordTable(60);
   const [head = "", first = ""] = textOf(
     table.write(record("a-very-long-key", "x".repeat(99))),
@@ -30,7 +32,7 @@ Deno.test("RecordTable has a head once, and cuts what does not fit", () => {
   assert.doesNotMatch(textOf(table.write(record("", "y\n"))), /OFFSET|y$/m);
 });
 
-Deno.test("RecordTable shows values on a narrow terminal too", () => {
+Deno.test("RecordTable omits the key and the date on a narrow terminal", () => {
   const table = new RecordTable(40);
   const [head, first] = textOf(table.write(record("", "2 apples and a pear")))
     .split("\n");
@@ -40,7 +42,7 @@ Deno.test("RecordTable shows values on a narrow terminal too", () => {
   assert.match(keyed, /^ +7 {2}\d\d:\d\d:\d\d {2}x{21}…\n$/);
 });
 
-Deno.test("SAFE_LINES leaves lines and tabs, and nothing that a terminal acts on", () => {
+Deno.test("SAFE_LINES keeps newlines and tabs, and escapes other control characters", () => {
   assert.equal(
     textOf(SAFE_LINES.write(record("", "a\tb\nc\x1b[31m"))),
     "a\tb\nc\\u{1b}[31m\n",

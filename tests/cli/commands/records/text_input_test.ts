@@ -1,4 +1,4 @@
-/** From the bytes of stdin to records: what `produce` appends. */
+/** Tests of how `produce` splits the bytes of stdin into records. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { gzipSync } from "node:zlib";
@@ -8,7 +8,10 @@ import { threadCpuMs } from "../../../support/thread_cpu.ts";
 
 const utf8 = new TextEncoder();
 
-/** Each character is a byte, and each part a chunk. */
+/**
+ * Returns the records for an input that arrives in the given chunks. Strings
+ * are Latin-1.
+ */
 async function recordsOf(
   parts: readonly (string | Uint8Array)[],
   delimiter?: string,
@@ -35,20 +38,24 @@ async function recordsOf(
   return records;
 }
 
-Deno.test("lines of text are the same records, whoever saved the file", async () => {
+Deno.test("openInput() yields the same records for any line ending or byte order mark", async () => {
   const rows: Record<string, [string[], string[]]> = {
     "LF": [["a\nb\n"], ["a", "b"]],
     "no newline at the end": [["a\nb"], ["a", "b"]],
     "CR LF": [["a\r\nb\r\n"], ["a", "b"]],
     "CR LF between two chunks": [["a\r", "\nb\r\n"], ["a", "b"]],
-    "mixed ends": [["a\r\nb\nc"], ["a", "b", "c"]],
+    "mixed line endings": [["a\r\nb\nc"], ["a", "b", "c"]],
     "a byte order mark": [["\xef\xbb\xbfa\r\nb"], ["a", "b"]],
     "a byte order mark in pieces": [["\xef", "\xbb", "\xbfa\n"], ["a"]],
     "empty lines": [["\n\r\n\n"], ["", "", ""]],
-    "a return inside of data": [["a\rb\n\r\r\nc\r"], ["a\rb", "\r", "c\r"]],
+    "a carriage return inside a line": [["a\rb\n\r\r\nc\r"], [
+      "a\rb",
+      "\r",
+      "c\r",
+    ]],
     "Latin-1": [["M\xfcller\r\n"], ["M\xfcller"]],
-    "a log that was truncated": [["a\n\0\0", "\0b\n\0"], ["a", "b"]],
-    "such a log from its start": [["\0\0\0", "a\r\n"], ["a"]],
+    "NUL bytes left by a truncation": [["a\n\0\0", "\0b\n\0"], ["a", "b"]],
+    "NUL bytes at the start": [["\0\0\0", "a\r\n"], ["a"]],
     "nothing": [[], []],
   };
   for (const [name, [input, records]] of Object.entries(rows)) {
@@ -56,7 +63,7 @@ Deno.test("lines of text are the same records, whoever saved the file", async ()
   }
 });
 
-Deno.test("bytes that are no text, or have a delimiter, are kept", async () => {
+Deno.test("openInput() preserves all bytes of binary or delimited input", async () => {
   const image = "\x89PNG\r\n\x1a\n\0\0\0\rIHDR\0\0\r\n";
   assert.deepEqual(await recordsOf([image]), image.split("\n").slice(0, -1));
   const text = "\xef\xbb\xbfa\r\n\0b\r\n";
@@ -66,7 +73,7 @@ Deno.test("bytes that are no text, or have a delimiter, are kept", async () => {
   assert.equal((await recordsOf([compressed], "\0\0\0\0")).length, 2);
 });
 
-Deno.test("compressed files and UTF-16 are refused before there is a record", async () => {
+Deno.test("openInput() rejects compressed files and UTF-16", async () => {
   const rows = [
     [gzipSync("a\n"), /gzip: use `zcat FILE \| proglog produce`/],
     ["\xff\xfea\0\n\0", /UTF-16: use `iconv .* FILE \| proglog produce`/],
@@ -80,7 +87,7 @@ Deno.test("compressed files and UTF-16 are refused before there is a record", as
   }
 });
 
-Deno.test("records are cut as `split` does it, wherever the chunks end", async () => {
+Deno.test("LineSplitter matches String.split() for any chunk boundaries", async () => {
   const parts = fc.array(
     fc.string({ unit: fc.constantFrom("a", "b", "\r", "\n"), maxLength: 5 }),
   );
@@ -92,12 +99,12 @@ Deno.test("records are cut as `split` does it, wherever the chunks end", async (
   }));
 });
 
-Deno.test("a long line takes time by its length, not by its square", async () => {
+Deno.test("LineSplitter handles a long line in linear time", async () => {
   const piece = new Uint8Array(16 * 1024).fill(97);
   const pieces = Array<Uint8Array>(4_000).fill(piece);
   const startedMs = threadCpuMs();
   const [record] = await recordsOf([...pieces, "\n"], "\n");
   assert.equal(record?.length, 4_000 * piece.length);
-  // A copy for each chunk took a hundred times as long.
+  // Copying the line for each chunk would take about a hundred times as long.
   assert.ok(threadCpuMs() - startedMs < 5_000);
 });

@@ -1,4 +1,6 @@
-/** The verb, its usage errors, and outputs that take no more. */
+/**
+ * Tests of `proglog certs`, of usage errors, and of a closed or full stdout.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { makeCertificate } from "../../../../certs/x509.ts";
@@ -31,7 +33,7 @@ async function withDirectory(run: (directory: string) => Promise<void>) {
   }
 }
 
-Deno.test("certs init makes files once, says which are there, and replaces them by force", () =>
+Deno.test("certs init creates the files, and overwrites them only with --force", () =>
   withDirectory(async (directory) => {
     const first = await proglog(directory, "certs", "init");
     assert.equal(first.code, 0, first.err);
@@ -57,7 +59,7 @@ Deno.test("certs init makes files once, says which are there, and replaces them 
     assert.equal(JSON.parse(third.out).files.length, 13);
   }));
 
-Deno.test("certs show warns before the end, and issue needs an authority", () =>
+Deno.test("certs show reports expiring certificates, and certs issue requires the CA key", () =>
   withDirectory(async (directory) => {
     const empty = await proglog(directory, "certs", "show");
     assert.equal(empty.code, 1);
@@ -79,7 +81,7 @@ Deno.test("certs show warns before the end, and issue needs an authority", () =>
     assert.match(issued.err, /^proglog: Cannot read .*ca-key\.pem/);
   }));
 
-Deno.test("usage errors exit 2 and name the help", () =>
+Deno.test("usage errors exit 2 and point to the help", () =>
   withDirectory(async (directory) => {
     for (
       const args of [
@@ -103,7 +105,7 @@ Deno.test("usage errors exit 2 and name the help", () =>
     assert.match(err, /^proglog: 'tcsh' is not a valid shell\. Allowed/);
   }));
 
-Deno.test("a reader that went away ends the program quietly", () =>
+Deno.test("the program exits quietly if stdout is closed", () =>
   withDirectory(async (directory) => {
     const child = new Deno.Command(Deno.execPath(), {
       args: ["run", "-A", MAIN, "completion", "bash"],
@@ -112,7 +114,7 @@ Deno.test("a reader that went away ends the program quietly", () =>
       stdout: "piped",
       stderr: "piped",
     }).spawn();
-    // Closed long before the program has started and can write.
+    // The pipe is closed long before the program starts writing.
     await child.stdout.cancel();
     const errors = await new Response(child.stderr).text();
     assert.deepEqual({ code: (await child.status).code, errors }, {
@@ -121,7 +123,7 @@ Deno.test("a reader that went away ends the program quietly", () =>
     });
   }));
 
-Deno.test("an output that takes no more is named, without a stack", () =>
+Deno.test("a full stdout is reported without a stack trace", () =>
   withDirectory(async (directory) => {
     const command = `"$0" run -A "$1" completion bash > /dev/full`;
     const { code, stderr } = await new Deno.Command("sh", {

@@ -1,4 +1,7 @@
-/** Changes of gossip keys that `certs rotate-ca` makes, with nodes that are sets of keys. */
+/**
+ * Tests of the gossip key operations of `certs rotate-ca`, against a fake
+ * cluster.
+ */
 import assert from "node:assert/strict";
 import { create } from "@bufbuild/protobuf";
 import {
@@ -12,7 +15,10 @@ import {
   KeyOperation,
 } from "../../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 
-/** Each node has its keys in order; the first one encrypts. */
+/**
+ * Returns a fake client. Each node is a list of keys, with the primary key
+ * first.
+ */
 function clientOf(nodes: string[][], { isStuck = false } = {}) {
   return {
     gossipKey: (
@@ -24,7 +30,7 @@ function clientOf(nodes: string[][], { isStuck = false } = {}) {
         if (operation === KeyOperation.INSTALL) keys.push(key);
         if (operation === KeyOperation.USE) keys.unshift(...keys.splice(at, 1));
         if (operation !== KeyOperation.REMOVE) continue;
-        if (at < 0) failures.push({ node: `${n}`, message: "has it not" });
+        if (at < 0) failures.push({ node: `${n}`, message: "key not found" });
         else if (!isStuck) keys.splice(at, 1);
       }
       const all = [...new Set(nodes.flat())].map((key) => ({
@@ -38,7 +44,7 @@ function clientOf(nodes: string[][], { isStuck = false } = {}) {
   };
 }
 
-Deno.test("useNewKey() leaves the old key, removeUnusedKeys() takes all but one", async () => {
+Deno.test("useNewKey() keeps the old keys, and removeUnusedKeys() removes them", async () => {
   const nodes = [["old"], ["old", "only here"]];
   const client = clientOf(nodes);
   const key = await useNewKey(client);
@@ -47,7 +53,7 @@ Deno.test("useNewKey() leaves the old key, removeUnusedKeys() takes all but one"
   assert.deepEqual(nodes, [[key], [key]]);
 });
 
-Deno.test("removeUnusedKeys() rejects where a node keeps an old key", async () => {
+Deno.test("removeUnusedKeys() fails if a node still has an old key", async () => {
   const client = clientOf([["new", "old"]], { isStuck: true });
   await assert.rejects(removeUnusedKeys(client), (error) => {
     const { text } = describeFailure(error, "certs");
@@ -55,7 +61,7 @@ Deno.test("removeUnusedKeys() rejects where a node keeps an old key", async () =
   });
 });
 
-Deno.test("useNewKey() does nothing where gossip is plain", async () => {
+Deno.test("useNewKey() does nothing if gossip is not encrypted", async () => {
   const error = new ProglogError("invalid_argument", "not encrypted");
   const client = { gossipKey: () => Promise.reject(error) };
   assert.equal(await useNewKey(client), undefined);

@@ -129,7 +129,7 @@ export class ClientConnection implements Wire, CallHost {
 
   takeOutput(): readonly Uint8Array[] {
     const output = this.machine.takeOutput();
-    for (const event of this.machine.events.splice(0)) this.#handle(event);
+    for (const event of this.machine.takeEvents()) this.#handle(event);
     return output;
   }
 

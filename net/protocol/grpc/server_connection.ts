@@ -193,7 +193,7 @@ export class ServerConnection implements Wire {
 
   takeOutput(): readonly Uint8Array[] {
     const output = this.machine.takeOutput();
-    for (const event of this.machine.events.splice(0)) this.#handle(event);
+    for (const event of this.machine.takeEvents()) this.#handle(event);
     if (this.answers.waiting.length > 0) this.answers.check();
     return output;
   }

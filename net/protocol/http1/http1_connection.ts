@@ -41,7 +41,7 @@ interface Exchange {
 export class Http1Connection implements ServerMachine {
   readonly #options: Http1Options;
   readonly #reader = new RequestReader();
-  readonly events: Http2Event[] = [];
+  readonly #events: Http2Event[] = [];
   #output: Uint8Array[] = [];
   #outputBytes = 0;
   #exchange: Exchange | undefined;
@@ -68,7 +68,7 @@ export class Http1Connection implements ServerMachine {
       this.#reader.settle();
       if (this.#reader.restBytes > PIPELINED_BYTES_MAX) this.#end();
     }
-    return this.events.splice(0);
+    return this.takeEvents();
   }
 
   /** Up to the end of the request that is not answered yet. */
@@ -105,7 +105,7 @@ export class Http1Connection implements ServerMachine {
       isRequestDone: false,
       isAnswered: false,
     };
-    this.events.push({
+    this.#events.push({
       kind: "headers",
       streamId: id,
       headers: [[":scheme", this.#options.scheme], ...head.headers],
@@ -117,7 +117,7 @@ export class Http1Connection implements ServerMachine {
     const exchange = this.#exchange;
     if (exchange === undefined || exchange.isAnswered) return;
     const streamId = exchange.id;
-    this.events.push({
+    this.#events.push({
       kind: "data",
       streamId,
       bytes,
@@ -131,7 +131,7 @@ export class Http1Connection implements ServerMachine {
     if (exchange === undefined) return;
     exchange.isRequestDone = true;
     if (exchange.isAnswered) return this.#forget();
-    this.events.push({
+    this.#events.push({
       kind: "data",
       streamId: exchange.id,
       bytes: NOTHING,
@@ -162,7 +162,7 @@ export class Http1Connection implements ServerMachine {
   /** Closes when what is queued has left. */
   #end(message = "Too much was sent at once"): void {
     this.#isOver = true;
-    this.events.push({ kind: "connection_error", errorCode: 1, message });
+    this.#events.push({ kind: "connection_error", errorCode: 1, message });
   }
 
   sendHeaders(
@@ -234,10 +234,14 @@ export class Http1Connection implements ServerMachine {
       this.#isOverHigh = false;
       const streamId = this.#exchange?.id;
       if (streamId !== undefined) {
-        this.events.push({ kind: "writable", streamId });
+        this.#events.push({ kind: "writable", streamId });
       }
     }
     return output;
+  }
+
+  takeEvents(): readonly Http2Event[] {
+    return this.#events.splice(0);
   }
 
   get isMidFrame(): boolean {

@@ -17,6 +17,7 @@ import type { ErrorCode } from "./types.ts";
 export const FRAME_HEAD_BYTES = 9;
 export const FRAME_MAX_BYTES_DEFAULT = 2 ** 14;
 export const FRAME_MAX_BYTES_LIMIT = 2 ** 24 - 1;
+export const PRIORITY_BYTES = 5;
 export const STREAM_ID_MAX = 2 ** 31 - 1;
 
 export const DATA = 0x0;
@@ -96,8 +97,7 @@ const NOTHING: readonly Uint8Array[] = [];
  * holds it, and the rest of the chunk serves the next turn.
  */
 export class Output {
-  /** What `take` would return. */
-  bytes = 0;
+  #bytes = 0;
   #chunk: Uint8Array = NO_BYTES;
   /** What is before it in the chunk is output. */
   #position = 0;
@@ -105,6 +105,11 @@ export class Output {
   /** The chunk's bytes from here to `#position` are not in `#buffers` yet. */
   #start = 0;
   #buffers: Uint8Array[] = [];
+
+  /** The number of bytes that `take` would return. */
+  get bytes(): number {
+    return this.#bytes;
+  }
 
   /** A new chunk with room for `bytes` in one piece. */
   #grow(bytes: number): void {
@@ -132,7 +137,7 @@ export class Output {
     chunk[position + 7] = head.streamId >>> 8;
     chunk[position + 8] = head.streamId;
     this.#position = position + FRAME_HEAD_BYTES;
-    this.bytes += FRAME_HEAD_BYTES;
+    this.#bytes += FRAME_HEAD_BYTES;
   }
 
   /**
@@ -141,7 +146,7 @@ export class Output {
    */
   add(bytes: Uint8Array, copiedMaxBytes = Infinity): void {
     const { length } = bytes;
-    this.bytes += length;
+    this.#bytes += length;
     if (length > copiedMaxBytes) {
       this.#cut();
       this.#buffers.push(bytes);
@@ -161,7 +166,7 @@ export class Output {
     if (this.#buffers.length === 0) return NOTHING;
     const buffers = this.#buffers;
     this.#buffers = [];
-    this.bytes = 0;
+    this.#bytes = 0;
     if (this.#chunk.length - this.#position < TURN_ROOM_BYTES) {
       this.#chunk = NO_BYTES;
       this.#start = 0;
@@ -296,9 +301,9 @@ export function writeWindowUpdate(
 export function writePing(
   output: Output,
   payload: Uint8Array,
-  kind: "ask" | "acknowledge",
+  kind: "request" | "ack",
 ): void {
-  const flags = kind === "acknowledge" ? ACK : 0;
+  const flags = kind === "ack" ? ACK : 0;
   output.writeFrameHead({ length: 8, type: PING, flags, streamId: 0 });
   output.add(payload);
 }

@@ -147,17 +147,14 @@ export class FloodGuard {
   readonly #intervalMs: number;
   readonly #maxima: Record<FloodKind, number>;
   readonly #counts: Record<FloodKind, number> = zeros();
-  /** From then on `startInterval` is due. */
-  intervalEndMs: number;
-  /** HEADERS and DATA, and the payload of the latter. */
-  sentFrames = 0;
-  sentBytes = 0;
-  /** Calls that have their answer: our side of the stream has ended in order. */
-  answeredCount = 0;
+  #intervalEndMs: number;
+  #sentFrames = 0;
+  #sentBytes = 0;
+  #completedStreams = 0;
 
   constructor(limits: Http2Limits, nowMs: number) {
     this.#intervalMs = limits.floodIntervalMs;
-    this.intervalEndMs = nowMs + limits.floodIntervalMs;
+    this.#intervalEndMs = nowMs + limits.floodIntervalMs;
     this.#maxima = {
       resets: limits.resetsPerIntervalMax,
       pings: limits.pingsPerIntervalMax,
@@ -168,14 +165,28 @@ export class FloodGuard {
     };
   }
 
-  startInterval(nowMs: number): void {
-    this.intervalEndMs = nowMs + this.#intervalMs;
-    this.sentFrames = 0;
-    this.sentBytes = 0;
-    this.answeredCount = 0;
+  /** Starts a new interval if the current one has ended. */
+  tick(nowMs: number): void {
+    if (nowMs < this.#intervalEndMs) return;
+    this.#intervalEndMs = nowMs + this.#intervalMs;
+    this.#sentFrames = 0;
+    this.#sentBytes = 0;
+    this.#completedStreams = 0;
     Object.assign(this.#counts, zeros());
   }
 
+  /** Records that a HEADERS frame, or a DATA frame with `dataBytes`, was sent. */
+  recordSentFrame(dataBytes: number): void {
+    this.#sentFrames += 1;
+    this.#sentBytes += dataBytes;
+  }
+
+  /** Records that END_STREAM was sent. */
+  recordCompletedStream(): void {
+    this.#completedStreams += 1;
+  }
+
+  /** Counts one event, and returns a connection error if it exceeds the limit. */
   count(kind: FloodKind): Fault | undefined {
     this.#counts[kind] += 1;
     const allowed = this.#maxima[kind] + this.#earned(kind);
@@ -186,14 +197,14 @@ export class FloodGuard {
   #earned(kind: FloodKind): number {
     switch (kind) {
       case "pings":
-        return this.sentFrames;
+        return this.#sentFrames;
       case "windowUpdates":
-        return this.sentFrames * WINDOW_UPDATES_PER_FRAME +
-          this.sentBytes / BYTES_PER_WINDOW_UPDATE;
+        return this.#sentFrames * WINDOW_UPDATES_PER_FRAME +
+          this.#sentBytes / BYTES_PER_WINDOW_UPDATE;
       case "resets":
       // A reset may cross our answer.
       case "ignoredFrames":
-        return this.answeredCount;
+        return this.#completedStreams;
       default:
         return 0;
     }

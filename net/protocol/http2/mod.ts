@@ -6,12 +6,12 @@
  * thousand ordinary connections (a fault of its node:http2), and because older
  * versions ignore back-pressure. `node:tls` has neither fault.
  */
-import { Connection } from "./receive.ts";
+import { Connection } from "./connection.ts";
 import type { Http2Limits } from "./limits.ts";
 import type { Http2Connection } from "./types.ts";
 
 export * from "./types.ts";
-export { IdTable } from "./send.ts";
+export { IdTable } from "./id_table.ts";
 export { defaultHttp2Limits, type Http2Limits } from "./limits.ts";
 
 /** Milliseconds of a clock that never goes back, as `receive` gets them later. */

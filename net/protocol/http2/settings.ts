@@ -81,12 +81,11 @@ export function encodeSettings(role: Role, limits: Http2Limits): Uint8Array {
 /** Applies the entries `from` to `end`, a multiple of six bytes; unknown ones are ignored. */
 export function applySettings(
   settings: PeerSettings,
-  payload: { bytes: Uint8Array; from: number; end: number; sender: Role },
+  { payload, sender }: { payload: Uint8Array; sender: Role },
 ): Fault | undefined {
-  const { bytes, end, sender } = payload;
-  for (let at = payload.from; at < end; at += SETTING_BYTES) {
-    const identifier = bytes[at]! << 8 | bytes[at + 1]!;
-    const value = readU32(bytes, at + 2);
+  for (let at = 0; at < payload.length; at += SETTING_BYTES) {
+    const identifier = payload[at]! << 8 | payload[at + 1]!;
+    const value = readU32(payload, at + 2);
     const problem = applySetting(settings, { identifier, value, sender });
     if (problem !== undefined) return problem;
   }

@@ -152,7 +152,7 @@ export interface Http2Connection {
    * Events that arose outside `receive`, to be taken out: "writable" when `takeOutput`
    * emptied a queue. `receive` returns what waits here as well.
    */
-  readonly events: Http2Event[];
+  takeEvents(): readonly Http2Event[];
 
   /** Sum of names, values and 32 a field: the peer refuses a longer list. */
   readonly headerListMaxBytes: number;

@@ -19,26 +19,39 @@ export class DynamicTable {
   /** Ring: the entry of serial `s` is at `s % length`, a power of two. */
   #ring: (HeaderField | undefined)[] = new Array(16).fill(undefined);
   #added = 0;
-  /** Entries now in the table. */
-  count = 0;
-  sizeBytes = 0;
-  capacityBytes: number;
-  /** Changes whenever an index may mean something else than before. */
-  generation = 0;
+  #count = 0;
+  #sizeBytes = 0;
+  #capacityBytes: number;
+  #generation = 0;
   readonly #onEvict: ((field: HeaderField, serial: number) => void) | undefined;
 
   constructor(
     capacityBytes: number,
     onEvict?: (field: HeaderField, serial: number) => void,
   ) {
-    this.capacityBytes = capacityBytes;
+    this.#capacityBytes = capacityBytes;
     this.#onEvict = onEvict;
+  }
+
+  /** The total size of the entries. */
+  get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
+  /** The maximum size of the table. */
+  get capacityBytes(): number {
+    return this.#capacityBytes;
+  }
+
+  /** A counter that changes whenever an index may refer to a different entry. */
+  get generation(): number {
+    return this.#generation;
   }
 
   /** The field at a header block's index (62 and up); undefined past the end. */
   at(index: number): HeaderField | undefined {
     const place = index - STATIC_COUNT;
-    if (place < 1 || place > this.count) return undefined;
+    if (place < 1 || place > this.#count) return undefined;
     return this.#ring[(this.#added - place) & (this.#ring.length - 1)];
   }
 
@@ -52,31 +65,31 @@ export class DynamicTable {
    */
   add(field: HeaderField): number {
     const sizeBytes = fieldSizeBytes(field[0], field[1]);
-    this.generation += 1;
-    this.#evictTo(this.capacityBytes - sizeBytes);
-    if (sizeBytes > this.capacityBytes) return -1;
-    if (this.count === this.#ring.length) this.#growRing();
+    this.#generation += 1;
+    this.#evictTo(this.#capacityBytes - sizeBytes);
+    if (sizeBytes > this.#capacityBytes) return -1;
+    if (this.#count === this.#ring.length) this.#growRing();
     const serial = this.#added++;
     this.#ring[serial & (this.#ring.length - 1)] = field;
-    this.count += 1;
-    this.sizeBytes += sizeBytes;
+    this.#count += 1;
+    this.#sizeBytes += sizeBytes;
     return serial;
   }
 
   resize(capacityBytes: number): void {
-    this.generation += 1;
-    this.capacityBytes = capacityBytes;
+    this.#generation += 1;
+    this.#capacityBytes = capacityBytes;
     this.#evictTo(capacityBytes);
   }
 
   #evictTo(sizeBytes: number): void {
-    while (this.sizeBytes > sizeBytes && this.count > 0) {
-      const serial = this.#added - this.count;
+    while (this.#sizeBytes > sizeBytes && this.#count > 0) {
+      const serial = this.#added - this.#count;
       const place = serial & (this.#ring.length - 1);
       const field = this.#ring[place]!;
       this.#ring[place] = undefined;
-      this.count -= 1;
-      this.sizeBytes -= fieldSizeBytes(field[0], field[1]);
+      this.#count -= 1;
+      this.#sizeBytes -= fieldSizeBytes(field[0], field[1]);
       this.#onEvict?.(field, serial);
     }
   }
@@ -87,7 +100,7 @@ export class DynamicTable {
       undefined,
     );
     for (
-      let serial = this.#added - this.count;
+      let serial = this.#added - this.#count;
       serial < this.#added;
       serial++
     ) {

@@ -32,7 +32,7 @@ class Echo {
     this.#handle(this.machine.receive(chunk));
     for (;;) {
       const output = this.machine.takeOutput();
-      const events = this.machine.events.splice(0);
+      const events = this.machine.takeEvents();
       if (output.length === 0 && events.length === 0) return;
       this.output += latin1(output);
       this.#handle(events);

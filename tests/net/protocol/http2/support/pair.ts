@@ -58,8 +58,8 @@ export function settle(
     for (const bytes of toClient) {
       seen.client.push(...copied(pair.client.receive(bytes, 0)));
     }
-    seen.client.push(...pair.client.events.splice(0));
-    seen.server.push(...pair.server.events.splice(0));
+    seen.client.push(...pair.client.takeEvents());
+    seen.server.push(...pair.server.takeEvents());
     if (toServer.length + toClient.length === 0) return seen;
   }
   throw new Error("The two sides do not come to rest");

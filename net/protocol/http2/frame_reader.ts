@@ -1,0 +1,501 @@
+/**
+ * Parses the bytes that a peer sends into HTTP/2 frames (RFC 9113 sections 3.4, 4 and
+ * 6). It checks the preface and the size and order of frames, strips padding and
+ * reassembles header blocks. Rules that depend on stream state are left to the handler.
+ */
+import { concatBytes } from "../../../core/bytes.ts";
+import {
+  ACK,
+  CONTINUATION,
+  DATA,
+  END_HEADERS,
+  END_STREAM,
+  FRAME_HEAD_BYTES,
+  type FrameHead,
+  GOAWAY,
+  HEADERS,
+  PADDED,
+  PING,
+  PREFACE,
+  PRIORITY,
+  PRIORITY_BYTES,
+  PRIORITY_FLAG,
+  PUSH_PROMISE,
+  readFrameHead,
+  readU32,
+  RST_STREAM,
+  SETTINGS,
+  STREAM_ID_MAX,
+  WINDOW_UPDATE,
+} from "./frame.ts";
+import type { FloodGuard, Http2Limits } from "./limits.ts";
+import { type Role, SETTING_BYTES } from "./settings.ts";
+import {
+  ENHANCE_YOUR_CALM,
+  type ErrorCode,
+  type Fault,
+  fault,
+  FRAME_SIZE_ERROR,
+  PROTOCOL_ERROR,
+} from "./types.ts";
+
+/** A complete HPACK-encoded header block: the range `from` to `end` of `bytes`. */
+export interface HeaderBlock {
+  readonly streamId: number;
+  readonly endStream: boolean;
+  readonly bytes: Uint8Array;
+  readonly from: number;
+  readonly end: number;
+}
+
+/** The payload of a GOAWAY frame. */
+export interface GoAway {
+  readonly lastStreamId: number;
+  readonly errorCode: ErrorCode;
+  readonly debug: string;
+}
+
+/**
+ * Receives the frames that a `FrameReader` parses. A method returns a connection error
+ * to stop the reader. Byte arguments are views into the input chunk.
+ */
+export interface FrameHandler {
+  /** Called at the start of a DATA frame, before its payload. */
+  onDataStart(header: Readonly<FrameHead>): Fault | undefined;
+  /** Called with the padding size of the current DATA frame, including the length byte. */
+  onDataPadding(bytes: number): void;
+  /** Called with each piece of the current DATA frame as it arrives. */
+  onData(piece: { bytes: Uint8Array; endStream: boolean }): Fault | undefined;
+  onHeaderBlock(block: HeaderBlock): Fault | undefined;
+  /** Called for a PRIORITY frame of the wrong size. Valid ones are ignored. */
+  onInvalidPriority(header: Readonly<FrameHead>): Fault | undefined;
+  onResetStream(streamId: number, errorCode: ErrorCode): Fault | undefined;
+  onSettings(payload: Uint8Array): Fault | undefined;
+  onSettingsAck(): undefined;
+  onPing(payload: Uint8Array): Fault | undefined;
+  onPingAck(payload: Uint8Array): Fault | undefined;
+  onGoAway(goAway: GoAway): Fault | undefined;
+  onWindowUpdate(streamId: number, increment: number): Fault | undefined;
+}
+
+/** A header block that still waits for END_HEADERS. */
+interface PartialBlock {
+  readonly streamId: number;
+  readonly endStream: boolean;
+  readonly fragments: Uint8Array[];
+  bytes: number;
+  continuations: number;
+}
+
+const PING_BYTES = 8;
+const RST_STREAM_BYTES = 4;
+const WINDOW_UPDATE_BYTES = 4;
+const GOAWAY_MIN_BYTES = 8;
+const NO_BYTES = new Uint8Array(0);
+
+/** An incremental frame parser that accepts chunks of any size. */
+export class FrameReader {
+  readonly #handler: FrameHandler;
+  readonly #limits: Http2Limits;
+  readonly #floods: FloodGuard;
+  #remainingPrefaceBytes: number;
+  #frameCount = 0;
+
+  /** The header of the current frame. The object is reused. */
+  readonly #header: FrameHead = { length: 0, type: 0, flags: 0, streamId: 0 };
+  /** Payload bytes of the current frame that have not arrived yet. */
+  #remainingBytes = 0;
+  /** Payload bytes of the current frame to keep. The rest is skipped. */
+  #keptBytes = 0;
+
+  // Buffers for a frame that spans chunks. DATA payloads are never buffered.
+  readonly #headerBuffer = new Uint8Array(FRAME_HEAD_BYTES);
+  #bufferedHeaderBytes = 0;
+  #payloadBuffer = NO_BYTES;
+  #bufferedPayloadBytes = 0;
+
+  // The state of the current DATA frame.
+  #remainingDataBytes = 0;
+  #expectsPadLength = false;
+  #isEndStreamPending = false;
+
+  /** While this is set, the next frame must be a CONTINUATION. */
+  #partialBlock: PartialBlock | undefined;
+
+  constructor(
+    handler: FrameHandler,
+    options: { role: Role; limits: Http2Limits; floods: FloodGuard },
+  ) {
+    this.#handler = handler;
+    this.#limits = options.limits;
+    this.#floods = options.floods;
+    this.#remainingPrefaceBytes = options.role === "server"
+      ? PREFACE.length
+      : 0;
+  }
+
+  /** The number of frame headers read so far. */
+  get frameCount(): number {
+    return this.#frameCount;
+  }
+
+  /** Whether the preface, a frame or a header block is incomplete. */
+  get hasPartialFrame(): boolean {
+    return this.#remainingPrefaceBytes > 0 || this.#bufferedHeaderBytes > 0 ||
+      this.#remainingBytes > 0 || this.#partialBlock !== undefined;
+  }
+
+  /** Parses a chunk. After it returns an error, the reader must not be used again. */
+  read(chunk: Uint8Array): Fault | undefined {
+    // Each step returns the position after the bytes that it consumed, or an error.
+    let next = this.#remainingPrefaceBytes > 0 ? this.#readPreface(chunk) : 0;
+    while (typeof next === "number" && next < chunk.length) {
+      next = this.#remainingBytes > 0
+        ? this.#readPayload(chunk, next)
+        : this.#readHeader(chunk, next);
+    }
+    return typeof next === "number" ? undefined : next;
+  }
+
+  #readPreface(chunk: Uint8Array): number | Fault {
+    let position = 0;
+    while (this.#remainingPrefaceBytes > 0 && position < chunk.length) {
+      const expected = PREFACE[PREFACE.length - this.#remainingPrefaceBytes];
+      if (chunk[position] !== expected) {
+        return fault(PROTOCOL_ERROR, "Invalid connection preface");
+      }
+      position += 1;
+      this.#remainingPrefaceBytes -= 1;
+    }
+    return position;
+  }
+
+  #readHeader(chunk: Uint8Array, position: number): number | Fault {
+    const header = this.#header;
+    if (
+      this.#bufferedHeaderBytes === 0 &&
+      chunk.length - position >= FRAME_HEAD_BYTES
+    ) {
+      readFrameHead(chunk, position, header);
+      position += FRAME_HEAD_BYTES;
+    } else {
+      while (
+        this.#bufferedHeaderBytes < FRAME_HEAD_BYTES && position < chunk.length
+      ) this.#headerBuffer[this.#bufferedHeaderBytes++] = chunk[position++]!;
+      if (this.#bufferedHeaderBytes < FRAME_HEAD_BYTES) return position;
+      this.#bufferedHeaderBytes = 0;
+      readFrameHead(this.#headerBuffer, 0, header);
+    }
+    this.#frameCount += 1;
+    this.#remainingBytes = header.length;
+    this.#keptBytes = header.length;
+    const error = this.#beginFrame(header);
+    if (error !== undefined) return error;
+    return header.length > 0 ? position : this.#readPayload(chunk, position);
+  }
+
+  /** Validates a frame by its header, before any of its payload is buffered. */
+  #beginFrame(header: Readonly<FrameHead>): Fault | undefined {
+    if (header.length > this.#limits.frameMaxBytes) return sizeError(header);
+    const block = this.#partialBlock;
+    if (
+      block !== undefined &&
+      (header.type !== CONTINUATION || header.streamId !== block.streamId)
+    ) return fault(PROTOCOL_ERROR, "Expected a CONTINUATION frame");
+    if (
+      this.#frameCount === 1 &&
+      (header.type !== SETTINGS || (header.flags & ACK) !== 0)
+    ) return fault(PROTOCOL_ERROR, "The first frame must be SETTINGS");
+    switch (header.type) {
+      case DATA:
+        return requireStream(header) ?? this.#beginData(header);
+      case HEADERS:
+        return requireStream(header) ?? this.#checkBlockSize(header.length);
+      case CONTINUATION:
+        return this.#beginContinuation(header);
+      case SETTINGS:
+        return requireConnection(header) ?? this.#beginSettings(header);
+      case PING:
+        return requireConnection(header) ?? requireSize(header, PING_BYTES);
+      case GOAWAY:
+        return this.#beginGoAway(header);
+      case RST_STREAM:
+        return requireStream(header) ?? requireSize(header, RST_STREAM_BYTES);
+      case WINDOW_UPDATE:
+        return requireSize(header, WINDOW_UPDATE_BYTES);
+      case PRIORITY:
+        return requireStream(header) ?? this.#beginPriority(header);
+      case PUSH_PROMISE:
+        return fault(PROTOCOL_ERROR, "PUSH_PROMISE is not allowed");
+      default:
+        return this.#skipFrame();
+    }
+  }
+
+  #skipFrame(): Fault | undefined {
+    this.#keptBytes = 0;
+    return this.#floods.count("ignoredFrames");
+  }
+
+  #beginSettings(header: Readonly<FrameHead>): Fault | undefined {
+    const isAck = (header.flags & ACK) !== 0;
+    if (header.length % SETTING_BYTES !== 0 || (isAck && header.length > 0)) {
+      return sizeError(header);
+    }
+    const entries = header.length / SETTING_BYTES;
+    if (entries <= this.#limits.settingsPerFrameMax) return undefined;
+    return fault(ENHANCE_YOUR_CALM, `Too many SETTINGS entries: ${entries}`);
+  }
+
+  #beginGoAway(header: Readonly<FrameHead>): Fault | undefined {
+    if (header.length < GOAWAY_MIN_BYTES) return sizeError(header);
+    this.#keptBytes = Math.min(
+      header.length,
+      GOAWAY_MIN_BYTES + this.#limits.goAwayDebugMaxBytes,
+    );
+    return requireConnection(header);
+  }
+
+  /** Skips PRIORITY in any stream state, because it is deprecated (section 5.3.2). */
+  #beginPriority(header: Readonly<FrameHead>): Fault | undefined {
+    const flood = this.#skipFrame();
+    if (flood !== undefined || header.length === PRIORITY_BYTES) return flood;
+    return this.#handler.onInvalidPriority(header);
+  }
+
+  #beginContinuation(header: Readonly<FrameHead>): Fault | undefined {
+    const block = this.#partialBlock;
+    if (block === undefined) {
+      return fault(PROTOCOL_ERROR, "Unexpected CONTINUATION frame");
+    }
+    block.continuations += 1;
+    if (block.continuations > this.#limits.continuationFramesMax) {
+      return fault(ENHANCE_YOUR_CALM, "Header block has too many frames");
+    }
+    return this.#checkBlockSize(block.bytes + header.length);
+  }
+
+  #checkBlockSize(bytes: number): Fault | undefined {
+    if (bytes <= this.#limits.headerBlockMaxBytes) return undefined;
+    return fault(ENHANCE_YOUR_CALM, "Header block is too large");
+  }
+
+  #readPayload(chunk: Uint8Array, position: number): number | Fault {
+    const header = this.#header;
+    const end = Math.min(chunk.length, position + this.#remainingBytes);
+    this.#remainingBytes -= end - position;
+    if (header.type === DATA) {
+      return this.#readData(chunk, position, end) ?? end;
+    }
+    if (end - position === header.length) {
+      return this.#dispatch(chunk, position) ?? end;
+    }
+    const payload = this.#bufferPayload(chunk.subarray(position, end));
+    return payload === undefined ? end : this.#dispatch(payload, 0) ?? end;
+  }
+
+  /** Buffers a piece of a payload, and returns the payload once it is complete. */
+  #bufferPayload(piece: Uint8Array): Uint8Array | undefined {
+    if (this.#bufferedPayloadBytes === 0) {
+      this.#payloadBuffer = new Uint8Array(this.#keptBytes);
+    }
+    const kept = piece.subarray(
+      0,
+      this.#keptBytes - this.#bufferedPayloadBytes,
+    );
+    this.#payloadBuffer.set(kept, this.#bufferedPayloadBytes);
+    this.#bufferedPayloadBytes += kept.length;
+    if (this.#remainingBytes > 0) return undefined;
+    const payload = this.#payloadBuffer;
+    this.#payloadBuffer = NO_BYTES;
+    this.#bufferedPayloadBytes = 0;
+    return payload;
+  }
+
+  /**
+   * Parses the complete payload that starts at `from` and calls the handler.
+   *
+   *   RST_STREAM     error code (32)
+   *   WINDOW_UPDATE  R (1), increment (31)
+   *   PING           opaque data (64)
+   *   GOAWAY         R (1), last stream ID (31), error code (32), debug data ...
+   */
+  #dispatch(bytes: Uint8Array, from: number): Fault | undefined {
+    const { type, flags, streamId } = this.#header;
+    const handler = this.#handler;
+    const end = from + this.#keptBytes;
+    switch (type) {
+      case HEADERS:
+        return this.#readHeadersFrame(bytes, from, end);
+      case CONTINUATION:
+        return this.#readContinuation(bytes.slice(from, end));
+      case SETTINGS:
+        return (flags & ACK) !== 0
+          ? handler.onSettingsAck()
+          : handler.onSettings(bytes.subarray(from, end));
+      case PING:
+        return (flags & ACK) !== 0
+          ? handler.onPingAck(bytes.subarray(from, end))
+          : handler.onPing(bytes.subarray(from, end));
+      case WINDOW_UPDATE:
+        return handler.onWindowUpdate(streamId, readU31(bytes, from));
+      case RST_STREAM:
+        return handler.onResetStream(streamId, readU32(bytes, from));
+      case GOAWAY:
+        return handler.onGoAway({
+          lastStreamId: readU31(bytes, from),
+          errorCode: readU32(bytes, from + 4),
+          debug: new TextDecoder().decode(bytes.subarray(from + 8, end)),
+        });
+      default:
+        return undefined; // PRIORITY and unknown types
+    }
+  }
+
+  /**
+   * Starts a DATA frame (section 6.1).
+   *
+   *   +---------------+
+   *   | pad length (8)|  only with PADDED
+   *   +---------------+-----------------------------------------------+
+   *   | data ...                                                      |
+   *   +---------------------------------------------------------------+
+   *   | padding ...      only with PADDED                             |
+   *   +---------------------------------------------------------------+
+   */
+  #beginData(header: Readonly<FrameHead>): Fault | undefined {
+    this.#expectsPadLength = (header.flags & PADDED) !== 0;
+    if (this.#expectsPadLength && header.length === 0) {
+      return fault(FRAME_SIZE_ERROR, "Padded DATA frame has no pad length");
+    }
+    this.#remainingDataBytes = header.length;
+    this.#isEndStreamPending = (header.flags & END_STREAM) !== 0;
+    return this.#handler.onDataStart(header);
+  }
+
+  /** Reads the next piece of a DATA payload. An empty frame has one empty piece. */
+  #readData(chunk: Uint8Array, from: number, end: number): Fault | undefined {
+    if (this.#expectsPadLength) {
+      this.#expectsPadLength = false;
+      const error = this.#readPadLength(chunk[from]!);
+      if (error !== undefined) return error;
+      from += 1;
+    }
+    const count = Math.min(this.#remainingDataBytes, end - from);
+    this.#remainingDataBytes -= count;
+    const endStream = this.#isEndStreamPending &&
+      this.#remainingDataBytes === 0;
+    if (count === 0 && !endStream) return undefined;
+    // Report END_STREAM only once, even if padding follows in another chunk.
+    if (endStream) this.#isEndStreamPending = false;
+    const bytes = chunk.subarray(from, from + count);
+    return this.#handler.onData({ bytes, endStream });
+  }
+
+  #readPadLength(padBytes: number): Fault | undefined {
+    this.#remainingDataBytes -= 1 + padBytes;
+    if (this.#remainingDataBytes < 0) {
+      return fault(PROTOCOL_ERROR, "Padding is longer than its DATA frame");
+    }
+    this.#handler.onDataPadding(1 + padBytes);
+    if (this.#remainingDataBytes > 0 || this.#isEndStreamPending) {
+      return undefined;
+    }
+    return this.#floods.count("emptyData");
+  }
+
+  /**
+   * Reads the payload of a HEADERS frame (sections 6.2 and 6.10).
+   *
+   *   +---------------+
+   *   | pad length (8)|  only with PADDED
+   *   +-+-------------+-----------------------------------------------+
+   *   |E| stream dependency (31), weight (8)   only with PRIORITY     |
+   *   +-+-------------------------------------------------------------+
+   *   | header block fragment ...                                     |
+   *   +---------------------------------------------------------------+
+   *   | padding ...      only with PADDED                             |
+   *   +---------------------------------------------------------------+
+   */
+  #readHeadersFrame(
+    bytes: Uint8Array,
+    from: number,
+    end: number,
+  ): Fault | undefined {
+    const { flags, streamId } = this.#header;
+    if ((flags & PADDED) !== 0) {
+      if (from === end) {
+        return fault(
+          FRAME_SIZE_ERROR,
+          "Padded HEADERS frame has no pad length",
+        );
+      }
+      end -= bytes[from]!;
+      from += 1;
+    }
+    if ((flags & PRIORITY_FLAG) !== 0) from += PRIORITY_BYTES;
+    if (from > end) {
+      return fault(PROTOCOL_ERROR, "Padding is longer than its HEADERS frame");
+    }
+    const endStream = (flags & END_STREAM) !== 0;
+    if ((flags & END_HEADERS) !== 0) {
+      const block = { streamId, endStream, bytes, from, end };
+      return this.#handler.onHeaderBlock(block);
+    }
+    this.#partialBlock = {
+      streamId,
+      endStream,
+      fragments: [bytes.slice(from, end)],
+      bytes: end - from,
+      continuations: 0,
+    };
+    return undefined;
+  }
+
+  #readContinuation(fragment: Uint8Array): Fault | undefined {
+    const partial = this.#partialBlock!;
+    partial.fragments.push(fragment);
+    partial.bytes += fragment.length;
+    if ((this.#header.flags & END_HEADERS) === 0) return undefined;
+    this.#partialBlock = undefined;
+    const { streamId, endStream } = partial;
+    const bytes = concatBytes(partial.fragments);
+    const block = { streamId, endStream, bytes, from: 0, end: bytes.length };
+    return this.#handler.onHeaderBlock(block);
+  }
+}
+
+/** Reads a 31-bit integer, ignoring the reserved bit before it. */
+function readU31(bytes: Uint8Array, position: number): number {
+  return readU32(bytes, position) & STREAM_ID_MAX;
+}
+
+function requireConnection(header: Readonly<FrameHead>): Fault | undefined {
+  if (header.streamId === 0) return undefined;
+  return fault(
+    PROTOCOL_ERROR,
+    `Frame type ${header.type} requires stream ID 0`,
+  );
+}
+
+function requireStream(header: Readonly<FrameHead>): Fault | undefined {
+  if (header.streamId !== 0) return undefined;
+  return fault(
+    PROTOCOL_ERROR,
+    `Frame type ${header.type} requires a stream ID`,
+  );
+}
+
+function requireSize(
+  header: Readonly<FrameHead>,
+  bytes: number,
+): Fault | undefined {
+  return header.length === bytes ? undefined : sizeError(header);
+}
+
+function sizeError({ type, length }: Readonly<FrameHead>): Fault {
+  return fault(
+    FRAME_SIZE_ERROR,
+    `Invalid length ${length} for frame type ${type}`,
+  );
+}

@@ -33,7 +33,7 @@ export class AnswerRoom {
   readonly #budget: MemoryBudget | undefined;
   #reservedBytes = 0;
   /** Calls that wait for a grant, oldest first. */
-  waiting: Waiting[] = [];
+  #waiting: Waiting[] = [];
 
   /** `budget` covers the unread output of all connections. */
   constructor(machine: Machine, budget: MemoryBudget | undefined) {
@@ -43,35 +43,37 @@ export class AnswerRoom {
 
   /** Reserves up to `bytes` for one response. Rejects if the call ends first. */
   reserve(call: Call, bytes: number): Promise<ResponseReservation> {
-    if (this.waiting.length === 0 && this.#fits(bytes)) {
+    if (this.#waiting.length === 0 && this.#fits(bytes)) {
       return Promise.resolve(this.#grant(bytes));
     }
     const { promise, ...resolvers } = Promise.withResolvers<
       ResponseReservation
     >();
     const waiting = { call, bytes, ...resolvers };
-    if (!this.#bypass(waiting)) this.waiting.push(waiting);
+    if (!this.#bypass(waiting)) this.#waiting.push(waiting);
     return promise;
   }
 
   /** Serves waiting calls. To be called after output has left. */
   check(): void {
-    while (this.waiting.length > 0) {
-      const { call, bytes, resolve, reject } = this.waiting[0]!;
+    if (this.#waiting.length === 0) return;
+    while (this.#waiting.length > 0) {
+      const { call, bytes, resolve, reject } = this.#waiting[0]!;
       if (!call.isClosed && !this.#fits(bytes)) break;
-      this.waiting.shift();
+      this.#waiting.shift();
       if (call.isClosed) reject(call.failure ?? callEnded());
       else resolve(this.#grant(bytes));
     }
-    const index = this.waiting.findIndex((waiting) => this.#bypass(waiting));
-    if (index >= 0) this.waiting.splice(index, 1);
+    const index = this.#waiting.findIndex((waiting) => this.#bypass(waiting));
+    if (index >= 0) this.#waiting.splice(index, 1);
   }
 
   /** Rejects the reservations of a call that has ended. */
   forget(call: Call): void {
-    const gone = this.waiting.filter((one) => one.call === call);
+    if (this.#waiting.length === 0) return;
+    const gone = this.#waiting.filter((one) => one.call === call);
     if (gone.length === 0) return;
-    this.waiting = this.waiting.filter((one) => one.call !== call);
+    this.#waiting = this.#waiting.filter((one) => one.call !== call);
     for (const one of gone) one.reject(call.failure ?? callEnded());
   }
 

@@ -10,10 +10,12 @@ import {
   LOOK_MS,
   type OpenHttp,
 } from "../grpc/connection_host.ts";
+import { END_STREAM, MORE_FOLLOWS } from "../grpc/framing.ts";
 import { STATUS, StatusError } from "../grpc/status.ts";
+import { StreamLifecycle } from "../grpc/stream_lifecycle.ts";
 import type { ResponseReservation } from "../grpc/types.ts";
 import { isFieldValue } from "../../../core/field_text.ts";
-import type { HeaderList } from "../http2/mod.ts";
+import { type HeaderList, INTERNAL_ERROR } from "../http2/mod.ts";
 import { answerText, answerWhole, headerOf, splitTarget } from "./answer.ts";
 import {
   type Coding,
@@ -93,8 +95,6 @@ class RequestBody {
   }
 }
 
-const MORE_FOLLOWS = { endStream: false } as const;
-const END_STREAM = { endStream: true } as const;
 const NOTHING = new Uint8Array(0);
 const TOO_LONG = "The request is too long";
 /** What an open request costs beside its body: measured, with its handler. */
@@ -128,18 +128,15 @@ export function httpStreams(options: HttpOptions): OpenHttp {
 class HttpStream implements ConnectionStream, HttpResponse {
   readonly streamId: number;
   readonly #host: ConnectionHost;
+  readonly #lifecycle: StreamLifecycle;
   readonly #options: HttpOptions;
   readonly #head: HttpHead;
   readonly #route: HttpRoute;
   readonly #body: RequestBody;
   /** Decompressed so far, of the body or of a message in it. */
   #plain: RequestBody | undefined;
-  #heldBytes = 0;
   #isRequestDone = false;
-  #isRunning = false;
   #isStarted = false;
-  #over: StatusError | "finished" | undefined;
-  #abort: AbortController | undefined;
   #waiting: PromiseWithResolvers<void> | undefined;
 
   constructor(
@@ -149,6 +146,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
   ) {
     this.streamId = request.streamId;
     this.#host = host;
+    this.#lifecycle = new StreamLifecycle(host, this);
     this.#options = options;
     this.#head = headOf(host, request.headers);
     this.#route = options.router(this.#head);
@@ -162,7 +160,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
   data(bytes: Uint8Array, creditBytes: number): void {
     this.#host.machine.releaseCredit(this.streamId, creditBytes);
     this.#host.wake();
-    if (this.#over !== undefined || this.#isRunning) return;
+    if (this.isClosed || this.#lifecycle.isRunning) return;
     if (this.#body.add(bytes) === "too_large") {
       // What is refused by its head needs no body.
       return this.#route.bodyBytesMax === 0
@@ -189,7 +187,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
 
   requestEnded(): void {
     this.#isRequestDone = true;
-    if (this.#over !== undefined || this.#isRunning) return;
+    if (this.isClosed || this.#lifecycle.isRunning) return;
     if (this.#host.inbound.isExhausted) return this.evict();
     const body = this.#body.whole();
     if (body.length === 0) return this.#run(body);
@@ -240,7 +238,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
       isWanted: () => !this.isClosed,
       doneBytes: () => doneBytes,
     });
-    if (this.#over instanceof StatusError) throw this.#over;
+    if (this.failure !== undefined) throw this.failure;
     if (end === "whole") {
       // A getter, so that the result does not refer to the buffer after `#close`. The
       // promise of a queued request is in the old generation, and would keep the
@@ -256,8 +254,8 @@ class HttpStream implements ConnectionStream, HttpResponse {
   }
 
   #run(body: Uint8Array): void {
-    if (this.#over !== undefined) return;
-    this.#isRunning = true;
+    if (this.isClosed) return;
+    this.#lifecycle.markRunning();
     try {
       this.#route.handle(body, this).then(
         () => this.end(),
@@ -287,42 +285,38 @@ class HttpStream implements ConnectionStream, HttpResponse {
   }
 
   get reclaimableBytes(): number {
-    return this.#isRunning ? 0 : this.#heldBytes;
+    return this.#lifecycle.reclaimableBytes;
   }
 
   evict(): void {
-    if (this.#isRunning) return;
+    if (this.#lifecycle.isRunning) return;
     this.#refuse(503, "The node has no memory to spare for the request");
   }
 
   // What the handler does.
 
   get isClosed(): boolean {
-    return this.#over !== undefined;
+    return this.#lifecycle.isClosed;
+  }
+
+  get failure(): StatusError | undefined {
+    return this.#lifecycle.failure;
+  }
+
+  get signal(): AbortSignal {
+    return this.#lifecycle.signal;
   }
 
   get isStarted(): boolean {
     return this.#isStarted;
   }
 
-  get failure(): StatusError | undefined {
-    return this.#over instanceof StatusError ? this.#over : undefined;
-  }
-
   reserveResponse(bytes: number): Promise<ResponseReservation> {
     return this.#host.answers.reserve(this, bytes);
   }
 
-  get signal(): AbortSignal {
-    if (this.#abort === undefined) {
-      this.#abort = new AbortController();
-      if (this.#over instanceof StatusError) this.#abort.abort(this.#over);
-    }
-    return this.#abort.signal;
-  }
-
   start(status: number, headers: HeaderList): void {
-    if (this.#over !== undefined) return;
+    if (this.isClosed) return;
     const { date, answerHeaders } = this.#options;
     const head: HeaderList = [
       [":status", String(status)],
@@ -338,7 +332,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
   }
 
   write(bytes: Uint8Array): boolean {
-    if (this.#over !== undefined) return false;
+    if (this.isClosed) return false;
     // The answer to HEAD is that to GET without its body (RFC 9110 section 9.3.2).
     if (this.#head.method === "HEAD") return true;
     const { machine } = this.#host;
@@ -348,27 +342,27 @@ class HttpStream implements ConnectionStream, HttpResponse {
   }
 
   hasCapacity(): boolean {
-    if (this.#over instanceof StatusError) throw this.#over;
+    if (this.failure !== undefined) throw this.failure;
     return this.#host.machine.hasCapacity(this.streamId);
   }
 
   drained(): Promise<void> {
-    if (this.#over instanceof StatusError) return Promise.reject(this.#over);
+    if (this.failure !== undefined) return Promise.reject(this.failure);
     if (this.hasCapacity()) return Promise.resolve();
     this.#waiting ??= Promise.withResolvers<void>();
     return this.#waiting.promise;
   }
 
   end(): void {
-    if (this.#over !== undefined) return;
+    if (this.isClosed) return;
     const { machine } = this.#host;
     machine.sendData(this.streamId, NOTHING, END_STREAM);
     if (!this.#isRequestDone) this.#host.refuseRest(this.streamId);
-    this.#close("finished");
+    this.#close();
   }
 
   #refuse(status: number, text: string): void {
-    if (this.#over !== undefined) return;
+    if (this.isClosed) return;
     answerText(this, status, text);
   }
 
@@ -386,7 +380,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
   }
 
   #failed(error: unknown): void {
-    if (this.#over !== undefined) return;
+    if (this.isClosed) return;
     this.#options.onError(error, this.#head.path);
     if (!this.#isStarted) return this.#refuse(500, "The server failed");
     this.#host.machine.reset(this.streamId, INTERNAL_ERROR);
@@ -394,26 +388,18 @@ class HttpStream implements ConnectionStream, HttpResponse {
   }
 
   #account(): void {
-    const held = this.#over === undefined
-      ? REQUEST_OVERHEAD_BYTES + this.#body.heldBytes +
-        (this.#plain?.heldBytes ?? 0)
-      : 0;
-    const grownBytes = held - this.#heldBytes;
-    this.#heldBytes = held;
-    this.#host.inbound.add(grownBytes);
+    this.#lifecycle.setHeldBytes(
+      REQUEST_OVERHEAD_BYTES + this.#body.heldBytes +
+        (this.#plain?.heldBytes ?? 0),
+    );
   }
 
-  #close(over: StatusError | "finished"): void {
-    if (this.#over !== undefined) return;
-    this.#over = over;
-    if (over !== "finished") {
-      this.#abort?.abort(over);
-      this.#waiting?.reject(over);
-    }
+  #close(failure?: StatusError): void {
+    if (this.isClosed) return;
+    this.#lifecycle.close(failure);
+    if (failure !== undefined) this.#waiting?.reject(failure);
     this.#body.drop();
     this.#plain?.drop();
-    this.#account();
-    this.#host.forget(this);
     this.#host.wake();
   }
 }
@@ -424,9 +410,6 @@ function checkValues(headers: HeaderList): void {
   if (wrong === undefined) return;
   throw new Error(`Cannot send ${wrong[0]}: its value is no header text`);
 }
-
-/** RFC 9113 section 7. */
-const INTERNAL_ERROR = 0x2;
 
 function headOf({ peer }: ConnectionHost, headers: HeaderList): HttpHead {
   const method = headerOf({ headers }, ":method") ?? "";

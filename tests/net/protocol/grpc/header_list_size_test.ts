@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { listBytes } from "../../../../net/protocol/grpc/request_head.ts";
-import { fitTrailers } from "../../../../net/protocol/grpc/server_connection.ts";
+import { fitTrailers } from "../../../../net/protocol/grpc/server_stream.ts";
 import type { HeaderList } from "../../../../net/protocol/http2/mod.ts";
 
 const LIST: HeaderList = [

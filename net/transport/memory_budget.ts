@@ -13,15 +13,20 @@ const ALWAYS_BYTES = { min: 64 * 1024, max: 1024 * 1024 };
 export class MemoryBudget {
   readonly maxBytes: number;
   readonly #shares = new Set<MemoryShare>();
-  heldBytes = 0;
+  #heldBytes = 0;
 
   constructor(maxBytes: number) {
     this.maxBytes = maxBytes;
   }
 
+  /** The total that all shares hold. */
+  get heldBytes(): number {
+    return this.#heldBytes;
+  }
+
   /** Half is taken: from here on others wait where they can. */
   get isTight(): boolean {
-    return this.heldBytes > this.maxBytes / 2;
+    return this.#heldBytes > this.maxBytes / 2;
   }
 
   /** For each connection, if all had the same. */
@@ -39,13 +44,15 @@ export class MemoryBudget {
     return share;
   }
 
-  /** The budget or this share is over its bound. */
-  relieve(share: MemoryShare): void {
-    while (this.heldBytes > this.maxBytes) {
-      const before = this.heldBytes;
+  /** Records a change in what `share` holds, and evicts if a limit is now exceeded. */
+  charge(share: MemoryShare, bytes: number): void {
+    this.#heldBytes += bytes;
+    if (bytes <= 0) return;
+    while (this.#heldBytes > this.maxBytes) {
+      const before = this.#heldBytes;
       this.#largest()?.evict();
       // Running handlers hold the rest.
-      if (this.heldBytes >= before) break;
+      if (this.#heldBytes >= before) break;
     }
     if (share.heldBytes > share.maxBytes) share.evict();
   }
@@ -68,7 +75,7 @@ export class MemoryShare {
   readonly evict: () => void;
   readonly maxBytes: number;
   readonly #budget: MemoryBudget;
-  heldBytes = 0;
+  #heldBytes = 0;
 
   constructor(
     budget: MemoryBudget,
@@ -79,28 +86,29 @@ export class MemoryShare {
     this.maxBytes = options.maxBytes;
   }
 
+  /** The number of bytes that this share holds. */
+  get heldBytes(): number {
+    return this.#heldBytes;
+  }
+
   /** Negative when bytes have left. May call `evict` of this share or another. */
   add(bytes: number): void {
-    const budget = this.#budget;
-    this.heldBytes += bytes;
-    budget.heldBytes += bytes;
-    const isOverdrawn = budget.heldBytes > budget.maxBytes ||
-      this.heldBytes > this.maxBytes;
-    if (bytes > 0 && isOverdrawn) budget.relieve(this);
+    this.#heldBytes += bytes;
+    this.#budget.charge(this, bytes);
   }
 
   /** Nothing could be freed: the next request is refused. */
   get isExhausted(): boolean {
-    if (this.heldBytes > this.maxBytes) return true;
+    if (this.#heldBytes > this.maxBytes) return true;
     if (this.#budget.heldBytes <= this.#budget.maxBytes) return false;
     const { min, max } = ALWAYS_BYTES;
     const partBytes = Math.max(min, this.#budget.partBytes);
-    return this.heldBytes > Math.min(max, partBytes);
+    return this.#heldBytes > Math.min(max, partBytes);
   }
 
   /** The connection is gone, with all that it held. */
   leave(): void {
-    this.add(-this.heldBytes);
+    this.add(-this.#heldBytes);
     this.#budget.leave(this);
   }
 }

@@ -53,7 +53,7 @@ const CHECKS: Record<string, (client: GrpcClient) => Promise<void>> = {
       onTrailers: (metadata) => trailers = metadata,
     });
     assert.equal(head?.get("head"), "1");
-    assert.deepEqual(trailers?.getBinary("k-bin"), value);
+    assert.deepEqual(trailers?.getAllBinary("k-bin"), [value]);
   },
   async "unknown method"(client) {
     const error = await statusOf(client.unary(at("None"), text("")));

@@ -43,8 +43,7 @@ export class ClientConnection implements Wire, CallHost {
   /** Called when the state changes; `reason` with "closed". */
   onState: (state: ConnectionState, reason?: ProglogError) => void = () =>
     undefined;
-  /** When bytes of the server last came. */
-  lastReceivedMs = -Infinity;
+  #lastReceivedMs = -Infinity;
   readonly #streams = new IdTable<ClientStream>();
   readonly #waiting = new Set<ClientStream>();
   #pingCount = 0;
@@ -61,6 +60,11 @@ export class ClientConnection implements Wire, CallHost {
     this.deadlines = options.deadlines;
     this.messageSizeMaxBytes = options.messageSizeMaxBytes;
     this.wake = options.wake;
+  }
+
+  /** When the server last sent any bytes, in monotonic milliseconds. */
+  get lastReceivedMs(): number {
+    return this.#lastReceivedMs;
   }
 
   get state(): ConnectionState {
@@ -123,7 +127,7 @@ export class ClientConnection implements Wire, CallHost {
   }
 
   receive(chunk: Uint8Array, nowMs: number): void {
-    this.lastReceivedMs = nowMs;
+    this.#lastReceivedMs = nowMs;
     for (const event of this.machine.receive(chunk, nowMs)) this.#handle(event);
   }
 
@@ -279,8 +283,7 @@ export interface ClientStreamOptions extends CallObserver {
 export class ClientStream {
   readonly headers: HeaderList;
   readonly compression: Compression;
-  /** 0 until the connection has opened the stream. */
-  streamId = 0;
+  #streamId = 0;
   /** Called when the stream is open and may send. */
   onOpened: () => void = () => undefined;
   /** Called when a full queue has drained. */
@@ -314,6 +317,11 @@ export class ClientStream {
     this.#watch();
   }
 
+  /** The HTTP/2 stream ID, or 0 until the stream is opened. */
+  get streamId(): number {
+    return this.#streamId;
+  }
+
   get machine(): Http2Connection {
     return this.#host.machine;
   }
@@ -338,7 +346,7 @@ export class ClientStream {
 
   /** The connection has given the stream its number. */
   opened(streamId: number): void {
-    this.streamId = streamId;
+    this.#streamId = streamId;
     this.onOpened();
   }
 
@@ -387,7 +395,7 @@ export class ClientStream {
   releaseCredit(): void {
     const unread = this.isOver ? 0 : this.#reader.unreadBytes;
     if (this.#heldCreditBytes === 0 || unread > UNREAD_HIGH_BYTES) return;
-    this.machine.releaseCredit(this.streamId, this.#heldCreditBytes);
+    this.machine.releaseCredit(this.#streamId, this.#heldCreditBytes);
     this.#heldCreditBytes = 0;
     this.#host.wake();
   }
@@ -424,7 +432,7 @@ export class ClientStream {
 
   /** Ends the call from our side. */
   cancel(code: StatusCode, message: string): void {
-    const outcome = this.streamId === 0 ? "not_done" : "unknown";
+    const outcome = this.#streamId === 0 ? "not_done" : "unknown";
     this.#fail(new StatusError(code, message, { outcome }));
   }
 
@@ -438,7 +446,7 @@ export class ClientStream {
   /** We end the call while the server may go on: it must be told. */
   #fail(error: StatusError): void {
     if (this.isOver) return;
-    if (this.streamId !== 0) this.machine.reset(this.streamId, CANCEL);
+    if (this.#streamId !== 0) this.machine.reset(this.#streamId, CANCEL);
     this.#isRequestDone = true;
     this.#over(error);
   }
@@ -452,8 +460,8 @@ export class ClientStream {
     if (this.#onAbort !== undefined) {
       this.#options.signal?.removeEventListener("abort", this.#onAbort);
     }
-    if (!this.#isRequestDone && this.streamId !== 0) {
-      this.machine.reset(this.streamId, CANCEL);
+    if (!this.#isRequestDone && this.#streamId !== 0) {
+      this.machine.reset(this.#streamId, CANCEL);
     }
     this.releaseCredit();
     endCallSpan(this.#options.trace, error);

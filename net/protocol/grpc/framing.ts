@@ -21,7 +21,7 @@ import {
   tooLarge,
 } from "./compression.ts";
 import { STATUS, StatusError } from "./status.ts";
-import type { BatchSink, RequestMessages } from "./types.ts";
+import type { BatchSink, RequestMessages, ThrottledSink } from "./types.ts";
 
 export const PREFIX_SIZE_BYTES = 5;
 /** gRPC's own default. */
@@ -91,20 +91,26 @@ export class MessageDecoder {
   #position = 0;
   /** The prefix or message that began in an earlier chunk. */
   #partial: PartialMessage | undefined;
-  /** Its memory; 0 where no message has begun. */
-  partialBytes = 0;
-  /** How the last message of `next` is encoded. */
-  encoding: Encoding = "plain";
+  #encoding: Encoding = "plain";
 
   constructor(sizeMaxBytes: number) {
     this.sizeMaxBytes = sizeMaxBytes;
+  }
+
+  /** The memory held for an incomplete message; 0 between messages. */
+  get partialBytes(): number {
+    return this.#partial?.bytes.length ?? 0;
+  }
+
+  /** The encoding of the message that `next` returned last. */
+  get encoding(): Encoding {
+    return this.#encoding;
   }
 
   /** Forgets what has begun. */
   drop(): void {
     this.#chunk = undefined;
     this.#partial = undefined;
-    this.partialBytes = 0;
   }
 
   /** @throws StatusError RESOURCE_EXHAUSTED or INTERNAL (unknown flag). */
@@ -134,7 +140,7 @@ export class MessageDecoder {
         `Cannot read a message: its compression flag is ${flag}`,
       );
     }
-    this.encoding = flag === FLAG_PLAIN ? "plain" : "compressed";
+    this.#encoding = flag === FLAG_PLAIN ? "plain" : "compressed";
     const length = (bytes[at + 1] ?? 0) * 0x1000000 +
       ((bytes[at + 2] ?? 0) << 16 | (bytes[at + 3] ?? 0) << 8 |
         (bytes[at + 4] ?? 0));
@@ -149,7 +155,6 @@ export class MessageDecoder {
     if (rest.length === 0) return;
     this.#partial = new PartialMessage();
     this.#partial.take(rest, wholeBytes);
-    this.partialBytes = this.#partial.bytes.length;
   }
 
   #continue(chunk: Uint8Array): Uint8Array | undefined {
@@ -158,19 +163,17 @@ export class MessageDecoder {
     if (partial.size < PREFIX_SIZE_BYTES) {
       this.#position += partial.take(chunk, PREFIX_SIZE_BYTES - partial.size);
     }
-    if (partial.size < PREFIX_SIZE_BYTES) return this.#waitForMore(partial);
+    if (partial.size < PREFIX_SIZE_BYTES) return this.#waitForMore();
     const whole = PREFIX_SIZE_BYTES + this.#readPrefix(partial.bytes, 0);
     const rest = chunk.subarray(this.#position);
     this.#position += partial.take(rest, whole - partial.size);
-    if (partial.size < whole) return this.#waitForMore(partial);
+    if (partial.size < whole) return this.#waitForMore();
     this.#partial = undefined;
-    this.partialBytes = 0;
     return partial.bytes.subarray(PREFIX_SIZE_BYTES, whole);
   }
 
-  #waitForMore(partial: PartialMessage): undefined {
+  #waitForMore(): undefined {
     this.#chunk = undefined;
-    this.partialBytes = partial.bytes.length;
   }
 }
 
@@ -224,8 +227,7 @@ export class MessageQueue
   #first = 0;
   #waiting: Waiting[] = [];
   #end: "open" | "ended" | { readonly failure: Error } = "open";
-  /** Memory that the queued messages take. */
-  queuedBytes = 0;
+  #queuedBytes = 0;
 
   /**
    * `onAbandoned`: the reader left its loop before the end. `open` decompresses
@@ -241,12 +243,17 @@ export class MessageQueue
     this.#open = options.open;
   }
 
+  /** The memory held by the queued messages, including their overhead. */
+  get queuedBytes(): number {
+    return this.#queuedBytes;
+  }
+
   push(message: Received): void {
     if (this.#end !== "open") return;
     const waiting = this.#waiting.shift();
     if (waiting !== undefined) return waiting.resolve(this.#result(message));
     this.#messages.push(ownMemory(message));
-    this.queuedBytes += message.length + MESSAGE_OVERHEAD_BYTES;
+    this.#queuedBytes += message.length + MESSAGE_OVERHEAD_BYTES;
   }
 
   #result(
@@ -277,7 +284,7 @@ export class MessageQueue
   #forget(): void {
     this.#messages.length = 0;
     this.#first = 0;
-    this.queuedBytes = 0;
+    this.#queuedBytes = 0;
   }
 
   #close(end: "ended" | { readonly failure: Error }): void {
@@ -314,7 +321,7 @@ export class MessageQueue
 
   #take(message: Received): void {
     this.#first++;
-    this.queuedBytes -= message.length + MESSAGE_OVERHEAD_BYTES;
+    this.#queuedBytes -= message.length + MESSAGE_OVERHEAD_BYTES;
     if (this.#first === this.#messages.length) {
       this.#messages.length = 0;
       this.#first = 0;
@@ -381,7 +388,7 @@ function prefixOf(length: number): Uint8Array {
 }
 
 /** A stream's sending half, as streaming handlers and callers see it. */
-export class StreamSink implements BatchSink {
+export class StreamSink implements BatchSink, ThrottledSink {
   readonly #outlet: Outlet;
   readonly #wake: () => void;
   /** Of the method, on a server. */

@@ -61,14 +61,6 @@ export class Metadata {
       .map((field) => field[1]);
   }
 
-  /**
-   * The first value of a "-bin" name.
-   * @throws ProglogError `invalid_argument` if the peer sent something else than base64.
-   */
-  getBinary(name: string): Uint8Array | undefined {
-    return this.getAllBinary(name)[0];
-  }
-
   /** All values of a "-bin" name; one field may hold several, joined by commas. */
   getAllBinary(name: string): Uint8Array[] {
     return this.getAll(name).flatMap((value) => value.split(","))
@@ -104,9 +96,11 @@ export class Metadata {
   *[Symbol.iterator](): Generator<[name: string, value: MetadataValue]> {
     for (const [name, value] of this.#fields) {
       if (!isBinary(name)) yield [name, value];
-      else {for (const one of value.split(",")) {
-          yield [name, decodeBinary(name, one)];
-        }}
+      else {
+        for (const part of value.split(",")) {
+          yield [name, decodeBinary(name, part)];
+        }
+      }
     }
   }
 }

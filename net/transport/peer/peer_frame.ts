@@ -61,14 +61,18 @@ export function encodeFrame(kind: FrameKind, payload: Uint8Array): Uint8Array {
 
 /** Cuts a stream of bytes into frames. */
 export class FrameReader {
-  /** Lower until the peer has introduced itself. */
-  payloadMaxBytes: number;
+  #payloadMaxBytes: number;
   readonly #header = new Uint8Array(FRAME_HEADER_BYTES);
   #headerLength = 0;
   #open: { kind: FrameKind; payload: Uint8Array; length: number } | undefined;
 
   constructor(options: { payloadMaxBytes: number }) {
-    this.payloadMaxBytes = options.payloadMaxBytes;
+    this.#payloadMaxBytes = options.payloadMaxBytes;
+  }
+
+  /** Changes the maximum payload size, which is low until the handshake is done. */
+  setPayloadLimit(bytes: number): void {
+    this.#payloadMaxBytes = bytes;
   }
 
   /** Calls `take` for each frame that `chunk` completes. Throws `corrupt`. */
@@ -126,9 +130,9 @@ export class FrameReader {
     if (kind === undefined) {
       throw corrupt(`a frame is of kind ${view.getUint8(4)}`);
     }
-    if (sizeBytes > this.payloadMaxBytes) {
+    if (sizeBytes > this.#payloadMaxBytes) {
       throw corrupt(
-        `a frame has ${sizeBytes} bytes and the limit is ${this.payloadMaxBytes}`,
+        `a frame has ${sizeBytes} bytes and the limit is ${this.#payloadMaxBytes}`,
       );
     }
     return { kind, sizeBytes };

@@ -42,18 +42,18 @@ Deno.test("getAllBinary() takes padded, unpadded and joined base64", () => {
   ]);
 });
 
-Deno.test("getBinary() refuses what is not base64", () => {
+Deno.test("getAllBinary() refuses what is not base64", () => {
   const metadata = Metadata.fromHeaders([["k-bin", "?"]]);
-  assert.throws(() => metadata.getBinary("k-bin"), ProglogError);
+  assert.throws(() => metadata.getAllBinary("k-bin"), ProglogError);
 });
 
-Deno.test("append() returns any bytes through getBinary()", () => {
+Deno.test("append() returns any bytes through getAllBinary()", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
     const sent = Metadata.of({ "k-bin": bytes });
     const field = sent.fields()[0]?.[1] ?? "";
     assert.ok(!field.includes("="), "sent without padding");
     const received = Metadata.fromHeaders(sent.fields());
-    assert.deepEqual(received.getBinary("k-bin"), new Uint8Array(bytes));
+    assert.deepEqual(received.getAllBinary("k-bin"), [new Uint8Array(bytes)]);
   }));
 });
 

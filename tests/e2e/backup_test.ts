@@ -1,11 +1,12 @@
 /**
- * `proglog backup` and `restore` as a nightly job uses them: the same file again,
- * pipes, and single logs back into the cluster that works.
+ * Tests `proglog backup` and `restore` as a nightly job would use them:
+ * overwriting a file, using pipes, and restoring single logs into a running
+ * cluster.
  */
 import assert from "node:assert/strict";
 import { program, Workspace } from "./support/process.ts";
 
-Deno.test("backup replaces a file and goes through pipes, and restore brings single logs back", (t) =>
+Deno.test("backup overwrites files and supports pipes, and restore restores single logs", (t) =>
   Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const run = (...args: string[]) => workspace.run([...args, ...address]);
@@ -50,7 +51,7 @@ Deno.test("backup replaces a file and goes through pipes, and restore brings sin
       assert.match(refused.stderr, /the file exists.*--force/s);
       await good("backup", path, "--force");
     });
-    await t.step("- is standard output, and standard input", async () => {
+    await t.step("- means standard output or standard input", async () => {
       const shell = `set -o pipefail
         "$@" backup - ${address.join(" ")} | "$@" backup verify - --json`;
       const { code, stdout, stderr } = await workspace.run([], {
@@ -62,7 +63,7 @@ Deno.test("backup replaces a file and goes through pipes, and restore brings sin
       const names = logs.map(({ name }: { name: string }) => name);
       assert.deepEqual(names, ["default", "orders", "other"]);
     });
-    await t.step("a log that exists is not touched", async () => {
+    await t.step("restore does not overwrite an existing log", async () => {
       const { code, stderr } = await run("restore", path, "--log", "orders");
       assert.equal(code, 1);
       assert.match(
@@ -72,7 +73,7 @@ Deno.test("backup replaces a file and goes through pipes, and restore brings sin
       const missing = await run("restore", path, "--log", "nothing");
       assert.match(missing.stderr, /it is not in the backup/);
     });
-    await t.step("a log comes back with keys, times, cursors", async () => {
+    await t.step("restore keeps keys, timestamps and cursors", async () => {
       const json = ["consume", "--json", "--log"];
       const before = (await good(...json, "orders")).trim().split("\n");
       await good("logs", "delete", "orders", "--yes");

@@ -1,4 +1,7 @@
-/** Agents that start together with --bootstrap-expect: one cluster, and no loss. */
+/**
+ * Tests that agents started with `--bootstrap-expect` form exactly one cluster
+ * and lose no records.
+ */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
 import { Workspace } from "./support/process.ts";
@@ -9,23 +12,28 @@ function seedsOf(cluster: Cluster): string[] {
   return cluster.names.flatMap((name) => ["--join", cluster.seed(name)]);
 }
 
+/** Returns the nodes that logged that they bootstrapped a cluster. */
 function founders(cluster: Cluster): string[] {
   return cluster.names.filter((name) =>
     cluster.agent(name).log.includes("bootstrapped a cluster")
   );
 }
 
-Deno.test("agents: five that expect three form one cluster of five", async () => {
+Deno.test("five agents with --bootstrap-expect 3 form one cluster of five", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.prepare(workspace, { count: 5 });
     const args = [...EXPECT_3, ...seedsOf(cluster)];
     await Promise.all(cluster.names.map((name) => cluster.launch(name, args)));
     await cluster.untilVoters(cluster.names);
-    assert.equal(founders(cluster).length, 1, `${founders(cluster)} founded`);
+    assert.equal(
+      founders(cluster).length,
+      1,
+      `bootstrapped by ${founders(cluster)}`,
+    );
   });
 });
 
-Deno.test("agents: the first record outlives the node that bootstrapped the cluster", async () => {
+Deno.test("the first record survives the loss of the node that bootstrapped the cluster", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.prepare(workspace);
     const args = [...EXPECT_3, ...seedsOf(cluster)];

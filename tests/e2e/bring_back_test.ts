@@ -1,7 +1,7 @@
 /**
- * Three agents that lose everything, twice: first a majority for ever, and the one
- * that is left goes on as a new cluster; then all of them, and a backup that was
- * taken under load comes back elsewhere.
+ * Tests disaster recovery of a three-node cluster. First a majority is lost
+ * permanently and `proglog recover` turns the survivor into a new cluster. Then
+ * all nodes are lost and a backup taken under load is restored on a new agent.
  */
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
@@ -21,7 +21,7 @@ interface Acknowledged {
   readonly value: string;
 }
 
-/** Appends to both logs, one record after another, until it is told to stop. */
+/** Appends records to both logs in turn until it is stopped. */
 class Writer {
   readonly acknowledged: Acknowledged[] = [];
   readonly #client: ProglogClient;
@@ -45,7 +45,8 @@ class Writer {
         const { offset } = await this.#client.produce([record], { log });
         this.acknowledged.push({ log, offset, value });
       } catch (error) {
-        // Nobody was promised this one, there or not.
+        // The record was not acknowledged, so the log may or may not contain
+        // it.
         if (!isProglogError(error)) throw error;
       }
     }
@@ -59,7 +60,9 @@ class Writer {
     );
   }
 
-  /** What is under way gets no answer, and was not promised to anybody. */
+  /**
+   * Stops writing. A request in flight is aborted and counts as unacknowledged.
+   */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await this.#client.close();
@@ -81,7 +84,10 @@ async function run(workspace: Workspace, ...args: string[]): Promise<string> {
   return stdout;
 }
 
-/** What was acknowledged is there, where the log reaches that far. */
+/**
+ * Asserts that each acknowledged record is at its offset, skipping offsets
+ * beyond the end of the log.
+ */
 function assertKept(
   acknowledged: readonly Acknowledged[],
   records: ReadonlyMap<string, readonly WholeRecord[]>,
@@ -105,7 +111,7 @@ async function allRecords(
   return records;
 }
 
-Deno.test("a lost majority is recovered from one node, and a loss of all nodes from a backup", async () => {
+Deno.test("recover rebuilds a cluster from one surviving node, and restore rebuilds it from a backup", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const ports = cluster.names.map((name) => cluster.agent(name).rpcPort);
@@ -128,10 +134,10 @@ Deno.test("a lost majority is recovered from one node, and a loss of all nodes f
   });
 });
 
-/** As often as it takes: who leads may change under load. */
+/** Creates the second log and a cursor, retrying if the leader changes. */
 async function prepare(client: ProglogClient): Promise<void> {
   const [, log] = LOGS;
-  await until("there are a second log and a cursor", async () => {
+  await until("the second log and the cursor exist", async () => {
     try {
       const names = await Array.fromAsync(client.logs.list());
       if (!names.some(({ name }) => name === log)) {
@@ -146,7 +152,10 @@ async function prepare(client: ProglogClient): Promise<void> {
   });
 }
 
-/** All but the last node are killed under load, and their disks are lost. */
+/**
+ * Destroys two nodes and their disks under load, then recovers the cluster from
+ * the third.
+ */
 async function recoverFromOne(cluster: Cluster, writer: Writer): Promise<void> {
   const { workspace } = cluster;
   const [first = "", second = "", survivor = ""] = cluster.names;
@@ -165,7 +174,7 @@ async function recoverFromOne(cluster: Cluster, writer: Writer): Promise<void> {
     /node-3 has the most entries/,
   );
   await run(workspace, "recover", directory, "--yes");
-  // Others may have taken the old ones meanwhile.
+  // Other tests may have taken the old ports in the meantime.
   await cluster.newPorts();
   const { rpcPort } = await cluster.launch(survivor);
   const join = ["--join", cluster.seed(survivor)];
@@ -180,7 +189,10 @@ async function recoverFromOne(cluster: Cluster, writer: Writer): Promise<void> {
   await client.produce([{ value: utf8.encode("after the loss") }]);
 }
 
-/** `records` is what the old cluster had; it went on after the backup. */
+/**
+ * Restores the backup on a new agent and verifies it. `records` was read after
+ * the backup was taken, so each restored log must be a prefix of it.
+ */
 async function restoreElsewhere(
   workspace: Workspace,
   { path, records, promisedBefore }: {

@@ -1,6 +1,6 @@
 /**
- * Certificates that are exchanged while a cluster serves: no write fails, and
- * nodes that connect anew do so with the new ones.
+ * Tests certificate rotation on a cluster under load. No write may fail, and
+ * new connections must use the new certificates.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -8,13 +8,13 @@ import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
 import { until, Workspace } from "./support/process.ts";
 
-Deno.test("agents: all certificates and keys are exchanged under load", async (t) => {
+Deno.test("all certificates and keys can be rotated under load", async (t) => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const load = new Load(cluster);
 
     await t.step(
-      "certs renew fails no write, and new connections work",
+      "certs renew causes no failed writes, and new connections succeed",
       async () => {
         for (let round = 0; round < 2; round++) {
           await load.untilAcknowledged(20);
@@ -23,7 +23,7 @@ Deno.test("agents: all certificates and keys are exchanged under load", async (t
           if (renewed.code !== 0) throw new Error(renewed.stderr);
           for (const [n, name] of cluster.names.entries()) {
             await until(
-              `${name} took both certificates`,
+              `${name} has reloaded both certificates`,
               () => takenCount(cluster, name) >= (taken[n] ?? 0) + 2,
             );
           }
@@ -38,7 +38,7 @@ Deno.test("agents: all certificates and keys are exchanged under load", async (t
     );
 
     await t.step(
-      "of the authority and the gossip key the old ones are worth nothing",
+      "rotate-ca invalidates the old CA and gossip key",
       async () => {
         const gossipKey = join(workspace.path("config"), "gossip.key");
         const oldKey = await Deno.readTextFile(gossipKey);
@@ -54,7 +54,7 @@ Deno.test("agents: all certificates and keys are exchanged under load", async (t
         }
         for (const step of [1, 2, 3]) {
           await load.untilAcknowledged(20);
-          // It refuses to go on until all agents have noticed the files.
+          // Each step is rejected until all agents have reloaded the files.
           await until(`step ${step} is done`, async () => {
             const args = ["certs", "rotate-ca", "--timeout", "2s"];
             const { stdout } = await workspace.run([
@@ -67,13 +67,16 @@ Deno.test("agents: all certificates and keys are exchanged under load", async (t
         await load.untilAcknowledged(20);
         await load.check();
         const [address = ""] = cluster.addresses.slice(1);
-        await until("the old authority's client is refused", async () => {
-          const { code } = await workspace.run(
-            ["servers", "--timeout", "1s", "--addr", address],
-            { env: { CONFIG_DIR: old } },
-          );
-          return code !== 0;
-        });
+        await until(
+          "a client with a certificate of the old CA is rejected",
+          async () => {
+            const { code } = await workspace.run(
+              ["servers", "--timeout", "1s", "--addr", address],
+              { env: { CONFIG_DIR: old } },
+            );
+            return code !== 0;
+          },
+        );
         const { stdout } = await workspace.run(
           ["gossip", "keys", "list", "--json", ...cluster.addresses],
         );
@@ -87,6 +90,7 @@ Deno.test("agents: all certificates and keys are exchanged under load", async (t
   });
 });
 
+/** Returns how many times a node has logged a certificate reload. */
 function takenCount(cluster: Cluster, name: string): number {
   return cluster.agent(name).log.split("took new certificates").length - 1;
 }

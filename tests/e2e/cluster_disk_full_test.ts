@@ -1,6 +1,7 @@
 /**
- * A disk of the cluster that is full: leadership leaves it, writes go on, the
- * node says so, and catches up when there is room.
+ * Tests a cluster in which one node's disk fills up. The node gives up
+ * leadership and reports the problem, writes continue, and the node catches up
+ * once space is freed.
  */
 import { testWith, tmpfsMounts } from "../support/requirements.ts";
 import { Cluster } from "./support/cluster.ts";
@@ -13,7 +14,7 @@ const SMALL = "node-1";
 
 testWith(
   tmpfsMounts(),
-  "agents: a full disk costs the leader its place and a follower its votes, until there is room",
+  "the cluster accepts writes while the disk of the leader or a follower is full",
   async () => {
     await Workspace.use(async (workspace) => {
       const disk = workspace.path("disk");
@@ -55,14 +56,18 @@ async function fillLeaderThenFollower(workspace: Workspace, disk: string) {
   for (const name of cluster.names) await cluster.agent(name).end("SIGKILL");
 }
 
+/**
+ * Waits until the `append_blocked` status of the node with the small disk
+ * matches `reason`.
+ */
 async function untilBlocked(cluster: Cluster, reason: RegExp): Promise<void> {
   let last: string | undefined;
   try {
-    await until(`${SMALL} says ${reason}`, async () => {
+    await until(`${SMALL} reports ${reason}`, async () => {
       last = (await cluster.log(SMALL))?.append_blocked;
       return last !== undefined && reason.test(last);
     });
   } catch (cause) {
-    throw new Error(`The node said "${last}"`, { cause });
+    throw new Error(`The last reported status was "${last}"`, { cause });
   }
 }

@@ -1,6 +1,7 @@
 /**
- * Disks that still work and are no good to lead with: one with little room left,
- * and one whose syncs are slow for long. Leadership leaves them, writes go on.
+ * Tests leaders with degraded disks: low free space, persistently slow syncs,
+ * and failing syncs. Leadership must move to a healthy node while writes
+ * continue.
  */
 import assert from "node:assert/strict";
 import {
@@ -18,6 +19,7 @@ const MIB = 2 ** 20;
 const TROUBLED = "node-1";
 const SLOW_SYNC_MS = 300;
 
+/** Transfers leadership to a node unless it is already the leader. */
 async function leadBy(cluster: Cluster, name: string): Promise<void> {
   if (await cluster.leader() === name) return;
   await cluster.run("transfer-leader", "--to", name);
@@ -25,7 +27,7 @@ async function leadBy(cluster: Cluster, name: string): Promise<void> {
 
 testWith(
   tmpfsMounts(),
-  "agents: a disk with little room left costs the leader its place before it is full, until there is room",
+  "a leader that is low on disk space steps down, and can lead again once space is freed",
   async () => {
     await Workspace.use(async (workspace) => {
       const disk = workspace.path("disk");
@@ -54,7 +56,7 @@ testWith(
 
         await Deno.remove(`${disk}/ballast`);
         await until(
-          "it takes records again",
+          "the node accepts records again",
           async () => (await cluster.log(TROUBLED))?.append_blocked === "",
         );
         await leadBy(cluster, TROUBLED);
@@ -70,7 +72,7 @@ testWith(
   },
 );
 
-Deno.test("agents: with little room left on all of them the lead comes to rest, and records are taken again once there is room", async () => {
+Deno.test("leadership stays stable when all nodes are low on disk space, and writes resume once space is freed", async () => {
   await Workspace.use(async (workspace) => {
     const config = (name: string) => workspace.path(`${name}.yaml`);
     const keepFree = (names: readonly string[], size: string) =>
@@ -102,14 +104,14 @@ Deno.test("agents: with little room left on all of them the lead comes to rest, 
     );
     assert.match(refused.stderr, /the disk is full but for .* are kept free/);
     const moves = await term() - before;
-    assert.ok(moves <= 2, `The lead moved ${moves} times`);
+    assert.ok(moves <= 2, `Leadership changed ${moves} times`);
     await change("0");
     await load.untilAcknowledged(20);
     await load.check();
   });
 });
 
-Deno.test("agent: with little room left records are refused in words, and a trim is taken", async () => {
+Deno.test("an agent that is low on disk space rejects records with a clear error but accepts a trim", async () => {
   await Workspace.use(async (workspace) => {
     const config = workspace.path("agent.yaml");
     await Deno.writeTextFile(config, "disk-free-min: 0\n");
@@ -137,7 +139,7 @@ Deno.test("agent: with little room left records are refused in words, and a trim
 
 const library = buildFaultyMachine(Deno.makeTempDirSync());
 
-/** A cluster under load, led by the machine whose disk can be made to fail. */
+/** Starts a cluster under load whose leader has a disk with fault injection. */
 async function startTroubled(workspace: Workspace) {
   const machine = new FaultyMachine({
     library: library ?? "",
@@ -155,7 +157,7 @@ async function startTroubled(workspace: Workspace) {
 
 testWith(
   gcc(),
-  "agents: a leader whose syncs are slow for long leaves the lead to another",
+  "a leader with persistently slow syncs transfers leadership",
   async () => {
     await Workspace.use(async (workspace) => {
       const { machine, cluster, load } = await startTroubled(workspace);
@@ -171,7 +173,7 @@ testWith(
 
 testWith(
   gcc(),
-  "agents: a leader whose sync fails exits, and says why in its last line",
+  "a leader whose sync fails exits and logs the cause in its last line",
   async () => {
     await Workspace.use(async (workspace) => {
       const { machine, cluster, load } = await startTroubled(workspace);

@@ -1,15 +1,18 @@
-/** What `status` and `health` say of a cluster that loses one node after another. */
+/**
+ * Tests what `status`, `health`, `drain` and `doctor` report as a cluster loses
+ * nodes.
+ */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
 import { until, Workspace } from "./support/process.ts";
 
-Deno.test("status, health and drain on a cluster that loses nodes", async (t) => {
+Deno.test("status, health and drain work on a cluster that loses nodes", async (t) => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
 
     await t.step(
-      "status and health see a lost node, a lost majority, and that all is well again",
+      "status and health report a lost node, a lost majority and the recovery",
       async () => {
         const run = (...args: string[]) =>
           workspace.run([...args, ...cluster.addresses]);
@@ -45,9 +48,12 @@ Deno.test("status, health and drain on a cluster that loses nodes", async (t) =>
           const texts = watcher.stdout.pipeThrough(new TextDecoderStream());
           for await (const text of texts) watched += text;
         })();
-        await until("all is well", () => watched.startsWith("healthy: "));
+        await until(
+          "health --watch reports a healthy cluster",
+          () => watched.startsWith("healthy: "),
+        );
         await cluster.agent(first).end("SIGKILL");
-        await until("one is missed", async () => {
+        await until("health reports the killed node", async () => {
           const { code, stdout } = await run("health");
           return code === 3 && stdout.includes(`${first}: is unreachable`);
         });
@@ -55,13 +61,13 @@ Deno.test("status, health and drain on a cluster that loses nodes", async (t) =>
           (await run("status")).stdout,
           new RegExp(`${first} .* \\?`),
         );
-        await until("servers does not list it as living", async () => {
+        await until("servers lists the killed node as failed", async () => {
           const { stdout } = await run("servers");
           return new RegExp(`^${first}  .*  FAILED$`, "m").test(stdout);
         });
         const missed = `${first}: is unreachable`;
         await until(
-          "who asked it first sees it, too",
+          "the watcher that was connected to the killed node reports it too",
           () => watched.includes(missed),
         );
         assert.doesNotMatch(watched, /^down: /m);
@@ -69,7 +75,7 @@ Deno.test("status, health and drain on a cluster that loses nodes", async (t) =>
         await Promise.all([reading, watcher.stderr.cancel(), watcher.status]);
 
         await cluster.agent(second).end("SIGKILL");
-        await until("writes have stopped", async () => {
+        await until("health reports the lost majority", async () => {
           const { code, stdout } = await run("health");
           return code === 1 &&
             /1 of 3 voters reachable, 2 needed/.test(stdout);
@@ -84,7 +90,7 @@ Deno.test("status, health and drain on a cluster that loses nodes", async (t) =>
     );
 
     await t.step(
-      "nodes that are drained one by one are exchanged, and no client notices",
+      "draining and restarting each node in turn causes no client errors",
       async () => {
         const load = new Load(cluster);
         for (const name of cluster.names) {
@@ -95,7 +101,7 @@ Deno.test("status, health and drain on a cluster that loses nodes", async (t) =>
           assert.equal(drained.stderr, "");
           assert.notEqual(await cluster.leader(), name);
           const { code, stdout } = await workspace.run(["health", ...address]);
-          assert.equal(code, 3, "not all is well");
+          assert.equal(code, 3, "a drained node must be reported as degraded");
           assert.match(stdout, /not_draining/);
           await cluster.agent(name).end("SIGTERM");
           await cluster.launch(name);
@@ -107,7 +113,7 @@ Deno.test("status, health and drain on a cluster that loses nodes", async (t) =>
   });
 });
 
-Deno.test("doctor finds nothing on a cluster that is well, and the node that is gone", async () => {
+Deno.test("doctor passes on a healthy cluster and reports a node that is down", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, { count: 2 });
     const run = () =>
@@ -122,11 +128,11 @@ Deno.test("doctor finds nothing on a cluster that is well, and the node that is 
       const { stdout, code } = await run();
       const all: { ok: boolean; what: string; remedy?: string }[] =
         JSON.parse(stdout).diagnoses;
-      // How fast this disk is says nothing of the cluster.
+      // Ignore the sync latency check, which depends on the test machine.
       const bad = all.filter(({ ok, what }) => !ok && !what.includes("a sync"));
       return { all, bad, code };
     };
-    await until("nothing is found", async () => {
+    await until("doctor finds no problems", async () => {
       const { bad } = await diagnoses();
       return bad.length === 0;
     });
@@ -150,7 +156,7 @@ Deno.test("doctor finds nothing on a cluster that is well, and the node that is 
   });
 });
 
-Deno.test("health ends with 1 and says so where nobody answers", async () => {
+Deno.test("health reports down and exits with 1 if no agent responds", async () => {
   await Workspace.use(async (workspace) => {
     const args = ["health", "--wait", "--timeout", "1s"];
     const port = ["--addr", "127.0.0.1:1"];

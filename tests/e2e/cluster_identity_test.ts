@@ -1,12 +1,13 @@
 /**
- * Identities of nodes: first nodes that lose their disk, a directory without its log,
- * and copied data directories (docs/cluster.md, "One node, one data directory").
+ * Tests node identity: a bootstrap node that loses its disk, a data directory
+ * without its log, and copied data directories. See "One node, one data
+ * directory" in docs/cluster.md.
  */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
 import { until, Workspace } from "./support/process.ts";
 
-Deno.test("agents: three nodes with the same flags make one cluster, and a first node without its disk or log makes no second one", async () => {
+Deno.test("a node that loses its disk or its log never forms a second cluster", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.prepare(workspace);
     const flags = flagsOf(cluster);
@@ -18,13 +19,14 @@ Deno.test("agents: three nodes with the same flags make one cluster, and a first
     }
     const [first = "", second = "", third = ""] = cluster.names;
 
-    // Its unit file starts it as it ever did.
+    // The wiped node restarts with its usual flags, as under a service manager.
     await wipe(cluster, first);
     await cluster.launch(first, flags);
     await cluster.untilVoters(cluster.names);
     assert.doesNotMatch(cluster.agent(first).log, /bootstrapped a cluster/);
 
-    // Of before the recipe: no seeds, all addresses on this machine.
+    // Without seeds, the wiped node bootstraps a second cluster and must then
+    // stop serving.
     await wipe(cluster, first);
     const stray = await cluster.launch(first);
     await stray.untilLogged("this node has stopped serving");
@@ -57,7 +59,7 @@ Deno.test("agents: three nodes with the same flags make one cluster, and a first
   });
 });
 
-Deno.test("agents: three copies of one data directory acknowledge nothing beside each other, and one alone does", async () => {
+Deno.test("copies of one data directory reject writes until only one of them is running", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.prepare(workspace);
     const [first = "", ...others] = cluster.names;
@@ -95,7 +97,7 @@ Deno.test("agents: three copies of one data directory acknowledge nothing beside
   });
 });
 
-/** The same for all nodes, at each start. */
+/** Returns the flags that every node uses on every start. */
 function flagsOf(cluster: Cluster): string[] {
   const seeds = cluster.names.map((name) => cluster.seed(name)).join(",");
   return ["--bootstrap-expect", "3", "--join", seeds];

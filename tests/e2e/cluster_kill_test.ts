@@ -1,7 +1,7 @@
 /**
- * kill -9 of agents of a cluster under load: the leader, a follower, in turn and
- * again. Nothing acknowledged is lost, doubled or reordered, and no client hears
- * of it.
+ * Repeatedly kills leaders and followers with SIGKILL under load. No
+ * acknowledged record may be lost, duplicated or reordered, and no client may
+ * see an error.
  */
 import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
@@ -16,7 +16,7 @@ const VICTIMS = [
   "leader",
 ] as const;
 
-Deno.test("agents: kill -9 of leaders and followers under load loses nothing, doubles nothing and shows to no client", async () => {
+Deno.test("killing leaders and followers under load causes no loss, duplicates or client errors", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const load = new Load(cluster);
@@ -35,7 +35,7 @@ Deno.test("agents: kill -9 of leaders and followers under load loses nothing, do
   });
 });
 
-Deno.test("five agents: kill -9 of two at a time, the leader among them, loses nothing and doubles nothing", async () => {
+Deno.test("killing the leader and a follower of five nodes at once causes no loss or duplicates", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, { count: 5 });
     const load = new Load(cluster);

@@ -1,6 +1,6 @@
 /**
- * Nodes that come, go and are exchanged: a wiped node, removal by an operator,
- * handing over leadership, symmetric starts, two nodes of one name.
+ * Tests membership changes: leadership transfer, a wiped node, removal by an
+ * operator, a simultaneous bootstrap, and two nodes with the same name.
  */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
@@ -8,13 +8,13 @@ import { Load } from "./support/load.ts";
 import { until, Workspace } from "./support/process.ts";
 import { freePort } from "../support/free_port.ts";
 
-Deno.test("agents: the lead and a disk are exchanged under load", async (t) => {
+Deno.test("leadership can be transferred and a disk replaced under load", async (t) => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const load = new Load(cluster);
 
     await t.step(
-      "transfer-leader moves leadership to the node that is named",
+      "transfer-leader moves leadership to the named node",
       async () => {
         for (const name of [...cluster.names].reverse()) {
           await load.untilAcknowledged(20);
@@ -26,7 +26,7 @@ Deno.test("agents: the lead and a disk are exchanged under load", async (t) => {
     );
 
     await t.step(
-      "a wiped node comes back as a learner under a new identity and becomes a voter (defect 12)",
+      "a wiped node rejoins with a new identity and becomes a voter (reference defect 12)",
       async () => {
         await load.untilAcknowledged(20);
         const leader = await cluster.leader();
@@ -36,7 +36,7 @@ Deno.test("agents: the lead and a disk are exchanged under load", async (t) => {
         await Deno.remove(cluster.dataDirectory(wiped), { recursive: true });
         await load.untilAcknowledged(20);
         await cluster.launch(wiped, ["--join", cluster.seed(leader)]);
-        await until(`${wiped} votes under a new identity`, async () => {
+        await until(`${wiped} has a new identity`, async () => {
           const after = await identities(cluster);
           return after.size === 3 && after.get(wiped) !== before.get(wiped);
         });
@@ -56,7 +56,7 @@ Deno.test("agents: the lead and a disk are exchanged under load", async (t) => {
   });
 });
 
-Deno.test("remove: shows what would happen, refuses what costs the quorum, removes a dead node", async () => {
+Deno.test("remove previews its effect, rejects a removal that would lose the quorum, and removes a dead node", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const leader = await cluster.leader();
@@ -103,7 +103,7 @@ Deno.test("remove: shows what would happen, refuses what costs the quorum, remov
   });
 });
 
-Deno.test("agents: --bootstrap-expect 3 on three equals founds one cluster, and a second node of a name is told by both", async () => {
+Deno.test("--bootstrap-expect 3 forms one cluster, and both nodes report a duplicate node name", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.prepare(workspace);
     const seeds = cluster.names.flatMap((name) => [
@@ -116,7 +116,7 @@ Deno.test("agents: --bootstrap-expect 3 on three equals founds one cluster, and 
     const founded = cluster.names.filter((name) =>
       cluster.agent(name).log.includes("bootstrapped a cluster")
     );
-    assert.equal(founded.length, 1, `${founded} founded`);
+    assert.equal(founded.length, 1, `bootstrapped by ${founded}`);
     assert.equal(await cluster.run("produce", "one"), "0\n");
 
     const [name = ""] = cluster.names;
@@ -134,7 +134,10 @@ Deno.test("agents: --bootstrap-expect 3 on three equals founds one cluster, and 
   });
 });
 
-/** Node ids of the members by name, as the leader has them. */
+/**
+ * Returns the node IDs of the members by name, according to the leader. The map
+ * is empty if there is no leader.
+ */
 async function identities(cluster: Cluster): Promise<Map<string, string>> {
   const names = cluster.names;
   for (const name of names) {

@@ -1,7 +1,7 @@
 /**
- * One cluster whose nodes come back without a seed, move one after the other
- * with their old flags, are stopped for longer than the grace, are removed alive,
- * and resign.
+ * Tests one cluster through a series of events: a restart without seeds,
+ * address changes, an outage longer than `--left-grace`, the forced removal of
+ * a live node, and `proglog leave`.
  */
 import assert from "node:assert/strict";
 import { fromBinary } from "@bufbuild/protobuf";
@@ -13,12 +13,18 @@ import { until, Workspace } from "./support/process.ts";
 const MEMBERS = "/proglog.v1.Admin/Members";
 const NO_BYTES = new Uint8Array(0);
 const GRACE_MS = 2_000;
-/** The grace, and the time for which Raft must have missed it. */
+/**
+ * Covers the grace period plus the time for which Raft must have had no contact
+ * with the node.
+ */
 const KEPT_TIMEOUT_MS = 40_000;
-/** Who has lived for so long is remembered when it is removed. */
+/**
+ * How long a node must have been running for the cluster to remember its
+ * removal.
+ */
 const KNOWN_AFTER_MS = 6_500;
 
-Deno.test("agents: nodes find each other without seeds and elsewhere, and nobody goes but by a word", async (test) => {
+Deno.test("nodes reconnect without seeds or at new addresses, and only an operator removes a member", async (test) => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, {
       args: () => ["--left-grace", `${GRACE_MS}ms`],
@@ -32,13 +38,13 @@ Deno.test("agents: nodes find each other without seeds and elsewhere, and nobody
       written += 1;
       for (const name of cluster.names) {
         await until(
-          `${name} sees all`,
+          `${name} sees all nodes as alive`,
           async () => await aliveAt(cluster, name) === cluster.names.join(),
         );
       }
     };
 
-    await step("a restart of all, without seeds", async () => {
+    await step("all nodes restart without seeds", async () => {
       await Promise.all(
         cluster.names.map((name) => cluster.agent(name).end("SIGTERM")),
       );
@@ -46,21 +52,24 @@ Deno.test("agents: nodes find each other without seeds and elsewhere, and nobody
       await together();
     });
 
-    await step("moves, one after the other, with the old flags", async () => {
-      for (const name of cluster.names) {
-        await cluster.agent(name).end("SIGTERM");
-        await cluster.newPorts(name);
-        await cluster.launch(name);
-        await together();
-      }
-    });
+    await step(
+      "each node moves to new ports with unchanged flags",
+      async () => {
+        for (const name of cluster.names) {
+          await cluster.agent(name).end("SIGTERM");
+          await cluster.newPorts(name);
+          await cluster.launch(name);
+          await together();
+        }
+      },
+    );
 
-    await step("a stop of longer than the grace costs no vote", async () => {
+    await step("a node stopped past --left-grace stays a voter", async () => {
       const leader = await cluster.leader();
       const [stopped = "", other = ""] = cluster.others(leader);
       await cluster.agent(stopped).end("SIGTERM");
       await until(
-        `${stopped} is gone, and kept`,
+        `the leader logs that ${stopped} stays a voter`,
         () =>
           [leader, other].some((name) =>
             cluster.agent(name).log.includes("is gone and stays a voter")
@@ -76,7 +85,7 @@ Deno.test("agents: nodes find each other without seeds and elsewhere, and nobody
     });
 
     await step(
-      "a living node is removed by force only, and stays out",
+      "removing a live node requires --force, and the node stays out until it restarts",
       async () => {
         const [name = ""] = cluster.others(await cluster.leader());
         const refused = await workspace.run(
@@ -86,7 +95,7 @@ Deno.test("agents: nodes find each other without seeds and elsewhere, and nobody
         assert.match(refused.stderr, /it is alive.*; stop it first/);
         await cluster.untilVoters(cluster.names);
         await until(
-          `${name} is no newcomer`,
+          `${name} has run long enough to be remembered`,
           () => performance.now() - launchedMs > KNOWN_AFTER_MS,
         );
         await cluster.run("remove", name, "--force");
@@ -101,7 +110,7 @@ Deno.test("agents: nodes find each other without seeds and elsewhere, and nobody
       },
     );
 
-    await step("a node that leads resigns, and ends", async () => {
+    await step("leave removes the leader and stops its process", async () => {
       const leader = await cluster.leader();
       const { host, port } = cluster.address(leader);
       const said = await workspace.run(["leave", "--addr", `${host}:${port}`]);
@@ -113,6 +122,10 @@ Deno.test("agents: nodes find each other without seeds and elsewhere, and nobody
   });
 });
 
+/**
+ * Returns the members that a node considers alive, as a sorted, comma-separated
+ * list.
+ */
 async function aliveAt(cluster: Cluster, name: string): Promise<string> {
   const bytes = await askNode(
     cluster.address(name),

@@ -1,7 +1,7 @@
 /**
- * Agents whose network breaks, each in a namespace of its own: the leader cut
- * off, one link cut, packets lost. What was acknowledged is one history
- * on all nodes afterwards.
+ * Tests network faults with each agent in its own network namespace: an
+ * isolated leader, an isolated follower, and packet loss. Afterwards, all nodes
+ * must have the same history of acknowledged records.
  */
 import assert from "node:assert/strict";
 import { testWith } from "../support/requirements.ts";
@@ -15,7 +15,7 @@ const NAMES = ["node-1", "node-2", "node-3"];
 const LOSS_PERCENT = 10;
 
 partitionTest(
-  "agents: a leader cut off from the majority acknowledges nothing more, the majority goes on, and one history is left (defect 3)",
+  "an isolated leader acknowledges no writes while the majority continues (reference defect 3)",
   async (cluster, network) => {
     const load = new Load(cluster);
     await load.untilAcknowledged(20);
@@ -36,12 +36,12 @@ partitionTest(
     await cluster.untilFollows(cutOff, majority);
     await load.untilAcknowledged(20);
     const history = await load.check();
-    assert.deepEqual(seen, history.slice(0, seen.length), "an older prefix");
+    assert.deepEqual(seen, history.slice(0, seen.length), "not a prefix");
   },
 );
 
 partitionTest(
-  "agents: a follower cut off, from all or from the leader alone, does not raise its term, and catches up",
+  "a follower cut off from the leader or from all nodes does not raise its term, and catches up",
   async (cluster, network) => {
     const load = new Load(cluster);
     await load.untilAcknowledged(20);
@@ -51,8 +51,9 @@ partitionTest(
     await load.untilAcknowledged(200);
     network.cut(third, cutOff);
     await load.untilAcknowledged(200);
-    // Without pre-vote, its term would pass that of the majority. The majority
-    // itself may hold an election on a busy machine.
+    // Without pre-vote, the isolated node's term would exceed the majority's.
+    // The terms need not be equal, because the majority may hold an election on
+    // a busy machine.
     const isolatedTerm = await termOf(cluster, cutOff);
     const majorityTerm = await termOf(
       cluster,
@@ -78,7 +79,7 @@ async function termOf(cluster: Cluster, name: string): Promise<number> {
 }
 
 partitionTest(
-  "agents: lost packets slow a cluster down and cost nothing",
+  "packet loss causes no lost records or client errors",
   async (cluster, network) => {
     for (const name of NAMES) network.lose(name, LOSS_PERCENT);
     const load = new Load(cluster);
@@ -88,7 +89,10 @@ partitionTest(
   },
 );
 
-/** A write by a client that reaches this one agent and no other. */
+/**
+ * Produces a record from inside a node's namespace, where only that node is
+ * reachable.
+ */
 function produceInside(cluster: Cluster, name: string) {
   const { namespace = "" } = cluster.place(name);
   const { address } = cluster.agent(name);
@@ -102,6 +106,9 @@ function assertRefused(result: { code: number; stdout: string }): void {
   assert.deepEqual([result.code, result.stdout], [1, ""]);
 }
 
+/**
+ * Registers a test that runs against a three-node cluster on a virtual network.
+ */
 function partitionTest(
   name: string,
   test: (cluster: Cluster, network: Network) => Promise<void>,

@@ -1,17 +1,18 @@
 /**
- * Agents that stand still for seconds under load, as a machine that swaps or is
- * moved does: others go on, and the paused one follows when it runs again.
+ * Pauses agents with SIGSTOP under load, to simulate swapping or a VM
+ * migration. The other nodes must continue, and the paused node must catch up
+ * when it resumes.
  */
 import { Cluster } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
 import { Workspace } from "./support/process.ts";
 
-Deno.test("agents: one that stands still holds up nobody, and follows when it runs again", async (t) => {
+Deno.test("a paused agent does not block the cluster, and catches up when it resumes", async (t) => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const load = new Load(cluster);
 
-    await t.step("a leader is replaced", async () => {
+    await t.step("a paused leader is replaced", async () => {
       await load.untilAcknowledged(20);
       const paused = await cluster.leader();
       cluster.agent(paused).kill("SIGSTOP");

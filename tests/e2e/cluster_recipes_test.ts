@@ -1,6 +1,6 @@
 /**
- * What docs/cluster.md says of disks, on one cluster: a reboot that lasts while others
- * fail, an empty disk, and a copy beside its original.
+ * Verifies the behavior that docs/cluster.md describes for a long reboot during
+ * other failures, an empty disk, and a copied data directory.
  */
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
@@ -10,10 +10,13 @@ import { until, Workspace } from "./support/process.ts";
 import { freePort } from "../support/free_port.ts";
 
 const GRACE_MS = 2_000;
-/** The others tell both as soon as the copy has dialled them. */
+/**
+ * Timeout for detecting the copy. Peers notify both nodes as soon as the copy
+ * connects to them.
+ */
 const COPY_KNOWN_MS = 10_000;
 
-Deno.test("docs: a reboot, an empty disk, a copy beside its original", async () => {
+Deno.test("docs/cluster.md: a cluster handles a long reboot, an empty disk and a copied data directory", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, {
       args: () => ["--left-grace", `${GRACE_MS}ms`],
@@ -24,7 +27,10 @@ Deno.test("docs: a reboot, an empty disk, a copy beside its original", async () 
   });
 });
 
-/** Away for longer than the grace; another fails meanwhile, a third after it. */
+/**
+ * Stops a node for longer than the grace period, and kills another node both
+ * during and after the outage.
+ */
 async function reboot(cluster: Cluster): Promise<void> {
   const [, second = "", third = ""] = cluster.names;
   assert.equal(await cluster.run("produce", "a"), "0\n");
@@ -39,7 +45,7 @@ async function reboot(cluster: Cluster): Promise<void> {
   assert.equal(await cluster.run("produce", "c"), "2\n");
 }
 
-/** The second node comes back under its name with nothing. */
+/** Restarts the second node under its old name with an empty data directory. */
 async function emptyDisk(cluster: Cluster): Promise<void> {
   const [first = "", second = ""] = cluster.names;
   await rm(cluster.dataDirectory(second), { recursive: true });
@@ -47,13 +53,16 @@ async function emptyDisk(cluster: Cluster): Promise<void> {
   await cluster.untilVoters(cluster.names);
   assert.doesNotMatch(cluster.agent(second).log, /bootstrapped a cluster/);
   const { address } = cluster.agent(second);
-  await until("it has the records", async () => {
+  await until("the node has replicated the records", async () => {
     const local = ["consume", "--consistency", "local", ...address];
     return (await cluster.workspace.run(local)).stdout === "a\nb\nc\n";
   });
 }
 
-/** Neither serves, both say why, and the original goes on without the copy. */
+/**
+ * Starts a copy of a running node. Both must stop serving and log the reason,
+ * and the original must resume once the copy is stopped.
+ */
 async function copyBesideOriginal(cluster: Cluster): Promise<void> {
   const { workspace } = cluster;
   const [first = ""] = cluster.names;

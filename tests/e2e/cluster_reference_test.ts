@@ -1,19 +1,20 @@
 /**
- * The reference's tests of several nodes, by their names, and the defects of its
- * cluster that show on real processes only. Defect 3 is in
- * cluster_partition_test.ts, 12 in cluster_members_test.ts.
+ * Ports the multi-node tests of the Go reference implementation under their
+ * original names, and tests for those of its cluster defects that need real
+ * processes. Defect 3 is covered in cluster_partition_test.ts, and defect 12 in
+ * cluster_members_test.ts.
  */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
 import { until, Workspace } from "./support/process.ts";
 import { readKept, readNode } from "./support/read_node.ts";
 
-Deno.test("the reference's tests of a cluster", async (t) => {
+Deno.test("a cluster passes the tests of the reference implementation", async (t) => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
 
     await t.step(
-      "TestAgent: what is produced is consumed from leader and follower, and the next offset is out of range",
+      "TestAgent: a record is readable on every node, and an offset past the end is out of range",
       async () => {
         const leader = await cluster.leader();
         const [follower = ""] = cluster.others(leader);
@@ -35,7 +36,7 @@ Deno.test("the reference's tests of a cluster", async (t) => {
     );
 
     await t.step(
-      "defect 11: a failed member stays a voter, and votes again when it is back",
+      "a failed member stays a voter and votes again when it returns (reference defect 11)",
       async () => {
         const [failing = ""] = cluster.others(await cluster.leader());
         await cluster.agent(failing).end("SIGKILL");
@@ -56,7 +57,7 @@ Deno.test("the reference's tests of a cluster", async (t) => {
     );
 
     await t.step(
-      "TestMultipleNodes and TestMembership: records are on all nodes, servers and members follow one that leaves",
+      "TestMultipleNodes and TestMembership: records reach all nodes, and servers and members reflect a node that leaves",
       async () => {
         await cluster.run("produce", "first", "second");
         for (const name of cluster.names) {
@@ -93,7 +94,7 @@ Deno.test("the reference's tests of a cluster", async (t) => {
   });
 });
 
-Deno.test("defects 2 and 16: a follower behind the start of the log is reset to it under load, and restarts", async () => {
+Deno.test("a follower that lags behind the start of the log is reset under load and can restart (reference defects 2 and 16)", async () => {
   await Workspace.use(async (workspace) => {
     const limits = ["--segment-bytes-max", "64KiB"];
     const kept = ["--retention-bytes", "256KiB"];
@@ -112,7 +113,7 @@ Deno.test("defects 2 and 16: a follower behind the start of the log is reset to 
     };
     await send(2_000);
     await until(
-      "retention has dropped the start",
+      "retention has deleted the oldest records",
       async () =>
         (await readKept(cluster, leader, { consistency: "local" }))
           .lowestOffset > 1,
@@ -134,7 +135,7 @@ Deno.test("defects 2 and 16: a follower behind the start of the log is reset to 
   });
 });
 
-/** What gossip says of the members, sorted. */
+/** Returns the sorted gossip statuses of all members. */
 async function statuses(cluster: Cluster): Promise<string[]> {
   const { members } = JSON.parse(await cluster.run("members", "--json"));
   return members.map((one: { status: string }) => one.status).sort();

@@ -1,6 +1,6 @@
 /**
- * Restarts of a whole cluster: all at once and without a flag, all under new
- * addresses, one after the other under load.
+ * Tests restarts of an entire cluster: at new addresses, one node at a time
+ * under load, and all at once without flags.
  */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
@@ -8,7 +8,7 @@ import { checkHistory, Load } from "./support/load.ts";
 import { until, Workspace } from "./support/process.ts";
 import { readNode } from "./support/read_node.ts";
 
-Deno.test("agents: all come back under new addresses, and one seed is enough", async () => {
+Deno.test("a cluster restarts at new addresses with a single seed", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const values = Array.from({ length: 500 }, (_, n) => `${n}`);
@@ -43,7 +43,7 @@ Deno.test("agents: all come back under new addresses, and one seed is enough", a
   });
 });
 
-Deno.test("agents: restarts under load, in order and by kill -9, lose nothing", async (t) => {
+Deno.test("graceful restarts and kills under load lose no records", async (t) => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const load = new Load(cluster);
@@ -65,7 +65,7 @@ Deno.test("agents: restarts under load, in order and by kill -9, lose nothing", 
     );
 
     await t.step(
-      "a rolling restart by SIGTERM shows to no client",
+      "a rolling restart with SIGTERM causes no client errors",
       async () => {
         for (const name of cluster.names) {
           await load.untilAcknowledged(20);
@@ -78,7 +78,7 @@ Deno.test("agents: restarts under load, in order and by kill -9, lose nothing", 
     );
 
     await t.step(
-      "after kill -9 of all at once they are a cluster again without any flag (defects 1 and 7)",
+      "a cluster restarts without flags after all nodes are killed (reference defects 1 and 7)",
       async () => {
         for (let round = 0; round < 2; round++) {
           await load.untilAcknowledged(30);

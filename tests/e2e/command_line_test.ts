@@ -1,3 +1,6 @@
+// Tests the everyday CLI commands against a single agent process: output
+// formats, pipes, signals, error messages and exit codes.
+
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import type {
@@ -8,7 +11,7 @@ import { parseLoad } from "../bench/load_json.ts";
 import { LINUX, testWith } from "../support/requirements.ts";
 import { until, Workspace } from "./support/process.ts";
 
-Deno.test("produce and consume: values, lines, keys, JSON and bytes that are no text", async () => {
+Deno.test("produce and consume support arguments, lines, keys, JSON and raw output", async () => {
   await Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const run = (args: string[], stdin?: Uint8Array | string) =>
@@ -53,7 +56,7 @@ Deno.test("produce and consume: values, lines, keys, JSON and bytes that are no 
   });
 });
 
-Deno.test("consume --key prints the records with exactly this key, in each form", () =>
+Deno.test("consume --key prints only the records with that exact key, in every format", () =>
   Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const input = "anna:1\nbob:2\nanna2:3\nanna:4\nno key\nänna:5\nanna:6\n";
@@ -76,7 +79,7 @@ Deno.test("consume --key prints the records with exactly this key, in each form"
     assert.equal(rows.filter((row) => / anna +\d$/.test(row)).length, 3);
   }));
 
-Deno.test("consume of a closed pipe ends quietly, and --follow ends on Ctrl-C", async () => {
+Deno.test("consume exits quietly on a closed pipe, and --follow exits on SIGINT", async () => {
   await Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const input = Array.from({ length: 200_000 }, (_, n) => `line ${n}`);
@@ -117,7 +120,7 @@ Deno.test("consume of a closed pipe ends quietly, and --follow ends on Ctrl-C", 
 
 testWith(
   LINUX,
-  "consume --follow ends when nobody reads any more, also in a quiet log",
+  "consume --follow exits when its reader closes the pipe, even if the log is idle",
   () =>
     Workspace.use(async (workspace) => {
       const { address } = await workspace.agent();
@@ -156,7 +159,7 @@ Deno.test("a consumer that waits at the end of the log costs no measurable CPU (
   });
 });
 
-Deno.test("every mistake is told in words with what to do next, and the right exit code", async () => {
+Deno.test("common mistakes produce an actionable error and the right exit code", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     const { address } = agent;
@@ -269,7 +272,7 @@ Deno.test("every mistake is told in words with what to do next, and the right ex
   });
 });
 
-Deno.test("status shows what an acknowledgement promises, and --fsync never warns at the start", async () => {
+Deno.test("--fsync never logs a warning at startup and is shown by status", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent({ args: ["--fsync", "never"] });
     assert.match(agent.log, /one loss of power can cost .* a single node, all/);
@@ -290,7 +293,7 @@ Deno.test("status shows what an acknowledgement promises, and --fsync never warn
   });
 });
 
-Deno.test("trim drops whole old segments and says where the log begins", async () => {
+Deno.test("trim deletes old segments and reports the new lowest offset", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent({
       args: ["--segment-bytes-max", "64KiB"],
@@ -298,7 +301,8 @@ Deno.test("trim drops whole old segments and says where the log begins", async (
     const run = (...args: string[]) =>
       workspace.run([...args, ...agent.address]);
     const lines = Array.from({ length: 100 }, () => "x".repeat(1_000));
-    // Twice: what one run sends may become one entry, which is never divided.
+    // Produce twice, because one run may become a single entry, and entries are
+    // never split.
     for (let n = 0; n < 2; n++) {
       await workspace.run(["produce", ...agent.address], {
         stdin: lines.join("\n"),
@@ -313,8 +317,8 @@ Deno.test("trim drops whole old segments and says where the log begins", async (
     const [{ lowest_offset: lowest, removed_bytes: removed, id }] =
       some.servers;
     assert.equal(id, "node1");
-    assert.ok(lowest > 0 && lowest <= 150, `begins at ${lowest}`);
-    assert.ok(removed > 64 * 1024, `${removed} bytes went`);
+    assert.ok(lowest > 0 && lowest <= 150, `the lowest offset is ${lowest}`);
+    assert.ok(removed > 64 * 1024, `only ${removed} bytes were removed`);
     const gone = await run("consume", "--offset", "0");
     assert.equal(gone.code, 1);
     assert.match(gone.stderr, new RegExp(`the log has ${lowest} to 199`));
@@ -330,7 +334,7 @@ Deno.test("trim drops whole old segments and says where the log begins", async (
   });
 });
 
-Deno.test("the log level changes by a call and by SIGHUP, and operators' acts are in the audit file", async () => {
+Deno.test("log-level and SIGHUP change the log level, and the command is audited", async () => {
   await Workspace.use(async (workspace) => {
     const [config, audit] = [workspace.path("a.yaml"), workspace.path("audit")];
     await Deno.writeTextFile(config, "log-level: info\n");
@@ -344,7 +348,7 @@ Deno.test("the log level changes by a call and by SIGHUP, and operators' acts ar
     await Deno.writeTextFile(config, "log-level: warn\n");
     agent.kill("SIGHUP");
     await until(
-      "the file is read again",
+      "the config file is reloaded",
       async () => (await run("log-level")).stdout === "warn\n",
     );
     const lines = (await Deno.readTextFile(audit)).trim().split("\n");
@@ -362,7 +366,7 @@ Deno.test("the log level changes by a call and by SIGHUP, and operators' acts ar
   });
 });
 
-/** User and system time of a process so far. */
+/** Returns the user and system CPU time that a process has used so far. */
 function cpuMs(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
@@ -370,7 +374,7 @@ function cpuMs(pid: number): number {
   return ticks * 10;
 }
 
-Deno.test("bench puts every load on an agent and says what it measured", async () => {
+Deno.test("bench runs every workload and reports its measurements", async () => {
   await Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const bench = async (...args: string[]) => {
@@ -413,6 +417,6 @@ Deno.test("bench puts every load on an agent and says what it measured", async (
     );
     assert.ok(failover.acknowledged > 0 && failover.gapMs >= 0);
     const logs = await workspace.run(["logs", "--json", ...address]);
-    assert.equal(JSON.parse(logs.stdout).logs.length, 1, "its own are gone");
+    assert.equal(JSON.parse(logs.stdout).logs.length, 1, "leftover bench logs");
   });
 });

@@ -1,6 +1,7 @@
 /**
- * `proglog console` on three agents: what an operator does in it, who is kept out,
- * and that neither many logs nor many records hold the page up.
+ * Tests `proglog console` in a browser against three agents: operator
+ * workflows, access control, and responsiveness with many logs and records. The
+ * steps run in order and share one cluster.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -22,33 +23,36 @@ import {
 } from "./support/console_page.ts";
 import { until } from "./support/process.ts";
 
-/** `PROGLOG_LOGS=100000` makes as many as there may be, and says how the page took it. */
+/**
+ * The number of logs to create. `PROGLOG_LOGS=100000` tests the maximum and
+ * prints how the page performed.
+ */
 const LOG_COUNT_DEFAULT = 2_000;
 const LOG_COUNT = Number(Deno.env.get("PROGLOG_LOGS") ?? LOG_COUNT_DEFAULT);
 const CREATED_TOGETHER = 64;
 
 const STEPS: readonly [string, (running: Running) => Promise<void>][] = [
-  ["nodes, how busy they are, and how they are in a sentence", seeCluster],
-  ["what a removal would do, and that it is refused", planRemoval],
-  ["the logs, by the beginning of their names", findLog],
-  ["records by text, by JavaScript, by place and by time", findRecords],
-  ["numbers as they were written, and the time of each record", seeExactly],
-  ["a record is written, seen live, and shown as bytes", writeRecord],
-  ["a cursor is deleted and moved, once it is read what follows", moveCursor],
-  ["jobs are inspected, retried and discarded", repairJobs],
-  ["a node is drained, and taken back", drainNode],
-  ["a log is trimmed, limited and deleted", changeLogs],
-  ["everything by keyboard", useKeys],
-  ["10,000 records a second", flood],
-  ["thousands of logs", seeManyLogs],
-  ["charts of the time before the page was opened", seePast],
-  ["a node that is killed, and what is said of it", loseNode],
-  ["nobody else gets in", keepOut],
+  ["shows the nodes, their load and a health summary", seeCluster],
+  ["previews and rejects the removal of a live node", planRemoval],
+  ["filters logs by name prefix", findLog],
+  ["finds records by text, JavaScript, offset and time", findRecords],
+  ["shows exact JSON numbers and each record's time", seeExactly],
+  ["appends a record and shows it live and as hex", writeRecord],
+  ["deletes and resets a cursor after a preview", moveCursor],
+  ["inspects, retries and discards jobs", repairJobs],
+  ["drains a node and returns it to service", drainNode],
+  ["trims, limits and deletes a log", changeLogs],
+  ["supports keyboard navigation", useKeys],
+  ["follows 10,000 records per second", flood],
+  ["lists thousands of logs", seeManyLogs],
+  ["charts the time before the page was opened", seePast],
+  ["reports a killed node", loseNode],
+  ["rejects unauthorized requests", keepOut],
 ];
 
 testWith(
   chromium(),
-  "console: an operator sees a cluster and its records",
+  "the console lets an operator inspect and manage a cluster",
   (t) =>
     withConsole(async (running) => {
       const { workspace, cluster } = running;
@@ -94,7 +98,7 @@ async function planRemoval({ page, cluster }: Running): Promise<void> {
   await dialog.waitFor({ state: "hidden" });
 }
 
-/** Behind the button of a row. */
+/** Opens the actions menu of a table row and clicks the item `name`. */
 async function act(page: Page, of: string, name: string): Promise<void> {
   await page.getByRole("button", { name: `Actions for ${of}` }).click();
   await page.getByRole("button", { name }).click();
@@ -132,7 +136,10 @@ async function findRecords({ page }: Running): Promise<void> {
   await page.getByRole("combobox", { name: "From" }).selectOption("newest");
 }
 
-/** Records of one batch that were appended one after another, in a log of their own. */
+/**
+ * Checks that JSON numbers keep their digits, and that records appended
+ * separately show their own times even when they are read in one batch.
+ */
 async function seeExactly({ page, cluster }: Running): Promise<void> {
   const log = ["--log", "exact"];
   await cluster.run("logs", "create", "exact");
@@ -244,6 +251,7 @@ async function repairJobs({ page }: Running): Promise<void> {
   await call(page, "Logs/Delete", { name: `${name.log}.dead` });
 }
 
+/** Calls an RPC of the `proglog.v1` package from within the page. */
 async function call(page: Page, name: string, request: object): Promise<void> {
   await page.evaluate(([name, body]) =>
     fetch(`/proglog.v1.${name}`, {
@@ -260,17 +268,27 @@ async function putCursor(page: Page): Promise<void> {
     .waitFor();
 }
 
+/**
+ * A change to make through a confirmation dialog, and what the dialog must
+ * show.
+ */
 interface ChangeSeen {
-  /** Whose menu, and what of it. */
+  /** The name of the row whose actions menu is opened. */
   readonly of: string;
+  /** The menu item to click. */
   readonly act: string;
-  /** In the field with this label. */
+  /** A form field to fill in. */
   readonly fill?: readonly [label: string, value: string];
+  /** Text that the dialog's preview must contain. */
   readonly says: RegExp;
+  /** Whether the confirmation button must be disabled. */
   readonly isRefused?: boolean;
 }
 
-/** Opens the dialog of a change, reads what comes of it, and does it where that is possible. */
+/**
+ * Opens a confirmation dialog and checks its preview. Confirms the change, or
+ * cancels it if it is expected to be rejected.
+ */
 async function change(page: Page, seen: ChangeSeen): Promise<void> {
   const { of, act: name, fill, says, isRefused = false } = seen;
   await act(page, of, `${name}…`);
@@ -317,7 +335,8 @@ async function changeLogs({ page, workspace, cluster }: Running) {
     fill: ["Records below offset", "4"],
   });
   await page.getByText("6 records, offsets 4 to 9").waitFor();
-  // The dialog asks for its plan once, so the records must be old enough by then.
+  // The dialog fetches its preview only once, so the records must be old enough
+  // by then.
   const preview = ["logs", "set", of, "--retention-age", "1s", "--dry-run"];
   await until("the records are older than 1 s", async () => {
     const { stdout } = await workspace.run([...preview, ...cluster.addresses]);
@@ -355,7 +374,10 @@ async function useKeys({ page }: Running): Promise<void> {
   await page.getByLabel("With the text").fill("");
 }
 
-/** Live, on the page that shows them. */
+/**
+ * Produces 30,000 records while the page follows the log, and checks that the
+ * list stays bounded.
+ */
 async function flood({ page, workspace, cluster }: Running): Promise<void> {
   await page.getByText("Live, newest first; 51 records").waitFor();
   await page.evaluate(`
@@ -371,7 +393,10 @@ async function flood({ page, workspace, cluster }: Running): Promise<void> {
   assert.equal(await page.getByRole("listitem").count(), 200);
 }
 
-/** The table has the first of them, and the search finds the last. */
+/**
+ * Creates many logs, then checks paging, sorting and searching for the last
+ * one.
+ */
 async function seeManyLogs({ page, workspace, cluster }: Running) {
   await using client = clientOf(cluster, workspace.path("config"));
   let next = 0;
@@ -389,7 +414,7 @@ async function seeManyLogs({ page, workspace, cluster }: Running) {
   await page.getByText("The first 300 by name").waitFor();
   const search = page.getByLabel("Names that begin with");
   await shoot(page, "many");
-  // A look for a role takes as long as the page itself: these are found by CSS.
+  // Role queries are slow on a large table, so use CSS selectors here.
   await page.locator(".sort", { hasText: "Size" }).click();
   await page.locator("tbody tr:first-child a[href='#logs/default']").waitFor();
   await page.locator(".after", { hasText: "The first 300 by size" }).waitFor();
@@ -401,7 +426,7 @@ async function seeManyLogs({ page, workspace, cluster }: Running) {
   await page.getByText("There is nothing here yet").waitFor();
 }
 
-/** A busy machine may change its leader meanwhile: what nobody knows is done again. */
+/** Creates a log, retrying if a leader change leaves the outcome unknown. */
 async function createLog(client: ProglogClient, name: string): Promise<void> {
   try {
     await client.logs.create(name);
@@ -435,7 +460,7 @@ function clientOf(cluster: Cluster, config: string): ProglogClient {
   });
 }
 
-/** 1,000 records ten times a second, for three. */
+/** Produces 1,000 records ten times per second for three seconds. */
 async function produceEvenly(cluster: Cluster, config: string): Promise<void> {
   const client = clientOf(cluster, config);
   const record = JSON.stringify({ text: "x".repeat(80) });
@@ -448,7 +473,10 @@ async function produceEvenly(cluster: Cluster, config: string): Promise<void> {
   await client.close();
 }
 
-/** As a page does that is opened after an incident. */
+/**
+ * Reloads the page and checks that charts and history cover the time before, as
+ * an operator needs after an incident.
+ */
 async function seePast({ page }: Running): Promise<void> {
   const openedMs = Date.now();
   await page.getByRole("link", { name: "Cluster" }).click();
@@ -470,7 +498,8 @@ async function loseNode({ page, cluster }: Running): Promise<void> {
   await page.getByText(`${dead} silent; tolerates 0 more failures`).waitFor();
   await page.getByText(`${dead} is unreachable at`).first().waitFor();
   await page.getByRole("link", { name: "History" }).click();
-  // A busy machine may have changed its leader before: the newest comes first.
+  // A busy machine may have changed leaders earlier. The newest event is listed
+  // first.
   await page.getByText(`took over from ${dead}`).first().waitFor();
   await page.getByText(`the process of ${dead} ended without a log line`)
     .first().waitFor();
@@ -486,7 +515,11 @@ async function keepOut({ url, page }: Running): Promise<void> {
   };
   assert.equal(await status({}), 403);
   assert.equal(await status({}, `${origin}/explain`), 403);
-  assert.equal(await status({}, url), 403, "the link was used");
+  assert.equal(
+    await status({}, url),
+    403,
+    "the login link must work only once",
+  );
   const [cookie] = await page.context().cookies();
   const headers = { cookie: `${cookie!.name}=${cookie!.value}` };
   assert.equal(await status({ headers }), 200);
@@ -499,7 +532,10 @@ async function keepOut({ url, page }: Running): Promise<void> {
   assert.match(other, /^HTTP\/1.1 403 /);
 }
 
-/** As a name of a stranger's that leads to this machine does it. */
+/**
+ * Sends a request to the local console with a foreign Host header, as DNS
+ * rebinding would, and returns the raw response.
+ */
 async function fetchAsHost(
   host: string,
   { port, cookie }: { readonly port: number; readonly cookie: string },

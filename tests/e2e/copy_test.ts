@@ -1,17 +1,17 @@
 /**
- * `proglog copy --follow` from one cluster to another, killed again and again
- * while records come: the copy is the original in the end.
+ * Tests `proglog copy`: resuming between two clusters after repeated kills, and
+ * copying all logs that match a pattern.
  */
 import assert from "node:assert/strict";
 import { createClient, type ProglogClient } from "../../net/client/mod.ts";
 import { until, Workspace } from "./support/process.ts";
 
 const KILLS = 3;
-/** A process that starts on a busy machine takes its time. */
+/** A generous timeout, because processes start slowly on a busy machine. */
 const GROWS_WITHIN_MS = 60_000;
 const COPY = ["copy", "--from", "here/orders", "--to", "there/orders"];
 
-Deno.test("copy --follow is killed and goes on: nothing is lost, nothing is doubled", async () => {
+Deno.test("copy --follow resumes after being killed, without loss or duplicates", async () => {
   await Workspace.use(async (workspace) => {
     const [here, there] = await Promise.all(
       ["here", "there"].map((name) =>
@@ -47,7 +47,7 @@ Deno.test("copy --follow is killed and goes on: nothing is lost, nothing is doub
       ["produce", "--log", "orders", "--batch", "7", ...here.address],
       { stdin: "" },
     );
-    // Else it would stand still once its offsets fill the pipe.
+    // Drain the output, or the producer would block once the pipe is full.
     const said = [writer.stdout, writer.stderr].map((stream) =>
       new Response(stream).text()
     );
@@ -60,7 +60,7 @@ Deno.test("copy --follow is killed and goes on: nothing is lost, nothing is doub
     for (let kills = 0; kills < KILLS; kills++) {
       const mirror = workspace.spawn([...COPY, "--follow"]);
       const before = await endOf(target);
-      await until("the mirror has grown twice", async () => {
+      await until("the copy has grown by more than 50 records", async () => {
         await write();
         return await endOf(target) > before + 50;
       }, GROWS_WITHIN_MS);
@@ -88,7 +88,7 @@ async function valuesOf(client: ProglogClient): Promise<string[]> {
   return values.map((value) => new TextDecoder().decode(value));
 }
 
-Deno.test("copy of a pattern copies each log that matches, and with --follow also a new one", () =>
+Deno.test("copy with a pattern copies every matching log, and --follow picks up new logs", () =>
   Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const run = (...args: string[]) => workspace.run([...args, ...address]);
@@ -113,7 +113,7 @@ Deno.test("copy of a pattern copies each log that matches, and with --follow als
       (await run("consume", "--log", log)).stdout === text;
     await until("the new log is copied", () => isThere("copies/asia", "new\n"));
     await until(
-      "the old one grows",
+      "the new record of an existing log is copied",
       () => isThere("copies/us", "of orders/us\nmore\n"),
     );
     mirror.kill("SIGTERM");

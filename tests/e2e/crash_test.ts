@@ -1,3 +1,6 @@
+// Kills a single agent with SIGKILL during a large `produce`, and checks that
+// every acknowledged record survives the restart.
+
 import assert from "node:assert/strict";
 import {
   type AgentProcess,
@@ -8,7 +11,7 @@ import {
 
 const LINES = 1_000_000;
 
-Deno.test("agent killed with -9 in the middle of a file: every acknowledged line comes back, in order, once", async () => {
+Deno.test("an agent killed during produce keeps every acknowledged line, once and in order", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     const first = lines("first", LINES);
@@ -19,7 +22,7 @@ Deno.test("agent killed with -9 in the middle of a file: every acknowledged line
 
     const acknowledged = await produceUntilKilled(workspace, agent);
     assert.ok(acknowledged > 0, "nothing was acknowledged before the kill");
-    assert.ok(acknowledged < LINES, "the kill came after the end");
+    assert.ok(acknowledged < LINES, "produce finished before the kill");
 
     const restarted = await workspace.agent({ rpcPort: agent.rpcPort });
     const read = await workspace.run(["consume", ...restarted.address]);
@@ -28,11 +31,11 @@ Deno.test("agent killed with -9 in the middle of a file: every acknowledged line
     const second = read.stdout.slice(first.length);
     const count = second.split("\n").length - 1;
     assert.ok(count >= acknowledged, `${count} < ${acknowledged} lines`);
-    assert.ok(second === lines("second", count), "the second differs");
+    assert.ok(second === lines("second", count), "the second file differs");
   });
 });
 
-Deno.test("agent killed with -9 and restarted under a running produce: nothing is lost or doubled", async () => {
+Deno.test("produce continues across an agent's kill and restart without loss or duplicates", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     const input = lines("line", LINES);
@@ -40,7 +43,7 @@ Deno.test("agent killed with -9 and restarted under a running produce: nothing i
       ["produce", "--timeout", "30s", ...agent.address],
       { stdin: input },
     );
-    await until("a part is durable", async () => {
+    await until("the agent has written 1 MB", async () => {
       const size = await dataSize(workspace.path("node1"));
       return size > 1_000_000;
     });
@@ -50,11 +53,14 @@ Deno.test("agent killed with -9 and restarted under a running produce: nothing i
     assert.equal(produced.code, 0, produced.stderr);
     const read = await workspace.run(["consume", ...restarted.address]);
     assert.equal(read.stdout.length, input.length);
-    assert.ok(read.stdout === input, "what came back is not what went in");
+    assert.ok(read.stdout === input, "the output differs from the input");
   });
 });
 
-/** Kills at the first acknowledgement. How many lines were acknowledged? */
+/**
+ * Produces a file, kills the agent at the first acknowledgement, and returns
+ * the number of acknowledged lines.
+ */
 async function produceUntilKilled(
   workspace: Workspace,
   agent: AgentProcess,

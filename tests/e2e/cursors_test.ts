@@ -1,17 +1,20 @@
 /**
- * Two processes that read from one cursor of three agents: the one that reads is
- * killed, then the leader. Nothing is skipped, and the other takes over.
+ * Tests `consume --cursor` with real processes: failover between two readers of
+ * one cursor, a killed leader, and graceful shutdown. No record may be skipped.
  */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
 import { until, Workspace } from "./support/process.ts";
 
 const CURSOR = ["--cursor", "billing"];
-/** Does the first five, and is killed at work on the sixth. */
+/**
+ * An `--exec` command that prints each record, and hangs at offset 5 until its
+ * parent dies.
+ */
 const HANGS_AT_5 =
   'cat; echo; test "$PROGLOG_RECORD_OFFSET" != 5 || while kill -0 $PPID; do sleep 0.1; done';
 
-/** `consume --cursor` as a process, and the numbers that it printed. */
+/** A `consume --cursor` process and the numbers that it has printed. */
 class Reader {
   readonly printed: number[] = [];
   readonly #child: Deno.ChildProcess;
@@ -50,7 +53,7 @@ class Reader {
   }
 }
 
-Deno.test("consume --cursor: a second process takes over from a killed one, and stays over a killed leader", async () => {
+Deno.test("consume --cursor takes over from a killed reader and survives a killed leader", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     let count = 0;
@@ -62,10 +65,13 @@ Deno.test("consume --cursor: a second process takes over from a killed one, and 
     };
     await produce(10);
     const first = new Reader(cluster, "--exec", HANGS_AT_5);
-    await until("the first reads", () => Promise.resolve(first.last === 5));
+    await until(
+      "the first reader is at offset 5",
+      () => Promise.resolve(first.last === 5),
+    );
     const second = new Reader(cluster);
     await until(
-      "the second waits",
+      "the second reader is waiting",
       () =>
         Promise.resolve(
           second.errors.includes("waiting for it to be released"),
@@ -73,12 +79,15 @@ Deno.test("consume --cursor: a second process takes over from a killed one, and 
     );
     assert.deepEqual(second.printed, []);
     await first.end("SIGKILL");
-    await until("the second takes over", () => second.last === 9);
+    await until("the second reader takes over", () => second.last === 9);
     assert.deepEqual(second.printed, [5, 6, 7, 8, 9]);
     const leader = await cluster.leader();
     await cluster.agent(leader).end("SIGKILL");
     await produce(5);
-    await until("it reads on", () => Promise.resolve(second.last === 14));
+    await until(
+      "the reader is at offset 14",
+      () => Promise.resolve(second.last === 14),
+    );
     assert.deepEqual(second.printed, [5, 6, 7, 8, 9, 10, 11, 12, 13, 14]);
     await second.end("SIGTERM");
     const args = ["cursors", ...cluster.addresses, "--json"];
@@ -89,13 +98,16 @@ Deno.test("consume --cursor: a second process takes over from a killed one, and 
   });
 });
 
-Deno.test("consume --exec: a command that ends well after a SIGTERM has done its record", async () => {
+Deno.test("consume --exec commits a record whose command succeeds after SIGTERM", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, { count: 1 });
     const produce = ["produce", ...cluster.addresses];
     await workspace.run(produce, { stdin: "0\n1\n2\n" });
     const reader = new Reader(cluster, "--exec", "cat; echo; sleep 1");
-    await until("it is at work", () => Promise.resolve(reader.last === 1));
+    await until(
+      "the command is running",
+      () => Promise.resolve(reader.last === 1),
+    );
     await reader.end("SIGTERM");
     assert.deepEqual(reader.printed, [0, 1]);
     const cursors = ["cursors", ...cluster.addresses, "--json"];

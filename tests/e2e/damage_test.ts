@@ -1,20 +1,23 @@
+// Tests how an agent handles a flipped bit in a sealed segment: at startup, in
+// `log repair`, under retention, and while replicating to a new node.
+
 import assert from "node:assert/strict";
 import { seededBytes } from "../support/seed.ts";
 import { type AgentProcess, until, Workspace } from "./support/process.ts";
 
 const SEGMENTS = ["--segment-bytes-max", "64KiB"];
 
-Deno.test("one flipped bit in an old segment ends no agent: after kill -9, at retention, a trim, or a node that joins; log repair mends it", async () => {
+Deno.test("an agent survives a flipped bit in an old segment, and log repair fixes it", async () => {
   await Workspace.use(async (workspace) => {
     const { rpcPort, gossipPort } = await fill(workspace);
     const data = workspace.path("node1");
     await copySegments(data, workspace.path("backup"));
 
-    await t("starts over it after kill -9, without a checkpoint", async () => {
+    await t("the agent restarts without a checkpoint", async () => {
       await flipBit(data);
       await Deno.remove(`${data}/groups/0/checkpoint`);
       const agent = await restart();
-      await until("the damage is shown", async () => {
+      await until("status reports the damage", async () => {
         const status = await run(["status", "node1", ...agent.address]);
         return status.stdout.includes("damaged: entries");
       });
@@ -26,7 +29,7 @@ Deno.test("one flipped bit in an old segment ends no agent: after kill -9, at re
       await agent.end("SIGTERM");
     });
 
-    await t("is mended from a backup by log repair", async () => {
+    await t("log repair restores the segment from a backup", async () => {
       const lost = await workspace.run(["log", "repair", data]);
       assert.equal(lost.code, 1, lost.stdout);
       assert.match(lost.stdout, /^lost/m);
@@ -38,17 +41,17 @@ Deno.test("one flipped bit in an old segment ends no agent: after kill -9, at re
       await run(["log", "verify", data]);
     });
 
-    await t("is dropped by retention", async () => {
+    await t("retention deletes the damaged segment", async () => {
       const damaged = await flipBit(data);
       const agent = await restart(["--retention-bytes", "250KB"]);
-      await until("the damaged segment is dropped", () => {
+      await until("the damaged segment is deleted", () => {
         return !segmentsOf(data).includes(damaged);
       });
       assert.equal(await agent.end("SIGTERM"), 0);
     });
 
     await t(
-      "is dropped by a trim, and a joining node is fed behind it",
+      "a joining node catches up once the damaged segment is trimmed",
       async () => {
         await flipBit(data);
         const agent = await restart();
@@ -56,10 +59,13 @@ Deno.test("one flipped bit in an old segment ends no agent: after kill -9, at re
           name: "node2",
           args: [...SEGMENTS, "--join", `127.0.0.1:${agent.gossipPort}`],
         });
-        await until("the leader says what it cannot send", async () => {
-          const status = await run(["status", "node1", ...agent.address]);
-          return status.stdout.includes("cannot be sent");
-        });
+        await until(
+          "the leader reports the entries that it cannot send",
+          async () => {
+            const status = await run(["status", "node1", ...agent.address]);
+            return status.stdout.includes("cannot be sent");
+          },
+        );
         await run(["trim", "--before", "400", ...agent.address]);
         await until("the second node has caught up", async () => {
           const status = await run(["status", "node1", ...agent.address]);
@@ -87,16 +93,16 @@ Deno.test("one flipped bit in an old segment ends no agent: after kill -9, at re
   });
 });
 
-/** Names the part that failed. */
+/** Runs one phase of the test and adds its name to any error. */
 async function t(name: string, part: () => Promise<void>): Promise<void> {
   try {
     await part();
   } catch (cause) {
-    throw new Error(`Not so: the damage ${name}`, { cause });
+    throw new Error(`Phase failed: ${name}`, { cause });
   }
 }
 
-/** An agent with some segments, killed. */
+/** Starts an agent, fills several segments, and kills the agent. */
 async function fill(workspace: Workspace) {
   const agent = await workspace.agent({ args: SEGMENTS });
   for (let n = 0; n < 8; n++) {
@@ -132,7 +138,10 @@ async function copySegments(data: string, backup: string): Promise<void> {
   }
 }
 
-/** In the middle of the second segment, which it returns. */
+/**
+ * Flips a bit in the middle of the second segment and returns the path of that
+ * segment.
+ */
 async function flipBit(data: string): Promise<string> {
   const [, second = ""] = segmentsOf(data);
   const bytes = await Deno.readFile(second);

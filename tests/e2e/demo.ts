@@ -1,9 +1,9 @@
 // deno-lint-ignore-file no-console
 /**
- * Run by scripts/demo.ts: makes certificates, starts three agents, pipes a real file
- * in, kills the leader with -9 in the middle of a second one, and reads all of
- * it back from a survivor. Everything lives in a directory of its own that is
- * removed at the end; nothing outlives the demo.
+ * The failover demo, run by scripts/demo.ts. It creates certificates, starts
+ * three agents, produces a file, kills the leader in the middle of a second
+ * file, and reads everything back from a surviving node. All data is kept in a
+ * temporary directory that is removed at the end.
  */
 import { join } from "node:path";
 import { until, Workspace } from "./support/process.ts";
@@ -28,7 +28,7 @@ await Workspace.use(async (workspace) => {
     return listed.code === 0 ? JSON.parse(listed.stdout).servers : [];
   };
   await until(
-    "three nodes are one cluster",
+    "the three nodes have formed a cluster",
     async () => (await servers()).length === 3,
   );
   say("proglog servers");
@@ -69,9 +69,9 @@ await Workspace.use(async (workspace) => {
   say("proglog consume");
   const consumed = await workspace.run(["consume", ...survivor]);
   if (consumed.stdout !== file + lines) {
-    throw new Error(`what came back is not what went in: ${consumed.stderr}`);
+    throw new Error(`the output differs from the input: ${consumed.stderr}`);
   }
-  await until("the others know that it is dead", async () => {
+  await until("the old leader is reported as failed", async () => {
     const { stdout } = await workspace.run(["servers", ...survivor]);
     return stdout.includes("FAILED");
   });

@@ -1,14 +1,14 @@
-/** `proglog dev`: three agents that outlive one of them, on ports of their own. */
+/** Tests `proglog dev`, which runs a local cluster of three agents. */
 import assert from "node:assert/strict";
 import { scriptProgram } from "../interop/programs.ts";
 import { testWith } from "../support/requirements.ts";
 import { FIRST_PORT } from "../support/thread_id.ts";
 import { program, until, Workspace } from "./support/process.ts";
 
-/** Three agents start on a busy machine. */
+/** A generous timeout, because three agents start at once on a busy machine. */
 const PATIENCE_MS = 60_000;
 
-Deno.test("dev goes on without one of its agents, a second one beside it fails, and SIGINT ends all", async () => {
+Deno.test("dev survives the loss of an agent, rejects a second instance, and stops on SIGINT", async () => {
   await Workspace.use(async (workspace) => {
     const args = [
       "dev",
@@ -54,7 +54,7 @@ async function tryOut(
 
 testWith(
   scriptProgram(),
-  "dev kills an agent and starts it again by a key, and ends all when its terminal is closed",
+  "dev kills and restarts an agent on a key press, and stops when its terminal closes",
   async () => {
     await Workspace.use(async (workspace) => {
       const directory = workspace.path("dev");
@@ -78,14 +78,14 @@ testWith(
           (await agentsIn(directory)).length === count;
         await press("2");
         await terminal.untilSaid("node-2 was killed; press 2 to restart it");
-        await until("two are left", areRunning(2));
+        await until("two agents are running", areRunning(2));
         await press("2");
         await terminal.untilSaid("node-2 is restarting");
-        await until("all run again", areRunning(3));
+        await until("three agents are running", areRunning(3));
         keys.releaseLock();
         terminal.child.kill("SIGKILL");
         await until(
-          "no agent is left",
+          "no agent is running",
           async () => (await agentsIn(directory)).length === 0,
         );
       } finally {
@@ -97,14 +97,20 @@ testWith(
   },
 );
 
-/** kill -9 of the agent of this data directory, whose process we do not hold. */
+/**
+ * Kills the agent that uses a data directory. The agent is a child of `proglog
+ * dev`, so its PID has to be looked up.
+ */
 async function killAgent(dataDirectory: string): Promise<void> {
   const [pid] = await agentsIn(dataDirectory);
-  assert.ok(pid, `no agent has ${dataDirectory}`);
+  assert.ok(pid, `no agent uses ${dataDirectory}`);
   Deno.kill(pid, "SIGKILL");
 }
 
-/** Processes of agents whose data directory is this one, or below it. */
+/**
+ * Returns the PIDs of the agents whose data directory is `directory` or inside
+ * it.
+ */
 async function agentsIn(directory: string): Promise<number[]> {
   const found: number[] = [];
   for await (const { name } of Deno.readDir("/proc")) {
@@ -121,6 +127,7 @@ async function agentsIn(directory: string): Promise<number[]> {
   return found;
 }
 
+/** A child process and its combined stdout and stderr. */
 class Running {
   readonly child: Deno.ChildProcess;
   text = "";
@@ -135,10 +142,12 @@ class Running {
 
   untilSaid(text: string): Promise<void> {
     const hasSaid = () => this.text.includes(text);
-    return until(`it says "${text}"`, hasSaid, PATIENCE_MS);
+    return until(`the output contains "${text}"`, hasSaid, PATIENCE_MS);
   }
 
-  /** By SIGINT, if it has not ended; answers its exit code. */
+  /**
+   * Sends SIGINT if the process is still running, and returns its exit code.
+   */
   async end(): Promise<number> {
     try {
       this.child.kill("SIGINT");

@@ -1,7 +1,8 @@
 /**
- * Agents that find each other by SRV records of a real DNS server, and clients
- * that know one address only: that of a load balancer, which asks the agents
- * whether they are ready, over plain HTTP and by gRPC's health service.
+ * Tests discovery through DNS and load balancers. Agents find each other
+ * through the SRV records of a real DNS server. Clients know only the address
+ * of a load balancer, which checks the agents' readiness over HTTP and through
+ * the gRPC health service.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -17,16 +18,16 @@ const ZONE = "logs.example";
 const SERVICE = `_serf-tcp._tcp.${ZONE}`;
 const DNS = "dns";
 const BALANCER = "balancer";
-/** log1, log2 and log3 in the configuration of HAProxy. */
+/** The nodes that the HAProxy configuration calls log1, log2 and log3. */
 const NODES = ["node-1", "node-2", "node-3"];
 const HTTP_PORT = 8402;
-/** One port of HAProxy for each way to check, and that of nginx. */
+/** The HAProxy port for each kind of health check. */
 const PORTS = { http: 8400, grpc: 8500 } as const;
 const NGINX_PORT = 8600;
 
 testWith(
   allOf(isolatedNetwork(), dnsmasq(), haproxy(), nginx()),
-  "three agents find each other by SRV records, and clients find those that are ready behind HAProxy and nginx",
+  "agents discover each other through SRV records, and clients reach ready agents through HAProxy and nginx",
   async () => {
     await Network.use([DNS, BALANCER, ...NODES], async (network) => {
       await Workspace.use(async (workspace) => {
@@ -36,7 +37,7 @@ testWith(
           args: (name) => [
             ...["--join", `srv:${SERVICE}`, "--bootstrap-expect", "3"],
             ...["--http-addr", `0.0.0.0:${HTTP_PORT}`],
-            // Known in the network of the agents only.
+            // This name resolves only inside the agents' network.
             ...["--advertise-rpc-addr", `${name}.${ZONE}:0`],
           ],
         });
@@ -84,6 +85,10 @@ async function startDns(
   return dns;
 }
 
+/**
+ * Starts both load balancers, and produces through them before and after a node
+ * is killed.
+ */
 async function balance(cluster: Cluster, network: Network): Promise<void> {
   const { workspace } = cluster;
   const { host, namespace = "" } = network.place(BALANCER);
@@ -104,7 +109,7 @@ async function balance(cluster: Cluster, network: Network): Promise<void> {
   const reading = child.stderr.pipeThrough(new TextDecoderStream())
     .pipeTo(new WritableStream({ write: (text) => void (log += text) }));
   const untilSaid = (what: RegExp) =>
-    until(`HAProxy says ${what}`, () => what.test(log), 60_000);
+    until(`HAProxy logs ${what}`, () => what.test(log), 60_000);
   const produce = async () => {
     for (const port of [...Object.values(PORTS), NGINX_PORT]) {
       const address = ["--addr", `${host}:${port}`, "--timeout", "30s"];
@@ -135,7 +140,10 @@ async function balance(cluster: Cluster, network: Network): Promise<void> {
   }
 }
 
-/** With the configuration of deploy/nginx, and our addresses. */
+/**
+ * Writes the configuration of deploy/nginx with the test's addresses, and
+ * returns the arguments for nginx.
+ */
 async function nginxArguments(cluster: Cluster): Promise<string[]> {
   const { workspace } = cluster;
   const file = workspace.path("nginx.conf");
@@ -150,7 +158,10 @@ async function nginxArguments(cluster: Cluster): Promise<string[]> {
   return ["-c", file, "-g", `${settings.join("; ")};`];
 }
 
-/** That of deploy/haproxy, with our addresses and files. */
+/**
+ * Returns the configuration of deploy/haproxy with the test's addresses and
+ * certificate files.
+ */
 async function configuration(cluster: Cluster): Promise<string> {
   const { workspace } = cluster;
   const config = (name: string) => workspace.path(`config/${name}`);

@@ -1,3 +1,6 @@
+// Tests a single agent that runs out of disk space: on a full file system, over
+// a quota, and on a copy-on-write file system.
+
 import assert from "node:assert/strict";
 import {
   buildFaultyMachine,
@@ -12,7 +15,7 @@ const DISK_BYTES = 4 * 1024 * 1024;
 
 testWith(
   tmpfsMounts(),
-  "a full disk refuses appends, serves reads, and takes appends again when there is room",
+  "an agent with a full disk rejects appends, serves reads, and recovers once space is freed",
   async () => {
     await Workspace.use(async (workspace) => {
       const disk = workspace.path("disk");
@@ -78,7 +81,9 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
 
 const library = buildFaultyMachine(Deno.makeTempDirSync());
 
-/** An agent on a disk that the test commands. */
+/**
+ * Runs `test` with helpers for an agent whose disk supports fault injection.
+ */
 async function withMachine(
   test: (on: {
     readonly machine: FaultyMachine;
@@ -110,7 +115,7 @@ async function withMachine(
 
 testWith(
   gcc(),
-  "a quota refuses appends, serves reads, and takes appends again when there is room",
+  "an agent over its disk quota rejects appends, serves reads, and recovers once the quota is lifted",
   async () => {
     await withMachine(async ({ machine, start, run }) => {
       const agent = await start();
@@ -130,7 +135,7 @@ testWith(
 
 testWith(
   gcc(),
-  "on a full disk that copies on write an agent goes on, starts again, and serves reads",
+  "an agent on a full copy-on-write disk keeps running, restarts and serves reads",
   async () => {
     await withMachine(async ({ machine, start, run }) => {
       machine.set({ copiesOnWrite: true });

@@ -1,10 +1,12 @@
+// Runs the programs in examples/ against an agent and checks their output.
+
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Workspace } from "./support/process.ts";
 
 const EXAMPLES = join(import.meta.dirname ?? ".", "..", "..", "examples");
 
-Deno.test("examples: what producer.ts appends consumer.ts prints, and readers.ts takes over from a dead one", async () => {
+Deno.test("the producer, consumer and readers examples print the expected output", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     const run = async (name: string, ...words: string[]) => {

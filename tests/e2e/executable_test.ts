@@ -1,6 +1,6 @@
 /**
- * The self-extracting executable as its user has it: a file, a cache directory,
- * processes. Built once for all tests here.
+ * Tests the self-extracting executable as a user runs it: unpacking into the
+ * cache, passing arguments and signals, and handling errors.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -8,13 +8,19 @@ import { compile } from "../../scripts/release/compile.ts";
 import { selfExtracting } from "../../scripts/release/self_extracting.ts";
 import { VERSION } from "../../net/version.ts";
 
+/**
+ * An executable in a temporary directory, and the environment to run it with.
+ */
 interface Place {
   readonly executable: string;
   readonly root: string;
   readonly env: Record<string, string>;
 }
 
-/** A directory with an executable in it; no variable of ours leaks in. */
+/**
+ * Builds an executable in a temporary directory and calls `run` with a minimal
+ * environment.
+ */
 async function withExecutable(
   build: (path: string) => Promise<unknown> | void,
   run: (place: Place) => Promise<void>,
@@ -47,7 +53,10 @@ async function start({ executable, env }: Place, ...args: string[]) {
   return { code, out: decode(stdout), err: decode(stderr) };
 }
 
-/** Which file the runtime in the cache is. */
+/**
+ * Returns the inode and modification time of the cached runtime, which change
+ * if it is unpacked again.
+ */
 function cachedRuntime({ env }: Place) {
   const cache = join(env["HOME"] ?? "", ".cache/proglog");
   const [key] = [...Deno.readDirSync(cache)];
@@ -55,7 +64,9 @@ function cachedRuntime({ env }: Place) {
   return { ino, mtime };
 }
 
-/** A program that shows what reaches it. */
+/**
+ * A program that prints its arguments and stdin, or prints its PID and waits.
+ */
 const ECHO = `
   if (Deno.args[0] === "wait") {
     console.log(Deno.pid);
@@ -67,10 +78,12 @@ const ECHO = `
   }
 `;
 
-/** Packed once: it takes seconds. */
+/** The packed `ECHO` program, cached because packing takes seconds. */
 let echo: Uint8Array | undefined;
 
-/** As compile() makes it, but around ECHO. */
+/**
+ * Writes a self-extracting executable that contains `ECHO` instead of proglog.
+ */
 function writeEcho(path: string): void {
   echo ??= selfExtracting({
     runtime: Deno.readFileSync(Deno.execPath()),
@@ -82,7 +95,7 @@ function writeEcho(path: string): void {
 
 const ECHOED = { code: 7, out: '[[],""]\n', err: "" };
 
-Deno.test("proglog unpacks once, keeps exit codes, and makes certificates", () =>
+Deno.test("the executable unpacks once, passes on exit codes, and creates certificates", () =>
   withExecutable(
     (output) => compile({ output, kind: "self-extracting" }),
     async (place) => {
@@ -90,7 +103,7 @@ Deno.test("proglog unpacks once, keeps exit codes, and makes certificates", () =
       assert.deepEqual(first, { code: 0, out: `${VERSION}\n`, err: "" });
       const unpacked = cachedRuntime(place);
       assert.deepEqual(await start(place, "--version"), first);
-      assert.deepEqual(cachedRuntime(place), unpacked, "unpacked once");
+      assert.deepEqual(cachedRuntime(place), unpacked, "unpacked again");
 
       const init = await start(place, "certs", "init");
       assert.equal(init.code, 0, init.err);
@@ -104,7 +117,7 @@ Deno.test("proglog unpacks once, keeps exit codes, and makes certificates", () =
     },
   ));
 
-Deno.test("selfExtracting() unpacks once, also when many start at the same time", () =>
+Deno.test("selfExtracting() unpacks once when several processes start at the same time", () =>
   withExecutable(writeEcho, async (place) => {
     const starts = [1, 2, 3].map((n) => start(place, String(n)));
     const results = await Promise.all(starts);
@@ -161,7 +174,7 @@ Deno.test("selfExtracting() passes arguments, input, exit code and signals", () 
     },
   ));
 
-Deno.test("selfExtracting() works without HOME, and says where it cannot write", () =>
+Deno.test("selfExtracting() works without HOME, and reports an unwritable cache directory", () =>
   withExecutable(writeEcho, async (place) => {
     const { HOME: _, ...homeless } = place.env;
     const temporary = join(place.root, "tmp");
@@ -186,7 +199,7 @@ Deno.test("selfExtracting() works without HOME, and says where it cannot write",
     );
   }));
 
-Deno.test("selfExtracting() refuses a damaged file and leaves nothing behind", () =>
+Deno.test("selfExtracting() rejects a damaged file and leaves no partial files", () =>
   withExecutable(writeEcho, async (place) => {
     const { size } = Deno.statSync(place.executable);
     Deno.truncateSync(place.executable, Math.floor(size / 2));

@@ -1,7 +1,7 @@
 /**
- * Three agents whose disks all fill up, again and again, with many logs of mixed
- * retention in every segment. The files that filled the disks are never removed:
- * only deleting records can bring the cluster back.
+ * Repeatedly fills the disks of all three agents, while every segment holds
+ * records of many logs with different retention. The ballast files are never
+ * removed, so the cluster can recover only by deleting records.
  */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../core/errors.ts";
@@ -21,13 +21,16 @@ const SMALL_BYTES = 500;
 const SIZE_LIMIT_BYTES = 2_000;
 const BULK_BYTES = 64_000;
 const ROUNDS = 16;
-/** Records that each bulk log gets in a round: 6 MB in all. */
+/**
+ * The number of records per bulk log and round. Each bulk log grows to about 6
+ * MB.
+ */
 const BULK_COUNT = 6;
 
 /** The acknowledged records of each log. */
 type Acknowledged = Map<string, string[]>;
 
-/** The small logs, by their number modulo 4. */
+/** The retention policies of the small logs, assigned in rotation. */
 const POLICIES = [
   { name: "kept", settings: {} },
   { name: "young", settings: { retentionMs: 3_600_000 } },
@@ -37,7 +40,7 @@ const POLICIES = [
 
 testWith(
   tmpfsMounts(),
-  "a cluster with three full disks recovers by a trim, a deletion and retention, and loses nothing else",
+  "a cluster with three full disks recovers through a trim, a deletion and retention, and loses no other records",
   () =>
     Workspace.use(async (workspace) => {
       const disk = (name: string) => workspace.path(`${name}-disk`);
@@ -133,7 +136,10 @@ async function append(
   for (const [n, value] of values.entries()) known[offset + n] = value;
 }
 
-/** Fills the disks and appends to a kept log until the cluster reports that they are full. */
+/**
+ * Fills the disks, then appends to a log without retention until the cluster
+ * returns `disk_full`.
+ */
 async function writeUntilFull(
   cluster: Cluster,
   acknowledged: Acknowledged,
@@ -141,7 +147,7 @@ async function writeUntilFull(
 ) {
   await using client = clusterClient(cluster, { timeoutMs: 3_000 });
   await until("the cluster rejects records", async () => {
-    // The last remedy may still be freeing space.
+    // The previous trim or deletion may still be freeing space.
     fillDisks();
     try {
       await append(client, acknowledged, { log: "kept/0", bytes: 8_000 });
@@ -173,7 +179,7 @@ async function checkNode(
     const { lowestOffset, values } = await readKept(cluster, name, { log });
     const where = `${log} on ${name}`;
     if (log.startsWith("sized/")) {
-      // An entry adds less than its record's size again.
+      // The overhead of an entry is smaller than its record.
       const countMin = SIZE_LIMIT_BYTES / (2 * SMALL_BYTES);
       assert.ok(lowestOffset > 0 && values.length >= countMin, where);
     } else assert.equal(lowestOffset, log === "bulk/trimmed" ? 90 : 0, where);

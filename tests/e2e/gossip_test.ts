@@ -1,6 +1,6 @@
 /**
- * Agents and a stock Serf agent in one gossip cluster, encrypted with the key
- * of `certs init`: what each side shows of the other.
+ * Tests that agents and a stock Serf agent can share one gossip cluster,
+ * encrypted with the key from `certs init`.
  */
 import assert from "node:assert/strict";
 import { serf } from "../interop/programs.ts";
@@ -10,7 +10,7 @@ import { type AgentProcess, until, Workspace } from "./support/process.ts";
 
 testWith(
   serf(),
-  "`serf members` shows our agents with their rpc_addr, `proglog members` shows Serf's back, through failure and leave",
+  "agents and a stock Serf agent see each other join, fail and leave",
   () =>
     Workspace.use(async (workspace) => {
       const first = await workspace.agent({ name: "node1" });
@@ -57,7 +57,7 @@ async function seeEachOther(
     const stock = await memberOf(workspace, second, "stock");
     return stock?.status === "alive" && stock.tags["role"] === "guest";
   });
-  // A guest is no replica: it never becomes a member of the log.
+  // The Serf agent takes part in gossip only and never joins the Raft group.
   const { stdout } = await workspace.run([
     "servers",
     "--json",
@@ -90,14 +90,14 @@ async function leaveAndFail(
   { first, second, serf }: Nodes,
 ): Promise<void> {
   await second.end("SIGKILL");
-  await until("a killed agent is failed on serf's side", async () => {
+  await until("serf reports the killed agent as failed", async () => {
     return await serf.statusOf("node2") === "failed";
   });
-  await until("and on ours", async () => {
+  await until("proglog reports the killed agent as failed", async () => {
     return (await memberOf(workspace, first, "node2"))?.status === "failed";
   });
   await serf.run("leave");
-  await until("serf has left on our side", async () => {
+  await until("proglog reports that serf has left", async () => {
     return (await memberOf(workspace, first, "stock"))?.status === "left";
   });
 }

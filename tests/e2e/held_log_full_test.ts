@@ -1,4 +1,7 @@
-/** A log that a cursor holds fills the disk, and its reader frees the disk again. */
+/**
+ * Tests recovery from a full disk when a cursor holds back retention: consuming
+ * the records must free the space.
+ */
 import assert from "node:assert/strict";
 import { testWith, tmpfsMounts } from "../support/requirements.ts";
 import { Cluster } from "./support/cluster.ts";
@@ -12,7 +15,7 @@ const CURSOR = { log: "held", cursor: "reader" };
 
 testWith(
   tmpfsMounts(),
-  "a reader drains a held log that a fast writer has filled the disk with",
+  "consuming a held log frees the disk that a fast writer has filled",
   () =>
     Workspace.use(async (workspace) => {
       const disk = workspace.path("disk");

@@ -1,15 +1,19 @@
-/** `GET /` of an agent: the commands that it shows work as they are printed. */
+/**
+ * Tests that the commands on an agent's home page (`GET /`) work exactly as
+ * printed.
+ */
 import assert from "node:assert/strict";
 import { curl } from "../interop/programs.ts";
 import { testWith } from "../support/requirements.ts";
 import { Terminal } from "../support/terminal.ts";
 import { program, Workspace } from "./support/process.ts";
 
-/** The indented lines of the text. */
+/** Returns the commands on the page, which are its indented lines. */
 function commandsIn(text: string): string[] {
   return [...text.matchAll(/^ {2}(.*)$/gm)].map(([, command = ""]) => command);
 }
 
+/** Runs a command in a terminal and returns its output. */
 async function type(workspace: Workspace, command: string): Promise<string> {
   const proglog = `proglog() { ${program().join(" ")} "$@"; }\n`;
   const terminal = Terminal.open(["sh", "-euc", `${proglog}${command}`], {

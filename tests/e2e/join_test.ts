@@ -1,4 +1,7 @@
-/** `proglog agent --join HOST:8401` as a new user types it, on separate machines. */
+/**
+ * Tests `proglog agent --join HOST:8401` on separate machines, including the
+ * mistakes that a new user is likely to make.
+ */
 import assert from "node:assert/strict";
 import { overlayMounts } from "../interop/programs.ts";
 import { testWith } from "../support/requirements.ts";
@@ -6,10 +9,17 @@ import { Machines } from "./support/machines.ts";
 import { until } from "./support/process.ts";
 
 const NAMES = ["log1", "log2", "log3", "log4"];
-/** A user who can write neither to /run nor to an XDG runtime directory. */
+/**
+ * A command prefix that runs as a user who cannot write to /run and has no XDG
+ * runtime directory.
+ */
 const AS_USER =
   "env HOME=/home/user setpriv --reuid 4242 --regid 4242 --clear-groups";
 
+/**
+ * Runs `test` with four machines that have proglog installed, and with helpers
+ * for them.
+ */
 function useMachines(test) {
   return Machines.use(NAMES, async (machines) => {
     for (const name of NAMES) {
@@ -56,7 +66,7 @@ function useMachines(test) {
 
 testWith(
   overlayMounts(),
-  "agent --join works without --bind-addr, and its errors say what to do",
+  "agent --join works without --bind-addr, and its errors are actionable",
   (t) =>
     useMachines(
       async (
@@ -72,7 +82,7 @@ testWith(
         await machines.run("log1", "proglog produce first");
 
         await step(
-          "a second agent on the same machine is told which flags to add",
+          "the error for a second agent on one machine names the flags to add",
           async () => {
             const error = await failure(
               "log1",
@@ -149,7 +159,7 @@ testWith(
         );
 
         await step(
-          "a user joins by a name that resolves later, with a certificate of names",
+          "a non-root user joins through a host name that resolves only later",
           async () => {
             await copyCertificates("log3");
             await machines.run(

@@ -1,7 +1,7 @@
 /**
- * The Helm chart at work: Helm installs it, the controllers of Kubernetes make
- * its pods, and these run in network namespaces, under load while an operator
- * does all that the page on deploying says.
+ * Tests the Helm chart with real Helm and Kubernetes controllers, and pods that
+ * run in network namespaces. The test performs the operations of the deployment
+ * guide under load.
  */
 import assert from "node:assert/strict";
 import { dnsmasq, etcd, helmProgram, kubernetes } from "../interop/programs.ts";
@@ -14,10 +14,12 @@ import { readNode } from "./support/read_node.ts";
 import { until, Workspace } from "./support/process.ts";
 
 const PODS = Array.from({ length: 5 }, (_, n) => `proglog-${n}`);
-/** Other tests load a cluster more; here the processor is for many starts. */
+/**
+ * A lighter load than in other tests, which leaves CPU time for starting pods.
+ */
 const PAUSE_MS = 50;
 const VOTERS_TIMEOUT_MS = 120_000;
-/** As NOTES.txt of the chart has them. */
+/** The certificate host names that the chart's NOTES.txt recommends. */
 const HOSTS = [
   "proglog.default",
   "*.proglog-headless.default.svc.cluster.local",
@@ -25,7 +27,7 @@ const HOSTS = [
 
 testWith(
   allOf(isolatedNetwork(), helmProgram(), kubernetes(), etcd(), dnsmasq()),
-  "the chart under load: 1 pod, 5, 3, drained machines, an update, a broken one, a rollback; nothing is lost",
+  "the Helm chart loses no records through scaling, eviction, upgrades and a rollback",
   async () => {
     await Network.use([DNS, CLIENT, ...PODS], async (network) => {
       await Workspace.use(async (workspace) => {
@@ -51,21 +53,21 @@ async function operate(kubernetes: Kubernetes): Promise<void> {
   const load = new Load(kubernetes, { pauseMs: PAUSE_MS });
   await load.untilAcknowledged(20);
   await kubernetes.install({ replicas: 5 });
-  assert.equal(kubernetes.startsCount, 5, "growth restarts nobody");
+  assert.equal(kubernetes.startsCount, 5, "scaling up restarted a pod");
   await untilVoters(kubernetes);
   await kubernetes.install({ replicas: 3 });
   for (const name of PODS.slice(3)) await kubernetes.run("remove", name);
   await untilVoters(kubernetes);
-  // All machines are drained at once: one pod may go. It comes back updated.
+  // Drain all machines at once. The disruption budget allows only one eviction.
   const gone = (await evictAll(kubernetes)).filter((isGone) => isGone);
-  assert.equal(gone.length, 1, "pods that went");
+  assert.equal(gone.length, 1, "wrong number of evicted pods");
   const values = { replicas: 3, config: { "log-format": "json" } };
   await kubernetes.install(values);
   await load.untilAcknowledged(20);
   await breakAndRollBack(kubernetes, load);
   const history = await load.check();
   await kubernetes.uninstall();
-  // Two of the volumes are of nodes that were removed.
+  // Two of the reused volumes belong to nodes that were removed.
   await kubernetes.install({ ...values, replicas: 5 });
   await untilVoters(kubernetes);
   const kept = await readNode(kubernetes, "proglog-0");
@@ -76,7 +78,10 @@ function evictAll(kubernetes: Kubernetes): Promise<boolean[]> {
   return Promise.all(kubernetes.names.map((name) => kubernetes.evict(name)));
 }
 
-/** An upgrade that cannot start takes one pod, and the others go on. */
+/**
+ * Applies a broken upgrade, checks that it takes down only one pod, and rolls
+ * it back.
+ */
 async function breakAndRollBack(
   kubernetes: Kubernetes,
   load: Load,
@@ -89,10 +94,10 @@ async function breakAndRollBack(
   assert.deepEqual(kubernetes.crashed, ["proglog-2"]);
 }
 
-/** Waits until the pods, and nobody else, are voters. */
+/** Waits until the voters are exactly the running pods. */
 async function untilVoters(kubernetes: Kubernetes): Promise<void> {
   const { names } = kubernetes;
-  await until(`${names} vote`, async () => {
+  await until(`the voters are ${names}`, async () => {
     const logs = await Promise.all(
       names.map((name) => askLog(kubernetes.address(name))),
     );
@@ -103,6 +108,10 @@ async function untilVoters(kubernetes: Kubernetes): Promise<void> {
   }, VOTERS_TIMEOUT_MS);
 }
 
+/**
+ * Returns the files for the TLS secret: all of the config directory except the
+ * CA key.
+ */
 async function credentials(
   workspace: Workspace,
 ): Promise<Record<string, string>> {

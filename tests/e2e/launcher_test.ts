@@ -1,6 +1,7 @@
 /**
- * The script of the self-extracting executable: where it unpacks, and what reaches
- * the commands that proglog runs. The runtime is a shell script, to keep this fast.
+ * Tests the launcher script of the self-extracting executable: where it
+ * unpacks, and which environment the commands run by proglog inherit. A shell
+ * script replaces the runtime to keep the tests fast.
  */
 import assert from "node:assert/strict";
 import { selfExtracting } from "../../scripts/release/self_extracting.ts";
@@ -15,10 +16,16 @@ import {
 const SHELL = new URL("../../net/os/shell.ts", import.meta.url);
 const DOCKERFILE = new URL("../../deploy/docker/Dockerfile", import.meta.url);
 const AS_OTHER_USER = "setpriv --reuid 4242 --regid 4242 --clear-groups";
-/** Prints its own path. It is too large for a file system of one page. */
+/**
+ * A fake runtime that prints its own path. It is padded so that it does not fit
+ * on a 4 KiB file system.
+ */
 const RUNTIME = `#!/bin/sh\necho "$0"\nexit\n${"#".repeat(200_000)}`;
 
-/** Runs a script in a new directory that has the executable, `home` and `tmp`. */
+/**
+ * Runs a script in a new directory that contains the executable, `home` and
+ * `tmp`. Returns the output with that directory and the cache key normalized.
+ */
 function run(script, { runtime = RUNTIME, program = "//", prefix = [] } = {}) {
   const root = Deno.realPathSync(Deno.makeTempDirSync());
   try {
@@ -54,7 +61,7 @@ function run(script, { runtime = RUNTIME, program = "//", prefix = [] } = {}) {
 const IN_HOME = "/home/.cache/proglog/KEY/deno\n";
 const IN_TMP = `/tmp/proglog-${Deno.uid()}/KEY/deno\n`;
 
-testWith(LINUX, "a command gets the environment of proglog's caller", () => {
+testWith(LINUX, "a command inherits the caller's environment", () => {
   const runtime =
     `#!/bin/sh\n[ "$1" = --version ] && exit\nfor main; do :; done\n` +
     `exec ${Deno.execPath()} run -A --no-config "$main"`;
@@ -70,7 +77,7 @@ testWith(LINUX, "a command gets the environment of proglog's caller", () => {
   }
 });
 
-testWith(LINUX, "the cache may be below a setgid directory", () => {
+testWith(LINUX, "the cache works inside a setgid directory", () => {
   assert.equal(run("chmod 2755 home; proglog"), IN_HOME);
 });
 

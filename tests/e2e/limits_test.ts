@@ -1,4 +1,7 @@
-/** Limits of a subject on real agents: counted once, and changed while they run. */
+/**
+ * Tests per-subject rate limits on real agents: a forwarded call is counted
+ * once, and limits can be reloaded at run time.
+ */
 import assert from "node:assert/strict";
 import { encodeBatch } from "../../net/client/records.ts";
 import { encodeProduceRequest } from "../../net/rpc/log_messages.ts";
@@ -14,7 +17,7 @@ async function metricsOf(agent: AgentProcess): Promise<string> {
   return await (await fetch(`http://${address}/metrics`)).text();
 }
 
-Deno.test("--limit: a forwarded call counts where it came in, and SIGHUP takes over what can change", async () => {
+Deno.test("--limit counts a forwarded call on the receiving node only, and SIGHUP reloads the limits", async () => {
   await Workspace.use(async (workspace) => {
     const config = workspace.path("agent.yaml");
     await Deno.writeTextFile(config, "limit: ['*:requests=20']\n");
@@ -35,7 +38,7 @@ Deno.test("--limit: a forwarded call counts where it came in, and SIGHUP takes o
         Promise.all(
           Array.from({ length: count }, () => client.unary(PRODUCE, request)),
         ));
-    assert.equal((await calls(30))?.length, 30, "none is refused");
+    assert.equal((await calls(30))?.length, 30, "a call was rejected");
     const agent = cluster.agent(follower);
     const [, subject, seconds] = WAITED.exec(await metricsOf(agent)) ?? [];
     assert.equal(subject, "*");

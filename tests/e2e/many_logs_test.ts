@@ -1,6 +1,6 @@
 /**
- * Logs by the thousand on three agents: what clients were told of them holds over
- * kill -9 of agents, and over a restart of all.
+ * Tests thousands of logs on three agents. Every acknowledged change must
+ * survive killed agents and a restart of the whole cluster.
  */
 import assert from "node:assert/strict";
 import {
@@ -13,16 +13,20 @@ import { clusterClient } from "./support/cluster_client.ts";
 import { Cluster } from "./support/cluster.ts";
 import { until, Workspace } from "./support/process.ts";
 
-/** `MANY_LOGS=100000` is what the figures say; that takes minutes. */
+/**
+ * The number of logs in the restart test. The documented results use
+ * `MANY_LOGS=100000`, which takes minutes.
+ */
 const AT_REST_COUNT = Number(Deno.env.get("MANY_LOGS") ?? 1_000);
 const READ_COUNT = 200;
 const WORKERS = 64;
-/** Rounds of each worker between two kills: a log is made in each. */
+/** The number of logs that each worker creates per killed agent. */
 const ROUNDS = 8;
 const TRIES_MAX = 100;
 const PAUSE_MS = 100;
 const VICTIMS = ["leader", "follower", "leader"] as const;
 
+/** Calls `work` for 0 to `count - 1`, with up to `WORKERS` calls in flight. */
 async function together(
   count: number,
   work: (n: number) => Promise<void>,
@@ -50,7 +54,10 @@ async function infosOf(client: ProglogClient): Promise<Map<string, LogInfo>> {
   return new Map(infos.map((info) => [info.name, info]));
 }
 
-/** Again where nobody knows whether it was done: `done` says that it was. */
+/**
+ * Retries `work` while the cluster is unavailable or the outcome is unknown.
+ * The error code `done` means that an earlier attempt succeeded.
+ */
 async function surely(
   work: () => Promise<unknown>,
   done: ErrorCode,
@@ -70,13 +77,19 @@ async function surely(
   }
 }
 
-/** What its clients know of a log: with a record at each offset from `start` on. */
+/**
+ * The expected state of a log: all values written, of which those from offset
+ * `start` are retained.
+ */
 interface Known {
   readonly start: number;
   readonly values: readonly string[];
 }
 
-/** Makes a log, gives it records, and trims or deletes some. */
+/**
+ * Creates and fills a log, then deletes, trims or keeps it depending on its
+ * number. Returns its expected state, or undefined if it was deleted.
+ */
 async function live(
   client: ProglogClient,
   name: string,
@@ -119,7 +132,7 @@ async function check(
   }
 }
 
-Deno.test("agents: kill -9 while logs are made, trimmed and deleted by the thousand keeps what clients were told", async () => {
+Deno.test("creating, trimming and deleting thousands of logs survives killed agents", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, {
       args: () => ["--segment-bytes-max", "1MiB"],
@@ -135,7 +148,10 @@ Deno.test("agents: kill -9 while logs are made, trimmed and deleted by the thous
           logs.set(name, await live(client, name));
         });
       const killing = async () => {
-        await until("a third is done", () => logs.size > from + count / 3);
+        await until(
+          "a third of the logs are done",
+          () => logs.size > from + count / 3,
+        );
         const leader = await cluster.leader();
         const [follower = ""] = cluster.others(leader);
         const victim = kind === "leader" ? leader : follower;
@@ -153,7 +169,7 @@ Deno.test("agents: kill -9 while logs are made, trimmed and deleted by the thous
   });
 });
 
-Deno.test(`agents: ${AT_REST_COUNT} logs with a record each are there after all were killed and started again`, async () => {
+Deno.test(`${AT_REST_COUNT} logs survive killing and restarting all agents`, async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     await using client = clusterClient(cluster);
@@ -172,7 +188,7 @@ Deno.test(`agents: ${AT_REST_COUNT} logs with a record each are there after all 
     await Promise.all(cluster.names.map((name) => cluster.launch(name)));
     await cluster.leader();
     const tookMs = Math.round(performance.now() - startedMs);
-    console.log(`${AT_REST_COUNT} logs: a leader after ${tookMs} ms`);
+    console.log(`${AT_REST_COUNT} logs: leader elected after ${tookMs} ms`);
     await check(cluster, logs);
   });
 });

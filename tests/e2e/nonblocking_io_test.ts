@@ -1,6 +1,7 @@
 /**
- * Standard streams in non-blocking mode, as a parent or a sibling process may leave
- * them. GNU dd sets the flag on the pipe that it shares with the next command.
+ * Tests the CLI with standard streams that a parent or sibling process has left
+ * in non-blocking mode. GNU dd sets the flag on the pipe that it shares with
+ * the next command.
  */
 import assert from "node:assert/strict";
 import { LINUX, testWith } from "../support/requirements.ts";

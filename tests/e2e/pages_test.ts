@@ -1,7 +1,7 @@
 /**
- * What pages tell to type, typed: each command of a block, one after another, on
- * agents of its own. Pages with a test of their own: tests/scripts/
- * code_blocks_test.ts.
+ * Runs the commands and programs in the documentation against real agents and
+ * checks their output. tests/scripts/code_blocks_test.ts lists the pages that
+ * other tests cover.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -14,19 +14,20 @@ import { type AgentProcess, program, Workspace } from "./support/process.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 
-/** What each command says, in the order of the page. */
+/** The expected output of each command, in page order. */
 type Said = readonly RegExp[];
 
-/** An agent that serves, and a record. */
+/** The expected output of `certs init` and `agent`. */
 const FIRST_STEPS: Said = [/ca\.pem/, /serving/];
 const BILL = "#!/bin/sh\ncat\necho\n";
 
+/** A documentation page and how to test it. */
 interface Page {
   readonly page: string;
-  /** The blocks, counted from 0, of one language. */
+  /** The zero-based indexes of the `sh` blocks to run. */
   readonly blocks: readonly number[];
   readonly said: Said;
-  /** Typed before, for which the page relies on another one. */
+  /** Setup commands that the page assumes have already been run. */
   readonly before?: readonly string[];
   readonly files?: Readonly<Record<string, string>>;
   readonly needs?: readonly Requirement[];
@@ -120,7 +121,7 @@ for (
 ) {
   testWith(
     allOf(...needs),
-    `${page}: what it tells to type works`,
+    `${page}: the documented commands work`,
     () =>
       Workspace.use(async (workspace) => {
         const typist = Typist.sitDown(workspace);
@@ -147,22 +148,33 @@ for (
   );
 }
 
-/** One a line, without comments. */
+/**
+ * Returns the commands of a code block, with continuation lines joined and
+ * comments removed.
+ */
 function commandsIn(block: string): string[] {
   return block.replace(/\\\n\s*/g, "").split("\n")
     .map((line) => line.replace(/(^| +)# .*/, ""))
     .filter((line) => line !== "");
 }
 
-/** Runs on until somebody ends it. */
+/** Matches commands that run until they are interrupted. */
 const FOLLOWS =
   /^(npx )?proglog (console|consume .*--(follow|cursor)|work .*--exec)/;
-/** Is needed by what comes then. */
+/**
+ * Matches commands that start a server, which keeps running for later commands.
+ */
 const STAYS = /^(npx )?proglog (agent|dev)|task start/;
-/** For what is typed later too. */
+/**
+ * Matches commands that change the shell's state, and so are repeated before
+ * each later command.
+ */
 const REMEMBERED = /^(export|umask) /;
 
-/** `npx --yes deno@VERSION` is the Deno of this test, in this clone. */
+/**
+ * A fake `npx`. It runs `npx --yes deno@VERSION` with the current Deno in this
+ * checkout.
+ */
 const NPX = `if [ "$1" = --yes ]; then
   shift 2
   cd "${ROOT}"
@@ -171,7 +183,10 @@ fi
 exec "$@"
 `;
 
-/** Has a home, `proglog` on the path, and ports that nobody else uses. */
+/**
+ * A simulated user's shell, with its own home directory and ports, and with
+ * `proglog` on the PATH.
+ */
 class Typist {
   readonly #home: string;
   readonly #env: Record<string, string>;
@@ -224,7 +239,7 @@ class Typist {
       if (STAYS.test(line)) await terminal.untilSaid(/serving|Three agents/);
       else if (FOLLOWS.test(line)) {
         await terminal.untilSaid(said);
-        // 130 is the shell's.
+        // The shell exits with 130 on SIGINT.
         assert.ok([0, 130].includes(await terminal.interrupt()));
       } else assert.equal(await terminal.ended(), 0);
       assert.match(terminal.text, said);
@@ -243,13 +258,16 @@ class Typist {
   }
 }
 
-/** Where the packages are: another home has none. */
+/**
+ * Returns Deno's cache directory, which must be passed on because the test
+ * changes HOME.
+ */
 function denoDirectory(): string {
   return Deno.env.get("DENO_DIR") ??
     join(Deno.env.get("HOME") ?? "", ".cache/deno");
 }
 
-/** What the page leaves to its reader. */
+/** The imports and definitions that the documented snippets assume. */
 const BILLING = `import { createClient } from "${ROOT}/net/client/mod.ts";
 const bill = (value) => console.log(new TextDecoder().decode(value));
 const file = (name) => Deno.env.get("CONFIG_DIR") + "/" + name;
@@ -268,7 +286,7 @@ console.log("done");
 Deno.exit();
 `;
 
-Deno.test("docs/logs.md: a reader, and who writes under its epoch", () =>
+Deno.test("docs/logs.md: the reader and the fenced writer examples work", () =>
   Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     for (const words of [["produce", "one"], ["logs", "create", "bills"]]) {
@@ -289,7 +307,7 @@ Deno.test("docs/logs.md: a reader, and who writes under its epoch", () =>
     }
   }));
 
-/** A program of a page, until it has printed what it should. */
+/** Runs a documented program until it prints the expected output. */
 async function runProgram(
   workspace: Workspace,
   { rpcPort }: AgentProcess,
@@ -315,7 +333,7 @@ const MAILING =
 const send = bill;
 `;
 
-Deno.test("docs/work_queues.md: a worker", () =>
+Deno.test("docs/work_queues.md: the worker example works", () =>
   Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     for (const words of ["logs create jobs", "produce hello --log jobs"]) {
@@ -329,7 +347,7 @@ Deno.test("docs/work_queues.md: a worker", () =>
     await runProgram(workspace, agent, { text, said: /^hello\n$/ });
   }));
 
-Deno.test("CONTRIBUTING.md: the hook is one", () =>
+Deno.test("CONTRIBUTING.md: the commands install a pre-commit hook", () =>
   Workspace.use(async ({ directory }) => {
     Deno.mkdirSync(join(directory, ".git/hooks"), { recursive: true });
     const [block] = await blocksOf("CONTRIBUTING.md");
@@ -342,7 +360,7 @@ Deno.test("CONTRIBUTING.md: the hook is one", () =>
     assert.equal(Deno.statSync(hook).mode! & 0o100, 0o100);
   }));
 
-Deno.test("docs/options.md and docs/security.md: the files in them are good ones", () =>
+Deno.test("docs/options.md and docs/security.md: the example files are valid", () =>
   Workspace.use(async (workspace) => {
     const config = (await blocksOf("docs/options.md"))
       .find(({ language }) => language === "yaml");

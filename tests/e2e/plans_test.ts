@@ -1,9 +1,12 @@
-/** Every verb that takes something away says first what it would do, in one form. */
+/**
+ * Tests that every destructive command supports `--dry-run` and reports its
+ * plan in the same format.
+ */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
 import { Workspace } from "./support/process.ts";
 
-Deno.test("--dry-run: each verb answers with one form of plan, and nothing is changed", async () => {
+Deno.test("--dry-run prints a plan for each destructive command and changes nothing", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const names = cluster.names.join(", ");
@@ -35,7 +38,8 @@ Deno.test("--dry-run: each verb answers with one form of plan, and nothing is ch
       ["billing", 1, 3, 2],
     );
     for (const name of cluster.names) {
-      // A follower asks the leader, and does nothing alone.
+      // Every node rejects the trim, because followers forward it to the
+      // leader.
       const beyond = ["trim", "--log", "orders", "--before", "1767225600"];
       const { code, stderr } = await cluster.workspace.run([
         ...beyond,
@@ -45,7 +49,7 @@ Deno.test("--dry-run: each verb answers with one form of plan, and nothing is ch
       assert.match(stderr, /before offset 1767225600: its next offset is 4/);
     }
     const kept = ["logs", "set", "orders", "--retention-bytes", "1"];
-    assert.equal((await verb(...kept)).records, 3, "the newest byte stays");
+    assert.equal((await verb(...kept)).records, 3, "the last entry is kept");
     const own = ["logs", "set", "default", "--retention-age", "1h"];
     assert.match((await verb(...own)).remarks.join(), /no records are deleted/);
     assert.equal((await verb("logs", "delete", "orders")).cursor_count, 1);

@@ -1,6 +1,7 @@
 /**
- * `proglog produce --follow FILE` is killed while a program writes the file and
- * rotates it in both ways: the log has each line once, in order.
+ * Kills `proglog produce --follow FILE` while the file is written and rotated,
+ * both by renaming and by copy-and-truncate. The log must contain each line
+ * once, in order.
  */
 import assert from "node:assert/strict";
 import { createClient } from "../../net/client/mod.ts";
@@ -8,10 +9,10 @@ import { freePort } from "../support/free_port.ts";
 import { until, Workspace } from "./support/process.ts";
 
 const KILLS = 4;
-/** A process that starts on a busy machine takes its time. */
+/** A generous timeout, because processes start slowly on a busy machine. */
 const GROWS_WITHIN_MS = 60_000;
 
-Deno.test("produce --follow keeps its place over rotations and kills: nothing is lost, nothing is doubled", () =>
+Deno.test("produce --follow resumes across rotations and kills without loss or duplicates", () =>
   Workspace.use(async (workspace) => {
     const { address, rpcPort } = await workspace.agent();
     const env = { XDG_STATE_HOME: workspace.path("state") };
@@ -51,7 +52,7 @@ Deno.test("produce --follow keeps its place over rotations and kills: nothing is
     }
     const shipper = workspace.spawn(follow, { env });
     await until(
-      "all lines are there",
+      "all lines are in the log",
       async () => await end() >= written,
       GROWS_WITHIN_MS,
     );

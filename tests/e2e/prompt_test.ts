@@ -1,6 +1,7 @@
 /**
- * Commands that delete ask a person who types them, and never a script. Each case
- * runs in an interactive shell on a real pseudo-terminal.
+ * Tests that destructive commands prompt for confirmation when a person types
+ * them, but not when a script runs them. Each case runs in an interactive shell
+ * on a real pseudo-terminal.
  */
 import assert from "node:assert/strict";
 import { createClient } from "../../net/client/mod.ts";
@@ -64,14 +65,15 @@ const CASES: Record<string, Case[]> = {
     ["./npx.sh", "deletes"],
     ["npm run clean", "deletes"],
   ],
-  // As `ssh -t` and `docker run -it` do, which open a terminal for one command.
+  // A terminal opened for a single command, as with `ssh -t` or `docker run
+  // -it`.
   [`proglog ${DELETE}`]: [["", "asks"]],
   "sh direct.sh": [["", "deletes"]],
 };
 
 testWith(
   REQUIREMENTS,
-  "a deletion asks a person at a terminal, but not a script",
+  "logs delete prompts an interactive user, but not a script",
   (test) =>
     Workspace.use(async (workspace) => {
       const agent = await workspace.agent({ args: ["--insecure"] });
@@ -135,12 +137,12 @@ async function runInTerminal(
   try {
     if (line !== "") await type(`${line}; exit`);
     await until(
-      "it prompts or exits",
+      "the command prompts or exits",
       () => hasExited || screen.includes(PROMPT),
       60_000,
     );
     if (!hasExited) await type("n");
-    await until("it exits", () => hasExited, 60_000);
+    await until("the shell exits", () => hasExited, 60_000);
     await reading;
     return screen;
   } catch (cause) {

@@ -1,6 +1,6 @@
 /**
- * What readers make an agent hold: ten of them read large batches in tiny
- * messages, some as fast as they can, some not at all.
+ * Tests an agent's memory use with ten readers that fetch large batches in tiny
+ * messages. Half of them read as fast as they can, and the rest stall.
  */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -12,19 +12,21 @@ import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { encodeConsumeRequest } from "../../net/rpc/log_messages.ts";
 import { Workspace } from "./support/process.ts";
 
-/** Four such readers had taken 7 GB. */
+/**
+ * Maximum peak memory of the agent. Unbounded buffering would use gigabytes.
+ */
 const MEMORY_BYTES_MAX = 300e6;
 const RECORD_COUNT = 7_500;
 const LASTS_MS = 6_000;
 const STREAMS_OF_PAUSED = 4;
 
-/** The most there was. */
+/** Returns the peak resident memory of a process. */
 function residentBytes(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
   return Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1]) * 1024;
 }
 
-Deno.test("ten readers of large batches in tiny messages leave an agent below 300 MB", async () => {
+Deno.test("an agent stays below 300 MB while ten readers fetch large batches in tiny messages", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     const files = {
@@ -93,7 +95,7 @@ Deno.test("ten readers of large batches in tiny messages leave an agent below 30
     await client.close();
     console.log(
       `resident memory: ${Math.round(before / 1e6)} MB before, ` +
-        `${Math.round(highest / 1e6)} MB at most, ${messageCount} messages`,
+        `${Math.round(highest / 1e6)} MB at peak, ${messageCount} messages`,
     );
     assert.ok(highest < MEMORY_BYTES_MAX, `${highest} bytes`);
   });

@@ -1,7 +1,7 @@
 /**
- * Defects of the reference that show on one node, each as a test that it would
- * fail, on the real disk and through the command line. The numbers are those of
- * the project's list; those of the log alone are in
+ * Regression tests for the single-node defects of the Go reference
+ * implementation, run through the CLI on a real disk. The numbers refer to the
+ * project's list of those defects. Defects of the log engine are covered in
  * tests/core/log/reference_defects_test.ts.
  */
 import assert from "node:assert/strict";
@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { type AgentProcess, until, Workspace } from "./support/process.ts";
 import { checkHealth, SERVING } from "./support/health.ts";
 
-Deno.test("defects 1 and 4: an acknowledged record is there once after any restart, also by kill -9 right after its acknowledgement", async () => {
+Deno.test("an acknowledged record survives any restart exactly once (defects 1 and 4)", async () => {
   await Workspace.use(async (workspace) => {
     let agent = await workspace.agent();
     const expected: string[] = [];
@@ -26,7 +26,7 @@ Deno.test("defects 1 and 4: an acknowledged record is there once after any resta
   });
 });
 
-Deno.test("defect 5: an unclean stop with grown index files loses nothing and stops no append", async () => {
+Deno.test("an unclean stop with oversized index files loses no records and allows appends (defect 5)", async () => {
   await Workspace.use(async (workspace) => {
     const args = ["--segment-bytes-max", "16KiB"];
     const agent = await workspace.agent({ args });
@@ -48,7 +48,7 @@ Deno.test("defect 5: an unclean stop with grown index files loses nothing and st
   });
 });
 
-Deno.test("defect 7: --bootstrap on a node that has data starts as ever", async () => {
+Deno.test("--bootstrap on a node that has data starts normally (defect 7)", async () => {
   await Workspace.use(async (workspace) => {
     const args = ["--bootstrap"];
     const agent = await workspace.agent({ args });
@@ -60,7 +60,7 @@ Deno.test("defect 7: --bootstrap on a node that has data starts as ever", async 
   });
 });
 
-Deno.test("defect 8: the model that --acl-model-file names is the one in force", async () => {
+Deno.test("the agent enforces the model given by --acl-model-file (defect 8)", async () => {
   await Workspace.use(async (workspace) => {
     const shipped = Deno.readTextFileSync(workspace.path("config/model.conf"));
     const model = workspace.path("only_nobody.conf");
@@ -74,7 +74,7 @@ Deno.test("defect 8: the model that --acl-model-file names is the one in force",
   });
 });
 
-Deno.test("defect 9: TLS set up by flags alone works", async () => {
+Deno.test("TLS can be configured with flags alone (defect 9)", async () => {
   await Workspace.use(async (workspace) => {
     const other = workspace.path("elsewhere");
     await workspace.run(["certs", "init"], { env: { CONFIG_DIR: other } });
@@ -105,11 +105,11 @@ Deno.test("defect 9: TLS set up by flags alone works", async () => {
   });
 });
 
-Deno.test("defect 10: without TLS the health check and all calls work", async () => {
+Deno.test("the health check and client commands work without TLS (defect 10)", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent({ args: ["--insecure"] });
     await until(
-      "it is healthy",
+      "the agent is healthy",
       async () => await checkHealth({ port: agent.rpcPort }) === SERVING,
     );
     const verbs = [["produce", "x"], ["consume"], ["servers"], ["status"]];
@@ -119,7 +119,7 @@ Deno.test("defect 10: without TLS the health check and all calls work", async ()
   });
 });
 
-Deno.test("defect 17: the data directory is in the home, not below a directory for temporary files", async () => {
+Deno.test("the default data directory is under the home directory, not TMPDIR (defect 17)", async () => {
   await Workspace.use(async (workspace) => {
     const env = { TMPDIR: workspace.directory, XDG_STATE_HOME: "" };
     const { stdout } = await workspace.run(["agent", "--help"], { env });
@@ -130,7 +130,7 @@ Deno.test("defect 17: the data directory is in the home, not below a directory f
   });
 });
 
-/** Runs a verb that must succeed. */
+/** Runs a CLI command and asserts that it succeeds. */
 async function run(workspace: Workspace, args: string[]) {
   const result = await workspace.run(args);
   assert.equal(result.code, 0, result.stderr);
@@ -157,7 +157,10 @@ function clientFiles(directory: string, name: string): string[] {
   ];
 }
 
-/** Zeros behind every index, as the reference's files have after a kill. */
+/**
+ * Appends zeros to every index file, as a kill leaves them in the reference
+ * implementation. Returns the number of files.
+ */
 function growIndexFiles(directory: string): number {
   const names = [...Deno.readDirSync(directory)].map(({ name }) => name)
     .filter((name) => name.endsWith(".index"));

@@ -1,19 +1,19 @@
 /**
- * The reference's tests of the server and the agent, by their names, against a
- * real agent with real certificates. Those of the service in process are in
- * tests/net/rpc/service_test.ts.
+ * Ports the server and agent tests of the Go reference implementation under
+ * their original names, and runs them against a real agent with TLS. The
+ * in-process variants are in tests/net/rpc/service_test.ts.
  */
 import assert from "node:assert/strict";
 import { readCertificateFiles } from "../../net/auth/certificate_files.ts";
 import { checkHealth, SERVING } from "./support/health.ts";
 import { until, Workspace } from "./support/process.ts";
 
-Deno.test("the reference's tests of a server and an agent", async (t) => {
+Deno.test("an agent passes the tests of the reference implementation", async (t) => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
 
     await t.step(
-      "TestServer/healthcheck: SERVING, also for nobody",
+      "TestServer/healthcheck: returns SERVING even to a client without permissions",
       async () => {
         const tls = readCertificateFiles({
           certFile: workspace.path("config/nobody-client.pem"),
@@ -21,7 +21,7 @@ Deno.test("the reference's tests of a server and an agent", async (t) => {
           caFile: workspace.path("config/ca.pem"),
         });
         await until(
-          "it is healthy",
+          "the agent is healthy",
           async () =>
             await checkHealth({ port: agent.rpcPort, tls }) === SERVING,
         );
@@ -29,7 +29,7 @@ Deno.test("the reference's tests of a server and an agent", async (t) => {
     );
 
     await t.step(
-      "TestServer/unauthorized: nobody may neither produce nor consume",
+      "TestServer/unauthorized: a client without permissions can neither produce nor consume",
       async () => {
         const nobody = [
           "--tls-cert-file",
@@ -53,7 +53,7 @@ Deno.test("the reference's tests of a server and an agent", async (t) => {
     );
 
     await t.step(
-      "TestAgent on one node: what is produced is consumed, and the next offset is out of range",
+      "TestAgent: a produced record can be consumed, and an offset past the end is out of range",
       async () => {
         const produced = await workspace.run([
           "produce",

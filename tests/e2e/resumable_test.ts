@@ -1,6 +1,7 @@
 /**
- * `@proglog/client/resumable` against an agent: the promises that assistant-stream
- * asks of a store, and the example with that library itself.
+ * Tests `@proglog/client/resumable` against real agents: the store contract of
+ * the assistant-stream library, failover, and the example that uses that
+ * library.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -29,7 +30,7 @@ async function textOf(store: ResumableStore, id: string, cursor = "") {
   return text;
 }
 
-Deno.test("createResumableStore() keeps answers that readers join, leave and continue", (t) =>
+Deno.test("createResumableStore() stores streams that readers can join, leave and resume", (t) =>
   Workspace.use(async (workspace) => {
     const { rpcPort } = await workspace.agent({ args: ["--insecure"] });
     const url = `http://127.0.0.1:${rpcPort}`;
@@ -39,14 +40,14 @@ Deno.test("createResumableStore() keeps answers that readers join, leave and con
       writerTimeoutMs: 0,
     });
 
-    await t.step("one producer of twenty callers, for each id", async () => {
+    await t.step("exactly one of 20 callers becomes the producer", async () => {
       for (const id of ["a:b", "a.3Ab", "a.b", "..."]) {
         const callers = Array.from({ length: 20 }, () => store.acquire(id));
         const roles = await Promise.all(callers);
         assert.equal(roles.filter((role) => role === "producer").length, 1, id);
       }
     });
-    await t.step("a live reader has everything, and ends", async () => {
+    await t.step("a live reader receives all chunks and ends", async () => {
       const id = "live";
       assert.equal(await store.status(id), "missing");
       await store.acquire(id);
@@ -62,7 +63,7 @@ Deno.test("createResumableStore() keeps answers that readers join, leave and con
       assert.equal(await store.acquire(id), "consumer");
       await assert.rejects(store.append(id, utf8.encode("x")), /closed/);
     });
-    await t.step("a cursor continues in the middle", async () => {
+    await t.step("a reader resumes from a cursor", async () => {
       const id = "middle";
       await store.acquire(id);
       await store.append(id, utf8.encode("one "));
@@ -77,7 +78,7 @@ Deno.test("createResumableStore() keeps answers that readers join, leave and con
       await store.finalize(id, "done");
       assert.equal(await reading, "two");
     });
-    await t.step("an error comes after what was written", async () => {
+    await t.step("an error is delivered after the written data", async () => {
       const id = "failed";
       await store.acquire(id);
       await store.append(id, utf8.encode("partial"));
@@ -119,7 +120,7 @@ Deno.test("createResumableStore() keeps answers that readers join, leave and con
     });
   }));
 
-Deno.test("an answer survives a leader transfer, a killed agent and a lost majority", () =>
+Deno.test("a stream survives a leader transfer, a killed agent and a lost majority", () =>
   Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const { root } = readTestCertificates(workspace.path("config"));
@@ -152,7 +153,8 @@ Deno.test("an answer survives a leader transfer, a killed agent and a lost major
       await Promise.all([write(), event.finally(() => left = 3)]);
     };
     await writeDuring(cluster.run("transfer-leader", "--to", second));
-    // The store has used the first agent so far; the second one leads.
+    // So far the store has used the first agent, and the second agent is the
+    // leader.
     await writeDuring(cluster.agent(first).end("SIGKILL"));
     await writeDuring(
       cluster.agent(second).end("SIGKILL").then(() => cluster.launch(second)),
@@ -161,7 +163,7 @@ Deno.test("an answer survives a leader transfer, a killed agent and a lost major
     assert.equal(await reading, written);
   }));
 
-Deno.test("examples/resumable_chat.ts: a reader of assistant-stream's answer continues in its middle, with a token", () =>
+Deno.test("examples/resumable_chat.ts resumes a response midway, using token authentication", () =>
   Workspace.use(async (workspace) => {
     const { stdout: token } = await workspace.run(["tokens", "issue", "root"]);
     const tokens = workspace.path("config/tokens");

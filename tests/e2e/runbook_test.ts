@@ -1,6 +1,6 @@
 /**
- * The commands of docs/runbook.md, each on a cluster in the state that its section is
- * about.
+ * Runs the commands of docs/runbook.md, each on a cluster in the state that its
+ * section describes.
  */
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
@@ -12,19 +12,25 @@ import {
 } from "./support/page_commands.ts";
 import { until, Workspace } from "./support/process.ts";
 
-/** Settings are for logs other than "default". */
+/** The log to operate on. The default log has no settings of its own. */
 const LOG = "orders";
 
-/** All commands of the section, or its first or second block. */
+/**
+ * Runs the commands of the current section and returns their output. `part`
+ * selects one code block, and `at` selects one node.
+ */
 type Run = (
   words?: ShellOptions["words"],
   options?: { readonly part?: "first" | "second"; readonly at?: string },
 ) => Promise<string>;
 
-/** Those are run by three_machines_test.ts. */
+/** The sections that three_machines_test.ts covers. */
 const ON_MACHINES = ["Add, replace, move", "Upgrade and roll back"];
 
-/** Under the headings of the page; each leaves a whole cluster to the next. */
+/**
+ * The test for each section, by heading. Each must leave the cluster healthy
+ * for the next.
+ */
 const SECTIONS: readonly [
   heading: string,
   test: (cluster: Cluster, run: Run) => Promise<void>,
@@ -77,7 +83,7 @@ const SECTIONS: readonly [
   ["Lost majority", majorityIsLost],
 ];
 
-Deno.test("docs/runbook.md: each of its commands does what the page says", async (t) => {
+Deno.test("docs/runbook.md: every command has the documented effect", async (t) => {
   const blocks = await shellBlocksOf("runbook.md");
   assert.deepEqual(
     [...blocks.keys()].sort(),
@@ -112,7 +118,7 @@ function hostsOf(cluster: Cluster): string[] {
   return cluster.addresses.filter((word) => word !== "--addr");
 }
 
-/** Into a cluster of its own. */
+/** Backs up the cluster and restores the backup into a separate cluster. */
 async function backup(cluster: Cluster, run: Run): Promise<void> {
   const { workspace } = cluster;
   const other = await workspace.agent({ name: "other", args: ["--bootstrap"] });
@@ -121,7 +127,8 @@ async function backup(cluster: Cluster, run: Run): Promise<void> {
   const restored = await workspace.run(["consume", ...other.address]);
   assert.equal(restored.stdout, "a\nb\nc\n", restored.stderr);
   await other.end("SIGTERM");
-  // A log of one segment has nothing to copy: the commands do no harm.
+  // The log has no sealed segment to copy, so this only checks that the
+  // commands succeed.
   const DATA = cluster.dataDirectory(cluster.names[0] ?? "");
   await run({ DATA, COPY: workspace.path("segments") }, { part: "second" });
 }
@@ -137,11 +144,11 @@ async function nobodyLeads(cluster: Cluster, run: Run): Promise<void> {
   await cluster.untilVoters(cluster.names);
 }
 
-/** Taken out, and back with an empty disk. */
+/** Removes a dead node, then lets it rejoin with an empty disk. */
 async function nodeIsDown(cluster: Cluster, run: Run): Promise<void> {
   const [first = "", , third = ""] = cluster.names;
   await cluster.agent(third).end("SIGKILL");
-  await until("it is seen to be down", async () => {
+  await until("the node is reported as failed", async () => {
     return (await cluster.run("status")).includes("FAILED");
   });
   await run({ NODE: third });
@@ -151,7 +158,10 @@ async function nodeIsDown(cluster: Cluster, run: Run): Promise<void> {
   await cluster.untilVoters(cluster.names);
 }
 
-/** The node that is left goes on alone, with what was never answered too. */
+/**
+ * Recovers a cluster from one surviving node, which may also keep
+ * unacknowledged records.
+ */
 async function majorityIsLost(cluster: Cluster, run: Run): Promise<void> {
   const { workspace } = cluster;
   const [first = "", ...others] = cluster.names;

@@ -1,8 +1,11 @@
+// Tests authentication and authorization on a real agent: invalid client
+// certificates, reloading the policy and certificates, and `--insecure`.
+
 import assert from "node:assert/strict";
 import { DAY_MS, issueClientCertificate } from "../../net/auth/pki.ts";
 import { until, Workspace } from "./support/process.ts";
 
-Deno.test("a client without a certificate, with another CA's, or with an expired one is refused and told why", async () => {
+Deno.test("a client with no certificate, a foreign one or an expired one is rejected", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     const other = { CONFIG_DIR: workspace.path("other") };
@@ -53,7 +56,7 @@ Deno.test("a client without a certificate, with another CA's, or with an expired
   });
 });
 
-Deno.test("the policy file takes effect when it changes, and a broken one keeps the old", async () => {
+Deno.test("a changed policy file takes effect, and an invalid one is ignored", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     const policy = workspace.path("config/policy.csv");
@@ -87,13 +90,13 @@ Deno.test("new certificate files are picked up without a restart", async () => {
     assert.equal((await workspace.run(["servers", ...agent.address])).code, 0);
     await workspace.run(["certs", "init", "--force"]);
     await agent.untilLogged("took new certificates into use");
-    await until("the new authority is in use", async () => {
+    await until("the new CA is in use", async () => {
       return (await workspace.run(["servers", ...agent.address])).code === 0;
     });
   });
 });
 
-Deno.test("an agent with --insecure serves everybody on this machine and says so", async () => {
+Deno.test("an agent with --insecure serves any local client and logs a warning", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent({ args: ["--insecure"] });
     assert.match(agent.log, /insecure: no encryption/);

@@ -1,4 +1,7 @@
-/** The helper that starts an agent for the tests of an application. */
+/**
+ * Tests `startTestAgent()`, the public helper that starts an agent for an
+ * application's tests.
+ */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { startTestAgent } from "../../net/client/testing.ts";

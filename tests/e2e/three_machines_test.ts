@@ -1,7 +1,7 @@
 /**
- * The commands of docs/deployment.md and docs/runbook.md as they are printed, on
- * machines of their own: three agents by hand, then as services with all that befalls
- * a cluster in its life.
+ * Runs the commands of docs/deployment.md and docs/runbook.md verbatim on
+ * simulated machines: a manual setup, a systemd setup, certificate renewal, an
+ * upgrade, and the replacement of a machine.
  */
 import assert from "node:assert/strict";
 import { overlayMounts, systemdAnalyze } from "../interop/programs.ts";
@@ -11,28 +11,30 @@ import { shellBlocksOf } from "./support/page_commands.ts";
 import { until } from "./support/process.ts";
 
 const FOUNDERS = ["log1", "log2", "log3"];
-/** Where a release lies, and its commands are typed. */
+/** A command that changes to the directory of the unpacked release. */
 const RELEASE = "cd /srv/proglog\n";
 
+/** The machines, and the commands of both pages. */
 interface Site {
   readonly machines: Machines;
-  /** The commands under a heading, one text for each step. */
+  /** Returns the code blocks under a heading of docs/deployment.md. */
   readonly deployment: (heading: string) => readonly string[];
+  /** Returns the code blocks under a heading of docs/runbook.md. */
   readonly runbook: (heading: string) => readonly string[];
 }
 
 const STEPS: readonly [name: string, run: (site: Site) => Promise<void>][] = [
-  ["three agents by hand", byHand],
-  ["three services", services],
-  ["a first look on each machine", look],
-  ["new certificates", renew],
-  ["an upgrade", upgrade],
-  ["a new machine in place of a lost one", replace],
+  ["start three agents manually", byHand],
+  ["install three systemd services", services],
+  ["check the health on each machine", look],
+  ["renew the certificates", renew],
+  ["upgrade each machine", upgrade],
+  ["replace a lost machine", replace],
 ];
 
 testWith(
   allOf(overlayMounts(), systemdAnalyze()),
-  "docs/deployment.md, docs/runbook.md: what they print sets up, upgrades and repairs three machines",
+  "docs/deployment.md and docs/runbook.md: the commands set up, upgrade and repair three machines",
   async (t) => {
     const deployment = await commandsOf("deployment.md");
     const runbook = await commandsOf("runbook.md");
@@ -51,7 +53,10 @@ async function commandsOf(page: string): Promise<Site["runbook"]> {
     blocks.get(heading) ?? assert.fail(`${page} has no "${heading}"`);
 }
 
-/** The page prints the address of log1; other machines have their own. */
+/**
+ * Replaces log1's bind address in the documented commands with the address of
+ * the named machine.
+ */
 function onMachine(name: string, commands = ""): string {
   const own = name.replace("log", "10.0.0.");
   return commands.replace(/(bind-addr:? )10\.0\.0\.1:/, `$1${own}:`);
@@ -75,7 +80,7 @@ async function byHand({ machines, deployment }: Site): Promise<void> {
 
 async function services({ machines, deployment }: Site): Promise<void> {
   const [install, certificates = "", start] = deployment("systemd");
-  // Only log1 has made certificates, where nothing ran by hand.
+  // Start as a fresh installation would, with certificates on log1 only.
   for (const name of ["log2", "log3"]) {
     await machines.run(name, "rm -r .proglog");
   }
@@ -101,7 +106,7 @@ async function renew({ machines, deployment, runbook }: Site): Promise<void> {
   }
   const taken = "grep -c 'took new certificates into use' /var/log/proglog";
   for (const name of FOUNDERS) {
-    await until(`${name} takes the certificates`, async () => {
+    await until(`${name} reloads its certificates`, async () => {
       return await machines.run(name, `${taken} || true`) !== "0\n";
     });
   }
@@ -115,7 +120,7 @@ async function upgrade({ machines, runbook }: Site): Promise<void> {
   assert.equal(await machines.run("log1", "proglog produce two"), "1\n");
 }
 
-/** log3 burns down; log4 comes, and log3 is removed. Then log2 leaves. */
+/** Destroys log3, adds log4 and removes log3. Then log2 leaves the cluster. */
 async function replace({ machines, deployment, runbook }: Site): Promise<void> {
   const [install, , start] = deployment("systemd");
   const [add = "", leave = ""] = runbook("Add, replace, move");
@@ -134,12 +139,12 @@ async function replace({ machines, deployment, runbook }: Site): Promise<void> {
   await untilVoters(machines, ["log1", "log4"]);
 }
 
-/** By the word of log1. */
+/** Waits until log1 reports exactly these voters. */
 async function untilVoters(
   machines: Machines,
   voters: readonly string[],
 ): Promise<void> {
-  await until(`${voters} vote`, async () => {
+  await until(`the voters are ${voters}`, async () => {
     const status = await machines.run("log1", "proglog status --json || true");
     if (status === "") return false;
     const nodes: { name: string; role: string }[] = JSON.parse(status).nodes;

@@ -1,16 +1,19 @@
 /**
- * `proglog top` and `status --watch` in a terminal of their own, which `script`
- * makes, and in a pipe.
+ * Tests `proglog top` and `status --watch` in a pipe and in a pseudo-terminal
+ * created by `script`.
  */
 import assert from "node:assert/strict";
 import { scriptProgram } from "../interop/programs.ts";
 import { testWith } from "../support/requirements.ts";
 import { program, until, Workspace } from "./support/process.ts";
 
-/** To another screen, and back. */
+/** The escape sequences that enter and leave the alternate screen. */
 const [BEGIN, END] = ["\x1b[?1049h", "\x1b[?1049l"];
 
-/** Runs a verb until `use` is done, and q; answers all that it wrote. */
+/**
+ * Runs a command in a terminal, and presses q once `use` resolves. Asserts that
+ * the terminal modes are restored, and returns all output.
+ */
 async function inTerminal(
   workspace: Workspace,
   { args, size }: { readonly args: readonly string[]; readonly size: string },
@@ -42,7 +45,7 @@ async function inTerminal(
 
 testWith(
   scriptProgram(),
-  "top redraws a terminal, ends on q, and leaves it as it was; a pipe gets it once",
+  "top prints once to a pipe, and in a terminal quits on q and restores the modes",
   async () => {
     await Workspace.use(async (workspace) => {
       const { address } = await workspace.agent();
@@ -57,9 +60,9 @@ testWith(
       assert.ok(!piped.stdout.includes("\x1b"));
       await inTerminal(
         workspace,
-        // As of a terminal that was never told.
+        // A terminal whose size was never set.
         { args: ["top", ...address], size: "cols 0 rows 0" },
-        (shown) => until("it is drawn", () => shown().includes("q quit")),
+        (shown) => until("top has drawn", () => shown().includes("q quit")),
       );
     });
   },
@@ -67,7 +70,7 @@ testWith(
 
 testWith(
   scriptProgram(),
-  "status --watch fits a small terminal, goes on where nobody answers, and leaves what it saw last",
+  "status --watch fits a small terminal, survives an outage, and prints the last status on exit",
   async () => {
     await Workspace.use(async (workspace) => {
       const agent = await workspace.agent();
@@ -84,9 +87,12 @@ testWith(
           size: "cols 80 rows 12",
         },
         async (shown) => {
-          await until("it is drawn", () => shown().includes("q quit"));
+          await until("the status is drawn", () => shown().includes("q quit"));
           await agent.end("SIGKILL");
-          await until("it says so", () => shown().includes("NO RESPONSE: "));
+          await until(
+            "the outage is shown",
+            () => shown().includes("NO RESPONSE: "),
+          );
         },
       );
       const [, first = ""] = shown.split(BEGIN);

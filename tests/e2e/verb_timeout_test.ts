@@ -1,6 +1,6 @@
 /**
- * `--timeout` bounds every verb, where nothing listens and where something takes
- * connections and says nothing.
+ * Tests that `--timeout` limits every client command, both when the port is
+ * closed and when a server accepts connections but never responds.
  */
 import assert from "node:assert/strict";
 import { type AddressInfo, createServer, type Socket } from "node:net";
@@ -51,6 +51,9 @@ Deno.test("every command fails after its --timeout if no agent responds", async 
   }).finally(() => blackHole.close());
 });
 
+/**
+ * Runs a command that must fail, and returns how long it took in milliseconds.
+ */
 async function failsAfter(
   workspace: Workspace,
   args: string[],
@@ -65,6 +68,7 @@ async function failsAfter(
   return performance.now() - startedMs;
 }
 
+/** Starts a TCP server that accepts connections and never responds. */
 async function listenSilently() {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {

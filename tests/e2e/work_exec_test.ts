@@ -1,4 +1,7 @@
-/** The commands of `work --exec` and `consume --exec`: exits, signals and pipes. */
+/**
+ * Tests how `work --exec` and `consume --exec` handle the exit codes, signals
+ * and pipes of their commands.
+ */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { existsSync } from "node:fs";
@@ -55,7 +58,7 @@ class Cli {
   }
 }
 
-/** Runs `test` with an agent whose log "jobs" has `jobs`. */
+/** Runs `test` against an agent whose log "jobs" contains `jobs`. */
 async function withJobs(jobs, test) {
   const cwd = await Deno.makeTempDir({ prefix: "proglog_exec_" });
   const read = (name) =>
@@ -149,7 +152,7 @@ Deno.test("work --job-timeout: the attempt fails with the timeout as its reason,
 const IGNORES_SIGTERM =
   "trap '' TERM; echo $$ >pid; echo started >>seen; exec sleep 600";
 
-Deno.test("work: a job returns to the queue only after its stubborn command is killed", () =>
+Deno.test("work: a job returns to the queue only after a command that ignores SIGTERM is killed", () =>
   withJobs(["a"], async ({ work, client, untilFile, read }) => {
     await using worker = work(IGNORES_SIGTERM);
     await untilFile("seen", "started\n");
@@ -170,7 +173,7 @@ Deno.test("work: a job returns to the queue only after its stubborn command is k
     assert.equal((await worker.ended).code, 0);
   }));
 
-Deno.test("consume --exec: further signals kill a stubborn command, and the cursor stays", () =>
+Deno.test("consume --exec: repeated signals kill a command that ignores SIGTERM, and the cursor does not advance", () =>
   withJobs(["a"], async ({ cli, client, untilFile, read }) => {
     await using reader = cli([
       "consume",

@@ -1,10 +1,13 @@
-/** Work queues with workers as processes, some of which are killed; and `proglog work`. */
+/**
+ * Tests work queues with real worker processes, including killed workers and
+ * the `proglog work` command.
+ */
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
 import { until, Workspace } from "./support/process.ts";
 import { runQueue } from "./support/queue_run.ts";
 
-Deno.test("work: every job ends done or dead, alone of its key, over killed workers and a killed leader", async () => {
+Deno.test("every job ends done or dead, and jobs with one key never overlap, despite killed workers and a killed leader", async () => {
   const figures = await runQueue({
     ...{ jobs: 2_000, keys: 100, processes: 3, concurrency: 8 },
     ...{ workerKills: 3, leaderKills: 1 },
@@ -12,7 +15,10 @@ Deno.test("work: every job ends done or dead, alone of its key, over killed work
   assert.ok(figures.letters >= 2);
 });
 
-/** One agent, and a log with these jobs, one a line. */
+/**
+ * Runs `test` against one agent whose log "jobs" has one job for each line of
+ * `lines`.
+ */
 async function withJobs(
   lines: string,
   test: (cluster: Cluster) => Promise<void>,
@@ -27,10 +33,10 @@ async function withJobs(
   });
 }
 
-/** The file that commands write to has these words, in any order. */
+/** Waits until a file contains exactly the given words, in any order. */
 function untilWritten(path: string, words: string): Promise<void> {
   const sorted = (text: string) => text.trim().split(/\s+/).sort().join(" ");
-  return until(`${path} has ${words}`, () => {
+  return until(`${path} contains ${words}`, () => {
     try {
       return sorted(Deno.readTextFileSync(path)) === sorted(words);
     } catch {
@@ -39,7 +45,7 @@ function untilWritten(path: string, words: string): Promise<void> {
   });
 }
 
-Deno.test("proglog work: a command for each job; its failure, its reason, and its way back", async () => {
+Deno.test("work runs a command per job, dead-letters a failing job with its reason, and requeues it", async () => {
   await withJobs("good\nbad\n", async (cluster) => {
     const { workspace } = cluster;
     const seen = workspace.path("seen");
@@ -50,7 +56,7 @@ Deno.test("proglog work: a command for each job; its failure, its reason, and it
     const limits = ["--max-attempts", "2", "--retry-after", "0"];
     const worker = workspace.spawn([...work, ...limits, ...cluster.addresses]);
     await untilWritten(seen, "good01 bad11 bad12");
-    await until("the letter is there", async () => {
+    await until("the dead letter is written", async () => {
       const { stdout } = await workspace.run([
         ...["consume", "--log", "jobs.dead", "--json", ...cluster.addresses],
       ]);
@@ -77,7 +83,7 @@ Deno.test("proglog work: a command for each job; its failure, its reason, and it
   });
 });
 
-Deno.test("proglog work: SIGTERM waits for the job under way, and takes no other", async () => {
+Deno.test("work finishes the running job on SIGTERM and takes no new one", async () => {
   await withJobs("a\nb\n", async (cluster) => {
     const { workspace } = cluster;
     const [seen, go] = [workspace.path("seen"), workspace.path("go")];
@@ -98,7 +104,7 @@ Deno.test("proglog work: SIGTERM waits for the job under way, and takes no other
   });
 });
 
-Deno.test("proglog work: the command of a job that was lost ends, with all that it started", async () => {
+Deno.test("work terminates the command of a lost job and its child processes", async () => {
   await withJobs("a\n", async (cluster) => {
     const { workspace } = cluster;
     const seen = workspace.path("seen");
@@ -108,7 +114,7 @@ Deno.test("proglog work: the command of a job that was lost ends, with all that 
       ...["work", "jobs", "--exec", command, ...cluster.addresses],
     ]);
     await untilWritten(seen, "begun");
-    // The queue ends with its cursor, and its jobs with it.
+    // Deleting the cursor deletes the queue and cancels its jobs.
     await cluster.run("cursors", "delete", "workers", "--log", "jobs", "--yes");
     await untilWritten(seen, "begun ended");
     const { code, stderr } = await worker.output();
@@ -117,7 +123,7 @@ Deno.test("proglog work: the command of a job that was lost ends, with all that 
   });
 });
 
-Deno.test("produce --delay: workers get the record later", async () => {
+Deno.test("produce --delay postpones delivery to workers", async () => {
   await withJobs("", async (cluster) => {
     const { workspace } = cluster;
     const seen = workspace.path("seen");

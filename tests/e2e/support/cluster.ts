@@ -1,7 +1,7 @@
 /**
- * Several agents with real data directories that gossip makes one cluster.
- * Nodes keep their names and ports when they are started again, unless a test
- * wants others.
+ * Runs a cluster of agent processes for end-to-end tests. Each agent has a real
+ * data directory and finds the others through gossip. A restarted node keeps
+ * its name and ports unless the test assigns new ones.
  */
 import assert from "node:assert/strict";
 import { fromBinary, toJson } from "@bufbuild/protobuf";
@@ -16,6 +16,7 @@ import { freePort } from "../../support/free_port.ts";
 const GET_STATUS = "/proglog.v1.Admin/GetStatus";
 const NO_BYTES = new Uint8Array(0);
 
+/** One member of the Raft group, as reported by `Admin.GetStatus`. */
 export interface ReplicaJson {
   readonly id: string;
   readonly name: string;
@@ -25,6 +26,7 @@ export interface ReplicaJson {
   readonly lag_records: string;
 }
 
+/** The Raft state of a node, as reported by `Admin.GetStatus`. */
 export interface RaftJson {
   readonly role: string;
   readonly term: string;
@@ -34,6 +36,7 @@ export interface RaftJson {
   readonly replicas: readonly ReplicaJson[];
 }
 
+/** The status of a log, as reported by `Admin.GetStatus`. */
 export interface LogJson {
   readonly next_offset: string;
   readonly append_blocked: string;
@@ -45,23 +48,32 @@ interface Ports {
   readonly gossipPort: number;
 }
 
+/** Options for a test cluster. Each callback receives the name of a node. */
 export interface ClusterOptions {
+  /** The number of nodes. Defaults to 3. */
   readonly count?: number;
-  /** For each agent, behind the cluster's own. */
+  /** Returns extra arguments that the agent receives on every start. */
   readonly args?: (name: string) => string[];
+  /** Returns the data directory. Defaults to a directory in the workspace. */
   readonly dataDirectory?: (name: string) => string;
-  /** Default: all on 127.0.0.1. */
+  /** Returns where the agent runs. Defaults to 127.0.0.1. */
   readonly place?: (name: string) => Place;
+  /** Returns extra environment variables for the agent. */
   readonly env?: (name: string) => Record<string, string>;
-  /** Asked at each start; default: the program under test. */
+  /**
+   * Returns the command line to run, and is called on every start. Defaults to
+   * the program under test.
+   */
   readonly program?: (name: string) => readonly string[];
 }
 
+/** The IP address of a node and, optionally, its network namespace. */
 export interface Place {
   readonly host: string;
   readonly namespace?: string;
 }
 
+/** A cluster of agent processes named node-1, node-2, and so on. */
 export class Cluster {
   readonly workspace: Workspace;
   readonly names: readonly string[];
@@ -76,7 +88,10 @@ export class Cluster {
     this.names = Array.from({ length: count }, (_, n) => `node-${n + 1}`);
   }
 
-  /** Runs all agents, the first as founder, and waits until all are voters. */
+  /**
+   * Starts all agents and waits until all are voters. The first agent
+   * bootstraps the cluster.
+   */
   static async start(
     workspace: Workspace,
     options: ClusterOptions = {},
@@ -91,7 +106,7 @@ export class Cluster {
     return cluster;
   }
 
-  /** The same without any process yet. */
+  /** Creates a cluster and assigns its ports without starting any agent. */
   static async prepare(
     workspace: Workspace,
     options: ClusterOptions = {},
@@ -101,7 +116,10 @@ export class Cluster {
     return cluster;
   }
 
-  /** For the next start of these nodes, by default all. */
+  /**
+   * Assigns free ports to the named nodes, or to all nodes if none is named.
+   * The ports take effect on the next start.
+   */
   async newPorts(...names: readonly string[]): Promise<void> {
     for (const name of names.length > 0 ? names : this.names) {
       const rpcPort = await freePort();
@@ -109,7 +127,7 @@ export class Cluster {
     }
   }
 
-  /** Starts a node, or starts it again with what its data directory has. */
+  /** Starts or restarts a node, reusing its data directory. */
   async launch(name: string, args: string[] = []): Promise<AgentProcess> {
     const { dataDirectory, args: always, env, program } = this.#options;
     const agent = await this.workspace.agent({
@@ -125,26 +143,29 @@ export class Cluster {
     return agent;
   }
 
+  /** Returns the most recently started process of a node. */
   agent(name: string): AgentProcess {
     const agent = this.#agents.get(name);
     assert.ok(agent, `${name} was never started`);
     return agent;
   }
 
+  /** Returns the path of a node's data directory. */
   dataDirectory(name: string): string {
     return this.#options.dataDirectory?.(name) ?? this.workspace.path(name);
   }
 
-  /** Its gossip address. */
+  /** Returns the gossip address of a node, for use with `--join`. */
   seed(name: string): string {
     return `${this.place(name).host}:${this.#ports.get(name)?.gossipPort}`;
   }
 
+  /** Returns the IP address and network namespace of a node. */
   place(name: string): Place {
     return this.#options.place?.(name) ?? { host: "127.0.0.1" };
   }
 
-  /** For client verbs: every agent, in this order. */
+  /** The `--addr` flags that point a client command at every agent. */
   get addresses(): string[] {
     return this.names.flatMap((name) => [
       "--addr",
@@ -152,15 +173,20 @@ export class Cluster {
     ]);
   }
 
+  /** Returns the names of all nodes except the given ones. */
   others(...names: readonly string[]): string[] {
     return this.names.filter((name) => !names.includes(name));
   }
 
-  /** What a node says of its log; undefined while it does not answer. */
+  /**
+   * Returns the status of a node's first log, or undefined if the node does not
+   * respond.
+   */
   log(name: string): Promise<LogJson | undefined> {
     return askLog(this.address(name));
   }
 
+  /** Returns the RPC address of a node that has been started. */
   address(name: string): NodeAddress {
     return {
       host: this.place(name).host,
@@ -169,10 +195,13 @@ export class Cluster {
     };
   }
 
-  /** The node that leads, by its own word; waits for one among `names`. */
+  /**
+   * Waits until one of `names` reports that it is the leader, and returns its
+   * name.
+   */
   async leader(names: readonly string[] = this.names): Promise<string> {
     let leader = "";
-    await until(`one of ${names} leads`, async () => {
+    await until(`one of ${names} is the leader`, async () => {
       const logs = await Promise.all(names.map((name) => this.log(name)));
       leader = names.find((_, n) => logs[n]?.raft?.is_leader) ?? "";
       return leader !== "";
@@ -180,7 +209,7 @@ export class Cluster {
     return leader;
   }
 
-  /** Waits until a node follows one of these. */
+  /** Waits until a node is a follower of one of `leaders`. */
   async untilFollows(
     name: string,
     leaders: readonly string[],
@@ -191,7 +220,10 @@ export class Cluster {
     });
   }
 
-  /** Waits until exactly these are the members, and all vote. */
+  /**
+   * Waits until the group consists of exactly `names`, and all of them are
+   * voters.
+   */
   async untilVoters(names: readonly string[]): Promise<void> {
     const expected = names.map((name) => `${name} voter`).sort().join();
     await until(`the voters are ${names}`, async () => {
@@ -202,7 +234,10 @@ export class Cluster {
     });
   }
 
-  /** Runs a verb on this cluster that must succeed; answers its output. */
+  /**
+   * Runs a client command against the cluster, asserts that it succeeds, and
+   * returns its stdout.
+   */
   async run(...args: string[]): Promise<string> {
     const result = await this.workspace.run([...args, ...this.addresses]);
     assert.equal(result.code, 0, `${args.join(" ")}: ${result.stderr}`);
@@ -210,7 +245,10 @@ export class Cluster {
   }
 }
 
-/** What a node says of its log; undefined while it does not answer. */
+/**
+ * Returns the status of a node's first log, or undefined if the node does not
+ * respond.
+ */
 export async function askLog(
   address: NodeAddress,
 ): Promise<LogJson | undefined> {

@@ -1,4 +1,4 @@
-/** The production client for a cluster of agents. */
+/** Creates the production client for a test cluster. */
 import type { ProglogClient } from "../../../net/client/client.ts";
 import { createClient } from "../../../net/client/connect.ts";
 import type { Cluster } from "./cluster.ts";

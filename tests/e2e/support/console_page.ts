@@ -1,6 +1,7 @@
 /**
- * `proglog console` for a cluster of three, in Debian's Chromium. `PROGLOG_SHOTS`
- * names a directory for pictures of each view: dark, light, and as wide as a phone.
+ * Opens `proglog console` for a three-node cluster in Chromium. Set
+ * `PROGLOG_SHOTS` to a directory to save screenshots of each view in the dark
+ * theme, the light theme and at phone width.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -10,11 +11,14 @@ import { CHROMIUM } from "../../interop/programs.ts";
 import { Cluster } from "./cluster.ts";
 import { Workspace } from "./process.ts";
 
-/** Playwright says what it waited for; a busy machine is slow. */
+/** Timeout for each Playwright action, long enough for a busy machine. */
 const WAIT_MS = 15_000;
 const WIDE = { width: 1280, height: 800 };
 const PHONE = { width: 390, height: 844 };
 
+/**
+ * A running console, the cluster behind it, and the browser page that shows it.
+ */
 export interface Running {
   readonly url: string;
   readonly cluster: Cluster;
@@ -22,7 +26,10 @@ export interface Running {
   readonly page: Page;
 }
 
-/** The page must end without an error of its own. */
+/**
+ * Starts a cluster and its console, and runs `test` with the page open. Fails
+ * if the page throws an error or requests anything from another origin.
+ */
 export async function withConsole(
   test: (running: Running) => Promise<void>,
 ): Promise<void> {
@@ -45,7 +52,7 @@ export async function withConsole(
       page.on("request", (request) => {
         const isOurs = request.url().startsWith(new URL(url).origin);
         if (!isOurs && !request.url().startsWith("data:")) {
-          errors.push(`It fetches ${request.url()}`);
+          errors.push(`Unexpected request for ${request.url()}`);
         }
       });
       await page.goto(url);
@@ -62,7 +69,10 @@ export async function withConsole(
   });
 }
 
-/** What axe finds in both sets of colours, and what would leave a phone's screen. */
+/**
+ * Asserts that the current view has no accessibility violations in either color
+ * scheme, and that it fits the width of a phone.
+ */
 export async function judge(page: Page, name: string): Promise<void> {
   for (const colorScheme of ["light", "dark"] as const) {
     await page.emulateMedia({ colorScheme });
@@ -79,7 +89,7 @@ export async function judge(page: Page, name: string): Promise<void> {
   await page.setViewportSize(WIDE);
 }
 
-/** Only where somebody wants to see it. */
+/** Saves a screenshot if `PROGLOG_SHOTS` is set. */
 export async function shoot(page: Page, name: string): Promise<void> {
   const directory = Deno.env.get("PROGLOG_SHOTS");
   if (directory === undefined) return;

@@ -1,5 +1,6 @@
 /**
- * Asks a running agent whether it serves, through our own gRPC client.
+ * Calls the gRPC health service of a running agent with the project's own
+ * client.
  */
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { dialGrpc } from "../../../net/protocol/grpc/dial.ts";
@@ -11,9 +12,13 @@ import {
 } from "../../../net/rpc/gen/grpc/health/v1/health_pb.ts";
 import type { TlsMaterial } from "../../../net/transport/types.ts";
 
+/** The status of a healthy server. */
 export const { SERVING } = HealthCheckResponse_ServingStatus;
 
-/** The status of the whole server; without `tls`, over a plain connection. */
+/**
+ * Returns the overall health status of the server. Connects in plaintext if
+ * `tls` is omitted.
+ */
 export async function checkHealth(
   options: { port: number; tls?: TlsMaterial },
 ): Promise<HealthCheckResponse_ServingStatus> {

@@ -1,13 +1,16 @@
 /**
- * Puts the program under test into a directory, where another root directory has it
- * as /usr/local/bin.
+ * Installs the program under test into a directory that a container or a
+ * simulated machine mounts as /usr/local/bin.
  */
 import { join } from "node:path";
 import { V8_FLAGS } from "../../../cli/shared/v8_flags.ts";
 import { bundle } from "../../../scripts/release/compile.ts";
 import { program } from "./process.ts";
 
-/** The executable under test; from source, the runtime and the bundled program. */
+/**
+ * Copies the executable under test into `directory`. When the tests run from
+ * source, installs Deno, a bundle of the program and a wrapper script instead.
+ */
 export async function installProgram(directory: string): Promise<void> {
   const target = join(directory, "proglog");
   const [command = "", ...rest] = program();

@@ -1,13 +1,13 @@
 #!/bin/sh
-# Machines for a test: each has a network address, a host name, and a root directory
-# of its own over this machine's files. All live in the namespaces of the process
-# `lab.sh boot`, and end with it. Caller: machines.ts.
+# Simulates machines for machines.ts. Each has its own IP address, host name and
+# root directory, which is an overlay on the host's files. The machines exist in the
+# namespaces of the `lab.sh boot` process and disappear when it exits.
 set -eu
 here=$(dirname "$0")
 lab=/run/lab
 
-# boot DIST DEPLOY NAME...: makes the machines, and waits until its standard input ends.
-# DIST has the program, DEPLOY is deploy/ of the sources.
+# boot DIST DEPLOY NAME...: creates the machines and waits until stdin is closed.
+# DIST contains the program, and DEPLOY is the deploy/ directory of the repository.
 boot() {
   exec 3<&0
   dist=$1 deploy=$2
@@ -29,12 +29,13 @@ boot() {
     install_system "$name"
   done
   echo ready
-  # `wait` also takes the exit codes of processes that lost their parent.
+  # `wait` also reaps orphaned processes.
   cat <&3 > /dev/null &
   wait $!
 }
 
-# A root directory with a release of proglog in /srv/proglog, `ssh` and `systemctl`.
+# install_system NAME: creates a machine's root directory, with a proglog release in
+# /srv/proglog and fake `ssh` and `systemctl` commands.
 install_system() {
   disk=$lab/$1
   root=$disk/root
@@ -62,7 +63,7 @@ install_system() {
   } > "$root/etc/hosts"
 }
 
-# on HOST COMMAND...: does what `ssh HOST COMMAND...` does.
+# on HOST COMMAND...: runs a command on a machine, like ssh.
 on() {
   host=${1#*@}
   path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
@@ -73,7 +74,7 @@ on() {
     on "$name" "$lab/$name/root" "$path" "$*"
 }
 
-# end NAME SIGNAL: sends it to all processes of a machine.
+# end NAME SIGNAL: sends a signal to all processes of a machine.
 end() {
   ip netns pids "$1" | xargs -r kill -s "$2"
 }

@@ -1,38 +1,51 @@
 /**
- * Producers and consumers of the command line that run while a test breaks
- * things, and the check of what they were told: every acknowledged record once,
- * at the offset of its acknowledgement, in order, the same from every node.
+ * Runs CLI producers and consumers while a test injects faults, then verifies
+ * the result. Every acknowledged record must appear exactly once, in order, at
+ * its acknowledged offset, and on every node.
  */
 import assert from "node:assert/strict";
 import type { Cluster } from "./cluster.ts";
 import { until, type Workspace } from "./process.ts";
 import { readNode } from "./read_node.ts";
 
-/** Each wakes up all nodes and consumers: few of them leave time to the other tests. */
+/**
+ * Default pause between two writes of a producer. Each write wakes every node
+ * and consumer, so a low rate leaves CPU time for other tests.
+ */
 const PAUSE_MS = 30;
 const LINES_AT_ONCE = 3;
-/** How long a client may be without a working leader before its verb fails. */
+/** How long a client waits for a working leader before its command fails. */
 const CLIENT_TIMEOUT = "45s";
 const PRODUCERS_COUNT = 3;
 const CONSUMERS_COUNT = 2;
 
-/** What clients need of a cluster, wherever it runs. */
+/**
+ * The parts of a cluster that the load needs. Local and Kubernetes clusters
+ * both provide them.
+ */
 export type LoadTarget =
   & Pick<Cluster, "names" | "addresses" | "address">
   & { readonly workspace: Pick<Workspace, "spawn"> };
 
+/** Options for a `Load`. */
 export interface LoadOptions {
-  /** Client flags; default: all addresses of the cluster. */
+  /**
+   * The `--addr` flags for the clients. Defaults to all nodes of the cluster.
+   */
   readonly addresses?: string[];
-  /** Of a producer, between `LINES_AT_ONCE` records and the next. */
+  /** Pause between two writes of a producer. */
   readonly pauseMs?: number;
 }
 
+/** A record and the offset at which it was acknowledged. */
 interface Acknowledged {
   readonly value: string;
   readonly offset: number;
 }
 
+/**
+ * Producer and consumer processes that run from construction until `check()`.
+ */
 export class Load {
   readonly #cluster: LoadTarget;
   readonly #producers: ProducerProcess[];
@@ -61,11 +74,14 @@ export class Load {
     );
   }
 
+  /** The total number of records acknowledged so far. */
   get acknowledgedCount(): number {
     return this.#producers.reduce((sum, one) => sum + one.count, 0);
   }
 
-  /** Waits until every producer has had so many more acknowledgements. */
+  /**
+   * Waits until every producer has received `more` additional acknowledgements.
+   */
   async untilAcknowledged(more: number): Promise<void> {
     const goals = this.#producers.map((one) => one.count + more);
     await until(
@@ -79,9 +95,9 @@ export class Load {
   }
 
   /**
-   * Ends the load. No producer may have failed, or have been told anything on
-   * stderr; every node and every consumer must have the history they were told.
-   * Answers the values in order.
+   * Stops the load and verifies that no client failed, and that the named nodes
+   * and all consumers have the acknowledged history. Returns the values in
+   * offset order.
    */
   async check(names: readonly string[] = this.#cluster.names) {
     const acknowledged = await Promise.all(
@@ -104,7 +120,10 @@ export class Load {
 
 const CLIENT_TIMEOUT_MS = 60_000;
 
-/** As deepEqual, without thousands of lines when it fails. */
+/**
+ * Asserts that two histories are equal. Unlike `deepEqual`, it reports only the
+ * first difference.
+ */
 function assertSame(
   actual: readonly string[],
   expected: readonly string[],
@@ -112,10 +131,13 @@ function assertSame(
 ): void {
   const at = expected.findIndex((value, n) => actual[n] !== value);
   assert.equal(actual[at], expected[at], `${who} differs at offset ${at}`);
-  assert.equal(actual.length, expected.length, `what ${who} has`);
+  assert.equal(actual.length, expected.length, `wrong record count for ${who}`);
 }
 
-/** Each producer's records once, at their offsets, and nothing else. */
+/**
+ * Asserts that `history` contains exactly the acknowledged records, each at its
+ * offset and in its producer's order.
+ */
 export function checkHistory(
   history: readonly string[],
   acknowledged: readonly (readonly Acknowledged[])[],
@@ -124,15 +146,25 @@ export function checkHistory(
     let last = -1;
     for (const { value, offset } of list) {
       assert.equal(history[offset], value, `offset ${offset}`);
-      assert.ok(offset > last, `offset ${offset} came after ${last}`);
+      assert.ok(
+        offset > last,
+        `offset ${offset} was acknowledged after ${last}`,
+      );
       last = offset;
     }
   }
   const total = acknowledged.reduce((sum, list) => sum + list.length, 0);
-  assert.equal(history.length, total, "records that nobody sent, or doubles");
+  assert.equal(
+    history.length,
+    total,
+    "the log has duplicate or unexpected records",
+  );
 }
 
-/** Sends some lines every few milliseconds until `finish`. */
+/**
+ * A `proglog produce` process that receives a few lines at a fixed interval
+ * until `finish()` is called.
+ */
 class ProducerProcess {
   readonly #prefix: string;
   readonly #pauseMs: number;
@@ -142,6 +174,7 @@ class ProducerProcess {
   readonly #offsets: number[] = [];
   readonly #reading: Promise<void>;
   #isFinished = false;
+  /** The complete stderr of the process, set once it has exited. */
   #end: string | undefined;
 
   constructor(
@@ -157,10 +190,12 @@ class ProducerProcess {
     this.#stderr.then((words) => this.#end = words);
   }
 
-  /** Fails with its words if the process has ended before it was told to. */
+  /**
+   * Asserts that the process is still running. The failure shows its stderr.
+   */
   assertRuns(): void {
     const { count } = this;
-    assert.equal(this.#end, undefined, `a producer ended after ${count} acks`);
+    assert.equal(this.#end, undefined, `a producer exited after ${count} acks`);
   }
 
   get count(): number {
@@ -174,7 +209,7 @@ class ProducerProcess {
     await this.#reading;
     assert.equal(withoutRemarks(await this.#stderr), "");
     assert.equal(code, 0);
-    assert.equal(this.count, sent, "acknowledged and sent");
+    assert.equal(this.count, sent, "not every record was acknowledged");
     return this.#offsets.map((offset, n) => ({
       value: this.#value(n),
       offset,
@@ -201,13 +236,16 @@ class ProducerProcess {
       }
       await writer.close();
     } catch (error) {
-      // It has ended: `finish` shows its words.
+      // The process has exited. `finish()` reports its stderr.
       if (!(error instanceof Deno.errors.BrokenPipe)) throw error;
     }
     return sent;
   }
 
-  /** Requests are acknowledged in the order in which they were sent. */
+  /**
+   * Collects the acknowledged offsets, which arrive in the order of the
+   * requests.
+   */
   async #read(): Promise<void> {
     for await (const line of linesOf(this.#child.stdout)) {
       const { offset, count } = JSON.parse(line);
@@ -216,12 +254,15 @@ class ProducerProcess {
   }
 }
 
-/** Follows the log from its start. */
+/**
+ * A `proglog consume --follow` process that reads the log from the beginning.
+ */
 class ConsumerProcess {
   readonly #child: Deno.ChildProcess;
   readonly #stderr: Promise<string>;
   readonly #values: string[] = [];
   readonly #reading: Promise<void>;
+  /** The complete stderr of the process, set once it has exited. */
   #end: string | undefined;
 
   constructor(child: Deno.ChildProcess) {
@@ -235,7 +276,7 @@ class ConsumerProcess {
     await until(
       `a consumer has ${count} records`,
       () => {
-        assert.equal(this.#end, undefined, "a consumer ended");
+        assert.equal(this.#end, undefined, "a consumer exited early");
         return this.#values.length >= count;
       },
     );
@@ -250,7 +291,7 @@ class ConsumerProcess {
   async #read(): Promise<void> {
     for await (const line of linesOf(this.#child.stdout)) {
       const { offset, value } = JSON.parse(line);
-      assert.equal(offset, this.#values.length, "gap or double");
+      assert.equal(offset, this.#values.length, "missing or duplicate offset");
       this.#values.push(value);
     }
   }
@@ -265,7 +306,10 @@ async function* linesOf(stream: ReadableStream<Uint8Array>) {
   }
 }
 
-/** Who waits says for whom (cli/shared/connection.ts): that is no failure. */
+/**
+ * Removes the retry notices that a client prints while it waits for a server.
+ * They are not failures.
+ */
 function withoutRemarks(stderr: string): string {
   return stderr.replaceAll(/^proglog: .*\. Retrying\n/gm, "");
 }

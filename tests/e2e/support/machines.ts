@@ -1,7 +1,8 @@
 /**
- * Machines on which a test types what a page says: log1 at 10.0.0.1, log2 at 10.0.0.2
- * and so on, each with its own host name, hosts file, home, /etc and /var (lab.sh).
- * `overlayMounts` of interop/programs.ts says whether this machine allows it.
+ * Simulates separate machines on which a test runs the commands of the manual.
+ * log1 has the address 10.0.0.1, log2 has 10.0.0.2, and so on. Each machine has
+ * its own host name, hosts file, home directory, /etc and /var (see lab.sh).
+ * Tests must require `overlayMounts()`.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -13,11 +14,12 @@ const DEPLOY = join(HERE, "../../../deploy");
 const NAMESPACES = ["--mount", "--net", "--pid", "--fork", "--mount-proc"];
 const text = new TextDecoder();
 
+/** A set of simulated machines on one private network. */
 export class Machines {
   readonly #lab: Deno.ChildProcess;
   readonly #started: Started[] = [];
 
-  /** Runs `test`, and leaves nothing behind. */
+  /** Creates the machines, runs `test`, and removes them again. */
   static async use(
     names: readonly string[],
     test: (machines: Machines) => Promise<void>,
@@ -48,7 +50,10 @@ export class Machines {
     this.#lab = lab;
   }
 
-  /** What shell commands print that root types on a machine; they must succeed. */
+  /**
+   * Runs shell commands as root on a machine, asserts that they succeed, and
+   * returns their stdout.
+   */
   async run(name: string, commands: string): Promise<string> {
     const { success, stdout, stderr } = await this.#do("on", name, commands)
       .output();
@@ -58,14 +63,20 @@ export class Machines {
     return said;
   }
 
-  /** Begins a command that stays in the foreground. */
+  /**
+   * Starts a long-running command on a machine. Its stderr goes to
+   * /var/log/proglog.
+   */
   start(name: string, command: string): void {
     const logged = `exec ${command.trim()} 2>> /var/log/proglog`;
     const child = this.#do("on", name, logged).spawn();
     this.#started.push({ name, ended: child.output() });
   }
 
-  /** Ctrl-C for all commands that were started there; answers their exit codes. */
+  /**
+   * Sends SIGINT to all processes of a machine, and returns the exit codes of
+   * the commands that `start()` launched there.
+   */
   async interrupt(name: string): Promise<number[]> {
     await this.#do("end", name, "INT").output();
     const ended = this.#started.filter((one) => one.name === name)
@@ -73,11 +84,15 @@ export class Machines {
     return (await Promise.all(ended)).map(({ code }) => code);
   }
 
-  /** Ends all processes of a machine at once. */
+  /** Kills all processes of a machine. */
   async destroy(name: string): Promise<void> {
     await this.#do("end", name, "KILL").output();
   }
 
+  /**
+   * Returns a command that runs a subcommand of lab.sh inside the lab's
+   * namespaces.
+   */
   #do(...verb: readonly string[]): Deno.Command {
     const { pid } = this.#lab;
     const inside = `--pid=/proc/${pid}/ns/pid_for_children`;

@@ -1,23 +1,29 @@
-/** Debian's dnsmasq in a network namespace: the DNS of a cluster. */
+/** Runs dnsmasq in a network namespace as the DNS server of a test cluster. */
 import { until } from "./process.ts";
 
+/** The DNS records that a server publishes. */
 export interface Records {
-  /** Name and address; a name may have many. */
+  /** Address records. A name may appear with several addresses. */
   readonly hosts: readonly (readonly [name: string, address: string])[];
 }
 
+/** Options for `NameServer.start()`. */
 export interface NameServerOptions {
   readonly namespace: string;
   readonly host: string;
+  /** The directory in which the hosts file is written. */
   readonly directory: string;
-  /** As dnsmasq's --srv-host has them: "name,target,port". */
+  /**
+   * SRV records in the format of dnsmasq's `--srv-host`: "name,target,port".
+   */
   readonly services?: readonly string[];
 }
 
+/** A running dnsmasq process. */
 export class NameServer {
   readonly #child: Deno.ChildProcess;
   readonly #hosts: string;
-  /** For /etc/resolv.conf. */
+  /** The IP address of the server, for use in /etc/resolv.conf. */
   readonly host: string;
   #log = "";
   readonly #reading: Promise<void>;
@@ -32,6 +38,7 @@ export class NameServer {
     this.#reading = this.#read();
   }
 
+  /** Starts dnsmasq and waits until it has loaded its empty hosts file. */
   static async start(options: NameServerOptions): Promise<NameServer> {
     const { namespace, host, directory, services = [] } = options;
     const hosts = `${directory}/dns_hosts`;
@@ -54,7 +61,7 @@ export class NameServer {
     return server;
   }
 
-  /** Answers with these from now on, and no others. */
+  /** Replaces all address records and waits until dnsmasq has loaded them. */
   async publish({ hosts }: Records): Promise<void> {
     const lines = hosts.map(([name, address]) => `${address} ${name}\n`);
     await Deno.writeTextFile(this.#hosts, lines.join(""));
@@ -63,18 +70,23 @@ export class NameServer {
     await this.#untilRead(count + 1);
   }
 
+  /** Stops dnsmasq and waits for it to exit. */
   async stop(): Promise<void> {
     this.#child.kill("SIGTERM");
     await this.#child.status;
     await this.#reading;
   }
 
+  /** The number of times that dnsmasq has loaded its hosts file. */
   get #readCount(): number {
     return this.#log.split(`read ${this.#hosts}`).length - 1;
   }
 
   async #untilRead(count: number): Promise<void> {
-    await until("dnsmasq has read its file", () => this.#readCount >= count);
+    await until(
+      "dnsmasq has loaded its hosts file",
+      () => this.#readCount >= count,
+    );
   }
 
   async #read(): Promise<void> {

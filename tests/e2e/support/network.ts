@@ -1,7 +1,8 @@
 /**
- * A network namespace for each agent, all on one bridge. The machine has a cable
- * to the bridge too: a test and its clients reach every agent, also when the
- * agents do not reach each other. Needs root, `ip` and `nft`.
+ * A virtual network for partition tests. Each agent runs in its own network
+ * namespace, and all namespaces are connected to one bridge. The host is
+ * connected too, so the test and its clients can reach every agent even when
+ * the agents cannot reach each other. Requires root, `ip` and `nft`.
  */
 import { type Requirement, succeeds } from "../../support/requirements.ts";
 import type { Place } from "./cluster.ts";
@@ -13,14 +14,17 @@ const HUB = `plog-h${ID}`;
 const OUTSIDE = `plog-o${ID}`;
 const TABLE = "plog";
 
-/** How many addresses a node can have, one after another. */
+/** The number of IP addresses that a node cycles through when it moves. */
 const ADDRESSES_COUNT = 4;
 
+/**
+ * A bridged network with one namespace per node, and methods to inject faults.
+ */
 export class Network {
   readonly #names: readonly string[];
   readonly #moves = new Map<string, number>();
 
-  /** Makes the network, runs `test`, and leaves nothing behind. */
+  /** Creates the network, runs `test`, and removes the network again. */
   static async use(
     names: readonly string[],
     test: (network: Network) => Promise<void>,
@@ -38,13 +42,17 @@ export class Network {
     this.#names = names;
   }
 
+  /** Returns the current IP address and the namespace of a node. */
   place(name: string): Place {
     const n = this.#names.indexOf(name) + 1;
     const host = this.#host(name, this.#moves.get(name) ?? 0);
     return { host, namespace: `plog-${n}-${ID}` };
   }
 
-  /** For the agents' certificates: all that the nodes can ever have. */
+  /**
+   * Every address that any node can have, for inclusion in the agents'
+   * certificates.
+   */
   get hosts(): string[] {
     return Array.from({ length: ADDRESSES_COUNT }, (_, move) => move)
       .flatMap((move) => this.#names.map((name) => this.#host(name, move)));
@@ -54,7 +62,7 @@ export class Network {
     return `${SUBNET}.${10 * move + this.#names.indexOf(name) + 1}`;
   }
 
-  /** The node is not running: it comes back under another address. */
+  /** Gives a node its next IP address. The node must be stopped. */
   move(name: string): void {
     const { host: before, namespace = "" } = this.place(name);
     const moves = this.#moves.get(name) ?? 0;
@@ -64,7 +72,7 @@ export class Network {
     ip("-n", namespace, "addr", "add", `${host}/24`, "dev", "eth0");
   }
 
-  /** Processes that begin in any node ask this name server from now on. */
+  /** Sets the DNS server for processes that start in any node from now on. */
   resolveAt(nameServer: string): void {
     for (const name of this.#names) {
       const directory = configOf(this.place(name));
@@ -74,20 +82,21 @@ export class Network {
     }
   }
 
-  /** Drops everything between two agents, both ways. */
+  /** Drops all packets between two agents, in both directions. */
   cut(one: string, other: string): void {
     this.#drop(one, ["ip", "daddr", this.place(other).host]);
     this.#drop(other, ["ip", "daddr", this.place(one).host]);
   }
 
-  /** Drops what one agent sends to another. */
+  /** Drops all packets from one agent to another. */
   cutOneWay(from: string, to: string): void {
     this.#drop(from, ["ip", "daddr", this.place(to).host]);
   }
 
   /**
-   * Loses so many of a hundred packets that an agent sends, on their way: of one
-   * that is dropped in its own namespace, the agent's system knows at once.
+   * Randomly drops `percent` of the packets that an agent sends. They are
+   * dropped at the bridge, because the sender's kernel would immediately report
+   * a drop in its own namespace.
    */
   lose(name: string, percent: number): void {
     const chance = ["numgen", "random", "mod", "100", "<", `${percent}`];
@@ -95,7 +104,9 @@ export class Network {
     nft(HUB, ["add", "rule", "netdev", TABLE, this.#port(name), ...rule]);
   }
 
-  /** A bad cable: loses `percent` of what the agent sends and of what it gets. */
+  /**
+   * Randomly drops `percent` of the packets that an agent sends or receives.
+   */
   loseBothWays(name: string, percent: number): void {
     this.lose(name, percent);
     const { host } = this.place(name);
@@ -106,7 +117,7 @@ export class Network {
     }
   }
 
-  /** All that was cut and lost works again. */
+  /** Removes all partitions and packet loss. */
   heal(): void {
     for (const name of this.#names) {
       this.#nft(name, "flush", "chain");
@@ -127,7 +138,7 @@ export class Network {
     for (const name of this.#names) this.#plugIn(name);
   }
 
-  /** Where the agent's cable ends at the bridge. */
+  /** Returns the name of the bridge port to which a node is connected. */
   #port(name: string): string {
     return `port${this.#names.indexOf(name)}`;
   }
@@ -158,7 +169,7 @@ export class Network {
   }
 
   #remove(): void {
-    // The other cables go with the namespaces in which they end.
+    // The other veth pairs are deleted together with their namespaces.
     run("ip", ["link", "del", OUTSIDE]);
     run("ip", ["netns", "del", HUB]);
     for (const name of this.#names) {
@@ -169,12 +180,17 @@ export class Network {
   }
 }
 
-/** `ip netns exec` lays the files of this directory over those of /etc. */
+/**
+ * Returns the directory whose files `ip netns exec` mounts over those in /etc.
+ */
 function configOf({ namespace = "" }: Place): string {
   return `/etc/netns/${namespace}`;
 }
 
-/** The programs and privileges that `Network` needs. */
+/**
+ * Returns the test requirement for the programs and privileges that `Network`
+ * needs.
+ */
 export function isolatedNetwork(): Requirement {
   return {
     name: "network namespaces with nftables",

@@ -1,6 +1,6 @@
 /**
- * A connection to one agent and no other, from the test's own process: faster
- * than a verb, and never to whichever server is next.
+ * Connects the test process directly to one agent. This is faster than running
+ * a CLI command, and it never fails over to another server.
  */
 import { ProglogError } from "../../../core/errors.ts";
 import { readCertificateFiles } from "../../../net/auth/certificate_files.ts";
@@ -11,14 +11,18 @@ import { createClock, createScheduler } from "../../../net/os/clock.ts";
 
 const CONNECT_TIMEOUT_MS = 2_000;
 
+/** The RPC address of an agent and the credentials for connecting to it. */
 export interface NodeAddress {
   readonly host: string;
   readonly port: number;
-  /** Where the `root` client's certificate is. */
+  /** The directory that contains the `root` client certificate. */
   readonly configDirectory: string;
 }
 
-/** Answers undefined when the node is not there, or refuses. */
+/**
+ * Opens a connection, passes its client to a callback, and returns the result.
+ * Returns undefined if the node is unreachable or the call fails.
+ */
 export async function askNode<T>(
   { host, port, configDirectory }: NodeAddress,
   ask: (client: GrpcClient) => Promise<T>,

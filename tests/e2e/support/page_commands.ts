@@ -1,6 +1,6 @@
 /**
- * The commands of a page, run as an operator would: a page that names a command
- * which does not work fails its test.
+ * Extracts the shell commands from a page of the manual and runs them, so that
+ * a test fails if a documented command does not work.
  */
 import assert from "node:assert/strict";
 import { chmod, readFile, writeFile } from "node:fs/promises";
@@ -9,7 +9,10 @@ import { program, type Workspace } from "./process.ts";
 
 const DOCS = join(import.meta.dirname ?? ".", "../../../docs");
 
-/** The blocks to be run under each heading, in the order of the page. */
+/**
+ * Returns the `sh` code blocks of a page, grouped by second-level heading and
+ * in page order.
+ */
 export async function shellBlocksOf(
   page: string,
 ): Promise<ReadonlyMap<string, readonly string[]>> {
@@ -23,21 +26,25 @@ export async function shellBlocksOf(
   return new Map(blocks.filter(([, found]) => found.length > 0));
 }
 
+/** Options for `runShell()`. */
 export interface ShellOptions {
-  /** What is put in for the words in capitals. */
+  /** Values to substitute for the upper-case placeholders in the commands. */
   readonly words?: Readonly<Record<string, string>>;
-  /** Agents of verbs that name none. */
+  /** Agent addresses for the commands that have no `--addr` flag. */
   readonly addresses?: readonly string[];
 }
 
-/** Answers what was printed; `proglog` is on the path. */
+/**
+ * Runs shell commands with `proglog` on the PATH, asserts that they succeed,
+ * and returns their stdout.
+ */
 export async function runShell(
   workspace: Workspace,
   commands: string,
   { words = {}, addresses = [] }: ShellOptions = {},
 ): Promise<string> {
   const path = workspace.path("proglog");
-  // 3 says that something needs care: on a busy machine the disk does.
+  // Accept exit code 3 (degraded), which a slow disk causes on a busy machine.
   const command = `${program().join(" ")} "$@" || [ $? = 3 ]`;
   await writeFile(path, `#!/bin/sh\n${command}\n`);
   await chmod(path, 0o755);

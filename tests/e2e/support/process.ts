@@ -1,7 +1,7 @@
 /**
- * Real processes for end-to-end tests: agents with data and certificates in a
- * directory of their own, and client verbs. Runs `PROGLOG_BIN` where it is set
- * (the executable), else the program from source.
+ * Runs agents and client commands as real processes, with their data and
+ * certificates in a temporary directory. Uses the executable in `PROGLOG_BIN`
+ * if that variable is set, and otherwise runs the program from source.
  */
 import { join } from "node:path";
 import { V8_FLAGS } from "../../../cli/shared/v8_flags.ts";
@@ -9,25 +9,30 @@ import { freePort } from "../../support/free_port.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..", "..");
 const READY_TIMEOUT_MS = 20_000;
-/** So much of each agent's log is shown for a failure. */
+/** The number of log lines printed for each agent when a test fails. */
 const LOG_LINES = 40;
 
+/** The exit code and output of a finished command. */
 export interface Finished {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
 }
 
+/** Options for running a CLI command. */
 export interface RunOptions {
   readonly stdin?: Uint8Array | string;
   readonly env?: Record<string, string>;
-  /** Network namespace to run in. */
+  /** The network namespace to run in. */
   readonly namespace?: string;
-  /** Default: the program under test. */
+  /** The command line to run. Defaults to the program under test. */
   readonly program?: readonly string[];
 }
 
-/** A directory, its certificates, and the processes that a test started. */
+/**
+ * A temporary directory with certificates, and the agents that a test has
+ * started in it.
+ */
 export class Workspace {
   readonly directory: string;
   readonly #agents: AgentProcess[] = [];
@@ -36,7 +41,10 @@ export class Workspace {
     this.directory = directory;
   }
 
-  /** Runs `test` in a fresh workspace with certificates, and cleans up after it. */
+  /**
+   * Runs `test` in a new workspace, then kills its agents and removes the
+   * directory.
+   */
   static async use(
     test: (workspace: Workspace) => Promise<void>,
   ): Promise<void> {
@@ -55,7 +63,10 @@ export class Workspace {
     }
   }
 
-  /** What the agents said last: a test that failed once may not do so again. */
+  /**
+   * Prints the end of each agent's log, because a failure may be hard to
+   * reproduce.
+   */
   #tellLogs(): void {
     const words = this.#agents.map((agent) =>
       `--- agent ${agent.host}:${agent.rpcPort}\n${agent.logTail}\n`
@@ -63,11 +74,12 @@ export class Workspace {
     Deno.stderr.writeSync(new TextEncoder().encode(`\n${words.join("")}`));
   }
 
+  /** Returns the absolute path of a file in the workspace. */
   path(name: string): string {
     return join(this.directory, name);
   }
 
-  /** Runs a verb to its end. */
+  /** Runs a CLI command and waits for it to exit. */
   async run(args: string[], options: RunOptions = {}): Promise<Finished> {
     const child = this.spawn(args, options);
     if (options.stdin !== undefined) await writeAll(child, options.stdin);
@@ -76,6 +88,7 @@ export class Workspace {
     return { code, stdout: text.decode(stdout), stderr: text.decode(stderr) };
   }
 
+  /** Starts a CLI command with piped output. */
   spawn(args: string[], options: RunOptions = {}): Deno.ChildProcess {
     const { namespace, program: asked = program() } = options;
     const inside = namespace === undefined
@@ -86,7 +99,8 @@ export class Workspace {
       args: rest,
       env: {
         CONFIG_DIR: this.path("config"),
-        // Agents of other tests are not found there.
+        // A private directory keeps commands from discovering the agents of
+        // other tests.
         PROGLOG_RUNTIME_DIR: this.path("run"),
         ...options.env,
       },
@@ -96,7 +110,7 @@ export class Workspace {
     }).spawn();
   }
 
-  /** Starts an agent and waits until it serves. */
+  /** Starts an agent and waits until it is serving. */
   async agent(options: AgentProcessOptions = {}): Promise<AgentProcess> {
     const agent = await AgentProcess.start(this, options);
     this.#agents.push(agent);
@@ -104,23 +118,26 @@ export class Workspace {
   }
 }
 
+/** Options for starting an agent. */
 export interface AgentProcessOptions {
+  /** The node name. Defaults to "node1". */
   readonly name?: string;
-  /** Default: 127.0.0.1. */
+  /** The IP address to bind. Defaults to 127.0.0.1. */
   readonly host?: string;
-  /** Network namespace to run in. */
+  /** The network namespace to run in. */
   readonly namespace?: string;
-  /** Given again for a restart; chosen otherwise. */
+  /** The RPC port. Defaults to a free port. */
   readonly rpcPort?: number;
-  /** Chosen where it is not given. */
+  /** The gossip port. Defaults to a free port. */
   readonly gossipPort?: number;
   readonly args?: string[];
   readonly dataDirectory?: string;
   readonly env?: Record<string, string>;
-  /** Default: the program under test. */
+  /** The command line to run. Defaults to the program under test. */
   readonly program?: readonly string[];
 }
 
+/** A `proglog agent` process and its captured log. */
 export class AgentProcess {
   readonly host: string;
   readonly rpcPort: number;
@@ -129,6 +146,9 @@ export class AgentProcess {
   #log = "";
   readonly #reading: Promise<void>;
 
+  /**
+   * Starts an agent and waits until it is serving. Throws if it exits first.
+   */
   static async start(
     workspace: Workspace,
     options: AgentProcessOptions,
@@ -175,30 +195,35 @@ export class AgentProcess {
     return this.#child.pid;
   }
 
-  /** Its exit code, when it has ended by itself or by a signal. */
+  /** Resolves to the exit code when the process exits. */
   get ended(): Promise<number> {
     return this.#child.status.then(({ code }) => code);
   }
 
-  /** What it has written to stderr so far. */
+  /** Everything that the agent has written to stderr so far. */
   get log(): string {
     return this.#log;
   }
 
+  /** The last lines of the log. */
   get logTail(): string {
     return this.#log.trimEnd().split("\n").slice(-LOG_LINES).join("\n");
   }
 
-  /** For client verbs. */
+  /** The `--addr` flag that points a client command at this agent. */
   get address(): string[] {
     return ["--addr", `${this.host}:${this.rpcPort}`];
   }
 
+  /** Sends a signal without waiting for the process to exit. */
   kill(signal: Deno.Signal): void {
     this.#child.kill(signal);
   }
 
-  /** Sends a signal and waits for the end; no error if it ended before. */
+  /**
+   * Sends a signal, waits for the process to exit, and returns its exit code.
+   * The process may have exited already.
+   */
   async end(signal: Deno.Signal): Promise<number> {
     try {
       this.#child.kill(signal);
@@ -210,7 +235,7 @@ export class AgentProcess {
     return code;
   }
 
-  /** Waits until the log has a text. */
+  /** Waits until the log contains `text`. */
   async untilLogged(text: string, timeoutMs?: number): Promise<void> {
     const hasLogged = () => this.#log.includes(text);
     await until(`the agent logs "${text}"`, hasLogged, timeoutMs);
@@ -220,7 +245,7 @@ export class AgentProcess {
     let hasEnded = false;
     this.#child.status.then(() => hasEnded = true);
     await until(
-      "the agent serves",
+      "the agent is serving",
       () => this.#log.includes("serving") || hasEnded,
     );
     if (hasEnded) throw new Error(`The agent did not start:\n${this.#log}`);
@@ -236,8 +261,9 @@ export class AgentProcess {
 const POLL_MS = 20;
 
 /**
- * Polls a condition of another process; fails with words after 20 s. What takes long
- * to ask, as a verb does, is asked half of the time.
+ * Polls a condition until it is true, and throws after `timeoutMs` (20 s by
+ * default). The pause after a check is at least as long as the check itself, so
+ * that an expensive check runs at most half of the time.
  */
 export async function until(
   what: string,
@@ -250,20 +276,23 @@ export async function until(
     if (await holds()) return;
     const nowMs = performance.now();
     if (nowMs > deadline) {
-      throw new Error(`Waited ${timeoutMs} ms in vain until ${what}`);
+      throw new Error(`Timed out after ${timeoutMs} ms waiting until ${what}`);
     }
     const pauseMs = Math.max(POLL_MS, nowMs - askedMs);
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
 
-/** The command line of the program under test. */
+/** Returns the command line that runs the program under test. */
 export function program(): string[] {
   const executable = Deno.env.get("PROGLOG_BIN");
   return executable === undefined ? programIn(ROOT) : [executable];
 }
 
-/** The program from the sources in a directory. */
+/**
+ * Returns the command line that runs the program from the source tree in
+ * `sources`.
+ */
 export function programIn(sources: string): string[] {
   const main = join(sources, "cli", "main.ts");
   return [Deno.execPath(), "run", V8_FLAGS, "-A", "--quiet", main];

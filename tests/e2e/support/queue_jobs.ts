@@ -1,8 +1,14 @@
-/** What the jobs of queue_run.ts are, for those who make, do and check them. */
+/** The job definitions that queue_run.ts and queue_worker.ts share. */
+
+/** The name of the log that holds the jobs. */
 export const LOG = "jobs";
+/** The name of the work queue. */
 export const QUEUE = "workers";
 
-/** One in a thousand never succeeds; of the others 5 % fail in each attempt. */
+/**
+ * Reports whether an attempt at a job succeeds. One job in a thousand always
+ * fails, and every other attempt fails with a probability of 5%.
+ */
 export function isGood(offset: number, attempt: number): boolean {
   const mixed = Math.imul(offset * 8 + attempt, 0x9e3779b1) >>> 16;
   return offset % 1_000 !== 7 && mixed % 100 >= 5;

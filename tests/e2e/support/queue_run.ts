@@ -1,7 +1,9 @@
 /**
- * Jobs on three agents, done by worker processes of which one is killed every
- * second, while the leader is killed some times. By hand:
- * `deno run -A tests/e2e/support/queue_run.ts JOBS KEYS PROCESSES CONCURRENCY WORKER_KILLS LEADER_KILLS`.
+ * Runs a work queue on three agents while killing one worker process every
+ * second and the leader a few times. To run it manually:
+ *
+ * `deno run -A tests/e2e/support/queue_run.ts JOBS KEYS PROCESSES CONCURRENCY
+ * WORKER_KILLS LEADER_KILLS`
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -12,29 +14,38 @@ import { clusterClient } from "./cluster_client.ts";
 import { Workspace } from "./process.ts";
 import { LOG, QUEUE } from "./queue_jobs.ts";
 
+/** The parameters of a run. */
 export interface QueueRun {
   readonly jobs: number;
   readonly keys: number;
+  /** The number of worker processes. */
   readonly processes: number;
-  /** How many jobs each of them has at a time. */
+  /** The number of jobs that each worker runs at the same time. */
   readonly concurrency: number;
-  /** At most; one a second. */
+  /** Maximum number of workers to kill, at a rate of one per second. */
   readonly workerKills: number;
   readonly leaderKills: number;
 }
 
+/** The measurements of a run. */
 export interface QueueFigures {
   readonly seconds: number;
   readonly workerKills: number;
+  /** The number of successful job executions, including repeated ones. */
   readonly runs: number;
+  /** The number of dead letters. */
   readonly letters: number;
-  /** The longest time in which no job was finished. */
+  /** The longest interval in which the queue's cursor did not advance. */
   readonly longestPauseMs: number;
 }
 
 const WORKER = join(import.meta.dirname ?? "", "queue_worker.ts");
 const KILL_EVERY_MS = 1_000;
 
+/**
+ * Runs all jobs under faults, verifies the outcome, and returns the
+ * measurements.
+ */
 export async function runQueue(run: QueueRun): Promise<QueueFigures> {
   let figures: QueueFigures | undefined;
   await Workspace.use(async (workspace) => {
@@ -50,7 +61,7 @@ export async function runQueue(run: QueueRun): Promise<QueueFigures> {
     const checked = await check(client, workspace, run);
     figures = { seconds, workerKills: workers.kills, ...pace, ...checked };
   });
-  return figures ?? assert.fail("There are no figures");
+  return figures ?? assert.fail("The run produced no measurements");
 }
 
 function addressesOf(cluster: Cluster): string[] {
@@ -75,7 +86,7 @@ async function addJobs(
   await producer.close();
 }
 
-/** Always as many processes; who was killed is replaced. */
+/** A fixed-size pool of worker processes. A killed worker is replaced. */
 class Workers {
   readonly #cluster: Cluster;
   readonly #children: Deno.ChildProcess[];
@@ -106,7 +117,10 @@ class Workers {
     }).spawn();
   }
 
-  /** Kills the oldest process that has done a job, if there is any. */
+  /**
+   * Kills and replaces the oldest worker that has completed a job, if there is
+   * one.
+   */
   async killOne(): Promise<void> {
     const child = this.#children.find(({ pid }) => this.#hasWorked(pid));
     if (child === undefined) return;
@@ -132,13 +146,16 @@ class Workers {
       try {
         child.kill("SIGKILL");
       } catch (error) {
-        if (!(error instanceof TypeError)) throw error; // It has ended already.
+        if (!(error instanceof TypeError)) throw error; // It has already exited.
       }
     }
   }
 }
 
-/** Kills workers, and leaders when a share of the jobs is done. */
+/**
+ * Kills workers and leaders until all jobs are finished. Leader kills are
+ * spaced evenly over the jobs.
+ */
 async function breakUntilDone(
   client: ProglogClient,
   { cluster, workers, run }: {
@@ -158,7 +175,7 @@ async function breakUntilDone(
       if (done > 0) longestPauseMs = Math.max(longestPauseMs, nowMs - movedMs);
       [done, movedMs] = [nextOffset, nowMs];
     }
-    assert.ok(nowMs - movedMs < 60_000, `Nothing is done behind job ${done}`);
+    assert.ok(nowMs - movedMs < 60_000, `No progress after job ${done}`);
     const isDue = nowMs - killedMs > KILL_EVERY_MS;
     if (isDue && workers.kills < run.workerKills) {
       killedMs = nowMs;
@@ -177,7 +194,10 @@ async function breakUntilDone(
   return { longestPauseMs: Math.round(longestPauseMs) };
 }
 
-/** Answers when it is dead, with its way back. */
+/**
+ * Kills the leader and begins to restart it. Returns the promise of the restart
+ * in an array, so that awaiting this function does not wait for it.
+ */
 async function killLeader(cluster: Cluster): Promise<Promise<void>[]> {
   const leader = await cluster.leader();
   await cluster.agent(leader).end("SIGKILL");
@@ -186,7 +206,10 @@ async function killLeader(cluster: Cluster): Promise<Promise<void>[]> {
   ];
 }
 
-/** Every job is done or dead, no two of a key ran at a time, no letter is there twice. */
+/**
+ * Asserts that every job is done or dead, that no two jobs with the same key
+ * overlapped, and that no job has two dead letters.
+ */
 async function check(
   client: ProglogClient,
   workspace: Workspace,
@@ -214,7 +237,7 @@ async function check(
   }
   const lost = Array.from({ length: jobs }, (_, n) => n)
     .filter((offset) => !ended.has(offset));
-  assert.deepEqual(lost, [], "jobs are lost");
+  assert.deepEqual(lost, [], "jobs were lost");
   return { runs, letters: letters.size };
 }
 

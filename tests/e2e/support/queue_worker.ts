@@ -1,8 +1,10 @@
 /**
- * A worker process that queue_run.ts starts and kills:
- * `queue_worker.ts DIRECTORY ADDRESS,ADDRESS... CONCURRENCY`. Each job holds a lock on the file of
- * its key, which the system gives back when this process is killed. What it did is
- * in a file of its own, a line for each job: "offset attempt result".
+ * The worker process that queue_run.ts starts and kills. Usage:
+ * `queue_worker.ts DIRECTORY ADDRESS,ADDRESS... CONCURRENCY`.
+ *
+ * To detect overlapping jobs, each job locks a file named after its key. The
+ * operating system releases the lock if the process is killed. The worker
+ * records each result in its own report file as a line "offset attempt result".
  */
 import { join } from "node:path";
 import { createClient } from "../../../net/client/mod.ts";
@@ -35,6 +37,6 @@ await jobs.run(async ({ offset, attempt, key }) => {
   using file = Deno.openSync(lock, { write: true, create: true });
   if (!file.tryLockSync(true)) say(offset, attempt, "overlap");
   await new Promise((resolve) => setTimeout(resolve, 1));
-  if (!isGood(offset, attempt)) throw new Error(`no good: ${attempt}`);
+  if (!isGood(offset, attempt)) throw new Error(`attempt ${attempt} failed`);
   say(offset, attempt, "done");
 });

@@ -1,6 +1,6 @@
 /**
- * Reads a whole log from one node and no other: the client of the command line
- * would go to whichever server is next.
+ * Reads an entire log from one specific node. The CLI cannot do this, because
+ * it fails over to other servers.
  */
 import assert from "node:assert/strict";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
@@ -16,7 +16,10 @@ import { until } from "./process.ts";
 
 const BATCH_BYTES = 256 * 1024;
 
-/** Values by offset, from 0 on; waits until the node can answer. */
+/**
+ * Returns all values of the default log, and asserts that it starts at offset
+ * 0. Retries until the node serves the read.
+ */
 export async function readNode(
   cluster: Pick<Cluster, "address">,
   name: string,
@@ -29,12 +32,16 @@ export async function readNode(
   return values;
 }
 
+/** The records that a node still retains. */
 export interface Kept {
   readonly lowestOffset: number;
   readonly values: string[];
 }
 
-/** The same of a log whose first records may be gone by retention. */
+/**
+ * Returns the retained values of a log and the offset of the first. Retries
+ * until the node serves the read.
+ */
 export async function readKept(
   cluster: Pick<Cluster, "address">,
   name: string,
@@ -82,7 +89,11 @@ async function readOnce(
     const batch = decodeConsumeBatch(message);
     lowestOffset ??= batch.baseOffset;
     const expected = lowestOffset + values.length;
-    assert.equal(batch.baseOffset, expected, `${name}: gap or double`);
+    assert.equal(
+      batch.baseOffset,
+      expected,
+      `${name}: missing or duplicate offset`,
+    );
     const cursor = new RecordCursor(batch.records);
     while (cursor.next()) {
       const { bytes, valueStart, valueEnd } = cursor;

@@ -1,4 +1,6 @@
-/** A small file system for tests of full disks. Callers require `tmpfsMounts()`. */
+/**
+ * Small file systems for disk-full tests. Tests must require `tmpfsMounts()`.
+ */
 
 /** Mounts a tmpfs of the given size, or throws. */
 export async function mountTmpfs(
@@ -13,11 +15,15 @@ export async function mountTmpfs(
   throw new Error(`Cannot mount a tmpfs on ${directory}: ${reason}`);
 }
 
+/** Lazily unmounts a file system. Failures are ignored. */
 export async function unmount(directory: string): Promise<void> {
   await new Deno.Command("umount", { args: ["-l", directory] }).output();
 }
 
-/** Takes all free space of a file system, as another program would. Returns the file. */
+/**
+ * Fills all free space of a file system with a ballast file, and returns its
+ * path.
+ */
 export function fillDisk(directory: string): string {
   const path = `${directory}/ballast`;
   using file = Deno.openSync(path, { create: true, append: true });

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Does what `systemctl` does with those lines of our unit that say how the agent runs.
-# The log is in /var/log/proglog. Caller: lab.sh.
+# A minimal systemctl for the machines of lab.sh. It starts and stops the agent as
+# proglog.service specifies, and writes the log to /var/log/proglog.
 set -eu
 unit=/etc/systemd/system/proglog.service
 pid_file=/run/proglog.pid
@@ -32,5 +32,5 @@ stop() {
 case "$*" in
   "enable --now proglog" | "start proglog") start ;;
   "stop proglog") stop ;;
-  *) echo "systemctl $*: not known here" >&2 && exit 1 ;;
+  *) echo "systemctl $*: unsupported command" >&2 && exit 1 ;;
 esac

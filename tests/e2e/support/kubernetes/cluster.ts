@@ -1,6 +1,7 @@
 /**
- * A Kubernetes for one release: its control plane itself, and a stand-in for the
- * machines (kubelet.ts). What a test does here is what an operator does.
+ * A Kubernetes cluster for testing one Helm release. The control plane is real,
+ * and the nodes are simulated by kubelet.ts. The methods correspond to an
+ * operator's Helm and kubectl commands.
  */
 import assert from "node:assert/strict";
 import {
@@ -16,9 +17,13 @@ import { Image } from "./image.ts";
 import { NameServer } from "../name_server.ts";
 import { Kubelet, PODS, resolvConf } from "./kubelet.ts";
 
+/** The name of the DNS server's node in the test network. */
 export const DNS = "dns";
+/** The name of the clients' node in the test network. */
 export const CLIENT = "client";
-/** Many agents start at once, on a machine that others use. */
+/**
+ * A generous timeout, because many agents start at once on a shared machine.
+ */
 const READY_TIMEOUT_MS = 180_000;
 const WAIT = ["--wait", `--timeout=${READY_TIMEOUT_MS}ms`];
 const RPC_PORT = 8400;
@@ -32,6 +37,7 @@ interface Parts {
   readonly kubelet: Kubelet;
 }
 
+/** A running Kubernetes cluster. */
 export class Kubernetes {
   readonly #workspace: Workspace;
   readonly #parts: Parts;
@@ -41,7 +47,10 @@ export class Kubernetes {
     this.#parts = parts;
   }
 
-  /** The network needs places for `DNS`, `CLIENT` and each pod. */
+  /**
+   * Starts the cluster, runs `test`, and stops the cluster. The network must
+   * have nodes for `DNS`, `CLIENT` and each pod.
+   */
   static async use(
     workspace: Workspace,
     network: Network,
@@ -75,7 +84,10 @@ export class Kubernetes {
     }
   }
 
-  /** As `kubectl create secret generic NAME --from-file=...`; clients have it, too. */
+  /**
+   * Creates a secret, like `kubectl create secret generic`, and gives the same
+   * files to the clients.
+   */
   async createSecret(
     name: string,
     stringData: Record<string, string>,
@@ -90,14 +102,16 @@ export class Kubernetes {
     }
   }
 
-  /** Returns when all pods are as they shall be, and ready. */
+  /** Installs or upgrades the release and waits until all pods are ready. */
   async install(values: Values): Promise<void> {
     const what = ["--install", RELEASE.name, CHART];
     await this.#parts.control.helm(["upgrade", ...what, ...WAIT], values);
     await this.untilReady();
   }
 
-  /** Returns when the first pod has ended by itself. */
+  /**
+   * Upgrades the release with broken values and waits until a pod has crashed.
+   */
   async installBroken(values: Values): Promise<void> {
     const what = ["upgrade", RELEASE.name, CHART];
     await this.#parts.control.helm(what, values);
@@ -105,18 +119,23 @@ export class Kubernetes {
     await until("a pod has crashed", hasCrashed, READY_TIMEOUT_MS);
   }
 
+  /** Rolls back to the previous revision and waits until all pods are ready. */
   async rollBack(): Promise<void> {
     await this.#parts.control.helm(["rollback", RELEASE.name, ...WAIT]);
     await this.untilReady();
   }
 
+  /** Uninstalls the release and waits until all pods are gone. */
   async uninstall(): Promise<void> {
     await this.#parts.control.helm(["uninstall", RELEASE.name, ...WAIT]);
     const isEmpty = () => this.names.length === 0;
     await until("all pods are gone", isEmpty, READY_TIMEOUT_MS);
   }
 
-  /** As `kubectl drain` asks; answers whether the disruption budget allows it. */
+  /**
+   * Requests the eviction of a pod, as `kubectl drain` does. Returns whether
+   * the disruption budget allowed it.
+   */
   async evict(name: string): Promise<boolean> {
     const eviction = {
       apiVersion: "policy/v1",
@@ -131,7 +150,10 @@ export class Kubernetes {
     return !isRefused;
   }
 
-  /** Waits until the set has all its pods, and no other, and all are ready. */
+  /**
+   * Waits until the StatefulSet has exactly its desired number of pods, and all
+   * are ready.
+   */
   async untilReady(): Promise<void> {
     const { api } = this.#parts.control;
     const { namespace, name } = RELEASE;
@@ -147,7 +169,10 @@ export class Kubernetes {
     }, READY_TIMEOUT_MS);
   }
 
-  /** A client of the cluster, in a pod of its own. */
+  /**
+   * A workspace that runs each client command in its own container inside the
+   * cluster.
+   */
   get workspace(): Pick<Workspace, "spawn"> {
     const { network, image, dns } = this.#parts;
     const { namespace = "" } = network.place(CLIENT);
@@ -168,15 +193,18 @@ export class Kubernetes {
     };
   }
 
-  /** Runs a verb in the cluster, again where it is told that it is too early. */
+  /** Runs a client command inside the cluster, retrying until it succeeds. */
   async run(...args: string[]): Promise<void> {
-    await until(`${args.join(" ")} works`, async () => {
+    await until(`${args.join(" ")} succeeds`, async () => {
       const child = this.workspace.spawn([...args, ...this.addresses]);
       return (await child.output()).success;
     }, READY_TIMEOUT_MS);
   }
 
-  /** The image's own health check, inside of a pod. */
+  /**
+   * Runs the image's HEALTHCHECK command in a pod's network namespace and
+   * asserts that it succeeds.
+   */
   async checkHealth(name: string): Promise<void> {
     const { network, image } = this.#parts;
     const [, ...args] = image.healthCheck;
@@ -186,27 +214,28 @@ export class Kubernetes {
     assert.ok(success, new TextDecoder().decode(stderr));
   }
 
-  /** Of the pods that run. */
+  /** The sorted names of the running pods. */
   get names(): string[] {
     return [...this.#parts.kubelet.pods.keys()].sort();
   }
 
-  /** Pods that ever ran. */
+  /** The total number of pods started so far. */
   get startsCount(): number {
     return this.#parts.kubelet.startsCount;
   }
 
+  /** The names of the pods that exited without being stopped. */
   get crashed(): string[] {
     return this.#parts.kubelet.crashed;
   }
 
-  /** For clients in the cluster. */
+  /** The `--addr` flag for clients inside the cluster. */
   get addresses(): string[] {
     const { name, namespace } = RELEASE;
     return ["--addr", `${name}.${namespace}:${RPC_PORT}`];
   }
 
-  /** For the test's own process. */
+  /** Returns the address at which the test process can reach a pod. */
   address(name: string): NodeAddress {
     const pod = this.#parts.kubelet.pods.get(name) ?? assert.fail(name);
     return {

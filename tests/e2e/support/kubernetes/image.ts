@@ -1,8 +1,8 @@
 /**
- * The container image: the last stage of deploy/docker/Dockerfile, built and run
- * over this machine's own /usr in place of the base image. Each container has a
- * root of its own that may be read-only, its volumes, its user, its environment
- * and nothing else of the machine. Needs root.
+ * Builds and runs the last stage of deploy/docker/Dockerfile without a
+ * container runtime, using the host's /usr in place of the base image. Each
+ * container has its own root directory, volumes, user and environment. Requires
+ * root.
  */
 import { join } from "node:path";
 import { installProgram } from "../install_program.ts";
@@ -13,10 +13,13 @@ const DOCKERFILE = join(
 );
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/** What a runtime gives each container. */
+/** The files that a container runtime mounts into every container. */
 const MOUNTED_FILES = ["/etc/resolv.conf", "/etc/hosts"];
 
-/** Arguments: the root, "ro" or "rw", user, volumes as "from:to", "--", the command. */
+/**
+ * A shell script that enters a container. Its arguments are the root directory,
+ * "ro" or "rw", the user, the volumes as "from:to", "--", and the command.
+ */
 const ENTER = `set -e
 root=$1 mode=$2 user=$3
 shift 3
@@ -40,14 +43,17 @@ exec chroot "$root" setpriv --reuid "$user" --regid "$user" --groups "$user" \\
   $rights env -i "$@"
 `;
 
+/** A bind mount from the host into a container. */
 export interface Volume {
-  /** On this machine. */
+  /** The path on the host. */
   readonly from: string;
+  /** The path in the container. */
   readonly to: string;
 }
 
+/** Options for `Image.start()`. */
 export interface ContainerOptions {
-  /** Network namespace. */
+  /** The network namespace to run in. */
   readonly namespace: string;
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
@@ -56,18 +62,23 @@ export interface ContainerOptions {
   readonly stdin?: "piped" | "null";
 }
 
+/** A container image, stored as a root directory on the host. */
 export class Image {
   readonly #root: string;
   #env: Record<string, string> = { PATH };
   #user = "0";
   #entrypoint: string[] = [];
-  /** What tells Docker whether a container is well. */
+  /** The command of the HEALTHCHECK instruction. */
   healthCheck: string[] = [];
 
   private constructor(root: string) {
     this.#root = root;
   }
 
+  /**
+   * Builds the image in `directory` by applying the instructions of the
+   * Dockerfile.
+   */
   static async build(directory: string): Promise<Image> {
     const image = new Image(directory);
     for (const path of ["usr", "proc", "dev", "tmp", "etc", ".local"]) {
@@ -112,7 +123,7 @@ export class Image {
       case "VOLUME":
         return;
     }
-    throw new Error(`${DOCKERFILE}: no way to do "${line}" here`);
+    throw new Error(`${DOCKERFILE}: unsupported instruction "${line}"`);
   }
 
   async #run(command: readonly string[]): Promise<void> {
@@ -124,7 +135,7 @@ export class Image {
     if (!success) throw new Error(`${command.join(" ")}: ${why}`);
   }
 
-  /** A container with a read-only root that runs the entry point. */
+  /** Runs the entry point in a container with a read-only root directory. */
   start(options: ContainerOptions): Deno.ChildProcess {
     const { namespace, args, env = {}, volumes = [] } = options;
     for (const { to } of volumes) this.#makeMountPoint(to);
@@ -161,7 +172,10 @@ export class Image {
   }
 }
 
-/** Its instructions, with lines that go on joined, without comments. */
+/**
+ * Returns the instructions of the Dockerfile's last stage, with comments
+ * removed and continuation lines joined.
+ */
 async function lastStage(): Promise<string[]> {
   const text = await Deno.readTextFile(DOCKERFILE);
   const [last = ""] = text.split(/^FROM .*$/m).slice(-1);

@@ -1,7 +1,8 @@
 /**
- * Runs the pods that the controllers of Kubernetes make, in place of a scheduler,
- * of kubelets and of the cluster's DNS: each pod in a network namespace, at
- * another address each time, and the names of services as their endpoints are.
+ * Simulates the scheduler, the kubelets and the DNS of a Kubernetes cluster.
+ * Each pod that the controllers create runs in a network namespace and gets a
+ * new IP address on every start. Service names resolve to their ready
+ * endpoints.
  */
 import type { KubernetesApi } from "../../../support/kubernetes/api.ts";
 import {
@@ -19,26 +20,31 @@ const LOG_LINES = 40;
 const SERVICE = "kubernetes.io/service-name";
 const ZONE = `${RELEASE.namespace}.svc.cluster.local`;
 const CORE = `/api/v1/namespaces/${RELEASE.namespace}`;
+/** The API path of the release's pods. */
 export const PODS = `${CORE}/pods`;
 const ENDPOINTS =
   `/apis/discovery.k8s.io/v1/namespaces/${RELEASE.namespace}/endpointslices`;
 
+/** The dependencies of a `Kubelet`. */
 export interface KubeletOptions {
   readonly api: KubernetesApi;
   readonly network: Network;
   readonly image: Image;
   readonly dns: NameServer;
-  /** For the volumes. */
+  /** The directory that holds the pods' volumes. */
   readonly directory: string;
 }
 
+/** Runs the pods that appear in the API server and reports their status. */
 export class Kubelet {
   readonly #options: KubeletOptions;
   readonly #pods = new Map<string, Pod>();
-  /** From start to end, by the identity of the pod. */
+  /** The task that manages each pod from start to deletion, by pod UID. */
   readonly #lives = new Map<string, Promise<void>>();
+  /** The UIDs of the pods that are marked for deletion. */
   readonly #unwanted = new Set<string>();
   readonly #crashed = new Set<string>();
+  /** The DNS records that were published last, for detecting changes. */
   #names = "";
   #isStopped = false;
 
@@ -46,7 +52,10 @@ export class Kubelet {
     this.#options = options;
   }
 
-  /** Ends when it is stopped, or with the first failure of a pod. */
+  /**
+   * Runs pods until `stop()` is called. Rejects as soon as managing any pod
+   * fails.
+   */
   async run(): Promise<void> {
     const { api } = this.#options;
     await api.create("/api/v1/nodes", { metadata: { name: MACHINE } });
@@ -69,6 +78,10 @@ export class Kubelet {
     }
   }
 
+  /**
+   * Binds and starts a pod, reports its readiness, and stops it when it is
+   * deleted.
+   */
   async #live({ metadata, spec }: KubernetesObject): Promise<void> {
     const { api } = this.#options;
     const { name, uid } = metadata;
@@ -76,7 +89,7 @@ export class Kubelet {
     const target = { kind: "Node", name: MACHINE };
     const binding = { metadata: { name, uid }, target };
     const { status } = await api.ask("POST", `${path}/binding`, binding);
-    // Deleted, or replaced by one of its name, before anybody ran it.
+    // The pod was deleted or replaced before it could be bound.
     if (status === 404 || status === 409) return;
     const pod = await this.#start(name, spec);
     let isReady: boolean | undefined;
@@ -122,7 +135,7 @@ export class Kubelet {
     return pod;
   }
 
-  /** A service has those endpoints that its controller calls ready. */
+  /** Publishes DNS records for the ready endpoints of each service. */
   async #publish(): Promise<void> {
     const slices = await this.#options.api.list(ENDPOINTS);
     const hosts = slices.flatMap(({ metadata, endpoints }) => {
@@ -142,20 +155,25 @@ export class Kubelet {
     await this.#options.dns.publish({ hosts });
   }
 
-  /** Those that run. */
+  /** The running pods, by name. */
   get pods(): ReadonlyMap<string, Pod> {
     return this.#pods;
   }
 
+  /** The total number of pods started so far. */
   get startsCount(): number {
     return this.#lives.size;
   }
 
-  /** Pods that ended by themselves, and are not started again. */
+  /**
+   * The names of the pods that exited without being stopped. They are not
+   * restarted.
+   */
   get crashed(): string[] {
     return [...this.#crashed];
   }
 
+  /** Prints the end of each pod's log. */
   tellLogs(): void {
     for (const { name, log } of this.#pods.values()) {
       const tail = log.split("\n").slice(-LOG_LINES).join("\n");
@@ -163,12 +181,14 @@ export class Kubelet {
     }
   }
 
+  /** Kills all pods and makes `run()` return. */
   stop(): void {
     this.#isStopped = true;
     for (const pod of this.#pods.values()) pod.kill();
   }
 }
 
+/** Returns the contents of /etc/resolv.conf for a pod. */
 export function resolvConf({ host }: NameServer): string {
   const search = `${ZONE} svc.cluster.local cluster.local`;
   return `nameserver ${host}\nsearch ${search}\noptions ndots:5\n`;

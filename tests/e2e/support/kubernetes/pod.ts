@@ -1,14 +1,14 @@
 /**
- * One pod as it is specified: volumes, environment, user and probes; and as a
- * kubelet runs it, in a network namespace. What a pod has and this cannot do is
- * an error.
+ * Runs one pod in a network namespace as a kubelet would, with the volumes,
+ * environment, user and probes of its spec. Unsupported fields of the spec fail
+ * the test.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { KubernetesObject } from "../../../support/kubernetes/chart.ts";
 import type { Image, Volume } from "./image.ts";
 
-/** The parts of a pod that need nobody to do anything here. */
+/** The fields of a pod spec that the simulation can safely ignore. */
 const WITHOUT_EFFECT = [
   "automountServiceAccountToken",
   "dnsPolicy",
@@ -27,23 +27,30 @@ const WITHOUT_EFFECT = [
 
 type Data = Readonly<Record<string, string>>;
 
+/** Options for `Pod.start()`. */
 export interface PodOptions {
   readonly name: string;
   readonly namespace: string;
   readonly address: string;
   readonly spec: KubernetesObject;
   readonly image: Image;
-  /** For its volumes; those of claims are kept. */
+  /**
+   * The directory that holds the volumes. Persistent volumes in it outlive the
+   * pod.
+   */
   readonly directory: string;
-  /** What a Secret or a ConfigMap has, as the API says it. */
+  /** Returns the `data` field of a Secret or ConfigMap. */
   readonly read: (
     kind: "secrets" | "configmaps",
     name: string,
   ) => Promise<Data>;
-  /** resolv.conf and hosts. */
+  /**
+   * Extra files to mount, such as /etc/hosts, by their path in the container.
+   */
   readonly files: Data;
 }
 
+/** A running pod with a single container. */
 export class Pod {
   readonly #options: PodOptions;
   readonly #child: Deno.ChildProcess;
@@ -52,6 +59,7 @@ export class Pod {
   #log = "";
   #hasEnded = false;
   #hasStarted = false;
+  /** The time of the last successful liveness probe. */
   #livedAtMs = 0;
 
   private constructor(options: PodOptions, child: Deno.ChildProcess) {
@@ -62,6 +70,7 @@ export class Pod {
     child.status.then(() => this.#hasEnded = true);
   }
 
+  /** Prepares the volumes and starts the container. */
   static async start(options: PodOptions): Promise<Pod> {
     const {
       containers,
@@ -73,8 +82,8 @@ export class Pod {
     const others = Object.keys(rest).filter((key) =>
       !WITHOUT_EFFECT.includes(key)
     );
-    assert.deepEqual(others, [], "what a pod here cannot have");
-    assert.equal(enableServiceLinks, false, "variables of services");
+    assert.deepEqual(others, [], "unsupported fields in the pod spec");
+    assert.equal(enableServiceLinks, false, "service links must be disabled");
     const [container] = containers;
     assert.ok(container.securityContext.readOnlyRootFilesystem);
     const env = environmentOf(container, options);
@@ -106,7 +115,10 @@ export class Pod {
     return this.#hasEnded;
   }
 
-  /** By its probes; one that a kubelet would kill is an error. */
+  /**
+   * Runs the probes and reports whether the pod is ready. Fails the test if a
+   * kubelet would kill the pod for failing its liveness probe.
+   */
   async isReady(): Promise<boolean> {
     const { startupProbe, livenessProbe, readinessProbe } = this.#container;
     if (this.#hasEnded) return false;
@@ -123,7 +135,10 @@ export class Pod {
     return await this.#probe(readinessProbe);
   }
 
-  /** SIGTERM; a pod that needs its whole grace period is an error. */
+  /**
+   * Stops the pod with SIGTERM. Fails the test unless it exits cleanly within
+   * its grace period.
+   */
   async stop(): Promise<void> {
     if (this.#hasEnded) return;
     const { terminationGracePeriodSeconds } = this.#options.spec;
@@ -135,11 +150,12 @@ export class Pod {
     const { code } = await this.#child.status;
     clearTimeout(timer);
     await this.#reading;
-    // Who has hardly begun has nothing to end in order.
+    // A pod that is still starting may not handle SIGTERM yet.
     if (!this.#hasStarted) return;
-    assert.equal(code, 0, `${this.name} at its end:\n${this.#log}`);
+    assert.equal(code, 0, `${this.name} did not exit cleanly:\n${this.#log}`);
   }
 
+  /** Kills the container if it is still running. */
   kill(): void {
     if (!this.#hasEnded) this.#child.kill("SIGKILL");
   }
@@ -182,7 +198,10 @@ function environmentOf(
   return { HOSTNAME: name, ...Object.fromEntries(pairs) };
 }
 
-/** As a kubelet makes them for the group that the pod names. */
+/**
+ * Creates the container's volumes, owned by the pod's `fsGroup`, and returns
+ * their mounts.
+ */
 async function mountsOf(
   container: KubernetesObject,
   volumes: readonly KubernetesObject[],
@@ -211,6 +230,7 @@ async function mountsOf(
   return mounts;
 }
 
+/** Writes the Secrets and ConfigMaps of a projected volume into `directory`. */
 async function project(
   { sources, defaultMode }: KubernetesObject,
   directory: string,

@@ -1,4 +1,7 @@
-/** Small requests that would hold the thread of an agent, or fill it with names. */
+/**
+ * Tests that small compressed requests that expand to megabytes cannot block an
+ * agent's event loop or exhaust its memory.
+ */
 import assert from "node:assert/strict";
 import {
   bytesField,
@@ -16,9 +19,13 @@ import {
 
 const MIB = 1024 * 1024;
 const GZIP: [string, string][] = [["grpc-encoding", "gzip"]];
-/** Processor time of the request, its handshake and the health checks; 30 ms is typical. */
+/**
+ * Maximum CPU time for one request, including its handshake and the concurrent
+ * health checks. 30 ms is typical.
+ */
 const CPU_MAX_MS = 200;
 
+/** Returns about `bytes` bytes that repeat `pattern`. */
 function filled(bytes: number, ...pattern: number[]): Uint8Array {
   const all = new Uint8Array(bytes - bytes % pattern.length);
   for (let at = 0; at < all.length; at += pattern.length) all.set(pattern, at);
@@ -27,56 +34,57 @@ function filled(bytes: number, ...pattern: number[]): Uint8Array {
 
 const REQUESTS: readonly [name: string, path: string, body: Uint8Array][] = [
   [
-    "a log name of a",
+    "a 15 MiB log name of letters",
     "/log.v1.Log/Consume",
     bytesField(10, filled(15 * MIB, 0x61)),
   ],
   [
-    "a log name of 0x01",
+    "a 7 MiB log name of control characters",
     "/log.v1.Log/Produce",
     bytesField(10, filled(7 * MIB, 1)),
   ],
   [
-    "a log name of €",
+    "a 7 MiB log name of multi-byte characters",
     "/log.v1.Log/Produce",
     bytesField(10, filled(7 * MIB, 0xe2, 0x82, 0xac)),
   ],
   [
-    "a service name",
+    "a 15 MiB health service name",
     "/grpc.health.v1.Health/Check",
     bytesField(1, filled(15 * MIB, 1)),
   ],
   [
-    "a symbol",
+    "a 15 MiB reflection symbol",
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
     bytesField(4, filled(15 * MIB, 0x61)),
   ],
   ["unknown fields", "/log.v1.Log/Produce", filled(8 * MIB, 0x98, 6, 1)],
   [
-    "records that are parted",
+    "records interleaved with unknown fields",
     "/log.v1.Log/Produce",
     filled(8 * MIB, 0x5a, 0, 0x98, 6, 1),
   ],
   ["empty records", "/log.v1.Log/Produce", filled(8 * MIB, 0x5a, 0)],
   [
-    "a name again and again",
+    "a repeated log name field",
     "/log.v1.Log/Produce",
     filled(8 * MIB, 0x52, 1, 0x61),
   ],
   [
-    "unknown fields of Admin",
+    "unknown fields in an Admin request",
     "/proglog.v1.Admin/GetStatus",
     filled(15 * MIB, 0x98, 6, 1),
   ],
 ];
 
-Deno.test("no small request of one without permissions keeps others waiting", async (t) => {
+Deno.test("compressed requests from an unauthorized client use little CPU time", async (t) => {
   await withVictim(async (victim) => {
     for (const [name, path, body] of REQUESTS) {
       await t.step(name, async () => {
         const compressed = message(gzipped(body), true);
         const costs: number[] = [];
-        // The first one may compile what it runs: the best of three.
+        // Take the best of three runs, because the first may include JIT
+        // compilation.
         for (let n = 0; n < 3; n++) {
           const { cpuMs } = await victim.under(async () => {
             const raw = await RawH2.connect(
@@ -93,11 +101,14 @@ Deno.test("no small request of one without permissions keeps others waiting", as
         console.log(
           `${name}: ${compressed.length} bytes, ${costs} ms`,
         );
-        assert.ok(Math.min(...costs) < CPU_MAX_MS, `cost ${costs} ms`);
+        assert.ok(
+          Math.min(...costs) < CPU_MAX_MS,
+          `used ${costs} ms of CPU time`,
+        );
       });
     }
 
-    await t.step("900 refused names leave nothing behind", async () => {
+    await t.step("900 rejected log names are not retained", async () => {
       const { residentMb, waitMs } = await victim.under(async () => {
         const raw = await RawH2.connect(victim.port, victim.identities.nobody);
         for (let n = 0; n < 900; n++) {

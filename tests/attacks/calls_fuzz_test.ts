@@ -1,7 +1,8 @@
 /**
- * Mutated calls of several identities on a real agent: it answers, refuses or
- * hangs up, and goes on. `ATTACK_SECONDS` and `TEST_SEED` set how long and
- * which.
+ * Fuzzes a real agent with mutated gRPC calls from authorized and unauthorized
+ * clients. The agent may respond, reject a call or close the connection, but
+ * must keep running. `ATTACK_SECONDS` sets the duration and `TEST_SEED` the
+ * seed.
  */
 import assert from "node:assert/strict";
 import type { Random } from "../../core/env.ts";
@@ -26,7 +27,10 @@ import {
 import { MEMORY_MAX_MB, pause, withVictim } from "./support/victim.ts";
 
 const SECONDS = Number(Deno.env.get("ATTACK_SECONDS") ?? 6);
-/** Of all our services; a node that is drained has less to say. */
+/**
+ * The methods to call. `Drain` is left out, because a drained node would reject
+ * calls before they reach their handlers.
+ */
 const PATHS = [
   ...[Log, Logs, Consumers, Admin, Backups]
     .flatMap(({ methods }) => methods)
@@ -44,6 +48,7 @@ function pick<T>(random: Random, all: readonly T[]): T {
   return all[randomBelow(random, all.length)]!;
 }
 
+/** Returns a protobuf message with random, possibly nested fields. */
 function request(random: Random, depth = 0): Uint8Array {
   const fields: Uint8Array[] = [];
   for (let n = randomBelow(random, 6); n > 0; n--) {
@@ -64,6 +69,10 @@ function request(random: Random, depth = 0): Uint8Array {
   return joined(fields);
 }
 
+/**
+ * Truncates `bytes` or overwrites one byte, with the given probability in
+ * percent.
+ */
 function mutate(random: Random, bytes: Uint8Array, chance: number): Uint8Array {
   if (bytes.length === 0 || randomBelow(random, 100) >= chance) return bytes;
   const changed = bytes.slice();
@@ -73,6 +82,7 @@ function mutate(random: Random, bytes: Uint8Array, chance: number): Uint8Array {
   return changed;
 }
 
+/** Returns the frames of a random number of calls, some of them corrupted. */
 function someCalls(random: Random): Uint8Array {
   const calls: Uint8Array[] = [];
   for (let n = 0; n <= randomBelow(random, 30); n++) {
@@ -89,7 +99,7 @@ function someCalls(random: Random): Uint8Array {
   return joined(calls);
 }
 
-Deno.test(`an agent outlives ${SECONDS} s of mutated calls, seed ${SEED}`, async () => {
+Deno.test(`an agent survives ${SECONDS} s of mutated calls (seed ${SEED})`, async () => {
   await withVictim(async (victim) => {
     const random = new SeededRandom(SEED);
     let count = 0;

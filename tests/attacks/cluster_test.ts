@@ -1,6 +1,7 @@
 /**
- * One certificate against three nodes at once: who may do nothing, and who asks
- * a follower for what the leader refuses, keep nobody else from writing.
+ * Tests that one client certificate cannot stop a three-node cluster from
+ * accepting writes, either with unauthorized requests to every node or with
+ * requests that followers forward and the leader rejects.
  */
 import assert from "node:assert/strict";
 import { createClient, RecordBuilder } from "../../net/client/mod.ts";
@@ -19,66 +20,75 @@ import { identitiesOf, pause } from "./support/victim.ts";
 
 const MIB = 1024 * 1024;
 const LASTS_MS = 4_000;
-/** 20 on a machine with eight times its load; it had been none in 30 s. */
+/**
+ * Minimum number of records acknowledged during an attack. A heavily loaded
+ * machine manages about 20, and a blocked cluster none.
+ */
 const RECORDS_MIN = 1;
 const GZIP: [string, string][] = [["grpc-encoding", "gzip"]];
 const HEALTH = "/grpc.health.v1.Health/Check";
 const TRANSFER = "/proglog.v1.Admin/TransferLeader";
 
-Deno.test("one certificate keeps no cluster from writing", (t) =>
+Deno.test("one hostile client cannot stop a cluster from accepting writes", (t) =>
   Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const ports = cluster.names.map((name) => cluster.agent(name).rpcPort);
     const write = writerTo(workspace, ports);
     await write.one();
 
-    await t.step("names of 15 MiB in 15 KB, to all three", async () => {
-      const name = bytesField(1, new Uint8Array(15 * MIB).fill(1));
-      const body = message(gzipped(name), true);
-      const { nobody } = identitiesOf(workspace);
-      const count = await write.during(ports.map((port) => async () => {
-        const raw = await RawH2.connect(port, nobody);
-        raw.call({
-          streamId: 1,
-          head: callHead(HEALTH, GZIP),
-          body,
-          end: "ended",
-        });
-        await raw.answered(1);
-        raw.close();
-      }));
-      assert.ok(count >= RECORDS_MIN, `${count} records in ${LASTS_MS} ms`);
-    });
+    await t.step(
+      "15 MiB names compressed to 15 KB, sent to all nodes",
+      async () => {
+        const name = bytesField(1, new Uint8Array(15 * MIB).fill(1));
+        const body = message(gzipped(name), true);
+        const { nobody } = identitiesOf(workspace);
+        const count = await write.during(ports.map((port) => async () => {
+          const raw = await RawH2.connect(port, nobody);
+          raw.call({
+            streamId: 1,
+            head: callHead(HEALTH, GZIP),
+            body,
+            end: "ended",
+          });
+          await raw.answered(1);
+          raw.close();
+        }));
+        assert.ok(count >= RECORDS_MIN, `${count} records in ${LASTS_MS} ms`);
+      },
+    );
 
-    await t.step("names of 60 KB, for followers to pass on", async () => {
-      const request = bytesField(2, new Uint8Array(60_000).fill(122));
-      const links = await Promise.all(ports.map((port) =>
-        dialGrpc({
-          host: "127.0.0.1",
-          port,
-          tls: identitiesOf(workspace).root,
-          clock: createClock(),
-          scheduler: createScheduler(),
-        })
-      ));
-      const count = await write.during(
-        links.map(({ client }) => () =>
-          refusal(client.unary(TRANSFER, request))
-        ),
-      );
-      for (const link of links) link.close();
-      assert.ok(count >= RECORDS_MIN, `${count} records in ${LASTS_MS} ms`);
-    });
+    await t.step(
+      "60 KB names that followers forward to the leader",
+      async () => {
+        const request = bytesField(2, new Uint8Array(60_000).fill(122));
+        const links = await Promise.all(ports.map((port) =>
+          dialGrpc({
+            host: "127.0.0.1",
+            port,
+            tls: identitiesOf(workspace).root,
+            clock: createClock(),
+            scheduler: createScheduler(),
+          })
+        ));
+        const count = await write.during(
+          links.map(({ client }) => () =>
+            refusal(client.unary(TRANSFER, request))
+          ),
+        );
+        for (const link of links) link.close();
+        assert.ok(count >= RECORDS_MIN, `${count} records in ${LASTS_MS} ms`);
+      },
+    );
     await write.close();
   }));
 
-/** Of whatever kind: what counts is what becomes of the others. */
+/** Asserts that a call fails. The kind of error is irrelevant to this test. */
 async function refusal(answer: Promise<unknown>): Promise<void> {
   await assert.rejects(answer);
   await pause(1);
 }
 
-/** One record after the other, by a client of all nodes. */
+/** Returns a writer that produces one record at a time to the cluster. */
 function writerTo(workspace: Workspace, ports: readonly number[]) {
   const client = createClient({
     addrs: ports.map((port) => `127.0.0.1:${port}`),
@@ -96,7 +106,10 @@ function writerTo(workspace: Workspace, ports: readonly number[]) {
   };
   return {
     one,
-    /** Repeats each attack all the while; how many records were acknowledged. */
+    /**
+     * Repeats each attack for the duration of the test while writing, and
+     * returns the number of acknowledged records.
+     */
     async during(attacks: readonly (() => Promise<unknown>)[]) {
       const endMs = performance.now() + LASTS_MS;
       const repeat = async (run: () => Promise<unknown>) => {
@@ -107,7 +120,7 @@ function writerTo(workspace: Workspace, ports: readonly number[]) {
       const [records = 0, ...shots] = await Promise.all(
         [one, ...attacks].map(repeat),
       );
-      console.log(`${records} records beside ${shots} attacks`);
+      console.log(`${records} records written during ${shots} attacks`);
       return records;
     },
     close: () => client.close(),

@@ -1,4 +1,8 @@
-/** Frames that are cheap for a client and work for a server: each has its end. */
+/**
+ * Tests HTTP/2 frame floods and protocol violations that are cheap for a client
+ * and expensive for a server. The agent must stay responsive and within its
+ * memory limit.
+ */
 import assert from "node:assert/strict";
 import { type End, field, frame, joined, RawH2 } from "./support/raw_h2.ts";
 import { callHead } from "./support/raw_h2.ts";
@@ -47,12 +51,12 @@ const FLOODS: readonly [name: string, bytes: Uint8Array, end: End["kind"]][] = [
   ["PRIORITY", times(60_000, frame(2, 0, 1, [0, 0, 0, 0, 16])), "goaway"],
   ["unknown frames", times(60_000, frame(0x77, 0, 1)), "goaway"],
   [
-    "a window that overflows",
+    "window overflow",
     times(2, frame(8, 0, 0, [127, 255, 255, 255])),
     "goaway",
   ],
   [
-    "a frame of 16 MiB",
+    "a 16 MiB frame",
     Uint8Array.of(255, 255, 255, 0, 0, 0, 0, 0, 1),
     "goaway",
   ],
@@ -60,7 +64,7 @@ const FLOODS: readonly [name: string, bytes: Uint8Array, end: End["kind"]][] = [
   ["PUSH_PROMISE", frame(5, 4, 1, [0, 0, 0, 2]), "goaway"],
   ["HPACK index 0", frame(1, 5, 1, [0x80]), "goaway"],
   [
-    "an HPACK number without end",
+    "an unterminated HPACK integer",
     frame(1, 5, 1, [127, ...new Array(20).fill(255)]),
     "goaway",
   ],
@@ -81,7 +85,7 @@ const FLOODS: readonly [name: string, bytes: Uint8Array, end: End["kind"]][] = [
   ],
 ];
 
-Deno.test("floods of frames end their connection, and nobody waits", async (t) => {
+Deno.test("HTTP/2 floods are cut off or absorbed without delaying other clients", async (t) => {
   await withVictim(async (victim) => {
     for (const [name, bytes, expected] of FLOODS) {
       await t.step(name, async () => {
@@ -94,7 +98,8 @@ Deno.test("floods of frames end their connection, and nobody waits", async (t) =
           const end = await raw.endWithin(
             expected === "open" ? 300 : WAIT_MAX_MS,
           );
-          // A socket that is closed with bytes unread may lose the GOAWAY.
+          // Accept a plain close too: closing a socket with unread data may
+          // discard the GOAWAY.
           const isOver = end.kind !== "open";
           assert.equal(isOver, expected !== "open", JSON.stringify(end));
           if (end.kind === "goaway") {

@@ -1,6 +1,6 @@
 /**
- * An outsider without the key takes all the streams that the gossip port has,
- * and says nothing on them.
+ * Tests that a client without the gossip key cannot keep nodes from joining by
+ * filling the gossip port with idle TCP connections.
  */
 import assert from "node:assert/strict";
 import net, { type Socket } from "node:net";
@@ -11,12 +11,12 @@ import { realEnvironment, TestNode } from "../support/gossip_env.ts";
 import { VirtualTime } from "../support/virtual_time.ts";
 
 const CONNECTIONS = 200;
-/** What the port takes of peers; the core would take some more. */
+/** Maximum number of inbound streams that the gossip listener keeps open. */
 const STREAMS_MAX = 96;
-/** Only detects a hang. */
+/** A long timeout that serves only to detect a hang. */
 const TIMEOUT_MS = 60_000;
 
-Deno.test("silent connections to the gossip port make room for each other and for who joins", async () => {
+Deno.test("the gossip listener evicts the oldest idle connections, so that a node can still join", async () => {
   const first = new TestNode({
     name: "first",
     timings: { ...TIMINGS_LAN, streamTimeoutMs: TIMEOUT_MS },
@@ -46,7 +46,8 @@ Deno.test("silent connections to the gossip port make room for each other and fo
     return open.length <= STREAMS_MAX && open[0] === CONNECTIONS - open.length;
   });
   const open = listOpen();
-  // The oldest went, one for each that came; the stream that joined is one of them.
+  // Each new connection, including that of the join, evicts only one old
+  // connection.
   assert.ok(open.length >= STREAMS_MAX - 5, `${open.length} are open`);
   for (const { socket } of silent) socket.destroy();
   await second.node.stop();

@@ -1,7 +1,7 @@
 /**
- * Packets of one who holds the gossip key, on real agents: single ones that are
- * made to end a node, and for a while mutated ones. `ATTACK_SECONDS` and
- * `TEST_SEED` set how long and which.
+ * Sends hostile gossip packets to a real agent: crafted packets encrypted with
+ * the gossip key, junk without the key, and randomly mutated packets.
+ * `ATTACK_SECONDS` sets the duration of the fuzzing and `TEST_SEED` its seed.
  */
 import assert from "node:assert/strict";
 import dgram from "node:dgram";
@@ -45,10 +45,10 @@ const NAME = "node1";
 /** The port of the test's own socket, which receives whatever the agent sends. */
 const OWN_PORT = await freePort();
 const JUNK_COUNT = 40_000;
-/** Notices a second that gossip writes at most. */
+/** Maximum number of log lines per second that junk packets may cause. */
 const JUNK_LINES_MAX = 25;
 
-/** Seals and sends what it is given. */
+/** Sends UDP packets to the gossip port of an agent. */
 class Stranger {
   readonly #socket = dgram.createSocket("udp4");
   readonly #cipher: Keyring;
@@ -62,11 +62,12 @@ class Stranger {
     this.#socket.bind(OWN_PORT, "127.0.0.1");
   }
 
-  /** As it is, without the key. */
+  /** Sends a packet unencrypted. */
   sendPlain(packet: Uint8Array): void {
     this.#socket.send(packet, this.#port, "127.0.0.1");
   }
 
+  /** Encrypts a message with the gossip key and sends it. */
   send(message: Uint8Array): void {
     const envelope = {
       label: new Uint8Array(0),
@@ -137,26 +138,29 @@ function alive(node: string, incarnation: number, port: number): Uint8Array {
 
 const PACKETS: readonly [name: string, message: Uint8Array][] = [
   [
-    "an expression that runs away",
+    "a tag filter with catastrophic backtracking",
     query({ filters: [tagFilter(".?".repeat(50) + "Z")] }),
   ],
   [
-    "a key query answered to port 0",
+    "a key query with reply port 0",
     query({ name: "_serf_list-keys", port: 0 }),
   ],
-  ["a leave at the last Lamport time", leave(NAME, LAMPORT_END)],
-  ["a query at the last Lamport time", query({ lamportTime: LAMPORT_END })],
+  ["a leave intent with the maximum Lamport time", leave(NAME, LAMPORT_END)],
   [
-    "left, with the last incarnation",
+    "a query with the maximum Lamport time",
+    query({ lamportTime: LAMPORT_END }),
+  ],
+  [
+    "a left message with the maximum incarnation",
     encodeCompound([leave(NAME, 1_000), left(NAME, U32_MAX)]),
   ],
   [
-    "alive elsewhere, with the last incarnation",
+    "an alive message for another address with the maximum incarnation",
     alive(NAME, U32_MAX, OWN_PORT),
   ],
 ];
 
-Deno.test("one gossip packet ends, hangs and removes nobody", async (t) => {
+Deno.test("hostile gossip packets do not crash, block or remove an agent", async (t) => {
   await withVictim(async (victim) => {
     const stranger = new Stranger(victim);
     for (const [name, message] of PACKETS) {
@@ -184,7 +188,7 @@ Deno.test("one gossip packet ends, hangs and removes nobody", async (t) => {
       assert.ok(seen.residentMb < MEMORY_MAX_MB, `${seen.residentMb} MB`);
       assert.ok(seen.waitMs < WAIT_MAX_MS, `a client waited ${seen.waitMs} ms`);
     });
-    await t.step("its member is there as before", async () => {
+    await t.step("the agent is still an alive member", async () => {
       const shown = await victim.workspace.run([
         "members",
         "--json",

@@ -1,6 +1,7 @@
 /**
- * HTTP/1.1 on an agent's port: thousands of connections, clients that are killed,
- * readers that stop. All the while gRPC is served.
+ * Stresses HTTP/1.1 on an agent's RPC port with thousands of connections,
+ * aborted requests and stalled readers. The agent must keep serving gRPC
+ * throughout.
  */
 import assert from "node:assert/strict";
 import tls, { type TLSSocket } from "node:tls";
@@ -38,7 +39,10 @@ function connect({ port, identities }: Victim): TLSSocket {
   return socket;
 }
 
-/** Resolves with the first bytes of the answer. */
+/**
+ * Sends a request on a new connection. Resolves to the status line of the
+ * response, or to "closed" if there is none.
+ */
 function ask(victim: Victim): Promise<string> {
   const socket = connect(victim);
   return new Promise((resolve) => {
@@ -51,6 +55,7 @@ function ask(victim: Victim): Promise<string> {
   });
 }
 
+/** Calls `run` `count` times, with up to 32 calls in flight. */
 async function inTurns(
   count: number,
   run: () => Promise<void>,
@@ -62,6 +67,7 @@ async function inTurns(
   await Promise.all(Array.from({ length: 32 }, worker));
 }
 
+/** Appends about 16 MB of records. */
 async function fill(victim: Victim): Promise<void> {
   const link = await victim.dial(victim.identities.root);
   const builder = new RecordBuilder();
@@ -79,7 +85,7 @@ async function fill(victim: Victim): Promise<void> {
   link.close();
 }
 
-Deno.test("HTTP/1.1 survives 5,000 connects, 300 killed clients and 100 readers that stop", async (t) => {
+Deno.test("HTTP/1.1 survives 5,000 connections, 300 aborted requests and 100 stalled readers", async (t) => {
   await withVictim(async (victim) => {
     await t.step("5,000 connects", async () => {
       const answers = new Map<string, number>();
@@ -93,7 +99,7 @@ Deno.test("HTTP/1.1 survives 5,000 connects, 300 killed clients and 100 readers 
       assert.ok(residentMb < MEMORY_MAX_MB, `${residentMb} MB`);
       assert.ok(waitMs < WAIT_MAX_MS, `${waitMs} ms`);
     });
-    await t.step("300 clients killed within their request", async () => {
+    await t.step("300 requests aborted midway", async () => {
       const random = new SeededRandom(SEED);
       await victim.under(() =>
         inTurns(300, async () => {
@@ -106,7 +112,7 @@ Deno.test("HTTP/1.1 survives 5,000 connects, 300 killed clients and 100 readers 
       );
       assert.equal(await ask(victim), "HTTP/1.1 200 OK");
     });
-    await t.step("100 readers that stop", async () => {
+    await t.step("100 stalled readers", async () => {
       await fill(victim);
       const readers = Array.from({ length: 100 }, () => connect(victim));
       const { residentMb } = await victim.under(async () => {

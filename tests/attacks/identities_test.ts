@@ -1,6 +1,6 @@
 /**
- * Who somebody is, and what that permits: certificates that are not right, names
- * that are made to look like others, and every call of every identity.
+ * Tests authentication and authorization: invalid certificates, names that
+ * imitate another subject, and the permissions of each subject for each call.
  */
 import assert from "node:assert/strict";
 import { create, toBinary } from "@bufbuild/protobuf";
@@ -33,28 +33,28 @@ g, carol, writers
 p, writers, default, produce
 `;
 
-/** Signed by whom and how; none of them may open a connection. */
+/** Invalid certificates, none of which may open a connection. */
 const REFUSED: Record<string, (target: Target) => TlsMaterial> = {
-  "signed by itself": ({ sign, certificates }) => {
+  "that is self-signed": ({ sign, certificates }) => {
     const own = selfSigned("root");
     return { ...sign({}), ...own, ca: certificates.server.ca };
   },
-  "of another authority": ({ sign }) => sign({}, authority("other CA")),
-  "of another authority with the same name": ({ sign }) =>
+  "from another CA": ({ sign }) => sign({}, authority("other CA")),
+  "from another CA with the same name": ({ sign }) =>
     sign({}, authority("proglog CA")),
   expired: ({ sign }) =>
     sign({
       notBeforeMs: Date.now() - 2 * DAY_MS,
       notAfterMs: Date.now() - DAY_MS,
     }),
-  "of tomorrow": ({ sign }) =>
+  "that is not yet valid": ({ sign }) =>
     sign({
       notBeforeMs: Date.now() + DAY_MS,
       notAfterMs: Date.now() + 2 * DAY_MS,
     }),
-  "for servers": ({ sign }) =>
+  "for server authentication only": ({ sign }) =>
     sign({ use: { kind: "leaf", server: true, client: false } }),
-  "for nothing": ({ sign }) =>
+  "for neither clients nor servers": ({ sign }) =>
     sign({ use: { kind: "leaf", server: false, client: false } }),
   "signed by a client's key": ({ sign, certificates }) => {
     const { cert, key } = certificates.nobody;
@@ -64,7 +64,7 @@ const REFUSED: Record<string, (target: Target) => TlsMaterial> = {
     });
     return { ...made, cert: `${made.cert}${cert}` };
   },
-  "signed by an intermediate that the authority does not allow": ({ sign }) => {
+  "signed by an intermediate that the CA does not allow": ({ sign }) => {
     const own = { commonName: "between", use: { kind: "authority" } } as const;
     const { cert, key } = sign(own);
     const made = sign({}, {
@@ -73,8 +73,7 @@ const REFUSED: Record<string, (target: Target) => TlsMaterial> = {
     });
     return { ...made, cert: `${made.cert}${cert}` };
   },
-  "an authority's own, as a client's": ({ sign }) =>
-    sign({ use: { kind: "authority" } }),
+  "that belongs to a CA": ({ sign }) => sign({ use: { kind: "authority" } }),
 };
 
 function authority(commonName: string) {
@@ -100,7 +99,9 @@ function selfSigned(commonName: string) {
   return { cert: made.certificatePem, key: made.keyPem };
 }
 
-/** Good certificates with names that are not "root", however they look. */
+/**
+ * Common names that resemble a privileged subject or could be misparsed as one.
+ */
 const LOOKALIKES: readonly string[] = [
   "ROOT",
   "rооt", // with Cyrillic letters
@@ -119,10 +120,13 @@ const LOOKALIKES: readonly string[] = [
   "a".repeat(64),
 ];
 
-/** Who has such a name gets no connection at all. */
+/**
+ * Reports whether a name has invisible characters, for which the agent rejects
+ * the connection.
+ */
 const isUnseen = (name: string) => /[\p{Cc}\p{Cf}]|^ /u.test(name);
 
-/** A letter for each identity that may; all others are denied. */
+/** The subjects under test, by the letter that stands for them in `CALLS`. */
 const IDENTITIES: Record<string, string> = {
   r: "root",
   a: "alice",
@@ -138,7 +142,7 @@ const LOG = "/log.v1.Log";
 const ADMIN = "/proglog.v1.Admin";
 const ORDERS = bytesField(10, text("orders-1"));
 
-/** That changes nothing. */
+/** Encodes a dry-run request that sets a label on the default log. */
 function alter(label: string): Uint8Array {
   return toBinary(
     AlterLogRequestSchema,
@@ -150,6 +154,10 @@ function alter(label: string): Uint8Array {
   );
 }
 
+/**
+ * The calls to make, each with the letters of the subjects that are allowed to
+ * make it.
+ */
 const CALLS: readonly [path: string, request: Uint8Array, may: string][] = [
   [PRODUCE, RECORD, "rac"],
   [`${LOG}/ProduceStream`, RECORD, "rac"],
@@ -168,7 +176,7 @@ const CALLS: readonly [path: string, request: Uint8Array, may: string][] = [
   ["/proglog.v1.Logs/Alter", alter("team"), "roO"],
   ["/proglog.v1.Logs/Alter", alter("copy.of"), "racoO"],
   ["/proglog.v1.Logs/Alter", alter("stream.closed"), "racoO"],
-  // They end a log.
+  // These labels make a log expire, so they require the admin permission.
   ["/proglog.v1.Logs/Alter", alter("stream.ends-ms"), "roO"],
   ["/proglog.v1.Logs/Alter", alter("stream.ttl"), "roO"],
   ["/grpc.health.v1.Health/Check", text(""), EVERYBODY],
@@ -179,17 +187,17 @@ const CALLS: readonly [path: string, request: Uint8Array, may: string][] = [
   ],
 ];
 
-Deno.test("an agent believes no certificate that is not right, and permits what the policy says", async (t) => {
+Deno.test("an agent rejects invalid certificates and enforces its policy", async (t) => {
   await withTarget(async (target) => {
     for (const [name, make] of Object.entries(REFUSED)) {
-      await t.step(`a certificate ${name} is refused`, async () => {
+      await t.step(`a certificate ${name} is rejected`, async () => {
         await assert.rejects(target.dial(make(target)), (error: Error) => {
           assert.match(`${Reflect.get(error, "code")}`, /unauth|unavailable/);
           return true;
         });
       });
     }
-    await t.step("names that look like root are not root", async () => {
+    await t.step("lookalike names get no permissions", async () => {
       await Promise.all(LOOKALIKES.map(async (commonName) => {
         const status = await target.dial(target.sign({ commonName })).then(
           (link) =>
@@ -202,7 +210,7 @@ Deno.test("an agent believes no certificate that is not right, and permits what 
         assert.equal(status, wanted, JSON.stringify(commonName));
       }));
     });
-    await t.step("a client speaks for itself only", async () => {
+    await t.step("a client cannot act on behalf of another", async () => {
       const metadata = Metadata.of({ "proglog-on-behalf-of": "root" });
       metadata.set("proglog-forwarded", "1");
       const { nobody, root } = target.certificates;
@@ -214,16 +222,23 @@ Deno.test("an agent believes no certificate that is not right, and permits what 
       assert.deepEqual(statuses, ["PERMISSION_DENIED", "OK"]);
     });
     for (const [letter, commonName] of Object.entries(IDENTITIES)) {
-      await t.step(`${commonName} may do what the policy says`, async () => {
-        const link = await target.dial(target.sign({ commonName }));
-        await Promise.all(CALLS.map(async ([path, request, may]) => {
-          const status = await statusOf(link, { path, request });
-          const isPermitted = status !== "PERMISSION_DENIED";
-          assert.equal(isPermitted, may.includes(letter), `${path}: ${status}`);
-          assert.notEqual(status, "INTERNAL", path);
-        }));
-        link.close();
-      });
+      await t.step(
+        `${commonName} has exactly the policy's permissions`,
+        async () => {
+          const link = await target.dial(target.sign({ commonName }));
+          await Promise.all(CALLS.map(async ([path, request, may]) => {
+            const status = await statusOf(link, { path, request });
+            const isPermitted = status !== "PERMISSION_DENIED";
+            assert.equal(
+              isPermitted,
+              may.includes(letter),
+              `${path}: ${status}`,
+            );
+            assert.notEqual(status, "INTERNAL", path);
+          }));
+          link.close();
+        },
+      );
     }
   }, POLICY);
 });
@@ -234,7 +249,10 @@ interface Call {
   readonly metadata?: Metadata;
 }
 
-/** Of a call of any kind with one request. */
+/**
+ * Makes a call with a single request message and returns the name of its gRPC
+ * status.
+ */
 async function statusOf(
   { client }: GrpcLink,
   { path, request = RECORD, metadata = new Metadata() }: Call,

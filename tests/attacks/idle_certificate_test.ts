@@ -1,16 +1,16 @@
 /**
- * One who has a certificate, and nothing to say on as many connections as one
- * subject may have (net/transport/admission.ts).
+ * Tests an agent's memory use when one authenticated client opens as many idle
+ * connections as a subject may have.
  */
 import assert from "node:assert/strict";
 import { RawH2 } from "./support/raw_h2.ts";
 import { MEMORY_MAX_MB, pause, withVictim } from "./support/victim.ts";
 
-/** 2,436 of them stay. */
+/** Slightly more than the limit of 2,436 connections for one subject. */
 const CONNECTIONS = 2_500;
 const AT_ONCE = 25;
 
-Deno.test(`an agent holds less than ${MEMORY_MAX_MB} MB under all the idle connections of one certificate`, () =>
+Deno.test(`an agent stays below ${MEMORY_MAX_MB} MB with the maximum number of idle connections from one certificate`, () =>
   withVictim(async (victim) => {
     const { port, identities } = victim;
     const open: RawH2[] = [];

@@ -1,6 +1,7 @@
 /**
- * Streams on which nothing moves, as many as there are places on some connections:
- * of one who may read a quiet log, and of one who lets no answer out.
+ * Tests an agent's memory use with the maximum number of idle HTTP/2 streams:
+ * streams that wait on an idle log, and streams whose responses the client
+ * blocks through flow control.
  */
 import assert from "node:assert/strict";
 import {
@@ -14,12 +15,15 @@ import {
 } from "./support/raw_h2.ts";
 import { MEMORY_MAX_MB, pause, withVictim } from "./support/victim.ts";
 
-/** More than have places, so that each one that can be held is held. */
+/** Enough connections to exceed the agent's limit on open streams. */
 const CONNECTIONS = 30;
 const STREAMS_EACH = 4_096;
 const AT_ONCE = 512;
 
-/** INITIAL_WINDOW_SIZE 0: no answer is let out. */
+/**
+ * A SETTINGS payload that sets INITIAL_WINDOW_SIZE to 0, which blocks all
+ * response data.
+ */
 const WINDOW_0 = Uint8Array.of(0, 4, 0, 0, 0, 0);
 
 interface Call {
@@ -31,7 +35,7 @@ const CONSUME: Call = {
   head: callHead("/log.v1.Log/ConsumeStream"),
   body: message(numberField(11, 1_024)),
 };
-/** Over HTTP. */
+/** A subscription to server-sent events. */
 const EVENTS: Call = {
   head: httpHead("GET", "/v1/stream/default?offset=now&live=sse"),
   body: new Uint8Array(0),
@@ -73,7 +77,7 @@ for (
   const [name, call] of Object.entries({ CONSUME, WATCH, EVENTS, JSON_RECORDS })
 ) {
   const count = CONNECTIONS * STREAMS_EACH;
-  Deno.test(`an agent holds less than ${MEMORY_MAX_MB} MB under ${count} streams that wait: ${name}`, () =>
+  Deno.test(`an agent stays below ${MEMORY_MAX_MB} MB with ${count} idle streams: ${name}`, () =>
     withVictim(async (victim) => {
       const open: RawH2[] = [];
       const { residentMb } = await victim.under(async () => {
@@ -90,7 +94,7 @@ for (
     }));
 }
 
-Deno.test("who lets no answer out loses connections, however small the answers are", () =>
+Deno.test("an agent closes connections that block their responses, even small ones", () =>
   withVictim(async (victim) => {
     const { port, identities } = victim;
     const open: RawH2[] = [];

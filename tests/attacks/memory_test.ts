@@ -1,4 +1,7 @@
-/** Any certificate, and what it can make an agent hold. */
+/**
+ * Tests that an authenticated client cannot exhaust an agent's memory with
+ * compression bombs, unfinished requests or unread responses.
+ */
 import assert from "node:assert/strict";
 import {
   bytesField,
@@ -21,7 +24,10 @@ import {
 
 const MIB = 1024 * 1024;
 const GZIP: [string, string][] = [["grpc-encoding", "gzip"]];
-/** INITIAL_WINDOW_SIZE 0: no answer is let out. */
+/**
+ * A SETTINGS payload that sets INITIAL_WINDOW_SIZE to 0, which blocks all
+ * response data.
+ */
 const WINDOW_0 = Uint8Array.of(0, 4, 0, 0, 0, 0);
 const PRODUCE = "/log.v1.Log/Produce";
 const REFLECT = "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo";
@@ -31,7 +37,10 @@ interface Attack {
   readonly run: (victim: Victim) => Promise<RawH2>;
 }
 
-/** Unknown fields that become so many bytes. */
+/**
+ * Returns a compressed gRPC message that expands to an unknown field of `bytes`
+ * bytes.
+ */
 function bomb(bytes: number): Uint8Array {
   const zeros = bytesField(99, new Uint8Array(bytes));
   return message(
@@ -42,7 +51,7 @@ function bomb(bytes: number): Uint8Array {
 
 const ATTACKS: readonly Attack[] = [
   {
-    name: "1,000 calls of a gzip message each, never ended",
+    name: "1,000 unfinished calls with a gzip bomb each",
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.nobody);
       const body = bomb(8 * MIB);
@@ -54,7 +63,7 @@ const ATTACKS: readonly Attack[] = [
     },
   },
   {
-    name: "300 calls of a gzip message each, ended",
+    name: "300 finished calls with a gzip bomb each",
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.nobody, WINDOW_0);
       const body = bomb(8 * MIB);
@@ -66,7 +75,7 @@ const ATTACKS: readonly Attack[] = [
     },
   },
   {
-    name: "one call of 500 gzip messages, no answer let out",
+    name: "500 gzip messages in one call with blocked responses",
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.nobody, WINDOW_0);
       const body = bomb(60_000);
@@ -107,7 +116,7 @@ const ATTACKS: readonly Attack[] = [
     },
   },
   {
-    name: "1,000 calls of Consume, no answer let out",
+    name: "1,000 Consume calls with blocked responses",
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.root, WINDOW_0);
       const body = message(
@@ -121,7 +130,7 @@ const ATTACKS: readonly Attack[] = [
     },
   },
   {
-    name: "1,000 calls of ConsumeStream, no answer let out",
+    name: "1,000 ConsumeStream calls with blocked responses",
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.root, WINDOW_0);
       const body = message(
@@ -135,7 +144,7 @@ const ATTACKS: readonly Attack[] = [
     },
   },
   {
-    name: "1,000 calls with 60 KB of header fields each, never ended",
+    name: "1,000 unfinished calls with 60 KB of headers each",
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.nobody);
       const fields = Array.from(
@@ -157,7 +166,7 @@ const ATTACKS: readonly Attack[] = [
     },
   },
   {
-    name: "300 bodies of HTTP in gzip, that become 8 MiB or too much",
+    name: "300 gzip HTTP bodies that expand to 8 or 200 MiB",
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.nobody, WINDOW_0);
       const bodies = [8 * MIB, 200 * MIB]
@@ -178,13 +187,16 @@ const ATTACKS: readonly Attack[] = [
   },
 ];
 
-/** What one leaves behind counts for the next one, too. */
+/**
+ * The number of attacks per agent. Sharing an agent exposes memory that the
+ * previous attack left behind.
+ */
 const PER_AGENT = 2;
 
 for (let n = 0; n < ATTACKS.length; n += PER_AGENT) {
   const attacks = ATTACKS.slice(n, n + PER_AGENT);
   const names = attacks.map(({ name }) => name).join(", then ");
-  Deno.test(`an agent holds less than ${MEMORY_MAX_MB} MB under ${names}`, async (t) => {
+  Deno.test(`an agent stays below ${MEMORY_MAX_MB} MB under ${names}`, async (t) => {
     await withVictim(async (victim) => {
       const link = await victim.dial(victim.identities.root);
       const record = bytesField(11, bytesField(1, new Uint8Array(MIB)));

@@ -1,6 +1,7 @@
 /**
- * Strangers use up all files that the process may have open. This runtime then
- * stops accepting for good; the port must come back when the strangers are gone.
+ * Tests recovery from file descriptor exhaustion. Deno stops accepting
+ * connections permanently when it runs out of descriptors, so the listener must
+ * reopen its port once the flood is over.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -14,7 +15,7 @@ const CONNECTIONS = 200;
 const WATCH_MS = 700;
 const BACK_MS_MAX = 30_000;
 
-Deno.test("a port that died of too many files is opened anew", async () => {
+Deno.test("a listener recovers after running out of file descriptors", async () => {
   const run =
     `"${Deno.execPath()}" run -A --no-check "${SERVER}" insecure ${WATCH_MS}`;
   const child = new Deno.Command("sh", {
@@ -30,7 +31,9 @@ Deno.test("a port that died of too many files is opened anew", async () => {
   for (const socket of strangers) socket.destroy();
   const startedMs = performance.now();
   await untilServed(port, startedMs + BACK_MS_MAX);
-  console.log(`back after ${(performance.now() - startedMs).toFixed()} ms`);
+  console.log(
+    `recovered after ${(performance.now() - startedMs).toFixed()} ms`,
+  );
   child.kill("SIGKILL");
   await child.status;
   await reader.cancel();

@@ -1,7 +1,7 @@
 /**
- * Another user of the machine puts programs where the self-extracting executable
- * keeps its own. The runtime is a script here, so that nothing takes long. Needs
- * root, to be other users.
+ * Tests that the self-extracting executable never runs files that another local
+ * user has planted in its cache. A shell script replaces the runtime to keep
+ * the tests fast. Requires root, to switch users.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -15,6 +15,7 @@ const text = (value: string) => new TextEncoder().encode(value);
 const GENUINE = text('#!/bin/sh\necho "genuine as $(id -u)"\n');
 const PLANTED = '#!/bin/sh\necho "planted as $(id -u)"\n';
 
+/** An executable and the temporary directory that contains it. */
 interface Place {
   readonly root: string;
   readonly executable: string;
@@ -25,6 +26,7 @@ interface Start {
   readonly env: Record<string, string>;
 }
 
+/** Registers a test that runs with a new executable. */
 function attack(name: string, run: (place: Place) => void): void {
   testWith(allOf(LINUX, ROOT_USER), name, () => inPlace(run));
 }
@@ -60,7 +62,10 @@ function directory(path: string, { uid, mode }: { uid: number; mode: number }) {
   return path;
 }
 
-/** Both files, in a cache directory with the name that every copy knows. */
+/**
+ * Plants a fake runtime and program, owned by the attacker, under the
+ * executable's predictable cache key.
+ */
 function plant(place: Place, cache: string, mode = 0o755): void {
   const key = keyOf(place);
   const at = directory(join(cache, key), { uid: ATTACKER, mode });
@@ -72,12 +77,12 @@ function plant(place: Place, cache: string, mode = 0o755): void {
 
 function keyOf(place: Place): string {
   const script = Deno.readTextFileSync(place.executable);
-  return /^key=(.+)$/m.exec(script)?.[1] ?? assert.fail("there is no key");
+  return /^key=(.+)$/m.exec(script)?.[1] ?? assert.fail("no cache key found");
 }
 
 for (const uid of [VICTIM, ROOT]) {
   attack(
-    `what another user planted in a shared cache is not run by ${uid}`,
+    `user ${uid} does not run files that another user planted in a shared cache`,
     (place) => {
       const cache = directory(join(place.root, "shared"), {
         uid: ROOT,
@@ -91,7 +96,7 @@ for (const uid of [VICTIM, ROOT]) {
   );
 }
 
-attack("a shared cache serves who made a directory in it first", (place) => {
+attack("only the first user can use a shared cache", (place) => {
   const cache = directory(join(place.root, "shared"), {
     uid: ROOT,
     mode: 0o1777,
@@ -103,7 +108,7 @@ attack("a shared cache serves who made a directory in it first", (place) => {
   assert.equal(start(place, { uid: ROOT, env }).code, 1);
 });
 
-attack("root runs nothing out of the home of another user", (place) => {
+attack("root does not run files from another user's home", (place) => {
   const home = directory(join(place.root, "home"), {
     uid: ATTACKER,
     mode: 0o755,
@@ -120,7 +125,7 @@ attack("root runs nothing out of the home of another user", (place) => {
 });
 
 attack(
-  "a directory above the cache that others can change is refused",
+  "a cache inside a world-writable directory is rejected",
   (place) => {
     const loose = directory(join(place.root, "loose"), {
       uid: ROOT,
@@ -133,7 +138,7 @@ attack(
   },
 );
 
-attack("files of another user in our own directory are replaced", (place) => {
+attack("another user's files in the cache are replaced", (place) => {
   const cache = directory(join(place.root, "cache"), {
     uid: VICTIM,
     mode: 0o700,

@@ -1,7 +1,7 @@
 /**
- * An outsider without certificate opens more connections than an agent takes, says
- * nothing on them, or no more than the beginning, and renews them: clients and a new
- * node get in all the while, and neither memory nor the log grows with it.
+ * Floods an agent with more unauthenticated connections than it accepts, and
+ * reopens each one that it closes. Clients and a joining node must still be
+ * served, and memory use and log volume must stay bounded.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -17,23 +17,25 @@ import { MEMORY_MAX_MB, Victim } from "./support/victim.ts";
 const HERE = import.meta.dirname ?? ".";
 const GET_SERVERS = "/log.v1.Log/GetServers";
 const CONNECTIONS = 10_050;
-/** And until the new node is in. */
+/**
+ * Minimum duration of the flood. It also lasts until the new node has joined.
+ */
 const SECONDS_MIN = 8;
 /**
- * How long a client waits that has the machine for itself: what the agent
- * computes from its connect to its answer. The first one comes in the middle of
- * ten thousand arrivals, and takes 0.7 s.
+ * Maximum CPU time that the agent may use between a client's connect and its
+ * response, which approximates the latency on an idle machine. The first call
+ * competes with ten thousand new connections and takes about 0.7 s.
  */
 const CALL_MS_MAX = 3_000;
-/** For a machine that others keep busy as well. */
+/** A generous timeout that allows for a busy machine. */
 const CONNECT_TIMEOUT_MS = 20_000;
 const LOG_LINES_A_SECOND_MAX = 30;
 
 for (
   const [name, words] of [
-    ["silent connections close the port for nobody", "nothing"],
-    ["handshakes that only begin close the port for nobody", "hello"],
-    ["connections full of noise close the port for nobody", "noise"],
+    ["a flood of idle connections does not lock out clients", "nothing"],
+    ["a flood of partial handshakes does not lock out clients", "hello"],
+    ["a flood of random bytes does not lock out clients", "noise"],
   ] as const
 ) testWith(allOf(LINUX, python()), name, () => endure(words));
 
@@ -65,7 +67,7 @@ function endure(words: string): Promise<void> {
     console.log(
       `memory ${beforeMb.toFixed()} -> at most ${residentMb.toFixed()} MB; ` +
         `calls cost ${tookMs} ms; ` +
-        `${renewed} connections renewed, ${lines} log lines`,
+        `${renewed} connections reopened, ${lines} log lines`,
     );
     assert.ok(Math.max(...tookMs) < CALL_MS_MAX, tookMs.join(" "));
     assert.ok(residentMb < MEMORY_MAX_MB, `${residentMb} MB`);
@@ -73,6 +75,7 @@ function endure(words: string): Promise<void> {
   });
 }
 
+/** Starts the flood. `payload` selects what each connection sends. */
 function outsiders(port: number, words: string) {
   const child = new Deno.Command(PYTHON, {
     args: [
@@ -87,7 +90,9 @@ function outsiders(port: number, words: string) {
   const lines = linesOf(child.stdout);
   return {
     ready: lines.next(),
-    /** Answers how many connections it has renewed. */
+    /**
+     * Stops the flood and returns the number of connections that were reopened.
+     */
     async end(): Promise<number> {
       await child.stdin.close();
       const { value } = await lines.next();
@@ -108,7 +113,7 @@ async function* linesOf(
   }
 }
 
-/** On a connection of its own. */
+/** Calls `GetServers` on a new connection and returns the number of servers. */
 async function serversOf({ port, identities }: Victim): Promise<number> {
   const link = await dialGrpc({
     host: "127.0.0.1",

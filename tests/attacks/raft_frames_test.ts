@@ -1,7 +1,8 @@
 /**
- * The protocol between nodes, spoken by who is no node: without a peer
- * certificate there is no word, and with one no frame ends the agent or moves
- * its term, not even a vote of a term that has no successor.
+ * Sends Raft transport frames to an agent from a client that is not a cluster
+ * member. Without a peer certificate, the client gets no response. With one, no
+ * frame may crash the agent or change its term, not even a vote request with
+ * the maximum term.
  */
 import assert from "node:assert/strict";
 import type { Socket } from "node:net";
@@ -21,7 +22,7 @@ import { type Target, withTarget } from "./support/target.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const KIB = 1024;
-/** A connection that is still open after so long was not refused. */
+/** How long the agent may take to close a connection that it rejects. */
 const ENDED_WITHIN_MS = 5_000;
 
 function hello(to: string, changes: { from?: string; clusterId?: string }) {
@@ -39,6 +40,7 @@ function hello(to: string, changes: { from?: string; clusterId?: string }) {
   );
 }
 
+/** Encodes a frame header without its payload. */
 function raw(sizeBytes: number, kind: number): Uint8Array {
   const header = new Uint8Array(5);
   new DataView(header.buffer).setUint32(0, sizeBytes);
@@ -63,11 +65,14 @@ function vote(to: string, changes: Partial<VoteRequest>): Uint8Array {
 
 const end = (...bytes: number[]) => encodeFrame("end", Uint8Array.from(bytes));
 
-/** What ends the connection, by the id of the node that is attacked. */
+/**
+ * Frame sequences that must close the connection. Each function receives the ID
+ * of the target node.
+ */
 const REFUSED: Record<string, (id: string) => Uint8Array[]> = {
-  "another node's hello": () => [hello("somebody-else", {})],
-  "a hello of itself": (id) => [hello(id, { from: id })],
-  "a hello of another cluster": (id) => [hello(id, { clusterId: "other" })],
+  "a hello for another node": () => [hello("somebody-else", {})],
+  "a hello from the target's own ID": (id) => [hello(id, { from: id })],
+  "a hello from another cluster": (id) => [hello(id, { clusterId: "other" })],
   "a message before the hello": () => [end(1, 1)],
   "a second hello": (id) => [hello(id, {}), hello(id, {})],
   "an unknown frame": (id) => [hello(id, {}), raw(0, 99)],
@@ -77,52 +82,54 @@ const REFUSED: Record<string, (id: string) => Uint8Array[]> = {
   ) => [hello(id, {}), raw(256 * KIB + 1, 5)],
   "a hello of 1 MiB": () => [raw(KIB * KIB, 1)],
   "an empty message": (id) => [hello(id, {}), encodeFrame("end", NO_BYTES)],
-  "a message of another version": (id) => [hello(id, {}), end(99, 1, 0, 0)],
-  "a message in another's name": (
+  "a message with an unknown version": (
+    id,
+  ) => [hello(id, {}), end(99, 1, 0, 0)],
+  "a message with a forged sender": (
     id,
   ) => [hello(id, {}), vote(id, { from: "other" })],
-  "a vote of the last term": (id) => [
+  "a vote request with the maximum term": (id) => [
     hello(id, {}),
     vote(id, { term: term(Number.MAX_SAFE_INTEGER - 1) }),
   ],
 };
 
-/** Read, and of no effect. */
+/** Frame sequences that the agent must read and ignore. */
 const IGNORED: Record<string, (id: string) => Uint8Array[]> = {
-  "a vote of the next terms": (id) => [hello(id, {}), vote(id, {})],
-  "a vote of a term far ahead": (id) => [
+  "a vote request with a higher term": (id) => [hello(id, {}), vote(id, {})],
+  "a vote request with a much higher term": (id) => [
     hello(id, {}),
     vote(id, { term: term(2 ** 40) }),
   ],
-  "a vote for a group that is not there": (
+  "a vote request for an unknown group": (
     id,
   ) => [hello(id, {}), vote(id, { group: "../../x" })],
-  "a message of a kind of a later version": (
+  "a message of an unknown kind": (
     id,
   ) => [hello(id, {}), end(3, 99, 0, 0)],
-  "a vote for another node": (id) => [hello(id, {}), vote("other", {})],
+  "a vote request for another node": (id) => [hello(id, {}), vote("other", {})],
   "2,000 pings": (id) => [
     hello(id, {}),
     ...Array.from({ length: 2_000 }, () => encodeFrame("ping", NO_BYTES)),
   ],
 };
 
-Deno.test("no frame of a stranger ends a node or moves its term", async (t) => {
+Deno.test("frames from a non-member neither crash a node nor change its term", async (t) => {
   await withTarget(async (target) => {
     const { nodeId, term: termBefore } = await target.status();
     const { peer, root } = target.certificates;
-    await t.step("a client's certificate gets no word", async () => {
+    await t.step("a client certificate gets no response", async () => {
       const socket = await speak(target, root, [hello(nodeId, {})]);
       assert.equal(await endOf(socket), "");
     });
     for (const [name, frames] of Object.entries(REFUSED)) {
-      await t.step(`${name} ends the connection`, async () => {
+      await t.step(`${name} closes the connection`, async () => {
         const socket = await speak(target, peer, frames(nodeId));
         await endOf(socket);
       });
     }
     for (const [name, frames] of Object.entries(IGNORED)) {
-      await t.step(`${name} does nothing`, async () => {
+      await t.step(`${name} has no effect`, async () => {
         const pong = [...frames(nodeId), encodeFrame("ping", NO_BYTES)];
         const socket = await speak(target, peer, pong);
         await heard(socket, "pong");
@@ -151,13 +158,15 @@ async function speak(
   return socket;
 }
 
-/** What the agent said before it ended the connection, which it must. */
+/**
+ * Waits for the agent to close the connection, and returns what it sent before.
+ */
 function endOf(socket: Socket): Promise<string> {
   return new Promise((resolve, reject) => {
     let said = "";
     const id = setTimeout(() => {
       socket.destroy();
-      reject(new Error(`still open after ${said}`));
+      reject(new Error(`still open after receiving ${said}`));
     }, ENDED_WITHIN_MS);
     socket.on("data", (chunk) => said += chunk);
     socket.on("close", () => {
@@ -167,12 +176,13 @@ function endOf(socket: Socket): Promise<string> {
   });
 }
 
+/** Waits for an empty frame of the given kind. */
 function heard(socket: Socket, kind: FrameKind): Promise<void> {
   const wanted = encodeFrame(kind, NO_BYTES).join();
   return new Promise((resolve, reject) => {
     socket.on("data", (chunk: Uint8Array) => {
       if (chunk.subarray(-5).join() === wanted) resolve();
     });
-    socket.on("close", () => reject(new Error("the connection ended")));
+    socket.on("close", () => reject(new Error("the connection closed")));
   });
 }

@@ -1,6 +1,6 @@
 /**
- * Requests by one who may read and no more, or nothing at all, that once ended an
- * agent or kept its thread: each is answered, and the agent serves on.
+ * Tests that clients with read-only permissions, or none, can neither crash an
+ * agent nor block its event loop.
  */
 import assert from "node:assert/strict";
 import tls from "node:tls";
@@ -16,7 +16,10 @@ import { type Target, withTarget } from "./support/target.ts";
 
 const POLICY = "p, root, *, *\np, reader, default, consume\n";
 
-/** The whole answer, of which nothing may follow; empty where there was none. */
+/**
+ * Sends an HTTP/1.1 request and returns everything received until the
+ * connection closes.
+ */
 function http1(
   { port }: Target,
   own: TlsMaterial,
@@ -43,7 +46,10 @@ function post(method: string, body: string, length?: string): string {
     }\r\n\r\n${body}`;
 }
 
-/** How often something else had its turn meanwhile. */
+/**
+ * Awaits `work` and counts how often a timer fired meanwhile, which shows
+ * whether the event loop was blocked.
+ */
 async function turnsIn<T>(work: Promise<T>) {
   let turns = 0;
   const timer = setInterval(() => turns++);
@@ -54,7 +60,7 @@ async function turnsIn<T>(work: Promise<T>) {
 
 const EMPTY_RECORDS = 20_000;
 
-/** As root: records of two bytes each. */
+/** Appends `EMPTY_RECORDS` empty records, of two bytes each, as root. */
 async function fill({ dial, certificates }: Target): Promise<void> {
   const link = await dial(certificates.root);
   const tag = 11 << 3 | 2;
@@ -64,7 +70,7 @@ async function fill({ dial, certificates }: Target): Promise<void> {
   link.close();
 }
 
-Deno.test("no reader and no stranger ends an agent", async (t) => {
+Deno.test("requests from unprivileged clients do not crash an agent", async (t) => {
   await withTarget(async (target) => {
     const nobody = target.sign({ commonName: "nobody" });
     const reader = target.sign({ commonName: "reader" });
@@ -73,7 +79,7 @@ Deno.test("no reader and no stranger ends an agent", async (t) => {
       const request = post("Produce", body, "Transfer-Encoding: chunked");
       assert.match(await http1(target, nobody, request), /^HTTP\/1.1 403 /);
     });
-    await t.step("a client id of 255 letters that take two bytes", async () => {
+    await t.step("a client ID of 255 two-byte characters", async () => {
       const link = await target.dial(reader);
       const { requests, responses } = link.client.bidi(
         "/proglog.v1.Consumers/Subscribe",
@@ -82,11 +88,11 @@ Deno.test("no reader and no stranger ends an agent", async (t) => {
       const message = create(SubscribeRequestSchema, { open });
       requests.send(toBinary(SubscribeRequestSchema, message));
       await assert.rejects(async () => {
-        for await (const _ of responses) assert.fail("It got a lease");
+        for await (const _ of responses) assert.fail("Unexpected lease");
       }, /over 255 bytes/);
       link.close();
     });
-    await t.step("a cursor that keeps all records for ever", async () => {
+    await t.step("a cursor that would hold all records forever", async () => {
       const link = await target.dial(reader);
       const put = (holdBytesMax: bigint) => {
         const request = { name: "mine", holdBytesMax };
@@ -98,7 +104,7 @@ Deno.test("no reader and no stranger ends an agent", async (t) => {
       await assert.rejects(put(1n << 50n), /not permitted to admin/);
       link.close();
     });
-    await t.step("a subscription to a megabyte of unknown fields", async () => {
+    await t.step("a subscription with 900 KB of unknown fields", async () => {
       const link = await target.dial(nobody);
       const { requests, responses } = link.client.bidi(
         "/proglog.v1.Consumers/Subscribe",
@@ -114,7 +120,7 @@ Deno.test("no reader and no stranger ends an agent", async (t) => {
   }, POLICY);
 });
 
-Deno.test("no reader and no stranger keeps the thread with JSON", async (t) => {
+Deno.test("JSON requests from unprivileged clients do not block the event loop", async (t) => {
   await withTarget(async (target) => {
     const reader = target.sign({ commonName: "reader" });
     await t.step("a request of 100,000 records", async () => {
@@ -123,7 +129,7 @@ Deno.test("no reader and no stranger keeps the thread with JSON", async (t) => {
       const answer = await http1(target, nobody, post("Produce", body));
       assert.match(answer, /more than 10000 parts/);
     });
-    await t.step("a stream that begins with 100,000 numbers", async () => {
+    await t.step("a new stream with 100,000 numbers", async () => {
       const nobody = target.sign({ commonName: "nobody" });
       const body = `[${"1,".repeat(100_000)}1]`;
       const request =
@@ -133,23 +139,26 @@ Deno.test("no reader and no stranger keeps the thread with JSON", async (t) => {
       assert.match(answer, /more than 20000 parts/);
     });
     await fill(target);
-    await t.step("an answer of so many records", async () => {
+    await t.step("a Consume response with many records", async () => {
       const ask = post("Consume", '{"batchBytesMax":1000000}');
       const answer = await http1(target, reader, ask);
       assert.equal(answer.split('"value"').length - 1, 1_000);
     });
-    await t.step("a stream of them, one in a message", async () => {
+    await t.step("a ConsumeStream with one record per message", async () => {
       const ask = post("ConsumeStream", '{"atEnd":"AT_END_STOP"}');
       const { turns, answer } = await turnsIn(http1(target, reader, ask));
       assert.equal(answer.split('"value"').length - 1, EMPTY_RECORDS);
-      assert.ok(turns > EMPTY_RECORDS / 1_000, `Others had ${turns} turns`);
+      assert.ok(
+        turns > EMPTY_RECORDS / 1_000,
+        `The timer fired ${turns} times`,
+      );
     });
   }, POLICY);
 });
 
 const LOG_COUNT = 300;
 
-Deno.test("a stranger who asks for all logs does not keep the thread", async () => {
+Deno.test("listing all logs without permission does not block the event loop", async () => {
   const rules = Array.from(
     { length: 100 },
     (_, n) => `p, team-${n}, team-${n}/*, *\n`,
@@ -169,7 +178,7 @@ Deno.test("a stranger who asks for all logs does not keep the thread", async () 
     const { turns, answer } = await turnsIn(list);
     nobody.close();
     assert.equal(answer.length, 0);
-    // Who keeps the thread leaves them one.
-    assert.ok(turns > 3, `Others had ${turns} turns`);
+    // With a blocked event loop, the timer would fire only once.
+    assert.ok(turns > 3, `The timer fired ${turns} times`);
   }, POLICY + rules.join(""));
 });

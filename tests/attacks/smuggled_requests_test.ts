@@ -1,6 +1,7 @@
 /**
- * Requests that two readers could understand differently, by one who may
- * produce: none of them becomes a record, and the agent serves on.
+ * Tests request smuggling over HTTP/2. An authorized client sends requests that
+ * a proxy and the agent could interpret differently, and none of them may
+ * append a record.
  */
 import assert from "node:assert/strict";
 import {
@@ -21,23 +22,31 @@ const HEAD = callHead(PRODUCE);
 const text = (value: string) => new TextEncoder().encode(value);
 const BODY = message(bytesField(1, bytesField(1, text("smuggled"))));
 
-/** Extra fields, or a head of its own, for a call that would be good without. */
+/**
+ * Ambiguous or malformed header blocks for an otherwise valid `Produce` call.
+ */
 const HEADS: Record<string, Uint8Array> = {
   "two paths": joined([field(":path", "/x/y"), HEAD]),
-  "a path at the end": joined([HEAD, field(":path", PRODUCE)]),
-  "a path that goes up": callHead("/x/../log.v1.Log/Produce"),
-  "a path without its slash": callHead("log.v1.Log/Produce"),
+  "a path after the regular fields": joined([HEAD, field(":path", PRODUCE)]),
+  "a path with a dot-dot segment": callHead("/x/../log.v1.Log/Produce"),
+  "a path without a leading slash": callHead("log.v1.Log/Produce"),
   "a path with a query": callHead(`${PRODUCE}?x`),
   "an absolute path": callHead(`https://x${PRODUCE}`),
   "a line feed in a value": callHead(PRODUCE, [["x", "a\r\nhost: b"]]),
   "a line feed in a name": callHead(PRODUCE, [["x\r\ny", "a"]]),
-  "upper case": callHead(PRODUCE, [["Host", "b"]]),
+  "an upper-case field name": callHead(PRODUCE, [["Host", "b"]]),
   "transfer-encoding": callHead(PRODUCE, [["transfer-encoding", "chunked"]]),
   connection: callHead(PRODUCE, [["connection", "close"]]),
   upgrade: callHead(PRODUCE, [["upgrade", "h2c"]]),
-  "a length too short": callHead(PRODUCE, [["content-length", "3"]]),
-  "a length too long": callHead(PRODUCE, [["content-length", "9999"]]),
-  "two lengths": callHead(PRODUCE, [
+  "a content-length that is too small": callHead(PRODUCE, [[
+    "content-length",
+    "3",
+  ]]),
+  "a content-length that is too large": callHead(PRODUCE, [[
+    "content-length",
+    "9999",
+  ]]),
+  "two content-length fields": callHead(PRODUCE, [
     ["content-length", `${BODY.length}`],
     ["content-length", "0"],
   ]),
@@ -50,14 +59,14 @@ function call(streamId: number, head: Uint8Array): Uint8Array {
   ]);
 }
 
-/** The fields of a second request where trailers may be. */
+/** A request whose trailers are the header block of a second request. */
 const SECOND_HEAD = joined([
   frame(1, END_HEADERS, 1, HEAD),
   frame(0, 0, 1, BODY),
   frame(1, END_HEADERS | END_STREAM, 1, HEAD),
 ]);
 
-Deno.test("no smuggled request becomes a record", async () => {
+Deno.test("smuggled requests append no records", async () => {
   await withTarget(async (target) => {
     const send = async (bytes: Uint8Array) => {
       const raw = await RawH2.connect(target.port, target.certificates.root);
@@ -70,7 +79,8 @@ Deno.test("no smuggled request becomes a record", async () => {
     const before = await target.status();
     await send(call(1, HEAD));
     const after = await target.status();
-    // The last one shows that the others would have been records.
+    // The valid request at the end proves that the same body can append a
+    // record.
     assert.deepEqual([before.nextOffset, after.nextOffset], [0, 1]);
   });
 });

@@ -1,7 +1,7 @@
 /**
- * A client or a former peer keeps a TLS session and resumes it after its
- * certificate has expired or its authority was replaced. This runtime resumes
- * whatever it is told, and calls the resumed connection authorized.
+ * Tests TLS session resumption after the client's certificate has expired or
+ * its CA has been replaced. Deno resumes such sessions and reports them as
+ * authorized, so the listener must check the certificate itself.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -19,7 +19,10 @@ import { makeTestCertificates } from "../support/test_certificates.ts";
 
 const HERE = import.meta.dirname ?? ".";
 const YEAR_AND_A_DAY_MS = 366 * 86_400_000;
-/** By then connections that are not trusted any more have ended. */
+/**
+ * How long the listener may take to close connections that are no longer
+ * trusted.
+ */
 const ENDED_AFTER_MS = 1_500;
 
 interface Attack {
@@ -31,25 +34,25 @@ interface Attack {
 
 const ATTACKS: readonly Attack[] = [
   {
-    name: "the session of a certificate that is still good is resumed",
+    name: "a session with a valid certificate is resumed",
     certificate: "root-client",
     protocol: PROTOCOL_GRPC,
     change: "none",
   },
   {
-    name: "the session of an expired certificate is worth nothing",
+    name: "a session with an expired certificate is rejected",
     certificate: "root-client",
     protocol: PROTOCOL_GRPC,
     change: "expiry",
   },
   {
-    name: "the session of a client whose authority is gone is worth nothing",
+    name: "a client session from a replaced CA is rejected",
     certificate: "root-client",
     protocol: PROTOCOL_GRPC,
     change: "authority",
   },
   {
-    name: "the session of a former peer is worth nothing",
+    name: "a peer session from a replaced CA is rejected",
     certificate: "peer",
     protocol: PROTOCOL_RAFT,
     change: "authority",
@@ -58,7 +61,7 @@ const ATTACKS: readonly Attack[] = [
 
 testWith(
   python(),
-  "a session that is resumed is worth what its certificate is worth now",
+  "a resumed TLS session is accepted only while its certificate is valid",
   async (t) => {
     const seen = await Promise.all(ATTACKS.map(resume));
     for (const [n, { name, change }] of ATTACKS.entries()) {
@@ -74,7 +77,10 @@ testWith(
   },
 );
 
-/** What the client saw: for each version of TLS, a new connection and the old. */
+/**
+ * Runs one scenario and returns the client's observations: for each TLS
+ * version, one line about the resumed connection and one about the original.
+ */
 async function resume(attack: Attack): Promise<string[]> {
   const certificates = makeTestCertificates();
   const next = makeTestCertificates();
@@ -122,6 +128,7 @@ async function resume(attack: Attack): Promise<string[]> {
   return text.trim().split("\n").slice(1);
 }
 
+/** A protocol handler that replies "hi" to any data. */
 function answering({ socket }: AcceptedConnection) {
   socket.on("error", () => undefined);
   socket.on("data", () => socket.write("hi"));

@@ -1,7 +1,7 @@
 /**
- * Clients that bring weak keys, old digests or old versions of TLS, signed by the
- * right authority. `weak/` was made by openssl, whose authority signed all three;
- * its key is gone.
+ * Tests that the server rejects weak keys, weak signatures and old TLS
+ * versions, even with a certificate from the trusted CA. The certificates in
+ * `weak/` were generated with openssl, and the key of their CA was discarded.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -18,8 +18,8 @@ const CLIENTS: readonly [
   version: string,
   seen: RegExp,
 ][] = [
-  ["a good certificate over TLS 1.3", "good", "TLSv1_3", /^answered/],
-  ["a good certificate over TLS 1.2", "good", "TLSv1_2", /^answered/],
+  ["a valid certificate over TLS 1.3", "good", "TLSv1_3", /^answered/],
+  ["a valid certificate over TLS 1.2", "good", "TLSv1_2", /^answered/],
   ["TLS 1.1", "good", "TLSv1_1", /^refused: .*(version|handshake)/i],
   ["TLS 1.0", "good", "TLSv1", /^refused: .*(version|handshake)/i],
   ["an RSA key of 1024 bits", "short_key", "TLSv1_3", /^refused|^closed/],
@@ -28,7 +28,7 @@ const CLIENTS: readonly [
 
 testWith(
   python(),
-  "weak keys, old digests and old versions of TLS are refused",
+  "weak keys, weak signatures and old TLS versions are rejected",
   async (t) => {
     const certificates = makeTestCertificates();
     const ca = Deno.readTextFileSync(join(HERE, "weak/ca.pem"));

@@ -1,6 +1,7 @@
 /**
- * A campaign: one fault after another, drawn by seed, on real agents under load;
- * then all is mended and every promise is checked on every node.
+ * Runs a fault injection campaign. It applies faults one at a time, in a seeded
+ * random order, to real agents under load, and finally verifies the history on
+ * every node.
  */
 import { join } from "node:path";
 import { SeededRandom } from "../sim/world/random.ts";
@@ -11,43 +12,57 @@ import { Stage } from "./stage.ts";
 
 const HOLD_MS = { from: 2_500, to: 5_000 };
 const SETTLE_TIMEOUT_MS = 60_000;
-/** Longer than these, a fault is worth a look at the logs. */
+/**
+ * The agents' logs are saved if a fault exceeds either of these two thresholds.
+ */
 const GAP_LONG_MS = 2_000;
 const CONVERGED_LONG_MS = 10_000;
 
+/** Options for `runCampaign()`. */
 export interface CampaignOptions {
   readonly seed: number;
   readonly seconds: number;
   readonly nodes: number;
+  /** The path of the compiled fault injection library. */
   readonly library: string;
-  /** Only these; default: all. */
+  /** The names of the faults to inject. Defaults to all. */
   readonly faults?: readonly string[];
+  /** Receives a progress line after each fault. */
   readonly tell: (line: string) => void;
-  /** Between two requests of one client; default 5. */
+  /** Pause between two requests of a client. Defaults to 5 ms. */
   readonly pauseMs?: number;
-  /** How long a fault lasts; default 2.5 to 5 s. */
+  /** How long each fault lasts. Defaults to a random time from 2.5 to 5 s. */
   readonly holdMs?: number;
-  /** Between two faults; default 0. */
+  /** Pause between two faults. Defaults to 0. */
   readonly restMs?: number;
-  /** Gets what the agents said over each fault that took long. */
+  /**
+   * The directory in which the agents' logs are saved after a slow recovery.
+   */
   readonly logDirectory?: string;
 }
 
+/** The measured effect of one injected fault. */
 export interface Struck {
   readonly fault: string;
   readonly keepsMajority: boolean;
-  /** The longest time without an acknowledgement, until all had converged. */
+  /**
+   * The longest interval without an acknowledgement, from the start of the
+   * fault until convergence.
+   */
   readonly gapMs: number;
-  /** From the end of the fault until all nodes were equal voters. */
+  /**
+   * The time from the end of the fault until all nodes were up-to-date voters.
+   */
   readonly convergedMs: number;
 }
 
+/** The results of a successful campaign. */
 export interface CampaignReport {
   readonly struck: readonly Struck[];
   readonly counts: Clients["counts"];
 }
 
-/** Throws for a broken promise, with the seed and the fault in its words. */
+/** Runs a campaign. Throws a `CampaignFailure` if a guarantee is violated. */
 export async function runCampaign(
   options: CampaignOptions,
 ): Promise<CampaignReport> {
@@ -63,7 +78,10 @@ export async function runCampaign(
   return report;
 }
 
-/** Its message is the whole report. */
+/**
+ * A failed campaign. The message includes the seed, the faults and the agents'
+ * logs.
+ */
 export class CampaignFailure extends Error {
   override readonly name = "CampaignFailure";
 }
@@ -161,21 +179,27 @@ class Campaign {
     }
   }
 
-  /** What broke, when, how to do it again, and what the agents said. */
+  /**
+   * Formats a failure report: the error, the faults so far, the replay command
+   * and the agents' logs.
+   */
   #describe(cause: unknown): string {
     const { seed, seconds, nodes } = this.#options;
     const history = [...this.#struck.map(({ fault }) => fault), this.#fault];
     return [
       cause instanceof Error ? cause.stack ?? cause.message : String(cause),
       `after ${history.join(", ")}`,
-      `again: deno task campaign --seed ${seed} --seconds ${seconds} --nodes ${nodes}`,
+      `replay: deno task campaign --seed ${seed} --seconds ${seconds} --nodes ${nodes}`,
       ...this.#stage.names.map((name) =>
         `--- ${name}\n${this.#stage.cluster.agent(name).logTail}`
       ),
     ].join("\n");
   }
 
-  /** Every node has one history, with all that was acknowledged. */
+  /**
+   * Verifies that all nodes have the same history, including every acknowledged
+   * record, and that they stop cleanly.
+   */
   async #checkNodes(): Promise<void> {
     const { cluster, names } = this.#stage;
     const { truth } = this.#clients;
@@ -193,7 +217,7 @@ class Campaign {
     }
     for (const name of names) {
       const code = await this.#stage.end(name, "SIGTERM");
-      if (code !== 0) throw new Error(`${name} ended with ${code}`);
+      if (code !== 0) throw new Error(`${name} exited with code ${code}`);
     }
   }
 }

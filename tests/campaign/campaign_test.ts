@@ -1,7 +1,7 @@
 /**
- * A minute of faults on real agents. The campaign fails if a guarantee is violated
- * or the nodes do not converge after a fault. `deno task campaign` reports how long
- * each fault interrupts writes.
+ * Runs a one-minute fault campaign on real agents. It fails if a guarantee is
+ * violated or the nodes do not converge after a fault. `deno task campaign`
+ * reports how long each fault interrupts writes.
  */
 import assert from "node:assert/strict";
 import { isolatedNetwork } from "../e2e/support/network.ts";
@@ -12,7 +12,7 @@ import { runCampaign } from "./campaign.ts";
 import { buildFaultyMachine } from "./faulty_machine.ts";
 
 const SECONDS = 60;
-/** A minute has time for these, each of another kind. */
+/** One fault of each kind, few enough to fit into a minute. */
 const FAULTS = [
   "pause_leader",
   "cut_leader",
@@ -32,7 +32,7 @@ const library = buildFaultyMachine(directory);
 
 testWith(
   allOf(isolatedNetwork(), gcc()),
-  "campaign: a minute of faults breaks no promise",
+  "a one-minute fault campaign violates no guarantee",
   async () => {
     assert.ok(library !== undefined);
     const { struck, counts } = await runCampaign({

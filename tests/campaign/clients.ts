@@ -1,7 +1,7 @@
 /**
- * The clients of a campaign: the production client against all agents. What
- * they are told goes to the checker of the simulators (tests/sim/world/truth.ts)
- * at once; the first breach is kept and ends the run.
+ * Generates the workload of a campaign with the production client. Every
+ * response goes straight to the history checker that the simulators use. The
+ * first violation is recorded and ends the campaign.
  */
 import { isProglogError, outcomeOf } from "../../core/errors.ts";
 import { RecordCursor } from "../../core/log/record_walk.ts";
@@ -21,11 +21,14 @@ const READ_PAUSE_MS = 100;
 const utf8 = new TextEncoder();
 const text = new TextDecoder();
 
+/** Concurrent producers and consumers, and the checker of what they observe. */
 export class Clients {
   readonly truth = new Truth();
-  /** When each acknowledgement came, by performance.now(). */
+  /** The time of each acknowledgement, from `performance.now()`. */
   readonly ackedMs: number[] = [];
+  /** The first violation or unexpected error, if any. */
   violation: Error | undefined;
+  /** The number of records by outcome, and the number of consistent reads. */
   readonly counts = { acknowledged: 0, refused: 0, unknown: 0, read: 0 };
   readonly #stage: Stage;
   readonly #pauseMs: number;
@@ -38,6 +41,7 @@ export class Clients {
     this.#pauseMs = options.pauseMs ?? PAUSE_DEFAULT_MS;
   }
 
+  /** Starts all producers and consumers. */
   start(): void {
     for (const n of [0, 1]) {
       this.#run(() => this.#produceSingly(`u${n}`));
@@ -48,14 +52,20 @@ export class Clients {
     this.#run(() => this.#readFresh("leader"));
   }
 
-  /** Once more is no harm. */
+  /**
+   * Stops the workload and closes its connections. It is safe to call more than
+   * once.
+   */
   async stop(): Promise<void> {
     this.#stopping.abort();
     await Promise.all(this.#running);
     await Promise.all([...this.#clients].map((client) => client.close()));
   }
 
-  /** The longest time without any acknowledgement in [fromMs, toMs]. */
+  /**
+   * Returns the longest interval without an acknowledgement between `fromMs`
+   * and `toMs`.
+   */
   longestGapMs(fromMs: number, toMs: number): number {
     const times = this.ackedMs.filter((atMs) => atMs > fromMs && atMs < toMs);
     const all = [fromMs, ...times, toMs];
@@ -76,7 +86,10 @@ export class Clients {
     );
   }
 
-  /** One request at a time without an id: done, refused for good, or unknown. */
+  /**
+   * Produces one record at a time without a producer ID, so each is
+   * acknowledged, rejected, or of unknown outcome.
+   */
   async #produceSingly(name: string): Promise<void> {
     let client = this.#connect();
     for (let n = 0; !this.#isStopped; n++) {
@@ -93,7 +106,10 @@ export class Clients {
     }
   }
 
-  /** Pipelined with an id: repeated behind our back, appended once. */
+  /**
+   * Produces pipelined batches with a producer ID. The client retries them, and
+   * each must be appended only once.
+   */
   async #producePipelined(name: string): Promise<void> {
     let client = this.#connect();
     let producer = client.producer();
@@ -123,7 +139,10 @@ export class Clients {
     await Promise.all(waiting);
   }
 
-  /** From the beginning and on; every record once, in order. */
+  /**
+   * Follows the log from the beginning, expecting every record once and in
+   * order.
+   */
   async #follow(name: string): Promise<void> {
     let client = this.#connect();
     let next = 0;
@@ -141,7 +160,10 @@ export class Clients {
     }
   }
 
-  /** A fresh read sees all that was acknowledged before it began. */
+  /**
+   * Repeatedly checks that a consistent read sees every record acknowledged
+   * before it began.
+   */
   async #readFresh(consistency: "leader" | "linearizable"): Promise<void> {
     let client = this.#connect();
     while (!this.#isStopped) {
@@ -166,7 +188,9 @@ export class Clients {
 
   #saw(batch: ConsumeBatch, next: number, who: string): number {
     if (batch.baseOffset !== next) {
-      throw new Error(`${who} got offset ${batch.baseOffset} after ${next}`);
+      throw new Error(
+        `${who} got offset ${batch.baseOffset}, expected ${next}`,
+      );
     }
     let offset = next;
     for (const value of valuesOf(batch)) {
@@ -212,7 +236,7 @@ export class Clients {
     return client;
   }
 
-  /** With the addresses that the nodes have now. */
+  /** Replaces a client with one that has the nodes' current addresses. */
   async #reconnect(client: ProglogClient): Promise<ProglogClient> {
     this.#clients.delete(client);
     await client.close();
@@ -221,12 +245,16 @@ export class Clients {
   }
 }
 
-/** A campaign trims and damages nothing, so no record may be reported as gone. */
+/**
+ * Reports whether a read may be retried. A campaign never trims or corrupts a
+ * log, so errors about missing records are violations.
+ */
 function isTransient(error: unknown): boolean {
   return isProglogError(error) && error.code !== "offset_out_of_range" &&
     error.code !== "corrupt" && error.code !== "not_found";
 }
 
+/** Returns the values of a batch as strings. */
 export function valuesOf({ records }: ConsumeBatch): string[] {
   const values: string[] = [];
   const cursor = new RecordCursor(records);

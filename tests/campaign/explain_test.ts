@@ -1,6 +1,6 @@
 /**
- * `proglog explain` on real agents: a leader is killed, cut off, given a slow disk
- * and a full one, and each time the cause is told.
+ * Tests that `proglog explain` identifies the cause of a leader change on real
+ * agents: a kill, a partition, a slow disk or a full disk.
  */
 import assert from "node:assert/strict";
 import { Load } from "../e2e/support/load.ts";
@@ -14,12 +14,13 @@ import { Stage } from "./stage.ts";
 const NAMES = ["node-1", "node-2", "node-3"];
 const SLOW_SYNC_MS = 4_000;
 
+/** Injects a fault into the leader and returns a function that ends it. */
 type Strike = (stage: Stage, leader: string) => () => Promise<void> | void;
 
 const CASES: [name: string, strike: Strike, why: (leader: string) => RegExp][] =
   [
     [
-      "a kill",
+      "a killed leader",
       (stage, leader) => {
         const ended = stage.end(leader, "SIGKILL");
         return () => ended.then(() => stage.launchAll());
@@ -28,7 +29,7 @@ const CASES: [name: string, strike: Strike, why: (leader: string) => RegExp][] =
         new RegExp(`because the process of ${leader} ended without a log line`),
     ],
     [
-      "a cut",
+      "a partition",
       (stage, leader) => {
         for (const other of stage.cluster.others(leader)) {
           stage.network.cut(leader, other);
@@ -63,7 +64,7 @@ const library = buildFaultyMachine(Deno.makeTempDirSync());
 
 testWith(
   allOf(isolatedNetwork(), gcc()),
-  "explain tells a kill, a cut, a slow disk and a full disk apart",
+  "explain distinguishes a kill, a partition, a slow disk and a full disk",
   async (t) => {
     await Stage.use({ names: NAMES, library: library ?? "" }, async (stage) => {
       const load = new Load(stage.cluster);
@@ -89,7 +90,7 @@ async function explained(
   const change = `${next} took over from ${leader}`;
   let said = "";
   try {
-    await until("it is explained", async () => {
+    await until("explain reports the cause", async () => {
       said = await stage.cluster.run("explain");
       const after = said.slice(said.lastIndexOf(change));
       return said.includes(change) && why(leader).test(after);

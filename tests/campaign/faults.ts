@@ -1,14 +1,19 @@
 /**
- * What can go wrong with real machines. A fault strikes and is over; `begin`
- * answers how to end it. While it lasts, `keepsMajority` says that a majority is
- * up and connected, so that writes must go on.
+ * The faults that a campaign can inject: crashes, power loss, network faults,
+ * disk faults, clock jumps and address changes.
  */
 import type { SeededRandom } from "../sim/world/random.ts";
 import type { Stage } from "./stage.ts";
 
+/** A fault that can be injected and later ended. */
 export interface Fault {
   readonly name: string;
+  /**
+   * Whether a majority stays up and connected during the fault, so that writes
+   * must continue.
+   */
   readonly keepsMajority: boolean;
+  /** Injects the fault and returns a function that ends it. */
   readonly begin: (
     stage: Stage,
     random: SeededRandom,
@@ -18,6 +23,7 @@ export interface Fault {
 const SLOW_SYNC_MS = 200;
 const BAD_CABLE_PERCENT = 30;
 
+/** All available faults. */
 export const FAULTS: readonly Fault[] = [
   killing("kill_leader", (stage) => leaderOf(stage)),
   killing("kill_follower", (stage, random) => followerOf(stage, random)),
@@ -78,7 +84,8 @@ export const FAULTS: readonly Fault[] = [
     stage.network.cut(leader, random.pick(stage.cluster.others(leader)));
   }),
   cutting("ring", (stage) => {
-    // Each node reaches its two neighbours only; of three, one pair is apart.
+    // Each node can reach only its two neighbors. With three nodes, one link is
+    // cut instead.
     for (const [n, one] of stage.names.entries()) {
       for (const other of stage.names.slice(n + 2)) {
         const isNeighbour = n === 0 && other === stage.names.at(-1);
@@ -105,7 +112,8 @@ export const FAULTS: readonly Fault[] = [
       stage.machine(leader).set({ syncFails: true });
       stage.down.add(leader);
       return async () => {
-        // It ends by itself at its next sync, or is ended here.
+        // The node exits on its next sync. Kill it in case it has not synced
+        // yet.
         await stage.end(leader, "SIGKILL");
         stage.machine(leader).set({});
         await stage.launchAll();
@@ -145,7 +153,7 @@ export const FAULTS: readonly Fault[] = [
     name: "move_all",
     keepsMajority: false,
     begin: async (stage) => {
-      // Of the old addresses none is left: nobody could find anybody.
+      // No old address remains valid, so the nodes need new seeds.
       await moveNodes(
         stage,
         stage.names,
@@ -166,6 +174,7 @@ export const FAULTS: readonly Fault[] = [
   },
 ];
 
+/** Selects the nodes that a fault affects. */
 type Choice = (stage: Stage, random: SeededRandom) => Promise<string[]>;
 
 function killing(name: string, choose: Choice): Fault {
@@ -209,7 +218,10 @@ function cutting(
   };
 }
 
-/** Each node loses so many of a hundred packets that it sends. */
+/**
+ * Returns a fault in which every node loses `percent` of the packets that it
+ * sends.
+ */
 function losing(name: string, percent: number): Fault {
   return cutting(name, (stage) => {
     for (const node of stage.names) stage.network.lose(node, percent);

@@ -1,7 +1,7 @@
 /**
- * A machine whose disk and clock a test commands: faulty_machine.c, preloaded
- * into one agent. Faults are set at any time; `losePower` takes back, between
- * the end of the process and its next start, what no sync had made durable.
+ * Injects disk and clock faults into one agent by preloading faulty_machine.c.
+ * Faults can be changed at any time. While the agent is stopped, `losePower()`
+ * discards writes that were not synced.
  */
 import { join } from "node:path";
 import { gcc } from "../interop/programs.ts";
@@ -11,20 +11,32 @@ import { losePower, type PowerLoss } from "./power_loss.ts";
 const SOURCE = join(import.meta.dirname ?? "", "faulty_machine.c");
 const CONTROL_SIZE = 24;
 
+/** The faults that are active on a machine. */
 export interface MachineFaults {
-  /** Added to the wall clock. */
+  /** The offset added to the wall clock. */
   readonly clockAheadMs?: number;
-  /** How long each sync takes at the least. */
+  /** Minimum duration of each sync. */
   readonly syncMs?: number;
+  /** Whether syncs fail with EIO. */
   readonly syncFails?: boolean;
+  /** Whether writes that need more space fail with ENOSPC. */
   readonly isFull?: boolean;
-  /** As `isFull`, by a quota that the free space does not show. */
+  /**
+   * Like `isFull`, but caused by a quota, so the reported free space is
+   * unaffected.
+   */
   readonly isOverQuota?: boolean;
-  /** As on ZFS or btrfs, a full disk also rejects overwrites and truncations. */
+  /**
+   * Whether a full disk also rejects overwrites and truncations, as on ZFS or
+   * btrfs.
+   */
   readonly copiesOnWrite?: boolean;
 }
 
-/** Builds the library that agents preload; undefined where there is no gcc. */
+/**
+ * Compiles the preload library and returns its path, or undefined if gcc is not
+ * installed.
+ */
 export function buildFaultyMachine(directory: string): string | undefined {
   if (!gcc().isMet) return undefined;
   const library = join(directory, "faulty_machine.so");
@@ -35,12 +47,14 @@ export function buildFaultyMachine(directory: string): string | undefined {
   throw new Error(new TextDecoder().decode(output.stderr));
 }
 
+/** Controls the faults of one agent through a shared control file. */
 export class FaultyMachine {
   readonly #library: string;
   readonly #directory: string;
+  /** The directory whose files are subject to faults. */
   readonly root: string;
 
-  /** `root`: the directory whose files it watches; made here. */
+  /** Creates `root`, and `directory` for the control file and the journal. */
   constructor(
     options: { library: string; directory: string; root: string },
   ) {
@@ -52,7 +66,7 @@ export class FaultyMachine {
     Deno.writeFileSync(this.#control, new Uint8Array(CONTROL_SIZE));
   }
 
-  /** For the process of the agent. */
+  /** The environment variables that load the library into an agent. */
   get env(): Record<string, string> {
     return {
       LD_PRELOAD: this.#library,
@@ -61,7 +75,7 @@ export class FaultyMachine {
     };
   }
 
-  /** From now on; what is left out is well again. */
+  /** Replaces the active faults. Omitted faults are cleared. */
   set(faults: MachineFaults): void {
     const bytes = new Uint8Array(CONTROL_SIZE);
     const view = new DataView(bytes.buffer);
@@ -71,13 +85,16 @@ export class FaultyMachine {
     view.setInt32(12, faults.syncFails ? 1 : 0, true);
     view.setInt32(16, faults.isOverQuota ? 2 : faults.isFull ? 1 : 0, true);
     view.setInt32(20, faults.copiesOnWrite ? 1 : 0, true);
-    // In place: the process has mapped the file.
+    // Overwrite the file in place, because the agent has it memory-mapped.
     const file = Deno.openSync(this.#control, { write: true });
     file.writeSync(bytes);
     file.close();
   }
 
-  /** Only while the process is not running. */
+  /**
+   * Simulates a power loss by undoing unsynced changes. The agent must be
+   * stopped.
+   */
   losePower(random: SeededRandom): PowerLoss {
     return losePower(this.#directory, random);
   }

@@ -1,10 +1,14 @@
 /**
- * `deno task campaign [--seed N] [--seconds N] [--nodes 3] [--faults a,b]`: real
- * agents, real faults, one history. A long one beside other work: `--pause MS`
- * between requests and `--rest MS` between faults. `--hold MS` makes each fault
- * last so long; `--logs DIRECTORY` gets what the agents said where one took long.
- * Needs root, `ip`, `nft`, `gcc`, and the executable (PROGLOG_BIN, or it runs the
- * program from source).
+ * Runs a fault campaign from the command line: `deno task campaign [--seed N]
+ * [--seconds N] [--nodes 3] [--faults a,b]`.
+ *
+ * `--pause MS` sets the pause between requests and `--rest MS` the pause
+ * between faults, to reduce the load of a long run. `--hold MS` sets the
+ * duration of each fault. `--logs DIRECTORY` saves the agents' logs after each
+ * slow recovery.
+ *
+ * Requires root, `ip`, `nft` and `gcc`. Runs the executable in `PROGLOG_BIN` if
+ * it is set, and otherwise the program from source.
  */
 import { parseArgs } from "node:util";
 import { isolatedNetwork } from "../e2e/support/network.ts";
@@ -61,7 +65,10 @@ try {
   Deno.removeSync(directory, { recursive: true });
 }
 
-/** A campaign's figures as text: per kind of fault, and in all. */
+/**
+ * Formats a report as a table with one row per kind of fault, followed by the
+ * totals.
+ */
 function tableOf({ struck, counts }: CampaignReport): string {
   const kinds = new Map<string, Struck[]>();
   for (const one of struck) {
@@ -86,6 +93,6 @@ function tableOf({ struck, counts }: CampaignReport): string {
     "fault                     n     longest gap    converged",
     "                               (worst, ms)  (worst, ms)",
     ...lines,
-    `${acknowledged} records acknowledged, ${refused} refused, ${unknown} of unknown outcome, ${read} fresh reads: one history on all nodes`,
+    `${acknowledged} records acknowledged, ${refused} rejected, ${unknown} of unknown outcome, ${read} consistent reads; all nodes have the same history`,
   ].join("\n");
 }

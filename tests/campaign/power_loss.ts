@@ -1,12 +1,17 @@
 /**
- * What a loss of power leaves of a disk: reads the journal of faulty_machine.c
- * and undoes, newest first, what no sync had made durable. How much of it is
- * lost is drawn: all, all from some moment on, or any part.
+ * Simulates a power loss. It reads the journal that faulty_machine.c wrote, and
+ * undoes the unsynced operations from newest to oldest. A random choice decides
+ * whether all of them, a suffix, or an arbitrary subset is lost.
  */
 import { join } from "node:path";
 import type { SeededRandom } from "../sim/world/random.ts";
 
+/**
+ * One journal entry. faulty_machine.c documents what `a` to `d` mean for each
+ * kind.
+ */
 interface Operation {
+  /** The byte position of the entry in the journal. */
   readonly number: number;
   readonly kind: string;
   readonly a: number;
@@ -17,7 +22,9 @@ interface Operation {
   readonly bytes: Uint8Array;
 }
 
+/** The outcome of a simulated power loss. */
 export interface PowerLoss {
+  /** The number of operations that were undone. */
   readonly undone: number;
   readonly extent: "all" | "suffix" | "any";
 }
@@ -25,6 +32,10 @@ export interface PowerLoss {
 const HEAD_SIZE = 48;
 const text = new TextDecoder();
 
+/**
+ * Undoes unsynced operations from the journal in `directory`, then deletes the
+ * journal.
+ */
 export function losePower(directory: string, random: SeededRandom): PowerLoss {
   const journal = join(directory, "journal");
   const operations = readJournal(Deno.readFileSync(journal));
@@ -65,7 +76,7 @@ function readJournal(bytes: Uint8Array<ArrayBuffer>): Operation[] {
   return found;
 }
 
-/** What no sync that began later covers. */
+/** Returns the operations that no later sync made durable. */
 function volatileOf(operations: readonly Operation[]): Operation[] {
   const fileSyncs = new Map<number, number>();
   const directorySyncs = new Map<string, number>();
@@ -94,7 +105,8 @@ function undo(
   switch (kind) {
     case "W":
       if (extent === "any") {
-        // A later write behind this one may stay, with a hole before it.
+        // A later write past this one may survive, so zero-fill instead of
+        // truncating.
         const hole = new Uint8Array(d);
         hole.set(bytes);
         restore(kept(a), { position: b, bytes: hole });
@@ -119,7 +131,7 @@ function undo(
       }
       break;
     default:
-      throw new Error(`The journal has an operation "${kind}"`);
+      throw new Error(`Unknown journal operation "${kind}"`);
   }
 }
 

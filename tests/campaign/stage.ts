@@ -1,6 +1,6 @@
 /**
- * Where a campaign happens: agents of the executable, each in a network
- * namespace of its own and on a machine that can lose power (faulty_machine.c).
+ * The environment of a campaign: a cluster in which each agent has its own
+ * network namespace and a disk and clock with fault injection.
  */
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Network } from "../e2e/support/network.ts";
@@ -10,23 +10,30 @@ import { FaultyMachine } from "./faulty_machine.ts";
 
 const DAY_MS = 86_400_000;
 
+/** Options for `Stage.use()`. */
 export interface StageOptions {
   readonly names: readonly string[];
+  /** The path of the compiled fault injection library. */
   readonly library: string;
 }
 
+/**
+ * A running cluster together with the controls for its network and machines.
+ */
 export class Stage {
   readonly network: Network;
   readonly workspace: Workspace;
   readonly names: readonly string[];
+  /** The names of the nodes that are currently stopped. */
   readonly down = new Set<string>();
   readonly #library: string;
   readonly #machines = new Map<string, FaultyMachine>();
-  /** What each agent was started with first: it is never told more. */
+  /** The extra flags of each agent, which are reused on every restart. */
   readonly #flags = new Map<string, string[]>();
   #wipes = 0;
   #cluster: Cluster | undefined;
 
+  /** Starts the cluster, calls `run`, and cleans up. */
   static async use(
     options: StageOptions,
     run: (stage: Stage) => Promise<void>,
@@ -54,14 +61,18 @@ export class Stage {
   }
 
   get cluster(): Cluster {
-    if (this.#cluster === undefined) throw new Error("Nothing has started");
+    if (this.#cluster === undefined) {
+      throw new Error("The cluster has not started");
+    }
     return this.#cluster;
   }
 
+  /** The number of nodes that form a majority. */
   get majorityCount(): number {
     return Math.floor(this.names.length / 2) + 1;
   }
 
+  /** Returns the fault controls of a node, creating them on first use. */
   machine(name: string): FaultyMachine {
     let machine = this.#machines.get(name);
     if (machine === undefined) {
@@ -92,23 +103,30 @@ export class Stage {
     }
   }
 
-  /** Ends an agent; one that has ended already is no error here. */
+  /**
+   * Stops an agent and returns its exit code. The agent may have exited
+   * already.
+   */
   async end(name: string, signal: "SIGKILL" | "SIGTERM"): Promise<number> {
     this.down.add(name);
     return await this.cluster.agent(name).end(signal);
   }
 
-  /** As its service unit would: with the flags of its first start. */
+  /** Restarts an agent with unchanged flags, as a service manager would. */
   async launch(name: string): Promise<void> {
     await this.cluster.launch(name, this.#flags.get(name) ?? []);
     this.down.delete(name);
   }
 
+  /** Restarts all stopped agents. */
   async launchAll(): Promise<void> {
     await Promise.all([...this.down].map((name) => this.launch(name)));
   }
 
-  /** They are started again by someone who knows where they will be. */
+  /**
+   * Gives the named nodes each other's current addresses as seeds for their
+   * next start.
+   */
   tellAddresses(names: readonly string[]): void {
     for (const name of names) {
       const seeds = names.filter((one) => one !== name);
@@ -120,7 +138,10 @@ export class Stage {
     return seeds.flatMap((seed) => ["--join", this.cluster.seed(seed)]);
   }
 
-  /** An empty machine under the same name, told where the others are. */
+  /**
+   * Replaces a node's disk with an empty one, and gives it the running nodes as
+   * seeds.
+   */
   wipe(name: string): void {
     this.#wipes += 1;
     this.#machines.delete(name);
@@ -130,11 +151,15 @@ export class Stage {
     this.#flags.set(name, this.#joining(seeds));
   }
 
+  /** Returns a random clock offset in milliseconds. */
   pickJump(random: SeededRandom): number {
     return random.pick([-60_000, 60_000, 3_600_000, DAY_MS]);
   }
 
-  /** Everybody is up, votes, and has what the others have. */
+  /**
+   * Waits until all nodes are running, are voters, and have the same end
+   * offset.
+   */
   async untilConverged(timeoutMs: number): Promise<void> {
     await until("all nodes have converged", async () => {
       const logs = await Promise.all(

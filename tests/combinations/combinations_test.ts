@@ -17,7 +17,7 @@ const EVENTS = await importAll<Event>("events", "event");
 const TIMINGS: readonly Timing[] = ["connected", "disconnected"];
 const SELECTION = new RegExp(Deno.env.get("COMBINATIONS") ?? "");
 
-Deno.test("the table has a cell for every activity and event, and no other", () => {
+Deno.test("the table has exactly one cell for every activity and event", () => {
   assert.deepEqual(Object.keys(TABLE).sort(), [...ACTIVITIES.keys()]);
   for (const [activity, row] of Object.entries(TABLE)) {
     assert.deepEqual(Object.keys(row).sort(), [...EVENTS.keys()], activity);
@@ -94,7 +94,10 @@ function outcomeOf(activity: string, event: string, timing: Timing): Outcome {
   return outcome;
 }
 
-/** Returns one export of each file in a directory, by file name and sorted. */
+/**
+ * Imports the export `name` from every module in a directory, keyed and sorted
+ * by file name.
+ */
 async function importAll<T>(directory: string, name: string) {
   const url = new URL(`${directory}/`, import.meta.url);
   const files = [...Deno.readDirSync(url)].map((entry) => entry.name);

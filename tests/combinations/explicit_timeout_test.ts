@@ -1,4 +1,8 @@
-/** The exception to the column `long_outage`, on which programs for 0.2.0 rely. */
+/**
+ * Tests the exception to the `long_outage` column: a reader with an explicit
+ * timeout stops reconnecting when it expires. Programs written for 0.2.0 rely
+ * on this.
+ */
 import assert from "node:assert/strict";
 import { createClient } from "../../net/client/mod.ts";
 import { Cluster } from "./support/cluster.ts";
@@ -7,7 +11,7 @@ import { waitFor } from "./support/wait.ts";
 
 const TIMEOUT_MS = 3_000;
 
-Deno.test("a timeout that the user set ends a running reader during an outage", async () => {
+Deno.test("an explicit timeout ends a running reader during an outage", async () => {
   using _ = isolateCommands();
   const cluster = new Cluster();
   const stop = new AbortController();

@@ -1,6 +1,7 @@
 /**
- * What each activity must do after each event. Rows are the files in `activities`, and
- * columns are the files in `events`. support/types.ts defines outcomes and timings.
+ * The expected outcome of each activity after each event. Rows are the files in
+ * `activities`, and columns are the files in `events`. support/types.ts defines
+ * outcomes and timings.
  */
 import type { Expectation, Outcome } from "./support/types.ts";
 
@@ -8,6 +9,7 @@ const continues: Outcome = { kind: "continues" };
 const warns = (warning: RegExp): Outcome => ({ kind: "continues", warning });
 const ends = (error: RegExp): Outcome => ({ kind: "ends", error });
 
+/** The expectations, by activity name and then by event name. */
 export const TABLE: Record<string, Record<string, Expectation>> = {
   follower: {
     rename: ends(/was renamed to "cells\/follower-moved"/),

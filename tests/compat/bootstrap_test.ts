@@ -1,6 +1,7 @@
 /**
- * The first start of three agents, some of which run a released version. Agents
- * of 0.1.0 publish no initial voters and do not vote until they have a log.
+ * Tests bootstrapping a cluster in which some agents run a released version.
+ * Agents of 0.1.0 publish no initial voters and do not vote until they have a
+ * log.
  */
 import assert from "node:assert/strict";
 import { VERSION } from "../../net/version.ts";
@@ -10,7 +11,7 @@ import { testWithEachRelease } from "./support/released_program.ts";
 
 for (const count of [1, 2]) {
   testWithEachRelease(
-    `--bootstrap-expect 3 with ${count} of three agents of a release forms one cluster`,
+    `--bootstrap-expect 3 forms one cluster when ${count} of the agents run a release`,
     (released) =>
       Workspace.use(async (workspace) => {
         const older = ["node-1", "node-2"].slice(0, count);

@@ -1,6 +1,6 @@
 /**
- * What one version has written is there for the other: logs of the embedded engine,
- * the state that a new member is sent, and backups.
+ * Tests that each version can read the other's data: logs of the embedded
+ * engine, the state sent to a new member, and backups.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -17,7 +17,7 @@ import { runVerbs } from "./support/run_verbs.ts";
 import { TODAY } from "./support/surface.ts";
 
 testWithEachRelease(
-  "a log of the embedded engine is read and continued by both versions",
+  "both versions read and append to one embedded log",
   async (released) => {
     const directory = await Deno.makeTempDir({ prefix: "proglog_compat_" });
     try {
@@ -38,7 +38,7 @@ const LINES = Array.from({ length: 110 }, (_, n) => `${n}`.padEnd(1_000, "."));
 const KEPT_FROM = 100;
 
 testWithEachRelease(
-  "a new member has all from a leader of the other version",
+  "a new member catches up from a leader of the other version",
   (released) =>
     Workspace.use(async (workspace) => {
       const isToday = (name: string) => name === "node-2";
@@ -64,7 +64,7 @@ testWithEachRelease(
 );
 
 testWithEachRelease(
-  "a backup of either version is restored by the other",
+  "each version restores the other's backup",
   (released) =>
     Workspace.use(async (workspace) => {
       const versions = [
@@ -101,7 +101,10 @@ testWithEachRelease(
     }),
 );
 
-/** It has the end of the log, and the beginning never came to it. */
+/**
+ * Asserts that a node has the retained records and never received the trimmed
+ * first segment.
+ */
 async function assertSent(cluster: Cluster, name: string): Promise<void> {
   const { lowestOffset, values } = await readKept(cluster, name);
   assert.equal(lowestOffset, KEPT_FROM);
@@ -111,7 +114,10 @@ async function assertSent(cluster: Cluster, name: string): Promise<void> {
   assert.ok(!files.includes("00000000000000000001.segment"), `${files}`);
 }
 
-/** Verbs of one version at an agent; what each has printed. */
+/**
+ * Runs commands of one version against an agent, and returns the stdout of
+ * each.
+ */
 async function use(
   workspace: Workspace,
   sources: string,

@@ -1,4 +1,4 @@
-/** The feature level with real agents of the released versions. */
+/** Tests the feature level with real agents of released versions. */
 import assert from "node:assert/strict";
 import { Sections } from "../../core/cluster/sections.ts";
 import type { ProglogClient } from "../../net/client/mod.ts";
@@ -37,7 +37,8 @@ testWithRelease(
         assert.rejects(restoreQueues(impatient), blocked),
       ]);
 
-      // The first worker has waited, as it does with agents of 0.2.0.
+      // The first worker waits until the old member is removed, as it does with
+      // 0.2.0 agents.
       await client.removeNode({ node: "node-2", living: "removed" });
       await client.produce("job");
       await worker;
@@ -142,7 +143,7 @@ testWithRelease(
         await client.pinFeatureLevel();
       });
 
-      // It writes a checkpoint without the queues section when it stops.
+      // When it stops, 0.2.0 writes a checkpoint without the queues section.
       await restart(released.program);
       await use((client) => client.produce("after the rollback"));
       await restart(program());

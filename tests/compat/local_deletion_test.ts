@@ -1,4 +1,7 @@
-/** A node on which version 0.2.0 has deleted live records on its own is upgraded. */
+/**
+ * Tests upgrading a node on which version 0.2.0 deleted live records locally,
+ * without a committed trim.
+ */
 import assert from "node:assert/strict";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { STATUS, StatusError } from "../../net/protocol/grpc/status.ts";
@@ -17,7 +20,7 @@ const VALUES = Array.from({ length: 40 }, (_, n) => `${n}`.padEnd(20_000, "."));
 
 testWith(
   allOf(tmpfsMounts(), releaseSources("0.2.0")),
-  "a node that 0.2.0 left without live records reports that and gets them back",
+  "a node on which 0.2.0 deleted live records reports and recovers them after an upgrade",
   () =>
     Workspace.use(async (workspace) => {
       const disk = workspace.path("disk");
@@ -51,7 +54,8 @@ async function run(workspace: Workspace, disk: string) {
       stdout,
     );
   });
-  // Without a leader, a full node must not answer in the leader's place either.
+  // Without a leader, a node with a full disk must not serve these calls
+  // itself.
   for (const path of ["/log.v1.Log/Consume", "/proglog.v1.Logs/List"]) {
     const outcome = await askNode(
       cluster.address(AFFECTED),
@@ -74,8 +78,9 @@ async function run(workspace: Workspace, disk: string) {
 }
 
 /**
- * Has the old agent drop segments for a trim that no leader commits, and leaves
- * the others stopped. Resolves to the file that fills its disk.
+ * Makes the old agent delete segments for a trim that is never committed, and
+ * leaves the other agents stopped. Returns the path of the file that fills its
+ * disk.
  */
 async function deleteOnAffected(cluster: Cluster, disk: string) {
   const others = cluster.others(AFFECTED);
@@ -91,7 +96,7 @@ async function deleteOnAffected(cluster: Cluster, disk: string) {
   await Promise.all(others.map((name) => cluster.agent(name).end("SIGKILL")));
   const request = create(TrimRequestSchema, { beforeOffset: 30n });
   await until("the old agent deletes records on its own", async () => {
-    // It needs a few blocks for its base.
+    // Free a few blocks, which the agent needs to write its base file.
     Deno.truncateSync(ballast, Deno.statSync(ballast).size - 8_192);
     await askNode(
       cluster.address(AFFECTED),

@@ -1,7 +1,7 @@
 /**
- * Runs programs and scripts that were written for each release against today's
- * agent, with today's library and CLI and with the release's own. The expected
- * output comes from running them with that release; see record_release.ts.
+ * Runs the programs and scripts written for each release against the current
+ * agent, using both the current and the released library and CLI.
+ * record_release.ts recorded the expected output with the release itself.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -22,14 +22,17 @@ const JQ = {
   remedy: "apt-get install jq",
 };
 
-/** Wrong results of a release that today's client corrects. CHANGELOG.md lists each. */
+/**
+ * Incorrect outputs of a release that the current client fixes. CHANGELOG.md
+ * lists each one.
+ */
 const CORRECTED = {
   // PROGLOG_LOG narrowed the backup to one log.
   "0.1.0/commands.sh": { was: "exit 1\n[1,1]\n", is: "exit 1\n[2,3]\n" },
 };
 
 testWithEachRelease(
-  "programs written for a release print what they printed then",
+  "programs written for a release produce their recorded output",
   (release, test) =>
     Workspace.use(async (workspace) => {
       const clients = {
@@ -76,7 +79,7 @@ bob did order 5
 `;
 
 testWithEachRelease(
-  "the examples of a release run with today's library and agent",
+  "the examples of a release run with the current library and agent",
   ({ sources }) =>
     Workspace.use(async (workspace) => {
       const agent = await workspace.agent({ args: ["--insecure"] });

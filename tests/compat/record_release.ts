@@ -16,7 +16,7 @@ import { getRelease } from "./support/released_program.ts";
 import { surfaceFile, surfaceOf, surfaceText } from "./support/surface.ts";
 
 const [version] = Deno.args;
-assert.ok(version !== undefined, "Name the version, such as 0.2.0");
+assert.ok(version !== undefined, "Missing the version, such as 0.2.0");
 const { sources, program } = getRelease(version);
 
 await Workspace.use(async (workspace) => {

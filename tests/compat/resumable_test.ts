@@ -1,4 +1,7 @@
-/** The resumable store and the agent, each combined with version 0.2.0 of the other. */
+/**
+ * Tests the resumable store against an agent of version 0.2.0, and the store of
+ * 0.2.0 against the current agent.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { createResumableStore } from "../../net/client/resumable.ts";
@@ -6,7 +9,10 @@ import { Workspace } from "../e2e/support/process.ts";
 import { readAnswer, reader, utf8 } from "../net/client/resumable/support.ts";
 import { testWithRelease } from "./support/released_program.ts";
 
-/** Writes "one two", and ends the answer as `status` unless that is undefined. */
+/**
+ * Writes "one two" to a new stream, and finalizes it if `status` is given.
+ * Returns the cursor after the first word.
+ */
 async function write(store, id: string, status?: string) {
   assert.equal(await store.acquire(id), "producer");
   await store.append(id, utf8("one "));
@@ -18,7 +24,9 @@ async function write(store, id: string, status?: string) {
   return cursor;
 }
 
-/** Checks that `store` reads the answers PREFIX:done and PREFIX:error. */
+/**
+ * Checks that `store` reads the streams PREFIX:done and PREFIX:error correctly.
+ */
 async function checkAnswers(store, prefix: string) {
   for (const status of ["done", "error"]) {
     const id = `${prefix}:${status}`;
@@ -37,7 +45,7 @@ async function checkAnswers(store, prefix: string) {
 
 testWithRelease(
   "0.2.0",
-  "resumable answers survive an upgrade from 0.2.0",
+  "resumable streams survive an upgrade from 0.2.0",
   (release, t) =>
     Workspace.use(async (workspace) => {
       const args = ["--insecure"];
@@ -57,7 +65,7 @@ testWithRelease(
       await write(oldStore, "open");
 
       await t.step(
-        "the store asks for an upgrade of old agents, and changes nothing",
+        "the store rejects old agents with an upgrade hint and changes nothing",
         async () => {
           const unsupported = {
             code: "unsupported",
@@ -77,7 +85,7 @@ testWithRelease(
       await workspace.agent({ args, rpcPort });
 
       await t.step(
-        "the store reads old answers and accepts old cursors",
+        "the store reads old streams and accepts old cursors",
         async () => {
           await checkAnswers(store, "before");
           assert.deepEqual(await readAnswer(store, "before:done", cursor), {
@@ -86,7 +94,7 @@ testWithRelease(
         },
       );
       await t.step(
-        "the store follows an answer that the old store still writes",
+        "the store follows a stream that the old store is still writing",
         async () => {
           const reading = readAnswer(store, "open");
           await oldStore.append("open", utf8(" three"));
@@ -110,7 +118,7 @@ testWithRelease(
           assert.equal(await oldStore.status("before:error"), "done");
         },
       );
-      await t.step("an old writer is fenced from a new answer", async () => {
+      await t.step("an old writer is fenced from a new stream", async () => {
         await write(oldStore, "replaced");
         await store.delete("replaced");
         await store.acquire("replaced");

@@ -1,4 +1,4 @@
-/** Agent settings of version 0.1.0 whose meaning has changed since. */
+/** Tests agent settings whose meaning has changed since version 0.1.0. */
 import assert from "node:assert/strict";
 import { until, Workspace } from "../e2e/support/process.ts";
 import { testWithRelease } from "./support/released_program.ts";

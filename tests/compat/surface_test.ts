@@ -16,7 +16,7 @@ import {
   TODAY,
 } from "./support/surface.ts";
 
-Deno.test("verbs, flags, JSON, settings, metrics and exports of every release are unchanged", () =>
+Deno.test("commands, flags, JSON keys, settings, metrics and exports of every release are unchanged", () =>
   Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const today = await surfaceOf(cluster, TODAY);
@@ -27,7 +27,7 @@ Deno.test("verbs, flags, JSON, settings, metrics and exports of every release ar
     }
   }));
 
-Deno.test("breaksOf() names what is gone and what has changed, and nothing new", () => {
+Deno.test("breaksOf() reports removals and changes, but not additions", () => {
   const released: Fact[] = [
     ["proglog produce", "flag --batch", "has a value; default 1000"],
     ["proglog consume", "flag --follow", "a switch; off"],

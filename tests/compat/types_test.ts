@@ -1,6 +1,7 @@
 /**
- * Programs that were written with the packages of the released version compile
- * with those of today: its examples, and a check of the type of each export.
+ * Checks source compatibility with each release. Its examples must compile
+ * against the current packages, and each current export must be assignable to
+ * its released type.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -8,9 +9,10 @@ import { testWithEachRelease } from "./support/released_program.ts";
 import { TODAY } from "./support/surface.ts";
 
 /**
- * `Open` is a type without what is private, of which TypeScript takes that of two
- * classes to differ always, and with methods as functions, whose arguments it
- * compares strictly. `Internal` are members that are for us alone.
+ * Type helpers for the generated checks. `Open<T>` drops private members, which
+ * would make any two classes incompatible, and turns methods into function
+ * properties, whose parameters TypeScript compares strictly. It also drops the
+ * members named in `Internal`, which are tagged as internal.
  */
 const OPEN = `
 type Leaf = string | number | bigint | boolean | symbol | null | undefined |
@@ -27,7 +29,7 @@ type Open<T> = T extends Leaf ? T
 `;
 
 testWithEachRelease(
-  "what was written with the released types compiles with today's",
+  "code written against the released types compiles with the current ones",
   async (released) => {
     const directory = await Deno.makeTempDir({ prefix: "proglog_types_" });
     try {
@@ -45,7 +47,10 @@ testWithEachRelease(
   },
 );
 
-/** What the packages are made of. Its own errors are found elsewhere, and cost time. */
+/**
+ * Copies the package sources with type checking disabled. They are checked
+ * elsewhere, and checking them again would be slow.
+ */
 async function copyUnchecked(sources: string, target: string): Promise<void> {
   for (const part of ["core", "net"]) {
     const [from, to] = [join(sources, part), join(target, part)];
@@ -81,7 +86,7 @@ interface Documentation extends Documented {
   }[];
 }
 
-/** A line of code for each export of the released packages. */
+/** Generates a module with one type check for each export of a release. */
 async function checksOf(sources: string): Promise<string> {
   const config = await Deno.readTextFile(join(sources, "deno.json"));
   const paths = Object.values<string>(JSON.parse(config).exports);
@@ -137,7 +142,9 @@ async function errorsIn(directory: string): Promise<string> {
   }
 }
 
-/** Answers what it prints; throws what it says of a failure. */
+/**
+ * Runs a Deno subcommand and returns its stdout. Throws its stderr if it fails.
+ */
 async function deno(args: readonly string[]): Promise<string> {
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: [...args],

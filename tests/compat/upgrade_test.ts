@@ -1,7 +1,7 @@
 /**
- * A cluster of the released version, upgraded node by node under load, rolled back
- * and upgraded again; and verbs and clients of each version at agents of the other.
- * What one version writes, sends or agrees on, the other has to understand.
+ * Upgrades a released cluster node by node under load, rolls it back, and
+ * upgrades it again. In between, the CLI and client of each version run against
+ * agents of the other.
  */
 import assert from "node:assert/strict";
 import * as today from "../../net/client/mod.ts";
@@ -43,7 +43,10 @@ testWithEachRelease(
       const { cluster } = both;
       const level = released.version === "0.1.0" ? 1 : 2;
       let isPinned = false;
-      /** The first upgraded node sets the pin. Each later leader of today has it. */
+      /**
+       * Pins the feature level on the first upgraded node, and checks that
+       * every later upgraded leader has the pin.
+       */
       const checkPin = async (name: string) => {
         // The shared clients may still be connected to a node that has no queues.
         await using leader = clusterClient(cluster, { names: [name] });
@@ -64,7 +67,7 @@ testWithEachRelease(
       };
       const steps:
         readonly (readonly [name: string, run: () => Promise<void>])[] = [
-          ["today's verbs and client at released agents", async () => {
+          ["the current CLI and client work with released agents", async () => {
             const ofProgram = file.filter((fact) => !isOfAgents(fact));
             const found = await programFacts(cluster, TODAY);
             assert.deepEqual(breaksOf(ofProgram, found), []);
@@ -79,8 +82,8 @@ testWithEachRelease(
             await assert.rejects(newCall, /does not have the call .*OfToday/);
             assertSame(file, await agentFacts(cluster), isOfAgents);
           }],
-          ["an upgrade under load", () => roll("today")],
-          ["released verbs and client at today's agents", async () => {
+          ["the cluster upgrades under load", () => roll("today")],
+          ["the released CLI and client work with current agents", async () => {
             const found = await programFacts(cluster, released.sources);
             assertSame(file, found, (fact) => !isOfAgents(fact));
             await everydayCalls(theirs);
@@ -88,16 +91,19 @@ testWithEachRelease(
             const versions = members.map(({ tags }) => tags["version"]);
             assert.deepEqual(versions, cluster.names.map(() => VERSION));
           }],
-          ["back to the released version", () => roll("released")],
+          ["the cluster rolls back to the release", () => roll("released")],
           // Each roll takes 25 s, so only the latest release gets a third one.
           ...released.version === RELEASES.at(-1)?.version
-            ? [["an upgrade once more", () => roll("today")] as const]
+            ? [["the cluster upgrades again", () => roll("today")] as const]
             : [],
-          ["the log has what was acknowledged", () => load.check(cluster)],
+          ["the log has every acknowledged record", () => load.check(cluster)],
         ];
       for (const [name, run] of steps) {
         const isGood = await test.step(name, run);
-        assert.ok(isGood, `after "${name}" the next ones would say nothing`);
+        assert.ok(
+          isGood,
+          `step "${name}" failed, and the later steps depend on it`,
+        );
       }
     }),
 );
@@ -107,7 +113,10 @@ function rejectsQueues(client: today.ProglogClient, message: RegExp) {
   return assert.rejects(work, { code: "invalid_argument", message });
 }
 
-/** Adds a job to a queue that lives through the whole test. Only that job is open. */
+/**
+ * Adds a job to a queue that persists through the test, and asserts that it is
+ * the next job delivered.
+ */
 async function runJob(client: today.ProglogClient): Promise<void> {
   const log = "jobs";
   const logs = await Array.fromAsync(client.logs.list({ prefix: log }));
@@ -122,21 +131,27 @@ async function runJob(client: today.ProglogClient): Promise<void> {
   assert.fail("The worker ended without a job");
 }
 
-/** The file says of the released version what that one says of itself. */
+/**
+ * Asserts that the recorded surface and the observed one match in both
+ * directions.
+ */
 function assertSame(
   file: readonly Fact[],
   found: readonly Fact[],
   isMeant: (fact: Fact) => boolean,
 ): void {
   assert.deepEqual(breaksOf(file.filter(isMeant), found), []);
-  // Today's agents may have new tags, and the file was recorded without a queue.
+  // Current agents may have new tags, and the file was recorded without a
+  // queue.
   const known = found.filter(([, what]) => !/\.tags\.|queues\[\]/.test(what));
   assert.deepEqual(breaksOf(known, file), []);
 }
 
 type Version = "released" | "today";
 
-/** Each node runs one of the two versions. */
+/**
+ * A cluster in which each node runs either the released or the current version.
+ */
 class MixedCluster {
   readonly cluster: Cluster;
   readonly #versions: Map<string, Version>;
@@ -146,7 +161,10 @@ class MixedCluster {
     this.#versions = versions;
   }
 
-  /** All of the released version, and with certificates that it made. */
+  /**
+   * Starts all nodes with the released version and with certificates that it
+   * generated.
+   */
   static async start(
     workspace: Workspace,
     released: Released,
@@ -184,7 +202,8 @@ class MixedCluster {
     load: MixedLoad,
     client: today.ProglogClient,
   ): Promise<void> {
-    // It leads before and after: each version follows the other, and elects it.
+    // Make the node leader before and after, so that each version elects and
+    // follows the other.
     await this.#lead(name, client);
     await this.#restart(name, to);
     await this.#lead(name, client);
@@ -199,7 +218,7 @@ class MixedCluster {
   }
 
   async #lead(name: string, client: today.ProglogClient): Promise<void> {
-    await until(`${name} leads`, async () => {
+    await until(`${name} is the leader`, async () => {
       const servers = await client.servers();
       if (servers.some(({ id, isLeader }) => isLeader && id === name)) {
         return true;
@@ -207,7 +226,7 @@ class MixedCluster {
       try {
         await client.transferLeader({ to: name });
       } catch (error) {
-        // It may have everything a moment later.
+        // The target may still be catching up, so try again.
         if (!today.isProglogError(error)) throw error;
       }
       return false;

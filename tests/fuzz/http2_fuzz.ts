@@ -1,13 +1,17 @@
 /**
- * The long fuzz of the HTTP/2 machine: case `i` runs from seed + i.
+ * The long-running fuzzer of the HTTP/2 state machine. Case `i` uses the seed
+ * `SEED + i`. By default it runs 1,000,000 cases from seed 1.
  *
- *   deno run -A tests/fuzz/http2_fuzz.ts [seed, default 1] [count, default 1,000,000]
+ * Usage: `deno run -A tests/fuzz/http2_fuzz.ts [SEED] [COUNT]`
  */
 import { Chance } from "../net/protocol/http2/support/chance.ts";
 import { makeCorpus, runCase } from "../net/protocol/http2/support/fuzz.ts";
 import { threadCpuMs } from "../support/thread_cpu.ts";
 
-/** Processor time, so that other work on the machine does not count. */
+/**
+ * Maximum CPU time per case. Unlike elapsed time, it is unaffected by other
+ * load.
+ */
 const CASE_MAX_MS = 1_000;
 const HEAP_MAX_BYTES = 512 * 1024 * 1024;
 
@@ -15,7 +19,10 @@ function replayCommand(seed: number): string {
   return `deno run -A tests/fuzz/http2_fuzz.ts ${seed} 1`;
 }
 
-/** Runs `count` cases; throws with the replay command at the first that fails. */
+/**
+ * Runs `count` cases. The first failure throws an error with the command that
+ * replays it.
+ */
 export function runFuzz(options: { seed: number; count: number }): void {
   const corpus = makeCorpus();
   let startMs = threadCpuMs();

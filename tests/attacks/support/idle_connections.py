@@ -1,7 +1,12 @@
-"""Holds COUNT TCP connections to PORT, from 50 addresses, and renews those that are
-closed, until its input ends: python3 idle_connections.py PORT COUNT WORDS. WORDS is
-what each says first and last: nothing, hello (of TLS) or noise. Prints how many it
-has, then how many it had to renew."""
+"""Floods a loopback port with TCP connections until stdin is closed.
+
+Usage: python3 idle_connections.py PORT COUNT PAYLOAD
+
+Keeps COUNT connections open from 50 loopback addresses, and reopens each one that
+the server closes. PAYLOAD is the only data that a connection sends: "nothing",
+"hello" (a TLS ClientHello) or "noise". Prints the number of connections once they
+are open, and the number of reopened connections on exit.
+"""
 
 import resource
 import select
@@ -11,8 +16,8 @@ import sys
 import time
 
 
-def hello():
-    """The first bytes of a handshake."""
+def client_hello():
+    """Returns a TLS ClientHello."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
@@ -23,57 +28,57 @@ def hello():
         return sent.read()
 
 
-port, count, words = int(sys.argv[1]), int(sys.argv[2]), sys.argv[3]
-first = {"nothing": b"", "hello": hello(), "noise": bytes(200_000)}[words]
-wanted = select.POLLIN | select.POLLHUP
-hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+port, count, payload_kind = int(sys.argv[1]), int(sys.argv[2]), sys.argv[3]
+payload = {"nothing": b"", "hello": client_hello(), "noise": bytes(200_000)}[payload_kind]
+events = select.POLLIN | select.POLLHUP
+hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
 poll = select.poll()
-by_number = {}
+connections = {}
 
 
-def connect(turn):
+def connect(index):
     connection = socket.socket()
     connection.setblocking(False)
-    connection.bind((f"127.0.0.{2 + turn % 50}", 0))
+    connection.bind((f"127.0.0.{2 + index % 50}", 0))
     connection.connect_ex(("127.0.0.1", port))
-    by_number[connection.fileno()] = connection
-    poll.register(connection, wanted | (select.POLLOUT if first else 0))
+    connections[connection.fileno()] = connection
+    poll.register(connection, events | (select.POLLOUT if payload else 0))
 
 
-def say(connection):
+def send_payload(connection):
     try:
-        connection.send(first)
+        connection.send(payload)
     except OSError:
         return
-    poll.modify(connection, wanted)
+    poll.modify(connection, events)
 
 
-for turn in range(count):
-    connect(turn)
-    if turn % 500 == 499:
+for index in range(count):
+    connect(index)
+    if index % 500 == 499:
         time.sleep(0.05)
-print(len(by_number), flush=True)
+print(len(connections), flush=True)
 stdin = sys.stdin.fileno()
-poll.register(stdin, wanted)
-is_over = False
-renewed = 0
-while not is_over:
-    for number, event in poll.poll(200):
-        if number == stdin:
-            is_over = True
+poll.register(stdin, events)
+is_done = False
+reopened = 0
+while not is_done:
+    for fd, event in poll.poll(200):
+        if fd == stdin:
+            is_done = True
             break
         if event == select.POLLOUT:
-            say(by_number[number])
+            send_payload(connections[fd])
             continue
-        if event == select.POLLIN and words == "hello":
+        if event == select.POLLIN and payload_kind == "hello":
             try:
-                if by_number[number].recv(65_536) != b"":
+                if connections[fd].recv(65_536) != b"":
                     continue
             except OSError:
                 pass
-        poll.unregister(number)
-        by_number.pop(number).close()
-        connect(renewed)
-        renewed += 1
-print(renewed, flush=True)
+        poll.unregister(fd)
+        connections.pop(fd).close()
+        connect(reopened)
+        reopened += 1
+print(reopened, flush=True)

@@ -1,6 +1,7 @@
 /**
- * A client that writes the frames it likes, well formed or not, over mutual TLS,
- * and says how the server took it. It reads only what tells it the end.
+ * A minimal HTTP/2 client over mutual TLS that sends arbitrary frames,
+ * including malformed ones, and helpers that encode them. It parses only enough
+ * of the response to detect the end of a stream or of the connection.
  */
 import type { Buffer } from "node:buffer";
 import tls from "node:tls";
@@ -9,6 +10,7 @@ import { PREFACE } from "../../../net/protocol/http2/frame.ts";
 import type { TlsMaterial } from "../../../net/transport/types.ts";
 import { PROTOCOL_GRPC } from "../../../net/transport/types.ts";
 
+/** How the server ended the connection, or "open" if it has not. */
 export type End =
   | {
     readonly kind: "goaway";
@@ -26,6 +28,7 @@ const PING = 6;
 const ACK = 1;
 const END = 1;
 
+/** Encodes an HTTP/2 frame (RFC 9113, section 4.1). */
 export function frame(
   type: number,
   flags: number,
@@ -41,7 +44,7 @@ export function frame(
   return bytes;
 }
 
-/** A field that no table keeps, without Huffman coding. */
+/** Encodes an HPACK literal header field without indexing or Huffman coding. */
 export function field(name: string, value: string): Uint8Array {
   const text = new TextEncoder();
   const [nameBytes, valueBytes] = [text.encode(name), text.encode(value)];
@@ -54,6 +57,9 @@ export function field(name: string, value: string): Uint8Array {
   ]);
 }
 
+/**
+ * Encodes the header block of a gRPC request, followed by any `extra` fields.
+ */
 export function callHead(
   path: string,
   extra: readonly [string, string][] = [],
@@ -70,7 +76,7 @@ export function callHead(
   return joined(fields.map(([name, value]) => field(name, value)));
 }
 
-/** A gRPC message, with its prefix. */
+/** Adds the five-byte gRPC prefix to a message. */
 export function message(bytes: Uint8Array, isCompressed = false): Uint8Array {
   const framed = new Uint8Array(5 + bytes.length);
   framed[0] = isCompressed ? 1 : 0;
@@ -79,20 +85,22 @@ export function message(bytes: Uint8Array, isCompressed = false): Uint8Array {
   return framed;
 }
 
-/** A protobuf field of bytes. */
+/** Encodes a length-delimited protobuf field. */
 export function bytesField(number: number, value: Uint8Array): Uint8Array {
   return joined([varint(number * 8 + 2), varint(value.length), value]);
 }
 
+/** Encodes a varint protobuf field. */
 export function numberField(number: number, value: number): Uint8Array {
   return joined([varint(number * 8), varint(value)]);
 }
 
-/** So many bytes of one value, in few on the wire. */
+/** Compresses bytes with gzip at the highest level. */
 export function gzipped(bytes: Uint8Array): Uint8Array {
   return gzipSync(bytes, { level: 9 });
 }
 
+/** Concatenates byte arrays. */
 export function joined(
   parts: readonly (Uint8Array | readonly number[])[],
 ): Uint8Array {
@@ -114,21 +122,31 @@ function varint(value: number): number[] {
   }
 }
 
-/** HPACK's integer of 7 bits. */
+/** Encodes an HPACK integer with a 7-bit prefix. */
 function prefixed(value: number): number[] {
   return value < 127 ? [value] : [127, ...varint(value - 127)];
 }
 
+/**
+ * A raw HTTP/2 connection that automatically acknowledges SETTINGS and PING
+ * frames.
+ */
 export class RawH2 {
   readonly #socket: tls.TLSSocket;
   #end: End = { kind: "open" };
-  /** Preface and SETTINGS, in one piece with what is sent first. */
+  /**
+   * The connection preface and initial SETTINGS, prepended to the first write.
+   */
   #first: Uint8Array;
   #received = new Uint8Array(0);
   #ended = Promise.withResolvers<void>();
-  /** Called for each stream of which the server has ended something. */
+  /** Called when the server ends or resets a stream. */
   #onStreamEnd: (streamId: number) => void = () => undefined;
 
+  /**
+   * Connects to a loopback port. `settings` is the payload of the initial
+   * SETTINGS frame.
+   */
   static async connect(
     port: number,
     material: TlsMaterial,
@@ -151,24 +169,30 @@ export class RawH2 {
 
   private constructor(socket: tls.TLSSocket, settings: Uint8Array) {
     this.#socket = socket;
-    // At once: the server's SETTINGS, which are answered, may come before ours.
+    // Prepare the preface now. The server's SETTINGS may arrive before the
+    // first `send()`, and the acknowledgement must not precede the preface.
     this.#first = joined([PREFACE, frame(SETTINGS, 0, 0, settings)]);
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     socket.on("error", () => this.#over({ kind: "closed" }));
     socket.on("close", () => this.#over({ kind: "closed" }));
   }
 
+  /** Whether the server has neither sent GOAWAY nor closed the connection. */
   get isOpen(): boolean {
     return this.#end.kind === "open";
   }
 
+  /** Writes raw bytes, or does nothing if the connection has ended. */
   send(bytes: Uint8Array): void {
     if (!this.isOpen || this.#socket.destroyed) return;
     this.#socket.write(joined([this.#first, bytes]));
     this.#first = new Uint8Array(0);
   }
 
-  /** One call: head and message in frames of 16 KiB. */
+  /**
+   * Sends a request as one HEADERS frame followed by DATA frames of up to 16
+   * KiB.
+   */
   call(options: {
     readonly streamId: number;
     readonly head: Uint8Array;
@@ -185,7 +209,10 @@ export class RawH2 {
     this.send(joined(frames));
   }
 
-  /** How the server has ended the connection, or not, after so long. */
+  /**
+   * Waits up to `ms` for the server to end the connection, and returns the
+   * resulting state.
+   */
   async endWithin(ms: number): Promise<End> {
     const timer = Promise.withResolvers<void>();
     const id = setTimeout(timer.resolve, ms);
@@ -194,13 +221,14 @@ export class RawH2 {
     return this.#end;
   }
 
-  /** Until the server has ended a stream, or the connection. */
+  /** Waits until the server ends the given stream or the connection. */
   async answered(streamId: number): Promise<void> {
     const answer = Promise.withResolvers<void>();
     this.#onStreamEnd = (id) => id === streamId && answer.resolve();
     await Promise.race([this.#ended.promise, answer.promise]);
   }
 
+  /** Destroys the socket. */
   close(): void {
     this.#socket.destroy();
   }

@@ -1,6 +1,10 @@
-"""Opens TLS sessions to PORT with the certificate in DIRECTORY, waits for a line
-on stdin, resumes them: python3 resume.py PORT DIRECTORY CERTIFICATE ALPN.
-Prints "ready", then for each version whether TLS resumed and the server answered."""
+"""Opens TLS sessions, waits for a line on stdin, and then resumes them.
+
+Usage: python3 resume.py PORT DIRECTORY CERTIFICATE ALPN
+
+Prints "ready" once the sessions exist. Then, for each TLS version, prints the
+outcome of the resumption and whether the original connection is still open.
+"""
 
 import socket
 import ssl

@@ -1,6 +1,7 @@
 /**
- * An agent in the process of the test, for attacks that are about what is
- * refused and not about memory; with the authority's key, to sign certificates.
+ * Runs an agent inside the test process, for security tests that check what is
+ * rejected and do not measure memory. The CA key is available, so that tests
+ * can issue their own certificates.
  */
 import { join } from "node:path";
 import { fromBinary } from "@bufbuild/protobuf";
@@ -26,18 +27,28 @@ import {
 
 const HOUR_MS = 3_600_000;
 
+/** A running in-process agent and its credentials. */
 export interface Target {
   readonly port: number;
   readonly certificates: Omit<TestCertificates, "remove">;
+  /** The CA that the agent trusts. */
   readonly authority: Issuer;
+  /** The agent's log lines so far. */
   readonly lines: readonly string[];
+  /** Opens a gRPC connection with the given credentials. */
   dial(tls: TlsMaterial): Promise<GrpcLink>;
-  /** A client certificate of this authority, or of another one. */
+  /**
+   * Issues a client certificate, signed by the agent's CA unless `issuer` is
+   * given.
+   */
   sign(request: Partial<CertificateRequest>, issuer?: Issuer): TlsMaterial;
-  /** As root sees it. */
+  /** Fetches the agent's status with the root certificate. */
   status(): Promise<{ nodeId: string; nextOffset: number; term: number }>;
 }
 
+/**
+ * Runs `test` against a new agent. `policy` replaces the default ACL policy.
+ */
 export async function withTarget(
   test: (target: Target) => Promise<void>,
   policy?: string,

@@ -1,6 +1,6 @@
 /**
- * One agent under attack: how much memory it has, how long it keeps a client
- * waiting who asks for its health all the time, and whether it still lives.
+ * Runs an agent process and measures its memory, CPU time and health check
+ * latency while a test sends it hostile traffic.
  */
 import assert from "node:assert/strict";
 import { dialGrpc, GrpcLink } from "../../../net/protocol/grpc/dial.ts";
@@ -9,24 +9,31 @@ import type { TlsMaterial } from "../../../net/transport/types.ts";
 import { type AgentProcess, Workspace } from "../../e2e/support/process.ts";
 import { readTestCertificates } from "../../support/test_certificates.ts";
 
-/** What an agent may have had at most after any of the attacks here. */
+/** Maximum peak memory of an agent under any attack. */
 export const MEMORY_MAX_MB = 300;
 const HEALTH = "/grpc.health.v1.Health/Check";
-/** On a machine that others keep busy; alone it is some hundred times less. */
+/**
+ * Maximum latency of a health check during an attack. It allows for a busy
+ * machine, and is several hundred times the latency on an idle one.
+ */
 export const WAIT_MAX_MS = 20_000;
 const ASK_INTERVAL_MS = 20;
 const NO_BYTES = new Uint8Array(0);
 
+/**
+ * The TLS credentials of a client with all permissions and of one with none.
+ */
 export interface Identities {
   readonly root: TlsMaterial;
   readonly nobody: TlsMaterial;
 }
 
+/** Reads the client credentials of a workspace. */
 export function identitiesOf(workspace: Workspace): Identities {
   return readTestCertificates(workspace.path("config"));
 }
 
-/** Starts one agent with certificates for the tests of a file. */
+/** Runs `test` against a new agent process with TLS. */
 export async function withVictim(
   test: (victim: Victim) => Promise<void>,
 ): Promise<void> {
@@ -36,11 +43,12 @@ export async function withVictim(
   });
 }
 
+/** An agent process under attack. */
 export class Victim {
   readonly agent: AgentProcess;
   readonly workspace: Workspace;
   readonly identities: Identities;
-  /** On which the health is asked for. */
+  /** The connection that is used for health checks. */
   #watching: GrpcLink | undefined;
 
   constructor(agent: AgentProcess, workspace: Workspace) {
@@ -49,19 +57,22 @@ export class Victim {
     this.identities = identitiesOf(workspace);
   }
 
+  /** The agent's RPC port. */
   get port(): number {
     return this.agent.rpcPort;
   }
 
-  /** The most that was resident since the agent began. */
+  /** The peak resident memory since the agent started, in megabytes. */
   get residentMb(): number {
     const status = Deno.readTextFileSync(`/proc/${this.agent.pid}/status`);
     const kib = /VmHWM:\s+(\d+)/.exec(status)?.[1];
-    assert.ok(kib !== undefined, "The agent is gone");
+    assert.ok(kib !== undefined, "The agent has exited");
     return Number(kib) * 1024 / 1e6;
   }
 
-  /** What the agent has computed so far, in steps of 10 ms. */
+  /**
+   * The CPU time that the agent has used so far, with a resolution of 10 ms.
+   */
   get cpuMs(): number {
     const stat = Deno.readTextFileSync(`/proc/${this.agent.pid}/stat`);
     const [, user, system] = /\) (?:\S+ ){11}(\d+) (\d+) /.exec(stat) ?? [];
@@ -69,8 +80,10 @@ export class Victim {
   }
 
   /**
-   * Runs an attack; the most memory so far and the longest wait while it runs, and
-   * what the agent computed, which other work on the machine does not change.
+   * Runs an attack while polling the agent's health. Returns the peak memory so
+   * far, the longest health check latency, and the CPU time used during the
+   * attack. Unlike latency, CPU time is unaffected by other load on the
+   * machine.
    */
   async under(
     attack: () => Promise<void>,
@@ -97,10 +110,12 @@ export class Victim {
     return { residentMb, waitMs, cpuMs: this.cpuMs - cpuBeforeMs };
   }
 
+  /** Closes the health check connection. */
   close(): void {
     this.#watching?.close();
   }
 
+  /** Opens a gRPC connection with the given credentials. */
   dial(tls: TlsMaterial): Promise<GrpcLink> {
     return dialGrpc({
       host: "127.0.0.1",
@@ -114,6 +129,7 @@ export class Victim {
   }
 }
 
+/** Resolves after `ms` milliseconds. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }

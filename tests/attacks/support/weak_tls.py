@@ -1,4 +1,7 @@
-"""One connection that asks for as little security as it may: PORT CERT KEY VERSION."""
+"""Connects with the weakest TLS settings that OpenSSL allows and prints the outcome.
+
+Usage: python3 weak_tls.py PORT CERT KEY VERSION
+"""
 import socket
 import ssl
 import sys

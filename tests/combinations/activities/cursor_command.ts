@@ -1,4 +1,4 @@
-/** `proglog consume --cursor`. */
+/** Activity: reads a log with `proglog consume --cursor`. */
 import { runCommand } from "../support/commands.ts";
 import { type Activity, CURSOR } from "../support/types.ts";
 

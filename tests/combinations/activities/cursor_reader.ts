@@ -1,4 +1,6 @@
-/** `client.subscribe()`, with an acknowledgement for each record. */
+/**
+ * Activity: reads a log with `client.subscribe()` and acknowledges each record.
+ */
 import { createClient } from "../../../net/client/mod.ts";
 import { type Activity, CURSOR } from "../support/types.ts";
 

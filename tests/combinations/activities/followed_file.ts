@@ -1,4 +1,7 @@
-/** `proglog produce --follow`. The events happen to the log that it appends to. */
+/**
+ * Activity: appends a growing file to a log with `proglog produce --follow`.
+ * Events apply to that log.
+ */
 import { join } from "node:path";
 import { runCommand } from "../support/commands.ts";
 import { tailLog } from "../support/log_tail.ts";
@@ -11,7 +14,7 @@ export const activity: Activity = {
     const file = join(directory, "app.log");
     await admin().logs.create(log);
     await Deno.writeTextFile(file, "");
-    // A log that replaces the first one begins with records from the test.
+    // Skip the records that the `recreate` event puts into the replacement log.
     const deliver = (value: string) => {
       if (!value.startsWith("foreign-")) context.deliver(value);
     };

@@ -1,4 +1,6 @@
-/** `client.records({ follow: true })` in a program that stores its own offset. */
+/**
+ * Activity: follows a log with `client.records()` and tracks its own offset.
+ */
 import { createClient } from "../../../net/client/mod.ts";
 import type { Activity } from "../support/types.ts";
 

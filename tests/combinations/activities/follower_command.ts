@@ -1,4 +1,7 @@
-/** `proglog consume --follow` in a script that counts the lines. */
+/**
+ * Activity: follows a log with `proglog consume --follow`, and counts lines to
+ * track its offset.
+ */
 import { runCommand } from "../support/commands.ts";
 import type { Activity } from "../support/types.ts";
 

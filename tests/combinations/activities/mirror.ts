@@ -1,4 +1,7 @@
-/** `proglog copy --follow`. The events happen to its source. */
+/**
+ * Activity: mirrors a log with `proglog copy --follow`. Events apply to the
+ * source log.
+ */
 import { runCommand } from "../support/commands.ts";
 import { tailLog } from "../support/log_tail.ts";
 import type { Activity } from "../support/types.ts";

@@ -1,7 +1,7 @@
 /**
- * An answer in the resumable store, with one writer and one reader. A client restart
- * replaces the reader, which resumes at its cursor. If the reader fails, the error also
- * reports the result of the writer's next append.
+ * Activity: writes and reads one stream of the resumable store. A client
+ * restart replaces the reader, which resumes at its cursor. If the reader
+ * fails, the error also reports the result of the writer's next append.
  */
 import { createResumableStore } from "../../../net/client/resumable.ts";
 import { splitValues } from "../support/model.ts";
@@ -10,8 +10,8 @@ import type { Activity } from "../support/types.ts";
 const OPTIONS_BY_EVENT = {
   // A long outage must outlast the store's timeout, which is 30 s by default.
   long_outage: { retryTimeoutMs: 5_000 },
-  // Heartbeats are records, and deleting one just before it is read truncates the
-  // answer. Without them, the model knows what the reader has read.
+  // Disable heartbeats. They are records too, and deleting one just before it
+  // is read truncates the stream, which the model cannot predict.
   trim: { writerTimeoutMs: 0 },
   retention: { writerTimeoutMs: 0 },
 };
@@ -31,7 +31,8 @@ export const activity: Activity = {
     };
     let cursor = "";
     return {
-      // Like a model, the test does not wait for the store.
+      // Like a language model that streams tokens, the sender does not wait for
+      // the store.
       send: (values) => Promise.resolve(values.forEach(append)),
       async run(signal) {
         const entries = createResumableStore(options).read(id, cursor, signal);
@@ -49,7 +50,7 @@ export const activity: Activity = {
       },
       async close() {
         await writing.catch(() => undefined);
-        // This stops the heartbeats, also if the answer is gone.
+        // Finalizing stops the heartbeats, even if the stream no longer exists.
         await writer.finalize(id, "error").catch((error) => {
           if (error.code !== "missing") throw error;
         });

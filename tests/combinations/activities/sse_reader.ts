@@ -1,6 +1,7 @@
 /**
- * A Durable Streams client with `live=sse`. As the protocol requires, it reconnects
- * with the last offset and cursor, retries network errors and 5xx, and ends on 4xx.
+ * Activity: reads a log as a Durable Streams client with `live=sse`. As the
+ * protocol requires, it reconnects with the last offset and cursor, retries
+ * network errors and 5xx responses, and stops on 4xx.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { splitValues } from "../support/model.ts";

@@ -1,4 +1,7 @@
-/** `client.work().run()`, one job at a time. */
+/**
+ * Activity: processes a work queue with `client.work().run()`, one job at a
+ * time.
+ */
 import { createClient } from "../../../net/client/mod.ts";
 import { type Activity, CURSOR } from "../support/types.ts";
 

@@ -1,4 +1,4 @@
-/** The activity is stopped and started again with the state that it stored. */
+/** Event: the activity is stopped and then restarted from its stored state. */
 import { forEach } from "../support/cell.ts";
 import type { Event } from "../support/types.ts";
 

@@ -1,4 +1,7 @@
-/** A cursor is deleted: the activity's own, if it has one. */
+/**
+ * Event: the activity's cursor is deleted, or an unrelated cursor if it uses
+ * none.
+ */
 import { forEach } from "../support/cell.ts";
 import { CURSOR, type Event } from "../support/types.ts";
 

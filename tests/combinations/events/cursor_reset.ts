@@ -1,4 +1,7 @@
-/** A cursor is moved to the start of the log: the activity's own, if it has one. */
+/**
+ * Event: the activity's cursor is reset to the start of the log, or an
+ * unrelated cursor if it uses none.
+ */
 import { forEach } from "../support/cell.ts";
 import { CURSOR, type Event } from "../support/types.ts";
 

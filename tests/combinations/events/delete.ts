@@ -1,4 +1,4 @@
-/** The log is deleted. */
+/** Event: the log is deleted. */
 import { forEach } from "../support/cell.ts";
 import type { Event } from "../support/types.ts";
 

@@ -1,4 +1,7 @@
-/** Leadership is transferred and then the new leader stops, while input arrives. */
+/**
+ * Event: leadership is transferred and then the new leader stops, while input
+ * keeps arriving.
+ */
 import { forEach } from "../support/cell.ts";
 import type { Event } from "../support/types.ts";
 

@@ -1,8 +1,14 @@
-/** The log is deleted, and a longer log with the same name, type and cursor is created. */
+/**
+ * Event: the log is deleted and replaced by a longer log with the same name,
+ * type and cursor.
+ */
 import { forEach } from "../support/cell.ts";
 import { CURSOR, type Event } from "../support/types.ts";
 
-/** More records than the old log has, so that every old offset is valid. */
+/**
+ * The records of the new log. They outnumber the old ones, so that every old
+ * offset is still valid.
+ */
 const FOREIGN = Array.from({ length: 20 }, (_, index) => `foreign-${index}`);
 
 export const event: Event = {

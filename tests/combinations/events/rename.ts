@@ -1,4 +1,4 @@
-/** The log gets another name. */
+/** Event: the log is renamed. */
 import { forEach } from "../support/cell.ts";
 import type { Event } from "../support/types.ts";
 

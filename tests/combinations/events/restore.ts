@@ -1,4 +1,7 @@
-/** The cluster is lost, and its backup is restored into a new one at the same address. */
+/**
+ * Event: the cluster is lost, and its backup is restored into a new cluster at
+ * the same address.
+ */
 import { join } from "node:path";
 import { runCommand } from "../support/commands.ts";
 import type { Event } from "../support/types.ts";
@@ -8,7 +11,7 @@ export const event: Event = {
   async apply(cluster) {
     const { directory, directAddrs: addrs } = cluster;
     const file = join(directory, "backup");
-    // No client writes after the backup, or while the restore is incomplete.
+    // Keep clients from writing between the backup and the end of the restore.
     cluster.proxy!.cut();
     await runCommand(["backup", "take", file], { addrs, directory });
     await cluster.stop();

@@ -1,4 +1,7 @@
-/** All records of the log are trimmed, including any that are not yet processed. */
+/**
+ * Event: all records of the log are trimmed, including any that are not yet
+ * processed.
+ */
 import { forEach } from "../support/cell.ts";
 import type { Event } from "../support/types.ts";
 

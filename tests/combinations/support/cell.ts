@@ -1,4 +1,7 @@
-/** One activity on its own log during one event, and the checks of its outcome. */
+/**
+ * Runs one cell of the combination table: one activity on its own log during
+ * one event.
+ */
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
 import type { Cluster } from "./cluster.ts";
@@ -7,12 +10,13 @@ import { Model } from "./model.ts";
 import { type Activity, CURSOR, type Driver, type Outcome } from "./types.ts";
 import { waitFor } from "./wait.ts";
 
-/** One run of an activity, from its start to its end. */
+/** One execution of an activity. `result` is set when it has ended. */
 interface Run {
   readonly stop: AbortController;
   result?: { readonly error?: unknown };
 }
 
+/** Drives an activity and checks what it delivers against the model. */
 export class Cell {
   readonly activity: Activity;
   readonly model: Model;
@@ -23,7 +27,9 @@ export class Cell {
   readonly #cluster: Cluster;
   readonly #delivered: string[] = [];
   readonly #warnings: string[] = [];
-  /** The records of another log that has taken the name. */
+  /**
+   * The records of the log that has replaced the original under the same name.
+   */
   #replacement: readonly string[] | undefined;
   #driver!: Driver;
   #run: Run | undefined;
@@ -66,6 +72,7 @@ export class Cell {
     this.model.caughtUp();
   }
 
+  /** Starts or restarts the activity. */
   start(): void {
     const run: Run = { stop: new AbortController() };
     this.#run = run;
@@ -84,7 +91,7 @@ export class Cell {
     assert.ifError(run.result!.error);
   }
 
-  /** Gives the activity new input. */
+  /** Sends `count` new values to the activity as input. */
   async send(label: string, count: number): Promise<void> {
     const values = this.model.next(label, count);
     if (this.#driver.send !== undefined) return await this.#driver.send(values);
@@ -95,7 +102,7 @@ export class Cell {
     ]);
   }
 
-  /** Notes that another log with these records has taken the name. */
+  /** Records that the log was replaced by another that contains `values`. */
   replacedBy(values: readonly string[]): void {
     this.#replacement = values;
   }
@@ -113,7 +120,7 @@ export class Cell {
     }
   }
 
-  /** Stops whatever still runs, also after a failure. */
+  /** Stops the activity if it is still running, and releases its resources. */
   async close(): Promise<void> {
     const run = this.#run;
     if (run !== undefined) {
@@ -168,7 +175,10 @@ export class Cell {
     });
   }
 
-  /** Fails at once on a gap, a duplicate or a record of another log. */
+  /**
+   * Asserts that the delivered values are a prefix of the expected ones, so
+   * that a gap, a duplicate or a foreign record fails immediately.
+   */
   async #checkPrefix(): Promise<void> {
     await this.#driver.poll?.();
     const prefix = this.model.expected.slice(0, this.#delivered.length);
@@ -178,7 +188,10 @@ export class Cell {
     );
   }
 
-  /** Delivery is at least once until the position is stored; exactly once after that. */
+  /**
+   * Waits until the cursor is committed. Before that, delivered records may be
+   * delivered again.
+   */
   async #waitForCommit(): Promise<void> {
     const name = { log: this.log, cursor: CURSOR };
     await waitFor(() => "the cursor to be committed", async () => {

@@ -1,4 +1,4 @@
-/** Agents in the test's process that the cells of one event share. */
+/** Runs the in-process cluster that all cells of one event share. */
 import { join } from "node:path";
 import { Agent } from "../../../net/agent/agent.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
@@ -18,11 +18,14 @@ interface Node {
   agent?: Agent;
 }
 
+/** A cluster of in-process agents without TLS. */
 export class Cluster {
   readonly directory = Deno.makeTempDirSync({ prefix: "proglog-table-" });
   /** The test's own client. It bypasses the proxy. */
   admin!: ProglogClient;
-  /** In front of a single agent. Clients of several agents connect to each directly. */
+  /**
+   * The proxy in front of a single-agent cluster. Larger clusters have none.
+   */
   proxy: Proxy | undefined;
   readonly #nodes: Node[] = [];
 
@@ -36,16 +39,20 @@ export class Cluster {
     await this.start();
   }
 
-  /** The addresses for activities. */
+  /** The addresses that activities connect to: the proxy's, if there is one. */
   get addrs(): string[] {
     return this.proxy ? [this.proxy.address] : this.directAddrs;
   }
 
+  /** The addresses of the agents themselves. */
   get directAddrs(): string[] {
     return this.#nodes.map(({ rpcPort }) => `${HOST}:${rpcPort}`);
   }
 
-  /** Starts the agents that are not running, with a new `admin` client. */
+  /**
+   * Starts all stopped agents, replaces the `admin` client, and waits for a
+   * leader.
+   */
   async start(): Promise<void> {
     for (const node of this.#nodes) node.agent ??= await this.#startAgent(node);
     await this.admin?.close();
@@ -58,7 +65,7 @@ export class Cluster {
     });
   }
 
-  /** Stops the agent at an address; by default, all agents. */
+  /** Stops the agent at `address`, or all agents if it is omitted. */
   async stop(address?: string): Promise<void> {
     await Promise.all(this.#nodes.map(async (node) => {
       if (address !== undefined && address !== node.agent?.address) return;
@@ -67,13 +74,17 @@ export class Cluster {
     }));
   }
 
-  /** Deletes the data of stopped agents, so that `start` founds another cluster. */
+  /**
+   * Deletes the data of the stopped agents, so that `start()` bootstraps a new
+   * cluster.
+   */
   async wipe(): Promise<void> {
     for (const { name } of this.#nodes) {
       await Deno.remove(join(this.directory, name), { recursive: true });
     }
   }
 
+  /** Stops everything and deletes the data. */
   async close(): Promise<void> {
     await this.admin?.close();
     await this.proxy?.close();

@@ -7,11 +7,12 @@ import { run } from "../../../cli/main.ts";
 import { nonBlocking } from "../../../net/os/nonblocking.ts";
 import { replace } from "../../cli/support/proglog.ts";
 
+/** Options for `runCommand()`. */
 export interface CommandOptions {
   readonly addrs: readonly string[];
   /** The home directory of the command. */
   readonly directory: string;
-  /** Sends SIGINT to the command when it aborts. */
+  /** Aborting this signal sends SIGINT to the command. */
   readonly signal?: AbortSignal;
   /** Called with each line of standard output. */
   readonly onLine?: (line: string) => void;
@@ -54,7 +55,10 @@ export async function runCommand(
   if (code !== 0) throw new Error(`Exit code ${code}: ${lastError}`);
 }
 
-/** Routes the process-wide APIs to the calling command, until it is disposed. */
+/**
+ * Redirects process-wide APIs, such as stdout and the environment, to the
+ * calling command until the result is disposed.
+ */
 export function isolateCommands(): Disposable {
   const route = (target, name: string, handle) => {
     const original = target[name].bind(target);

@@ -3,7 +3,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import type { ConsumeRange, ProglogClient } from "../../../net/client/mod.ts";
 import type { Context } from "./types.ts";
 
-/** Returns the values that a log has now. */
+/** Returns the values in a range of a log, using a linearizable read. */
 export async function readValues(
   client: ProglogClient,
   range: ConsumeRange,
@@ -16,8 +16,9 @@ export async function readValues(
 }
 
 /**
- * Returns a `Driver.poll` that delivers each new record of a log once. If another log
- * takes the name, it continues at the start of that log.
+ * Returns a `Driver.poll` function that delivers each new record of a log once.
+ * If the log is replaced by one with the same name, it continues at the start
+ * of the new log.
  */
 export function tailLog(context: Context, log: string): () => Promise<void> {
   let position = { id: 0, offset: 0 };

@@ -4,6 +4,9 @@
  */
 import type { Activity } from "./types.ts";
 
+/**
+ * Tracks the values sent to an activity and the values that it must deliver.
+ */
 export class Model {
   readonly #activity: Activity;
   /** Every value that was sent, in order. */
@@ -16,6 +19,7 @@ export class Model {
     this.#activity = activity;
   }
 
+  /** The values that the activity must deliver, in order. */
   get expected(): readonly string[] {
     return this.#expected;
   }
@@ -42,18 +46,18 @@ export class Model {
     return values;
   }
 
-  /** Notes that the activity has processed everything that was sent. */
+  /** Records that the activity has processed everything sent so far. */
   caughtUp(): void {
     this.#processed = this.#sent.length;
   }
 
-  /** Notes that all records of the log were deleted. */
+  /** Records that all records of the log were deleted. */
   recordsDeleted(): void {
     if (this.#activity.role === "writer") return;
     this.#expected = this.#sent.slice(0, this.#processed);
   }
 
-  /** Notes that the cursor was moved to the start of the log. */
+  /** Records that the cursor was reset to the start of the log. */
   cursorRewound(): void {
     if (!this.#activity.usesCursor) return;
     this.#expected = [...this.#sent.slice(0, this.#processed), ...this.#sent];

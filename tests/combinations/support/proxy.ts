@@ -1,11 +1,13 @@
 /** A TCP proxy on loopback whose connections a test can cut. */
 import net, { type AddressInfo, type Socket } from "node:net";
 
+/** Forwards connections from a free loopback port to a target port. */
 export class Proxy {
   readonly #server: net.Server;
   readonly #sockets = new Set<Socket>();
   #isCut = false;
 
+  /** Starts a proxy for a loopback port. */
   static async start(targetPort: number): Promise<Proxy> {
     const proxy = new Proxy(targetPort);
     await new Promise<void>((resolve) =>
@@ -27,20 +29,23 @@ export class Proxy {
     });
   }
 
+  /** The address of the proxy, as "host:port". */
   get address(): string {
     return `127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
   }
 
-  /** Closes all connections, and every new one until `resume`. */
+  /** Closes all connections and rejects new ones until `resume()` is called. */
   cut(): void {
     this.#isCut = true;
     for (const socket of this.#sockets) socket.destroy();
   }
 
+  /** Accepts connections again. */
   resume(): void {
     this.#isCut = false;
   }
 
+  /** Closes all connections and stops listening. */
   async close(): Promise<void> {
     this.cut();
     await new Promise((resolve) => this.#server.close(resolve));

@@ -6,30 +6,34 @@ import type { Cluster } from "./cluster.ts";
 /** A row of the table: something that runs until it is stopped. */
 export interface Activity {
   /**
-   * "reader" takes its input from the log, so records that are deleted before it
-   * reads them are lost. "writer" takes its input from elsewhere and appends it.
+   * The direction of the data. A "reader" takes its input from the log, so it
+   * misses records that are deleted before it reads them. A "writer" takes its
+   * input from elsewhere and appends it to the log.
    */
   readonly role: "reader" | "writer";
   /** Whether the activity stores its position in the cursor `CURSOR`. */
   readonly usesCursor?: boolean;
   /** Whether retention keeps the records that the activity has not processed. */
   readonly holdsRetention?: boolean;
-  /** Creates the log and whatever else one cell needs. */
+  /** Creates the log and any other resources for one cell. */
   setUp(context: Context): Promise<Driver>;
 }
 
 /** The name of the cursor or queue in every cell. */
 export const CURSOR = "position";
 
-/** What a cell provides to its activity. */
+/** The environment that a cell provides to its activity. */
 export interface Context {
   /** The name of the log when the cell starts. */
   readonly log: string;
-  /** The agents, as "host:port". The runner can cut these connections. */
+  /**
+   * The agent addresses, as "host:port". The runner can cut connections to
+   * them.
+   */
   readonly addrs: readonly string[];
-  /** The name of the event, for an activity that needs other settings for it. */
+  /** The name of the event, for activities whose settings depend on it. */
   readonly event: string;
-  /** An empty directory. */
+  /** An empty temporary directory. */
   readonly directory: string;
   /** Returns the test's own client, which the runner never disconnects. */
   admin(): ProglogClient;
@@ -41,9 +45,15 @@ export interface Context {
 
 /** Operates the activity of one cell. Its state survives a client restart. */
 export interface Driver {
-  /** Runs the activity. Resolves after `signal` aborts; rejects if the activity ends. */
+  /**
+   * Runs the activity. Resolves after `signal` aborts, and rejects if the
+   * activity fails first.
+   */
   run(signal: AbortSignal): Promise<void>;
-  /** Gives input to the activity. The default appends it to the log. */
+  /**
+   * Sends input to the activity. By default, the values are appended to the
+   * log.
+   */
   send?(values: readonly string[]): Promise<void>;
   /** Calls `deliver` for new output, if the activity cannot do that itself. */
   poll?(): Promise<void>;
@@ -60,11 +70,14 @@ export type Timing = "connected" | "disconnected";
 
 /** A column of the table: something that happens to a log, cluster or client. */
 export interface Event {
-  /** Default: both. */
+  /** The timings to test. Defaults to both. */
   readonly timings?: readonly Timing[];
-  /** The size of the cluster; default 1. Only a single agent can be disconnected. */
+  /**
+   * The size of the cluster. Defaults to 1, the only size that supports the
+   * "disconnected" timing.
+   */
   readonly agents?: number;
-  /** Causes the event for all cells, and updates their models. */
+  /** Applies the event to all cells and updates their models. */
   apply(cluster: Cluster, cells: readonly Cell[]): Promise<void>;
   /**
    * Whether an activity that is not running after the event is started again. It must
@@ -73,11 +86,14 @@ export interface Event {
   readonly restarts?: boolean;
 }
 
-/** What an activity must do after an event. */
+/** The required behavior of an activity after an event. */
 export type Outcome =
-  /** It delivers exactly what the model expects, and gives `warning` if that is set. */
+  /**
+   * The activity delivers exactly the expected values, and emits `warning` if
+   * it is set.
+   */
   | { readonly kind: "continues"; readonly warning?: RegExp }
-  /** It ends by itself, with an error that matches. */
+  /** The activity stops with an error that matches `error`. */
   | { readonly kind: "ends"; readonly error: RegExp };
 
 /** A cell of the table: one outcome, or one for each timing. */

@@ -1,17 +1,20 @@
 /**
- * What programs do with the client library every day, with what it must answer,
- * whichever version the client and the agents have.
+ * Exercises the common operations of the client library and checks their
+ * results. They must work for every combination of client and agent versions.
  */
 import assert from "node:assert/strict";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 
 const text = new TextDecoder();
 
-/** Of a cluster on a busy machine, which loses its leader now and then. */
+/** The error codes that a leader change on a busy machine can cause. */
 const PASSING = ["unavailable", "outcome_unknown", "deadline_exceeded"];
 const TRIES_COUNT = 3;
 
-/** Leaves nothing behind when all is well. */
+/**
+ * Runs all operations on a temporary log, which is deleted on success. Starts
+ * over after a transient error.
+ */
 export async function everydayCalls(client: ProglogClient): Promise<void> {
   for (let n = 1;; n++) {
     try {
@@ -76,7 +79,10 @@ async function produceAndConsume(
   }
 }
 
-/** The code of a refusal; what is none is thrown on. */
+/**
+ * Returns the error code with which a call fails, or "done" if it succeeds.
+ * Transient errors are rethrown.
+ */
 async function refusalOf(call: Promise<unknown>): Promise<string> {
   try {
     await call;

@@ -1,37 +1,45 @@
 /**
- * What people do with the command line every day, with what it must answer,
- * whichever version runs the verbs and whichever runs the agents.
+ * The common CLI commands and their expected results. They must work for every
+ * combination of CLI and agent versions.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { Finished } from "../../e2e/support/process.ts";
 import { runVerbs } from "./run_verbs.ts";
 
-/** A verb, its arguments, and what comes of it. */
+/** A CLI invocation and its expected result. */
 export interface Everyday {
-  /** Such as "logs create". */
+  /** The command name, such as "logs create". */
   readonly verb: string;
-  /** It concerns one agent, which it names. */
+  /**
+   * Whether the command takes the address of one agent instead of all of them.
+   */
   readonly isOfOne?: true;
   readonly args?: readonly string[];
   readonly stdin?: string;
-  /** Exit codes that are right; default 0. */
+  /** The acceptable exit codes. Defaults to 0 only. */
   readonly codes?: readonly number[];
-  /** What it prints, with its times left out. */
+  /** The exact expected stdout, with timestamps removed. */
   readonly prints?: string;
-  /** What it prints as JSON, in part: later versions may say more. */
+  /** A subset of the expected JSON output. Later versions may add fields. */
   readonly has?: unknown;
 }
 
+/** Each command paired with its result. */
 export type Answers = readonly (readonly [Everyday, Finished])[];
 
 const LOG = "shop/orders";
 const ON_LOG = ["--log", LOG];
 const KEY = btoa("k".repeat(32));
-/** "Needs care" is what a busy machine gets. */
+/**
+ * The exit codes for healthy and for degraded, which a busy machine can cause.
+ */
 const WELL = [0, 3];
 
-/** They leave nothing behind in the cluster. `file` is for a backup. */
+/**
+ * Returns the commands to run against a cluster. They clean up after
+ * themselves. `file` is the path for a backup.
+ */
 export function everydayVerbs(file: string): readonly Everyday[] {
   return [
     {
@@ -180,7 +188,10 @@ export function everydayVerbs(file: string): readonly Everyday[] {
   ];
 }
 
-/** Without an agent, in a directory of certificates that is empty. */
+/**
+ * Returns the commands that need no agent. `directory` must be an empty config
+ * directory.
+ */
 export function offlineVerbs(directory: string): readonly Everyday[] {
   const tokens = ["--file", join(directory, "tokens")];
   return [
@@ -204,7 +215,10 @@ export function offlineVerbs(directory: string): readonly Everyday[] {
   ];
 }
 
-/** Runs them with the program in `sources`, and checks what came of each. */
+/**
+ * Runs commands with the CLI in `sources`, checks each result, and returns the
+ * results.
+ */
 export async function answersOf(
   verbs: readonly Everyday[],
   { sources, addresses = [], configDirectory }: {
@@ -240,13 +254,13 @@ function check(
   const what = `proglog ${verb} ${args.join(" ")}`;
   assert.ok(
     codes.includes(code),
-    `${what} ends with ${code}: ${stdout}${stderr}`,
+    `${what} exited with ${code}: ${stdout}${stderr}`,
   );
   assert.doesNotMatch(stderr, /fault in proglog itself|bug in proglog/, what);
   if (prints !== undefined) assert.equal(withoutTimes(stdout), prints, what);
   if (has === undefined) return;
   const value = JSON.parse(stdout);
-  assert.partialDeepStrictEqual(value, has, `${what} prints ${stdout}`);
+  assert.partialDeepStrictEqual(value, has, `${what} printed ${stdout}`);
 }
 
 function withoutTimes(text: string): string {

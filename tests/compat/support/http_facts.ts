@@ -1,4 +1,4 @@
-/** What an agent answers to plain HTTP: calls as JSON, streams, probes, metrics. */
+/** Records an agent's HTTP surface: JSON calls, streams, probes and metrics. */
 import { join } from "node:path";
 import type { AgentProcess } from "../../e2e/support/process.ts";
 import type { Fact } from "./surface.ts";
@@ -11,7 +11,7 @@ interface Request {
 
 const STREAM = "/v1/stream/shop/http";
 
-/** They leave nothing behind. */
+/** The requests to make, in order. They delete the stream that they create. */
 const REQUESTS: readonly Request[] = [
   { method: "PUT", path: STREAM, body: "" },
   { method: "POST", path: STREAM, body: "hello" },
@@ -37,7 +37,10 @@ const REQUESTS: readonly Request[] = [
   { method: "GET", path: STREAM },
 ];
 
-/** `configDirectory` has the certificates. */
+/**
+ * Returns the HTTP surface of an agent, using the certificates in
+ * `configDirectory`.
+ */
 export async function factsOfHttp(
   agent: AgentProcess,
   configDirectory: string,
@@ -64,7 +67,10 @@ export async function factsOfHttp(
   return facts;
 }
 
-/** Status and type, what is in an answer of JSON, and the headers of our own. */
+/**
+ * Makes a request and returns its status, content type, `stream-*` headers and
+ * top-level JSON fields.
+ */
 async function factsOf(
   base: string,
   { method, path, body }: Request,
@@ -93,7 +99,10 @@ function typeOf(path: string): string {
   return path.startsWith("/v1/") ? "text/plain" : "application/json";
 }
 
-/** Names, types and labels. */
+/**
+ * Returns the names, types and labels of the metrics in a Prometheus
+ * exposition.
+ */
 function factsOfMetrics(text: string): Fact[] {
   return text.split("\n").flatMap((line): Fact[] => {
     const [, name = "", type] = /^# TYPE (\S+) (\S+)/.exec(line) ?? [];

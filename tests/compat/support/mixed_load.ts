@@ -1,6 +1,6 @@
 /**
- * Writers and readers in this process, each with a client of its own, while a test
- * restarts agents; and the check of what the writers were told.
+ * Runs writers and readers with client libraries of different versions while a
+ * test restarts agents, then verifies the acknowledged history.
  */
 import assert from "node:assert/strict";
 import type { ProglogClient } from "../../../net/client/mod.ts";
@@ -12,6 +12,10 @@ import { readNode } from "../../e2e/support/read_node.ts";
 const PAUSE_MS = 50;
 const PATIENCE_MS = 60_000;
 
+/**
+ * One writer and one reader per client, which run from construction until
+ * `check()`.
+ */
 export class MixedLoad {
   readonly #writers: readonly Writer[];
   readonly #readers: readonly Reader[];
@@ -21,7 +25,9 @@ export class MixedLoad {
     this.#readers = clients.map((client) => new Reader(client));
   }
 
-  /** Waits until every writer has this many more acknowledgements. */
+  /**
+   * Waits until every writer has received `more` additional acknowledgements.
+   */
   async untilAcknowledged(more: number): Promise<void> {
     const goals = this.#writers.map(({ acknowledged }) =>
       acknowledged.length + more
@@ -37,7 +43,10 @@ export class MixedLoad {
     );
   }
 
-  /** Every node and reader has each acknowledged record once, in order. */
+  /**
+   * Stops the load and asserts that every node and reader has each acknowledged
+   * record once, in order.
+   */
   async check(cluster: Cluster): Promise<void> {
     const acknowledged = await Promise.all(
       this.#writers.map((writer) => writer.finish()),
@@ -54,7 +63,7 @@ export class MixedLoad {
   }
 }
 
-/** Sends a record every few milliseconds, without waiting for the answers. */
+/** Sends a record at a fixed interval without waiting for acknowledgements. */
 class Writer {
   readonly acknowledged: { value: string; offset: number }[] = [];
   failure: unknown;
@@ -87,7 +96,7 @@ class Writer {
   }
 }
 
-/** Follows the log from its start. */
+/** Follows the log from the beginning. */
 class Reader {
   readonly #seen: string[] = [];
   readonly #stop = new AbortController();
@@ -112,7 +121,7 @@ class Reader {
   async #read(client: ProglogClient): Promise<void> {
     const range = { follow: true, signal: this.#stop.signal };
     for await (const { offset, value } of client.records(range)) {
-      assert.equal(offset, this.#seen.length, "gap or double");
+      assert.equal(offset, this.#seen.length, "missing or duplicate offset");
       this.#seen.push(new TextDecoder().decode(value));
     }
   }

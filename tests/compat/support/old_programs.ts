@@ -1,21 +1,28 @@
-/** Runs programs that were written for a release, with any library, CLI and agent. */
+/**
+ * Runs programs that were written for a release against any version of the
+ * library, CLI and agent.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { AgentProcess, Workspace } from "../../e2e/support/process.ts";
 
 const PROGRAMS = join(import.meta.dirname ?? ".", "..", "programs");
-/** Ends a program that hangs, together with its children. */
+/**
+ * The time after which a hung program is killed, together with its children.
+ */
 const TIMEOUT_MS = 180_000;
 
-/** The programs of each release. NAME.EXT prints what NAME.txt has. */
+/**
+ * The programs of each release. The expected output of NAME.EXT is in NAME.txt.
+ */
 export const PROGRAM_FILES = ["library.mjs", "commands.sh"] as const;
 
-/** What a program runs with. */
+/** The library, CLI and agent that a program runs against. */
 export interface Installation {
-  /** The directory with the sources of the library. */
+  /** The source tree that provides the library. */
   readonly sources: string;
-  /** The command that `proglog` stands for. */
+  /** The command line that runs `proglog`. */
   readonly program: readonly string[];
   readonly agent: AgentProcess;
 }
@@ -25,14 +32,18 @@ export function programFile(version: string, file: string): string {
   return join(PROGRAMS, version, file);
 }
 
-/** Returns the path of the output that the program had with its own release. */
+/**
+ * Returns the path of the output that was recorded for a program with its own
+ * release.
+ */
 export function outputFile(version: string, file: string): string {
   return programFile(version, file.replace(/\.\w+$/, ".txt"));
 }
 
 /**
  * Runs a shell script or a module in a new directory and returns its stdout.
- * `redirect` names sources whose modules are replaced by those of the installation.
+ * Imports from the source tree `redirect` are remapped to the installation's
+ * sources.
  */
 export async function runProgram(
   workspace: Workspace,

@@ -1,6 +1,7 @@
 /**
- * Prints, as JSON, what the version whose sources are named has without an agent:
- * verbs and flags, exports of its packages.
+ * Prints the static surface of a proglog version as JSON: its commands, flags
+ * and package exports. The only argument is the path of that version's source
+ * tree.
  */
 import { join } from "node:path";
 import type { buildProgram } from "../../../cli/main.ts";
@@ -17,7 +18,7 @@ console.log(JSON.stringify([
   ...await exportsOf(sources),
 ]));
 
-/** A name of a package, and a name that programs import from there. */
+/** Returns one entry for each export of each entry point in deno.json. */
 async function exportsOf(sources: string): Promise<Fact[]> {
   const text = await Deno.readTextFile(join(sources, "deno.json"));
   const { name, exports } = JSON.parse(text);

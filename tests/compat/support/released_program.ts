@@ -27,9 +27,9 @@ type ClientModule = typeof import("../../../net/client/mod.ts");
 /** A released version that is ready to run. */
 export interface Released {
   readonly version: Release["version"];
-  /** The directory of its sources. */
+  /** The path of its source tree. */
   readonly sources: string;
-  /** The command that runs its CLI, and so its agent. */
+  /** The command line that runs its CLI and agent. */
   readonly program: readonly string[];
   /** Imports its client library. */
   readonly client: () => Promise<ClientModule>;
@@ -55,7 +55,7 @@ export function getRelease(version: string): Released {
   return available.get(release) ?? assert.fail(missingHistory(release));
 }
 
-/** The requirement that the git history has a release. */
+/** Returns the test requirement that the git history contains a release. */
 export function releaseSources(version: Release["version"]): Requirement {
   const release = findRelease(version);
   return {
@@ -65,7 +65,7 @@ export function releaseSources(version: Release["version"]): Requirement {
   };
 }
 
-/** Declares a test that needs one release. It skips in a shallow clone. */
+/** Declares a test that needs one release. It is skipped in a shallow clone. */
 export function testWithRelease(
   version: Release["version"],
   name: string,

@@ -1,18 +1,23 @@
-/** Many verbs of either version at the price of one process. */
+/**
+ * Runs many CLI commands of any version in a single child process, to save
+ * startup time.
+ */
 import { join } from "node:path";
 import { V8_FLAGS } from "../../../cli/shared/v8_flags.ts";
 import type { Finished } from "../../e2e/support/process.ts";
 
 const MAIN = join(import.meta.dirname ?? ".", "run_verbs_main.ts");
 
+/** The arguments and input of one command. */
 export interface VerbCall {
   readonly args: readonly string[];
   readonly stdin?: string;
 }
 
+/** The exit code and output of one command. */
 export type VerbResult = Finished;
 
-/** In order; `sources` is the directory of one version of proglog. */
+/** Runs commands in order with the CLI from the source tree `sources`. */
 export async function runVerbs(
   sources: string,
   calls: readonly VerbCall[],
@@ -21,7 +26,7 @@ export async function runVerbs(
   return JSON.parse(await runDeno([MAIN, sources, JSON.stringify(calls)], env));
 }
 
-/** Answers what a program of ours prints. */
+/** Runs a Deno script and returns its stdout. Throws if it fails. */
 export async function runDeno(
   args: readonly string[],
   env: Record<string, string>,
@@ -34,6 +39,6 @@ export async function runDeno(
     stderr: "inherit",
   }).output();
   const said = new TextDecoder().decode(stdout);
-  if (!success) throw new Error(`It ended early: ${said}`);
+  if (!success) throw new Error(`The script failed: ${said}`);
   return said;
 }

@@ -1,7 +1,7 @@
 /**
- * Runs verbs of the program whose sources are in the directory that is named, one
- * after another in this process: starting one for each takes most of the time.
- * The second argument is JSON of the verbs; the answer is JSON on stdout.
+ * Runs CLI commands one after another in this process, which avoids the startup
+ * time of each. The arguments are the path of a source tree and a JSON array of
+ * commands. The results are printed as JSON.
  */
 import { join } from "node:path";
 import type { VerbCall, VerbResult } from "./run_verbs.ts";

@@ -1,7 +1,9 @@
 /**
- * What others rely on in a version of proglog: verbs, flags, keys of JSON and of
- * config files, metrics, answers over HTTP, exports. A line of the file says "what
- * = how | of which": "flag --follow = a switch; off | proglog consume".
+ * Collects and compares the public surface of a proglog version: commands,
+ * flags, JSON keys, settings, metrics, HTTP responses and exports.
+ *
+ * Each line of a surface file has the form "item = description | owners", as in
+ * "flag --follow = a switch; off | proglog consume".
  */
 import { join } from "node:path";
 import type { Cluster } from "../../e2e/support/cluster.ts";
@@ -14,10 +16,13 @@ import {
 import { factsOfHttp } from "./http_facts.ts";
 import { runDeno } from "./run_verbs.ts";
 
-/** One thing to rely on: of which, what, how. */
+/**
+ * One element of the surface, such as a flag, with the command or endpoint that
+ * owns it.
+ */
 export type Fact = readonly [of: string, what: string, how: string];
 
-/** The sources under test. */
+/** The root of the source tree under test. */
 export const TODAY = join(import.meta.dirname ?? ".", "..", "..", "..");
 
 /** Returns the path of the file that lists the surface of a release. */
@@ -25,7 +30,10 @@ export function surfaceFile(version: string): string {
   return join(import.meta.dirname ?? ".", "..", `surface_${version}.txt`);
 }
 
-/** Of several things that have the same, one line. */
+/**
+ * Formats a surface file. Owners of the same item and description share one
+ * line.
+ */
 export function surfaceText(facts: readonly Fact[]): string {
   const lines = Map.groupBy(facts, ([, what, how]) => `${what} = ${how}`);
   return [...lines].map(([line, facts]) => {
@@ -34,6 +42,7 @@ export function surfaceText(facts: readonly Fact[]): string {
   }).sort().join("");
 }
 
+/** Parses a surface file. */
 export function readSurface(text: string): Fact[] {
   return text.trimEnd().split("\n").flatMap((line) => {
     const [, what = "", how = "", of = ""] =
@@ -43,7 +52,7 @@ export function readSurface(text: string): Fact[] {
   });
 }
 
-/** A sentence for each thing that worked and works no more. */
+/** Returns a message for each released element that was removed or changed. */
 export function breaksOf(
   released: readonly Fact[],
   now: readonly Fact[],
@@ -52,13 +61,16 @@ export function breaksOf(
   return released.flatMap(([of, what, how]) => {
     const next = known.get(`${of} ${what}`);
     if (next === undefined) return [`${of} has no ${what} any more (${how})`];
-    // Nothing is known of a value that was not there.
+    // The type of a null value is unknown, so it matches any type.
     if (next === how || next === "null" || how === "null") return [];
     return [`${of}: ${what} was "${how}" and is "${next}"`];
   });
 }
 
-/** Of agents and the program in `sources`, which have one version. */
+/**
+ * Collects the whole surface from the CLI in `sources` and a cluster of the
+ * same version.
+ */
 export async function surfaceOf(
   cluster: Cluster,
   sources: string,
@@ -67,23 +79,28 @@ export async function surfaceOf(
   return [...ofProgram, ...await agentFacts(cluster)];
 }
 
-/** Whether `agentFacts` has it. */
+/** Reports whether an element belongs to the agent's HTTP surface. */
 export function isOfAgents([, what]: Fact): boolean {
   return /^(answer|metric|(header|field|label) )/.test(what);
 }
 
-/** What the leader answers to plain HTTP: it alone has some of the metrics. */
+/**
+ * Collects the HTTP surface from the leader, because some metrics exist only
+ * there.
+ */
 export async function agentFacts(cluster: Cluster): Promise<Fact[]> {
   const configDirectory = cluster.workspace.path("config");
   for (;;) {
     const name = await cluster.leader();
     const facts = await factsOfHttp(cluster.agent(name), configDirectory);
-    // Another one may have taken over while it was asked.
+    // Start over if leadership changed during the requests.
     if (await cluster.leader() === name) return facts;
   }
 }
 
-/** What the program in `sources` has and prints, a whole day long. */
+/**
+ * Collects the surface of the CLI in `sources` by running all common commands.
+ */
 export async function programFacts(
   { workspace, addresses }: Cluster,
   sources: string,
@@ -108,18 +125,24 @@ export async function programFacts(
   ];
 }
 
-/** In directories that are the same everywhere: defaults have paths in them. */
+/**
+ * Collects commands, flags and exports. The directories are fixed, because
+ * default values contain them.
+ */
 async function commandFacts(sources: string): Promise<Fact[]> {
   const main = join(import.meta.dirname ?? ".", "program_facts_main.ts");
   const env = { CONFIG_DIR: "/etc/proglog", XDG_STATE_HOME: "/var/lib" };
   return JSON.parse(await runDeno([main, sources], env));
 }
 
-/** What these keys have depends on what the cluster has lived through. */
+/**
+ * Matches JSON keys that depend on the cluster's history and so are not
+ * compared.
+ */
 const OF_HISTORY =
   /(explanations|events|findings|failed_checks)\[\]|labels\.copy/;
 
-/** The keys of all that was printed as JSON, with their types. */
+/** Returns the keys and value types of all JSON output. */
 function keysOfJson(answers: Answers): Fact[] {
   const types = new Map<string, Set<string>>();
   const add = (path: string, value: unknown) => {
@@ -159,7 +182,7 @@ interface Schema {
   readonly properties?: Readonly<Record<string, Schema>>;
 }
 
-/** Keys of config files, and what they may have. */
+/** Returns the keys of the config file and their allowed values. */
 function keysOfConfig(answers: Answers): Fact[] {
   const [, answer] = answers.find(([{ verb }]) => verb === "config schema") ??
     [];

@@ -1,4 +1,7 @@
-/** The programs of docs/clients.md, run as they stand (that of Node: npm_package_test.ts). */
+/**
+ * Runs the example programs of docs/clients.md verbatim against a real agent.
+ * The Node example is covered by npm_package_test.ts.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Workspace } from "../e2e/support/process.ts";
@@ -18,13 +21,17 @@ import {
 const ROOT = join(here, "../..");
 const PROTOS = join(ROOT, "net/rpc/proto");
 
+/** Returns the first code block of the page with the given language tag. */
 async function programIn(language: string): Promise<string> {
   const page = await Deno.readTextFile(join(ROOT, "docs/clients.md"));
   const found = new RegExp(`\`\`\`${language}\\n([\\s\\S]*?)\`\`\``).exec(page);
-  return found?.[1] ?? assert.fail(`The page has no program in ${language}`);
+  return found?.[1] ?? assert.fail(`The page has no ${language} example`);
 }
 
-/** Writes the program to a file, and answers with what `run` prints. */
+/**
+ * Writes an example to a file, runs the command line that `run` returns for it,
+ * and returns its stdout.
+ */
 async function printed(
   program: { language: string; file: string },
   run: (file: string) => readonly string[],
@@ -51,35 +58,39 @@ async function printed(
   return output;
 }
 
-testWith(curl(), "docs/clients.md: a shell with curl", async () => {
+testWith(curl(), "docs/clients.md: the curl example works", async () => {
   const program = { language: "sh", file: "client.sh" };
   const lines = (await printed(program, (file) => ["sh", file])).split("\n");
   assert.equal(JSON.parse(lines[0]!).offset, "0");
   assert.equal(JSON.parse(lines[1]!).record.value, "aGVsbG8=");
 });
 
-testWith(curl(), "docs/clients.md: a stream by plain HTTP", async () => {
+testWith(curl(), "docs/clients.md: the HTTP stream example works", async () => {
   const program = { language: "bash", file: "stream.sh" };
   const text = await printed(program, (file) => ["bash", file]);
   assert.equal(text, '[{"hello":1},{"hello":2}]');
 });
 
-testWith(python(), "docs/clients.md: Python with its own library", async () => {
+testWith(python(), "docs/clients.md: the Python example works", async () => {
   const program = { language: "python", file: "client.py" };
   const text = await printed(program, (file) => [PYTHON, file]);
   assert.equal(text, "0 hello\n");
 });
 
-testWith(python(), "docs/clients.md: retried writes and a cursor", async () => {
-  const program = { language: "python cursor.py", file: "cursor.py" };
-  const twice = (
-    file: string,
-  ) => ["sh", "-ec", '"$0" "$1"; "$0" "$1"', PYTHON, file];
-  const text = await printed(program, twice);
-  assert.equal(text, "0 debit\n1 credit\n2 debit\n3 credit\n");
-});
+testWith(
+  python(),
+  "docs/clients.md: the retry and cursor example works",
+  async () => {
+    const program = { language: "python cursor.py", file: "cursor.py" };
+    const twice = (
+      file: string,
+    ) => ["sh", "-ec", '"$0" "$1"; "$0" "$1"', PYTHON, file];
+    const text = await printed(program, twice);
+    assert.equal(text, "0 debit\n1 credit\n2 debit\n3 credit\n");
+  },
+);
 
-testWith(golang(), "docs/clients.md: Go with Debian's packages", async () => {
+testWith(golang(), "docs/clients.md: the Go example works", async () => {
   const gopath = await Deno.makeTempDir({ prefix: "proglog_go_" });
   await Deno.mkdir(`${gopath}/src`);
   try {
@@ -105,7 +116,7 @@ testWith(golang(), "docs/clients.md: Go with Debian's packages", async () => {
   }
 });
 
-testWith(chromium(), "docs/clients.md: a browser with a token", async () => {
+testWith(chromium(), "docs/clients.md: the browser example works", async () => {
   await Workspace.use(async (workspace) => {
     const page = await programIn("html");
     const server = Deno.serve(
@@ -125,7 +136,7 @@ testWith(chromium(), "docs/clients.md: a browser with a token", async () => {
     });
     const browser = await playwright.launch({
       executablePath: CHROMIUM,
-      // It trusts no authority of ours.
+      // The browser does not trust the test CA.
       args: ["--no-sandbox", "--ignore-certificate-errors"],
     });
     try {
@@ -142,7 +153,7 @@ testWith(chromium(), "docs/clients.md: a browser with a token", async () => {
 
 testWith(
   nginx(),
-  "docs/clients.md: nginx in front, with its defaults",
+  "docs/clients.md: the nginx configuration proxies calls and live streams",
   async () => {
     await Workspace.use(async (workspace) => {
       const issued = await workspace.run(["tokens", "issue", "root"]);
@@ -184,7 +195,7 @@ testWith(
       const stop = JSON.stringify({ atEnd: "AT_END_STOP" });
       const read = await ask("log.v1.Log/ConsumeStream", json, stop);
       assert.match(await read.text(), /aGVsbG8=/);
-      // What is live passes at once, and not when nginx has gathered enough.
+      // Live events must arrive immediately, without being buffered by nginx.
       const live = await ask("v1/stream/default?offset=-1&live=sse", json);
       let events = "";
       for await (const part of live.body ?? []) {
@@ -200,7 +211,7 @@ function freePort(): number {
   return listener.addr.port;
 }
 
-/** Resolves when it listens. */
+/** Starts nginx with the given server block and waits until it is listening. */
 async function startNginx(workspace: Workspace, server: string) {
   const file = workspace.path("nginx.conf");
   const places = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]

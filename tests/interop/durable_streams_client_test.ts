@@ -1,7 +1,7 @@
 /**
- * The client that programs of Durable Streams use, `@durable-streams/client`, on Node
- * and in Chromium: one program makes a stream, writes, reads, and follows it live.
- * Both have a token for the agent, and no certificate.
+ * Tests the `@durable-streams/client` package against an agent, on Node and in
+ * Chromium. The same program creates a stream, writes to it, reads it and
+ * follows it live, using a token instead of a client certificate.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -30,7 +30,7 @@ globalThis.run = async (url, token) => {
   live.cancel();
   return JSON.stringify([items.length, items[99], last, await texts()]);
 
-  // As a language model writes: words begin with a space.
+  // Like the tokens of a language model, words begin with a space.
   async function texts() {
     const words = ["Hello", " world", "\\n  indented", " end"];
     const seen = [];
@@ -57,6 +57,9 @@ globalThis.run = async (url, token) => {
 `;
 const RESULT = '[100,{"n":99},[{"last":true}],["same","same","same","same"]]';
 
+/**
+ * The directory of the program, and the stream and credentials that it uses.
+ */
 interface Place {
   readonly directory: string;
   readonly url: string;

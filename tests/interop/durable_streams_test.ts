@@ -1,7 +1,7 @@
 /**
- * The streams of HTTP judged by the protocol's own suite: on one agent, and on a
- * follower of three after its leader was killed. What is left out has its
- * reason in LEFT_OUT.
+ * Runs the Durable Streams conformance suite against a single agent, and
+ * against a follower after a leader failover. `LEFT_OUT` lists the excluded
+ * tests with reasons.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -25,18 +25,23 @@ setGlobalDispatcher(new Agent({
 }));
 runConformanceTests({ baseUrl: process.env.STREAMS_URL });
 `;
-/** By words of their names; a test that is skipped must be one of these. */
+/**
+ * Name fragments of the excluded tests. Any other skipped test is a failure.
+ */
 const LEFT_OUT = [
-  // A stream that begins as a part of another one, which then cannot go while the
-  // fork lives: a log's records belong to one log, and go with it.
+  // A fork shares records with its source stream and keeps them alive. Here,
+  // records belong to exactly one log and are deleted with it.
   "Fork",
-  // Optional, and skipped by the suite unless it is asked for: a server that calls
-  // others when a stream grows. Cursors and leases are our way to share reading.
+  // Optional webhooks, which the suite skips by default. Cursors and leases
+  // serve that purpose here.
   "Reserved subscription APIs",
 ];
-/** Half a minute each for an answer: all at once, beside the others. */
+/**
+ * Matches the tests that wait 30 s for a response. They run concurrently in a
+ * separate process.
+ */
 const WAITS = "with long-poll|on 204 timeout";
-/** The suite asks as a page of this origin. */
+/** Allows the origin that the suite sends in its CORS tests. */
 const PAGES = ["--cors-origin", "https://example.com"];
 
 interface Judged {
@@ -55,7 +60,7 @@ const suite = durableStreams();
 
 testWith(
   suite,
-  "Durable Streams 1.0: all of the suite but forks",
+  "an agent passes the Durable Streams 1.0 suite, except for forks",
   () =>
     Workspace.use(async (workspace) => {
       const { address: [, address = ""] } = await workspace.agent({
@@ -69,7 +74,7 @@ testWith(
 
 testWith(
   suite,
-  "Durable Streams 1.0: the same on a follower after the leader is killed",
+  "a follower passes the Durable Streams 1.0 suite after the leader is killed",
   () =>
     Workspace.use(async (workspace) => {
       const cluster = await Cluster.start(workspace, {
@@ -81,7 +86,7 @@ testWith(
         `127.0.0.1:${cluster.agent(name).rpcPort}`;
       await appendDuringFailover(workspace, addressOf(survivors[0]!), () =>
         cluster.agent(leader).end("SIGKILL"));
-      // The suite does not repeat a request that gets 503, so it needs a leader.
+      // The suite does not retry a 503, so wait for a new leader first.
       const [follower = ""] = cluster.others(
         leader,
         await cluster.leader(survivors),
@@ -151,6 +156,7 @@ async function appendDuringFailover(
   assert.equal(new Set(lines).size, lines.length, "a line was appended twice");
 }
 
+/** Runs the suite and returns the failures and the number of passed tests. */
 async function judge(workspace: Workspace, address: string) {
   const others = `^(?!.*(?:${LEFT_OUT.join("|")}|${WAITS}))`;
   const reports = await Promise.all([
@@ -187,7 +193,7 @@ async function runSuite(
         "run",
         file,
         ...how,
-        // Ours is not the only work of the machine.
+        // Allow for a busy machine.
         "--testTimeout=60000",
         "--reporter=json",
         `--outputFile=${report}`,

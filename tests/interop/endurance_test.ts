@@ -1,7 +1,7 @@
 /**
- * What kills other HTTP/2 servers: thousands of short connections, clients that
- * die in mid-stream, readers that stop reading. The server runs in a process of
- * its own over mutual TLS; it must live, answer, and give its memory back.
+ * Stresses the gRPC server with thousands of short connections, clients that
+ * disconnect mid-stream, and stalled readers. The server runs in its own
+ * process with mutual TLS, and must keep responding and release its memory.
  */
 import assert from "node:assert/strict";
 import tls, { type TLSSocket } from "node:tls";
@@ -25,12 +25,16 @@ const CONNECTS_AT_ONCE = 50;
 const KILLED_CLIENTS = 300;
 const STALLED_READERS = 100;
 const GROWTH_MAX_MIB = 50;
-/** Each may hold its stream's queue and one write. */
+/**
+ * Maximum memory growth while the readers stall. Each may hold its stream's
+ * queue and one write.
+ */
 const STALLED_MAX_MIB = 300;
 const LARGE_STREAM = new TextEncoder().encode("100000 10000");
 const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const encode = (text: string) => new TextEncoder().encode(text);
 
+/** The server under test and its certificates. */
 interface Bench {
   readonly server: Child;
   readonly certificates: TestCertificates;
@@ -64,7 +68,7 @@ async function manyTimes(
   await Promise.all(Array.from({ length: atOnce }, worker));
 }
 
-/** Asks for a large stream; the socket is the caller's to kill or to leave unread. */
+/** Requests a large stream and returns the paused socket once data arrives. */
 async function startStream(
   { server, certificates }: Bench,
 ): Promise<TLSSocket> {
@@ -104,14 +108,17 @@ function rssMiB(pid: number): number {
   return Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1]) / 1024;
 }
 
-/** Memory in use once all other connections are gone. */
+/**
+ * Waits until all other connections are closed, and returns the server's
+ * resident memory.
+ */
 async function settledMiB(bench: Bench): Promise<number> {
   const link = await connect(bench);
   const idle = async () =>
     decode(await link.client.unary("/test.v1.Echo/Idle", encode("")));
   const deadlineMs = performance.now() + 20_000;
   while (await idle() !== "1") {
-    assert.ok(performance.now() < deadlineMs, "connections are left over");
+    assert.ok(performance.now() < deadlineMs, "connections were leaked");
   }
   await idle();
   link.close();
@@ -120,7 +127,7 @@ async function settledMiB(bench: Bench): Promise<number> {
 
 testWith(
   LINUX,
-  "a server lives through connects, kills and stalled readers",
+  "the gRPC server survives connection churn, killed clients and stalled readers",
   async (context) => {
     const certificates = makeTestCertificates();
     const server = await startChild(Deno.execPath(), {
@@ -137,17 +144,17 @@ testWith(
     const startMiB = await settledMiB(bench);
     const checkMemory = async () => {
       const nowMiB = await settledMiB(bench);
-      say(`${nowMiB.toFixed(0)} MiB, at the start ${startMiB.toFixed(0)}`);
+      say(`${nowMiB.toFixed(0)} MiB, initially ${startMiB.toFixed(0)}`);
       assert.ok(nowMiB <= startMiB + GROWTH_MAX_MIB, `${nowMiB} MiB`);
     };
 
-    await context.step(`${CONNECTS} connects and closes`, async () => {
+    await context.step(`${CONNECTS} short connections`, async () => {
       const load = { count: CONNECTS, atOnce: CONNECTS_AT_ONCE };
       await manyTimes(load, () => callOnce(bench));
       await checkMemory();
     });
     await context.step(
-      `${KILLED_CLIENTS} clients killed in mid-stream`,
+      `${KILLED_CLIENTS} clients killed mid-stream`,
       async () => {
         await manyTimes({ count: KILLED_CLIENTS, atOnce: 20 }, async () => {
           (await startStream(bench)).destroy();
@@ -157,7 +164,7 @@ testWith(
       },
     );
     await context.step(
-      `${STALLED_READERS} readers that stop reading`,
+      `${STALLED_READERS} stalled readers`,
       async () => {
         const sockets: TLSSocket[] = [];
         await manyTimes({ count: STALLED_READERS, atOnce: 20 }, async () => {
@@ -165,7 +172,7 @@ testWith(
         });
         await manyTimes({ count: 100, atOnce: 10 }, () => callOnce(bench));
         const stalledMiB = rssMiB(server.pid);
-        say(`${stalledMiB.toFixed(0)} MiB while they stall`);
+        say(`${stalledMiB.toFixed(0)} MiB with stalled readers`);
         assert.ok(stalledMiB < startMiB + STALLED_MAX_MIB, `${stalledMiB} MiB`);
         for (const socket of sockets) socket.destroy();
         await checkMemory();

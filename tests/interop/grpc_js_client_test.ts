@@ -1,4 +1,7 @@
-/** grpc-js on Node as client of our server, over mutual TLS. */
+/**
+ * Tests the project's gRPC server with a grpc-js client on Node, over mutual
+ * TLS.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { testWith } from "../support/requirements.ts";
@@ -9,7 +12,7 @@ import { grpcJsEnvironment, here, nodeGrpcJs, runChecks } from "./programs.ts";
 for (const responseCompression of ["identity", "gzip"] as const) {
   testWith(
     nodeGrpcJs(),
-    `grpc-js calls every kind of method, answered in ${responseCompression}`,
+    `grpc-js calls every kind of method with ${responseCompression} responses`,
     async (context) => {
       const certificates = makeTestCertificates();
       const server = await startInteropServer({
@@ -25,7 +28,7 @@ for (const responseCompression of ["identity", "gzip"] as const) {
         ],
         env: grpcJsEnvironment(),
       });
-      assert.equal(server.server.callCount, 0, "calls are left over");
+      assert.equal(server.server.callCount, 0, "calls were leaked");
       await server.stop();
       certificates.remove();
     },

@@ -1,4 +1,7 @@
-/** Our client against a grpc-js server on Node, over mutual TLS. */
+/**
+ * Tests the project's gRPC client against a grpc-js server on Node, over mutual
+ * TLS.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import type { GrpcClient } from "../../net/protocol/grpc/grpc_client.ts";
@@ -43,7 +46,7 @@ const CHECKS: Record<string, (client: GrpcClient) => Promise<void>> = {
     assert.deepEqual(error.details, new Uint8Array([8, 9]));
     assert.equal(error.trailers.get("t"), "1");
   },
-  async "metadata in bytes"(client) {
+  async "binary metadata"(client) {
     const value = new Uint8Array([0, 255]);
     let head: Metadata | undefined;
     let trailers: Metadata | undefined;
@@ -100,7 +103,7 @@ const CHECKS: Record<string, (client: GrpcClient) => Promise<void>> = {
     }
     assert.equal(count, 1_000);
   },
-  async "1,000 calls at once"(client) {
+  async "1,000 concurrent calls"(client) {
     const calls = Array.from(
       { length: 1_000 },
       (_, n) => client.unary(at("Unary"), text(String(n))),
@@ -112,7 +115,7 @@ const CHECKS: Record<string, (client: GrpcClient) => Promise<void>> = {
 
 testWith(
   nodeGrpcJs(),
-  "our client calls a grpc-js server",
+  "GrpcClient interoperates with a grpc-js server",
   async (context) => {
     const certificates = makeTestCertificates();
     const server = await startChild("node", {

@@ -1,6 +1,6 @@
 /**
- * The client of gRPC-Web that its makers have for pages, in both modes. Text is its
- * default, and the only one in which it reads streams as they come.
+ * Tests the official gRPC-Web client in Chromium, in text and binary mode. Text
+ * is its default, and the only mode in which it supports server streaming.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -9,7 +9,10 @@ import { allOf, testWith } from "../support/requirements.ts";
 import { inChromium } from "./in_chromium.ts";
 import { chromium, grpcWeb } from "./programs.ts";
 
-/** Messages are bytes: `record { value: "hi" }`, and `at_end: AT_END_STOP`. */
+/**
+ * The browser program. Its requests are hand-encoded: `record { value: "hi" }`,
+ * `at_end: AT_END_STOP` and `offset: 99`.
+ */
 const PROGRAM = `
 import { GrpcWebClientBase, MethodDescriptor } from "grpc-web";
 const asIs = (bytes) => bytes;
@@ -59,7 +62,7 @@ const client = grpcWeb();
 
 testWith(
   allOf(client, chromium()),
-  "grpc-web produces and consumes in Chromium, as text and as bytes",
+  "grpc-web produces and consumes in Chromium, in text and binary mode",
   () =>
     Workspace.use(async (workspace) => {
       const directory = join(client.directory, crypto.randomUUID());

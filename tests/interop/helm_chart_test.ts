@@ -1,7 +1,7 @@
 /**
- * The Helm chart: Helm and Kubernetes themselves find nothing wrong with it, and
- * what it says of certificates makes certificates with which agents work. That
- * its pods make a cluster: tests/e2e/kubernetes_test.ts.
+ * Validates the Helm chart with Helm and a real Kubernetes API server, and
+ * checks that agents work with the certificates and arguments that it
+ * specifies. tests/e2e/kubernetes_test.ts tests that its pods form a cluster.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -39,7 +39,7 @@ const CERT_MANAGER = {
   },
 };
 
-/** So that each part of the chart is rendered at least once. */
+/** Sets of values that together render every part of the chart. */
 const VARIANTS: readonly Values[] = [
   {},
   {
@@ -75,7 +75,10 @@ const VARIANTS: readonly Values[] = [
 
 const DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
-/** What others define; a stand-in takes any fields. */
+/**
+ * The third-party resource kinds that the chart uses. Their stub definitions
+ * accept any fields.
+ */
 const FOREIGN: readonly KubernetesObject[] = [
   { group: "cert-manager.io", kind: "Certificate" },
   { group: "monitoring.coreos.com", kind: "ServiceMonitor" },
@@ -83,7 +86,7 @@ const FOREIGN: readonly KubernetesObject[] = [
 
 testWith(
   helmProgram(),
-  "the chart: helm lint --strict finds nothing",
+  "the chart passes helm lint --strict",
   async () => {
     for (const values of VARIANTS) {
       await helm(["lint", "--strict", "--quiet", CHART], { values });
@@ -93,7 +96,7 @@ testWith(
 
 testWith(
   allOf(helmProgram(), kubernetes(), etcd()),
-  "the chart: Kubernetes takes every field, and warns of none",
+  "Kubernetes accepts every field of the chart without warnings",
   async () => {
     await ControlPlane.use(async (control) => {
       for (const crd of FOREIGN.map(definitionOf)) {
@@ -109,7 +112,7 @@ testWith(
 
 testWith(
   helmProgram(),
-  "the chart: agents work with the certificates that it asks cert-manager for",
+  "agents work with the certificates that the chart requests from cert-manager",
   async () => {
     const objects = await render(CERT_MANAGER);
     await Workspace.use(async (workspace) => {
@@ -129,7 +132,10 @@ testWith(
   },
 );
 
-/** Most containers with IPv4 have no IPv6, and some kernels have none at all. */
+/**
+ * The pod networks to test. Most IPv4 containers have IPv6 disabled, and some
+ * kernels lack it entirely.
+ */
 const POD_NETWORKS = [
   { family: "IPv4", address: "10.0.0.5", command: [] },
   { family: "IPv6", address: "fd00::5", command: [] },
@@ -144,7 +150,7 @@ const START_TIMEOUT_MS = 60_000;
 for (const { family, address, command } of POD_NETWORKS) {
   testWith(
     allOf(helmProgram(), namespaces(), pythonSeccomp(), curl()),
-    `the chart: a pod with ${family} answers its probe and kubectl exec`,
+    `a pod with ${family} passes its readiness probe and supports kubectl exec`,
     async () => {
       const objects = await render({ ...CERT_MANAGER, replicas: 1 });
       await Workspace.use(async (workspace) => {
@@ -157,7 +163,7 @@ for (const { family, address, command } of POD_NETWORKS) {
         const args = withWords(container.args, {
           "$(POD_NAME)": "proglog-0",
           "$(POD_IP)": address,
-          // There is no name server, and no other node to find.
+          // This test has no DNS server and no other nodes.
           "dns:proglog-headless.default.svc.cluster.local": "dns:localhost",
           "/etc/proglog": directory,
           "/var/lib/proglog": workspace.path("volume"),
@@ -217,7 +223,7 @@ function withWords(
   );
 }
 
-Deno.test("the chart has the version of proglog, and the model of certs/", async () => {
+Deno.test("the chart has proglog's version and the ACL model of certs/", async () => {
   const read = (path: string) => Deno.readTextFile(join(CHART, path));
   const { version, appVersion } = parse(await read("Chart.yaml"));
   assert.deepEqual([version, appVersion], [VERSION, VERSION]);
@@ -225,7 +231,10 @@ Deno.test("the chart has the version of proglog, and the model of certs/", async
   assert.equal(await read("model.conf"), model);
 });
 
-/** The chart makes it once, or nodes would not understand each other. */
+/**
+ * Checks that the gossip key survives upgrades and reinstallation. Nodes with
+ * different keys could not communicate.
+ */
 async function checkGossipKey(control: ControlPlane): Promise<void> {
   const { name, namespace } = RELEASE;
   const path = `/api/v1/namespaces/${namespace}/secrets/${name}-gossip`;
@@ -262,7 +271,10 @@ function definitionOf({ group, kind }: KubernetesObject): KubernetesObject {
   };
 }
 
-/** Fills the volume /etc/proglog as a kubelet does, after cert-manager. */
+/**
+ * Populates the /etc/proglog volume as a kubelet would once cert-manager has
+ * issued the certificates.
+ */
 async function mountConfig(
   objects: readonly KubernetesObject[],
   directory: string,
@@ -285,7 +297,10 @@ async function mountConfig(
   }
 }
 
-/** Those that are rendered, and those that cert-manager makes. */
+/**
+ * Returns the rendered secrets and those that cert-manager would create, by
+ * name.
+ */
 function secretsOf(
   objects: readonly KubernetesObject[],
 ): Map<string, Record<string, string>> {

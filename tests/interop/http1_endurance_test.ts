@@ -1,7 +1,7 @@
 /**
- * What kills servers of HTTP/1.1 on this runtime: thousands of short connections,
- * clients that are killed in mid-answer, readers that stop reading. An agent in a
- * process of its own must live, answer others meanwhile, and end in order.
+ * Stresses an agent's HTTP/1.1 server with thousands of short connections,
+ * clients that disconnect mid-response, and stalled readers. The agent must
+ * keep responding and then shut down cleanly.
  */
 import assert from "node:assert/strict";
 import { createClient } from "../../net/client/mod.ts";
@@ -11,7 +11,10 @@ import { LINUX, testWith } from "../support/requirements.ts";
 const CONNECTS = 5_000;
 const KILLED_CLIENTS = 300;
 const STALLED_READERS = 100;
-/** Each may hold its queue, a message of JSON and what it is made of. */
+/**
+ * Maximum memory growth while the readers stall. Each may hold its queue, one
+ * JSON message and that message's records.
+ */
 const STALLED_MAX_MIB = 300;
 
 interface Place {
@@ -29,7 +32,7 @@ function requestOf(method: string, body: string): Uint8Array {
 const ASK = requestOf("GetServers", "{}");
 const FOLLOW = requestOf("ConsumeStream", "{}");
 
-/** A request, and the beginning of its answer; the connection is the caller's. */
+/** Sends a request, checks the status line, and returns the open connection. */
 async function begin(place: Place, request: Uint8Array): Promise<Deno.Conn> {
   const connection = await Deno.connect(place);
   await connection.write(request);
@@ -57,7 +60,7 @@ function rssMiB(pid: number): number {
 
 testWith(
   LINUX,
-  "an agent lives through connects, kills and stalled readers of HTTP/1.1",
+  "HTTP/1.1 survives connection churn, killed clients and stalled readers",
   (t) =>
     Workspace.use(async (workspace) => {
       const agent = await workspace.agent({ args: ["--insecure"] });
@@ -71,20 +74,21 @@ testWith(
       }
       await client.close();
       const askOnce = async () => (await begin(place, ASK)).close();
-      await t.step(`${CONNECTS} connects and closes`, async () => {
+      await t.step(`${CONNECTS} short connections`, async () => {
         await atOnce(CONNECTS, askOnce);
       });
       await t.step(
-        `${KILLED_CLIENTS} clients killed in mid-answer`,
+        `${KILLED_CLIENTS} clients killed mid-response`,
         async () => {
-          // What was not read makes the end a reset, as that of a killed process is.
+          // Closing with unread data sends a TCP reset, as killing the process
+          // would.
           await atOnce(KILLED_CLIENTS, async () => {
             (await begin(place, FOLLOW)).close();
           });
           await askOnce();
         },
       );
-      await t.step(`${STALLED_READERS} readers that stop`, async () => {
+      await t.step(`${STALLED_READERS} stalled readers`, async () => {
         const startMiB = rssMiB(agent.pid);
         const stalled: Deno.Conn[] = [];
         await atOnce(STALLED_READERS, async () => {
@@ -92,7 +96,7 @@ testWith(
         });
         await atOnce(500, askOnce);
         const grownMiB = rssMiB(agent.pid) - startMiB;
-        assert.ok(grownMiB < STALLED_MAX_MIB, `${grownMiB} MiB more`);
+        assert.ok(grownMiB < STALLED_MAX_MIB, `memory grew by ${grownMiB} MiB`);
         for (const connection of stalled) connection.close();
         await askOnce();
       });

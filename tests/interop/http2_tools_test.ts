@@ -1,4 +1,4 @@
-/** h2load and curl: plain HTTP/2 programs against our server. */
+/** Tests the gRPC server with the generic HTTP/2 clients h2load and curl. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { frameMessage } from "../../net/protocol/grpc/framing.ts";
@@ -16,26 +16,30 @@ async function run(command: string, args: string[]): Promise<string> {
   return text.decode(stdout);
 }
 
-testWith(h2load(), "h2load gets every answer of 20,000 calls", async () => {
-  const server = await startChild(Deno.execPath(), {
-    args: ["run", "-A", join(here, "../support/echo_main.ts"), "insecure"],
-  });
-  const body = await Deno.makeTempFile();
-  await Deno.writeFile(body, frameMessage(new Uint8Array(100)));
-  const output = await run("h2load", [
-    ...["-n", "20000", "-c", "10", "-m", "100", "-d", body],
-    ...["-H", "content-type: application/grpc", "-H", "te: trailers"],
-    `http://127.0.0.1:${server.port}/test.v1.Echo/Unary`,
-  ]);
-  assert.match(output, /20000 succeeded, 0 failed, 0 errored, 0 timeout/);
-  assert.match(output, /status codes: 20000 2xx/);
-  assert.equal((await server.stop()).code, 0);
-  await Deno.remove(body);
-});
+testWith(
+  h2load(),
+  "h2load completes 20,000 calls without an error",
+  async () => {
+    const server = await startChild(Deno.execPath(), {
+      args: ["run", "-A", join(here, "../support/echo_main.ts"), "insecure"],
+    });
+    const body = await Deno.makeTempFile();
+    await Deno.writeFile(body, frameMessage(new Uint8Array(100)));
+    const output = await run("h2load", [
+      ...["-n", "20000", "-c", "10", "-m", "100", "-d", body],
+      ...["-H", "content-type: application/grpc", "-H", "te: trailers"],
+      `http://127.0.0.1:${server.port}/test.v1.Echo/Unary`,
+    ]);
+    assert.match(output, /20000 succeeded, 0 failed, 0 errored, 0 timeout/);
+    assert.match(output, /status codes: 20000 2xx/);
+    assert.equal((await server.stop()).code, 0);
+    await Deno.remove(body);
+  },
+);
 
 testWith(
   curl(),
-  "curl gets HTTP answers where it does not speak gRPC",
+  "curl gets HTTP error statuses for requests that are not gRPC",
   async () => {
     const certificates = makeTestCertificates();
     const server = await startInteropServer({ tls: certificates.server });

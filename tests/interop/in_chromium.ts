@@ -1,10 +1,11 @@
-/** A program with packages of npm, run by a page of Chromium. */
+/** Runs a program with npm dependencies in a Chromium page. */
 import { chromium } from "playwright-core";
 import { CHROMIUM } from "./programs.ts";
 
 /**
- * Bundles `program`, a file in `directory` that sets `globalThis.run`, and gives what
- * `expression` becomes with it on the page at `page`.
+ * Bundles `program`, a file in `directory` that sets `globalThis.run`, and
+ * loads it into the page at the URL `page`. Returns the value of `expression`
+ * in that page.
  */
 export async function inChromium(
   { directory, program, page, expression }: {
@@ -28,7 +29,7 @@ export async function inChromium(
   }).output();
   const browser = await chromium.launch({
     executablePath: CHROMIUM,
-    // It trusts no authority of ours.
+    // The browser does not trust the test CA.
     args: ["--no-sandbox", "--ignore-certificate-errors"],
   });
   try {

@@ -1,4 +1,7 @@
-/** The echo server with health and reflection, as outside clients find it. */
+/**
+ * The echo server for third-party gRPC clients, with health and reflection
+ * services.
+ */
 import { HealthService } from "../../net/rpc/health_service.ts";
 import { reflectionMethods } from "../../net/rpc/reflection.ts";
 import type { MethodHandler } from "../../net/protocol/grpc/types.ts";
@@ -8,7 +11,10 @@ import { type EchoServer, startEchoServer } from "../support/echo_server.ts";
 
 const EMPTY = new Uint8Array(0);
 
-/** "/test.v1.Echo/Flip" changes the health of "" from one status to the other. */
+/**
+ * Starts the server. Its extra method `/test.v1.Echo/Flip` toggles the overall
+ * health status.
+ */
 export function startInteropServer(
   options: {
     tls: TlsMaterial | undefined;

@@ -59,7 +59,9 @@ testWith(
     }),
 );
 
-/** Creates a repository with the sources as they are now, committed or not. */
+/**
+ * Commits the current working tree to a new repository and returns its git URL.
+ */
 async function commitWorkingTree(repository: string): Promise<string> {
   const list = [
     "ls-files",

@@ -1,6 +1,6 @@
 /**
- * The npm package as a stranger gets it: packed, installed, and used on Node 20
- * against a real agent. Its README's programs are run as they stand.
+ * Tests the npm package as a user gets it: packed, installed, and used on Node
+ * 20 against a real agent. The examples in its README are run verbatim.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -12,7 +12,9 @@ import { here, nodeOfNpm } from "./programs.ts";
 const README = join(here, "../../net/client/README.md");
 const node = nodeOfNpm();
 
-/** An agent, and a project that has installed the package from its tarball. */
+/**
+ * Runs `test` in a new project that has installed the package from its tarball.
+ */
 async function withProject(
   test: (project: Project) => Promise<void>,
 ): Promise<void> {
@@ -29,6 +31,7 @@ async function withProject(
   });
 }
 
+/** An npm project directory in which the test writes and runs programs. */
 class Project {
   readonly workspace: Workspace;
   readonly #directory: string;
@@ -67,7 +70,7 @@ async function run(
   return text.decode(stdout);
 }
 
-/** The JavaScript of a page, in its order. */
+/** Returns the JavaScript code blocks of a page, in order. */
 async function programsOf(page: string): Promise<string[]> {
   const text = await Deno.readTextFile(page);
   return [...text.matchAll(/```js.*\n([\s\S]*?)```/g)].map(([, code = ""]) =>
@@ -75,7 +78,7 @@ async function programsOf(page: string): Promise<string[]> {
   );
 }
 
-/** Of examples/libraries, and what they print. */
+/** The programs in examples/libraries and their expected output. */
 const PARTS = [
   ["memberlist", /member_join web2\n\[ 'web1 alive', 'web2 alive' \]/],
   ["log", /^one\ntwo\n$/],
@@ -122,7 +125,10 @@ console.log((await client.produce("x")).offset);
 await client.close();
 `;
 
-/** Gossip is UDP: a socket of IPv6 has to reach a peer that has IPv4 alone. */
+/**
+ * Checks that a UDP socket bound to the IPv6 wildcard address can reach an
+ * IPv4-only peer.
+ */
 const BOTH_FAMILIES = `
 import { createMemberlist } from "@proglog/client/memberlist";
 let tell;
@@ -170,7 +176,7 @@ console.log("open again");
 
 testWith(
   node,
-  "the npm package works on Node 20, as its README says",
+  "the npm package works on Node 20 as documented",
   (t) =>
     withProject(async (project) => {
       const agent = await project.workspace.agent();
@@ -178,12 +184,12 @@ testWith(
       const programs = await programsOf(README);
       const [first = "", memberlist = ""] = [programs[0], programs.at(-1)];
 
-      await t.step("the first program of the README", async () => {
+      await t.step("the first README example runs on Node", async () => {
         await project.write("first.mjs", first);
         const printed = await project.run(node.path, ["first.mjs"], address);
         assert.equal(printed, "appended at 0\n0 hello\n");
       });
-      await t.step("the same program on Deno", async () => {
+      await t.step("the same example runs on Deno", async () => {
         const printed = await project.run(
           Deno.execPath(),
           ["run", "-A", "first.mjs"],
@@ -191,7 +197,7 @@ testWith(
         );
         assert.equal(printed, "appended at 1\n0 hello\n1 hello\n");
       });
-      await t.step("the program of docs/clients.md", async () => {
+      await t.step("the example of docs/clients.md runs", async () => {
         const page = await Deno.readTextFile(
           join(here, "../../docs/clients.md"),
         );
@@ -200,14 +206,14 @@ testWith(
         const printed = await project.run(node.path, ["page.mjs"], address);
         assert.equal(printed, "0 hello\n1 hello\n2 hello\n");
       });
-      await t.step("a producer, PEM texts, and errors with codes", async () => {
+      await t.step("producers, inline PEM and error codes work", async () => {
         await project.write("consume.mjs", CONSUME);
         const printed = await project.run(node.path, ["consume.mjs"], address);
         const sum = 3 * 104 + 255 * 128 + (43 * 44) / 2;
         const words = `303 ${sum}\nreader 5\ntrue permission_denied not_done\n`;
         assert.equal(printed, words);
       });
-      await t.step("a config file and a token", async () => {
+      await t.step("a config file and a token work", async () => {
         const { workspace } = project;
         const issued = await workspace.run(["tokens", "issue", "root"]);
         const { rpcPort } = await workspace.agent({
@@ -219,20 +225,20 @@ testWith(
         const args = ["token.mjs", issued.stdout];
         assert.equal(await project.run(node.path, args), "0\n");
       });
-      await t.step("the memberlist of the README", async () => {
+      await t.step("the README's memberlist example runs", async () => {
         await project.write("list.mjs", memberlist);
         const printed = await project.run(node.path, ["list.mjs"]);
         assert.match(printed, /name: 'a'[\s\S]*status: 'alive'/);
       });
       await t.step(
-        "a memberlist at all addresses, and an IPv4 peer",
+        "a dual-stack memberlist reaches an IPv4 peer",
         async () => {
           await project.write("families.mjs", BOTH_FAMILIES);
           const printed = await project.run(node.path, ["families.mjs"]);
           assert.equal(printed, "by UDP\n");
         },
       );
-      await t.step("the log engine, locked against a second one", async () => {
+      await t.step("the log engine locks its directory", async () => {
         await project.write("log.mjs", LOG);
         const program = ["run", "-A", "log.mjs"];
         const printed = await project.run(Deno.execPath(), program);
@@ -251,7 +257,7 @@ testWith(
           assert.match(await project.run(program, [...args, file]), expected);
         });
       }
-      await t.step("types of every import", async () => {
+      await t.step("every entry point has types", async () => {
         await project.write("types.ts", TYPES);
         await project.run(Deno.execPath(), ["check", "types.ts"]);
       });

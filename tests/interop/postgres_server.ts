@@ -1,6 +1,7 @@
 /**
- * A PostgreSQL server with a directory of its own and no port: clients reach it by
- * a socket in there. It does not run as root, so it is another user where we are.
+ * Runs a temporary PostgreSQL server that listens only on a Unix socket in its
+ * own directory. PostgreSQL cannot run as root, so root starts it as the
+ * `postgres` user.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -8,7 +9,10 @@ import { join } from "node:path";
 const VERSIONS = "/usr/lib/postgresql";
 const USER = "postgres";
 
-/** The programs of the newest version that Debian's packages brought. */
+/**
+ * Returns the bin directory of the newest installed version, or undefined if
+ * there is none.
+ */
 function programs(): string | undefined {
   try {
     const versions = [...Deno.readDirSync(VERSIONS)].map(({ name }) => name);
@@ -20,6 +24,7 @@ function programs(): string | undefined {
   }
 }
 
+/** Returns the test requirement that PostgreSQL is installed. */
 export function postgresql() {
   return {
     name: "PostgreSQL",
@@ -28,6 +33,10 @@ export function postgresql() {
   };
 }
 
+/**
+ * A temporary PostgreSQL server. Disposing it stops the server and deletes its
+ * data.
+ */
 export class PostgresServer {
   readonly #directory: string;
 
@@ -35,6 +44,7 @@ export class PostgresServer {
     this.#directory = directory;
   }
 
+  /** Initializes a new database and starts the server. */
   static async start(): Promise<PostgresServer> {
     const directory = await Deno.makeTempDir({ prefix: "proglog_postgres_" });
     const server = new PostgresServer(directory);
@@ -45,7 +55,7 @@ export class PostgresServer {
     return server;
   }
 
-  /** How `psql` finds it. */
+  /** The environment variables that point `psql` at this server. */
   get env(): Record<string, string> {
     return { PGHOST: this.#directory, PGUSER: USER, PGDATABASE: USER };
   }
@@ -54,6 +64,7 @@ export class PostgresServer {
     return join(this.#directory, "data");
   }
 
+  /** Starts the server and waits until it accepts connections. */
   async launch(): Promise<void> {
     const options = `-c listen_addresses= -k ${this.#directory}`;
     const log = join(this.#directory, "log");
@@ -64,18 +75,21 @@ export class PostgresServer {
     ]);
   }
 
-  /** At once, with whatever is under way. */
+  /** Stops the server immediately, aborting open transactions. */
   async crash(): Promise<void> {
     await this.#do("pg_ctl", ["stop", "-m", "immediate", "-D", this.#data]);
   }
 
-  /** As of a backup of now; `restore` goes back to it. */
+  /** Restarts the server to take a copy of its data for `restore()`. */
   async backUp(): Promise<void> {
     await this.crash();
     await run("cp", ["-a", this.#data, this.#backup]);
     await this.launch();
   }
 
+  /**
+   * Replaces the data with the copy from `backUp()` and restarts the server.
+   */
   async restore(): Promise<void> {
     await this.crash();
     await run("rm", ["-rf", this.#data]);
@@ -87,11 +101,12 @@ export class PostgresServer {
     return join(this.#directory, "backup");
   }
 
-  /** Answers with columns between "|". */
+  /** Runs SQL and returns the result, with columns separated by "|". */
   run(sql: string): Promise<string> {
     return run("psql", ["-qXAt", "-v", "ON_ERROR_STOP=1", "-c", sql], this.env);
   }
 
+  /** Returns the number of rows in the `orders` table. */
   async rows(): Promise<number> {
     return Number(await this.run("SELECT count(*) FROM orders"));
   }

@@ -1,7 +1,8 @@
 /**
- * docs/logs.md as it stands, with a real server: the consumer is killed when
- * the rows are in and its cursor has not moved, the server in the middle of it all,
- * and the database, the log and the place of the one in the other are replaced.
+ * Runs the PostgreSQL loader of docs/logs.md verbatim against a real server.
+ * Each record must become exactly one row when the consumer is killed before it
+ * commits its cursor, when the server crashes, and when the database, the log
+ * or the stored position is replaced.
  */
 import assert from "node:assert/strict";
 import { program, until, Workspace } from "../e2e/support/process.ts";
@@ -15,7 +16,10 @@ async function fileInPage(name: string): Promise<string> {
   return block?.code ?? assert.fail(name);
 }
 
-/** A server with the tables of the page, an agent with the log, and the files. */
+/**
+ * The test fixture: a database with the documented tables, an agent with the
+ * log, and the documented scripts.
+ */
 class Loading {
   readonly #workspace: Workspace;
   readonly #address: readonly string[];
@@ -59,7 +63,9 @@ class Loading {
     assert.equal(code, 0, stderr);
   }
 
-  /** Orders with these amounts. */
+  /**
+   * Produces one order for each amount from `from` up to, but excluding, `end`.
+   */
   async produce(from: number, end: number): Promise<void> {
     const lines = Array.from(
       { length: end - from },
@@ -68,7 +74,10 @@ class Loading {
     await this.proglog(["produce", "--log", "orders"], lines.join("\n"));
   }
 
-  /** Runs `load.sh`; `after` follows the command of each batch. */
+  /**
+   * Starts `load.sh`. The shell text `after` is appended to the command for
+   * each batch.
+   */
   start(after = ""): Deno.ChildProcess {
     const [, address = ""] = this.#address;
     const file = this.#workspace.path("load.sh");
@@ -88,13 +97,20 @@ class Loading {
     }).spawn();
   }
 
-  /** Lets a supervisor run it until there are so many rows. */
+  /**
+   * Runs the loader, restarting it on failure as a supervisor would, until the
+   * table has `count` rows.
+   */
   async untilRows(count: number): Promise<void> {
     let loader = this.start();
     await until(`there are ${count} rows`, async () => {
       const ended = await Promise.race([loader.status, undefined]);
       if (ended !== undefined) {
-        assert.notEqual(ended.code, 0, "it ended, and nobody starts it again");
+        assert.notEqual(
+          ended.code,
+          0,
+          "the loader exited with 0, so it would not be restarted",
+        );
         await loader.stderr.cancel();
         loader = this.start();
       }
@@ -104,7 +120,9 @@ class Loading {
     await loader.output();
   }
 
-  /** Of the newest log: "offset:amount", in order. */
+  /**
+   * Returns the rows loaded from the newest log as "offset:amount", in order.
+   */
   async rows(): Promise<string> {
     const rows = await this.server.run(
       `SELECT string_agg(log_offset || ':' || amount, ' ' ORDER BY log_offset)
@@ -114,7 +132,10 @@ class Loading {
   }
 }
 
-/** With amounts that begin at another number than the offsets. */
+/**
+ * Returns the expected rows for `count` records whose amounts start at
+ * `amountFirst`.
+ */
 function rowsOf(count: number, amountFirst = 0): string {
   return Array.from({ length: count }, (_, n) => `${n}:${n + amountFirst}`)
     .join(" ");
@@ -122,20 +143,22 @@ function rowsOf(count: number, amountFirst = 0): string {
 
 testWith(
   postgresql(),
-  "docs/logs.md: each record is a row once, whatever is killed",
+  "docs/logs.md: the loader inserts each record once despite a killed consumer and server",
   () =>
     Loading.use(async (loading) => {
       const { server } = loading;
       const count = 3_000;
       await loading.produce(0, count - 1);
-      // The parent of the command is the consumer: it never learns that it is done.
+      // Kill the consumer, which is the command's parent, before it can commit
+      // its cursor.
       const killed = await loading.start("; kill -9 $PPID").output();
       assert.equal(killed.signal, "SIGKILL");
       const first = await server.rows();
       assert.ok(first > 0 && first < count, `${first} rows`);
 
       const cut = loading.start();
-      await until("it goes on", async () => await server.rows() > first);
+      await until("the loader has resumed", async () =>
+        await server.rows() > first);
       await server.crash();
       await loading.produce(count - 1, count);
       const { code, stderr } = await cut.output();
@@ -150,7 +173,7 @@ testWith(
 
 testWith(
   postgresql(),
-  "docs/logs.md: no record is skipped when the database, the log or the place is another",
+  "docs/logs.md: the loader skips no record when the database, the log or the stored position is replaced",
   () =>
     Loading.use(async (loading) => {
       const { server } = loading;
@@ -159,8 +182,8 @@ testWith(
       await server.backUp();
       const running = loading.start();
       await loading.produce(10, 20);
-      await until("it runs", async () => await server.rows() === 20);
-      // As when a standby takes over that lags.
+      await until("20 rows are loaded", async () => await server.rows() === 20);
+      // Simulate a failover to a lagging standby.
       await server.restore();
       await loading.produce(20, 30);
       const { code, stderr } = await running.output();
@@ -173,7 +196,8 @@ testWith(
       await loading.untilRows(30);
       assert.equal(await loading.rows(), rowsOf(30));
 
-      // Longer than the old one, so that its place would fit.
+      // The new log is longer than the old one, so the old position would still
+      // be valid.
       await loading.proglog(["logs", "delete", "orders"]);
       await loading.proglog(["logs", "create", "orders"]);
       await loading.produce(100, 140);

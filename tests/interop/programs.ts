@@ -1,6 +1,7 @@
 /**
- * Outside programs: whether they are here, and how the checks that a script of
- * another language makes become steps of a Deno test.
+ * Test requirements for external programs, and a runner that turns the checks
+ * of an external script into test steps. Requirements for npm packages install
+ * them into a cache on first use.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -10,9 +11,13 @@ import { THREAD_ID } from "../support/thread_id.ts";
 
 const GRPC_JS = ["@grpc/grpc-js@1.14.7", "@grpc/proto-loader@0.8.0"];
 
-/** A namespace that is made to see whether it can be. */
+/**
+ * The name of the temporary namespace that tests whether namespaces can be
+ * created.
+ */
 const PROBE = `probe-${THREAD_ID}`;
 
+/** Requires `promtool`. */
 export function promtool() {
   return {
     name: "promtool",
@@ -21,6 +26,7 @@ export function promtool() {
   };
 }
 
+/** Requires the Prometheus server. */
 export function prometheus() {
   return {
     name: "prometheus",
@@ -29,6 +35,7 @@ export function prometheus() {
   };
 }
 
+/** Requires `dnsmasq`. */
 export function dnsmasq() {
   return {
     name: "dnsmasq",
@@ -37,23 +44,26 @@ export function dnsmasq() {
   };
 }
 
+/** Requires `helm`. */
 export function helmProgram() {
   return {
     name: "helm",
     isMet: succeeds("helm", ["version"]),
-    remedy: "kubernetes-helm of conda-forge",
+    remedy: "install kubernetes-helm from conda-forge",
   };
 }
 
+/** Requires the Kubernetes API server and controller manager. */
 export function kubernetes() {
   const commands = ["kube-apiserver", "kube-controller-manager"];
   return {
     name: commands.join(" with "),
     isMet: commands.every((command) => succeeds(command, ["--version"])),
-    remedy: "kubernetes-server of conda-forge",
+    remedy: "install kubernetes-server from conda-forge",
   };
 }
 
+/** Requires `etcd`. */
 export function etcd() {
   return {
     name: "etcd",
@@ -62,6 +72,7 @@ export function etcd() {
   };
 }
 
+/** Requires `systemd-analyze`. */
 export function systemdAnalyze() {
   return {
     name: "systemd-analyze",
@@ -70,6 +81,7 @@ export function systemdAnalyze() {
   };
 }
 
+/** Requires HashiCorp's `serf`. */
 export function serf() {
   return {
     name: "serf",
@@ -78,7 +90,7 @@ export function serf() {
   };
 }
 
-/** The compiler for `faulty_machine.c`, which builds only on Linux. */
+/** Requires gcc on Linux, for building `faulty_machine.c`. */
 export function gcc() {
   return {
     name: "gcc on Linux",
@@ -87,15 +99,18 @@ export function gcc() {
   };
 }
 
-/** `script` of util-linux, which runs a command on a pseudo-terminal. */
+/**
+ * Requires `script` from util-linux, which runs a command on a pseudo-terminal.
+ */
 export function scriptProgram() {
   return {
-    name: "script of util-linux",
+    name: "script from util-linux",
     isMet: succeeds("script", ["--version"]),
     remedy: "apt-get install bsdutils",
   };
 }
 
+/** Requires `groff`. */
 export function groff() {
   return {
     name: "groff",
@@ -104,16 +119,19 @@ export function groff() {
   };
 }
 
-/** Not every container lets even root do so. */
+/**
+ * Requires permission to mount /proc, which some containers deny even to root.
+ */
 export function ownProc() {
   const mount = ["mount", "-t", "proc", "-o", "subset=pid", "proc", "/proc"];
   return {
-    name: "the right to mount /proc",
+    name: "permission to mount /proc",
     isMet: succeeds("unshare", ["--mount", ...mount]),
     remedy: "run it as root",
   };
 }
 
+/** Requires Python with the seccomp module. */
 export function pythonSeccomp() {
   return {
     name: "python3 with seccomp",
@@ -122,6 +140,7 @@ export function pythonSeccomp() {
   };
 }
 
+/** Requires `haproxy`. */
 export function haproxy() {
   return {
     name: "haproxy",
@@ -130,15 +149,17 @@ export function haproxy() {
   };
 }
 
+/** Requires nginx with its stream module. */
 export function nginx() {
   const module = "/usr/lib/nginx/modules/ngx_stream_module.so";
   return {
-    name: "nginx with its module stream",
+    name: "nginx with the stream module",
     isMet: succeeds("nginx", ["-v"]) && isThere(module),
     remedy: "apt-get install nginx libnginx-mod-stream",
   };
 }
 
+/** Requires `h2load` from nghttp2. */
 export function h2load() {
   return {
     name: "h2load",
@@ -147,6 +168,7 @@ export function h2load() {
   };
 }
 
+/** Requires `curl`. */
 export function curl() {
   return {
     name: "curl",
@@ -155,8 +177,10 @@ export function curl() {
   };
 }
 
+/** The path of the Chromium executable. */
 export const CHROMIUM = "/usr/bin/chromium";
 
+/** Requires Chromium. */
 export function chromium() {
   return {
     name: "Chromium",
@@ -165,6 +189,7 @@ export function chromium() {
   };
 }
 
+/** Requires Go, `protoc` and Debian's gRPC packages for Go. */
 export function golang() {
   const hasPackages = succeeds("test", [
     "-d",
@@ -179,8 +204,10 @@ export function golang() {
   };
 }
 
+/** The path of the system Python, which sees Debian's Python packages. */
 export const PYTHON = "/usr/bin/python3";
 
+/** Requires Python 3. */
 export function python() {
   return {
     name: "python3",
@@ -189,6 +216,7 @@ export function python() {
   };
 }
 
+/** Requires Python with grpcio. */
 export function pythonGrpc() {
   return {
     name: "python3 with grpcio",
@@ -197,6 +225,7 @@ export function pythonGrpc() {
   };
 }
 
+/** Requires permission to create network namespaces. */
 export function namespaces() {
   const isMet = succeeds("ip", ["netns", "add", PROBE]) &&
     succeeds("ip", ["netns", "del", PROBE]);
@@ -207,7 +236,10 @@ export function namespaces() {
   };
 }
 
-/** For root directories over that of this machine, with networks of their own. */
+/**
+ * Requires permission to mount an overlay of the root directory in new
+ * namespaces.
+ */
 export function overlayMounts() {
   const mount =
     "mount -t tmpfs tmpfs /run && cd /run && mkdir up work root && " +
@@ -215,13 +247,13 @@ export function overlayMounts() {
   const inside = ["--mount", "--net", "--pid", "--fork", "--mount-proc"];
   const isMet = succeeds("unshare", [...inside, "sh", "-c", mount]);
   return {
-    name: "the right to mount an overlay",
+    name: "permission to mount an overlay",
     isMet: isMet && succeeds("ip", ["-V"]),
     remedy: "run it as root, apt-get install iproute2",
   };
 }
 
-/** Node with grpc-js. */
+/** Requires Node with grpc-js. */
 export function nodeGrpcJs() {
   return {
     name: "node with @grpc/grpc-js",
@@ -230,11 +262,15 @@ export function nodeGrpcJs() {
   };
 }
 
+/** Returns the environment variables with which Node finds grpc-js. */
 export function grpcJsEnvironment(): Record<string, string> {
   return { NODE_PATH: join(directoryOf("grpc_js"), "node_modules") };
 }
 
-/** The oldest Node that the client supports, from the npm package `node`. */
+/**
+ * Requires the oldest Node version that the client supports, from the npm
+ * package `node`.
+ */
 export function nodeOfNpm() {
   return {
     name: "Node 20",
@@ -246,13 +282,16 @@ export function nodeOfNpm() {
 
 const STREAMS_SUITE = "@durable-streams/server-conformance-tests";
 
-/** The suite of the Durable Streams protocol, on Node with vitest. */
+/**
+ * Requires the Durable Streams conformance suite, which runs on Node with
+ * vitest.
+ */
 export function durableStreams() {
   const directory = directoryOf("durable_streams");
-  // undici gives `fetch` of Node a client certificate.
+  // undici lets Node's `fetch` present a client certificate.
   const packages = ["vitest@4", "undici@6", `${STREAMS_SUITE}@0.3.6`];
   return {
-    name: "the suite of Durable Streams",
+    name: "the Durable Streams conformance suite",
     directory,
     path: join(directory, "node_modules/.bin/vitest"),
     isMet: installed("durable_streams", packages),
@@ -262,7 +301,7 @@ export function durableStreams() {
 
 const GRPC_WEB = "grpc-web@2.1.1";
 
-/** The client of gRPC-Web by Google, a package of npm for pages. */
+/** Requires the official gRPC-Web client package. */
 export function grpcWeb() {
   return {
     name: "grpc-web",
@@ -274,13 +313,14 @@ export function grpcWeb() {
 
 const WORKERD = "workerd@1.20261211.1";
 
-/** The runtime of Cloudflare Workers. */
+/** Requires workerd, the Cloudflare Workers runtime. */
 export function workerd() {
   const arch = Deno.build.arch === "x86_64" ? "64" : "arm64";
   const platform = `@cloudflare/workerd-${Deno.build.os}-${arch}`;
   return {
     name: "workerd",
-    // The binary itself: the package's launcher would not pass signals on.
+    // Use the binary directly, because the package's launcher does not forward
+    // signals.
     path: join(directoryOf("workerd"), "node_modules", platform, "bin/workerd"),
     isMet: installed("workerd", [WORKERD]),
     remedy: `nodejs, npm, and its registry with ${WORKERD}`,
@@ -294,8 +334,9 @@ function directoryOf(name: string): string {
 }
 
 /**
- * Whether the npm packages are in their directory, where they are put the first time:
- * at once, because several tests may ask for them at the same time.
+ * Installs npm packages into the cache if necessary, and reports whether they
+ * are available. The directory is renamed into place atomically, because
+ * several tests may install it concurrently.
  */
 function installed(name: string, packages: readonly string[]): boolean {
   const directory = directoryOf(name);
@@ -317,11 +358,12 @@ function installed(name: string, packages: readonly string[]): boolean {
   return isThere(directory);
 }
 
+/** The directory of the interop tests, with a trailing slash. */
 export const here = new URL(".", import.meta.url).pathname;
 
 /**
- * Runs a script that prints one line a check, "ok NAME" or "failed NAME: WHY",
- * and makes each a step.
+ * Runs a script that prints "ok NAME" or "failed NAME: WHY" for each check, and
+ * reports each line as a test step.
  */
 export async function runChecks(
   context: Deno.TestContext,
@@ -340,5 +382,5 @@ export async function runChecks(
     await context.step(name, () => assert.equal(verdict, "ok", line));
   }
   assert.equal(code, 0, `${text.decode(stderr)}\n${text.decode(stdout)}`);
-  assert.ok(lines.length > 5, "the script made too few checks");
+  assert.ok(lines.length > 5, "the script ran too few checks");
 }

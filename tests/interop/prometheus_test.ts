@@ -1,6 +1,6 @@
 /**
- * What we measure, judged by Prometheus itself: the form of our metrics, the
- * alerts, and whether every panel of the dashboard finds its data in a scrape.
+ * Validates monitoring with Prometheus's own tools: the metrics format, the
+ * alert rules, and that every dashboard panel has data.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -53,7 +53,7 @@ async function promtoolSays(args: string[], input = "") {
 
 testWith(
   promtool(),
-  "promtool has nothing to say about our metrics",
+  "the metrics pass promtool check metrics",
   async () => {
     await withLoadedAgent(async ({ agent }) => {
       const url = `http://127.0.0.1:${agent.httpPort}/metrics`;
@@ -64,28 +64,36 @@ testWith(
   },
 );
 
-testWith(promtool(), "each alert fires when it should", async () => {
-  const rules = await promtoolSays(["check", "rules", `${RULES}/alerts.yaml`]);
-  assert.equal(rules.code, 0, rules.text);
-  const tests = await promtoolSays([
-    "test",
-    "rules",
-    `${RULES}/alerts_test.yaml`,
-  ]);
-  assert.equal(tests.code, 0, tests.text);
-  const config = `${RULES}/prometheus.yaml`;
-  const checked = await promtoolSays(["check", "config", config]);
-  assert.equal(checked.code, 0, checked.text);
-  const read = (name: string) => Deno.readTextFileSync(`${RULES}/${name}`);
-  const tested = read("alerts_test.yaml");
-  for (const [, name] of read("alerts.yaml").matchAll(/- alert: (\w+)/g)) {
-    assert.ok(tested.includes(`alertname: ${name}`), `${name} has no test`);
-  }
-});
+testWith(
+  promtool(),
+  "the alert rules are valid, and each has a passing test",
+  async () => {
+    const rules = await promtoolSays([
+      "check",
+      "rules",
+      `${RULES}/alerts.yaml`,
+    ]);
+    assert.equal(rules.code, 0, rules.text);
+    const tests = await promtoolSays([
+      "test",
+      "rules",
+      `${RULES}/alerts_test.yaml`,
+    ]);
+    assert.equal(tests.code, 0, tests.text);
+    const config = `${RULES}/prometheus.yaml`;
+    const checked = await promtoolSays(["check", "config", config]);
+    assert.equal(checked.code, 0, checked.text);
+    const read = (name: string) => Deno.readTextFileSync(`${RULES}/${name}`);
+    const tested = read("alerts_test.yaml");
+    for (const [, name] of read("alerts.yaml").matchAll(/- alert: (\w+)/g)) {
+      assert.ok(tested.includes(`alertname: ${name}`), `${name} has no test`);
+    }
+  },
+);
 
 testWith(
   prometheus(),
-  "every panel of the dashboard has data in a Prometheus that scrapes three agents",
+  "every dashboard panel has data when Prometheus scrapes three agents",
   async () => {
     await Workspace.use(async (workspace) => {
       const names = ["node-1", "node-2", "node-3"];
@@ -131,7 +139,10 @@ async function startPrometheus(
   return { child, port };
 }
 
-/** Writers, readers, one that lags, and one who may not: until all is drawn. */
+/**
+ * Generates writes, reads, cursor lag and rejected calls until every panel has
+ * data.
+ */
 async function checkPanels(cluster: Cluster, port: number): Promise<void> {
   const clientAs = (name: string) =>
     createClient({
@@ -158,7 +169,7 @@ async function checkPanels(cluster: Cluster, port: number): Promise<void> {
     .catch((error) => assert.fail(`${error}: ${empty.join(", ")}`));
 }
 
-/** Titles and queries. */
+/** Returns the title and query of each panel that has no data. */
 async function emptyPanels(port: number): Promise<string[]> {
   const targets = dashboard.panels.flatMap(({ title, targets }) =>
     targets.map(({ expr }) => ({ title, expr }))
@@ -183,8 +194,8 @@ async function query(port: number, text: string): Promise<unknown[]> {
     assert.equal(answer.status, "success", `${text}: ${answer.error}`);
     return answer.data.result;
   } catch (error) {
-    if (error instanceof TypeError) return []; // It does not listen yet.
-    if (error instanceof SyntaxError) return []; // "Service Unavailable"
+    if (error instanceof TypeError) return []; // Not listening yet.
+    if (error instanceof SyntaxError) return []; // Still starting up.
     throw error;
   }
 }

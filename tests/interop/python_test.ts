@@ -1,4 +1,7 @@
-/** Python's grpcio, gRPC's C core, as client of our server over mutual TLS. */
+/**
+ * Tests the project's gRPC server with Python's grpcio, which wraps the gRPC C
+ * core, over mutual TLS.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { testWith } from "../support/requirements.ts";
@@ -9,7 +12,7 @@ import { here, PYTHON, pythonGrpc, runChecks } from "./programs.ts";
 for (const responseCompression of ["identity", "gzip"] as const) {
   testWith(
     pythonGrpc(),
-    `grpcio calls every kind of method, answered in ${responseCompression}`,
+    `grpcio calls every kind of method with ${responseCompression} responses`,
     async (context) => {
       const certificates = makeTestCertificates();
       const server = await startInteropServer({
@@ -23,7 +26,7 @@ for (const responseCompression of ["identity", "gzip"] as const) {
           certificates.directory,
         ],
       });
-      assert.equal(server.server.callCount, 0, "calls are left over");
+      assert.equal(server.server.callCount, 0, "calls were leaked");
       await server.stop();
       certificates.remove();
     },

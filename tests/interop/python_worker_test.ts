@@ -1,4 +1,7 @@
-/** examples/worker.py: a worker without a library, by JSON over HTTP. */
+/**
+ * Tests examples/worker.py, a queue worker that uses JSON over HTTP instead of
+ * a client library.
+ */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { join } from "node:path";
@@ -19,7 +22,10 @@ import { here, PYTHON, python } from "./programs.ts";
 const EXAMPLES = join(here, "../../examples");
 const QUEUE = { log: "jobs", cursor: "mail" };
 
-/** The example with a short lease and poll, and with `body` as its handler. */
+/**
+ * Returns Python arguments that run the example with a short lease and poll
+ * interval, and with `body` as its handler.
+ */
 function withHandler(body, leaseMs = 1000) {
   return [
     "-c",
@@ -32,6 +38,7 @@ worker.main()`,
   ];
 }
 
+/** A running Python process and its output so far. */
 class PythonWorker {
   stdout = "";
   stderr = "";
@@ -71,7 +78,10 @@ class PythonWorker {
   }
 }
 
-/** Runs `test` with an agent that has TLS and tokens, and `jobs` in its log "jobs". */
+/**
+ * Runs `test` against an agent with TLS and tokens whose log "jobs" contains
+ * `jobs`.
+ */
 async function withJobs(jobs, test) {
   const directory = await Deno.makeTempDir({ prefix: "proglog_python_" });
   try {

@@ -1,4 +1,7 @@
-/** What `deno task release` makes, with a small file in place of the runtime. */
+/**
+ * Tests the artifacts of `deno task release`, with a small file in place of the
+ * runtime.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { manPages } from "../../scripts/gen/man_pages.ts";
@@ -21,13 +24,14 @@ const runtimes = new Map([
 await release({ directory: Deno.args[0], runtimes });
 `;
 
-Deno.test("release() makes the same bytes twice, says all of them in SHA256SUMS, and names what is inside", async () => {
+Deno.test("release() is reproducible, lists every artifact in SHA256SUMS, and includes an SBOM", async () => {
   const root = Deno.makeTempDirSync({ prefix: "proglog_release_" });
   try {
     const [first, second] = ["first", "second"].map((name) => join(root, name));
     assert.ok(first && second);
     await release({ directory: first, runtimes: RUNTIMES });
-    // Where it is made must not be in it either.
+    // Build again from another working directory, which must not affect the
+    // output.
     const program = join(root, "release.js");
     Deno.writeTextFileSync(program, SAME_AGAIN);
     const config = ["--no-check", "--config", join(ROOT, "deno.json")];
@@ -62,7 +66,10 @@ Deno.test("release() makes the same bytes twice, says all of them in SHA256SUMS,
     for (const name of ["deno", "casbin", "pino", "commander", "preact"]) {
       assert.ok(inside.includes(name), name);
     }
-    assert.ok(!inside.includes("fast-check"), "only tests have it");
+    assert.ok(
+      !inside.includes("fast-check"),
+      "the SBOM lists a test dependency",
+    );
   } finally {
     Deno.removeSync(root, { recursive: true });
   }
@@ -70,7 +77,7 @@ Deno.test("release() makes the same bytes twice, says all of them in SHA256SUMS,
 
 testWith(
   groff(),
-  "groff has nothing to say about the pages of the manual",
+  "groff renders the man pages without warnings",
   async () => {
     const directory = Deno.makeTempDirSync({ prefix: "proglog_man_" });
     try {
@@ -90,7 +97,7 @@ testWith(
   },
 );
 
-Deno.test("manPages() has one for each verb, with its options and examples", async () => {
+Deno.test("manPages() returns a page for each command, with its options and examples", async () => {
   const pages = new Map(
     (await manPages()).map(({ file, text }) => [file, text]),
   );

@@ -1,4 +1,7 @@
-/** One bundled program uses the resumable store in Node, Chromium and workerd. */
+/**
+ * Runs one bundled program that uses the resumable store in Node, Chromium and
+ * workerd.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { chromium as playwright } from "playwright-core";
@@ -9,8 +12,9 @@ import { stepWith } from "../support/requirements.ts";
 import { CHROMIUM, chromium, here, nodeOfNpm, workerd } from "./programs.ts";
 
 /**
- * The first URL refuses connections. The id is long enough to be hashed. The program
- * waits for a heartbeat, and leaves an answer open, which must not keep Node alive.
+ * The test program. Its first URL refuses connections, and its ID is long
+ * enough to be hashed. It waits for a heartbeat and leaves one stream open,
+ * which must not keep Node from exiting.
  */
 const PROGRAM = `
 import { createResumableStore } from ${

@@ -1,7 +1,8 @@
 /**
- * A mixed cluster of 3 + 3 in two network namespaces with one cable between
- * them: the cable is cut, each side sees the other fail; it is mended, and all
- * six have one table again. Needs `serf`, `ip` and the right to use them.
+ * Partitions a gossip cluster of three proglog nodes and three Serf agents
+ * across two network namespaces. Each side must see the other as failed, and
+ * all six must converge after the link is restored. Requires `serf`, `ip` and
+ * root.
  */
 import assert from "node:assert/strict";
 import { GossipProcess, type Table } from "../support/gossip_process.ts";
@@ -27,7 +28,7 @@ const STATE_CHANGE_MS = 60_000;
 
 testWith(
   allOf(serf(), namespaces()),
-  "GossipNode: 3 + 3 nodes of both kinds are one table after a partition",
+  "GossipNode and serf agents converge after a partition heals",
   async () => {
     makeNetwork();
     const cluster = new MixedCluster();
@@ -49,6 +50,7 @@ testWith(
   },
 );
 
+/** Three proglog gossip nodes (o1 to o3) and three Serf agents (s1 to s3). */
 class MixedCluster {
   readonly #ours = new Map<string, GossipProcess>();
   readonly #serfs = new Map<string, SerfAgent>();

@@ -1,6 +1,7 @@
 /**
- * Our gossip against Debian's `serf` 0.9.4, each side seen from the other. The
- * clusters run concurrently, and each is reported as a step.
+ * Tests that `GossipNode` ("ours") interoperates with Serf 0.9.4, checking each
+ * event from both sides. The scenarios run concurrently in separate clusters,
+ * and each is reported as a step.
  */
 import assert from "node:assert/strict";
 import { TIMINGS_LOCAL } from "../../core/swim/swim_timings.ts";
@@ -14,45 +15,49 @@ import { serf } from "./programs.ts";
 const KEY = "aGVyZSBhcmUgdGhpcnR5LXR3byBieXRlcyBvZiBrZXk=";
 const OTHER_KEY = "YW5vdGhlciBrZXkgb2YgdGhpcnR5LXR3byBieXRlcyE=";
 const TAGS = { rpc_addr: "127.0.0.1:8400" };
-/** Two periods of probing, the longest suspicion (18 s), and a busy machine. */
+/**
+ * Timeout for failure detection: two probe intervals, the longest suspicion (18
+ * s), and a margin for a busy machine.
+ */
 const FAILURE_KNOWN_MS = 30_000;
 
 const scenarios: { name: string; run: (cluster: Cluster) => Promise<void> }[] =
   [
     {
-      name: "serf joins us, and members, tags and states agree on both sides",
+      name:
+        "serf joins a GossipNode, and both agree on members, tags and states",
       run: serfJoinsUs,
     },
     {
-      name: "serf tags, event, query and reachability work across",
+      name: "serf's tags, event, query and reachability commands work",
       run: commandsAcross,
     },
     {
-      name: "we join serf, and our leave is left on its side",
+      name: "a GossipNode joins serf, and serf sees it leave",
       run: weJoinSerf,
     },
-    { name: "a serf leave is left on our side", run: serfLeaves },
-    { name: "serf killed by kill -9 is failed on both sides", run: serfKilled },
+    { name: "a GossipNode sees serf leave", run: serfLeaves },
+    { name: "both sides see a killed serf agent as failed", run: serfKilled },
     {
-      name: "our node gone silent is failed on both sides, until force-leave",
+      name: "both sides see a stopped GossipNode as failed until force-leave",
       run: oursKilled,
     },
-    { name: "our force-leave reaches serf", run: ourForceLeave },
-    { name: "our events and queries reach serf", run: ourEventsAndQueries },
+    { name: "forceLeave() reaches serf", run: ourForceLeave },
+    { name: "user events and queries reach serf", run: ourEventsAndQueries },
     {
-      name: "serf -replay hears of our events from before it came",
+      name: "serf -replay receives events from before it joined",
       run: eventsReplayed,
     },
     {
-      name: "serf -encrypt and our keyring understand each other",
+      name: "serf -encrypt works with Keyring",
       run: encrypted,
     },
-    { name: "keys are rotated across, from either side", run: keysAcross },
+    { name: "either side can rotate the keys", run: keysAcross },
     {
-      name: "plain serf and a serf with another key are refused",
+      name: "a serf agent with no key or a different key is rejected",
       run: refused,
     },
-    { name: "a name that two live nodes have is reported", run: nameConflict },
+    { name: "a name conflict is reported", run: nameConflict },
   ];
 
 testWith(serf(), "GossipNode interoperates with serf", async (t) => {
@@ -78,6 +83,7 @@ async function runScenario(
   await cluster.stop();
 }
 
+/** The Serf agents and gossip nodes of one scenario. */
 class Cluster {
   readonly #agents: SerfAgent[] = [];
   readonly #nodes: TestNode[] = [];
@@ -100,7 +106,7 @@ class Cluster {
     const test = new TestNode({
       name,
       tags: TAGS,
-      // A busy machine may well need more than the second of the profile.
+      // The profile's timeout of one second is too short for a busy machine.
       timings: { ...TIMINGS_LOCAL, streamTimeoutMs: 10_000 },
       serfTimings: { ...SERF_TIMINGS, reconnectIntervalMs: 2000 },
       ...options,
@@ -110,7 +116,7 @@ class Cluster {
     return test;
   }
 
-  /** Ends all; what they had to say. */
+  /** Stops all nodes and returns their recent events and logs. */
   async stop(): Promise<string> {
     const ours = this.#nodes.flatMap(({ events }) =>
       events.map((event) => JSON.stringify(event)).slice(-30)
@@ -125,10 +131,10 @@ async function serfJoinsUs(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours");
   const serf = await cluster.serf("serf", ours.address, "-tag", "k=v");
   await until(
-    "serf shows us",
+    "serf sees our node",
     async () => await serf.statusOf("ours") === "alive",
   );
-  await until("we show serf", () => statusOf(ours, "serf") === "alive");
+  await until("our node sees serf", () => statusOf(ours, "serf") === "alive");
   const theirs = (await serf.members()).map(({ name, addr, status, tags }) => ({
     name,
     addr,
@@ -149,7 +155,7 @@ async function commandsAcross(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours");
   const serf = await cluster.serf("serf", ours.address);
   await until(
-    "serf shows us",
+    "serf sees our node",
     async () => await serf.statusOf("ours") === "alive",
   );
 
@@ -183,7 +189,7 @@ async function weJoinSerf(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours");
   await joinInTime(ours, serf.address);
   await until(
-    "serf shows us",
+    "serf sees our node",
     async () => await serf.statusOf("ours") === "alive",
   );
   await ours.node.leave();
@@ -194,7 +200,7 @@ async function weJoinSerf(cluster: Cluster): Promise<void> {
 async function serfLeaves(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours");
   const serf = await cluster.serf("serf", ours.address);
-  await until("we show serf", () => statusOf(ours, "serf") === "alive");
+  await until("our node sees serf", () => statusOf(ours, "serf") === "alive");
   await serf.run("leave");
   await until("serf has left", () => statusOf(ours, "serf") === "left");
 }
@@ -203,7 +209,10 @@ async function serfKilled(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours");
   const serf = await cluster.serf("serf", ours.address);
   const victim = await cluster.serf("victim", ours.address);
-  await until("all are there", async () => (await serf.members()).length === 3);
+  await until(
+    "all have joined",
+    async () => (await serf.members()).length === 3,
+  );
   await victim.kill();
   await seenFailed(ours, serf, "victim");
 }
@@ -213,12 +222,15 @@ async function oursKilled(cluster: Cluster): Promise<void> {
   const serf = await cluster.serf("serf", ours.address);
   const victim = await cluster.ours("victim");
   await joinInTime(victim, ours.address);
-  await until("all are there", async () => (await serf.members()).length === 3);
-  // Sockets closed and no word of a leave: what kill -9 looks like outside.
+  await until(
+    "all have joined",
+    async () => (await serf.members()).length === 3,
+  );
+  // Stopping without a leave looks like a crash to the other nodes.
   await victim.node.stop();
   await seenFailed(ours, serf, "victim");
   await serf.run("force-leave", "victim");
-  await until("it has left", () => statusOf(ours, "victim") === "left");
+  await until("the victim has left", () => statusOf(ours, "victim") === "left");
 }
 
 async function seenFailed(
@@ -242,7 +254,10 @@ async function ourForceLeave(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours");
   const serf = await cluster.serf("serf", ours.address);
   const victim = await cluster.serf("victim", ours.address);
-  await until("all are there", async () => (await serf.members()).length === 3);
+  await until(
+    "all have joined",
+    async () => (await serf.members()).length === 3,
+  );
   await victim.kill();
   await seenFailed(ours, serf, "victim");
   ours.node.forceLeave("victim", { isPrune: false });
@@ -256,7 +271,7 @@ async function ourEventsAndQueries(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours");
   const handler = "-event-handler=query:who=printf stock-serf";
   const serf = await cluster.serf("serf", ours.address, handler);
-  await until("we show serf", () => statusOf(ours, "serf") === "alive");
+  await until("our node sees serf", () => statusOf(ours, "serf") === "alive");
   const none = new Uint8Array(0);
   ours.node.userEvent({ name: "hello", payload: none, canCoalesce: false });
   const asked = {
@@ -267,7 +282,7 @@ async function ourEventsAndQueries(cluster: Cluster): Promise<void> {
   };
   const { id } = ours.node.query(asked);
   const answer = await ours.event(
-    "serf's answer",
+    "serf's response",
     (e) => e.kind === "query_response" && e.id === id && e.from === "serf",
   );
   assert.ok(answer.kind === "query_response");
@@ -284,33 +299,33 @@ async function eventsReplayed(cluster: Cluster): Promise<void> {
   const payload = new TextEncoder().encode("v1");
   ours.node.userEvent({ name: "earlier", payload, canCoalesce: false });
   const serf = await cluster.serf("serf", ours.address, "-replay");
-  await until("we show serf", () => statusOf(ours, "serf") === "alive");
+  await until("our node sees serf", () => statusOf(ours, "serf") === "alive");
   assert.match(await serf.kill(), /user-event: earlier/);
 }
 
 async function encrypted(cluster: Cluster): Promise<void> {
   const cipher = new Keyring([OTHER_KEY, KEY]);
   const ours = await cluster.ours("ours", { cipher });
-  // Serf has the second key only: we must encrypt with it to be understood.
+  // Serf has only the second key, so make it the primary key.
   await cipher.use(KEY);
   const serf = await cluster.serf("serf", ours.address, `-encrypt=${KEY}`);
   await until(
-    "serf shows us",
+    "serf sees our node",
     async () => await serf.statusOf("ours") === "alive",
   );
   const other = await cluster.ours("other", { cipher: new Keyring([KEY]) });
   await joinInTime(other, serf.address);
   await until(
-    "all are there",
+    "all have joined",
     async () =>
       ours.node.members().length === 3 && (await serf.members()).length === 3,
   );
   const reachability = await serf.run("reachability");
   assert.match(reachability.text, /Successfully contacted all live nodes/);
-  // Several probes later all are still alive: packets are understood too.
+  // The leave is gossiped over UDP, so this checks encrypted packets too.
   await ours.node.leave();
   await until(
-    "left, encrypted",
+    "both nodes see the leave",
     async () =>
       await serf.statusOf("ours") === "left" &&
       statusOf(other, "ours") === "left",
@@ -322,12 +337,13 @@ async function keysAcross(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours", { cipher: keyring, keys: keyring });
   const serf = await cluster.serf("serf", ours.address, `-encrypt=${KEY}`);
   await until(
-    "both are there",
+    "both nodes see each other",
     async () =>
       await serf.statusOf("ours") === "alive" &&
       statusOf(ours, "serf") === "alive",
   );
-  // Serf puts the new key in, we put it to use, serf takes the old one out.
+  // Serf installs the new key, our node makes it primary, and Serf removes the
+  // old key.
   const installed = await serf.run("keys", `-install=${OTHER_KEY}`);
   assert.equal(installed.code, 0, installed.text);
   assert.deepEqual(keyring.list(), [KEY, OTHER_KEY]);
@@ -368,7 +384,7 @@ async function refused(cluster: Cluster): Promise<void> {
   );
   const isRefusal = (reason: RegExp) =>
     ours.event(
-      `a refusal: ${reason}`,
+      `a rejection: ${reason}`,
       (e) => e.kind === "notice" && reason.test(e.text),
     );
   await isRefusal(/message is not encrypted/);
@@ -395,7 +411,7 @@ async function nameConflict(cluster: Cluster): Promise<void> {
 
 async function joinInTime({ node }: TestNode, seed: string): Promise<void> {
   const outcome = await node.join([seed], { timeoutMs: 20_000 });
-  assert.ok(outcome.ok, `no join of ${seed}`);
+  assert.ok(outcome.ok, `failed to join ${seed}`);
 }
 
 function statusOf({ node }: TestNode, name: string): string {

@@ -1,6 +1,6 @@
 /**
- * What systemd itself says of our unit, and an agent in what the unit leaves it
- * of the system. No service manager has to run.
+ * Validates the systemd unit with `systemd-analyze`, and runs an agent under
+ * the unit's restrictions. No running service manager is needed.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -16,7 +16,7 @@ import {
 import { freePort } from "../support/free_port.ts";
 
 const UNIT = join(here, "../../deploy/systemd/proglog.service");
-/** Of 100, where 0 is shut in most. */
+/** Maximum exposure score, on a scale from 0 (fully sandboxed) to 100. */
 const EXPOSURE_MAX = 20;
 const START_TIMEOUT_MS = 120_000;
 
@@ -31,7 +31,7 @@ async function analyze(...args: string[]) {
 
 testWith(
   systemdAnalyze(),
-  "the unit shuts its agent in: exposure below 2.0 of 10",
+  "the unit has a security exposure of at most 2.0 out of 10",
   async () => {
     const threshold = `--threshold=${EXPOSURE_MAX}`;
     const { success, table } = await analyze(
@@ -41,7 +41,7 @@ testWith(
   },
 );
 
-Deno.test("the unit starts a failed agent again without a limit, and does not spin", async () => {
+Deno.test("the unit restarts a failed agent indefinitely, with a delay", async () => {
   const unit = await Deno.readTextFile(UNIT);
   const [, general = "", service = ""] = unit.split(/^\[\w+\]$/m);
   assert.match(general, /^StartLimitIntervalSec=0$/m);
@@ -52,13 +52,13 @@ Deno.test("the unit starts a failed agent again without a limit, and does not sp
 
 testWith(
   systemdAnalyze(),
-  "systemd understands each line of the unit",
+  "the unit passes systemd-analyze verify",
   async () => {
     const directory = Deno.makeTempDirSync({ prefix: "proglog_unit_" });
     try {
       const unit = join(directory, "proglog.service");
       const text = await Deno.readTextFile(UNIT);
-      // It looks whether the program is there, and the page of the manual.
+      // `verify` checks that the executable and the man page exist.
       const installed = text.replace("/usr/local/bin/proglog", "/bin/true");
       await Deno.writeTextFile(unit, installed);
       const { said } = await analyze("verify", "--man=no", unit);
@@ -70,12 +70,12 @@ testWith(
   },
 );
 
-/** Of /proc only processes, as ProcSubset=pid has it; then the filter, then us. */
+/** Mounts /proc as `ProcSubset=pid` does, then executes its arguments. */
 const ENTER = 'mount -t proc -o subset=pid proc /proc && exec "$@"';
 
 testWith(
   allOf(systemdAnalyze(), pythonSeccomp(), ownProc()),
-  "an agent works with the system calls that the unit allows, and the configuration of docs/deployment.md",
+  "an agent runs under the unit's system call filter with the configuration of docs/deployment.md",
   async () => {
     await Workspace.use(async (workspace) => {
       const file = workspace.path("agent.yaml");
@@ -96,7 +96,11 @@ testWith(
         .pipeTo(new WritableStream({ write: (text) => void (log += text) }));
       try {
         const address = /serving .*rpc_addr=(\S+)/;
-        await until("it serves", () => address.test(log), START_TIMEOUT_MS);
+        await until(
+          "the agent is serving",
+          () => address.test(log),
+          START_TIMEOUT_MS,
+        );
         const to = ["--addr", address.exec(log)?.[1] ?? ""];
         const { stdout, stderr } = await workspace.run(["produce", "x", ...to]);
         assert.equal(stdout, "0\n", stderr);
@@ -110,7 +114,9 @@ testWith(
   },
 );
 
-/** That of the page, for one node on this machine. */
+/**
+ * Returns the documented configuration, adapted to a single node on loopback.
+ */
 async function configuration(): Promise<string> {
   const page = await Deno.readTextFile(join(here, "../../docs/deployment.md"));
   const [, text = ""] = /agent\.yaml <<END\n([^]*?)END/.exec(page) ?? [];

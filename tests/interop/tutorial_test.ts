@@ -1,7 +1,7 @@
 /**
- * docs/tutorial.md as a reader does it, from the packed npm packages: no Deno and
- * no clone is on the PATH, and the ports are those of the page, on a loopback of
- * their own.
+ * Follows docs/tutorial.md as a new user would, starting from the packed npm
+ * packages. Neither Deno nor a checkout is on the PATH. A private network
+ * namespace lets the test use the documented ports.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -23,7 +23,7 @@ import {
 } from "./programs.ts";
 
 const node = nodeOfNpm();
-/** What the page, npm and the package call besides Node. */
+/** The programs besides Node that the tutorial, npm and the package need. */
 const PROGRAMS = [
   "npm",
   "npx",
@@ -38,7 +38,7 @@ const NAMESPACE = `tutorial-${THREAD_ID}`;
 
 testWith(
   allOf(node, namespaces(), curl(), chromium()),
-  "docs/tutorial.md: from two npm packages to a record in a browser, by curl, in Node and Python",
+  "docs/tutorial.md: every step works, from installation to the browser, curl, Node and Python",
   (t) =>
     withReader(async (reader) => {
       const blocks = await blocksOf("docs/tutorial.md");
@@ -48,7 +48,8 @@ testWith(
         .filter(({ language, name }) => language === "sh" && name === "")
         .map(({ code }) => code);
 
-      // What a terminal remembers.
+      // Repeat the exports before each command, because each runs in a new
+      // shell.
       const [exports = ""] = (status ?? "").split("\n");
       await t.step("install", () => reader.install(named("install")));
       const readme = await blocksOf("net/client/README.md");
@@ -61,7 +62,7 @@ testWith(
           ["Deno", `${Deno.execPath()} test -A --no-check`, forDeno],
         ]
       ) {
-        await t.step(`the test helper of the client on ${name}`, async () => {
+        await t.step(`startTestAgent() on ${name}`, async () => {
           await reader.write("app.test.mjs", program);
           const output = await reader.run(`${runner} app.test.mjs`);
           assert.match(output, /a signup is stored/);
@@ -102,7 +103,7 @@ testWith(
     }),
 );
 
-/** Looks at the records, and appends one by hand. */
+/** Views the records in the console and appends one. */
 async function browse(reader: Reader, command: string): Promise<void> {
   const console = reader.start(command);
   const program = await reader.inside(CHROMIUM);
@@ -142,10 +143,12 @@ async function withReader(
   }
 }
 
-/** Somebody with a terminal, in a directory of their own. */
+/**
+ * A simulated user's shell, with its own working directory and a minimal PATH.
+ */
 class Reader {
   readonly #directory: string;
-  /** Of programs. */
+  /** The value of PATH. */
   readonly #path: string;
 
   static async sitDown(directory: string): Promise<Reader> {
@@ -166,7 +169,10 @@ class Reader {
     this.#path = programs;
   }
 
-  /** The one step that needs the world outside. */
+  /**
+   * Runs the installation command. It is the only step outside the namespace,
+   * because it needs the npm registry.
+   */
   async install(command: string): Promise<void> {
     const dist = join(this.#directory, "dist");
     await Deno.mkdir(dist);
@@ -201,7 +207,10 @@ class Reader {
     return Terminal.open([...inside, ...shell], { cwd });
   }
 
-  /** A script that runs a program where the nodes are. */
+  /**
+   * Returns the path of a wrapper script that runs `program` in the nodes'
+   * namespace.
+   */
   async inside(program: string): Promise<string> {
     const path = join(this.#directory, "inside.sh");
     const text = `#!/bin/sh\nexec ip netns exec ${NAMESPACE} ${program} "$@"\n`;

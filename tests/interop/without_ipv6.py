@@ -1,4 +1,4 @@
-"""Becomes a command for which the system has no IPv6, as with ipv6.disable=1.
+"""Executes a command without IPv6 sockets, as on a kernel with ipv6.disable=1.
 
 Usage: without_ipv6.py COMMAND [ARGUMENT...]
 """

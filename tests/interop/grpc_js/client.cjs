@@ -1,5 +1,5 @@
-// grpc-js as client of our server: client.cjs PORT CERTIFICATES PROTOS.
-// Prints "ok NAME" or "failed NAME: WHY" for each check.
+// Calls the interop server with grpc-js, and prints "ok NAME" or
+// "failed NAME: WHY" for each check. Usage: client.cjs PORT CERTIFICATES PROTOS
 "use strict";
 const assert = require("node:assert/strict");
 const fs = require("node:fs");
@@ -20,43 +20,43 @@ const options = {
   "grpc.max_send_message_length": 64 * 1024 * 1024,
 };
 const client = new grpc.Client(target, credentials, options);
-const same = (bytes) => bytes;
-const at = (name) => `/test.v1.Echo/${name}`;
+const identity = (bytes) => bytes;
+const methodPath = (name) => `/test.v1.Echo/${name}`;
 
-function unary(name, request, more = {}) {
+function unary(name, request, extra = {}) {
   return new Promise((resolve, reject) => {
-    const { metadata = new grpc.Metadata(), using = client, ...callOptions } =
-      more;
-    const call = using.makeUnaryRequest(
-      at(name),
-      same,
-      same,
+    const { metadata = new grpc.Metadata(), via = client, ...callOptions } =
+      extra;
+    const call = via.makeUnaryRequest(
+      methodPath(name),
+      identity,
+      identity,
       Buffer.from(request),
       metadata,
       callOptions,
       (error, value) => {
         if (error) return reject(error);
-        answered = value;
+        response = value;
       },
     );
-    let answered;
+    let response;
     call.on("status", ({ code, metadata: trailers }) => {
-      if (code === 0) resolve({ value: answered, trailers });
+      if (code === 0) resolve({ value: response, trailers });
     });
-    more.onCall?.(call);
+    extra.onCall?.(call);
   });
 }
 
-async function errorOf(promise) {
+async function expectError(promise) {
   try {
     await promise;
   } catch (error) {
     return error;
   }
-  throw new Error("the call ended with OK");
+  throw new Error("the call succeeded unexpectedly");
 }
 
-function ended(stream) {
+function untilEnd(stream) {
   return new Promise((resolve, reject) => {
     stream.on("end", resolve);
     stream.on("error", reject);
@@ -79,10 +79,10 @@ const checks = {
   async "unary call"() {
     assert.equal(String((await unary("Unary", "hello")).value), "hello");
   },
-  async "unary call, answered asynchronously"() {
+  async "unary call with an asynchronous response"() {
     assert.equal(String((await unary("Slow", "hello")).value), "hello");
   },
-  async "metadata in bytes, both ways, and the subject"() {
+  async "binary metadata in both directions, and the client subject"() {
     const metadata = new grpc.Metadata();
     const bytes = Buffer.from([0, 255, 10, 13]);
     metadata.set("name-bin", bytes);
@@ -91,52 +91,52 @@ const checks = {
     assert.deepEqual(trailers.get("name-bin"), [bytes]);
   },
   async "error with message and details"() {
-    const error = await errorOf(unary("Fail", "11 off 100% ä"));
+    const error = await expectError(unary("Fail", "11 off 100% ä"));
     assert.equal(error.code, grpc.status.OUT_OF_RANGE);
     assert.equal(error.details, "off 100% ä");
     const [details] = error.metadata.get("grpc-status-details-bin");
     assert.deepEqual([...details], [8, 11]);
   },
   async "an exception is INTERNAL and leaks nothing"() {
-    const error = await errorOf(unary("Throw", ""));
+    const error = await expectError(unary("Throw", ""));
     assert.equal(error.code, grpc.status.INTERNAL);
     assert.ok(!error.details.includes("secret"));
   },
   async "unknown method"() {
-    const error = await errorOf(unary("None", ""));
+    const error = await expectError(unary("None", ""));
     assert.equal(error.code, grpc.status.UNIMPLEMENTED);
   },
   async "deadline"() {
     const deadline = Date.now() + 50;
-    const error = await errorOf(unary("Never", "", { deadline }));
+    const error = await expectError(unary("Never", "", { deadline }));
     assert.equal(error.code, grpc.status.DEADLINE_EXCEEDED);
   },
   async "cancel"() {
     const call = unary("Never", "", {
-      onCall: (its) => setImmediate(() => its.cancel()),
+      onCall: (started) => setImmediate(() => started.cancel()),
     });
-    assert.equal((await errorOf(call)).code, grpc.status.CANCELLED);
+    assert.equal((await expectError(call)).code, grpc.status.CANCELLED);
   },
   async "server stream of 10,000 messages"() {
     const call = client.makeServerStreamRequest(
-      at("ServerStream"),
-      same,
-      same,
+      methodPath("ServerStream"),
+      identity,
+      identity,
       Buffer.from("10000 1000"),
     );
     let count = 0;
     call.on("data", (message) => {
       assert.equal(message.readUInt32BE(0), count++);
     });
-    await ended(call);
+    await untilEnd(call);
     assert.equal(count, 10_000);
   },
   async "client stream"() {
     const size = await new Promise((resolve, reject) => {
       const call = client.makeClientStreamRequest(
-        at("ClientStream"),
-        same,
-        same,
+        methodPath("ClientStream"),
+        identity,
+        identity,
         (error, value) => error ? reject(error) : resolve(String(value)),
       );
       for (let n = 0; n < 1_000; n++) call.write(Buffer.alloc(1_000));
@@ -145,18 +145,26 @@ const checks = {
     assert.equal(size, "1000000");
   },
   async "bidi stream"() {
-    const call = client.makeBidiStreamRequest(at("Bidi"), same, same);
-    const got = [];
-    call.on("data", (message) => got.push(String(message)));
+    const call = client.makeBidiStreamRequest(
+      methodPath("Bidi"),
+      identity,
+      identity,
+    );
+    const received = [];
+    call.on("data", (message) => received.push(String(message)));
     for (let n = 0; n < 1_000; n++) call.write(Buffer.from(String(n)));
     call.end();
-    await ended(call);
-    assert.deepEqual(got, Array.from({ length: 1_000 }, (_, n) => String(n)));
+    await untilEnd(call);
+    assert.deepEqual(
+      received,
+      Array.from({ length: 1_000 }, (_, n) => String(n)),
+    );
   },
   async "1,000 streams at once"() {
     const calls = Array.from(
       { length: 1_000 },
-      () => client.makeBidiStreamRequest(at("Bidi"), same, same),
+      () =>
+        client.makeBidiStreamRequest(methodPath("Bidi"), identity, identity),
     );
     const first = (call, n) =>
       new Promise((resolve, reject) => {
@@ -164,9 +172,9 @@ const checks = {
         call.once("error", reject);
         call.write(Buffer.from(String(n)));
       });
-    const answers = await Promise.all(calls.map(first));
-    assert.deepEqual(answers, calls.map((_, n) => String(n)));
-    const ends = calls.map((call) => ended(call.resume()));
+    const responses = await Promise.all(calls.map(first));
+    assert.deepEqual(responses, calls.map((_, n) => String(n)));
+    const ends = calls.map((call) => untilEnd(call.resume()));
     for (const call of calls) call.end();
     await Promise.all(ends);
   },
@@ -174,14 +182,14 @@ const checks = {
     const message = Buffer.alloc(16 * 1024 * 1024, "abcdefg");
     assert.ok((await unary("Unary", message)).value.equals(message));
   },
-  async "gzip both ways"() {
-    const using = new grpc.Client(target, credentials, {
+  async "gzip in both directions"() {
+    const via = new grpc.Client(target, credentials, {
       ...options,
       "grpc.default_compression_algorithm": 2,
     });
     const message = Buffer.alloc(1_000_000, "abc");
-    assert.ok((await unary("Unary", message, { using })).value.equals(message));
-    using.close();
+    assert.ok((await unary("Unary", message, { via })).value.equals(message));
+    via.close();
   },
   async "health Check and Watch"() {
     const health = loadService(
@@ -192,11 +200,11 @@ const checks = {
       new Promise((resolve, reject) =>
         health.Check(
           { service },
-          (error, answer) => error ? reject(error) : resolve(answer.status),
+          (error, response) => error ? reject(error) : resolve(response.status),
         )
       );
     assert.equal(await check("log.v1.Log"), "SERVING");
-    assert.equal((await errorOf(check("x"))).code, grpc.status.NOT_FOUND);
+    assert.equal((await expectError(check("x"))).code, grpc.status.NOT_FOUND);
     const watch = health.Watch({ service: "" });
     watch.on("error", () => undefined);
     const next = () =>
@@ -207,9 +215,9 @@ const checks = {
     const changed = next();
     await unary("Flip", "");
     assert.equal(await changed, "NOT_SERVING");
-    const back = next();
+    const restored = next();
     await unary("Flip", "");
-    assert.equal(await back, "SERVING");
+    assert.equal(await restored, "SERVING");
     watch.cancel();
     health.close();
   },

@@ -1,5 +1,6 @@
-// grpc-js as server of our client: server.cjs CERTIFICATES. Prints its port and
-// ends with its stdin. Methods as in tests/support/echo_server.ts.
+// A grpc-js echo server for testing the project's gRPC client, with methods like
+// those of tests/support/echo_server.ts. It prints its port, and exits when stdin
+// is closed. Usage: server.cjs CERTIFICATES
 "use strict";
 const fs = require("node:fs");
 const path = require("node:path");
@@ -7,15 +8,15 @@ const grpc = require("@grpc/grpc-js");
 
 const [certificates] = process.argv.slice(2);
 const file = (name) => fs.readFileSync(path.join(certificates, name));
-const same = (bytes) => bytes;
+const identity = (bytes) => bytes;
 const method = (name, requestStream, responseStream) => ({
   path: `/test.v1.Echo/${name}`,
   requestStream,
   responseStream,
-  requestSerialize: same,
-  requestDeserialize: same,
-  responseSerialize: same,
-  responseDeserialize: same,
+  requestSerialize: identity,
+  requestDeserialize: identity,
+  responseSerialize: identity,
+  responseDeserialize: identity,
 });
 
 const service = {
@@ -32,45 +33,45 @@ const server = new grpc.Server({
   "grpc.max_receive_message_length": 64 * 1024 * 1024,
 });
 server.addService(service, {
-  Unary: (call, answer) => answer(null, call.request),
-  Fail: (_call, answer) => {
+  Unary: (call, respond) => respond(null, call.request),
+  Fail: (_call, respond) => {
     const metadata = new grpc.Metadata();
     metadata.set("grpc-status-details-bin", Buffer.from([8, 9]));
     metadata.set("t", "1");
-    answer({
+    respond({
       code: grpc.status.FAILED_PRECONDITION,
       details: "no ä",
       metadata,
     });
   },
   Never: () => undefined,
-  Metadata: (call, answer) => {
+  Metadata: (call, respond) => {
     const trailers = new grpc.Metadata();
     for (const value of call.metadata.get("k-bin")) {
       trailers.add("k-bin", value);
     }
-    const head = new grpc.Metadata();
-    head.set("head", "1");
-    call.sendMetadata(head);
-    answer(null, Buffer.from("ok"), trailers);
+    const headers = new grpc.Metadata();
+    headers.set("head", "1");
+    call.sendMetadata(headers);
+    respond(null, Buffer.from("ok"), trailers);
   },
   ServerStream: (call) => {
-    let at = 0;
+    let index = 0;
     const count = Number(String(call.request));
     const write = () => {
-      while (at < count) {
+      while (index < count) {
         const message = Buffer.alloc(1_000);
-        message.writeUInt32BE(at++);
+        message.writeUInt32BE(index++);
         if (!call.write(message)) return void call.once("drain", write);
       }
       call.end();
     };
     write();
   },
-  ClientStream: (call, answer) => {
+  ClientStream: (call, respond) => {
     let size = 0;
     call.on("data", (message) => size += message.length);
-    call.on("end", () => answer(null, Buffer.from(String(size))));
+    call.on("end", () => respond(null, Buffer.from(String(size))));
   },
   Bidi: (call) => {
     call.on("data", (message) => call.write(message));

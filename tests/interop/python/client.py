@@ -1,5 +1,5 @@
-# grpcio as client of our server: client.py PORT CERTIFICATES.
-# Prints "ok NAME" or "failed NAME: WHY" for each check.
+# Calls the interop server with grpcio, and prints "ok NAME" or "failed NAME: WHY"
+# for each check_* function. Usage: client.py PORT CERTIFICATES
 import os
 import sys
 import threading
@@ -10,7 +10,7 @@ import grpc
 port, certificates = sys.argv[1:3]
 
 
-def file(name):
+def read_file(name):
     with open(os.path.join(certificates, name), "rb") as opened:
         return opened.read()
 
@@ -21,67 +21,67 @@ OPTIONS = [
 ]
 
 
-def connect(key="root-client", **more):
+def connect(key="root-client", **extra):
     credentials = grpc.ssl_channel_credentials(
-        file("ca.pem"), file(key + "-key.pem"), file(key + ".pem")
+        read_file("ca.pem"), read_file(key + "-key.pem"), read_file(key + ".pem")
     )
     return grpc.secure_channel(
-        "localhost:" + port, credentials, options=OPTIONS, **more
+        "localhost:" + port, credentials, options=OPTIONS, **extra
     )
 
 
 channel = connect()
 
 
-def unary(name, using=None):
-    return (using or channel).unary_unary("/test.v1.Echo/" + name)
+def unary(name, via=None):
+    return (via or channel).unary_unary("/test.v1.Echo/" + name)
 
 
-def error_of(run):
+def expect_error(run):
     try:
         run()
     except grpc.RpcError as error:
         return error
-    raise AssertionError("the call ended with OK")
+    raise AssertionError("the call succeeded unexpectedly")
 
 
 def check_unary_call():
     assert unary("Unary")(b"hello") == b"hello"
 
 
-def check_subject_of_the_certificate():
+def check_certificate_subject():
     assert unary("Subject")(b"") == b"root"
     with connect("nobody-client") as other:
         assert unary("Subject", other)(b"") == b"nobody"
 
 
-def check_metadata_in_bytes():
+def check_binary_metadata():
     value = bytes([0, 255, 10, 13])
     _, call = unary("Subject").with_call(b"", metadata=(("name-bin", value),))
     assert dict(call.trailing_metadata())["name-bin"] == value
 
 
 def check_error_with_message_and_details():
-    error = error_of(lambda: unary("Fail")("11 off 100% ä".encode()))
+    error = expect_error(lambda: unary("Fail")("11 off 100% ä".encode()))
     assert error.code() == grpc.StatusCode.OUT_OF_RANGE
     assert error.details() == "off 100% ä", error.details()
     details = dict(error.trailing_metadata())["grpc-status-details-bin"]
     assert details == bytes([8, 11]), details
 
 
-def check_status_404_of_the_reference():
-    error = error_of(lambda: unary("Fail")(b"404 offset out of range: 7"))
-    # grpcio knows no such code and drops the message with it.
+def check_nonstandard_status_404():
+    error = expect_error(lambda: unary("Fail")(b"404 offset out of range: 7"))
+    # grpcio maps the nonstandard code to UNKNOWN and drops the message.
     assert error.code() == grpc.StatusCode.UNKNOWN
 
 
 def check_unknown_method():
-    error = error_of(lambda: unary("None")(b""))
+    error = expect_error(lambda: unary("None")(b""))
     assert error.code() == grpc.StatusCode.UNIMPLEMENTED
 
 
 def check_deadline():
-    error = error_of(lambda: unary("Never")(b"", timeout=0.05))
+    error = expect_error(lambda: unary("Never")(b"", timeout=0.05))
     assert error.code() == grpc.StatusCode.DEADLINE_EXCEEDED
 
 
@@ -120,20 +120,20 @@ def check_message_of_16_mib():
 
 def check_gzip_both_ways():
     message = b"abc" * 300000
-    with connect(compression=grpc.Compression.Gzip) as using:
-        assert unary("Unary", using)(message) == message
+    with connect(compression=grpc.Compression.Gzip) as via:
+        assert unary("Unary", via)(message) == message
 
 
 def check_message_over_the_limit():
     with grpc.secure_channel(
         "localhost:" + port,
         grpc.ssl_channel_credentials(
-            file("ca.pem"), file("root-client-key.pem"), file("root-client.pem")
+            read_file("ca.pem"), read_file("root-client-key.pem"), read_file("root-client.pem")
         ),
         options=[("grpc.max_send_message_length", -1)],
-    ) as using:
+    ) as via:
         message = bytes(64 * 1024 * 1024 + 1)
-        error = error_of(lambda: unary("Unary", using)(message))
+        error = expect_error(lambda: unary("Unary", via)(message))
     assert error.code() == grpc.StatusCode.RESOURCE_EXHAUSTED, error
     assert "67108865 bytes" in error.details(), error
 
@@ -141,7 +141,7 @@ def check_message_over_the_limit():
 def check_health_check_and_watch():
     check = channel.unary_unary("/grpc.health.v1.Health/Check")
     assert check(b"") == bytes([8, 1])
-    error = error_of(lambda: check(bytes([10, 1]) + b"x"))
+    error = expect_error(lambda: check(bytes([10, 1]) + b"x"))
     assert error.code() == grpc.StatusCode.NOT_FOUND
     watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"")
     assert next(watch) == bytes([8, 1])
@@ -173,11 +173,11 @@ def check_many_threads():
 for name, check in list(globals().items()):
     if not name.startswith("check_"):
         continue
-    words = name[len("check_"):].replace("_", " ")
+    title = name[len("check_"):].replace("_", " ")
     try:
         check()
-        print("ok " + words, flush=True)
+        print("ok " + title, flush=True)
     except BaseException:
-        why = traceback.format_exc().replace("\n", " | ")
-        print("failed " + words + ": " + why, flush=True)
+        trace = traceback.format_exc().replace("\n", " | ")
+        print("failed " + title + ": " + trace, flush=True)
 channel.close()

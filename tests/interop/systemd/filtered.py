@@ -1,4 +1,4 @@
-"""Becomes a command that may make only the system calls that a unit allows.
+"""Executes a command under the SystemCallFilter of a systemd unit.
 
 Usage: filtered.py UNIT COMMAND [ARGUMENT...]
 """
@@ -11,33 +11,33 @@ import sys
 import seccomp
 
 
-def names_of(word):
-    """The calls of a group such as @system-service, or the call itself."""
-    if not word.startswith("@"):
-        return {word}
-    shown = subprocess.run(
-        ["systemd-analyze", "syscall-filter", word],
+def expand(name):
+    """Expands a group such as @system-service into system call names."""
+    if not name.startswith("@"):
+        return {name}
+    output = subprocess.run(
+        ["systemd-analyze", "syscall-filter", name],
         check=True, capture_output=True, text=True,
     ).stdout
-    words = [line.strip() for line in shown.splitlines()[1:]]
-    found = [names_of(w) for w in words if w and not w.startswith("#")]
+    entries = [line.strip() for line in output.splitlines()[1:]]
+    found = [expand(w) for w in entries if w and not w.startswith("#")]
     return set().union(*found)
 
 
-def allowed_by(unit):
-    """Lines add calls, or take some away with a "~"."""
+def parse_allowed_calls(unit):
+    """Returns the allowed system calls. A line starting with "~" removes calls."""
     allowed = set()
     for line in re.findall(r"^SystemCallFilter=(.*)$", unit, re.MULTILINE):
-        names = set().union(*map(names_of, line.lstrip("~").split()))
+        names = set().union(*map(expand, line.lstrip("~").split()))
         allowed = allowed - names if line.startswith("~") else allowed | names
     return allowed
 
 
 with open(sys.argv[1], encoding="utf8") as file:
-    calls = allowed_by(file.read())
+    calls = parse_allowed_calls(file.read())
 rules = seccomp.SyscallFilter(seccomp.ERRNO(errno.EPERM))
 for name in sorted(calls):
-    # Groups have calls of other architectures, too.
+    # Skip the calls that exist only on other architectures.
     if seccomp.resolve_syscall(seccomp.Arch(), name) >= 0:
         rules.add_rule(seccomp.ALLOW, name)
 rules.load()

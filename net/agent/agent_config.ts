@@ -1,6 +1,6 @@
 /**
- * What an agent can be told: the typed form of its flags, checked and complete.
- * The command line makes it (cli/commands/agent/agent_options.ts), tests write it by hand.
+ * The validated configuration of an agent. The CLI builds it from flags,
+ * environment variables and the config file.
  */
 import type { Endpoint } from "../../core/address.ts";
 import type { AclFiles } from "../auth/authorizer_reload.ts";
@@ -9,85 +9,158 @@ import type { LimitRule } from "../service/limits/limit_rules.ts";
 import type { FsyncPolicy } from "../../core/replica/fsync.ts";
 import type { LogFormat, LogLevel } from "../telemetry/logger.ts";
 
+/**
+ * How the agent encrypts connections, and authenticates and authorizes callers.
+ */
 export type AgentSecurity =
   | {
     readonly kind: "tls";
-    /** Shown to clients and peers that dial this agent. */
+    /**
+     * The certificate presented to clients and peers that connect to this
+     * agent.
+     */
     readonly server: CertificateFiles;
-    /** Shown to peers that this agent dials. */
+    /** The client certificate presented when this agent connects to a peer. */
     readonly peer: CertificateFiles;
     readonly acl: AclFiles;
-    /** Callers without a certificate show one of its tokens; undefined: refused. */
+    /**
+     * The file of bearer tokens for callers without a certificate. If
+     * undefined, such callers are rejected.
+     */
     readonly tokensFile?: string | undefined;
   }
-  /** No encryption, no identities, everything permitted: loopback only. */
+  /**
+   * No encryption, authentication or authorization. Allowed on loopback only.
+   */
   | { readonly kind: "insecure" };
 
+/** The address of the health and metrics server. */
 export interface HttpAddress extends Endpoint {
-  /** What happens where another process has the port. */
+  /**
+   * Whether the agent fails or starts without the server if the port is in use.
+   */
   readonly ifTaken: "fail" | "go_without";
 }
 
-/** What can be changed while an agent runs. */
+/** The options that can be changed while the agent runs. */
 export type LiveOptions = Pick<
   AgentOptions,
   "logLevel" | "limits" | "diskFreeMinBytes"
 >;
 
+/** The complete configuration of an agent. */
 export interface AgentOptions {
   readonly dataDirectory: string;
-  /** Unique in the cluster. */
+  /** The name of the node, which must be unique in the cluster. */
   readonly nodeName: string;
-  /** Gossip, TCP and UDP. */
+  /** The address on which gossip listens, over both TCP and UDP. */
   readonly bindAddress: Endpoint;
-  /** gRPC and Raft. */
+  /**
+   * The address on which the agent accepts client calls and Raft connections.
+   */
   readonly rpcAddress: Endpoint;
-  /** Where others reach our gossip, if that is not `bindAddress`. */
+  /**
+   * The gossip address advertised to other nodes. Defaults to `bindAddress`.
+   */
   readonly advertiseAddress: Endpoint | undefined;
-  /** Where others reach `rpcAddress`, if that is another; its port may be 0. */
+  /**
+   * The RPC address advertised to clients and peers. Defaults to `rpcAddress`.
+   * Port 0 stands for the port that the agent listens on.
+   */
   readonly advertiseRpcAddress: Endpoint | undefined;
-  /** Health and metrics, plain; undefined: nowhere. */
+  /**
+   * The address of the plain HTTP server for health and metrics. Undefined
+   * disables the server.
+   */
   readonly httpAddress: HttpAddress | undefined;
-  /** "host:port", "dns:name:port" or "srv:name". */
+  /** The seeds to join, each as "host:port", "dns:name:port" or "srv:name". */
   readonly joinSeeds: readonly string[];
-  /** Give up and end when no seed answered in this time; undefined: never. */
+  /**
+   * How long to wait for a seed to respond before the agent fails. If
+   * undefined, it waits indefinitely.
+   */
   readonly joinTimeoutMs: number | undefined;
-  /** Found a new cluster at once when there is no data. */
+  /**
+   * Whether to bootstrap a new cluster immediately if the data directory is
+   * empty.
+   */
   readonly bootstrap: boolean;
-  /** Found a cluster once this many nodes that expect the same number are there. */
+  /**
+   * Bootstraps a cluster once this many nodes with the same setting have
+   * discovered each other.
+   */
   readonly bootstrapExpect: number | undefined;
-  /** A member that failed this long ago is removed; undefined: 72 hours. */
+  /**
+   * How long a failed member stays in the cluster before it is removed.
+   * Defaults to 72 hours.
+   */
   readonly failedReapMs: number | undefined;
-  /** A member that was stopped this long ago is removed; undefined: 10 min. */
+  /**
+   * How long a member that shut down gracefully stays in the cluster before it
+   * is removed. Defaults to 10 minutes.
+   */
   readonly leftGraceMs: number | undefined;
   readonly security: AgentSecurity;
-  /** File with the base64 of 32 bytes, which must be there; undefined: gossip is not encrypted. */
+  /**
+   * The path of an existing file that holds a 32-byte key in base64. If
+   * undefined, gossip is not encrypted.
+   */
   readonly gossipKeyFile: string | undefined;
   readonly fsync: FsyncPolicy;
   readonly segmentBytesMax: number;
-  /** Roll a segment when its first entry is older; undefined: by size only. */
+  /**
+   * The age of a segment's first entry at which the segment is rolled. If
+   * undefined, segments are rolled by size only.
+   */
   readonly segmentAgeMaxMs: number | undefined;
-  /** Of each log without a limit of its own; undefined: keep all. */
+  /**
+   * The size limit of each log that has no limit of its own. Undefined means no
+   * limit.
+   */
   readonly retentionBytes: number | undefined;
-  /** Drop sealed segments whose last entry is older; undefined: keep all. */
+  /**
+   * The age of its last entry at which a sealed segment is deleted. Undefined
+   * means no limit.
+   */
   readonly retentionAgeMs: number | undefined;
-  /** How much of the old segments is read in a second to find damage; 0: none. */
+  /**
+   * The rate at which sealed segments are read to detect corruption. Zero
+   * disables scrubbing.
+   */
   readonly scrubBytesPerSecond: number;
-  /** Makes a log that is produced to and not there; default false. */
+  /**
+   * Whether producing to a log that does not exist creates it. Defaults to
+   * false.
+   */
   readonly autoCreate?: boolean;
-  /** Web pages that may call, such as "https://app.example.net". */
+  /**
+   * The origins allowed to make cross-origin requests, such as
+   * "https://app.example.net".
+   */
   readonly corsOrigins?: readonly string[];
-  /** Largest message that a client may send. */
+  /** Maximum size of a message from a client. */
   readonly messageBytesMax: number;
-  /** Largest record; clients take messages of 4 MiB by default. */
+  /**
+   * Maximum size of a record. Note that clients accept messages of up to 4 MiB
+   * by default.
+   */
   readonly recordBytesMax: number;
-  /** With less room no records are taken; undefined: by the size of the disk. */
+  /**
+   * The free disk space below which appends are rejected. The default depends
+   * on the size of the disk.
+   */
   readonly diskFreeMinBytes?: number | undefined;
-  /** What each subject may take of this node; default: anything. */
+  /** The per-subject rate limits on this node. There are none by default. */
   readonly limits?: readonly LimitRule[] | undefined;
-  /** Where denied calls and operators' acts are written too; undefined: nowhere. */
+  /**
+   * The file to which denied calls and administrative calls are appended, in
+   * addition to the log.
+   */
   readonly auditFile: string | undefined;
-  /** Where spans of calls go, and of how many calls; undefined: nowhere. */
+  /**
+   * The OTLP collector, and the fraction of calls to sample. Undefined disables
+   * tracing.
+   */
   readonly traces: { endpoint: string; ratio: number } | undefined;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;

@@ -1,6 +1,6 @@
 /**
- * The parts of a node, wired to each other on whatever world they are given: the
- * agent gives them the machine (agent.ts), the simulator its own.
+ * Wires together the parts that make up a cluster node. The environment is
+ * injected, so that the agent and the simulator run the same code.
  */
 import type { Clock } from "../../core/env.ts";
 import { encodeMessage } from "../../core/raft/codec.ts";
@@ -18,14 +18,15 @@ import type { Host } from "./host.ts";
 import { IdentityPart } from "./identity_part.ts";
 import type { Part } from "./parts.ts";
 
-/** The port for clients. */
+/** The part that serves client calls. */
 export interface RpcDoor extends Part {
-  /** "host:port" */
+  /** The "host:port" address at which clients and peers reach this node. */
   readonly address: string;
-  /** A log has another leader, or none. */
+  /** Notifies the part that a log has a new leader or has lost its leader. */
   leaderChanged(): void;
 }
 
+/** The parts of a node on which the RPC server depends. */
 export interface NodeParts {
   readonly identity: IdentityPart;
   readonly groups: GroupPart;
@@ -33,7 +34,7 @@ export interface NodeParts {
   readonly gossip: GossipPart;
 }
 
-/** What differs between the machine and a simulated world. */
+/** The dependencies that differ between a real agent and the simulator. */
 export interface NodeWorld<Rpc extends RpcDoor>
   extends Pick<ClusterPartOptions, "security" | "openLinks"> {
   readonly gossipNetwork: Pick<GossipEnvironment, "resolver" | "listen">;
@@ -42,12 +43,14 @@ export interface NodeWorld<Rpc extends RpcDoor>
   readonly reserve: GroupPartOptions["reserve"];
 }
 
+/** An assembled node that has not been started. */
 export interface Node<Rpc extends RpcDoor> extends NodeParts {
   readonly rpc: Rpc;
-  /** In the order in which they start. */
+  /** All parts, in start order. */
   readonly all: readonly Part[];
 }
 
+/** Creates the parts of a node and connects them, without starting them. */
 export function assembleNode<Rpc extends RpcDoor>(
   options: AgentOptions,
   host: Host,
@@ -109,21 +112,33 @@ export function assembleNode<Rpc extends RpcDoor>(
   return { identity, groups, cluster, gossip, rpc, all };
 }
 
-/** A node gets no more copies of one kind: acknowledgements may be many. */
+/**
+ * Minimum interval between duplicates of one kind of message to one peer.
+ * Acknowledgements can be very frequent.
+ */
 const COPY_EVERY_MS = 100;
+/** Maximum number of send times that `DuplicateThrottle` remembers. */
 const KEYS_MAX = 1_024;
 
 /**
- * Raft messages over the peer links: what must not wait goes in the control
- * lane, entries and state in the bulk lane. Either may be stuck behind a lost
- * packet, so what keeps a leader in its place goes in the spare lane too.
+ * Returns a transport that sends Raft messages over the peer links.
+ *
+ * Urgent messages use the control lane; entries and snapshots use the bulk
+ * lane. A lost packet can block either lane, so messages that maintain
+ * leadership are duplicated on the spare lane.
  */
 function raftNetwork(options: {
   readonly links: () => Pick<PeerLinks, "send"> | undefined;
   readonly clock: Clock;
-  /** Entries had no room on the way to a node: they must be sent again. */
+  /**
+   * Called when entries for a peer were dropped because its queue was full.
+   * They must be sent again.
+   */
   readonly onDropped: (to: string) => void;
-  /** A heartbeat, a vote or an answer did not leave: there is no link. */
+  /**
+   * Called when a heartbeat, vote or response was dropped because there is no
+   * link to the peer.
+   */
   readonly onLost: () => void;
 }): ReplicaNetwork {
   const copies = new Copies(options.clock);
@@ -147,17 +162,20 @@ function raftNetwork(options: {
 }
 
 function laneOf(message: Outgoing): Lane {
-  // All appends and snapshots of one follower keep their order.
+  // Appends and snapshots share a lane so that they arrive in order.
   const isBulk = message.kind === "snapshot" ||
     (message.kind === "append" && message.way === "in_order");
   if (isBulk) return "bulk";
   return message.kind === "append" ? "spare" : "control";
 }
 
-/** Which messages go a second time; Raft takes any twice. */
+/**
+ * Decides which messages are duplicated on the spare lane. Raft tolerates
+ * duplicates of any message.
+ */
 class Copies {
   readonly #clock: Clock;
-  /** By group, node and kind. */
+  /** The time of the last duplicate, keyed by message kind, peer and group. */
   readonly #lastMs = new Map<string, number>();
 
   constructor(clock: Clock) {

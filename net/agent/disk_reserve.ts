@@ -1,11 +1,14 @@
-/** Sizes the reserve of an agent's data directory by its file system. */
+/**
+ * Creates the disk reserve of a data directory, sized according to its file
+ * system.
+ */
 import { existsSync } from "node:fs";
 import { parentDirectory } from "../../core/directories.ts";
 import { Reserve } from "../../core/reserve.ts";
 import { createDisk } from "../os/disk.ts";
 import { storageIfKnown } from "../os/storage.ts";
 
-/** The reserve takes at most this share of a file system. */
+/** Maximum size of the reserve, as a fraction of the file system. */
 const DISK_SHARE_MAX = 1 / 20;
 
 /** Returns the reserve of a data directory, which need not exist yet. */

@@ -1,8 +1,10 @@
 /**
- * Watches the disk of a node. With too little room left the node refuses records, while
- * there is still room for what gives some back: trims, deletions, what others lead.
- * With a disk that stays full or slow it transfers leadership to a node with a better
- * disk: gossip tells nodes of each other's. All of it ends by itself.
+ * Monitors the free space and sync latency of the node's disk.
+ *
+ * When space is low, the node rejects new records while it can still write
+ * trims, deletions and replicated entries. If the disk stays full or slow, a
+ * leader transfers leadership to a voter with a healthier disk, which it learns
+ * about from gossip tags. Both conditions clear automatically.
  */
 import {
   DiskHealth,
@@ -23,16 +25,24 @@ import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 
 const INTERVAL_MS = 1_000;
-/** Writes wait while another node is asked to lead: not again soon, if it did not. */
+/**
+ * How long to wait after a leadership transfer timed out. Each attempt blocks
+ * writes, so it must not be repeated often.
+ */
 const REFUSED_PAUSE_MS = 60_000;
 const TAG_DISK = "disk";
-/** Room for one more segment, or a twentieth of a small disk. */
+/**
+ * The default minimum of free space: enough for one more segment, but at most
+ * 5% of the disk.
+ */
 const KEPT_BYTES_DEFAULT = 256 * 1024 * 1024;
 const KEPT_SHARE_DEFAULT = 1 / 20;
+/** Minimum number of bytes written between two early checks. */
 const UNCHECKED_BYTES_MIN = 256 * 1024;
+/** Disk problems in order of increasing severity. */
 const TROUBLES: readonly DiskProblem[] = ["slow", "low"];
 
-/** What the watch wants of a replica. */
+/** The subset of `Replica` that the monitor uses. */
 export type WatchedReplica =
   & Pick<
     Replica,
@@ -45,21 +55,31 @@ export type WatchedReplica =
     };
   };
 
+/** The dependencies and settings of a `DiskWatch`. */
 export interface DiskWatchOptions {
   readonly host: Pick<Host, "clock" | "scheduler" | "logger" | "fail">;
   readonly directory: string;
-  /** Where it says why records are refused. */
+  /**
+   * Shared with the replica. The monitor stores here the error with which
+   * appends are rejected.
+   */
   readonly room: { refusal: ProglogError | undefined };
-  /** Undefined: by the size of the disk. */
+  /**
+   * The minimum free space. If undefined, it depends on the size of the disk.
+   */
   readonly keptBytes: number | undefined;
   readonly replica: () => WatchedReplica | undefined;
   readonly members: () => readonly MemberView[];
-  /** Has gossip say it. */
+  /** Advertises the state of the disk through gossip. */
   readonly tell: (tags: Tags) => void;
-  /** Then it leads no more as it is. */
+  /**
+   * Reports whether the node is draining, in which case it has already given up
+   * leadership.
+   */
   readonly isDraining: () => boolean;
 }
 
+/** Checks the disk once a second and reacts to low space and slow syncs. */
 export class DiskWatch implements Part {
   readonly name = "disk watch";
   readonly #options: DiskWatchOptions;
@@ -81,6 +101,7 @@ export class DiskWatch implements Part {
     this.#keptBytes = bytes;
   }
 
+  /** The metrics that report the current disk problem. */
   get metrics(): readonly Metric[] {
     return [{
       name: "proglog_disk_trouble",
@@ -164,13 +185,13 @@ export class DiskWatch implements Part {
     if (trouble === undefined) logger.info(WORDS.diskWell);
     else {
       const reason = this.#options.room.refusal?.message ??
-        "its syncs have been slow for too long";
+        "disk syncs have been slow for too long";
       logger.warn(WORDS.diskTrouble, { disk: trouble, reason });
     }
     tell(trouble === undefined ? {} : { [TAG_DISK]: trouble });
   }
 
-  /** To one whose disk is better; where there is none, this one leads on. */
+  /** Transfers leadership to a voter with a healthier disk, if there is one. */
   async #leave(replica: WatchedReplica, trouble: DiskProblem): Promise<void> {
     const { host: { clock, logger }, members, isDraining } = this.#options;
     if (this.#isLeaving || isDraining()) return;
@@ -190,7 +211,7 @@ export class DiskWatch implements Part {
       }
       if (!isDraining()) await replica.leadAgain();
     } catch (error) {
-      // The replica stops, or is fenced: it leads nothing.
+      // The replica is stopping or fenced, so there is nothing to transfer.
       if (!isProglogError(error)) throw error;
     } finally {
       this.#isLeaving = false;
@@ -198,7 +219,10 @@ export class DiskWatch implements Part {
   }
 }
 
-/** Nodes that are gone, or whose disks are no better than one in this trouble. */
+/**
+ * Returns the IDs of nodes that are not alive or whose disk problem is at least
+ * as severe as the given one.
+ */
 function noBetter(
   members: readonly MemberView[],
   trouble: DiskProblem,

@@ -1,6 +1,6 @@
 /**
- * Gossip of an agent: who is there. Binds, joins the seeds in the background
- * until one answers, tells members and their changes, and leaves in order.
+ * Runs gossip for an agent. It binds the gossip port, joins the seeds in the
+ * background, reports membership changes, and leaves gracefully on shutdown.
  */
 import {
   TAG_NODE_ID,
@@ -29,31 +29,47 @@ import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 import { RemoteLines } from "./remote_lines.ts";
 
-/** Kept in the data directory once keys were changed at run time. */
+/**
+ * The file in the data directory that stores the keyring once keys have been
+ * changed at run time.
+ */
 const KEYRING_FILE = "gossip_keyring.json";
-/** How often who is missed is looked for at all addresses that are known. */
+/**
+ * Interval between attempts to reach missing members at all known addresses.
+ */
 const REJOIN_INTERVAL_MS = 2_000;
-/** How many of these until seeds that nobody misses are called on, too; */
+/**
+ * The number of rejoin intervals between contacts with the seeds when no member
+ * is missing.
+ */
 const ALL_SEEDS_EVERY = 15;
-/** by a node that no cluster has yet, as what keeps it out may be over. */
+/** The same for a node that is not in a cluster yet, which retries sooner. */
 const ALL_SEEDS_WAITING_EVERY = 2;
 
+/** The dependencies of a `GossipPart`. */
 export interface GossipPartOptions {
   readonly options: AgentOptions;
   readonly host: Host;
   readonly network: Pick<GossipEnvironment, "resolver" | "listen">;
-  /** Read when gossip starts: the port for clients is known by then. */
+  /**
+   * Returns the tags to advertise. It is first called when gossip starts, by
+   * which time the RPC port is known.
+   */
   readonly tags: () => Tags;
-  /** "host:port" for peers of the log's members that gossip does not see alive. */
+  /**
+   * Returns the RPC addresses of the Raft members that gossip does not report
+   * as alive.
+   */
   readonly missing: () => readonly string[];
-  /** Whether the node is in no cluster yet. */
+  /** Reports whether the node is still waiting to join a cluster. */
   readonly isWaiting: () => boolean;
-  /** Called when every seed has been called on, see `silentSeeds`. */
+  /** Called after each round of requests to the seeds. See `silentSeeds`. */
   readonly onSeedsCalled?: () => void;
-  /** Called with each change of a member, and with conflicts and notices. */
+  /** Called for each membership change, name conflict and notice. */
   readonly onEvent?: (event: GossipEvent) => void;
 }
 
+/** Discovers other nodes and tracks whether they are alive. */
 export class GossipPart implements Part {
   readonly name = "gossip";
   readonly #part: GossipPartOptions;
@@ -65,7 +81,9 @@ export class GossipPart implements Part {
   #cancelRejoin: () => void = () => undefined;
   #isStopping = false;
   #silentSeeds: number | undefined;
-  /** As they were at the end: calls that are still open forward by them. */
+  /**
+   * The members at shutdown, which in-flight calls still need for forwarding.
+   */
   #lastMembers: MemberView[] | undefined;
 
   constructor(part: GossipPartOptions) {
@@ -80,19 +98,22 @@ export class GossipPart implements Part {
   }
 
   /**
-   * How many addresses of seeds did not answer when all were called on last;
-   * undefined before that.
+   * The number of seed addresses that did not respond in the last round, or
+   * undefined until the first round has completed.
    */
   get silentSeeds(): number | undefined {
     return this.#part.options.joinSeeds.length === 0 ? 0 : this.#silentSeeds;
   }
 
-  /** Undefined when gossip is not encrypted. */
+  /** The encryption keys, or undefined if gossip is not encrypted. */
   get keyring(): Keyring | undefined {
     return this.#keyring;
   }
 
-  /** On all nodes; rejects with `invalid_argument` when gossip is not encrypted. */
+  /**
+   * Applies a key operation on all nodes. Rejects with `invalid_argument` if
+   * gossip is not encrypted.
+   */
   async changeKey(
     { operation, key }: { operation: KeyOperation; key: string },
   ): Promise<KeyReport> {
@@ -105,6 +126,7 @@ export class GossipPart implements Part {
     return await this.#node.changeKeys({ operation, key: parseGossipKey(key) });
   }
 
+  /** The gossip node, or undefined until the part has started. */
   get node(): GossipNode | undefined {
     return this.#node;
   }
@@ -149,7 +171,10 @@ export class GossipPart implements Part {
     this.#notices.stop();
   }
 
-  /** The key file of the configuration, unless keys were changed since. */
+  /**
+   * Loads the stored keyring if keys were changed at run time, and otherwise
+   * the configured key file.
+   */
   #openKeys(): Keyring | undefined {
     const { options, host } = this.#part;
     const { gossipKeyFile, dataDirectory } = options;
@@ -159,7 +184,7 @@ export class GossipPart implements Part {
     const { keyring, isKeyFileIgnored } = openKeyring(source);
     if (isKeyFileIgnored) {
       host.logger.warn(
-        "gossip uses the keyring that was changed at run time, not the key file, which has another key: remove one of them",
+        "the gossip key file differs from the keyring changed at run time and is ignored: remove one of the two files",
         { keyring_file: keyringFile, gossip_key_file: gossipKeyFile },
       );
     }
@@ -197,8 +222,11 @@ export class GossipPart implements Part {
   }
 
   /**
-   * For as long as we run: who answered may have been alone with us, members may
-   * come back elsewhere, and nobody but we may know where the others were.
+   * Contacts seeds and missing members, and schedules the next round.
+   *
+   * This continues for the life of the agent: the seed that responded may
+   * itself have been isolated, members may return at other addresses, and this
+   * node may be the only one that knows their previous addresses.
    */
   #look(node: GossipNode, round: number): void {
     if (this.#isStopping) return;
@@ -242,13 +270,16 @@ export class GossipPart implements Part {
     this.#part.onSeedsCalled?.();
   }
 
-  /** Those of the configuration, and where the others have been seen. */
+  /** Returns the configured seeds and the stored addresses of known peers. */
   #seeds(): string[] {
     const { joinSeeds } = this.#part.options;
     return [...new Set([...joinSeeds, ...this.#known?.addresses ?? []])];
   }
 
-  /** The hosts of members, at the port that we have ourselves. */
+  /**
+   * Guesses the gossip addresses of missing members by combining their hosts
+   * with this node's gossip port.
+   */
   #guesses(missed: readonly string[]): string[] {
     const { port } = this.#part.options.bindAddress;
     if (port === 0) return [];
@@ -257,7 +288,7 @@ export class GossipPart implements Part {
     );
   }
 
-  /** Addresses of other nodes, those that live first. */
+  /** Stores the gossip addresses of the other nodes, live nodes first. */
   #rememberPeers(): void {
     const node = this.#node;
     if (node === undefined || this.#isStopping) return;
@@ -273,7 +304,10 @@ export class GossipPart implements Part {
     this.#known?.update(seen, missing().length > 0 ? "keep" : "forget");
   }
 
-  /** A node that waits to join repeats its name every few seconds. */
+  /**
+   * Logs a name conflict. The line is throttled because a joining node repeats
+   * its name every few seconds.
+   */
   #tellConflict(event: GossipEvent & { kind: "name_conflict" }): void {
     const known = formatEndpoint(event.known);
     const claimed = formatEndpoint(event.claimed);
@@ -281,7 +315,7 @@ export class GossipPart implements Part {
       level: "error",
       message: event.isOurs
         ? "another node uses this node's name: give one of them another --node-name"
-        : "two live nodes have one name",
+        : "two live nodes have the same name",
       source: `${known} ${claimed} ${event.name}`,
       fields: { member: event.name, known, claimed },
     });
@@ -300,7 +334,9 @@ export class GossipPart implements Part {
   }
 }
 
-/** Empty where none is needed. */
+/**
+ * Decodes a base64 key. The key is empty for operations that do not need one.
+ */
 function parseGossipKey(text: string): Uint8Array {
   try {
     return Uint8Array.fromBase64(text);

@@ -1,17 +1,22 @@
 /**
- * `GET /` on the port for clients: what answers here, and commands that work as
- * they are printed. Text for a terminal, HTML for a browser; nothing about the node.
+ * Serves `GET /` on the client port: a short description of the service, with
+ * example commands that can be run as printed. Browsers get HTML and other
+ * clients get plain text. The page reveals nothing about the node's state.
  */
 import { answerWhole, headerOf } from "../protocol/http/answer.ts";
 import type { HttpHead, HttpRoute } from "../protocol/http/types.ts";
 
+/** The settings from which the example commands are built. */
 export interface HomePageOptions {
-  /** "host:port" where clients reach this agent. */
+  /** The "host:port" address at which clients reach this agent. */
   readonly address: string;
   readonly security: "tls" | "insecure";
 }
 
-/** Undefined for other paths and methods. */
+/**
+ * Returns the route for the home page, or undefined if the request has another
+ * path or method.
+ */
 export function homePage(
   { method, path, headers }: HttpHead,
   options: HomePageOptions,

@@ -1,6 +1,6 @@
 /**
- * What every part of an agent gets: the machine's clock, timers, chance and
- * disk, the log lines, what is counted, and the way to say that the node must end.
+ * Defines the services that all parts of an agent share, and creates them for a
+ * real machine.
  */
 import { CoalescingScheduler } from "../../core/coalescing_scheduler.ts";
 import type { Clock, Disk, Random, Scheduler } from "../../core/env.ts";
@@ -11,6 +11,7 @@ import type { Reserve } from "../../core/reserve.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import { EventCounts } from "./metrics/event_counts.ts";
 
+/** The clock, timers, randomness, disk, logger and event counters of a node. */
 export interface Host {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -18,10 +19,16 @@ export interface Host {
   readonly disk: Disk;
   readonly logger: Logger;
   readonly events: EventCounts;
-  /** The first call counts: the agent stops with this cause. */
+  /**
+   * Reports a fatal error. The agent stops with the cause from the first call.
+   */
   readonly fail: (cause: unknown) => void;
 }
 
+/**
+ * Returns a `Host` backed by the operating system. If `reserve` is given,
+ * writes can use it when the disk is full.
+ */
 export function createHost(
   logger: Logger,
   fail: (cause: unknown) => void,

@@ -1,18 +1,22 @@
 /**
- * The identity of this node, before it has a log: opens `DATA/node` first of all parts,
- * and gives its lock up last.
+ * Loads the node and cluster IDs from the node file in the data directory. This
+ * part starts before the Raft groups and stops after them, because it holds the
+ * lock on the directory.
  */
 import { NodeFile } from "../../core/node/node_file.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 
+/** The persistent identity of this node. */
 export class IdentityPart implements Part {
   readonly name = "identity";
   readonly #options: Pick<AgentOptions, "dataDirectory">;
   readonly #host: Pick<Host, "disk" | "random" | "logger">;
   #file: NodeFile | undefined;
-  /** Empty while the node belongs to no cluster. */
+  /**
+   * The ID of the cluster, or an empty string if the node is not in one yet.
+   */
   clusterId = "";
 
   constructor(
@@ -23,12 +27,15 @@ export class IdentityPart implements Part {
     this.#host = host;
   }
 
-  /** Empty before the start. */
+  /** The ID of this node, or an empty string until the part has started. */
   get nodeId(): string {
     return this.#file?.nodeId ?? "";
   }
 
-  /** Durable when it resolves. */
+  /**
+   * Stores the ID of the cluster that this node has joined. The ID is durable
+   * when the promise resolves.
+   */
   async adopt(clusterId: string): Promise<void> {
     await this.#file?.adopt(clusterId);
     this.clusterId = this.#file?.clusterId ?? "";
@@ -39,7 +46,8 @@ export class IdentityPart implements Part {
     const directory = this.#options.dataDirectory;
     this.#file = await NodeFile.open({ disk, directory, random });
     this.clusterId = this.#file.clusterId;
-    // A wrong directory is an empty one: nothing else tells that from a new node.
+    // A mistyped path looks like a new node. This line lets an operator tell
+    // the two apart.
     logger.info("opened data directory", {
       path: directory,
       state: this.#file.wasThere ? "existing" : "new",

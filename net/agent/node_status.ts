@@ -1,6 +1,4 @@
-/**
- * Collects what `proglog status` shows of this node.
- */
+/** Builds the status of this node, as shown by `proglog status`. */
 import process from "node:process";
 import { isProglogError } from "../../core/errors.ts";
 import { DEFAULT_LOG } from "../../core/names.ts";
@@ -14,15 +12,20 @@ import type { GroupPart } from "./group_part.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import type { Check } from "./readiness.ts";
 
+/** The parts of the agent from which the status is read. */
 export interface StatusSources {
   readonly options: AgentOptions;
   readonly host: Host;
   readonly groups: GroupPart;
   readonly checks: readonly Check[];
-  /** Undefined without TLS. */
+  /**
+   * The earliest expiry time of the node's certificates, or undefined without
+   * TLS.
+   */
   readonly certificateEndsMs: number | undefined;
 }
 
+/** Returns the current status of this node and its replicas. */
 export function nodeStatus(sources: StatusSources): NodeStatus {
   const { options, host, groups } = sources;
   const freeBytes = host.disk.freeBytes(options.dataDirectory);
@@ -48,7 +51,10 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
   };
 }
 
-/** 0 where there is none, or it is damaged: who asks for a status gets one. */
+/**
+ * Returns the append time of the oldest record. Returns 0 if there is none or
+ * it is corrupt, so that a status request still succeeds.
+ */
 function oldestRecordMs(replica: Replica): number {
   try {
     return readSingleRecord(replica, replica.lowestOffset)?.appendTimeMs ?? 0;

@@ -1,14 +1,17 @@
-/**
- * An agent is an ordered list of parts. They start in order and stop in reverse;
- * a failed start stops what has started.
- */
+// The lifecycle of an agent. An agent is an ordered list of parts, which start
+// in order and stop in reverse order.
+
+/** A subsystem of an agent that can be started and stopped. */
 export interface Part {
   readonly name: string;
   start(): Promise<void>;
   stop(): Promise<void>;
 }
 
-/** Starts all parts, or none: a failure stops those that have started. */
+/**
+ * Starts the parts in order. If one fails, stops those that have started and
+ * rethrows the error.
+ */
 export async function startParts(parts: readonly Part[]): Promise<void> {
   const started: Part[] = [];
   try {
@@ -22,7 +25,10 @@ export async function startParts(parts: readonly Part[]): Promise<void> {
   }
 }
 
-/** Stops in reverse order, all of them, and then throws the first failure. */
+/**
+ * Stops all parts in reverse order, even if some fail, and then throws the
+ * first error.
+ */
 export async function stopParts(parts: readonly Part[]): Promise<void> {
   const failures: unknown[] = [];
   for (const part of [...parts].reverse()) {

@@ -1,28 +1,34 @@
 /**
- * What Raft reports of its groups, as log lines. An election is one line, however
- * often it is tried.
+ * Writes Raft events to the log. Repeated attempts at one election produce a
+ * single line.
  */
 import type { Configuration, NodeId } from "../../core/raft/configuration.ts";
 import { type RaftEvent, stepDownReason } from "../../core/raft/ready.ts";
 import type { Logger } from "../telemetry/logger.ts";
 import { WORDS } from "../telemetry/log_words.ts";
 
-/** Senders whose refused messages are counted one by one. */
+/**
+ * Maximum number of sender and reason pairs for which ignored messages are
+ * counted.
+ */
 const SENDERS_MAX = 64;
 
-/** What else the lines name. */
+/** The Raft state that log lines refer to. */
 export interface RaftView {
   readonly term: number;
   readonly configuration: Configuration;
 }
 
+/** Logs the events of one Raft group. */
 export class RaftEventLogger {
   readonly #logger: Logger;
-  /** Undefined while the log is being opened. */
+  /**
+   * Returns the current Raft state, or undefined while the replica is opening.
+   */
   readonly #view: () => RaftView | undefined;
   #leaderId: NodeId | undefined;
   #isStanding = false;
-  /** By sender and reason. */
+  /** The number of ignored messages, keyed by reason and sender. */
   readonly #ignored = new Map<string, number>();
 
   constructor(logger: Logger, view: () => RaftView | undefined) {
@@ -30,6 +36,7 @@ export class RaftEventLogger {
     this.#view = view;
   }
 
+  /** Logs an event at the level that suits its kind. */
   tell(event: RaftEvent): void {
     const logger = this.#logger;
     switch (event.kind) {
@@ -47,16 +54,16 @@ export class RaftEventLogger {
           members: membersInWords(event.configuration),
         });
       case "truncated":
-        return logger.info("dropped entries that were never committed", {
+        return logger.info("truncated entries that were never committed", {
           from_index: event.from,
         });
       case "reset":
         return logger.warn(
-          "started the log over from the leader's first entry",
+          "reset the log to the leader's first entry",
           { index: event.start.index },
         );
       case "transfer_failed":
-        return logger.warn("leadership was not handed over", { to: event.to });
+        return logger.warn("leadership transfer failed", { to: event.to });
       case "message_ignored":
         return this.#tellIgnored(event.from, event.reason);
       default:
@@ -71,8 +78,8 @@ export class RaftEventLogger {
       this.#logger.info(WORDS.standing, {
         term,
         reason: this.#leaderId === undefined
-          ? "nobody leads"
-          : `no word of ${this.#nameOf(this.#leaderId)}`,
+          ? "no leader"
+          : `no contact with ${this.#nameOf(this.#leaderId)}`,
       });
     }
     const level = role === "leader" ? "info" : "debug";
@@ -101,12 +108,12 @@ export class RaftEventLogger {
     switch (event.kind) {
       case "forgot":
         return logger.error(
-          "this node lost entries that it had acknowledged: it gets them again, and votes for nobody before; was its disk restored, or not synced?",
+          "this node lost entries that it had acknowledged and will not vote until it has them again; check whether its disk was restored or not synced",
           { acknowledged: event.acknowledged, last_index: event.lastIndex },
         );
       case "follower_forgot":
         return logger.error(
-          "a follower lost entries that it had acknowledged, and is fed again",
+          "a follower lost entries that it had acknowledged; replicating them again",
           {
             node_id: event.id,
             acknowledged: event.acknowledged,
@@ -114,13 +121,16 @@ export class RaftEventLogger {
           },
         );
       case "caught_up":
-        return logger.info("this node has all that its leader had again", {
+        return logger.info("this node has recovered its lost entries", {
           index: event.index,
         });
     }
   }
 
-  /** The first, the tenth, the hundredth: no sender can fill the log. */
+  /**
+   * Logs the 1st, 10th, 100th, ... ignored message of a sender, so that no peer
+   * can flood the log.
+   */
   #tellIgnored(from: NodeId, reason: string): void {
     const key = `${reason} ${from}`;
     if (!this.#ignored.has(key) && this.#ignored.size >= SENDERS_MAX) {
@@ -129,9 +139,10 @@ export class RaftEventLogger {
     const count = (this.#ignored.get(key) ?? 0) + 1;
     this.#ignored.set(key, count);
     if (!Number.isInteger(Math.log10(count))) return;
-    // A joining node hears from the others before it learns that they are members.
+    // A joining node receives messages from peers before it learns that they
+    // are members.
     const isUsual = reason === "unknown_member" && count === 1;
-    this.#logger[isUsual ? "debug" : "warn"]("ignored a message of a peer", {
+    this.#logger[isUsual ? "debug" : "warn"]("ignored a message from a peer", {
       node_id: from.slice(0, 64),
       reason,
       count,

@@ -1,6 +1,6 @@
 /**
- * What this node did in the past hour: a sample every ten seconds, from counters
- * that the node keeps anyway. The console draws its charts from these samples.
+ * Keeps one hour of throughput and latency samples, taken every ten seconds
+ * from the replica's counters. The console draws its charts from them.
  */
 import type { Clock, Scheduler } from "../../core/env.ts";
 import type { Histogram } from "../../core/histogram.ts";
@@ -8,17 +8,20 @@ import { quantile } from "../../core/quantile.ts";
 import type { LogMeasures, RateSample } from "../rpc/admin.ts";
 import type { Part } from "./parts.ts";
 
+/** Interval between samples. */
 export const SAMPLE_INTERVAL_MS = 10_000;
-/** An hour. */
+/** Maximum number of samples kept, which covers one hour. */
 export const SAMPLES_MAX = 360;
 
+/** The dependencies of a `RateHistory`. */
 export interface RateHistoryOptions {
   readonly clock: Pick<Clock, "wallMs">;
   readonly scheduler: Scheduler;
-  /** Undefined until the log is open. */
+  /** Returns the replica's counters, or undefined until the replica is open. */
   readonly measures: () => LogMeasures | undefined;
 }
 
+/** Samples the replica's counters periodically and keeps the recent samples. */
 export class RateHistory implements Part {
   readonly name = "rate history";
   readonly #options: RateHistoryOptions;
@@ -30,7 +33,7 @@ export class RateHistory implements Part {
     this.#options = options;
   }
 
-  /** Oldest first. */
+  /** The recorded samples, oldest first. */
   get samples(): readonly RateSample[] {
     return this.#samples;
   }
@@ -46,8 +49,9 @@ export class RateHistory implements Part {
   }
 
   /**
-   * At whole seconds, when other periodic work wakes the process anyway, and at the
-   * same ones on all nodes, so that their samples can be added up.
+   * Schedules the next sample at a multiple of the interval on the wall clock.
+   * Other periodic work wakes the process at that time anyway, and samples from
+   * different nodes line up so that they can be summed.
    */
   #sampleLater(): void {
     const { clock, scheduler } = this.#options;
@@ -70,6 +74,7 @@ export class RateHistory implements Part {
   }
 }
 
+/** A snapshot of the cumulative counters. */
 interface Counters {
   readonly timeMs: number;
   readonly records: number;
@@ -112,6 +117,10 @@ function sampleBetween(before: Counters, now: Counters): RateSample {
   };
 }
 
+/**
+ * Returns the latency percentiles of the observations made between two
+ * snapshots of a histogram.
+ */
 function timesBetween(before: Counted, { bounds, counts }: Counted) {
   const more = counts.map((count, at) => count - (before.counts[at] ?? 0));
   const ms = (part: number) =>

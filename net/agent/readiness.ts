@@ -1,11 +1,12 @@
 /**
- * Whether this node should get calls, and what fails here. Probes ask
- * (http_part.ts), gRPC health follows. Starts last of all parts and stops first.
+ * Runs the health checks that decide whether this node should receive calls.
+ * The HTTP probes and the gRPC health service report the result. This part
+ * starts last and stops first.
  *
- * A balancer can only choose between nodes. A failure that all nodes can have at
- * once (a full disk, a lost quorum) therefore takes none of them out of service:
- * reads and trims would end with them. A node that has just started is held back
- * until it has caught up, so that a rolling update waits for it.
+ * A failure that can affect all nodes at once, such as a full disk or a lost
+ * quorum, does not make a node unready: the load balancer would then have no
+ * node left for reads and trims. A node that has just started is unready until
+ * it has caught up, so that a rolling update waits for it.
  */
 import { TAG_NODE_ID } from "../../core/cluster/node_view.ts";
 import { isProglogError } from "../../core/errors.ts";
@@ -18,26 +19,30 @@ import { WORDS } from "../telemetry/log_words.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 
-/** How often the node tries a read and updates gRPC health. */
+/** Interval between runs of the checks. */
 const INTERVAL_MS = 1_000;
-/** A read asks a majority: one of two looks does without. */
+/**
+ * Minimum time between probe reads. A probe contacts a majority, so every
+ * second run skips it.
+ */
 const FRESH_MS = 1_500;
-/** After the last read that was fresh. */
+/** The node is stale if no probe read has succeeded for this long. */
 const STALE_MS = 3_000;
-/** Gossip can take this long to see which other nodes are down. */
+/** The time that gossip can take to detect failed nodes. */
 const GOSSIP_SETTLED_MS = 20_000;
 const TAG_STALE = "stale";
 
+/** The result of one health check. */
 export interface Check {
-  /** "leader_known" */
+  /** The name of the check, such as "leader_known". */
   readonly name: string;
-  /** Why it fails; undefined when it does not. */
+  /** The reason for the failure, or undefined if the check passes. */
   readonly problem: string | undefined;
-  /** Whether calls should go to other nodes because it fails. */
+  /** Whether a failure of this check makes the node unready. */
   readonly isDecisive: boolean;
 }
 
-/** What readiness needs of a replica. */
+/** The subset of `Replica` that the checks use. */
 export type CheckedReplica =
   & Pick<Replica, "fenced" | "readBarrier">
   & {
@@ -45,30 +50,35 @@ export type CheckedReplica =
     readonly facts: Pick<Replica["facts"], "appendBlocked" | "gap">;
   };
 
+/** The dependencies of `Readiness`. */
 export interface ReadinessOptions {
   readonly host: Pick<Host, "clock" | "scheduler" | "logger" | "fail">;
   readonly nodeName: string;
   readonly replica: () => CheckedReplica | undefined;
-  /** Why this node is in no cluster yet, as a clause. */
+  /** Returns the reason why this node is not in a cluster yet, if any. */
   readonly waitsBecause: () => string | undefined;
-  /** As gossip knows them. */
+  /** Returns the nodes known to gossip. */
   readonly members: () => readonly MemberView[];
-  /** Has gossip tell the other nodes. */
+  /** Advertises through gossip whether this node is stale. */
   readonly tell: (tags: Tags) => void;
-  /** Undefined without TLS. */
+  /**
+   * Returns the earliest expiry time of the node's certificates, or undefined
+   * without TLS.
+   */
   readonly certificateEndsMs: () => number | undefined;
-  /** By an operator's word. */
+  /** Reports whether an operator has drained this node. */
   readonly isDraining: () => boolean;
   readonly onChange: (isReady: boolean) => void;
 }
 
+/** Runs the health checks once a second and reports changes in readiness. */
 export class Readiness implements Part {
   readonly name = "readiness";
   readonly #options: ReadinessOptions;
   #phase: "starting" | "running" | "stopping" = "starting";
   #freshMs = -Infinity;
   #isReady = false;
-  /** What was logged last of the checks that fail. */
+  /** The most recently logged summary of failing checks. */
   #told = "";
   #isStaleTold = false;
   #isReading = false;
@@ -91,6 +101,7 @@ export class Readiness implements Part {
     return Promise.resolve();
   }
 
+  /** The current result of every check. */
   get checks(): readonly Check[] {
     const replica = this.#options.replica();
     if (replica === undefined) {
@@ -118,11 +129,12 @@ export class Readiness implements Part {
     ];
   }
 
+  /** Whether this node should receive calls. */
   get isReady(): boolean {
     return isReady(this.checks);
   }
 
-  /** Something has changed, or time has passed. */
+  /** Runs the checks now and schedules the next run. */
   look(): void {
     if (this.#phase !== "running") return;
     this.#cancelTimer();
@@ -143,7 +155,7 @@ export class Readiness implements Part {
     this.#options.onChange(this.#isReady);
   }
 
-  /** Once for each set of checks that fail, and when calls come or go by it. */
+  /** Logs a line when the set of failing checks or the readiness changes. */
   #log(): void {
     const { checks } = this;
     const failed = checks.filter(({ problem }) => problem !== undefined);
@@ -158,7 +170,10 @@ export class Readiness implements Part {
     logger.info(word, { problem: problem.join("; ") });
   }
 
-  /** Others compare themselves with this node. */
+  /**
+   * Advertises whether this node is stale, so that other nodes can compare
+   * themselves with it.
+   */
   #gossip(): void {
     const isStale = this.#staleness() !== undefined;
     if (isStale === this.#isStaleTold) return;
@@ -166,7 +181,10 @@ export class Readiness implements Part {
     this.#options.tell(isStale ? { [TAG_STALE]: "1" } : {});
   }
 
-  /** As a client that wants to see all that was acknowledged. */
+  /**
+   * Performs a linearizable read barrier to verify that this node is up to
+   * date.
+   */
   async #read(): Promise<void> {
     const replica = this.#options.replica();
     if (replica === undefined || this.#isReading) return;
@@ -178,7 +196,7 @@ export class Readiness implements Part {
       this.#freshMs = this.#options.host.clock.monotonicMs();
       this.#tell();
     } catch (error) {
-      // The time since the last fresh read says it.
+      // The failure shows up as growing staleness.
       if (!isProglogError(error)) throw error;
     } finally {
       this.#isReading = false;
@@ -187,19 +205,19 @@ export class Readiness implements Part {
 
   #leaderless(): string {
     const reason = this.#options.waitsBecause();
-    return reason === undefined ? "nobody leads" : `in no cluster: ${reason}`;
+    return reason === undefined ? "no leader" : `in no cluster: ${reason}`;
   }
 
   #drainReason(): string | undefined {
-    if (this.#phase === "stopping") return "the agent stops";
+    if (this.#phase === "stopping") return "the agent is stopping";
     return this.#options.isDraining()
-      ? "it was drained; `proglog drain --end` ends that"
+      ? "the node is drained; run `proglog drain --end` to resume"
       : undefined;
   }
 
   /**
-   * Where reads here are not fresh: it has not caught up since its start, or a
-   * living node has none of this trouble.
+   * Whether staleness should make this node unready: either it has not caught
+   * up since it started, or another live node is not stale.
    */
   get #isWorseThanOthers(): boolean {
     if (this.#freshMs === -Infinity) return true;
@@ -215,8 +233,8 @@ export class Readiness implements Part {
     const forMs = this.#options.host.clock.monotonicMs() - this.#freshMs;
     if (forMs <= STALE_MS) return undefined;
     return this.#freshMs === -Infinity
-      ? "no read here was fresh yet"
-      : `no read here was fresh for ${Math.round(forMs / 1_000)} s`;
+      ? "no linearizable read has succeeded yet"
+      : `no linearizable read has succeeded for ${Math.round(forMs / 1_000)} s`;
   }
 
   #certificateProblem(): string | undefined {
@@ -224,10 +242,11 @@ export class Readiness implements Part {
     const endsMs = certificateEndsMs();
     return endsMs === undefined || endsMs > host.clock.wallMs()
       ? undefined
-      : `it ended at ${new Date(endsMs).toISOString()}`;
+      : `the certificate expired at ${new Date(endsMs).toISOString()}`;
   }
 }
 
+/** Reports whether all checks that affect readiness pass. */
 export function isReady(checks: readonly Check[]): boolean {
   return checks.every(({ problem, isDecisive }) =>
     problem === undefined || !isDecisive

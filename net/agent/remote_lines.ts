@@ -1,29 +1,40 @@
 /**
- * Log lines that others can cause at will: refused connections, denied calls, odd
- * gossip. Each message has one line a minute for each source; the next one counts
- * those that were left out, which are at level "debug".
+ * Throttles log lines that remote parties can trigger at will, such as rejected
+ * connections, denied calls and malformed gossip.
+ *
+ * Each message is logged at most once a minute for each source. Suppressed
+ * lines are logged at debug level, and the next regular line reports their
+ * number.
  */
 import type { Scheduler } from "../../core/env.ts";
 import type { LogFields, Logger } from "../telemetry/logger.ts";
 
 const MINUTE_MS = 60_000;
-/** Pairs of source and message with lines of their own in a minute; others share one. */
+/**
+ * Maximum number of message and source pairs that are throttled separately. All
+ * further pairs share one line per minute.
+ */
 const SOURCES_MAX = 30;
 const OTHERS = "others";
 
+/** A log line and the remote party that caused it. */
 export interface RemoteLine {
   readonly level: "warn" | "error";
   readonly message: string;
-  /** The cause: an address, whose port does not count, or another name. */
+  /**
+   * The address or name of the remote party. The port of an address is ignored.
+   */
   readonly source: string;
   readonly fields?: LogFields;
 }
 
+/** The throttling state of one message and source in the current minute. */
 interface Minute {
   leftOut: number;
   last: RemoteLine;
 }
 
+/** A logger that limits how often each source can trigger a message. */
 export class RemoteLines {
   readonly #logger: Pick<Logger, "debug" | "warn" | "error">;
   readonly #scheduler: Scheduler;
@@ -38,6 +49,10 @@ export class RemoteLines {
     this.#scheduler = host.scheduler;
   }
 
+  /**
+   * Logs a line, or counts it if its message and source were already logged in
+   * this minute.
+   */
   add(line: RemoteLine): void {
     const { level, message, fields } = line;
     const own = `${message} ${withoutPort(line.source)}`;
@@ -54,7 +69,7 @@ export class RemoteLines {
     this.#cancel ??= this.#nextMinute();
   }
 
-  /** Writes what was left out. */
+  /** Logs the pending counts of suppressed lines and stops the timer. */
   stop(): void {
     this.#cancel?.();
     this.#turn();
@@ -82,7 +97,7 @@ export class RemoteLines {
   }
 }
 
-/** "10.0.0.1:50412" as "10.0.0.1" */
+/** Removes the port from an address: "10.0.0.1:50412" becomes "10.0.0.1". */
 function withoutPort(source: string): string {
   return source.replace(/:\d+$/, "");
 }

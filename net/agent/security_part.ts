@@ -1,6 +1,6 @@
 /**
- * Certificates and the ACL of an agent: read at the start, read again when
- * their files change. Others ask for `tls` and `guard`.
+ * Loads the certificates, tokens and ACL of an agent, and reloads them when
+ * their files change.
  */
 import { ProglogError } from "../../core/errors.ts";
 import type { Authorizer } from "../auth/authorizer.ts";
@@ -41,12 +41,16 @@ interface Watch {
   stop(): void;
 }
 
+/** Provides the current TLS material and access control to the other parts. */
 export class SecurityPart implements Part {
   readonly name = "security";
   readonly #options: AgentOptions;
   readonly #host: Host;
   readonly #watches: Watch[] = [];
-  /** When the certificates or authorities above them end; empty without TLS. */
+  /**
+   * The earliest expiry time in each certificate chain, including its CAs. The
+   * map is empty without TLS.
+   */
   readonly certificates = new Map<CertificateUse, number>();
   readonly #ends = new Map<CertificateUse, number>();
   readonly #onRotation: ((material: TlsMaterial) => void)[] = [];
@@ -60,35 +64,45 @@ export class SecurityPart implements Part {
     this.#host = host;
   }
 
-  /** Undefined with --insecure. */
+  /** The server's TLS material, or undefined with --insecure. */
   get tls(): TlsMaterial | undefined {
     return this.#tls;
   }
 
-  /** Shown to peers that this agent dials; undefined with --insecure. */
+  /**
+   * The TLS material for connections to peers, or undefined with --insecure.
+   */
   get peerTls(): DialMaterial | undefined {
     return this.#peerTls;
   }
 
   /**
-   * When the first of the certificates ends; undefined without TLS. Authorities above
-   * them do not count: others may trust the certificate by another way.
+   * The earliest expiry time of the leaf certificates, or undefined without
+   * TLS. CA certificates are ignored, because peers may trust the leaf through
+   * another chain.
    */
   get endsMs(): number | undefined {
     const ends = [...this.#ends.values()];
     return ends.length === 0 ? undefined : Math.min(...ends);
   }
 
-  /** Of callers without a certificate; undefined where they are refused. */
+  /**
+   * The tokens of callers without a certificate, or undefined if such callers
+   * are rejected.
+   */
   get tokens(): TokenBook | undefined {
     return this.#tokens;
   }
 
+  /** The guard that authorizes calls. It allows everything with --insecure. */
   get guard(): Guard {
     return this.#guard;
   }
 
-  /** Called with the new certificate whenever the files have changed. */
+  /**
+   * Registers a listener that is called with the new server certificate after
+   * each reload.
+   */
   onRotation(take: (material: TlsMaterial) => void): void {
     this.#onRotation.push(take);
   }
@@ -130,15 +144,15 @@ export class SecurityPart implements Part {
     const { logger } = this.#host;
     switch (change.kind) {
       case "taken":
-        return logger.info("took the new tokens into use");
+        return logger.info("reloaded the tokens");
       case "partly_taken":
         return logger.error(
-          "took the new tokens into use, and refuses those of the lines that cannot be read",
+          "reloaded the tokens; tokens on invalid lines are rejected",
           { file, error: change.error },
         );
       case "unreadable":
         return logger.error(
-          "cannot read the tokens file: all its tokens are refused five minutes after the first such line",
+          "cannot read the tokens file: all tokens will be rejected five minutes after the first failure",
           { file, error: change.error },
         );
     }
@@ -149,7 +163,10 @@ export class SecurityPart implements Part {
     return Promise.resolve();
   }
 
-  /** Those that this agent has dialled, to peers and to leaders. */
+  /**
+   * Returns a tracker that closes outgoing connections when their certificate
+   * is no longer trusted.
+   */
   #trustedConnections(ca: string): TrustedConnections {
     const { clock, scheduler, logger } = this.#host;
     return new TrustedConnections({
@@ -157,7 +174,7 @@ export class SecurityPart implements Part {
       clock,
       scheduler,
       onEnded: (socket, reason) => {
-        logger.warn("ended a connection to another agent", {
+        logger.warn("closed a connection to another agent", {
           address: addressOf(socket),
           reason,
         });
@@ -177,7 +194,7 @@ export class SecurityPart implements Part {
       );
     }
     this.#host.logger.warn(
-      "insecure: no encryption, no identities, everybody on this machine may do everything",
+      "insecure: no encryption or authentication; every user of this machine has full access",
     );
   }
 
@@ -202,8 +219,8 @@ export class SecurityPart implements Part {
     if (daysLeft >= DAYS_LEFT_WARNING) return;
     this.#host.logger.warn(
       daysLeft < 0
-        ? "an authority in a certificate file has expired: clients may refuse this node"
-        : "a certificate ends soon: renew it",
+        ? "a CA in a certificate file has expired: clients may reject this node"
+        : "a certificate expires soon: renew it",
       { file: certFile, subject, days_left: daysLeft },
     );
   }
@@ -222,14 +239,14 @@ export class SecurityPart implements Part {
       onChange: (material) => {
         take(material);
         this.#noteEnds(files, { use, material });
-        logger.info("took new certificates into use", {
+        logger.info("reloaded the certificates", {
           file: files.certFile,
           valid_until: new Date(material.notAfterMs).toISOString(),
         });
       },
       onBroken: (error) =>
         logger.error(
-          "kept the old certificates as the new ones cannot be used",
+          "kept the old certificates because the new ones are invalid",
           {
             error,
           },
@@ -250,37 +267,41 @@ export class SecurityPart implements Part {
       scheduler: atWholeSeconds(this.#host),
       report: (result) => {
         if (!result.ok) {
-          logger.error("kept the old policy as the new one is broken", {
+          logger.error("kept the old policy because the new one is invalid", {
             error: result.error,
           });
           return;
         }
-        logger.info("took the new policy into use");
+        logger.info("reloaded the policy");
         this.#warnOfLiterals(authorizer);
       },
     }));
   }
 
-  /** With the model of the book, say: such lines permit nothing. */
+  /**
+   * Warns if the policy contains patterns that the model compares literally, as
+   * a model with `==` matchers does. Such rules grant nothing.
+   */
   #warnOfLiterals({ literalPatterns }: Authorizer): void {
     if (literalPatterns.length === 0) return;
     this.#host.logger.warn(
-      "the ACL model compares literally what the policy uses as a pattern",
+      "the policy contains patterns that the ACL model compares literally",
       { patterns: literalPatterns.join(", ") },
     );
   }
 }
 
-/** Of `proglog certs init`. */
+/** Matches the name of the CA that `proglog certs init` creates. */
 const OUR_AUTHORITY = /^CN=proglog CA$/m;
 
 /**
- * Whether peers can connect to this agent: they compare its certificate with the
- * host that it advertises. Where it does not match, each node waits for the others
- * and logs only that its own connections fail. So this is checked before the start.
+ * Checks that the server certificate is valid for the advertised host.
+ * Otherwise peers could not connect, and each node would log only that its own
+ * connections fail.
  *
- * Throws `invalid_argument` for an agent that is to have peers. One without peers
- * may be reached by a name that the certificate has: there it is a warning.
+ * Throws `invalid_argument` if the agent is configured to have peers. A single
+ * node only logs a warning, because clients may reach it by another name that
+ * the certificate covers.
  */
 export function checkAdvertisedHost(
   options: AgentOptions,
@@ -299,7 +320,7 @@ export function checkAdvertisedHost(
     `the certificate ${path} does not name ${host}, where other agents connect to this one, only ${names}`;
   const remedy = OUR_AUTHORITY.test(issuer)
     ? renewal(dirname(path), host)
-    : `have its authority issue one with the subject alternative name ${host}`;
+    : `have its CA issue one with the subject alternative name ${host}`;
   const { joinSeeds, bootstrapExpect = 1 } = options;
   if (joinSeeds.length === 0 && bootstrapExpect === 1) {
     return logger.warn("other agents cannot join this one", {
@@ -314,7 +335,10 @@ export function checkAdvertisedHost(
   );
 }
 
-/** The command, where the key of the authority is; else what to do there. */
+/**
+ * Returns instructions for adding a host to the certificate. They depend on
+ * whether the CA key is on this machine.
+ */
 function renewal(directory: string, host: string): string {
   const isDefault = directory === join(environment("HOME") || "/", ".proglog");
   const place = isDefault ? "" : `CONFIG_DIR=${directory} `;

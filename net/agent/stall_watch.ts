@@ -1,6 +1,7 @@
 /**
- * Notices that this node stands still, which it cannot tell while it does: timers
- * that run late, and syncs that take long. Measures the first for /metrics.
+ * Detects process stalls and slow disk syncs, and logs them after the fact. A
+ * stall is measured by how late a timer fires, which is also exported as event
+ * loop lag.
  */
 import type { Scheduler } from "../../core/env.ts";
 import { timerSlackMs } from "../../core/coalescing_scheduler.ts";
@@ -11,17 +12,26 @@ import { WORDS } from "../telemetry/log_words.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 
-/** At whole seconds, with the other periodic work: a node at rest sleeps between. */
+/**
+ * Interval between checks. They run on whole seconds with the other periodic
+ * work, so that an idle node sleeps in between.
+ */
 const INTERVAL_MS = 1_000;
-/** More than leaders are given to be silent. */
+/**
+ * The timer delay from which a stall is logged. It exceeds the election
+ * timeout.
+ */
 const STOOD_STILL_MS = 1_000;
 const SLOW_SYNC_S = 0.2;
-/** How often the log names a disk that stays slow. */
+/** Minimum interval between warnings about slow syncs. */
 const TOLD_EVERY_MS = 10_000;
 
+/**
+ * Measures event loop lag once a second and warns about stalls and slow syncs.
+ */
 export class StallWatch implements Part {
   readonly name = "stall watch";
-  /** How much later than they may timers ran. */
+  /** A histogram of how late timers fired, beyond their permitted slack. */
   readonly lateSeconds = Histogram.ofSeconds();
   readonly #host: Pick<Host, "clock" | "scheduler" | "logger">;
   readonly #replicas: () => Iterable<Replica>;
@@ -81,6 +91,10 @@ export class StallWatch implements Part {
   }
 }
 
+/**
+ * Returns the number of observations in buckets whose lower bound is at least
+ * the threshold.
+ */
 function countAbove({ bounds, counts }: Histogram, least: number): number {
   return counts.reduce(
     (sum, count, n) => (bounds[n - 1] ?? 0) >= least ? sum + count : sum,

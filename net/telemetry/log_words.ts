@@ -1,6 +1,10 @@
+// Defines the log messages that tools match by their text.
+
 /**
- * The log lines that `proglog explain` knows again: who writes one takes its text
- * from here.
+ * The log messages that `proglog explain` and the console recognize.
+ *
+ * The values are a protocol between versions: they are matched against the logs
+ * of other nodes, which may run an older release. Do not change them.
  */
 export const WORDS = {
   started: "serving",

@@ -1,56 +1,75 @@
 /**
- * Log lines on stderr, for machines (JSON) or for people (text): the one door to
- * pino. For what happens to a node, never for single records; a disabled level
- * costs one empty call. The last lines are kept, whatever the level, for `proglog
- * explain`.
+ * Structured logging to stderr as JSON or text, built on pino. Log node events
+ * here, never individual records.
+ *
+ * The most recent lines at level info and above are also kept in memory for
+ * `proglog explain`, regardless of the configured level.
  */
 import { tryWriteStderr } from "../os/terminal.ts";
 import { type Bindings, type Logger as Pino, pino } from "pino";
 import { ProglogError } from "../../core/errors.ts";
 import { escapeInvisible } from "../../core/names.ts";
 
+/** The log levels in order of increasing severity. "silent" disables output. */
 export const LOG_LEVELS = ["debug", "info", "warn", "error", "silent"] as const;
 export type LogLevel = typeof LOG_LEVELS[number];
 
+/** The output formats: text for people, JSON for log collectors. */
 export const LOG_FORMATS = ["text", "json"] as const;
 export type LogFormat = typeof LOG_FORMATS[number];
 
-/** Plain data, named in snake_case with the unit last; errors under `error`. */
+/**
+ * The fields of a log line. Names are in snake_case with the unit last. An
+ * error goes in the field `error`.
+ */
 export type LogFields = Readonly<Record<string, unknown>>;
 
+/** A leveled, structured logger. */
 export interface Logger {
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
-  /** For fields that cost something to compute. */
+  /**
+   * Reports whether lines at a level are written. Use it to skip computing
+   * expensive fields.
+   */
   isEnabled(level: LogLevel): boolean;
-  /** A logger that adds `fields` to every line, such as `{ part: "raft" }`. */
+  /**
+   * Returns a logger that adds `fields` to every line, such as `{ part: "raft"
+   * }`.
+   */
   with(fields: LogFields): Logger;
 }
 
-/** The logger of a whole process. */
+/** The top-level logger of a process. */
 export interface RootLogger extends Logger {
-  /** A change takes effect at once, for all loggers made with `with`. */
+  /**
+   * The mutable log level. A change takes effect immediately, in child loggers
+   * too.
+   */
   readonly settings: { level: LogLevel };
-  /** From "info" on, oldest first. */
+  /** The most recent lines at level info and above, oldest first. */
   readonly recent: readonly RecentLine[];
 }
 
+/** The settings of `createLogger`. */
 export interface LoggerOptions {
   readonly level: LogLevel;
   readonly format: LogFormat;
-  /** Takes whole lines; stderr when not given. */
+  /** Writes one complete line. Defaults to stderr. */
   readonly write?: (line: string) => void;
   readonly wallMs?: () => number;
 }
 
+/** Creates the root logger of a process. */
 export function createLogger(options: LoggerOptions): RootLogger {
   const write = options.write ?? tryWriteStderr;
   const wallMs = options.wallMs ?? Date.now;
   const text = options.format === "text";
   const root = pino({
-    // What is written is decided by PinoLogger, for all children at once.
+    // PinoLogger filters by level itself, so that one setting applies to all
+    // children.
     level: "debug",
     base: null,
     messageKey: "message",
@@ -120,7 +139,10 @@ class PinoLogger implements RootLogger {
   }
 }
 
-/** Expected failures say what and why; a stack is only worth its lines for our bugs. */
+/**
+ * Converts an error and its causes to log fields. Only unexpected errors
+ * include a stack trace.
+ */
 function errorFields(error: unknown, isExpected = false): unknown {
   if (!(error instanceof Error)) return error;
   const isOurs = error instanceof ProglogError;
@@ -139,9 +161,8 @@ function errorFields(error: unknown, isExpected = false): unknown {
 const LEVEL_WIDTH = 5;
 
 /**
- * One JSON log line as a line for people:
- * `2030-01-15 10:00:00.000 info  raft: became leader term=3`. Both end in a line
- * feed.
+ * Converts a JSON log line to text, such as `2030-01-15 10:00:00.000 info raft:
+ * became leader term=3`. Both end in a newline.
  */
 function textLine(jsonLine: string): string {
   const { time, level, message, part, ...fields } = JSON.parse(jsonLine);
@@ -156,7 +177,10 @@ function textLine(jsonLine: string): string {
   return [...head, ...tail].join(" ") + "\n";
 }
 
-/** A message cannot fake a line, a colour or a direction. */
+/**
+ * Escapes control and invisible characters, so that a message cannot forge
+ * lines, colors or text direction.
+ */
 function visible(message: string): string {
   const escaped = message.replace(
     /\p{Cc}/gu,
@@ -165,7 +189,10 @@ function visible(message: string): string {
   return escapeInvisible(escaped);
 }
 
-/** Of a failure that is no bug, what happened and why; else what there is. */
+/**
+ * Reduces an expected error to its chain of messages. Returns any other value
+ * unchanged.
+ */
 function wordsOf(value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;
   if (!("message" in value) || "stack" in value) return value;
@@ -173,7 +200,10 @@ function wordsOf(value: unknown): unknown {
   return cause === undefined ? message : `${message}: ${wordsOf(cause)}`;
 }
 
-/** Words stand as they are; all else as JSON, so that a line stays one line. */
+/**
+ * Formats a field value. A single word is left bare; anything else becomes
+ * JSON, which keeps it on one line.
+ */
 function textOf(value: unknown): string {
   if (typeof value === "string" && /^[^\s"=\p{C}]+$/u.test(value)) {
     return value;
@@ -187,17 +217,16 @@ const FIELDS_CHARS_MAX = 2_000;
 interface RecentLine {
   readonly timeMs: number;
   readonly message: string;
-  /** As JSON. */
+  /** The fields as JSON, or "{}" if they exceed `FIELDS_CHARS_MAX`. */
   readonly fields: string;
 }
 
-/**
- * The flight recorder: the last log lines of a process, in memory, so that what
- * happened can be told when somebody asks (cli/commands/monitor/explain.ts).
- */
+/** A ring buffer of the most recent log lines. */
 class RecentLines {
   readonly #wallMs: () => number;
-  /** A ring once it is full: the oldest line is at `#next`. */
+  /**
+   * The stored lines. Once the buffer is full, the oldest is at index `#next`.
+   */
   readonly #lines: RecentLine[] = [];
   #next = 0;
 
@@ -205,7 +234,7 @@ class RecentLines {
     this.#wallMs = wallMs;
   }
 
-  /** Oldest first. */
+  /** The stored lines, oldest first. */
   get all(): readonly RecentLine[] {
     return [
       ...this.#lines.slice(this.#next),

@@ -1,40 +1,45 @@
 /**
- * What a node measures, as Prometheus reads it: the text format 0.0.4, or
- * OpenMetrics 1.0 where the scraper takes it. Values are read when they are
- * scraped; the code that counts adds to a number of its own. Pure.
+ * Defines metrics and formats them in the Prometheus text format 0.0.4 or in
+ * OpenMetrics 1.0. There is no registry: subsystems keep their own counters,
+ * and each metric reads them at scrape time.
  */
 import type { Histogram } from "../../core/histogram.ts";
 
+/** The label names and values of a series. */
 export type Labels = Readonly<Record<string, string>>;
 
+/** The current value of one series. */
 export interface Sample {
   readonly value: number | Histogram;
   readonly labels?: Labels;
 }
 
-/** All series of one name. */
+/** A metric family: all series that share a name. */
 export interface Metric {
-  /** In base units; a counter ends in `_total`, and nothing else does. */
+  /** The metric name, in base units. Only counters end in `_total`. */
   readonly name: string;
   readonly help: string;
   readonly type: "counter" | "gauge" | "histogram";
   readonly read: () => Iterable<Sample>;
 }
 
+/** An exposition format. */
 export type MetricsFormat = "text" | "openmetrics";
 
+/** The Content-Type header of each format. */
 export const CONTENT_TYPES: Readonly<Record<MetricsFormat, string>> = {
   text: "text/plain; version=0.0.4; charset=utf-8",
   openmetrics: "application/openmetrics-text; version=1.0.0; charset=utf-8",
 };
 
-/** What a scraper takes, by its Accept header. */
+/** Chooses the format from a scraper's Accept header. */
 export function formatFor(accept: string): MetricsFormat {
   return /application\/openmetrics-text\s*;\s*version=1\.0\.0/.test(accept)
     ? "openmetrics"
     : "text";
 }
 
+/** Reads all metrics and returns the body of a scrape response. */
 export function metricsText(
   metrics: readonly Metric[],
   format: MetricsFormat,

@@ -92,5 +92,5 @@ Deno.test("all certificates and keys can be rotated under load", async (t) => {
 
 /** Returns how many times a node has logged a certificate reload. */
 function takenCount(cluster: Cluster, name: string): number {
-  return cluster.agent(name).log.split("took new certificates").length - 1;
+  return cluster.agent(name).log.split("reloaded the certificates").length - 1;
 }

@@ -63,7 +63,7 @@ const SECTIONS: readonly [
   ["Certificates", async (cluster, run) => {
     assert.match(await run(), /364 days left/);
     for (const name of cluster.names) {
-      await cluster.agent(name).untilLogged("took new certificates into use");
+      await cluster.agent(name).untilLogged("reloaded the certificates");
     }
   }],
   ["No leader", nobodyLeads],

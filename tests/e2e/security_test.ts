@@ -76,7 +76,7 @@ Deno.test("a changed policy file takes effect, and an invalid one is ignored", a
       policy,
       `${before}\np, nobody, default, produce\n`,
     );
-    await agent.untilLogged("took the new policy into use");
+    await agent.untilLogged("reloaded the policy");
     assert.equal(await produce(), 0);
     await Deno.writeTextFile(policy, "p, nobody\n");
     await agent.untilLogged("kept the old policy");
@@ -89,7 +89,7 @@ Deno.test("new certificate files are picked up without a restart", async () => {
     const agent = await workspace.agent();
     assert.equal((await workspace.run(["servers", ...agent.address])).code, 0);
     await workspace.run(["certs", "init", "--force"]);
-    await agent.untilLogged("took new certificates into use");
+    await agent.untilLogged("reloaded the certificates");
     await until("the new CA is in use", async () => {
       return (await workspace.run(["servers", ...agent.address])).code === 0;
     });

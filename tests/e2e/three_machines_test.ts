@@ -104,7 +104,7 @@ async function renew({ machines, deployment, runbook }: Site): Promise<void> {
   for (const commands of [...runbook("Certificates"), copy]) {
     await machines.run("log1", commands);
   }
-  const taken = "grep -c 'took new certificates into use' /var/log/proglog";
+  const taken = "grep -c 'reloaded the certificates' /var/log/proglog";
   for (const name of FOUNDERS) {
     await until(`${name} reloads its certificates`, async () => {
       return await machines.run(name, `${taken} || true`) !== "0\n";

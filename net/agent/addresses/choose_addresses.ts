@@ -28,6 +28,7 @@ const BACKOFF: Backoff = {
   jitterFraction: 0.25,
 };
 
+/** The dependencies of `chooseAddresses`. */
 export interface AddressContext {
   readonly host: Host;
   readonly network: Network;
@@ -71,7 +72,10 @@ async function withRoutedAddress(
   };
 }
 
-/** Returns undefined if the agent is to stay on loopback. */
+/**
+ * Waits until a seed has a route and returns the best one. Returns undefined if
+ * the agent should stay on loopback.
+ */
 async function waitForRoute(
   { joinSeeds, joinTimeoutMs = Infinity, bindAddress, dataDirectory }:
     AgentOptions,
@@ -201,7 +205,7 @@ async function withCertifiedName(
   return { ...options, advertiseRpcAddress: { ...rpcAddress, host: name } };
 }
 
-/** Returns no address for a name that does not resolve. */
+/** Resolves a name. Returns an empty list if the lookup fails. */
 function lookUp(name: string, network: Network): Promise<readonly string[]> {
   return network.resolver.addresses(name).catch(() => []);
 }

@@ -1,15 +1,22 @@
 /**
- * Logs how far an agent has come with joining, and what to do if it is stuck. A seed's
- * response shows only that this node reaches the seed. The node has joined when a
- * peer has also connected to the address that it advertises.
+ * Logs the progress of joining a cluster, with advice if it is stuck. A seed's
+ * response shows only that this node can reach the seed. The node has joined
+ * once a peer has also connected to its advertised address.
  */
 import { formatEndpoint } from "../../../core/address.ts";
 import type { SeedRound } from "../../gossip/join.ts";
 import type { Host } from "../host.ts";
 
-/** Peers connect within a second or two of learning an address. */
+/**
+ * How long to wait for an incoming connection before warning. Peers normally
+ * connect within two seconds of learning an address.
+ */
 const CONNECT_GRACE_MS = 10_000;
 
+/**
+ * Tracks seed responses and incoming peer connections until the node has
+ * joined.
+ */
 export class JoinProgress {
   readonly #host: Pick<Host, "clock" | "logger">;
   readonly #warned = new Set<string>();
@@ -22,7 +29,9 @@ export class JoinProgress {
     this.#host = host;
   }
 
-  /** What to do about the most recent failure, if its cause is known. */
+  /**
+   * Advice on the most recent failure, or undefined if its cause is unknown.
+   */
   get advice(): string | undefined {
     return this.#advice;
   }

@@ -15,20 +15,24 @@ export interface Network {
 
 /** The route to one address of a seed. */
 export interface SeedRoute {
-  /** As the user wrote it. */
+  /** The seed as the user configured it. */
   readonly seed: string;
   readonly to: Endpoint;
   readonly source: string;
 }
 
+/** The result of resolving a list of seeds. */
 export interface SeedRoutes {
-  /** In the order of the seeds. */
+  /** The usable routes, in the order of the seeds. */
   readonly routes: readonly SeedRoute[];
   /** One message for each seed without a route. */
   readonly failures: readonly string[];
 }
 
-/** Gossip carries no zone, so other nodes could not use such an address. */
+/**
+ * Matches link-local IPv6 addresses. Gossip carries no zone ID, so other nodes
+ * could not use them.
+ */
 const LINK_LOCAL_IPV6 = /^fe[89ab][\da-f]:/i;
 
 /** Resolves all seeds once. `defaultPort` applies to a seed without a port. */

@@ -1,6 +1,7 @@
 /**
- * Bootstraps the cluster of a node without a log where bootstrap_rules.ts says so.
- * Until then it publishes what this node agrees to, and logs what it waits for.
+ * Bootstraps a cluster according to the rules in bootstrap_rules.ts. While the
+ * node waits, it advertises the initial voters that it agrees to and logs the
+ * reason for waiting.
  */
 import { toNodeViews } from "../../../core/cluster/node_view.ts";
 import type { PeerConnections } from "../../../core/cluster/reconcile_types.ts";
@@ -19,20 +20,24 @@ import {
   TAG_FIRST_VOTERS,
 } from "./bootstrap_rules.ts";
 
-/** A node that still waits for the same logs it again after this time. */
+/** Interval at which an unchanged reason for waiting is logged again. */
 const LOG_AGAIN_MS = 60_000;
 
+/** The dependencies of `Bootstrap`. */
 export interface BootstrapOptions {
   readonly options: AgentOptions;
   readonly host: Host;
   readonly gossip: () => GossipPart;
-  /** "host:port" for clients and peers. */
+  /**
+   * Returns the "host:port" address at which clients and peers reach this node.
+   */
   readonly rpcAddress: () => string;
   readonly peers: PeerConnections;
-  /** The tags have changed. */
+  /** Called when the tags have changed and must be advertised again. */
   readonly announce: () => void;
 }
 
+/** The bootstrap state of a node. */
 export class Bootstrap {
   readonly #options: BootstrapOptions;
   #state: "waiting" | "under_way" | "done" = "waiting";
@@ -44,16 +49,25 @@ export class Bootstrap {
     this.#options = options;
   }
 
-  /** Why this node is in no cluster yet, as a clause; undefined once it has a log. */
+  /**
+   * The reason why this node is not in a cluster yet, or undefined once it has
+   * Raft entries.
+   */
   get reason(): string | undefined {
     return this.#reason;
   }
 
-  /** From its first entry on: the cluster has an id soon. */
+  /**
+   * Whether this node has started to bootstrap a cluster, in which case it will
+   * generate the cluster ID.
+   */
   get hasBegun(): boolean {
     return this.#state !== "waiting";
   }
 
+  /**
+   * The gossip tags for --bootstrap-expect, or none if that flag is not set.
+   */
   get tags(): Tags {
     const { bootstrapExpect } = this.#options.options;
     if (bootstrapExpect === undefined) return {};
@@ -63,7 +77,10 @@ export class Bootstrap {
     };
   }
 
-  /** Whether this node has bootstrapped a cluster just now. */
+  /**
+   * Bootstraps a cluster if the rules allow it. Returns true if this call did
+   * so.
+   */
   async look(replica: Replica): Promise<boolean> {
     if (this.hasBegun) return false;
     if (replica.status().lastIndex > 0) {

@@ -1,11 +1,13 @@
 /**
- * Gathers why this node must not act, from every part that sees it, and keeps the fence
- * of its logs up as long as any reason lasts. Told once a reason, in the log.
+ * Fences the replicas of a node, which stops them from serving, for as long as
+ * any source reports a reason to do so. An example is another node that uses
+ * the same ID.
  */
 import type { FenceReason } from "../../../core/replica/fence.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { Host } from "../host.ts";
 
+/** The dependencies of a `FenceKeeper`. */
 export interface FenceKeeperOptions {
   readonly host: Pick<Host, "clock" | "scheduler" | "logger">;
   readonly replicas: () => Iterable<Pick<Replica, "fence">>;
@@ -16,9 +18,16 @@ interface Held {
   readonly untilMs: number;
 }
 
+/**
+ * Combines fencing reasons from several sources, and logs when the fence
+ * changes.
+ */
 export class FenceKeeper {
   readonly #options: FenceKeeperOptions;
-  /** By the part that saw it, in the order in which they saw it. */
+  /**
+   * The active reasons, keyed by source, in the order in which they were first
+   * reported.
+   */
   readonly #held = new Map<string, Held>();
   #told = "";
   #logged: FenceReason["kind"] | undefined;
@@ -28,23 +37,31 @@ export class FenceKeeper {
     this.#options = options;
   }
 
-  /** Undefined while the node serves. */
+  /** The oldest active reason, or undefined if the node is not fenced. */
   get reason(): FenceReason | undefined {
     const [first] = this.#held.values();
     return first?.reason;
   }
 
-  /** `forMs` from now, or until `release`. */
+  /**
+   * Fences the node on behalf of a source, for `forMs` or until `release` is
+   * called.
+   */
   hold(witness: string, reason: FenceReason, forMs = Infinity): void {
     const { clock } = this.#options.host;
     this.#held.set(witness, { reason, untilMs: clock.monotonicMs() + forMs });
     this.#apply();
   }
 
+  /**
+   * Withdraws the reason of a source. The fence is lifted if no other reason
+   * remains.
+   */
   release(witness: string): void {
     if (this.#held.delete(witness)) this.#apply();
   }
 
+  /** Cancels the expiry timer. */
   stop(): void {
     this.#cancel();
   }
@@ -55,10 +72,11 @@ export class FenceKeeper {
     if (this.#told !== (reason?.text ?? "")) {
       this.#told = reason?.text ?? "";
       for (const replica of replicas()) replica.fence(reason);
-      // The address by which another one is seen may change by the second.
+      // Log only when the kind changes. The text contains an address that may
+      // change every second.
       const isNews = reason?.kind !== this.#logged;
       this.#logged = reason?.kind;
-      if (reason === undefined) host.logger.info("this node serves again");
+      if (reason === undefined) host.logger.info("this node has resumed serving");
       else if (isNews) {
         host.logger.error("this node has stopped serving", {
           fenced: reason.kind,
@@ -69,7 +87,7 @@ export class FenceKeeper {
     this.#watch();
   }
 
-  /** Looks again when the first of the reasons runs out. */
+  /** Sets a timer for the earliest expiry among the active reasons. */
   #watch(): void {
     this.#cancel();
     const { clock, scheduler } = this.#options.host;

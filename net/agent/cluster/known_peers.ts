@@ -1,13 +1,14 @@
 /**
- * Where gossip has seen the other nodes, kept in the data directory: a node that
- * starts without a seed, or whose seeds are gone, calls on them. A cache: what
- * cannot be read is reported and forgotten, what cannot be written is reported.
+ * Caches the gossip addresses of other nodes in the data directory, so that a
+ * node can rejoin if it has no seeds or its seeds are gone. A corrupt file or a
+ * failed write is logged and otherwise ignored.
  *
- *   proglog-gossip-peers 1 CRC\n     CRC-32 of what follows, in 8 hex digits
- *   HOST:PORT\n ...                  up to 64, the likeliest first
+ * The file format is:
  *
- * Rewritten only when the addresses have changed, a second later, and renamed
- * into place.
+ *   proglog-gossip-peers 1 CRC\n     CRC-32 of the rest, as 8 hex digits
+ *   HOST:PORT\n ...                  up to 64 lines, best candidates first
+ *
+ * The file is replaced atomically, one second after the addresses change.
  */
 import { isDialable } from "../../../core/address.ts";
 import { crc32 } from "../../../core/crc32.ts";
@@ -22,11 +23,16 @@ const COUNT_MAX = 64;
 const FILE_BYTES_MAX = 64 * 300;
 const WRITE_DELAY_MS = 1_000;
 
+/** The subset of `Host` that `KnownPeers` uses. */
 export type KnownPeersHost = Pick<
   Host,
   "disk" | "logger" | "scheduler" | "fail"
 >;
 
+/**
+ * The cached gossip addresses of other nodes. The constructor loads them from
+ * disk.
+ */
 export class KnownPeers {
   readonly #host: KnownPeersHost;
   readonly #directory: string;
@@ -44,14 +50,17 @@ export class KnownPeers {
     this.#addresses = this.#read();
   }
 
-  /** "host:port" of gossip. */
+  /** The cached addresses, each as "host:port". */
   get addresses(): readonly string[] {
     return this.#addresses;
   }
 
   /**
-   * `others`: what becomes of addresses that are not among these. They stay as
-   * long as somebody is missed, who may be there.
+   * Records the addresses that gossip currently reports, and schedules a write
+   * if the set has changed.
+   *
+   * @param others Whether to keep cached addresses that are not in `seen`. Keep
+   *   them while a member is missing, because it may be at one of them.
    */
   update(seen: readonly string[], others: "keep" | "forget"): void {
     const kept = others === "keep" ? this.#addresses : [];
@@ -68,7 +77,7 @@ export class KnownPeers {
     );
   }
 
-  /** Writes what waits to be written; never rejects. */
+  /** Writes pending changes now. It never rejects. */
   flush(): Promise<void> {
     if (this.#cancel === undefined) return this.#writing;
     this.#cancel();
@@ -84,7 +93,7 @@ export class KnownPeers {
     } catch (error) {
       if (!isProglogError(error)) return this.#host.fail(error);
       if (!this.#isFailing) {
-        this.#host.logger.warn("cannot keep the addresses of gossip", {
+        this.#host.logger.warn("cannot save the gossip peer addresses", {
           error,
         });
       }
@@ -104,7 +113,7 @@ export class KnownPeers {
     if (!disk.exists(path)) return [];
     const addresses = decode(readText(disk, path));
     if (addresses === undefined) {
-      logger.warn("the addresses of gossip cannot be read, and are not used", {
+      logger.warn("ignoring the corrupt file of gossip peer addresses", {
         file: path,
       });
     }

@@ -1,6 +1,6 @@
 /**
- * The first thing that an agent does when it stops: another node leads, as long
- * as everything here still serves and gossip tells of us as alive.
+ * Transfers leadership at the beginning of a shutdown, while this node still
+ * serves calls and gossip still reports it as alive.
  */
 import { toNodeViews } from "../../../core/cluster/node_view.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -9,12 +9,16 @@ import type { Replica } from "../../../core/replica/replica.ts";
 import type { Host } from "../host.ts";
 import type { Part } from "../parts.ts";
 
+/** The dependencies of the leadership transfer. */
 export interface LeadershipTransferOptions {
   readonly host: Pick<Host, "logger" | "clock">;
   readonly replicas: () => Iterable<Replica>;
   readonly members: () => readonly MemberView[];
 }
 
+/**
+ * Returns a part that transfers leadership of every group when it is stopped.
+ */
 export function leadershipTransferPart(
   options: LeadershipTransferOptions,
 ): Part {
@@ -28,14 +32,18 @@ export function leadershipTransferPart(
   };
 }
 
-/** Never rejects for a log that has failed: then it leads nothing. */
+/**
+ * Transfers leadership of one group and logs the outcome. A failed replica is
+ * ignored, because it cannot be the leader.
+ */
 async function transfer(
   replica: Replica,
   { host, members }: LeadershipTransferOptions,
 ): Promise<void> {
   const { clock, logger } = host;
   const startedMs = clock.monotonicMs();
-  // Who is about to stop, too, would only have to do the same.
+  // Avoid nodes that are down or also shutting down, which would have to
+  // transfer leadership again.
   const avoid = new Set(
     toNodeViews(members()).filter(({ status }) => status !== "alive")
       .map(({ id }) => id),
@@ -49,7 +57,7 @@ async function transfer(
     };
     if (outcome === "transferred") {
       logger.info("transferred leadership", fields);
-    } else logger.warn("nobody took leadership over", fields);
+    } else logger.warn("leadership transfer timed out", fields);
   } catch (error) {
     if (!isProglogError(error, "unavailable")) throw error;
   }

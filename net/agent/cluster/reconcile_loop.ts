@@ -1,7 +1,8 @@
 /**
- * Keeps Raft's members in step with gossip: asks `reconcile` every second and
- * after every news, and does the one change that it wants. Every node asks, to
- * remember since when somebody is gone; only the leader's answer has a change.
+ * Keeps Raft membership in line with gossip. The loop calls `reconcile` once a
+ * second and after each event, and applies the change that it returns. Every
+ * node runs the loop to track how long members have been absent, but only the
+ * leader makes changes.
  */
 import { reconcile } from "../../../core/cluster/reconcile.ts";
 import {
@@ -27,12 +28,16 @@ import { toWholeSecond } from "../../../core/whole_second.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { Host } from "../host.ts";
 
-/** A node that starts has a link by then. */
+/**
+ * The time allowed for a starting node to open a peer link before a warning is
+ * logged.
+ */
 const STARTING_MS = 10_000;
 const INTERVAL_MS = 1_000;
-/** How long a name stays in conflict after the last word of it. */
+/** How long a name conflict lasts after it was last reported. */
 const CONFLICT_MS = 30_000;
 
+/** The dependencies and settings of a `ReconcileLoop`. */
 export interface ReconcileLoopOptions {
   readonly host: Host;
   readonly replica: Replica;
@@ -45,11 +50,15 @@ export interface ReconcileLoopOptions {
   readonly leftGraceMs: number | undefined;
 }
 
+/** Adds, promotes and removes Raft members, one change at a time. */
 export class ReconcileLoop {
   readonly #options: ReconcileLoopOptions;
   readonly #conflicts = new Map<string, number>();
   #memory: ReconcileMemory = EMPTY_MEMORY;
-  /** When each finding began, and whether it was logged. */
+  /**
+   * The current findings, keyed by text, with their start time and whether they
+   * have been logged.
+   */
   #findings = new Map<string, { sinceMs: number; isTold: boolean }>();
   #cancel: () => void = () => undefined;
   #isChanging = false;
@@ -69,17 +78,20 @@ export class ReconcileLoop {
     this.#cancel();
   }
 
-  /** Two live nodes have this name. */
+  /** Records that two live nodes use this name. */
   conflict(name: string): void {
     this.#conflicts.set(name, this.#options.host.clock.monotonicMs());
   }
 
-  /** Gossip has taken one of them for the owner: the other is long dead. */
+  /**
+   * Clears a name conflict after gossip has accepted one node as the owner of
+   * the name.
+   */
   settled(name: string): void {
     this.#conflicts.delete(name);
   }
 
-  /** There is news from gossip or Raft. */
+  /** Reconciles immediately, after a change in gossip or Raft. */
   wake(): void {
     if (!this.#isStopped) this.#tryRun();
   }
@@ -94,8 +106,8 @@ export class ReconcileLoop {
   }
 
   /**
-   * What the outside world does to it is reported once, for as long as it lasts, and
-   * tried again; a bug ends the node.
+   * Runs one iteration. An operational error is logged once and retried on the
+   * next iteration. Any other error is a bug and stops the node.
    */
   #tryRun(): void {
     const { host } = this.#options;
@@ -105,7 +117,7 @@ export class ReconcileLoop {
     } catch (error) {
       if (!isProglogError(error)) return host.fail(error);
       if (!this.#isFailing) {
-        host.logger.warn("cannot check the members now, will try again", {
+        host.logger.warn("cannot reconcile membership, will retry", {
           error,
         });
       }
@@ -137,7 +149,8 @@ export class ReconcileLoop {
     this.#tell(result.findings, nowMs);
     this.#options.setRejected(rejections(result.findings));
     if (result.change === undefined || this.#isChanging) return;
-    // Of a cluster without an identity nobody could tell later which one it is.
+    // Wait for the cluster ID, without which a new member could not tell which
+    // cluster it has joined.
     if (clusterId() === "") return;
     this.#isChanging = true;
     host.logger.info("changing the members", { reason: result.reason });
@@ -149,11 +162,11 @@ export class ReconcileLoop {
           host.events.removedAbsentMember();
         }
       } else {
-        host.logger.warn("the members were not changed", {
+        host.logger.warn("membership change failed", {
           reason: outcome.reason,
         });
       }
-    }, (error) => host.logger.warn("the members were not changed", { error }))
+    }, (error) => host.logger.warn("membership change failed", { error }))
       .finally(() => this.#isChanging = false);
   }
 
@@ -164,14 +177,14 @@ export class ReconcileLoop {
     return new Set(this.#conflicts.keys());
   }
 
-  /** Each finding once, for as long as it lasts. */
+  /** Logs each finding once for as long as it persists. */
   #tell(findings: readonly Finding[], nowMs: number): void {
     const before = this.#findings;
     this.#findings = new Map();
     for (const { text, kind, node } of findings) {
       const known = before.get(text) ?? { sinceMs: nowMs, isTold: false };
       this.#findings.set(text, known);
-      // Every node that starts is seen by gossip before it has dialled.
+      // Gossip discovers a starting node before that node has connected.
       const patienceMs = kind === "not_authenticated" ? STARTING_MS : 0;
       if (known.isTold || nowMs - known.sinceMs < patienceMs) continue;
       known.isTold = true;
@@ -188,7 +201,10 @@ function rejections(findings: readonly Finding[]): Map<NodeId, string> {
   );
 }
 
-/** A removal, and nobody has taken over the name: the cluster is smaller now. */
+/**
+ * Reports whether a change removes a member whose name no live node has taken
+ * over, so that the cluster shrinks.
+ */
 function isAbsent(
   change: ConfigurationChange,
   configuration: Configuration,

@@ -1,6 +1,6 @@
 /**
- * Calls as go-grpc-middleware counts them, under its names: dashboards for any
- * gRPC server fit.
+ * Metrics of RPC calls and rate limits. The call metrics use the names of
+ * go-grpc-middleware, so that standard gRPC dashboards work.
  */
 import type { CallCounts } from "../../protocol/grpc/call_times.ts";
 import type { GrpcServer } from "../../protocol/grpc/server.ts";
@@ -11,7 +11,10 @@ import type {
 } from "../../service/limits/subject_limits.ts";
 import type { Labels, Metric, Sample } from "../../telemetry/metrics.ts";
 
-/** Of all methods that there are not: callers must not make series. */
+/**
+ * The label for all unknown methods, which prevents callers from creating new
+ * series.
+ */
 const OTHER = "_other";
 const TYPES = {
   unary: "unary",
@@ -20,6 +23,10 @@ const TYPES = {
 } as const;
 const CODE_NAMES = Object.keys(STATUS).map(codeInWords);
 
+/**
+ * Returns the metrics of the RPC server. They are empty or zero until the
+ * server has started.
+ */
 export function callMetrics(
   server: () => GrpcServer | undefined,
 ): readonly Metric[] {
@@ -31,25 +38,25 @@ export function callMetrics(
   return [
     {
       name: "grpc_server_started_total",
-      help: "Calls that started.",
+      help: "Calls started.",
       type: "counter",
       read: each(({ started }) => started),
     },
     {
       name: "grpc_server_handled_total",
-      help: "Calls that ended, by status.",
+      help: "Calls completed, by status.",
       type: "counter",
       read: () => handled(server()),
     },
     {
       name: "grpc_server_msg_received_total",
-      help: "Messages from clients.",
+      help: "Messages received from clients.",
       type: "counter",
       read: each(({ messagesReceived }) => messagesReceived),
     },
     {
       name: "grpc_server_msg_sent_total",
-      help: "Messages to clients.",
+      help: "Messages sent to clients.",
       type: "counter",
       read: each(({ messagesSent }) => messagesSent),
     },
@@ -83,7 +90,10 @@ function* handled(server: GrpcServer | undefined): Iterable<Sample> {
   }
 }
 
-/** `path`: "/log.v1.Log/Produce", or "" for all that there are not. */
+/**
+ * Returns the labels of a method. `path` is like "/log.v1.Log/Produce", or
+ * empty for unknown methods.
+ */
 function labelsOf(
   { path, kind }: { path: string; kind: keyof typeof TYPES },
 ): Labels {
@@ -91,7 +101,10 @@ function labelsOf(
   return { grpc_type: TYPES[kind], grpc_service: service, grpc_method: name };
 }
 
-/** "DEADLINE_EXCEEDED" is DeadlineExceeded, and "OK" is OK, as in Go. */
+/**
+ * Formats a status name as grpc-go does: "DEADLINE_EXCEEDED" becomes
+ * "DeadlineExceeded".
+ */
 function codeInWords(name: string): string {
   if (name === "OK") return name;
   return name.toLowerCase().replace(
@@ -100,7 +113,7 @@ function codeInWords(name: string): string {
   ).replace("Cancelled", "Canceled");
 }
 
-/** Calls that the limits of subjects refused or delayed. */
+/** Returns the metrics of calls that per-subject limits rejected or delayed. */
 export function limitMetrics(
   limits: Pick<SubjectLimits, "counts">,
 ): readonly Metric[] {
@@ -112,12 +125,12 @@ export function limitMetrics(
   return [{
     name: "proglog_limit_refused_calls_total",
     help:
-      "Calls refused over the limit of their subject; * covers subjects without a limit of their own.",
+      "Calls rejected by a per-subject limit; * covers subjects without a limit of their own.",
     type: "counter",
     read: read(({ refused }) => refused),
   }, {
     name: "proglog_limit_wait_seconds_total",
-    help: "Time that calls and streams waited for the limit of their subject.",
+    help: "Time that calls and streams were throttled by a per-subject limit.",
     type: "counter",
     read: read(({ waitedMs }) => waitedMs / 1_000),
   }];

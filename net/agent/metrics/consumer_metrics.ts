@@ -1,7 +1,7 @@
 /**
- * Metrics of cursors and work queues: how far behind they are, and when retention
- * deletes records that are not done. Only the leader exports them, so that a sum over
- * all nodes is right.
+ * Metrics of cursors and work queues: their lag, and how soon retention will
+ * delete unprocessed records. Only the leader exports them, so that sums across
+ * nodes are correct.
  */
 import type { QueueStats } from "../../../core/cluster/queue_stats.ts";
 import { isInternal } from "../../../core/cluster/dead_log.ts";
@@ -14,7 +14,10 @@ import { retentionHeldMs } from "../../service/queues/retention_hold.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import type { GroupPart } from "../group_part.ts";
 
-/** Those beyond have no series, as no client may make any number of them. */
+/**
+ * Maximum number of cursors with metrics. Clients create cursors, so the number
+ * of series must be bounded.
+ */
 const CURSORS_MAX = 200;
 interface CursorLag extends LagFacts {
   readonly log: string;
@@ -22,15 +25,18 @@ interface CursorLag extends LagFacts {
   readonly nextOffset: number;
 }
 
+/** The state from which cursor metrics are read. */
 export interface ConsumerSources {
   readonly clock: Clock;
   readonly groups: Pick<GroupPart, "group" | "zero">;
 }
 
+/** Returns the lag metrics of cursors. */
 export function consumerMetrics(sources: ConsumerSources): readonly Metric[] {
   let known: readonly CursorLag[] | undefined;
   const lags = () => {
-    // A scrape reads all metrics in one go: they share what was looked up.
+    // A scrape reads all metrics synchronously, so cache the result until the
+    // next microtask.
     if (known === undefined) queueMicrotask(() => known = undefined);
     known ??= lagsOf(sources);
     return known;
@@ -63,21 +69,21 @@ const METRICS: readonly (Omit<Metric, "read"> & {
   },
   {
     name: "proglog_consumer_lag_seconds",
-    help: "Age of the first record that a cursor has not passed.",
+    help: "Age of the oldest record that a cursor has not consumed.",
     type: "gauge",
     read: ({ ms }) => ms / 1_000,
   },
   {
     name: "proglog_consumer_time_to_loss_seconds",
     help:
-      "Time until retention deletes a record that a cursor has not passed; absent if none is at risk.",
+      "Time until retention deletes a record that a cursor has not consumed; absent if none is at risk.",
     type: "gauge",
     read: ({ timeToLossMs }) =>
       timeToLossMs === undefined ? undefined : timeToLossMs / 1_000,
   },
   {
     name: "proglog_consumer_lost_records",
-    help: "Records deleted before a cursor passed them.",
+    help: "Records deleted before a cursor consumed them.",
     type: "gauge",
     read: ({ lostRecords }) => lostRecords,
   },
@@ -104,14 +110,17 @@ function lagsOf({ clock, groups }: ConsumerSources): CursorLag[] {
       const names = { log: state.name, cursor: cursor.name };
       return [{ ...lag, ...names, nextOffset: cursor.offset }];
     } catch (error) {
-      // The record at which it stands is damaged: `status` says so.
+      // The record at the cursor is corrupt, which `proglog status` reports.
       if (!isProglogError(error)) throw error;
       return [];
     }
   });
 }
 
-/** Others have no series: clients create queues. */
+/**
+ * Maximum number of queues with metrics. Clients create queues, so the number
+ * of series must be bounded.
+ */
 const QUEUES_MAX = 200;
 
 interface NamedFacts extends QueueStats {
@@ -120,17 +129,19 @@ interface NamedFacts extends QueueStats {
   readonly retentionHeldMs: number;
 }
 
+/** The state from which queue metrics are read. */
 export interface QueueSources {
   readonly clock: Clock;
   readonly groups: Pick<GroupPart, "group" | "zero">;
   readonly queues: () => LeaderQueues | undefined;
 }
 
-/** What waits in work queues, and what failed: only the leader has these series. */
+/** Returns the backlog and failure metrics of work queues. */
 export function queueMetrics(sources: QueueSources): readonly Metric[] {
   let known: readonly NamedFacts[] | undefined;
   const facts = () => {
-    // A scrape reads all metrics in one turn: they share what was read.
+    // A scrape reads all metrics synchronously, so cache the result until the
+    // next microtask.
     if (known === undefined) queueMicrotask(() => known = undefined);
     return known ??= factsOf(sources);
   };
@@ -155,7 +166,7 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
   },
   {
     name: "proglog_queue_running_jobs",
-    help: "Jobs that workers have now.",
+    help: "Jobs currently held by workers.",
     type: "gauge",
     read: ({ running }) => running,
   },
@@ -192,7 +203,7 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
   {
     name: "proglog_queue_at_limit",
     help:
-      "1 if so many jobs are delayed, failed or blocked that later ones wait.",
+      "1 if the limit on delayed, failed or blocked jobs is holding back later jobs.",
     type: "gauge",
     read: ({ isAtLimit }) => Number(isAtLimit),
   },
@@ -216,7 +227,8 @@ function factsOf({ clock, groups, queues }: QueueSources): NamedFacts[] {
   if (!zero?.isLeader) return [];
   const { group } = groups;
   const nowMs = clock.wallMs();
-  // A queue without workers has its full figures from the next scrape on.
+  // Start scanning queues without workers, so that the next scrape has their
+  // complete statistics.
   queues()?.scanAll();
   const shown = [...group.queues.values()].slice(0, QUEUES_MAX);
   return shown.flatMap((state) => {
@@ -234,7 +246,7 @@ function factsOf({ clock, groups, queues }: QueueSources): NamedFacts[] {
         retentionHeldMs: heldMs,
       }];
     } catch (error) {
-      // The oldest job is damaged: `status` says so.
+      // The oldest job is corrupt, which `proglog status` reports.
       if (!isProglogError(error)) throw error;
       return [];
     }

@@ -1,6 +1,6 @@
 /**
- * Counts what happens seldom: changes of leader, refused calls by their reason,
- * connections that came to nothing.
+ * Counters of infrequent events, such as leader changes, failed calls and
+ * rejected connections.
  */
 import type { ErrorCode } from "../../../core/errors.ts";
 import { type RaftEvent, stepDownReason } from "../../../core/raft/ready.ts";
@@ -16,6 +16,7 @@ const STEP_DOWN_REASONS = [
   "removed",
 ] as const;
 
+/** Counts the events of one node and exposes the counts as metrics. */
 export class EventCounts {
   readonly #refusedCalls = new Map<string, number>(
     ERROR_CODES.map((code) => [code, 0]),
@@ -30,6 +31,9 @@ export class EventCounts {
   #removedMembers = 0;
   #droppedSpans = 0;
 
+  /**
+   * Counts a Raft event if it is a leader change, an election or a step-down.
+   */
   raft(event: RaftEvent): void {
     if (event.kind === "leader_changed" && event.leaderId !== undefined) {
       this.#leaderChanges += 1;
@@ -42,33 +46,42 @@ export class EventCounts {
     }
   }
 
-  /** A call ended with an error of ours. */
+  /** Counts a call that failed with the given error code. */
   refusedCall(code: ErrorCode): void {
     add(this.#refusedCalls, code);
   }
 
+  /** Counts a rejected connection. */
   refusedConnection(): void {
     this.#refusedConnections += 1;
   }
 
+  /**
+   * Counts a Raft control message that was dropped because there was no link.
+   */
   lostHeartbeat(): void {
     this.#lostHeartbeats += 1;
   }
 
-  /** This leader removed a member that had stayed away, unasked. */
+  /**
+   * Counts a member that this leader removed automatically after a long
+   * absence.
+   */
   removedAbsentMember(): void {
     this.#removedMembers += 1;
   }
 
+  /** Counts trace spans that were not delivered to the collector. */
   droppedSpans(count: number): void {
     this.#droppedSpans += count;
   }
 
+  /** The counters as metrics. */
   get metrics(): readonly Metric[] {
     return [
       {
         name: "proglog_server_leader_changes_seen_total",
-        help: "Changes of leader that this node saw.",
+        help: "Leader changes seen by this node.",
         type: "counter",
         read: () => [{ value: this.#leaderChanges }],
       },
@@ -81,7 +94,7 @@ export class EventCounts {
       {
         name: "proglog_server_step_downs_total",
         help:
-          "Times that this node lost or gave up leadership unasked, by reason.",
+          "Unplanned step-downs of this node as leader, by reason.",
         type: "counter",
         read: () => samples(this.#stepDowns),
       },
@@ -95,7 +108,7 @@ export class EventCounts {
       {
         name: "proglog_server_heartbeat_send_failures_total",
         help:
-          "Heartbeats, votes and answers that found no connection to their node.",
+          "Heartbeats, votes and responses dropped because the peer was not connected.",
         type: "counter",
         read: () => [{ value: this.#lostHeartbeats }],
       },
@@ -107,13 +120,13 @@ export class EventCounts {
       },
       {
         name: "proglog_server_refused_connections_total",
-        help: "Refused connections, without those that sent nothing.",
+        help: "Rejected connections, excluding those that sent no data.",
         type: "counter",
         read: () => [{ value: this.#refusedConnections }],
       },
       {
         name: "proglog_server_trace_spans_dropped_total",
-        help: "Spans that the collector of --otlp-endpoint did not accept.",
+        help: "Spans dropped because the export failed or the queue was full.",
         type: "counter",
         read: () => [{ value: this.#droppedSpans }],
       },

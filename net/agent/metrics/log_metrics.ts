@@ -1,7 +1,6 @@
 /**
- * What each log holds, and what goes in and out here. A hundred logs have series of
- * their own; sums count the others as `_other`, so that nobody who makes logs makes
- * any number of series.
+ * Per-log metrics of offsets, size and traffic. To bound the number of series,
+ * only 100 logs have their own; the others are summed under the label `_other`.
  */
 import type { LogId } from "../../../core/ids.ts";
 import type { Logs, LogState } from "../../../core/cluster/logs.ts";
@@ -35,6 +34,7 @@ const OF_LOGS: readonly (Omit<Metric, "read"> & {
   },
 ];
 
+/** Returns the metrics of the logs in group 0. */
 export function logMetrics(
   zero: () => Replica | undefined,
 ): readonly Metric[] {
@@ -78,7 +78,10 @@ export function logMetrics(
   ];
 }
 
-/** In the order of their creation; `default` is the first. */
+/**
+ * Returns the first `LOGS_MAX` logs in order of creation, starting with
+ * `default`.
+ */
 function firstOf(logs: Logs | undefined): LogState[] {
   const found: LogState[] = [];
   for (const id of logs?.ids() ?? []) {
@@ -100,7 +103,10 @@ function sizes(logs: Logs | undefined): Sample[] {
   return [...own, { labels: { log: OTHER }, value }];
 }
 
-/** `default` has its series from the start. */
+/**
+ * Returns the byte counts of each log in one direction. The `default` log has a
+ * series even before it has any traffic.
+ */
 function traffic(
   logs: Logs,
   bytes: BytesOfLogs,

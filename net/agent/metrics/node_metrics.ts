@@ -1,6 +1,6 @@
 /**
- * All that a node measures, for /metrics. Most values lie where they are used and
- * are read when they are scraped.
+ * Assembles all metrics that a node serves at /metrics. Most values are kept by
+ * the subsystem that produces them and are read at scrape time.
  */
 import type { MemberView } from "../../../core/swim/serf/events.ts";
 import type { GrpcServer } from "../../protocol/grpc/server.ts";
@@ -21,6 +21,7 @@ import type { StallWatch } from "../stall_watch.ts";
 import { processMetrics } from "./process_metrics.ts";
 import { raftMetrics } from "./raft_metrics.ts";
 
+/** The subsystems from which the metrics are read. */
 export interface MetricSources extends ConsumerSources, QueueSources {
   readonly dataDirectory: string;
   readonly stalls: StallWatch;
@@ -29,12 +30,13 @@ export interface MetricSources extends ConsumerSources, QueueSources {
   readonly disk: Pick<DiskWatch, "metrics">;
   readonly server: () => GrpcServer | undefined;
   readonly members: () => readonly MemberView[];
-  /** When the certificates end, by their use. */
+  /** Returns the expiry time of each certificate, keyed by its use. */
   readonly certificates: () => ReadonlyMap<string, number>;
 }
 
 const MEMBER_STATUSES = ["alive", "leaving", "left", "failed"] as const;
 
+/** Returns all metrics of a node. */
 export function nodeMetrics(sources: MetricSources): readonly Metric[] {
   const zero = () => sources.groups.zero;
   return [

@@ -1,6 +1,6 @@
 /**
- * This process and its machine: CPU, memory, files, disk, and how late its event
- * loop is.
+ * Metrics of the process and its machine: CPU, memory, file descriptors, disk
+ * space and event loop lag.
  */
 import process from "node:process";
 import v8 from "node:v8";
@@ -11,6 +11,7 @@ import type { Metric } from "../../telemetry/metrics.ts";
 import { VERSION } from "../../version.ts";
 import type { StallWatch } from "../stall_watch.ts";
 
+/** Returns the process metrics, and starts counting garbage collections. */
 export function processMetrics(
   { dataDirectory, stalls }: {
     readonly dataDirectory: string;
@@ -57,12 +58,12 @@ export function processMetrics(
     ),
     gauge(
       "process_max_fds",
-      "Limit of open files and connections.",
+      "Maximum number of open files and connections.",
       () => filesMax,
     ),
     gauge(
       "process_start_time_seconds",
-      "Start of the process, in Unix time.",
+      "Start time of the process, in Unix time.",
       () => startedS,
     ),
     gauge(
@@ -96,7 +97,10 @@ export function processMetrics(
   ];
 }
 
-/** By objects that nobody holds: the next collection takes the one there is. */
+/**
+ * Counts garbage collections by registering an unreachable object, and
+ * registering a new one each time it is finalized.
+ */
 function countCollections(): { readonly count: number } {
   const seen = { count: 0 };
   const registry = new FinalizationRegistry(() => {

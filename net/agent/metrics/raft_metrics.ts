@@ -1,11 +1,12 @@
 /**
- * Raft and the disk of each group, read from its replica, and what its leader
- * knows of the followers.
+ * Raft and storage metrics of each group, and the replication lag of its
+ * followers.
  */
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { FollowerStatus } from "../../../core/cluster/replica_status.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
 
+/** Maximum number of followers with metrics in each group. */
 const PEERS_MAX = 100;
 
 interface MetricOf<T> extends Omit<Metric, "read"> {
@@ -21,7 +22,7 @@ const OF_GROUPS: readonly MetricOf<Replica>[] = [
   },
   {
     name: "proglog_server_is_leader",
-    help: "1 if this node leads, else 0.",
+    help: "1 if this node is the leader, else 0.",
     type: "gauge",
     read: ({ isLeader }) => flag(isLeader),
   },
@@ -86,7 +87,7 @@ const OF_GROUPS: readonly MetricOf<Replica>[] = [
   },
   {
     name: "proglog_server_read_indexes_failed_total",
-    help: "Fresh reads that no leader confirmed.",
+    help: "Read barriers that no leader confirmed.",
     type: "counter",
     read: ({ facts }) => facts.measures.failedReads,
   },
@@ -128,7 +129,7 @@ const OF_GROUPS: readonly MetricOf<Replica>[] = [
   },
   {
     name: "proglog_server_appends_blocked",
-    help: "1 if this node refuses appends, else 0.",
+    help: "1 if this node rejects appends, else 0.",
     type: "gauge",
     read: ({ facts }) => flag(facts.appendBlocked !== ""),
   },
@@ -146,7 +147,7 @@ const OF_GROUPS: readonly MetricOf<Replica>[] = [
   },
 ];
 
-/** Known to the leader alone. */
+/** Per-follower metrics, which only the leader exports. */
 const OF_PEERS: readonly MetricOf<FollowerStatus>[] = [
   {
     name: "proglog_peer_lag_records",
@@ -174,6 +175,7 @@ const OF_PEERS: readonly MetricOf<FollowerStatus>[] = [
   },
 ];
 
+/** Returns the metrics of the given groups, labelled by group and peer. */
 export function raftMetrics(
   groups: () => Iterable<readonly [group: string, replica: Replica]>,
 ): readonly Metric[] {

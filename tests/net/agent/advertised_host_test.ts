@@ -1,4 +1,7 @@
-/** Which agents start with a certificate that does not name where they are. */
+/**
+ * Tests the start-up check that the server certificate covers the advertised
+ * host.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { checkAdvertisedHost } from "../../../net/agent/security_part.ts";
@@ -20,17 +23,18 @@ interface Row {
 
 const ROWS: readonly Row[] = [
   {
-    name: "an address that the certificate lacks",
+    name: "a joining node whose address is not in the certificate",
     options: { rpcAddress: AT, joinSeeds: JOINS },
     expect: "refuses",
   },
   {
-    name: "the first of several nodes",
+    name:
+      "a node with --bootstrap-expect whose address is not in the certificate",
     options: { rpcAddress: AT, bootstrapExpect: 3 },
     expect: "refuses",
   },
   {
-    name: "a name that the certificate has",
+    name: "an advertised name that is in the certificate",
     options: {
       rpcAddress: AT,
       advertiseRpcAddress: { host: "log1.example.net", port: 8400 },
@@ -39,7 +43,7 @@ const ROWS: readonly Row[] = [
     expect: "starts",
   },
   {
-    name: "a name that it lacks",
+    name: "an advertised name that is not in the certificate",
     options: {
       advertiseRpcAddress: { host: "log9.example.net", port: 8400 },
       joinSeeds: JOINS,
@@ -47,18 +51,18 @@ const ROWS: readonly Row[] = [
     expect: "refuses",
   },
   {
-    name: "a single node, whose clients may connect by a name",
+    name: "a single node whose address is not in the certificate",
     options: { rpcAddress: AT },
     expect: "warns",
   },
   {
-    name: "loopback, whatever the certificate has",
+    name: "a loopback address that is not in the certificate",
     options: { rpcAddress: { host: "127.0.0.7", port: 0 }, joinSeeds: JOINS },
     expect: "starts",
   },
 ];
 
-/** What it logs; throws as the check does. */
+/** Runs the check and returns its log output. */
 function check(directory: string, more: Partial<AgentOptions>): string {
   const lines: string[] = [];
   const write = (line: string) => lines.push(line);
@@ -95,7 +99,7 @@ for (const { name, options, expect } of ROWS) {
 
 const REFUSED = { rpcAddress: AT, joinSeeds: JOINS };
 
-Deno.test("checkAdvertisedHost() names the command after which the agent starts", () =>
+Deno.test("checkAdvertisedHost() suggests a command that fixes the certificate", () =>
   withFiles((directory) => {
     const command =
       `run \`CONFIG_DIR=${directory} proglog certs renew --host 10.0.0.1\``;
@@ -107,7 +111,7 @@ Deno.test("checkAdvertisedHost() names the command after which the agent starts"
     assert.equal(check(directory, REFUSED), "");
   }));
 
-Deno.test("checkAdvertisedHost() sends to the machine that has the authority's key", () =>
+Deno.test("checkAdvertisedHost() refers to the machine with the CA key if the key is not local", () =>
   withFiles((directory) => {
     Deno.removeSync(join(directory, "ca-key.pem"));
     assert.throws(
@@ -116,7 +120,7 @@ Deno.test("checkAdvertisedHost() sends to the machine that has the authority's k
     );
   }));
 
-Deno.test("checkAdvertisedHost() judges a certificate of another authority in the same way", () =>
+Deno.test("checkAdvertisedHost() also checks certificates from an external CA", () =>
   withFiles((directory) => {
     const issue = (...hosts: readonly string[]) => {
       const times = { notBeforeMs: 0, notAfterMs: 4e12 };
@@ -139,6 +143,6 @@ Deno.test("checkAdvertisedHost() judges a certificate of another authority in th
     issue("log1.example.net");
     assert.throws(
       () => check(directory, REFUSED),
-      /only log1.example.net. To repair it, have its authority issue one with the subject alternative name 10.0.0.1/,
+      /only log1.example.net. To repair it, have its CA issue one with the subject alternative name 10.0.0.1/,
     );
   }));

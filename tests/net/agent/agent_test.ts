@@ -1,6 +1,6 @@
 /**
- * A whole agent in this process, over loopback: what the simulator replaces
- * (ports, certificates, gRPC) is the product's own here.
+ * Tests a complete in-process agent over loopback, with the real sockets,
+ * certificates and gRPC server that the simulator replaces.
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -48,7 +48,7 @@ async function inDirectory(
   }
 }
 
-Deno.test("an agent with TLS serves who may, refuses who may not, and keeps its log over a restart", async () => {
+Deno.test("an agent with TLS enforces its ACL and keeps its records across a restart", async () => {
   await inDirectory(async (directory) => {
     initSecurityFiles({ directory });
     const options = agentOptions(directory, tlsSecurity(directory));
@@ -81,7 +81,7 @@ Deno.test("an agent with TLS serves who may, refuses who may not, and keeps its 
   });
 });
 
-Deno.test("an agent answers what operators ask of it", async () => {
+Deno.test("an agent serves administrative calls", async () => {
   await inDirectory(async (directory) => {
     const options = {
       ...agentOptions(directory, { kind: "insecure" }),
@@ -136,7 +136,7 @@ Deno.test("an agent answers what operators ask of it", async () => {
   });
 });
 
-Deno.test("an agent does not start on another's data directory, nor without TLS for all the world", async () => {
+Deno.test("an agent fails to start on a locked data directory, or without TLS on a public address", async () => {
   await inDirectory(async (directory) => {
     const options = agentOptions(directory, { kind: "insecure" });
     await withAgent(options, async () => {

@@ -1,4 +1,4 @@
-/** Logs that their first record makes, where an agent is configured so. */
+/** Tests --auto-create, which creates a log when it is first produced to. */
 import assert from "node:assert/strict";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import {
@@ -14,7 +14,7 @@ p, nobody, *, consume
 p, nobody, mine/*, create
 `;
 
-Deno.test("--auto-create makes a log for who may create it, and names the nearest for others", async () => {
+Deno.test("--auto-create creates a log for authorized callers and suggests a similar name to others", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_create_" });
   try {
     initSecurityFiles({ directory });
@@ -36,7 +36,7 @@ Deno.test("--auto-create makes a log for who may create it, and names the neares
       });
       const log = "mine/new";
       const one = ours.producer({ log });
-      // All wait for one creation, and none overtakes another.
+      // All sends wait for the same creation and keep their order.
       const sent = Array.from({ length: 50 }, (_, n) => one.send([`${n}`]));
       await one.close();
       const offsets = (await Promise.all(sent)).map(({ offset }) => offset);

@@ -1,4 +1,6 @@
-/** The choice of an agent's addresses, and its log while it joins. */
+/**
+ * Tests how an agent chooses its addresses and logs its progress while joining.
+ */
 import assert from "node:assert/strict";
 import { isIP } from "node:net";
 import { chooseAddresses } from "../../../net/agent/addresses/choose_addresses.ts";
@@ -16,7 +18,10 @@ const NAMES = {
   balancer: ["10.1.0.2", "10.1.0.3"],
   "log2.example.net": ["10.1.0.2"],
 };
-/** This machine has the address that ends in 2 on each of its networks. */
+/**
+ * Returns the fake machine's source address, which ends in 2 on each of its
+ * networks.
+ */
 const sourceAddress = (host) =>
   /^(10\.|fd00|fe80)/.test(host) ? host.replace(/\d+$/, "2") : undefined;
 

@@ -1,3 +1,5 @@
+// Tests how the disk monitor reacts to low free space.
+
 import assert from "node:assert/strict";
 import { statfsSync } from "node:fs";
 import {
@@ -7,10 +9,10 @@ import {
 import { createLogger } from "../../../net/telemetry/logger.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
-/** What a try costs those who write: see transfer_before_stop.ts. */
+/** How long one leadership transfer attempt blocks writes. */
 const TRY_MS = 2_000;
 
-Deno.test("DiskWatch does not hold writes up again and again for a voter that takes no lead", async () => {
+Deno.test("DiskWatch backs off after a leadership transfer times out", async () => {
   const time = new VirtualTime();
   let heldUpMs = 0;
   const replica: WatchedReplica = {
@@ -56,7 +58,7 @@ Deno.test("DiskWatch does not hold writes up again and again for a voter that ta
   assert.equal(heldUpMs, TRY_MS);
 });
 
-Deno.test("DiskWatch checks the free space early when much has been written", async () => {
+Deno.test("DiskWatch checks free space early after a large write", async () => {
   const time = new VirtualTime();
   const room = { refusal: undefined };
   const watch = new DiskWatch({

@@ -1,4 +1,4 @@
-/** Gossip as a part of an agent. */
+/** Tests the start and stop of the agent's gossip part. */
 import assert from "node:assert/strict";
 import type { AgentOptions } from "../../../net/agent/agent_config.ts";
 import { GossipPart } from "../../../net/agent/gossip_part.ts";
@@ -8,7 +8,7 @@ import { dnsResolver } from "../../../net/gossip/dns_resolver.ts";
 import { gossipListener } from "../../../net/gossip/socket_transport.ts";
 import { simLogger } from "../../sim/node/sim_logger.ts";
 
-Deno.test("members() of a GossipPart that has stopped are those it knew: open calls need them", async () => {
+Deno.test("GossipPart.members() returns the last known members after stop()", async () => {
   const directory = await Deno.makeTempDir();
   const options: Partial<AgentOptions> = {
     nodeName: "a",
@@ -39,7 +39,7 @@ Deno.test("members() of a GossipPart that has stopped are those it knew: open ca
   await Deno.remove(directory, { recursive: true });
 });
 
-Deno.test("a gossip key file that is not there ends the start: gossip would be plain", async () => {
+Deno.test("GossipPart.start() fails if the gossip key file is missing", async () => {
   const directory = Deno.makeTempDirSync();
   const options: Partial<AgentOptions> = {
     nodeName: "a",

@@ -1,3 +1,5 @@
+// Tests garbage collection triggered by growth in resident memory.
+
 import assert from "node:assert/strict";
 import {
   COLLECT_MS,
@@ -14,7 +16,10 @@ function newWatch() {
     residentBytes: () => process.bytes,
     collectInSteps: () => void (process.collections += 1),
   }, time);
-  /** The collections of the next look. */
+  /**
+   * Sets the resident size and returns the number of collections that it
+   * triggers.
+   */
   const look = (bytes: number) => {
     const before = process.collections;
     process.bytes = bytes;
@@ -25,23 +30,27 @@ function newWatch() {
   return { time, watch, look };
 }
 
-Deno.test("an agent that is large collects once for so much growth", () => {
+Deno.test("GrowthWatch collects once per growth step above the size threshold", () => {
   const { look } = newWatch();
   assert.equal(look(LARGE_BYTES - 1), 0);
   assert.equal(look(LARGE_BYTES), 1);
-  assert.equal(look(LARGE_BYTES + GROWTH_BYTES - 1), 0, "it hardly grows");
+  assert.equal(
+    look(LARGE_BYTES + GROWTH_BYTES - 1),
+    0,
+    "the growth is below one step",
+  );
   assert.equal(look(LARGE_BYTES + GROWTH_BYTES), 1);
   assert.equal(look(LARGE_BYTES + GROWTH_BYTES), 0);
 });
 
-Deno.test("what was given back may grow again, and is collected again", () => {
+Deno.test("GrowthWatch lowers its baseline when memory is released", () => {
   const { look } = newWatch();
   look(2 * LARGE_BYTES);
   assert.equal(look(LARGE_BYTES), 0);
   assert.equal(look(LARGE_BYTES + GROWTH_BYTES), 1);
 });
 
-Deno.test("an agent at rest is not looked at", () => {
+Deno.test("GrowthWatch leaves no timer when idle or stopped", () => {
   const { time, watch } = newWatch();
   watch.wake();
   time.advance(60_000);

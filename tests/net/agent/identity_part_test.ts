@@ -1,10 +1,12 @@
+// Tests the part that opens the data directory and loads the node's identity.
+
 import assert from "node:assert/strict";
 import { IdentityPart } from "../../../net/agent/identity_part.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 
-Deno.test("an agent logs which data directory it opens, and whether it is a new one", async () => {
+Deno.test("IdentityPart logs the data directory and whether it is new", async () => {
   const [disk, random] = [new MemoryDisk(), new SeededRandom(1)];
   const lines: string[] = [];
   const logger = createLogger({

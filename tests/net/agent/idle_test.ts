@@ -1,4 +1,4 @@
-/** How often an agent is woken that has nothing to do. */
+/** Tests how often periodic work wakes an idle agent. */
 import assert from "node:assert/strict";
 import { CoalescingScheduler } from "../../../core/coalescing_scheduler.ts";
 import { atWholeSeconds } from "../../../core/whole_second.ts";
@@ -9,7 +9,7 @@ import { VirtualTime } from "../../support/virtual_time.ts";
 
 const SECONDS = 60;
 
-Deno.test("the watches of an agent at rest wake it once a second, all together", async () => {
+Deno.test("the periodic checks of an idle agent share one wake-up per second", async () => {
   const time = new VirtualTime();
   let wakeCount = 0;
   const scheduler = new CoalescingScheduler(time, {
@@ -23,7 +23,7 @@ Deno.test("the watches of an agent at rest wake it once a second, all together",
   const host = { clock: time, scheduler, logger };
   const stalls = new StallWatch(host, () => []);
   await stalls.start();
-  // They do not begin at the same moment.
+  // Start the watchers at different times.
   const watches = [];
   for (let n = 0; n < 3; n++) {
     time.advance(130);

@@ -1,9 +1,11 @@
+// Tests the log lines written for Raft events.
+
 import assert from "node:assert/strict";
 import { term } from "../../../core/ids.ts";
 import { RaftEventLogger } from "../../../net/agent/raft_event_logger.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
 
-Deno.test("RaftEventLogger has one line for a node that stands again and again, with the reason", () => {
+Deno.test("RaftEventLogger logs repeated election attempts once, with the reason", () => {
   const lines: string[] = [];
   const write = (line: string) => lines.push(line.slice(24));
   const logger = createLogger({ level: "info", format: "text", write });
@@ -18,6 +20,6 @@ Deno.test("RaftEventLogger has one line for a node that stands again and again, 
   }
   assert.deepEqual(lines, [
     "info  leader changed leader=log1 leader_id=0a term=4\n",
-    'info  standing for election term=4 reason="no word of log1"\n',
+    'info  standing for election term=4 reason="no contact with log1"\n',
   ]);
 });

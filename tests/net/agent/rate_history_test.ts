@@ -1,3 +1,5 @@
+// Tests the periodic sampling of throughput and latency.
+
 import assert from "node:assert/strict";
 import { Histogram } from "../../../core/histogram.ts";
 import { CoalescingScheduler } from "../../../core/coalescing_scheduler.ts";
@@ -24,7 +26,7 @@ function newHistory(time: VirtualTime) {
   return { history, measures };
 }
 
-Deno.test("RateHistory has a sample for each ten seconds, of the past hour", async () => {
+Deno.test("RateHistory samples every ten seconds and keeps one hour", async () => {
   const time = new VirtualTime();
   const { history, measures } = newHistory(time);
   await history.start();
@@ -47,7 +49,7 @@ Deno.test("RateHistory has a sample for each ten seconds, of the past hour", asy
   assert.equal(time.timerCount, 0);
 });
 
-Deno.test("RateHistory does not wake an idle node more often", async () => {
+Deno.test("RateHistory adds no wake-ups to an idle node", async () => {
   const wakesOf = async (isSampled: boolean) => {
     const time = new VirtualTime();
     let wakes = 0;
@@ -58,7 +60,7 @@ Deno.test("RateHistory does not wake an idle node more often", async () => {
           callback();
         }),
     });
-    // As the disk watch and readiness do it.
+    // Simulate the other periodic checks, which run on whole seconds.
     const look = () => void timers.after(1_000 - time.wallMs() % 1_000, look);
     look();
     if (isSampled) {

@@ -1,4 +1,4 @@
-/** Which failures take a node out of service, on a simulated clock. */
+/** Tests which failures make a node unready, using a virtual clock. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import type { MemberView } from "../../../core/swim/serf/events.ts";
@@ -6,12 +6,12 @@ import { Readiness } from "../../../net/agent/readiness.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
-/** After this long gossip knows which nodes are gone. */
+/** A period long enough for gossip to detect failed nodes. */
 const GOSSIP_KNOWS_MS = 30_000;
 
 type Node = Awaited<ReturnType<typeof newNode>>;
 
-/** A node whose cluster and disk the test breaks. */
+/** Creates a fake node whose quorum and disk state the test controls. */
 function newNode() {
   const time = new VirtualTime();
   const lines: string[] = [];
@@ -90,7 +90,7 @@ function member(
   };
 }
 
-Deno.test("Readiness keeps a node with a full disk in service, and says that it is full", async () => {
+Deno.test("Readiness reports a full disk but keeps the node ready", async () => {
   await withNode(async (node) => {
     await node.readiness.start();
     await node.time.run(2_000);
@@ -103,13 +103,13 @@ Deno.test("Readiness keeps a node with a full disk in service, and says that it 
   });
 });
 
-Deno.test("Readiness keeps all nodes in service when the cluster has lost its quorum", async () => {
+Deno.test("Readiness keeps all nodes ready when the cluster loses its quorum", async () => {
   await withNode(async (node) => {
     await node.readiness.start();
     node.members = [member("a"), member("b"), member("c")];
     await node.time.run(2_000);
     node.loseQuorum();
-    // Gossip needs a while to see that one is gone; the other is as badly off.
+    // After a delay, gossip reports that b has failed and that c is stale too.
     await node.time.run(5_000);
     node.members = [
       member("a", node.tags),
@@ -124,7 +124,7 @@ Deno.test("Readiness keeps all nodes in service when the cluster has lost its qu
   });
 });
 
-Deno.test("Readiness takes a node out of service that is cut off while others serve, until it has caught up", async () => {
+Deno.test("Readiness marks a partitioned node unready until it catches up", async () => {
   await withNode(async (node) => {
     await node.readiness.start();
     node.members = [member("a"), member("b"), member("c")];
@@ -138,7 +138,7 @@ Deno.test("Readiness takes a node out of service that is cut off while others se
   });
 });
 
-Deno.test("Readiness holds a started node back until it has caught up, whatever the others do", async () => {
+Deno.test("Readiness keeps a newly started node unready until it catches up", async () => {
   await withNode(async (node) => {
     node.loseQuorum();
     await node.readiness.start();
@@ -150,7 +150,7 @@ Deno.test("Readiness holds a started node back until it has caught up, whatever 
   });
 });
 
-Deno.test("Readiness takes a fenced node out of service at once", async () => {
+Deno.test("Readiness marks a fenced node unready immediately", async () => {
   await withNode(async (node) => {
     await node.readiness.start();
     await node.time.run(2_000);

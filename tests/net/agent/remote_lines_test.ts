@@ -1,4 +1,4 @@
-/** How many log lines strangers can cause. */
+/** Tests the throttling of log lines that remote parties can trigger. */
 import assert from "node:assert/strict";
 import { RemoteLines } from "../../../net/agent/remote_lines.ts";
 import type { LogFields } from "../../../net/telemetry/logger.ts";
@@ -19,7 +19,7 @@ function setUp() {
   return { time, written, lines, refuse };
 }
 
-Deno.test("RemoteLines writes one line a minute for an address, and counts the others", () => {
+Deno.test("RemoteLines logs one line per minute for an address and counts the rest", () => {
   const { time, written, refuse } = setUp();
   for (let second = 0; second < 150; second++) {
     for (let n = 0; n < 4; n++) refuse(`10.0.0.1:${50_000 + 4 * second + n}`);
@@ -31,7 +31,7 @@ Deno.test("RemoteLines writes one line a minute for an address, and counts the o
   assert.equal(time.timerCount, 0);
 });
 
-Deno.test("RemoteLines writes at once what another address causes, and another message", () => {
+Deno.test("RemoteLines throttles each address and message separately", () => {
   const { written, lines, refuse } = setUp();
   refuse("10.0.0.1:1");
   refuse("[::1]:1");
@@ -39,7 +39,7 @@ Deno.test("RemoteLines writes at once what another address causes, and another m
   assert.deepEqual(written, ["refused", "refused", "denied"]);
 });
 
-Deno.test("RemoteLines writes 31 lines a minute at most, whoever causes them", () => {
+Deno.test("RemoteLines logs at most 31 lines per minute across all sources", () => {
   const { time, written, refuse } = setUp();
   const flood = () => {
     for (let n = 0; n < 5_000; n++) refuse(`10.1.${n >> 8}.${n & 255}:1`);
@@ -50,7 +50,7 @@ Deno.test("RemoteLines writes 31 lines a minute at most, whoever causes them", (
   assert.equal(written.at(-1), "refused +4968");
 });
 
-Deno.test("RemoteLines writes what it left out when it stops", () => {
+Deno.test("RemoteLines.stop() logs the number of suppressed lines", () => {
   const { time, written, lines, refuse } = setUp();
   for (let n = 0; n < 12; n++) refuse("10.0.0.1:1");
   lines.stop();

@@ -1,3 +1,5 @@
+// Tests the reloading of certificates and the ACL when their files change.
+
 import assert from "node:assert/strict";
 import { SecurityPart } from "../../../net/agent/security_part.ts";
 import { createHost } from "../../../net/agent/host.ts";
@@ -12,11 +14,14 @@ interface Running {
   readonly part: SecurityPart;
   readonly directory: string;
   readonly lines: readonly string[];
-  /** Looks at the files until a change has come to rest. */
+  /** Polls the files often enough for a change to be detected and applied. */
   look(): Promise<void>;
 }
 
-/** `validityDays` is that of the first certificates. */
+/**
+ * Runs a test against a started `SecurityPart` whose initial certificates are
+ * valid for `validityDays`.
+ */
 async function withSecurity(
   { validityDays }: { readonly validityDays: number },
   test: (running: Running) => Promise<void>,
@@ -53,10 +58,10 @@ async function withSecurity(
 const said = (lines: readonly string[], words: string) =>
   lines.filter((line) => line.includes(words)).length;
 
-Deno.test("a security part takes renewed certificates into use and tells who serves with them", async () => {
+Deno.test("SecurityPart reloads renewed certificates and notifies listeners", async () => {
   await withSecurity({ validityDays: 10 }, async (running) => {
     const { part, directory, lines, look } = running;
-    assert.equal(said(lines, "a certificate ends soon"), 2);
+    assert.equal(said(lines, "a certificate expires soon"), 2);
     const before = { server: part.tls?.cert, peer: part.peerTls?.cert };
     const shown: string[] = [];
     part.onRotation(({ cert }) => shown.push(cert));
@@ -65,11 +70,11 @@ Deno.test("a security part takes renewed certificates into use and tells who ser
     assert.notEqual(part.tls?.cert, before.server);
     assert.notEqual(part.peerTls?.cert, before.peer);
     assert.deepEqual(shown, [part.tls?.cert]);
-    assert.equal(said(lines, "took new certificates into use"), 2);
+    assert.equal(said(lines, "reloaded the certificates"), 2);
   });
 });
 
-Deno.test("a security part warns of an authority in a certificate file that has expired", async () => {
+Deno.test("SecurityPart warns about an expired CA in a certificate file", async () => {
   await withSecurity({ validityDays: 90 }, async (running) => {
     const { part, directory, lines, look } = running;
     const endedMs = Date.now() - 86_400_000;
@@ -84,14 +89,14 @@ Deno.test("a security part warns of an authority in a certificate file that has 
     const path = `${directory}/server.pem`;
     Deno.writeTextFileSync(path, certificatePem, { append: true });
     await look();
-    assert.equal(said(lines, "an authority in a certificate file has exp"), 1);
+    assert.equal(said(lines, "a CA in a certificate file has exp"), 1);
     assert.equal(said(lines, "CN=Issuing CA"), 1);
     assert.ok(part.certificates.get("server")! <= endedMs);
     assert.ok(part.endsMs! > Date.now());
   });
 });
 
-Deno.test("a security part keeps the old certificates where the new ones are broken", async () => {
+Deno.test("SecurityPart keeps the old certificates if the new ones are invalid", async () => {
   await withSecurity({ validityDays: 90 }, async (running) => {
     const { part, directory, lines, look } = running;
     const before = part.tls?.cert;
@@ -102,7 +107,7 @@ Deno.test("a security part keeps the old certificates where the new ones are bro
   });
 });
 
-Deno.test("a security part follows the policy file, keeps it where the new one is broken, and warns of patterns that a model takes literally", async () => {
+Deno.test("SecurityPart reloads a valid policy, ignores an invalid one, and warns about patterns compared literally", async () => {
   await withSecurity({ validityDays: 90 }, async (running) => {
     const { part, directory, lines, look } = running;
     const { generation } = part.guard;
@@ -111,7 +116,7 @@ Deno.test("a security part follows the policy file, keeps it where the new one i
     Deno.writeTextFileSync(policy, `${text}\np, nobody, default, produce\n`);
     await look();
     assert.equal(part.guard.generation, generation + 1);
-    assert.equal(said(lines, "took the new policy into use"), 1);
+    assert.equal(said(lines, "reloaded the policy"), 1);
     Deno.writeTextFileSync(policy, "p, nobody\n");
     await look();
     assert.equal(part.guard.generation, generation + 1);

@@ -1,3 +1,5 @@
+// Tests the output formats, levels and recent-line buffer of the logger.
+
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import {
@@ -17,7 +19,7 @@ function captured(level: LogLevel, format: LogFormat) {
   return { logger, lines };
 }
 
-Deno.test("createLogger() writes one JSON object a line", () => {
+Deno.test("createLogger() writes one JSON object per line", () => {
   const { logger, lines } = captured("info", "json");
   logger.with({ part: "raft" }).info("became leader", { term: 3 });
   assert.deepEqual(lines.map((line) => JSON.parse(line)), [{
@@ -30,7 +32,7 @@ Deno.test("createLogger() writes one JSON object a line", () => {
   assert.ok(lines[0]?.endsWith("}\n"));
 });
 
-Deno.test("createLogger() writes readable lines", () => {
+Deno.test("createLogger() writes text lines with quoted and escaped values", () => {
   const { logger, lines } = captured("debug", "text");
   logger.with({ part: "raft" }).warn("slow disk", {
     took_ms: 812,
@@ -43,14 +45,14 @@ Deno.test("createLogger() writes readable lines", () => {
   ]);
 });
 
-Deno.test("createLogger() shows in readable lines what is not seen, by its number", () => {
+Deno.test("createLogger() escapes control and invisible characters in text lines", () => {
   const { logger, lines } = captured("info", "text");
   logger.info("a\x1b[2J\u009b\u202eb", { name: "c\u2028\u202e\u{e0041}d" });
   assert.match(lines.join(""), /^[\x20-\x7e]+\n$/);
   assert.match(lines.join(""), /\\u\{202e\}b name=.*\\u\{202e\}/);
 });
 
-Deno.test("createLogger() drops what is below its level", () => {
+Deno.test("createLogger() drops lines below the configured level", () => {
   const { logger, lines } = captured("warn", "json");
   logger.debug("no");
   logger.info("no");
@@ -60,7 +62,7 @@ Deno.test("createLogger() drops what is below its level", () => {
   assert.equal(logger.isEnabled("error"), true);
 });
 
-Deno.test("createLogger() shows code, details and cause of an error", () => {
+Deno.test("createLogger() logs the code, details and cause of an error", () => {
   const { logger, lines } = captured("info", "json");
   const cause = new ProglogError("disk_full", "No space left");
   const error = new ProglogError("unavailable", "Cannot append", {
@@ -76,7 +78,7 @@ Deno.test("createLogger() shows code, details and cause of an error", () => {
   });
 });
 
-Deno.test("createLogger() says what happened and why in a readable line, with a stack for bugs only", () => {
+Deno.test("createLogger() includes a stack trace only for unexpected errors", () => {
   const { logger, lines } = captured("info", "text");
   const cause = new Error("ENOENT: no such file");
   const expected = new ProglogError("not_found", "Cannot read x", { cause });
@@ -87,12 +89,12 @@ Deno.test("createLogger() says what happened and why in a readable line, with a 
   assert.match(second, /TypeError.*at /);
 });
 
-Deno.test("a logger of level silent is enabled for nothing", () => {
+Deno.test("the silent level disables even errors", () => {
   const logger = createLogger({ level: "silent", format: "json" });
   assert.equal(logger.isEnabled("error"), false);
 });
 
-Deno.test("a logger changes its level for all that were made of it, and keeps its last lines at any", () => {
+Deno.test("a level change applies to child loggers, and recent lines are kept at any level", () => {
   const lines: string[] = [];
   const logger = createLogger({
     level: "error",

@@ -1,4 +1,4 @@
-/** What Prometheus reads, written out and looked at by its own tool. */
+/** Tests the Prometheus and OpenMetrics exposition formats. */
 import assert from "node:assert/strict";
 import { Histogram } from "../../../core/histogram.ts";
 import {
@@ -33,7 +33,7 @@ function filled(): Histogram {
   return histogram;
 }
 
-Deno.test("metricsText() writes counters and histograms as Prometheus reads them", () => {
+Deno.test("metricsText() writes counters and histograms in the Prometheus text format", () => {
   assert.equal(
     metricsText(METRICS, "text"),
     `# HELP proglog_tests_total A \\\\ and\\na "line".
@@ -52,14 +52,14 @@ proglog_test_seconds_count{path="loop"} 7
   );
 });
 
-Deno.test("metricsText() in OpenMetrics names the family without _total, and ends with EOF", () => {
+Deno.test("metricsText() omits _total from OpenMetrics family names and ends with EOF", () => {
   const text = metricsText(METRICS, "openmetrics");
   assert.match(text, /^# TYPE proglog_tests counter$/m);
   assert.match(text, /^proglog_tests_total\{.*\} 3$/m);
   assert.ok(text.endsWith("\n# EOF\n"));
 });
 
-Deno.test("formatFor() gives OpenMetrics only to who takes its version 1.0.0", () => {
+Deno.test("formatFor() chooses OpenMetrics only if the scraper accepts version 1.0.0", () => {
   const prometheus =
     "application/openmetrics-text;version=1.0.0,application/openmetrics-text;version=0.0.1;q=0.75,text/plain;version=0.0.4;q=0.5,*/*;q=0.1";
   assert.equal(formatFor(prometheus), "openmetrics");
@@ -67,7 +67,7 @@ Deno.test("formatFor() gives OpenMetrics only to who takes its version 1.0.0", (
   assert.equal(formatFor(""), "text");
 });
 
-Deno.test("Histogram bounds of seconds go from 0.1 ms to 6.6 s", () => {
+Deno.test("the buckets of a duration histogram range from 0.1 ms to 6.6 s", () => {
   const { bounds } = Histogram.ofSeconds();
   assert.deepEqual([bounds[0], bounds[3], bounds.at(-1)], [
     0.0001,

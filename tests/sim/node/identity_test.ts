@@ -97,7 +97,7 @@ for (const place of ["address", "name"] as const) {
     assert.equal(await write(world, "a"), "unavailable");
     assert.match(
       nodeOf(world, "a").replica?.facts.appendBlocked ?? "",
-      /the older cluster .* has its member/,
+      /the older cluster .* expects its member/,
     );
     const leader = ["b", "c"].find((name) =>
       nodeOf(world, name).replica?.isLeader

@@ -44,7 +44,7 @@ const TOLD: ReadonlySet<string> = new Set([
   "member leave",
   "member update",
   "stepped down",
-  "the members were not changed",
+  "membership change failed",
 ]);
 
 export class NodeWorld extends World<SimNode> implements SimNodeWatcher {

@@ -1,15 +1,16 @@
-/** What operators do with a cluster, over replicas that are made up. */
+/** Tests administrative cluster operations against a fake replica. */
 import assert from "node:assert/strict";
 import { transferLeader } from "../../../../net/agent/node_service.ts";
 import type { Host } from "../../../../net/agent/host.ts";
 import type { Replica } from "../../../../core/replica/replica.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 
-Deno.test("transferLeader() waits for a node that was just started before it stops the writes", async () => {
+Deno.test("transferLeader() waits to hear from a restarted node before it blocks writes", async () => {
   const time = new VirtualTime();
   const startedMs: number[] = [];
   const leadership = { leaderId: "a" };
-  // It was heard before its restart, and is again after 300 ms.
+  // The follower was last heard before its restart, and responds again at 300
+  // ms.
   const silentMs = () => {
     const nowMs = time.monotonicMs();
     return nowMs < 300 ? nowMs + 100 : nowMs - 300;

@@ -1,4 +1,7 @@
-/** Who keeps a node from serving, for how long, and how often that is told. */
+/**
+ * Tests how fencing reasons from several sources are combined, expired and
+ * logged.
+ */
 import assert from "node:assert/strict";
 import { FenceKeeper } from "../../../../net/agent/cluster/fence_keeper.ts";
 import type { FenceReason } from "../../../../core/replica/fence.ts";
@@ -22,7 +25,7 @@ function keeper() {
   return { made, time, states, lines };
 }
 
-Deno.test("FenceKeeper keeps the fence up until the last reason has gone, and tells it once", async () => {
+Deno.test("FenceKeeper fences the node until the last reason is gone, and logs it once", async () => {
   const { made, time, states, lines } = keeper();
   made.hold("gossip", HERE);
   made.hold("gossip", HERE);
@@ -33,12 +36,16 @@ Deno.test("FenceKeeper keeps the fence up until the last reason has gone, and te
   await time.run(1_500);
   made.hold("peer", THERE, 2_000);
   await time.run(1_500);
-  assert.equal(made.reason?.text, "seen by a peer", "it was seen again");
+  assert.equal(
+    made.reason?.text,
+    "seen by a peer",
+    "the second hold extended the fence",
+  );
   await time.run(1_000);
   assert.deepEqual(states, ["seen by gossip", "seen by a peer", undefined]);
   assert.deepEqual(lines, [
     "this node has stopped serving",
-    "this node serves again",
+    "this node has resumed serving",
   ]);
   made.stop();
 });

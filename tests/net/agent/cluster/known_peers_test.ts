@@ -1,4 +1,4 @@
-/** Gossip's addresses in the data directory: kept, believed when whole. */
+/** Tests the cache of gossip addresses in the data directory. */
 import assert from "node:assert/strict";
 import {
   KnownPeers,
@@ -24,7 +24,7 @@ function world() {
   return { disk, time, logged, open: () => new KnownPeers(host, "/data") };
 }
 
-Deno.test("KnownPeers keeps addresses over a restart, and forgets them only when told", async () => {
+Deno.test("KnownPeers keeps addresses across a restart until asked to forget them", async () => {
   const { disk, time, open } = world();
   const peers = open();
   peers.update(["10.0.0.2:8401", "no address"], "keep");
@@ -39,7 +39,7 @@ Deno.test("KnownPeers keeps addresses over a restart, and forgets them only when
   assert.deepEqual(open().addresses, ["10.0.0.3:8401"]);
 });
 
-Deno.test("KnownPeers does without a file that is damaged", async () => {
+Deno.test("KnownPeers ignores a corrupt file", async () => {
   const { disk, logged, open } = world();
   const peers = open();
   peers.update(["10.0.0.2:8401"], "keep");
@@ -49,6 +49,6 @@ Deno.test("KnownPeers does without a file that is damaged", async () => {
   disk.put(PATH, bytes);
   assert.deepEqual(open().addresses, []);
   assert.deepEqual(logged, [
-    "the addresses of gossip cannot be read, and are not used",
+    "ignoring the corrupt file of gossip peer addresses",
   ]);
 });

@@ -1,4 +1,4 @@
-/** What an agent that stops tells its replicas, and its operator. */
+/** Tests the leadership transfer at shutdown and its log output. */
 import assert from "node:assert/strict";
 import { nodeTags } from "../../../../core/cluster/node_view.ts";
 import { ProglogError } from "../../../../core/errors.ts";
@@ -44,7 +44,7 @@ async function stopWith(
   return logged;
 }
 
-Deno.test("leadershipTransferPart() asks none that is about to stop, too", async () => {
+Deno.test("leadershipTransferPart() avoids nodes that are also shutting down", async () => {
   const avoided: string[] = [];
   const logged = await stopWith((avoid) => {
     avoided.push(...avoid);
@@ -54,14 +54,14 @@ Deno.test("leadershipTransferPart() asks none that is about to stop, too", async
   assert.deepEqual(logged, ["transferred leadership"]);
 });
 
-Deno.test("leadershipTransferPart() tells when nobody took over, and not when nobody could", async () => {
+Deno.test("leadershipTransferPart() warns on a timeout, but not if there is no candidate", async () => {
   assert.deepEqual(await stopWith(() => Promise.resolve("timed_out")), [
-    "nobody took leadership over",
+    "leadership transfer timed out",
   ]);
   assert.deepEqual(await stopWith(() => Promise.resolve("nobody")), []);
 });
 
-Deno.test("leadershipTransferPart() lets an agent stop whose log has failed", async () => {
+Deno.test("leadershipTransferPart() ignores a replica that has failed", async () => {
   const failed = () =>
     Promise.reject(new ProglogError("unavailable", "The log has failed"));
   assert.deepEqual(await stopWith(failed), []);

@@ -1,4 +1,7 @@
-/** Membership that is looked after whatever happens, or ends the node. */
+/**
+ * Tests the error handling and removal counter of the membership reconciliation
+ * loop.
+ */
 import assert from "node:assert/strict";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { ProglogError } from "../../../../core/errors.ts";
@@ -18,7 +21,10 @@ const STATUS = {
   followers: [],
 };
 
-/** A leader of four voters, of which d has left and is silent. */
+/**
+ * The status of a leader of four voters, of which d has left and does not
+ * respond.
+ */
 const LEADS = {
   ...STATUS,
   role: "leader",
@@ -84,26 +90,30 @@ function newLoop() {
   return { time, logged, failures, world, loop };
 }
 
-Deno.test("ReconcileLoop tells once of what it cannot read, and goes on", async () => {
+Deno.test("ReconcileLoop logs a persistent error once and keeps running", async () => {
   const { time, logged, failures, world, loop } = newLoop();
   loop.start();
-  const told = ["cannot check the members now, will try again"];
+  const told = ["cannot reconcile membership, will retry"];
   world.error = new ProglogError("disk_failed", "Cannot read the log");
   await time.run(5_500);
   loop.wake();
-  assert.equal(world.askedCount, 6, "once a second, and when it is woken");
+  assert.equal(world.askedCount, 6, "one run per second, plus one for wake()");
   assert.deepEqual(logged, told);
   world.error = undefined;
   await time.run(1_000);
   assert.deepEqual(logged, told);
   world.error = new ProglogError("disk_failed", "Cannot read the log");
   await time.run(1_000);
-  assert.deepEqual(logged, [...told, ...told], "it was well in between");
+  assert.deepEqual(
+    logged,
+    [...told, ...told],
+    "the error is logged again after a successful run",
+  );
   assert.deepEqual(failures, []);
   loop.stop();
 });
 
-Deno.test("ReconcileLoop ends the node for a bug", async () => {
+Deno.test("ReconcileLoop stops the node on an unexpected error", async () => {
   const { time, failures, world, loop } = newLoop();
   loop.start();
   world.error = new TypeError("no function");
@@ -112,7 +122,7 @@ Deno.test("ReconcileLoop ends the node for a bug", async () => {
   loop.stop();
 });
 
-Deno.test("ReconcileLoop counts a member that stayed away and was removed, not one that was replaced", async () => {
+Deno.test("ReconcileLoop counts the removal of an absent member, but not of a replaced one", async () => {
   for (const isReplaced of [false, true]) {
     const { time, world, loop } = newLoop();
     const address = { host: "127.0.0.1", port: 8401 };

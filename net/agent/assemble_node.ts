@@ -19,7 +19,7 @@ import { IdentityPart } from "./identity_part.ts";
 import type { Part } from "./parts.ts";
 
 /** The part that serves client calls. */
-export interface RpcDoor extends Part {
+export interface RpcServerPart extends Part {
   /** The "host:port" address at which clients and peers reach this node. */
   readonly address: string;
   /** Notifies the part that a log has a new leader or has lost its leader. */
@@ -35,7 +35,7 @@ export interface NodeParts {
 }
 
 /** The dependencies that differ between a real agent and the simulator. */
-export interface NodeWorld<Rpc extends RpcDoor>
+export interface NodeEnvironment<Rpc extends RpcServerPart>
   extends Pick<ClusterPartOptions, "security" | "openLinks"> {
   readonly gossipNetwork: Pick<GossipEnvironment, "resolver" | "listen">;
   readonly openRpc: (parts: NodeParts) => Rpc;
@@ -44,39 +44,39 @@ export interface NodeWorld<Rpc extends RpcDoor>
 }
 
 /** An assembled node that has not been started. */
-export interface Node<Rpc extends RpcDoor> extends NodeParts {
+export interface Node<Rpc extends RpcServerPart> extends NodeParts {
   readonly rpc: Rpc;
   /** All parts, in start order. */
   readonly all: readonly Part[];
 }
 
 /** Creates the parts of a node and connects them, without starting them. */
-export function assembleNode<Rpc extends RpcDoor>(
+export function assembleNode<Rpc extends RpcServerPart>(
   options: AgentOptions,
   host: Host,
-  world: NodeWorld<Rpc>,
+  environment: NodeEnvironment<Rpc>,
 ): Node<Rpc> {
   const identity = new IdentityPart(options, host);
   const groups: GroupPart = new GroupPart({
     options,
     host,
     identity,
-    reserve: world.reserve,
-    ...(world.keptRoom && { keptRoom: world.keptRoom }),
-    network: raftNetwork({
+    reserve: environment.reserve,
+    ...(environment.keptRoom && { keptRoom: environment.keptRoom }),
+    network: createRaftNetwork({
       ...host,
       links: () => cluster.links,
       onDropped: (to) => groups.set.lost(to, "unreachable"),
-      onLost: () => host.events.lostHeartbeat(),
+      onLost: () => host.events.countLostHeartbeat(),
     }),
     members: () => gossip.members(),
     onChange: () => {
-      cluster.changed();
+      cluster.refresh();
       rpc.leaderChanged();
     },
   });
   const cluster: ClusterPart = new ClusterPart({
-    ...world,
+    ...environment,
     options,
     host,
     identity,
@@ -87,14 +87,14 @@ export function assembleNode<Rpc extends RpcDoor>(
   const gossip: GossipPart = new GossipPart({
     options,
     host,
-    network: world.gossipNetwork,
+    network: environment.gossipNetwork,
     tags: () => cluster.tags(),
-    missing: () => cluster.missing(),
+    missingAddresses: () => cluster.missingAddresses(),
     isWaiting: () => identity.clusterId === "",
-    onSeedsCalled: () => cluster.changed(),
+    onSeedRound: () => cluster.refresh(),
     onEvent: (event) => cluster.onGossip(event),
   });
-  const rpc = world.openRpc({ identity, groups, cluster, gossip });
+  const rpc = environment.openRpc({ identity, groups, cluster, gossip });
   const leadership = leadershipTransferPart({
     host,
     replicas: () => groups.set.all,
@@ -116,7 +116,7 @@ export function assembleNode<Rpc extends RpcDoor>(
  * Minimum interval between duplicates of one kind of message to one peer.
  * Acknowledgements can be very frequent.
  */
-const COPY_EVERY_MS = 100;
+const DUPLICATE_INTERVAL_MS = 100;
 /** Maximum number of send times that `DuplicateThrottle` remembers. */
 const KEYS_MAX = 1_024;
 
@@ -127,7 +127,7 @@ const KEYS_MAX = 1_024;
  * lane. A lost packet can block either lane, so messages that maintain
  * leadership are duplicated on the spare lane.
  */
-function raftNetwork(options: {
+function createRaftNetwork(options: {
   readonly links: () => Pick<PeerLinks, "send"> | undefined;
   readonly clock: Clock;
   /**
@@ -141,27 +141,27 @@ function raftNetwork(options: {
    */
   readonly onLost: () => void;
 }): ReplicaNetwork {
-  const copies = new Copies(options.clock);
+  const duplicates = new DuplicateThrottle(options.clock);
   return {
     send(message, attachment) {
-      const pieces = encodeMessage(message, attachment);
-      const lane = laneOf(message);
+      const chunks = encodeMessage(message, attachment);
+      const lane = chooseLane(message);
       const links = options.links();
-      const outcome = links?.send(message.to, pieces, lane);
+      const outcome = links?.send(message.to, chunks, lane);
       if (outcome === "dropped") {
         if (lane === "bulk") options.onDropped(message.to);
         else if (lane === "control") options.onLost();
-      } else if (copies.isDue(message)) {
-        links?.send(message.to, pieces, "spare");
+      } else if (duplicates.isDue(message)) {
+        links?.send(message.to, chunks, "spare");
       }
     },
-    sendBeside(to, pieces) {
-      options.links()?.send(to, pieces, "bulk");
+    sendBeside(to, chunks) {
+      options.links()?.send(to, chunks, "bulk");
     },
   };
 }
 
-function laneOf(message: Outgoing): Lane {
+function chooseLane(message: Outgoing): Lane {
   // Appends and snapshots share a lane so that they arrive in order.
   const isBulk = message.kind === "snapshot" ||
     (message.kind === "append" && message.way === "in_order");
@@ -173,7 +173,7 @@ function laneOf(message: Outgoing): Lane {
  * Decides which messages are duplicated on the spare lane. Raft tolerates
  * duplicates of any message.
  */
-class Copies {
+class DuplicateThrottle {
   readonly #clock: Clock;
   /** The time of the last duplicate, keyed by message kind, peer and group. */
   readonly #lastMs = new Map<string, number>();
@@ -193,7 +193,9 @@ class Copies {
       default: {
         const key = `${kind} ${to} ${group}`;
         const nowMs = this.#clock.monotonicMs();
-        if (nowMs - (this.#lastMs.get(key) ?? -Infinity) < COPY_EVERY_MS) {
+        if (
+          nowMs - (this.#lastMs.get(key) ?? -Infinity) < DUPLICATE_INTERVAL_MS
+        ) {
           return false;
         }
         if (this.#lastMs.size >= KEYS_MAX) this.#lastMs.clear();

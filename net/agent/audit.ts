@@ -22,9 +22,9 @@ import {
   toJson,
 } from "../rpc/protobuf.ts";
 import type { LogFields } from "../telemetry/logger.ts";
-import { WORDS } from "../telemetry/log_words.ts";
+import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Host } from "./host.ts";
-import { RemoteLines } from "./remote_lines.ts";
+import { ThrottledLogger } from "./throttled_logger.ts";
 import type { Scheduler } from "../../core/env.ts";
 
 const LINES_PER_SECOND = 10;
@@ -117,7 +117,7 @@ type AuditLine = LogFields & { readonly subject: string };
 export class Audit {
   readonly #host: Pick<Host, "logger" | "clock">;
   readonly #file: string | undefined;
-  readonly #denied: RemoteLines;
+  readonly #denied: ThrottledLogger;
   readonly #deniedInFile: LinesOfSubjects<AuditLine>;
   /** Acts that came to nothing: also of who may do nothing, as with a bad name. */
   readonly #failed: LinesOfSubjects<AuditLine>;
@@ -135,7 +135,7 @@ export class Audit {
       (line) => this.#write("denied", line),
     );
     this.#failed = new LinesOfSubjects(scheduler, (line) => this.#acted(line));
-    this.#denied = new RemoteLines(host);
+    this.#denied = new ThrottledLogger(host);
   }
 
   stop(): void {
@@ -157,9 +157,9 @@ export class Audit {
     const { code, message } = error;
     if (code !== "permission_denied" && code !== "unauthenticated") return;
     const { address } = call.peer;
-    this.#denied.add({
+    this.#denied.log({
       level: "warn",
-      message: WORDS.denied,
+      message: LOG_MESSAGES.denied,
       source: address,
       fields: { address, reason: message },
     });
@@ -193,7 +193,7 @@ export class Audit {
   }
 
   #acted(line: AuditLine): void {
-    this.#host.logger.info(WORDS.administered, line);
+    this.#host.logger.info(LOG_MESSAGES.adminCall, line);
     this.#write("act", line);
   }
 

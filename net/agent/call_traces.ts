@@ -67,7 +67,7 @@ export class CallTraces {
           endpoint: options.endpoint,
           reason,
         }),
-      onDropped: (count) => host.events.droppedSpans(count),
+      onDropped: (count) => host.events.countDroppedSpans(count),
     });
     this.#tracer = new Tracer({
       ...host,

@@ -27,7 +27,7 @@ import { KnownPeers } from "./cluster/known_peers.ts";
 import type { AgentOptions } from "./agent_config.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
-import { RemoteLines } from "./remote_lines.ts";
+import { ThrottledLogger } from "./throttled_logger.ts";
 
 /**
  * The file in the data directory that stores the keyring once keys have been
@@ -42,9 +42,9 @@ const REJOIN_INTERVAL_MS = 2_000;
  * The number of rejoin intervals between contacts with the seeds when no member
  * is missing.
  */
-const ALL_SEEDS_EVERY = 15;
+const SEED_ROUND_INTERVALS = 15;
 /** The same for a node that is not in a cluster yet, which retries sooner. */
-const ALL_SEEDS_WAITING_EVERY = 2;
+const SEED_ROUND_INTERVALS_WAITING = 2;
 
 /** The dependencies of a `GossipPart`. */
 export interface GossipPartOptions {
@@ -60,11 +60,11 @@ export interface GossipPartOptions {
    * Returns the RPC addresses of the Raft members that gossip does not report
    * as alive.
    */
-  readonly missing: () => readonly string[];
+  readonly missingAddresses: () => readonly string[];
   /** Reports whether the node is still waiting to join a cluster. */
   readonly isWaiting: () => boolean;
-  /** Called after each round of requests to the seeds. See `silentSeeds`. */
-  readonly onSeedsCalled?: () => void;
+  /** Called after each round of requests to the seeds. See `unresponsiveSeedCount`. */
+  readonly onSeedRound?: () => void;
   /** Called for each membership change, name conflict and notice. */
   readonly onEvent?: (event: GossipEvent) => void;
 }
@@ -72,24 +72,24 @@ export interface GossipPartOptions {
 /** Discovers other nodes and tracks whether they are alive. */
 export class GossipPart implements Part {
   readonly name = "gossip";
-  readonly #part: GossipPartOptions;
-  readonly #notices: RemoteLines;
+  readonly #options: GossipPartOptions;
+  readonly #throttledLogger: ThrottledLogger;
   readonly joinProgress: JoinProgress;
   #node: GossipNode | undefined;
   #keyring: Keyring | undefined;
-  #known: KnownPeers | undefined;
+  #knownPeers: KnownPeers | undefined;
   #cancelRejoin: () => void = () => undefined;
   #isStopping = false;
-  #silentSeeds: number | undefined;
+  #unresponsiveSeedCount: number | undefined;
   /**
    * The members at shutdown, which in-flight calls still need for forwarding.
    */
   #lastMembers: MemberView[] | undefined;
 
-  constructor(part: GossipPartOptions) {
-    this.#part = part;
-    this.#notices = new RemoteLines(part.host);
-    this.joinProgress = new JoinProgress(part.host);
+  constructor(options: GossipPartOptions) {
+    this.#options = options;
+    this.#throttledLogger = new ThrottledLogger(options.host);
+    this.joinProgress = new JoinProgress(options.host);
   }
 
   /** Returns each node under its current name. Works after `stop` too. */
@@ -101,8 +101,10 @@ export class GossipPart implements Part {
    * The number of seed addresses that did not respond in the last round, or
    * undefined until the first round has completed.
    */
-  get silentSeeds(): number | undefined {
-    return this.#part.options.joinSeeds.length === 0 ? 0 : this.#silentSeeds;
+  get unresponsiveSeedCount(): number | undefined {
+    return this.#options.options.joinSeeds.length === 0
+      ? 0
+      : this.#unresponsiveSeedCount;
   }
 
   /** The encryption keys, or undefined if gossip is not encrypted. */
@@ -132,8 +134,8 @@ export class GossipPart implements Part {
   }
 
   async start(): Promise<void> {
-    const { options, host, network, tags } = this.#part;
-    this.#keyring = this.#openKeys();
+    const { options, host, network, tags } = this.#options;
+    this.#keyring = this.#openKeyring();
     const cipher = this.#keyring;
     const node = new GossipNode(
       {
@@ -149,9 +151,9 @@ export class GossipPart implements Part {
         ...(cipher === undefined ? {} : { cipher, keys: cipher }),
       },
       { ...host, ...network },
-      (event) => this.#tell(event),
+      (event) => this.#handleEvent(event),
     );
-    this.#known = new KnownPeers(host, options.dataDirectory);
+    this.#knownPeers = new KnownPeers(host, options.dataDirectory);
     await node.start();
     this.#node = node;
     host.logger.info("gossiping", {
@@ -164,19 +166,19 @@ export class GossipPart implements Part {
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.#cancelRejoin();
-    await this.#known?.flush();
+    await this.#knownPeers?.flush();
     await this.#node?.leave();
     this.#lastMembers = this.members();
     await this.#node?.stop();
-    this.#notices.stop();
+    this.#throttledLogger.stop();
   }
 
   /**
    * Loads the stored keyring if keys were changed at run time, and otherwise
    * the configured key file.
    */
-  #openKeys(): Keyring | undefined {
-    const { options, host } = this.#part;
+  #openKeyring(): Keyring | undefined {
+    const { options, host } = this.#options;
     const { gossipKeyFile, dataDirectory } = options;
     if (gossipKeyFile === undefined) return undefined;
     const keyringFile = `${dataDirectory}/${KEYRING_FILE}`;
@@ -192,16 +194,16 @@ export class GossipPart implements Part {
   }
 
   #join(node: GossipNode): void {
-    const { options, host } = this.#part;
+    const { options, host } = this.#options;
     const { joinSeeds, joinTimeoutMs } = options;
-    if (joinSeeds.length === 0) return this.#look(node, 1);
-    this.#lookLater(node, 1);
+    if (joinSeeds.length === 0) return this.#rejoin(node, 1);
+    this.#scheduleRejoin(node, 1);
     const limit = joinTimeoutMs === undefined
       ? {}
       : { timeoutMs: joinTimeoutMs };
     const onRound = (round: SeedRound) => {
-      this.joinProgress.seedsCalled(round);
-      this.#called(round);
+      this.joinProgress.recordSeedRound(round);
+      this.#recordSeedRound(round);
     };
     node.join(this.#seeds(), { ...limit, onRound }).then((outcome) => {
       if (!outcome.ok && outcome.reason === "timed_out") {
@@ -228,62 +230,65 @@ export class GossipPart implements Part {
    * itself have been isolated, members may return at other addresses, and this
    * node may be the only one that knows their previous addresses.
    */
-  #look(node: GossipNode, round: number): void {
+  #rejoin(node: GossipNode, round: number): void {
     if (this.#isStopping) return;
-    const { options, missing, isWaiting } = this.#part;
-    const missed = missing();
-    const every = isWaiting() ? ALL_SEEDS_WAITING_EVERY : ALL_SEEDS_EVERY;
+    const { options, missingAddresses, isWaiting } = this.#options;
+    const missing = missingAddresses();
+    const seedInterval = isWaiting()
+      ? SEED_ROUND_INTERVALS_WAITING
+      : SEED_ROUND_INTERVALS;
     const isAlone = node.members().every(({ name, status }) =>
       name === options.nodeName || status !== "alive"
     );
     if (!isAlone) {
       this.joinProgress.checkReachable(
-        this.#part.tags()[TAG_RPC_ADDRESS] ?? "",
+        this.#options.tags()[TAG_RPC_ADDRESS] ?? "",
       );
     }
-    if (missed.length > 0 || isAlone) {
-      this.#call(node, [...this.#seeds(), ...this.#guesses(missed)]);
-    } else if (round % every === 0) {
-      this.#call(node, options.joinSeeds);
+    if (missing.length > 0 || isAlone) {
+      const guesses = this.#guessGossipAddresses(missing);
+      this.#contactSeeds(node, [...this.#seeds(), ...guesses]);
+    } else if (round % seedInterval === 0) {
+      this.#contactSeeds(node, options.joinSeeds);
     }
-    this.#lookLater(node, round + 1);
+    this.#scheduleRejoin(node, round + 1);
   }
 
-  #lookLater(node: GossipNode, round: number): void {
-    const { clock, scheduler } = this.#part.host;
+  #scheduleRejoin(node: GossipNode, round: number): void {
+    const { clock, scheduler } = this.#options.host;
     this.#cancelRejoin = scheduler.after(
       toWholeSecond(clock.wallMs(), REJOIN_INTERVAL_MS),
-      () => this.#look(node, round),
+      () => this.#rejoin(node, round),
     );
   }
 
-  #call(node: GossipNode, seeds: readonly string[]): void {
-    const { host } = this.#part;
-    const called = (round: SeedRound) => this.#called(round);
-    node.rejoin([...new Set(seeds)]).then(called).catch((cause) => {
+  #contactSeeds(node: GossipNode, seeds: readonly string[]): void {
+    const { host } = this.#options;
+    const record = (round: SeedRound) => this.#recordSeedRound(round);
+    node.rejoin([...new Set(seeds)]).then(record).catch((cause) => {
       if (!this.#isStopping) host.fail(cause);
     });
   }
 
-  #called({ failures }: SeedRound): void {
-    this.#silentSeeds = failures.length;
-    this.#part.onSeedsCalled?.();
+  #recordSeedRound({ failures }: SeedRound): void {
+    this.#unresponsiveSeedCount = failures.length;
+    this.#options.onSeedRound?.();
   }
 
   /** Returns the configured seeds and the stored addresses of known peers. */
   #seeds(): string[] {
-    const { joinSeeds } = this.#part.options;
-    return [...new Set([...joinSeeds, ...this.#known?.addresses ?? []])];
+    const { joinSeeds } = this.#options.options;
+    return [...new Set([...joinSeeds, ...this.#knownPeers?.addresses ?? []])];
   }
 
   /**
    * Guesses the gossip addresses of missing members by combining their hosts
    * with this node's gossip port.
    */
-  #guesses(missed: readonly string[]): string[] {
-    const { port } = this.#part.options.bindAddress;
+  #guessGossipAddresses(missing: readonly string[]): string[] {
+    const { port } = this.#options.options.bindAddress;
     if (port === 0) return [];
-    return missed.map((address) =>
+    return missing.map((address) =>
       formatEndpoint({ host: requireEndpoint(address).host, port })
     );
   }
@@ -292,26 +297,29 @@ export class GossipPart implements Part {
   #rememberPeers(): void {
     const node = this.#node;
     if (node === undefined || this.#isStopping) return;
-    const { options, missing } = this.#part;
+    const { options, missingAddresses } = this.#options;
     const members = node.members();
-    const ours = new Set(toNodeViews(members).map(({ name }) => name));
-    ours.delete(options.nodeName);
-    const isLate = ({ status }: MemberView) => status === "alive" ? 0 : 1;
-    const seen = members.filter(({ name }) => ours.has(name))
-      .sort((left, right) => isLate(left) - isLate(right))
+    const peerNames = new Set(toNodeViews(members).map(({ name }) => name));
+    peerNames.delete(options.nodeName);
+    const rank = ({ status }: MemberView) => status === "alive" ? 0 : 1;
+    const seen = members.filter(({ name }) => peerNames.has(name))
+      .sort((left, right) => rank(left) - rank(right))
       .map(formatEndpoint);
     if (seen.length === 0) return;
-    this.#known?.update(seen, missing().length > 0 ? "keep" : "forget");
+    this.#knownPeers?.update(
+      seen,
+      missingAddresses().length > 0 ? "keep" : "forget",
+    );
   }
 
   /**
    * Logs a name conflict. The line is throttled because a joining node repeats
    * its name every few seconds.
    */
-  #tellConflict(event: GossipEvent & { kind: "name_conflict" }): void {
+  #logNameConflict(event: GossipEvent & { kind: "name_conflict" }): void {
     const known = formatEndpoint(event.known);
     const claimed = formatEndpoint(event.claimed);
-    this.#notices.add({
+    this.#throttledLogger.log({
       level: "error",
       message: event.isOurs
         ? "another node uses this node's name: give one of them another --node-name"
@@ -321,16 +329,16 @@ export class GossipPart implements Part {
     });
   }
 
-  #notice(message: string): void {
-    this.#notices.add({ level: "warn", message, source: "" });
+  #logNotice(message: string): void {
+    this.#throttledLogger.log({ level: "warn", message, source: "" });
   }
 
-  #tell(event: GossipEvent): void {
-    if (event.kind === "notice") this.#notice(event.text);
-    else if (event.kind === "name_conflict") this.#tellConflict(event);
-    else logEvent(event, this.#part);
+  #handleEvent(event: GossipEvent): void {
+    if (event.kind === "notice") this.#logNotice(event.text);
+    else if (event.kind === "name_conflict") this.#logNameConflict(event);
+    else logEvent(event, this.#options);
     if (event.kind.startsWith("member_")) this.#rememberPeers();
-    this.#part.onEvent?.(event);
+    this.#options.onEvent?.(event);
   }
 }
 

@@ -24,12 +24,12 @@ export function homePage(
   if (path !== "/" || !["GET", "HEAD"].includes(method)) return undefined;
   const accept = headerOf({ headers }, "accept") ?? "";
   const page = accept.includes("text/html")
-    ? { type: "text/html", body: htmlPage(options) }
-    : { type: "text/plain", body: textPage(options) };
+    ? { type: "text/html", body: renderHtml(options) }
+    : { type: "text/plain", body: renderText(options) };
   return {
     bodyBytesMax: 0,
-    handle: (_, answer) => {
-      answerWhole(answer, {
+    handle: (_, response) => {
+      answerWhole(response, {
         status: 200,
         headers: [["content-type", `${page.type}; charset=utf-8`], [
           "vary",
@@ -50,33 +50,36 @@ interface Task {
   readonly commands: readonly string[];
 }
 
-function tasks({ address, security }: HomePageOptions): readonly Task[] {
-  const agent = security === "tls"
+function exampleTasks({ address, security }: HomePageOptions): readonly Task[] {
+  const connectionFlags = security === "tls"
     ? `--addr ${address}`
     : `--insecure --addr ${address}`;
   const stream = `http://${address}/v1/stream/hello`;
-  const first = security === "tls"
-    ? [`proglog produce ${agent} Hello`, `proglog consume ${agent}`]
+  const firstCommands = security === "tls"
+    ? [
+      `proglog produce ${connectionFlags} Hello`,
+      `proglog consume ${connectionFlags}`,
+    ]
     : [`curl -X PUT ${stream} -d 'Hello'`, `curl ${stream}`];
   return [
-    { title: "Write a record and read it:", commands: first },
+    { title: "Write a record and read it:", commands: firstCommands },
     {
       title: "Browse the cluster and its records:",
-      commands: [`proglog console ${agent}`],
+      commands: [`proglog console ${connectionFlags}`],
     },
     { title: "List all commands:", commands: ["proglog help"] },
   ];
 }
 
-function textPage(options: HomePageOptions): string {
-  const parts = tasks(options).map(({ title, commands }) =>
+function renderText(options: HomePageOptions): string {
+  const parts = exampleTasks(options).map(({ title, commands }) =>
     `${title}\n\n${commands.map((command) => `  ${command}\n`).join("")}`
   );
   return [`${ABOUT}\n`, ...parts].join("\n");
 }
 
-function htmlPage(options: HomePageOptions): string {
-  const parts = tasks(options).map(({ title, commands }) =>
+function renderHtml(options: HomePageOptions): string {
+  const parts = exampleTasks(options).map(({ title, commands }) =>
     `<p>${title}</p>\n<pre>${commands.join("\n")}</pre>\n`
   );
   return `<!doctype html>

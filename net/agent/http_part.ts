@@ -7,9 +7,9 @@ import { formatEndpoint } from "../../core/address.ts";
 import { isProglogError } from "../../core/errors.ts";
 import {
   CONTENT_TYPES,
-  formatFor,
+  formatMetrics,
   type Metric,
-  metricsText,
+  negotiateFormat,
 } from "../telemetry/metrics.ts";
 import {
   type HttpAnswer,
@@ -94,8 +94,8 @@ export class HttpPart implements Part {
   }
 
   #metrics(accept: string): HttpAnswer {
-    const format = formatFor(accept);
-    const body = metricsText(this.#part.metrics, format);
+    const format = negotiateFormat(accept);
+    const body = formatMetrics(this.#part.metrics, format);
     return { status: 200, type: CONTENT_TYPES[format], body };
   }
 }

@@ -22,7 +22,7 @@ export interface StatusSources {
    * The earliest expiry time of the node's certificates, or undefined without
    * TLS.
    */
-  readonly certificateEndsMs: number | undefined;
+  readonly certificateExpiryMs: number | undefined;
 }
 
 /** Returns the current status of this node and its replicas. */
@@ -41,7 +41,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     failedChecks: sources.checks.flatMap(({ name, problem }) =>
       problem === undefined ? [] : [{ name, problem }]
     ),
-    certificateEndsMs: sources.certificateEndsMs ?? 0,
+    certificateEndsMs: sources.certificateExpiryMs ?? 0,
     logs: [...groups.set.all].map((replica) => ({
       name: DEFAULT_LOG,
       ...replica.facts,

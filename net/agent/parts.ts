@@ -1,5 +1,7 @@
-// The lifecycle of an agent. An agent is an ordered list of parts, which start
-// in order and stop in reverse order.
+/**
+ * The lifecycle of an agent. An agent is an ordered list of parts, which start
+ * in order and stop in reverse order.
+ */
 
 /** A subsystem of an agent that can be started and stopped. */
 export interface Part {

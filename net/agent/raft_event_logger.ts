@@ -5,7 +5,7 @@
 import type { Configuration, NodeId } from "../../core/raft/configuration.ts";
 import { type RaftEvent, stepDownReason } from "../../core/raft/ready.ts";
 import type { Logger } from "../telemetry/logger.ts";
-import { WORDS } from "../telemetry/log_words.ts";
+import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 
 /**
  * Maximum number of sender and reason pairs for which ignored messages are
@@ -27,7 +27,7 @@ export class RaftEventLogger {
    */
   readonly #view: () => RaftView | undefined;
   #leaderId: NodeId | undefined;
-  #isStanding = false;
+  #isCampaigning = false;
   /** The number of ignored messages, keyed by reason and sender. */
   readonly #ignored = new Map<string, number>();
 
@@ -37,21 +37,21 @@ export class RaftEventLogger {
   }
 
   /** Logs an event at the level that suits its kind. */
-  tell(event: RaftEvent): void {
+  log(event: RaftEvent): void {
     const logger = this.#logger;
     switch (event.kind) {
       case "role_changed":
-        return this.#tellRole(event);
+        return this.#logRoleChange(event);
       case "leader_changed":
-        return this.#tellLeader(event.leaderId);
+        return this.#logLeaderChange(event.leaderId);
       case "stepped_down":
-        return logger.warn(WORDS.steppedDown, {
+        return logger.warn(LOG_MESSAGES.steppedDown, {
           reason: stepDownReason(event),
           term: this.#view()?.term,
         });
       case "configuration_changed":
-        return logger.info(WORDS.membersChanged, {
-          members: membersInWords(event.configuration),
+        return logger.info(LOG_MESSAGES.membersChanged, {
+          members: formatMembers(event.configuration),
         });
       case "truncated":
         return logger.info("truncated entries that were never committed", {
@@ -65,45 +65,45 @@ export class RaftEventLogger {
       case "transfer_failed":
         return logger.warn("leadership transfer failed", { to: event.to });
       case "message_ignored":
-        return this.#tellIgnored(event.from, event.reason);
+        return this.#logIgnoredMessage(event.from, event.reason);
       default:
-        return this.#tellMemory(event);
+        return this.#logEntryLoss(event);
     }
   }
 
-  #tellRole({ role, term }: RaftEvent & { kind: "role_changed" }): void {
+  #logRoleChange({ role, term }: RaftEvent & { kind: "role_changed" }): void {
     const isCandidate = role === "pre_candidate" || role === "candidate";
-    if (isCandidate && !this.#isStanding) {
-      this.#isStanding = true;
-      this.#logger.info(WORDS.standing, {
+    if (isCandidate && !this.#isCampaigning) {
+      this.#isCampaigning = true;
+      this.#logger.info(LOG_MESSAGES.campaigning, {
         term,
         reason: this.#leaderId === undefined
           ? "no leader"
-          : `no contact with ${this.#nameOf(this.#leaderId)}`,
+          : `no contact with ${this.#memberName(this.#leaderId)}`,
       });
     }
     const level = role === "leader" ? "info" : "debug";
     this.#logger[level]("role changed", { role, term });
   }
 
-  #tellLeader(leaderId: NodeId | undefined): void {
+  #logLeaderChange(leaderId: NodeId | undefined): void {
     const term = this.#view()?.term;
     if (leaderId === undefined) {
       return this.#logger.debug("no leader is known", { term });
     }
     this.#leaderId = leaderId;
-    this.#isStanding = false;
-    const leader = this.#nameOf(leaderId);
+    this.#isCampaigning = false;
+    const leader = this.#memberName(leaderId);
     const fields = { leader, leader_id: leaderId, term };
-    this.#logger.info(WORDS.leaderChanged, fields);
+    this.#logger.info(LOG_MESSAGES.leaderChanged, fields);
   }
 
-  #nameOf(id: NodeId): string {
+  #memberName(id: NodeId): string {
     const members = this.#view()?.configuration.members ?? [];
     return members.find((member) => member.id === id)?.name ?? id;
   }
 
-  #tellMemory(event: RaftEvent): void {
+  #logEntryLoss(event: RaftEvent): void {
     const logger = this.#logger;
     switch (event.kind) {
       case "forgot":
@@ -131,7 +131,7 @@ export class RaftEventLogger {
    * Logs the 1st, 10th, 100th, ... ignored message of a sender, so that no peer
    * can flood the log.
    */
-  #tellIgnored(from: NodeId, reason: string): void {
+  #logIgnoredMessage(from: NodeId, reason: string): void {
     const key = `${reason} ${from}`;
     if (!this.#ignored.has(key) && this.#ignored.size >= SENDERS_MAX) {
       this.#ignored.clear();
@@ -141,16 +141,19 @@ export class RaftEventLogger {
     if (!Number.isInteger(Math.log10(count))) return;
     // A joining node receives messages from peers before it learns that they
     // are members.
-    const isUsual = reason === "unknown_member" && count === 1;
-    this.#logger[isUsual ? "debug" : "warn"]("ignored a message from a peer", {
-      node_id: from.slice(0, 64),
-      reason,
-      count,
-    });
+    const isExpected = reason === "unknown_member" && count === 1;
+    this.#logger[isExpected ? "debug" : "warn"](
+      "ignored a message from a peer",
+      {
+        node_id: from.slice(0, 64),
+        reason,
+        count,
+      },
+    );
   }
 }
 
-function membersInWords({ members }: Configuration): string {
+function formatMembers({ members }: Configuration): string {
   return members.map(({ name, role }) =>
     role === "voter" ? name : `${name} (learner)`
   ).join(", ");

@@ -26,7 +26,7 @@ export class RateHistory implements Part {
   readonly name = "rate history";
   readonly #options: RateHistoryOptions;
   readonly #samples: RateSample[] = [];
-  #before: Counters | undefined;
+  #previous: Counters | undefined;
   #cancel: () => void = () => undefined;
 
   constructor(options: RateHistoryOptions) {
@@ -39,7 +39,7 @@ export class RateHistory implements Part {
   }
 
   start(): Promise<void> {
-    this.#sampleLater();
+    this.#scheduleSample();
     return Promise.resolve();
   }
 
@@ -53,24 +53,24 @@ export class RateHistory implements Part {
    * Other periodic work wakes the process at that time anyway, and samples from
    * different nodes line up so that they can be summed.
    */
-  #sampleLater(): void {
+  #scheduleSample(): void {
     const { clock, scheduler } = this.#options;
     const delayMs = SAMPLE_INTERVAL_MS - clock.wallMs() % SAMPLE_INTERVAL_MS;
     this.#cancel = scheduler.after(delayMs, () => {
       this.#sample();
-      this.#sampleLater();
+      this.#scheduleSample();
     });
   }
 
   #sample(): void {
     const measures = this.#options.measures();
     if (measures === undefined) return;
-    const now = countersOf(measures, this.#options.clock.wallMs());
-    if (this.#before !== undefined) {
-      this.#samples.push(sampleBetween(this.#before, now));
+    const now = snapshotCounters(measures, this.#options.clock.wallMs());
+    if (this.#previous !== undefined) {
+      this.#samples.push(sampleBetween(this.#previous, now));
       if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
     }
-    this.#before = now;
+    this.#previous = now;
   }
 }
 
@@ -80,14 +80,14 @@ interface Counters {
   readonly records: number;
   readonly writtenBytes: number;
   readonly readBytes: number;
-  readonly commits: Counted;
-  readonly syncs: Counted;
+  readonly commits: HistogramSnapshot;
+  readonly syncs: HistogramSnapshot;
 }
 
-type Counted = Pick<Histogram, "bounds" | "counts">;
+type HistogramSnapshot = Pick<Histogram, "bounds" | "counts">;
 
-function countersOf(measures: LogMeasures, timeMs: number): Counters {
-  const copyOf = ({ bounds, counts }: Histogram) => ({
+function snapshotCounters(measures: LogMeasures, timeMs: number): Counters {
+  const snapshot = ({ bounds, counts }: Histogram) => ({
     bounds,
     counts: [...counts],
   });
@@ -96,14 +96,14 @@ function countersOf(measures: LogMeasures, timeMs: number): Counters {
     records: measures.batchRecords.sum,
     writtenBytes: measures.writtenBytes,
     readBytes: measures.readBytes,
-    commits: copyOf(measures.commitSeconds),
-    syncs: copyOf(measures.syncSeconds),
+    commits: snapshot(measures.commitSeconds),
+    syncs: snapshot(measures.syncSeconds),
   };
 }
 
 function sampleBetween(before: Counters, now: Counters): RateSample {
-  const commits = timesBetween(before.commits, now.commits);
-  const syncs = timesBetween(before.syncs, now.syncs);
+  const commits = latencyBetween(before.commits, now.commits);
+  const syncs = latencyBetween(before.syncs, now.syncs);
   return {
     timeMs: now.timeMs,
     intervalMs: Math.max(1, now.timeMs - before.timeMs),
@@ -121,9 +121,14 @@ function sampleBetween(before: Counters, now: Counters): RateSample {
  * Returns the latency percentiles of the observations made between two
  * snapshots of a histogram.
  */
-function timesBetween(before: Counted, { bounds, counts }: Counted) {
-  const more = counts.map((count, at) => count - (before.counts[at] ?? 0));
-  const ms = (part: number) =>
-    (quantile({ bounds, counts: more }, part) ?? 0) * 1_000;
-  return { p50Ms: ms(0.5), p99Ms: ms(0.99) };
+function latencyBetween(
+  before: HistogramSnapshot,
+  { bounds, counts }: HistogramSnapshot,
+) {
+  const deltas = counts.map((count, index) =>
+    count - (before.counts[index] ?? 0)
+  );
+  const quantileMs = (fraction: number) =>
+    (quantile({ bounds, counts: deltas }, fraction) ?? 0) * 1_000;
+  return { p50Ms: quantileMs(0.5), p99Ms: quantileMs(0.99) };
 }

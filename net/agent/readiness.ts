@@ -15,7 +15,7 @@ import type { Tags } from "../../core/swim/wire/tags.ts";
 import { toWholeSecond } from "../../core/whole_second.ts";
 import type { RecordGap } from "../../core/replica/missing_records.ts";
 import type { Replica } from "../../core/replica/replica.ts";
-import { WORDS } from "../telemetry/log_words.ts";
+import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 
@@ -25,7 +25,7 @@ const INTERVAL_MS = 1_000;
  * Minimum time between probe reads. A probe contacts a majority, so every
  * second run skips it.
  */
-const FRESH_MS = 1_500;
+const PROBE_INTERVAL_MS = 1_500;
 /** The node is stale if no probe read has succeeded for this long. */
 const STALE_MS = 3_000;
 /** The time that gossip can take to detect failed nodes. */
@@ -39,7 +39,7 @@ export interface Check {
   /** The reason for the failure, or undefined if the check passes. */
   readonly problem: string | undefined;
   /** Whether a failure of this check makes the node unready. */
-  readonly isDecisive: boolean;
+  readonly affectsReadiness: boolean;
 }
 
 /** The subset of `Replica` that the checks use. */
@@ -56,16 +56,16 @@ export interface ReadinessOptions {
   readonly nodeName: string;
   readonly replica: () => CheckedReplica | undefined;
   /** Returns the reason why this node is not in a cluster yet, if any. */
-  readonly waitsBecause: () => string | undefined;
+  readonly waitReason: () => string | undefined;
   /** Returns the nodes known to gossip. */
   readonly members: () => readonly MemberView[];
   /** Advertises through gossip whether this node is stale. */
-  readonly tell: (tags: Tags) => void;
+  readonly advertise: (tags: Tags) => void;
   /**
    * Returns the earliest expiry time of the node's certificates, or undefined
    * without TLS.
    */
-  readonly certificateEndsMs: () => number | undefined;
+  readonly certificateExpiryMs: () => number | undefined;
   /** Reports whether an operator has drained this node. */
   readonly isDraining: () => boolean;
   readonly onChange: (isReady: boolean) => void;
@@ -76,12 +76,12 @@ export class Readiness implements Part {
   readonly name = "readiness";
   readonly #options: ReadinessOptions;
   #phase: "starting" | "running" | "stopping" = "starting";
-  #freshMs = -Infinity;
+  #lastProbeMs = -Infinity;
   #isReady = false;
   /** The most recently logged summary of failing checks. */
-  #told = "";
-  #isStaleTold = false;
-  #isReading = false;
+  #loggedSummary = "";
+  #isStaleAdvertised = false;
+  #isProbing = false;
   #cancelTimer: () => void = () => undefined;
 
   constructor(options: ReadinessOptions) {
@@ -90,14 +90,14 @@ export class Readiness implements Part {
 
   start(): Promise<void> {
     this.#phase = "running";
-    this.look();
+    this.update();
     return Promise.resolve();
   }
 
   stop(): Promise<void> {
     this.#phase = "stopping";
     this.#cancelTimer();
-    this.#tell();
+    this.#publish();
     return Promise.resolve();
   }
 
@@ -105,27 +105,30 @@ export class Readiness implements Part {
   get checks(): readonly Check[] {
     const replica = this.#options.replica();
     if (replica === undefined) {
-      return [decisive("started", "the log is not open")];
+      return [requiredCheck("started", "the log is not open")];
     }
     const { appendBlocked, gap } = replica.facts;
     return [
-      decisive("started", this.#phase === "starting" ? "not yet" : undefined),
-      decisive("not_draining", this.#drainReason()),
-      decisive("not_fenced", replica.fenced?.message),
-      reported("disk_writable", appendBlocked || undefined),
-      reported("records_complete", gap && describeGap(gap)),
-      reported(
+      requiredCheck(
+        "started",
+        this.#phase === "starting" ? "not yet" : undefined,
+      ),
+      requiredCheck("not_draining", this.#drainReason()),
+      requiredCheck("not_fenced", replica.fenced?.message),
+      advisoryCheck("disk_writable", appendBlocked || undefined),
+      advisoryCheck("records_complete", gap && describeGap(gap)),
+      advisoryCheck(
         "leader_known",
         replica.leadership.leaderId === undefined
-          ? this.#leaderless()
+          ? this.#noLeaderReason()
           : undefined,
       ),
       {
         name: "caught_up",
         problem: this.#staleness(),
-        isDecisive: this.#isWorseThanOthers,
+        affectsReadiness: this.#isBehindPeers,
       },
-      decisive("certificate_valid", this.#certificateProblem()),
+      requiredCheck("certificate_valid", this.#certificateProblem()),
     ];
   }
 
@@ -135,21 +138,21 @@ export class Readiness implements Part {
   }
 
   /** Runs the checks now and schedules the next run. */
-  look(): void {
+  update(): void {
     if (this.#phase !== "running") return;
     this.#cancelTimer();
     const { clock, scheduler } = this.#options.host;
     this.#cancelTimer = scheduler.after(
       toWholeSecond(clock.wallMs(), INTERVAL_MS),
-      () => this.look(),
+      () => this.update(),
     );
-    this.#tell();
-    this.#read().catch((cause) => this.#options.host.fail(cause));
+    this.#publish();
+    this.#probe().catch((cause) => this.#options.host.fail(cause));
   }
 
-  #tell(): void {
+  #publish(): void {
     this.#log();
-    this.#gossip();
+    this.#advertiseStaleness();
     if (this.isReady === this.#isReady) return;
     this.#isReady = !this.#isReady;
     this.#options.onChange(this.#isReady);
@@ -159,52 +162,55 @@ export class Readiness implements Part {
   #log(): void {
     const { checks } = this;
     const failed = checks.filter(({ problem }) => problem !== undefined);
-    const word = isReady(checks) ? WORDS.checksFail : WORDS.notReady;
+    const message = isReady(checks)
+      ? LOG_MESSAGES.checksFailing
+      : LOG_MESSAGES.notReady;
     const names = failed.map(({ name }) => name).join(", ");
-    const told = failed.length === 0 ? "" : `${word}: ${names}`;
-    if (told === this.#told) return;
-    this.#told = told;
+    const summary = failed.length === 0 ? "" : `${message}: ${names}`;
+    if (summary === this.#loggedSummary) return;
+    this.#loggedSummary = summary;
     const { logger } = this.#options.host;
-    if (failed.length === 0) return logger.info(WORDS.ready);
+    if (failed.length === 0) return logger.info(LOG_MESSAGES.ready);
     const problem = failed.map(({ name, problem }) => `${name}: ${problem}`);
-    logger.info(word, { problem: problem.join("; ") });
+    logger.info(message, { problem: problem.join("; ") });
   }
 
   /**
    * Advertises whether this node is stale, so that other nodes can compare
    * themselves with it.
    */
-  #gossip(): void {
+  #advertiseStaleness(): void {
     const isStale = this.#staleness() !== undefined;
-    if (isStale === this.#isStaleTold) return;
-    this.#isStaleTold = isStale;
-    this.#options.tell(isStale ? { [TAG_STALE]: "1" } : {});
+    if (isStale === this.#isStaleAdvertised) return;
+    this.#isStaleAdvertised = isStale;
+    this.#options.advertise(isStale ? { [TAG_STALE]: "1" } : {});
   }
 
   /**
    * Performs a linearizable read barrier to verify that this node is up to
    * date.
    */
-  async #read(): Promise<void> {
+  async #probe(): Promise<void> {
     const replica = this.#options.replica();
-    if (replica === undefined || this.#isReading) return;
-    const freshForMs = this.#options.host.clock.monotonicMs() - this.#freshMs;
-    if (freshForMs < FRESH_MS) return;
-    this.#isReading = true;
+    if (replica === undefined || this.#isProbing) return;
+    const sinceProbeMs = this.#options.host.clock.monotonicMs() -
+      this.#lastProbeMs;
+    if (sinceProbeMs < PROBE_INTERVAL_MS) return;
+    this.#isProbing = true;
     try {
       await replica.readBarrier("linearizable");
-      this.#freshMs = this.#options.host.clock.monotonicMs();
-      this.#tell();
+      this.#lastProbeMs = this.#options.host.clock.monotonicMs();
+      this.#publish();
     } catch (error) {
       // The failure shows up as growing staleness.
       if (!isProglogError(error)) throw error;
     } finally {
-      this.#isReading = false;
+      this.#isProbing = false;
     }
   }
 
-  #leaderless(): string {
-    const reason = this.#options.waitsBecause();
+  #noLeaderReason(): string {
+    const reason = this.#options.waitReason();
     return reason === undefined ? "no leader" : `in no cluster: ${reason}`;
   }
 
@@ -219,9 +225,10 @@ export class Readiness implements Part {
    * Whether staleness should make this node unready: either it has not caught
    * up since it started, or another live node is not stale.
    */
-  get #isWorseThanOthers(): boolean {
-    if (this.#freshMs === -Infinity) return true;
-    const staleForMs = this.#options.host.clock.monotonicMs() - this.#freshMs;
+  get #isBehindPeers(): boolean {
+    if (this.#lastProbeMs === -Infinity) return true;
+    const staleForMs = this.#options.host.clock.monotonicMs() -
+      this.#lastProbeMs;
     return staleForMs > GOSSIP_SETTLED_MS &&
       this.#options.members().some(({ name, status, tags }) =>
         name !== this.#options.nodeName && status === "alive" &&
@@ -230,26 +237,26 @@ export class Readiness implements Part {
   }
 
   #staleness(): string | undefined {
-    const forMs = this.#options.host.clock.monotonicMs() - this.#freshMs;
+    const forMs = this.#options.host.clock.monotonicMs() - this.#lastProbeMs;
     if (forMs <= STALE_MS) return undefined;
-    return this.#freshMs === -Infinity
+    return this.#lastProbeMs === -Infinity
       ? "no linearizable read has succeeded yet"
       : `no linearizable read has succeeded for ${Math.round(forMs / 1_000)} s`;
   }
 
   #certificateProblem(): string | undefined {
-    const { host, certificateEndsMs } = this.#options;
-    const endsMs = certificateEndsMs();
-    return endsMs === undefined || endsMs > host.clock.wallMs()
+    const { host, certificateExpiryMs } = this.#options;
+    const expiryMs = certificateExpiryMs();
+    return expiryMs === undefined || expiryMs > host.clock.wallMs()
       ? undefined
-      : `the certificate expired at ${new Date(endsMs).toISOString()}`;
+      : `the certificate expired at ${new Date(expiryMs).toISOString()}`;
   }
 }
 
 /** Reports whether all checks that affect readiness pass. */
 export function isReady(checks: readonly Check[]): boolean {
-  return checks.every(({ problem, isDecisive }) =>
-    problem === undefined || !isDecisive
+  return checks.every(({ problem, affectsReadiness }) =>
+    problem === undefined || !affectsReadiness
   );
 }
 
@@ -259,10 +266,10 @@ function describeGap({ log, fromOffset, endOffset }: RecordGap): string {
   } of log "${log}" are not on this node`;
 }
 
-function decisive(name: string, problem: string | undefined): Check {
-  return { name, problem, isDecisive: true };
+function requiredCheck(name: string, problem: string | undefined): Check {
+  return { name, problem, affectsReadiness: true };
 }
 
-function reported(name: string, problem: string | undefined): Check {
-  return { name, problem, isDecisive: false };
+function advisoryCheck(name: string, problem: string | undefined): Check {
+  return { name, problem, affectsReadiness: false };
 }

@@ -51,9 +51,9 @@ export class SecurityPart implements Part {
    * The earliest expiry time in each certificate chain, including its CAs. The
    * map is empty without TLS.
    */
-  readonly certificates = new Map<CertificateUse, number>();
-  readonly #ends = new Map<CertificateUse, number>();
-  readonly #onRotation: ((material: TlsMaterial) => void)[] = [];
+  readonly chainExpiries = new Map<CertificateUse, number>();
+  readonly #leafExpiries = new Map<CertificateUse, number>();
+  readonly #rotationListeners: ((material: TlsMaterial) => void)[] = [];
   #guard: Guard = openGuard();
   #tokens: TokenBook | undefined;
   #tls: TlsMaterial | undefined;
@@ -81,9 +81,9 @@ export class SecurityPart implements Part {
    * TLS. CA certificates are ignored, because peers may trust the leaf through
    * another chain.
    */
-  get endsMs(): number | undefined {
-    const ends = [...this.#ends.values()];
-    return ends.length === 0 ? undefined : Math.min(...ends);
+  get expiryMs(): number | undefined {
+    const expiries = [...this.#leafExpiries.values()];
+    return expiries.length === 0 ? undefined : Math.min(...expiries);
   }
 
   /**
@@ -103,21 +103,21 @@ export class SecurityPart implements Part {
    * Registers a listener that is called with the new server certificate after
    * each reload.
    */
-  onRotation(take: (material: TlsMaterial) => void): void {
-    this.#onRotation.push(take);
+  onRotation(listener: (material: TlsMaterial) => void): void {
+    this.#rotationListeners.push(listener);
   }
 
   async start(): Promise<void> {
     const { security } = this.#options;
     if (security.kind === "insecure") return this.#startInsecure();
-    this.#tls = this.#read(security.server, "server");
+    this.#tls = this.#readCertificate(security.server, "server");
     checkAdvertisedHost(this.#options, this.#tls, this.#host.logger);
-    const peer = this.#read(security.peer, "peer");
+    const peer = this.#readCertificate(security.peer, "peer");
     const trusted = this.#trustedConnections(peer.ca);
     this.#peerTls = { ...peer, trusted };
     this.#watchCertificate(security.server, "server", (material) => {
       this.#tls = material;
-      for (const take of this.#onRotation) take(material);
+      for (const listener of this.#rotationListeners) listener(material);
     });
     this.#watchCertificate(security.peer, "peer", (material) => {
       this.#peerTls = { ...material, trusted };
@@ -136,11 +136,11 @@ export class SecurityPart implements Part {
     this.#watches.push(tokens.watch({
       path,
       scheduler: atWholeSeconds(this.#host),
-      report: (change) => this.#tellTokens(path, change),
+      report: (change) => this.#logTokenChange(path, change),
     }));
   }
 
-  #tellTokens(file: string, change: TokenChange): void {
+  #logTokenChange(file: string, change: TokenChange): void {
     const { logger } = this.#host;
     switch (change.kind) {
       case "taken":
@@ -198,14 +198,17 @@ export class SecurityPart implements Part {
     );
   }
 
-  #read(files: CertificateFiles, use: CertificateUse): CertificateMaterial {
+  #readCertificate(
+    files: CertificateFiles,
+    use: CertificateUse,
+  ): CertificateMaterial {
     const nowMs = this.#host.clock.wallMs();
     const material = readOwnCertificate(files, { use, nowMs });
-    this.#noteEnds(files, { use, material });
+    this.#recordExpiry(files, { use, material });
     return material;
   }
 
-  #noteEnds(
+  #recordExpiry(
     { certFile }: CertificateFiles,
     { use, material }: {
       readonly use: CertificateUse;
@@ -213,8 +216,8 @@ export class SecurityPart implements Part {
     },
   ): void {
     const { notAfterMs, endsFirst: { subject, atMs } } = material;
-    this.#ends.set(use, notAfterMs);
-    this.certificates.set(use, atMs);
+    this.#leafExpiries.set(use, notAfterMs);
+    this.chainExpiries.set(use, atMs);
     const daysLeft = Math.floor((atMs - this.#host.clock.wallMs()) / DAY_MS);
     if (daysLeft >= DAYS_LEFT_WARNING) return;
     this.#host.logger.warn(
@@ -228,7 +231,7 @@ export class SecurityPart implements Part {
   #watchCertificate(
     files: CertificateFiles,
     use: CertificateUse,
-    take: (material: TlsMaterial) => void,
+    listener: (material: TlsMaterial) => void,
   ): void {
     const { logger, clock } = this.#host;
     this.#watches.push(watchCertificate({
@@ -237,8 +240,8 @@ export class SecurityPart implements Part {
       clock,
       scheduler: atWholeSeconds(this.#host),
       onChange: (material) => {
-        take(material);
-        this.#noteEnds(files, { use, material });
+        listener(material);
+        this.#recordExpiry(files, { use, material });
         logger.info("reloaded the certificates", {
           file: files.certFile,
           valid_until: new Date(material.notAfterMs).toISOString(),
@@ -260,7 +263,7 @@ export class SecurityPart implements Part {
     const { logger } = this.#host;
     const authorizer = await openAuthorizer(security.acl);
     this.#guard = new AclGuard(authorizer, this.#tokens);
-    this.#warnOfLiterals(authorizer);
+    this.#warnAboutLiteralPatterns(authorizer);
     this.#watches.push(watchAcl({
       files: security.acl,
       authorizer,
@@ -273,7 +276,7 @@ export class SecurityPart implements Part {
           return;
         }
         logger.info("reloaded the policy");
-        this.#warnOfLiterals(authorizer);
+        this.#warnAboutLiteralPatterns(authorizer);
       },
     }));
   }
@@ -282,7 +285,7 @@ export class SecurityPart implements Part {
    * Warns if the policy contains patterns that the model compares literally, as
    * a model with `==` matchers does. Such rules grant nothing.
    */
-  #warnOfLiterals({ literalPatterns }: Authorizer): void {
+  #warnAboutLiteralPatterns({ literalPatterns }: Authorizer): void {
     if (literalPatterns.length === 0) return;
     this.#host.logger.warn(
       "the policy contains patterns that the ACL model compares literally",
@@ -292,7 +295,7 @@ export class SecurityPart implements Part {
 }
 
 /** Matches the name of the CA that `proglog certs init` creates. */
-const OUR_AUTHORITY = /^CN=proglog CA$/m;
+const GENERATED_CA_NAME = /^CN=proglog CA$/m;
 
 /**
  * Checks that the server certificate is valid for the advertised host.
@@ -318,8 +321,8 @@ export function checkAdvertisedHost(
   const names = certificateHosts(raw).join(", ") || "nobody";
   const problem =
     `the certificate ${path} does not name ${host}, where other agents connect to this one, only ${names}`;
-  const remedy = OUR_AUTHORITY.test(issuer)
-    ? renewal(dirname(path), host)
+  const remedy = GENERATED_CA_NAME.test(issuer)
+    ? renewalAdvice(dirname(path), host)
     : `have its CA issue one with the subject alternative name ${host}`;
   const { joinSeeds, bootstrapExpect = 1 } = options;
   if (joinSeeds.length === 0 && bootstrapExpect === 1) {
@@ -339,11 +342,11 @@ export function checkAdvertisedHost(
  * Returns instructions for adding a host to the certificate. They depend on
  * whether the CA key is on this machine.
  */
-function renewal(directory: string, host: string): string {
+function renewalAdvice(directory: string, host: string): string {
   const isDefault = directory === join(environment("HOME") || "/", ".proglog");
-  const place = isDefault ? "" : `CONFIG_DIR=${directory} `;
+  const envPrefix = isDefault ? "" : `CONFIG_DIR=${directory} `;
   if (isThere(join(directory, SECURITY_FILES.authority.key))) {
-    return `run \`${place}proglog certs renew --host ${host}\``;
+    return `run \`${envPrefix}proglog certs renew --host ${host}\``;
   }
   const { certificate, key } = SECURITY_FILES.server;
   return `run \`proglog certs renew --host ${host}\` on the machine that has ${SECURITY_FILES.authority.key}, and copy ${certificate} and ${key} from there to ${directory}`;

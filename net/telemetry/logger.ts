@@ -76,7 +76,7 @@ export function createLogger(options: LoggerOptions): RootLogger {
     timestamp: () => `,"time":"${new Date(wallMs()).toISOString()}"`,
     formatters: { level: (label) => ({ level: label }) },
     serializers: { error: (error) => errorFields(error) },
-  }, { write: text ? (line) => write(textLine(line)) : write });
+  }, { write: text ? (line) => write(formatTextLine(line)) : write });
   const recent = new RecentLines(wallMs);
   return new PinoLogger(root, { level: options.level, recent }, {});
 }
@@ -106,17 +106,17 @@ class PinoLogger implements RootLogger {
   }
 
   info(message: string, fields: LogFields = {}): void {
-    this.#keep(message, fields);
+    this.#remember(message, fields);
     if (this.isEnabled("info")) this.#pino.info(fields, message);
   }
 
   warn(message: string, fields: LogFields = {}): void {
-    this.#keep(message, fields);
+    this.#remember(message, fields);
     if (this.isEnabled("warn")) this.#pino.warn(fields, message);
   }
 
   error(message: string, fields: LogFields = {}): void {
-    this.#keep(message, fields);
+    this.#remember(message, fields);
     if (this.isEnabled("error")) this.#pino.error(fields, message);
   }
 
@@ -130,7 +130,7 @@ class PinoLogger implements RootLogger {
     return new PinoLogger(child, this.settings, own);
   }
 
-  #keep(message: string, fields: LogFields): void {
+  #remember(message: string, fields: LogFields): void {
     const { error, ...plain } = { ...this.#own, ...fields };
     const all = error === undefined
       ? plain
@@ -145,12 +145,12 @@ class PinoLogger implements RootLogger {
  */
 function errorFields(error: unknown, isExpected = false): unknown {
   if (!(error instanceof Error)) return error;
-  const isOurs = error instanceof ProglogError;
+  const isProglogError = error instanceof ProglogError;
   const cause = error.cause === undefined
     ? {}
-    : { cause: errorFields(error.cause, isExpected || isOurs) };
+    : { cause: errorFields(error.cause, isExpected || isProglogError) };
   const { name, message, stack } = error;
-  if (isOurs) {
+  if (isProglogError) {
     return { code: error.code, message, ...error.details, ...cause };
   }
   return isExpected
@@ -164,15 +164,15 @@ const LEVEL_WIDTH = 5;
  * Converts a JSON log line to text, such as `2030-01-15 10:00:00.000 info raft:
  * became leader term=3`. Both end in a newline.
  */
-function textLine(jsonLine: string): string {
+function formatTextLine(jsonLine: string): string {
   const { time, level, message, part, ...fields } = JSON.parse(jsonLine);
   const head = [
     String(time).replace("T", " ").replace("Z", ""),
     String(level).padEnd(LEVEL_WIDTH),
-    visible(part === undefined ? message : `${part}: ${message}`),
+    escapeMessage(part === undefined ? message : `${part}: ${message}`),
   ];
   const tail = Object.entries(fields).map(([name, value]) =>
-    `${name}=${textOf(wordsOf(value))}`
+    `${name}=${formatValue(summarizeError(value))}`
   );
   return [...head, ...tail].join(" ") + "\n";
 }
@@ -181,7 +181,7 @@ function textLine(jsonLine: string): string {
  * Escapes control and invisible characters, so that a message cannot forge
  * lines, colors or text direction.
  */
-function visible(message: string): string {
+function escapeMessage(message: string): string {
   const escaped = message.replace(
     /\p{Cc}/gu,
     (character) => JSON.stringify(character).slice(1, -1),
@@ -193,18 +193,18 @@ function visible(message: string): string {
  * Reduces an expected error to its chain of messages. Returns any other value
  * unchanged.
  */
-function wordsOf(value: unknown): unknown {
+function summarizeError(value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;
   if (!("message" in value) || "stack" in value) return value;
   const { message, cause } = value as { message: unknown; cause?: unknown };
-  return cause === undefined ? message : `${message}: ${wordsOf(cause)}`;
+  return cause === undefined ? message : `${message}: ${summarizeError(cause)}`;
 }
 
 /**
  * Formats a field value. A single word is left bare; anything else becomes
  * JSON, which keeps it on one line.
  */
-function textOf(value: unknown): string {
+function formatValue(value: unknown): string {
   if (typeof value === "string" && /^[^\s"=\p{C}]+$/u.test(value)) {
     return value;
   }

@@ -33,33 +33,34 @@ export const CONTENT_TYPES: Readonly<Record<MetricsFormat, string>> = {
 };
 
 /** Chooses the format from a scraper's Accept header. */
-export function formatFor(accept: string): MetricsFormat {
+export function negotiateFormat(accept: string): MetricsFormat {
   return /application\/openmetrics-text\s*;\s*version=1\.0\.0/.test(accept)
     ? "openmetrics"
     : "text";
 }
 
 /** Reads all metrics and returns the body of a scrape response. */
-export function metricsText(
+export function formatMetrics(
   metrics: readonly Metric[],
   format: MetricsFormat,
 ): string {
-  const texts = metrics.map((metric) => metricText(metric, format));
+  const texts = metrics.map((metric) => formatMetric(metric, format));
   return `${texts.join("")}${format === "openmetrics" ? "# EOF\n" : ""}`;
 }
 
-function metricText(metric: Metric, format: MetricsFormat): string {
+function formatMetric(metric: Metric, format: MetricsFormat): string {
   const { name, help, type } = metric;
   const family = format === "openmetrics" && type === "counter"
     ? name.replace(/_total$/, "")
     : name;
   const lines = [
-    `# HELP ${family} ${escaped(help)}`,
+    `# HELP ${family} ${escapeText(help)}`,
     `# TYPE ${family} ${type}`,
   ];
   for (const { value, labels = {} } of metric.read()) {
-    if (typeof value === "number") lines.push(line(name, labels, value));
-    else lines.push(...histogramLines(name, labels, value));
+    if (typeof value === "number") {
+      lines.push(formatSample(name, labels, value));
+    } else lines.push(...histogramLines(name, labels, value));
   }
   return `${lines.join("\n")}\n`;
 }
@@ -72,29 +73,29 @@ function histogramLines(
   let count = 0;
   const buckets = counts.map((inBucket, n) => {
     count += inBucket;
-    const le = numberText(bounds[n] ?? Infinity);
-    return line(`${name}_bucket`, { ...labels, le }, count);
+    const le = formatNumber(bounds[n] ?? Infinity);
+    return formatSample(`${name}_bucket`, { ...labels, le }, count);
   });
   return [
     ...buckets,
-    line(`${name}_sum`, labels, sum),
-    line(`${name}_count`, labels, count),
+    formatSample(`${name}_sum`, labels, sum),
+    formatSample(`${name}_count`, labels, count),
   ];
 }
 
-function line(name: string, labels: Labels, value: number): string {
+function formatSample(name: string, labels: Labels, value: number): string {
   const pairs = Object.entries(labels).map(([key, text]) =>
-    `${key}="${escaped(text).replaceAll('"', '\\"')}"`
+    `${key}="${escapeText(text).replaceAll('"', '\\"')}"`
   );
-  const shown = pairs.length === 0 ? "" : `{${pairs.join(",")}}`;
-  return `${name}${shown} ${numberText(value)}`;
+  const labelText = pairs.length === 0 ? "" : `{${pairs.join(",")}}`;
+  return `${name}${labelText} ${formatNumber(value)}`;
 }
 
-function escaped(text: string): string {
+function escapeText(text: string): string {
   return text.replaceAll("\\", "\\\\").replaceAll("\n", "\\n");
 }
 
-function numberText(value: number): string {
+function formatNumber(value: number): string {
   if (value === Infinity) return "+Inf";
   return value === -Infinity ? "-Inf" : String(value);
 }

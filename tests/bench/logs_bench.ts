@@ -34,7 +34,7 @@ import { benchAgents } from "./logs_of_agents.ts";
 import { benchFairness } from "./fairness.ts";
 import { encodeCursorCommand } from "../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../core/cluster/cursors.ts";
-import { groupOf } from "../../net/agent/group_part.ts";
+import { toGroup } from "../../net/agent/group_part.ts";
 import { CommitQueue } from "../../net/service/consumers/commit_queue.ts";
 
 const CURSOR_COUNT = 1_000;
@@ -54,7 +54,7 @@ async function benchCommits(
   replica: Replica,
   { seconds }: { readonly seconds: number },
 ): Promise<void> {
-  const group = groupOf(replica, {
+  const group = toGroup(replica, {
     bytesMax: undefined,
     ageMaxMs: undefined,
   });

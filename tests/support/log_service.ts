@@ -5,7 +5,7 @@
 import { ProglogError } from "../../core/errors.ts";
 import type { Action } from "../../core/actions.ts";
 import type { Node } from "../../net/service/node.ts";
-import { groupOf } from "../../net/agent/group_part.ts";
+import { toGroup } from "../../net/agent/group_part.ts";
 import { ConsumerState } from "../../net/service/consumers/consumer_state.ts";
 import { Forwarder } from "../../net/service/forward.ts";
 import { logMethods } from "../../net/rpc/service.ts";
@@ -65,7 +65,7 @@ export async function makeLogService(
   await log.bootstrap([{ id: log.nodeId, name: "one", address: "one:8400" }]);
   await untilLeader({ log, time });
   const policy = new TestPolicy();
-  const group = groupOf(log, { bytesMax: undefined, ageMaxMs: undefined });
+  const group = toGroup(log, { bytesMax: undefined, ageMaxMs: undefined });
   const node: Node = {
     guard: policy,
     log: (name) => name === "default" ? log : undefined,

@@ -22,7 +22,7 @@ import {
   type Logger,
   type RootLogger,
 } from "../../../net/telemetry/logger.ts";
-import { WORDS } from "../../../net/telemetry/log_words.ts";
+import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import {
   addAgentOptions,
   type AgentCommand,
@@ -98,7 +98,7 @@ async function runAgent(
     // A failure rejects here and skips the graceful stop, which could
     // acknowledge and then lose more writes.
     const cause = await Promise.race([stopSignal, failure, resigned]);
-    logger.info(WORDS.stopping, { cause });
+    logger.info(LOG_MESSAGES.stopping, { cause });
   } finally {
     forget();
   }

@@ -3,7 +3,7 @@
  * from the merged log events of all nodes.
  */
 import { majority } from "../../../core/raft/quorum.ts";
-import { WORDS } from "../../../net/telemetry/log_words.ts";
+import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
 import { duration } from "../../text/units.ts";
 
@@ -49,9 +49,9 @@ const SIGNS_OF_LIFE: ReadonlySet<string> = new Set([
 ]);
 /** Log messages that report a change in the readiness checks. */
 const OF_CHECKS: ReadonlySet<string> = new Set([
-  WORDS.notReady,
-  WORDS.checksFail,
-  WORDS.ready,
+  LOG_MESSAGES.notReady,
+  LOG_MESSAGES.checksFailing,
+  LOG_MESSAGES.ready,
 ]);
 /**
  * Minimum gap between two stall events for them to count as separate stalls.
@@ -81,7 +81,7 @@ function reignsOf(events: readonly TimelineEvent[]): Reign[] {
   const byTerm = new Map<number, Reign>();
   const names = namesOf(events);
   for (const { message, fields, timeMs } of events) {
-    if (message !== WORDS.leaderChanged) continue;
+    if (message !== LOG_MESSAGES.leaderChanged) continue;
     const term = Number(fields["term"]);
     if (byTerm.has(term)) continue;
     const leader = names.get(fields["leader_id"]) ?? String(fields["leader"]);
@@ -98,7 +98,7 @@ function namesOf(events: readonly TimelineEvent[]): Map<unknown, string> {
   const names = new Map<unknown, string>();
   for (const { message, node, fields } of events) {
     const { leader, leader_id, node_id } = fields;
-    if (message === WORDS.openedLog) names.set(node_id, node);
+    if (message === LOG_MESSAGES.openedLog) names.set(node_id, node);
     else if (leader_id !== undefined && leader !== leader_id) {
       names.set(leader_id, String(leader));
     }
@@ -144,7 +144,7 @@ function causeOf(one: Case): Cause {
 function wanted({ before, now, around }: Case): Cause | undefined {
   const old = before.leader;
   const acts = around.filter(({ message, timeMs }) =>
-    message === WORDS.administered && timeMs <= now.timeMs + SETTLED_MS
+    message === LOG_MESSAGES.adminCall && timeMs <= now.timeMs + SETTLED_MS
   );
   // A transfer is logged on completion, so one closer to the previous election
   // caused that election instead.
@@ -164,7 +164,7 @@ function wanted({ before, now, around }: Case): Cause | undefined {
     return { why, evidence: [drain] };
   }
   const removed = around.find(({ message, node, fields }) =>
-    node === old && message === WORDS.steppedDown &&
+    node === old && message === LOG_MESSAGES.steppedDown &&
     fields["reason"] === "removed"
   );
   if (removed !== undefined) {
@@ -191,7 +191,7 @@ function ended({ before, now, around, timeline }: Case): Cause | undefined {
   if (!hasEnded(old, { atMs: before.timeMs, now, timeline })) return undefined;
   const evidence = around.filter(({ message, fields, timeMs }) =>
     timeMs <= now.timeMs + SETTLED_MS &&
-    (message === WORDS.standing ||
+    (message === LOG_MESSAGES.campaigning ||
       message === MEMBER_FAILED && fields["member"] === old)
   );
   const startedMs = timeline.startedMs.get(old);
@@ -220,7 +220,7 @@ function hasEnded(
   if (startedMs <= atMs) return false;
   return !timeline.events.some(({ message, fields, timeMs }) =>
     timeMs > now.timeMs + SETTLED_MS && timeMs < startedMs &&
-    (message === WORDS.leaderChanged && fields["leader"] === node ||
+    (message === LOG_MESSAGES.leaderChanged && fields["leader"] === node ||
       SIGNS_OF_LIFE.has(message) && fields["member"] === node)
   );
 }
@@ -263,7 +263,7 @@ function majorityAway(one: Case): Cause | undefined {
 function awayOf(one: Case, nodes: ReadonlySet<string>) {
   const { before, now, around, timeline } = one;
   const lost = around.find(({ message, node, timeMs }) =>
-    message === WORDS.steppedDown && node === before.leader &&
+    message === LOG_MESSAGES.steppedDown && node === before.leader &&
     timeMs <= now.timeMs
   );
   const atMs = lost?.timeMs ?? now.timeMs;
@@ -315,7 +315,7 @@ function othersOf(one: Case): ReadonlySet<string> {
  */
 function joinedAfter(node: string, { now, timeline }: Case): boolean {
   return timeline.events.some((event) =>
-    event.node === node && event.message === WORDS.joinedCluster &&
+    event.node === node && event.message === LOG_MESSAGES.joinedCluster &&
     event.timeMs > now.timeMs
   );
 }
@@ -325,7 +325,7 @@ function joinedAfter(node: string, { now, timeline }: Case): boolean {
  * logged when it ends.
  */
 function isDuring({ message, fields, timeMs }: TimelineEvent, atMs: number) {
-  return message === WORDS.stoodStill &&
+  return message === LOG_MESSAGES.processStalled &&
     timeMs - Number(fields["took_ms"]) <= atMs + SETTLED_MS &&
     timeMs >= atMs - SETTLED_MS;
 }
@@ -335,7 +335,8 @@ function diskTrouble({ before, around }: Case): Cause | undefined {
   const old = before.leader;
   const own = around.filter(({ node }) => node === old);
   const down = own.find(({ message }) =>
-    message === WORDS.steppedDown || message === WORDS.leftForDisk
+    message === LOG_MESSAGES.steppedDown ||
+    message === LOG_MESSAGES.transferredForDisk
   );
   const trouble = down?.fields["disk"];
   const reason = down?.fields["reason"];
@@ -352,7 +353,8 @@ function diskTrouble({ before, around }: Case): Cause | undefined {
     };
   }
   const slow = own.find(({ message, fields }) =>
-    message === WORDS.slowSyncs && Number(fields["last_ms"]) >= SLOW_SYNC_MS
+    message === LOG_MESSAGES.slowSyncs &&
+    Number(fields["last_ms"]) >= SLOW_SYNC_MS
   );
   const isSlow = reason === "disk_stalled" || trouble === "slow";
   if (!isSlow && slow === undefined) return undefined;
@@ -384,8 +386,8 @@ function cutOff(one: Case): Cause {
   const { before, now, around } = one;
   const old = before.leader;
   const evidence = around.filter(({ message, node, timeMs }) =>
-    message === WORDS.steppedDown && node === old ||
-    message === WORDS.standing && timeMs <= now.timeMs
+    message === LOG_MESSAGES.steppedDown && node === old ||
+    message === LOG_MESSAGES.campaigning && timeMs <= now.timeMs
   );
   const { words } = awayOf(one, othersOf(one));
   const away = words === "" ? "" : ` (${words})`;
@@ -435,12 +437,12 @@ function stallsIn(events: readonly TimelineEvent[]): Explanation[] {
 function stallOf(
   { node, message, fields }: TimelineEvent,
 ): Pick<Explanation, "what" | "why"> | undefined {
-  if (message === WORDS.stoodStill) {
+  if (message === LOG_MESSAGES.processStalled) {
     const what = `${node} stalled for ${Number(fields["took_ms"]) / 1_000} s`;
     return { what, why: "its process was paused or starved of CPU" };
   }
   const tookMs = Number(fields["last_ms"]);
-  return message === WORDS.slowSyncs && tookMs >= SLOW_SYNC_MS
+  return message === LOG_MESSAGES.slowSyncs && tookMs >= SLOW_SYNC_MS
     ? {
       what: `writes on ${node} were delayed`,
       why: `its disk is too slow: a sync took ${tookMs / 1_000} s`,
@@ -449,7 +451,8 @@ function stallOf(
 }
 
 function isDiskRefusal({ message, fields }: TimelineEvent): boolean {
-  return (message === WORDS.notReady || message === WORDS.checksFail) &&
+  return (message === LOG_MESSAGES.notReady ||
+    message === LOG_MESSAGES.checksFailing) &&
     String(fields["problem"]).includes("disk_writable: ");
 }
 

@@ -2,7 +2,7 @@
  * What the nodes logged, as sentences, and once where several nodes say the same.
  * Pure.
  */
-import { WORDS } from "../../../net/telemetry/log_words.ts";
+import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import type { StoryEvent } from "./messages.ts";
 import { counted, duration } from "./words.ts";
 
@@ -46,39 +46,42 @@ type InWords = (fields: Fields, node: string) => string;
 
 /** "root created the log payments" */
 export function eventInWords({ message, fields, node }: StoryEvent): string {
-  if (message === WORDS.administered) return actInWords(fields, node);
+  if (message === LOG_MESSAGES.adminCall) return actInWords(fields, node);
   const inWords = Object.hasOwn(EVENTS, message) ? EVENTS[message] : undefined;
   return inWords?.(fields, node) ?? `${node}: ${message}${detailsOf(fields)}`;
 }
 
 const EVENTS: Readonly<Record<string, InWords>> = {
-  [WORDS.started]: ({ rpc_addr }, node) =>
+  [LOG_MESSAGES.started]: ({ rpc_addr }, node) =>
     `${node} started, and serves at ${rpc_addr}`,
-  [WORDS.stopping]: (_, node) => `${node} stops`,
-  [WORDS.leaderChanged]: ({ leader, term }) => `${leader} leads (term ${term})`,
-  [WORDS.standing]: ({ reason }, node) =>
+  [LOG_MESSAGES.stopping]: (_, node) => `${node} stops`,
+  [LOG_MESSAGES.leaderChanged]: ({ leader, term }) =>
+    `${leader} leads (term ${term})`,
+  [LOG_MESSAGES.campaigning]: ({ reason }, node) =>
     `${node} stands for election: ${reason}`,
-  [WORDS.steppedDown]: ({ reason }, node) =>
+  [LOG_MESSAGES.steppedDown]: ({ reason }, node) =>
     `${node} leads no more: ${REASONS[`${reason}`] ?? spaced(reason)}`,
-  [WORDS.openedLog]: ({ last_index }, node) =>
+  [LOG_MESSAGES.openedLog]: ({ last_index }, node) =>
     `${node} opened its log, up to entry ${last_index}`,
-  [WORDS.membersChanged]: ({ members }) => `The members are ${members}`,
-  [WORDS.joinedCluster]: (_, node) => `${node} joined the cluster`,
-  [WORDS.slowSyncs]: ({ count }, node) =>
+  [LOG_MESSAGES.membersChanged]: ({ members }) => `The members are ${members}`,
+  [LOG_MESSAGES.joinedCluster]: (_, node) => `${node} joined the cluster`,
+  [LOG_MESSAGES.slowSyncs]: ({ count }, node) =>
     `The disk of ${node} is slow: ${counted(Number(count), "slow sync")}`,
-  [WORDS.stoodStill]: ({ took_ms }, node) =>
+  [LOG_MESSAGES.processStalled]: ({ took_ms }, node) =>
     `The process of ${node} stood still for ${duration(Number(took_ms))}`,
-  [WORDS.diskTrouble]: ({ reason }, node) =>
+  [LOG_MESSAGES.diskDegraded]: ({ reason }, node) =>
     `The disk of ${node} is not good enough to lead: ${reason}`,
-  [WORDS.diskWell]: (_, node) => `The disk of ${node} is good enough again`,
-  [WORDS.leftForDisk]: (_, node) =>
+  [LOG_MESSAGES.diskRecovered]: (_, node) =>
+    `The disk of ${node} is good enough again`,
+  [LOG_MESSAGES.transferredForDisk]: (_, node) =>
     `${node} handed leadership to a node with a better disk`,
-  [WORDS.notReady]: ({ problem }, node) =>
+  [LOG_MESSAGES.notReady]: ({ problem }, node) =>
     `${node} is not ready: ${problemsOf(problem)}`,
-  [WORDS.checksFail]: ({ problem }, node) =>
+  [LOG_MESSAGES.checksFailing]: ({ problem }, node) =>
     `${node} serves, but ${problemsOf(problem)}`,
-  [WORDS.ready]: (_, node) => `${node} is ready`,
-  [WORDS.denied]: ({ reason }, node) => `${node} denied a call: ${reason}`,
+  [LOG_MESSAGES.ready]: (_, node) => `${node} is ready`,
+  [LOG_MESSAGES.denied]: ({ reason }, node) =>
+    `${node} denied a call: ${reason}`,
   "member join": ({ member }) => `${member} is up`,
   "member leave": ({ member }) => `${member} left`,
   "member failed": ({ member }) => `${member} does not answer`,

@@ -141,11 +141,11 @@ async function rejectLoopbackForRemoteSeeds(
   const [route] = routes;
   if (route === undefined || !routes.every(isRemote)) return;
   const { seed, to, source } = route;
-  const start = `Cannot join ${seed}, which is on another machine`;
+  const prefix = `Cannot join ${seed}, which is on another machine`;
   if (security.kind === "insecure") {
     throw new ProglogError(
       "invalid_argument",
-      `${start}: --insecure is for one machine only. Run \`proglog certs init --host ${to.host} --host ${source}\` there, and copy its ~/.proglog to this machine`,
+      `${prefix}: --insecure is for one machine only. Run \`proglog certs init --host ${to.host} --host ${source}\` there, and copy its ~/.proglog to this machine`,
       { details: { kind: "join_insecure" } },
     );
   }
@@ -160,7 +160,7 @@ async function rejectLoopbackForRemoteSeeds(
   const { host, port } = advertised[index]!;
   throw new ProglogError(
     "invalid_argument",
-    `${start}: ${host} is a loopback address, which that machine cannot reach. Use ${flag} ${
+    `${prefix}: ${host} is a loopback address, which that machine cannot reach. Use ${flag} ${
       formatEndpoint({ host: source, port })
     }`,
   );
@@ -195,7 +195,9 @@ async function withCertifiedName(
   // A name of several machines, such as a load balancer's, does not identify this one.
   const isOnlyHere = (addresses: readonly string[]) =>
     addresses.includes(address) &&
-    addresses.every((one) => one === address || isIP(one) !== isIP(address));
+    addresses.every((other) =>
+      other === address || isIP(other) !== isIP(address)
+    );
   const name = names.find((_, index) => isOnlyHere(resolved[index]!));
   if (name === undefined) return options;
   host.logger.info("advertising a name from the certificate", {

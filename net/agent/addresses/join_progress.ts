@@ -37,7 +37,7 @@ export class JoinProgress {
   }
 
   /** Records one round of requests to the seeds. */
-  seedsCalled({ answered, failures }: SeedRound): void {
+  recordSeedRound({ answered, failures }: SeedRound): void {
     if (answered.length > 0) {
       const seeds = answered.map(formatEndpoint).join(" ");
       this.#response ??= { seeds, atMs: this.#host.clock.monotonicMs() };
@@ -45,7 +45,9 @@ export class JoinProgress {
     }
     // The seed that responded may be this node itself, so the other failures count too.
     if (this.#hasJoined) return;
-    this.#advice = failures.map(adviceFor).find((one) => one !== undefined);
+    this.#advice = failures.map(adviceFor).find((advice) =>
+      advice !== undefined
+    );
     if (this.#advice !== undefined) this.#warnOnce(this.#advice, {});
   }
 

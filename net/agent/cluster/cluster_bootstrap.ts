@@ -12,16 +12,16 @@ import type { AgentOptions } from "../agent_config.ts";
 import type { GossipPart } from "../gossip_part.ts";
 import type { Host } from "../host.ts";
 import {
-  agreementOf,
   type BootstrapRules,
   type BootstrapView,
+  currentAgreement,
   decideBootstrap,
   TAG_EXPECT,
   TAG_FIRST_VOTERS,
 } from "./bootstrap_rules.ts";
 
 /** Interval at which an unchanged reason for waiting is logged again. */
-const LOG_AGAIN_MS = 60_000;
+const LOG_INTERVAL_MS = 60_000;
 
 /** The dependencies of `Bootstrap`. */
 export interface BootstrapOptions {
@@ -40,7 +40,7 @@ export interface BootstrapOptions {
 /** The bootstrap state of a node. */
 export class Bootstrap {
   readonly #options: BootstrapOptions;
-  #state: "waiting" | "under_way" | "done" = "waiting";
+  #state: "waiting" | "in_progress" | "done" = "waiting";
   #agreement = "";
   #reason: string | undefined;
   #loggedMs = -Infinity;
@@ -61,7 +61,7 @@ export class Bootstrap {
    * Whether this node has started to bootstrap a cluster, in which case it will
    * generate the cluster ID.
    */
-  get hasBegun(): boolean {
+  get hasStarted(): boolean {
     return this.#state !== "waiting";
   }
 
@@ -81,24 +81,24 @@ export class Bootstrap {
    * Bootstraps a cluster if the rules allow it. Returns true if this call did
    * so.
    */
-  async look(replica: Replica): Promise<boolean> {
-    if (this.hasBegun) return false;
+  async tryBootstrap(replica: Replica): Promise<boolean> {
+    if (this.hasStarted) return false;
     if (replica.status().lastIndex > 0) {
       this.#reason = undefined;
-      this.#agree("");
+      this.#setAgreement("");
       return false;
     }
     const view = this.#view(replica);
     const decision = decideBootstrap(this.#rules(), view);
     if (decision.kind === "wait") {
-      this.#wait(decision.reason);
+      this.#logWaiting(decision.reason);
       const { bootstrapExpect } = this.#options.options;
       if (bootstrapExpect !== undefined) {
-        this.#agree(agreementOf(bootstrapExpect, view));
+        this.#setAgreement(currentAgreement(bootstrapExpect, view));
       }
       return false;
     }
-    this.#state = "under_way";
+    this.#state = "in_progress";
     const outcome = await replica.bootstrap(this.#members(decision.voters));
     this.#state = outcome.ok ? "done" : "waiting";
     if (outcome.ok) this.#reason = undefined;
@@ -121,12 +121,12 @@ export class Bootstrap {
     const { options, gossip } = this.#options;
     const { bindAddress, rpcAddress, advertiseAddress, joinSeeds } = options;
     const hosts = [bindAddress, rpcAddress, advertiseAddress ?? bindAddress];
-    const isHidden = hosts.every(({ host }) => isLoopback(host));
+    const isLoopbackOnly = hosts.every(({ host }) => isLoopback(host));
     return {
       ...options,
       joinSeedCount: joinSeeds.length,
-      silentSeeds: gossip().silentSeeds,
-      reach: isHidden ? "machine" : "network",
+      unresponsiveSeedCount: gossip().unresponsiveSeedCount,
+      reach: isLoopbackOnly ? "machine" : "network",
     };
   }
 
@@ -142,16 +142,16 @@ export class Bootstrap {
       );
   }
 
-  #agree(agreement: string): void {
+  #setAgreement(agreement: string): void {
     if (this.#agreement === agreement) return;
     this.#agreement = agreement;
     this.#options.announce();
   }
 
-  #wait(reason: string): void {
+  #logWaiting(reason: string): void {
     const { clock, logger } = this.#options.host;
     const nowMs = clock.monotonicMs();
-    const isDue = nowMs - this.#loggedMs >= LOG_AGAIN_MS;
+    const isDue = nowMs - this.#loggedMs >= LOG_INTERVAL_MS;
     if (reason === this.#reason && !isDue) return;
     this.#reason = reason;
     this.#loggedMs = nowMs;

@@ -18,7 +18,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import type { Host } from "../host.ts";
 
 const FILE_NAME = "gossip_peers";
-const HEAD = /^proglog-gossip-peers 1 ([0-9a-f]{8})\n/;
+const HEADER = /^proglog-gossip-peers 1 ([0-9a-f]{8})\n/;
 const COUNT_MAX = 64;
 const FILE_BYTES_MAX = 64 * 300;
 const WRITE_DELAY_MS = 1_000;
@@ -64,13 +64,13 @@ export class KnownPeers {
    */
   update(seen: readonly string[], others: "keep" | "forget"): void {
     const kept = others === "keep" ? this.#addresses : [];
-    const wanted = [...new Set([...seen.filter(isDialable), ...kept])]
+    const updated = [...new Set([...seen.filter(isDialable), ...kept])]
       .slice(0, COUNT_MAX);
-    const isSame = new Set(wanted).symmetricDifference(
+    const isSame = new Set(updated).symmetricDifference(
       new Set(this.#addresses),
     ).size === 0;
     if (isSame) return;
-    this.#addresses = wanted;
+    this.#addresses = updated;
     this.#cancel ??= this.#host.scheduler.after(
       WRITE_DELAY_MS,
       () => void this.flush(),
@@ -123,18 +123,18 @@ export class KnownPeers {
 
 function encode(addresses: readonly string[]): string {
   const body = addresses.map((address) => `${address}\n`).join("");
-  return `proglog-gossip-peers 1 ${checksumOf(body)}\n${body}`;
+  return `proglog-gossip-peers 1 ${computeChecksum(body)}\n${body}`;
 }
 
 function decode(text: string): string[] | undefined {
-  const [head, checksum] = HEAD.exec(text) ?? [];
-  if (head === undefined) return undefined;
-  const body = text.slice(head.length);
-  if (checksum !== checksumOf(body)) return undefined;
+  const [header, checksum] = HEADER.exec(text) ?? [];
+  if (header === undefined) return undefined;
+  const body = text.slice(header.length);
+  if (checksum !== computeChecksum(body)) return undefined;
   return body.split("\n").filter(isDialable).slice(0, COUNT_MAX);
 }
 
-function checksumOf(text: string): string {
+function computeChecksum(text: string): string {
   return crc32(new TextEncoder().encode(text)).toString(16).padStart(8, "0");
 }
 

@@ -32,7 +32,7 @@ import type { Host } from "../host.ts";
  * The time allowed for a starting node to open a peer link before a warning is
  * logged.
  */
-const STARTING_MS = 10_000;
+const STARTUP_GRACE_MS = 10_000;
 const INTERVAL_MS = 1_000;
 /** How long a name conflict lasts after it was last reported. */
 const CONFLICT_MS = 30_000;
@@ -59,7 +59,7 @@ export class ReconcileLoop {
    * The current findings, keyed by text, with their start time and whether they
    * have been logged.
    */
-  #findings = new Map<string, { sinceMs: number; isTold: boolean }>();
+  #findings = new Map<string, { sinceMs: number; isLogged: boolean }>();
   #cancel: () => void = () => undefined;
   #isChanging = false;
   #isStopped = false;
@@ -79,7 +79,7 @@ export class ReconcileLoop {
   }
 
   /** Records that two live nodes use this name. */
-  conflict(name: string): void {
+  recordConflict(name: string): void {
     this.#conflicts.set(name, this.#options.host.clock.monotonicMs());
   }
 
@@ -87,7 +87,7 @@ export class ReconcileLoop {
    * Clears a name conflict after gossip has accepted one node as the owner of
    * the name.
    */
-  settled(name: string): void {
+  clearConflict(name: string): void {
     this.#conflicts.delete(name);
   }
 
@@ -132,7 +132,7 @@ export class ReconcileLoop {
     const nowMs = host.clock.monotonicMs();
     const result = reconcile({
       nodes: toNodeViews(members()),
-      conflictedNames: this.#conflicted(nowMs),
+      conflictedNames: this.#activeConflicts(nowMs),
       clusterId: clusterId(),
       featureLevel: replica.sections.features.current,
       peers,
@@ -146,7 +146,7 @@ export class ReconcileLoop {
       },
     });
     this.#memory = result.memory;
-    this.#tell(result.findings, nowMs);
+    this.#logFindings(result.findings, nowMs);
     this.#options.setRejected(rejections(result.findings));
     if (result.change === undefined || this.#isChanging) return;
     // Wait for the cluster ID, without which a new member could not tell which
@@ -158,8 +158,8 @@ export class ReconcileLoop {
     replica.changeMembership(change).then((outcome) => {
       if (outcome.ok) {
         this.#memory = withChange(this.#memory, change, nowMs);
-        if (isAbsent(change, raft.configuration, members())) {
-          host.events.removedAbsentMember();
+        if (removesAbsentMember(change, raft.configuration, members())) {
+          host.events.countAbsentMemberRemoval();
         }
       } else {
         host.logger.warn("membership change failed", {
@@ -170,7 +170,7 @@ export class ReconcileLoop {
       .finally(() => this.#isChanging = false);
   }
 
-  #conflicted(nowMs: number): Set<string> {
+  #activeConflicts(nowMs: number): Set<string> {
     for (const [name, atMs] of this.#conflicts) {
       if (nowMs - atMs > CONFLICT_MS) this.#conflicts.delete(name);
     }
@@ -178,16 +178,16 @@ export class ReconcileLoop {
   }
 
   /** Logs each finding once for as long as it persists. */
-  #tell(findings: readonly Finding[], nowMs: number): void {
+  #logFindings(findings: readonly Finding[], nowMs: number): void {
     const before = this.#findings;
     this.#findings = new Map();
     for (const { text, kind, node } of findings) {
-      const known = before.get(text) ?? { sinceMs: nowMs, isTold: false };
+      const known = before.get(text) ?? { sinceMs: nowMs, isLogged: false };
       this.#findings.set(text, known);
       // Gossip discovers a starting node before that node has connected.
-      const patienceMs = kind === "not_authenticated" ? STARTING_MS : 0;
-      if (known.isTold || nowMs - known.sinceMs < patienceMs) continue;
-      known.isTold = true;
+      const graceMs = kind === "not_authenticated" ? STARTUP_GRACE_MS : 0;
+      if (known.isLogged || nowMs - known.sinceMs < graceMs) continue;
+      known.isLogged = true;
       this.#options.host.logger.warn(text, { finding: kind, member: node });
     }
   }
@@ -205,7 +205,7 @@ function rejections(findings: readonly Finding[]): Map<NodeId, string> {
  * Reports whether a change removes a member whose name no live node has taken
  * over, so that the cluster shrinks.
  */
-function isAbsent(
+function removesAbsentMember(
   change: ConfigurationChange,
   configuration: Configuration,
   members: readonly MemberView[],

@@ -21,7 +21,7 @@ const TYPES = {
   server_stream: "server_stream",
   bidi: "bidi_stream",
 } as const;
-const CODE_NAMES = Object.keys(STATUS).map(codeInWords);
+const CODE_NAMES = Object.keys(STATUS).map(formatStatusName);
 
 /**
  * Returns the metrics of the RPC server. They are empty or zero until the
@@ -30,9 +30,9 @@ const CODE_NAMES = Object.keys(STATUS).map(codeInWords);
 export function callMetrics(
   server: () => GrpcServer | undefined,
 ): readonly Metric[] {
-  const each = (read: (counts: CallCounts) => Sample["value"]) => () =>
+  const perMethod = (read: (counts: CallCounts) => Sample["value"]) => () =>
     (server()?.counts ?? []).map(({ counts, ...method }) => ({
-      labels: labelsOf(method),
+      labels: methodLabels(method),
       value: read(counts),
     }));
   return [
@@ -40,31 +40,31 @@ export function callMetrics(
       name: "grpc_server_started_total",
       help: "Calls started.",
       type: "counter",
-      read: each(({ started }) => started),
+      read: perMethod(({ started }) => started),
     },
     {
       name: "grpc_server_handled_total",
       help: "Calls completed, by status.",
       type: "counter",
-      read: () => handled(server()),
+      read: () => handledSamples(server()),
     },
     {
       name: "grpc_server_msg_received_total",
       help: "Messages received from clients.",
       type: "counter",
-      read: each(({ messagesReceived }) => messagesReceived),
+      read: perMethod(({ messagesReceived }) => messagesReceived),
     },
     {
       name: "grpc_server_msg_sent_total",
       help: "Messages sent to clients.",
       type: "counter",
-      read: each(({ messagesSent }) => messagesSent),
+      read: perMethod(({ messagesSent }) => messagesSent),
     },
     {
       name: "grpc_server_handling_seconds",
       help: "Time from the first byte of a call to its status.",
       type: "histogram",
-      read: each(({ seconds }) => seconds),
+      read: perMethod(({ seconds }) => seconds),
     },
     {
       name: "proglog_server_calls_open",
@@ -81,11 +81,11 @@ export function callMetrics(
   ];
 }
 
-function* handled(server: GrpcServer | undefined): Iterable<Sample> {
+function* handledSamples(server: GrpcServer | undefined): Iterable<Sample> {
   for (const { counts, ...method } of server?.counts ?? []) {
     for (const [code, value] of counts.ended.entries()) {
       const grpc_code = CODE_NAMES[code] ?? "Unknown";
-      yield { labels: { ...labelsOf(method), grpc_code }, value };
+      yield { labels: { ...methodLabels(method), grpc_code }, value };
     }
   }
 }
@@ -94,7 +94,7 @@ function* handled(server: GrpcServer | undefined): Iterable<Sample> {
  * Returns the labels of a method. `path` is like "/log.v1.Log/Produce", or
  * empty for unknown methods.
  */
-function labelsOf(
+function methodLabels(
   { path, kind }: { path: string; kind: keyof typeof TYPES },
 ): Labels {
   const [, service = OTHER, name = OTHER] = path.split("/");
@@ -105,7 +105,7 @@ function labelsOf(
  * Formats a status name as grpc-go does: "DEADLINE_EXCEEDED" becomes
  * "DeadlineExceeded".
  */
-function codeInWords(name: string): string {
+function formatStatusName(name: string): string {
   if (name === "OK") return name;
   return name.toLowerCase().replace(
     /(?:^|_)([a-z])/g,

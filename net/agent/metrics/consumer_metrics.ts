@@ -33,15 +33,15 @@ export interface ConsumerSources {
 
 /** Returns the lag metrics of cursors. */
 export function consumerMetrics(sources: ConsumerSources): readonly Metric[] {
-  let known: readonly CursorLag[] | undefined;
+  let cached: readonly CursorLag[] | undefined;
   const lags = () => {
     // A scrape reads all metrics synchronously, so cache the result until the
     // next microtask.
-    if (known === undefined) queueMicrotask(() => known = undefined);
-    known ??= lagsOf(sources);
-    return known;
+    if (cached === undefined) queueMicrotask(() => cached = undefined);
+    cached ??= collectCursorLags(sources);
+    return cached;
   };
-  return METRICS.map((metric) => ({
+  return CURSOR_METRICS.map((metric) => ({
     ...metric,
     read: () =>
       lags().flatMap((lag) => {
@@ -52,7 +52,7 @@ export function consumerMetrics(sources: ConsumerSources): readonly Metric[] {
   }));
 }
 
-const METRICS: readonly (Omit<Metric, "read"> & {
+const CURSOR_METRICS: readonly (Omit<Metric, "read"> & {
   readonly read: (lag: CursorLag) => number | undefined;
 })[] = [
   {
@@ -95,7 +95,7 @@ const METRICS: readonly (Omit<Metric, "read"> & {
   },
 ];
 
-function lagsOf({ clock, groups }: ConsumerSources): CursorLag[] {
+function collectCursorLags({ clock, groups }: ConsumerSources): CursorLag[] {
   const { zero } = groups;
   if (!zero?.isLeader) return [];
   const { cursors, queues, logs, retention } = groups.group;
@@ -123,7 +123,7 @@ function lagsOf({ clock, groups }: ConsumerSources): CursorLag[] {
  */
 const QUEUES_MAX = 200;
 
-interface NamedFacts extends QueueStats {
+interface NamedQueueStats extends QueueStats {
   readonly log: string;
   readonly queue: string;
   readonly retentionHeldMs: number;
@@ -138,17 +138,17 @@ export interface QueueSources {
 
 /** Returns the backlog and failure metrics of work queues. */
 export function queueMetrics(sources: QueueSources): readonly Metric[] {
-  let known: readonly NamedFacts[] | undefined;
-  const facts = () => {
+  let cached: readonly NamedQueueStats[] | undefined;
+  const stats = () => {
     // A scrape reads all metrics synchronously, so cache the result until the
     // next microtask.
-    if (known === undefined) queueMicrotask(() => known = undefined);
-    return known ??= factsOf(sources);
+    if (cached === undefined) queueMicrotask(() => cached = undefined);
+    return cached ??= collectQueueStats(sources);
   };
   return QUEUE_METRICS.map((metric) => ({
     ...metric,
     read: () =>
-      facts().map((queue) => ({
+      stats().map((queue) => ({
         labels: { log: queue.log, queue: queue.queue },
         value: metric.read(queue),
       })),
@@ -156,7 +156,7 @@ export function queueMetrics(sources: QueueSources): readonly Metric[] {
 }
 
 const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
-  readonly read: (queue: NamedFacts) => number;
+  readonly read: (queue: NamedQueueStats) => number;
 })[] = [
   {
     name: "proglog_queue_open_jobs",
@@ -222,7 +222,9 @@ const QUEUE_METRICS: readonly (Omit<Metric, "read"> & {
   },
 ];
 
-function factsOf({ clock, groups, queues }: QueueSources): NamedFacts[] {
+function collectQueueStats(
+  { clock, groups, queues }: QueueSources,
+): NamedQueueStats[] {
   const { zero } = groups;
   if (!zero?.isLeader) return [];
   const { group } = groups;
@@ -230,17 +232,17 @@ function factsOf({ clock, groups, queues }: QueueSources): NamedFacts[] {
   // Start scanning queues without workers, so that the next scrape has their
   // complete statistics.
   queues()?.scanAll();
-  const shown = [...group.queues.values()].slice(0, QUEUES_MAX);
-  return shown.flatMap((state) => {
+  const exported = [...group.queues.values()].slice(0, QUEUES_MAX);
+  return exported.flatMap((state) => {
     const name = group.logs.get(state.logId)?.name;
     if (name === undefined || isInternal(state)) return [];
     try {
       const log = zero.log(state.logId);
       const queue = queues()?.get(state);
-      const facts = queueFactsOf({ state, log, queue, nowMs });
+      const stats = queueFactsOf({ state, log, queue, nowMs });
       const heldMs = retentionHeldMs(group, { state, log, nowMs });
       return [{
-        ...facts,
+        ...stats,
         log: name,
         queue: state.name,
         retentionHeldMs: heldMs,

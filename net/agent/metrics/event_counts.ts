@@ -18,7 +18,7 @@ const STEP_DOWN_REASONS = [
 
 /** Counts the events of one node and exposes the counts as metrics. */
 export class EventCounts {
-  readonly #refusedCalls = new Map<string, number>(
+  readonly #failedCalls = new Map<string, number>(
     ERROR_CODES.map((code) => [code, 0]),
   );
   readonly #stepDowns = new Map<string, number>(
@@ -26,7 +26,7 @@ export class EventCounts {
   );
   #leaderChanges = 0;
   #elections = 0;
-  #refusedConnections = 0;
+  #rejectedConnections = 0;
   #lostHeartbeats = 0;
   #removedMembers = 0;
   #droppedSpans = 0;
@@ -34,7 +34,7 @@ export class EventCounts {
   /**
    * Counts a Raft event if it is a leader change, an election or a step-down.
    */
-  raft(event: RaftEvent): void {
+  countRaftEvent(event: RaftEvent): void {
     if (event.kind === "leader_changed" && event.leaderId !== undefined) {
       this.#leaderChanges += 1;
     }
@@ -42,24 +42,24 @@ export class EventCounts {
       this.#elections += 1;
     }
     if (event.kind === "stepped_down") {
-      add(this.#stepDowns, stepDownReason(event));
+      increment(this.#stepDowns, stepDownReason(event));
     }
   }
 
   /** Counts a call that failed with the given error code. */
-  refusedCall(code: ErrorCode): void {
-    add(this.#refusedCalls, code);
+  countFailedCall(code: ErrorCode): void {
+    increment(this.#failedCalls, code);
   }
 
   /** Counts a rejected connection. */
-  refusedConnection(): void {
-    this.#refusedConnections += 1;
+  countRejectedConnection(): void {
+    this.#rejectedConnections += 1;
   }
 
   /**
    * Counts a Raft control message that was dropped because there was no link.
    */
-  lostHeartbeat(): void {
+  countLostHeartbeat(): void {
     this.#lostHeartbeats += 1;
   }
 
@@ -67,12 +67,12 @@ export class EventCounts {
    * Counts a member that this leader removed automatically after a long
    * absence.
    */
-  removedAbsentMember(): void {
+  countAbsentMemberRemoval(): void {
     this.#removedMembers += 1;
   }
 
   /** Counts trace spans that were not delivered to the collector. */
-  droppedSpans(count: number): void {
+  countDroppedSpans(count: number): void {
     this.#droppedSpans += count;
   }
 
@@ -93,10 +93,9 @@ export class EventCounts {
       },
       {
         name: "proglog_server_step_downs_total",
-        help:
-          "Unplanned step-downs of this node as leader, by reason.",
+        help: "Unplanned step-downs of this node as leader, by reason.",
         type: "counter",
-        read: () => samples(this.#stepDowns),
+        read: () => toSamples(this.#stepDowns),
       },
       {
         name: "proglog_server_absent_members_removed_total",
@@ -116,13 +115,13 @@ export class EventCounts {
         name: "proglog_server_refused_calls_total",
         help: "Calls that failed, by reason.",
         type: "counter",
-        read: () => samples(this.#refusedCalls),
+        read: () => toSamples(this.#failedCalls),
       },
       {
         name: "proglog_server_refused_connections_total",
         help: "Rejected connections, excluding those that sent no data.",
         type: "counter",
-        read: () => [{ value: this.#refusedConnections }],
+        read: () => [{ value: this.#rejectedConnections }],
       },
       {
         name: "proglog_server_trace_spans_dropped_total",
@@ -134,10 +133,10 @@ export class EventCounts {
   }
 }
 
-function add(counts: Map<string, number>, reason: string): void {
+function increment(counts: Map<string, number>, reason: string): void {
   counts.set(reason, (counts.get(reason) ?? 0) + 1);
 }
 
-function samples(counts: ReadonlyMap<string, number>) {
+function toSamples(counts: ReadonlyMap<string, number>) {
   return [...counts].map(([reason, value]) => ({ labels: { reason }, value }));
 }

@@ -11,7 +11,7 @@ import type { Metric, Sample } from "../../telemetry/metrics.ts";
 const LOGS_MAX = 100;
 const OTHER = "_other";
 
-const OF_LOGS: readonly (Omit<Metric, "read"> & {
+const PER_LOG_METRICS: readonly (Omit<Metric, "read"> & {
   readonly read: (log: LogState) => number;
 })[] = [
   {
@@ -46,10 +46,10 @@ export function logMetrics(
       type: "gauge",
       read: () => [{ value: logs()?.size ?? 0 }],
     },
-    ...OF_LOGS.map((metric): Metric => ({
+    ...PER_LOG_METRICS.map((metric): Metric => ({
       ...metric,
       read: () =>
-        firstOf(logs()).map((log) => ({
+        exportedLogs(logs()).map((log) => ({
           labels: { log: log.name },
           value: metric.read(log),
         })),
@@ -58,7 +58,7 @@ export function logMetrics(
       name: "proglog_log_size_bytes",
       help: "Approximate size of the records of a log.",
       type: "gauge",
-      read: () => sizes(logs()),
+      read: () => sizeSamples(logs()),
     },
     {
       name: "proglog_log_bytes_total",
@@ -70,8 +70,8 @@ export function logMetrics(
         const { takenOfLogs, readOfLogs } = replica.facts.measures;
         const { logs } = replica.sections;
         return [
-          ...traffic(logs, takenOfLogs, "in"),
-          ...traffic(logs, readOfLogs, "out"),
+          ...trafficSamples(logs, takenOfLogs, "in"),
+          ...trafficSamples(logs, readOfLogs, "out"),
         ];
       },
     },
@@ -82,7 +82,7 @@ export function logMetrics(
  * Returns the first `LOGS_MAX` logs in order of creation, starting with
  * `default`.
  */
-function firstOf(logs: Logs | undefined): LogState[] {
+function exportedLogs(logs: Logs | undefined): LogState[] {
   const found: LogState[] = [];
   for (const id of logs?.ids() ?? []) {
     const log = logs?.get(id);
@@ -92,29 +92,29 @@ function firstOf(logs: Logs | undefined): LogState[] {
   return found;
 }
 
-function sizes(logs: Logs | undefined): Sample[] {
-  const shown = firstOf(logs);
-  const own = shown.map(({ name, sizeBytes }) => ({
+function sizeSamples(logs: Logs | undefined): Sample[] {
+  const exported = exportedLogs(logs);
+  const perLog = exported.map(({ name, sizeBytes }) => ({
     labels: { log: name },
     value: sizeBytes,
   }));
-  const sum = shown.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+  const sum = exported.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   const value = Math.max(0, (logs?.sizeBytes ?? 0) - sum);
-  return [...own, { labels: { log: OTHER }, value }];
+  return [...perLog, { labels: { log: OTHER }, value }];
 }
 
 /**
  * Returns the byte counts of each log in one direction. The `default` log has a
  * series even before it has any traffic.
  */
-function traffic(
+function trafficSamples(
   logs: Logs,
   bytes: BytesOfLogs,
   direction: "in" | "out",
 ): Sample[] {
   const [first] = logs.ids();
   const ids = new Set<LogId>([...(first ? [first] : []), ...bytes.logs]);
-  const own = [...ids].flatMap((id) => {
+  const perLog = [...ids].flatMap((id) => {
     const log = logs.get(id)?.name;
     if (log !== undefined) {
       return [{ labels: { log, direction }, value: bytes.of(id) }];
@@ -123,5 +123,5 @@ function traffic(
     return [];
   });
   const labels = { log: OTHER, direction };
-  return [...own, { labels, value: bytes.others }];
+  return [...perLog, { labels, value: bytes.others }];
 }

@@ -7,7 +7,7 @@ import type { GrpcServer } from "../../protocol/grpc/server.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import type { SubjectLimits } from "../../service/limits/subject_limits.ts";
 import { GROUP_ZERO } from "../../../core/node/group_set.ts";
-import type { DiskWatch } from "../disk_watch.ts";
+import type { DiskMonitor } from "../disk_monitor.ts";
 import { callMetrics, limitMetrics } from "./call_metrics.ts";
 import {
   consumerMetrics,
@@ -17,17 +17,17 @@ import {
 } from "./consumer_metrics.ts";
 import type { EventCounts } from "./event_counts.ts";
 import { logMetrics } from "./log_metrics.ts";
-import type { StallWatch } from "../stall_watch.ts";
+import type { StallMonitor } from "../stall_monitor.ts";
 import { processMetrics } from "./process_metrics.ts";
 import { raftMetrics } from "./raft_metrics.ts";
 
 /** The subsystems from which the metrics are read. */
 export interface MetricSources extends ConsumerSources, QueueSources {
   readonly dataDirectory: string;
-  readonly stalls: StallWatch;
+  readonly stalls: StallMonitor;
   readonly events: EventCounts;
   readonly limits: Pick<SubjectLimits, "counts">;
-  readonly disk: Pick<DiskWatch, "metrics">;
+  readonly disk: Pick<DiskMonitor, "metrics">;
   readonly server: () => GrpcServer | undefined;
   readonly members: () => readonly MemberView[];
   /** Returns the expiry time of each certificate, keyed by its use. */
@@ -68,9 +68,9 @@ export function nodeMetrics(sources: MetricSources): readonly Metric[] {
       help: "Expiry of a certificate, in Unix time.",
       type: "gauge",
       read: () =>
-        [...sources.certificates()].map(([use, endsMs]) => ({
+        [...sources.certificates()].map(([use, expiryMs]) => ({
           labels: { use },
-          value: endsMs / 1_000,
+          value: expiryMs / 1_000,
         })),
     },
     ...processMetrics(sources),

@@ -9,13 +9,13 @@ import { namesIn } from "../../os/files.ts";
 import { storageOf } from "../../os/storage.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import { VERSION } from "../../version.ts";
-import type { StallWatch } from "../stall_watch.ts";
+import type { StallMonitor } from "../stall_monitor.ts";
 
 /** Returns the process metrics, and starts counting garbage collections. */
 export function processMetrics(
   { dataDirectory, stalls }: {
     readonly dataDirectory: string;
-    readonly stalls: StallWatch;
+    readonly stalls: StallMonitor;
   },
 ): readonly Metric[] {
   const collections = countCollections();
@@ -82,7 +82,7 @@ export function processMetrics(
       name: "proglog_event_loop_lag_seconds",
       help: "Delay of timers.",
       type: "histogram",
-      read: () => [{ value: stalls.lateSeconds }],
+      read: () => [{ value: stalls.lagSeconds }],
     },
     gauge(
       "proglog_storage_free_bytes",

@@ -9,11 +9,11 @@ import type { Metric, Sample } from "../../telemetry/metrics.ts";
 /** Maximum number of followers with metrics in each group. */
 const PEERS_MAX = 100;
 
-interface MetricOf<T> extends Omit<Metric, "read"> {
-  readonly read: (of: T) => Sample["value"];
+interface MetricDefinition<T> extends Omit<Metric, "read"> {
+  readonly read: (source: T) => Sample["value"];
 }
 
-const OF_GROUPS: readonly MetricOf<Replica>[] = [
+const GROUP_METRICS: readonly MetricDefinition<Replica>[] = [
   {
     name: "proglog_server_has_leader",
     help: "1 if a leader is known, else 0.",
@@ -148,7 +148,7 @@ const OF_GROUPS: readonly MetricOf<Replica>[] = [
 ];
 
 /** Per-follower metrics, which only the leader exports. */
-const OF_PEERS: readonly MetricOf<FollowerStatus>[] = [
+const PEER_METRICS: readonly MetricDefinition<FollowerStatus>[] = [
   {
     name: "proglog_peer_lag_records",
     help: "Records that a follower does not have yet.",
@@ -180,7 +180,7 @@ export function raftMetrics(
   groups: () => Iterable<readonly [group: string, replica: Replica]>,
 ): readonly Metric[] {
   return [
-    ...OF_GROUPS.map((metric) => ({
+    ...GROUP_METRICS.map((metric) => ({
       ...metric,
       read: () =>
         [...groups()].map(([group, replica]) => ({
@@ -188,11 +188,11 @@ export function raftMetrics(
           value: metric.read(replica),
         })),
     })),
-    ...OF_PEERS.map((metric) => ({
+    ...PEER_METRICS.map((metric) => ({
       ...metric,
       read: () =>
         [...groups()].flatMap(([group, replica]) =>
-          ofPeers(replica).map(({ peer, follower }) => ({
+          namedFollowers(replica).map(({ peer, follower }) => ({
             labels: { group, peer },
             value: metric.read(follower),
           }))
@@ -201,7 +201,7 @@ export function raftMetrics(
   ];
 }
 
-function ofPeers(replica: Replica) {
+function namedFollowers(replica: Replica) {
   const { followers, configuration } = replica.status();
   return followers.slice(0, PEERS_MAX).map((follower) => {
     const member = configuration.members.find(({ id }) => id === follower.id);
@@ -209,6 +209,6 @@ function ofPeers(replica: Replica) {
   });
 }
 
-function flag(holds: boolean): number {
-  return holds ? 1 : 0;
+function flag(condition: boolean): number {
+  return condition ? 1 : 0;
 }

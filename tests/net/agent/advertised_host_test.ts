@@ -12,33 +12,33 @@ import { makeCertificate } from "../../../certs/x509.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
 import { agentOptions, tlsSecurity } from "../../support/agent_in_process.ts";
 
-const AT = { host: "10.0.0.1", port: 8400 };
-const JOINS = ["log2.example.net:8401"];
+const ADDRESS = { host: "10.0.0.1", port: 8400 };
+const SEEDS = ["log2.example.net:8401"];
 
 interface Row {
   readonly name: string;
   readonly options: Partial<AgentOptions>;
-  readonly expect: "starts" | "warns" | "refuses";
+  readonly expect: "starts" | "warns" | "fails";
 }
 
 const ROWS: readonly Row[] = [
   {
     name: "a joining node whose address is not in the certificate",
-    options: { rpcAddress: AT, joinSeeds: JOINS },
-    expect: "refuses",
+    options: { rpcAddress: ADDRESS, joinSeeds: SEEDS },
+    expect: "fails",
   },
   {
     name:
       "a node with --bootstrap-expect whose address is not in the certificate",
-    options: { rpcAddress: AT, bootstrapExpect: 3 },
-    expect: "refuses",
+    options: { rpcAddress: ADDRESS, bootstrapExpect: 3 },
+    expect: "fails",
   },
   {
     name: "an advertised name that is in the certificate",
     options: {
-      rpcAddress: AT,
+      rpcAddress: ADDRESS,
       advertiseRpcAddress: { host: "log1.example.net", port: 8400 },
-      joinSeeds: JOINS,
+      joinSeeds: SEEDS,
     },
     expect: "starts",
   },
@@ -46,30 +46,30 @@ const ROWS: readonly Row[] = [
     name: "an advertised name that is not in the certificate",
     options: {
       advertiseRpcAddress: { host: "log9.example.net", port: 8400 },
-      joinSeeds: JOINS,
+      joinSeeds: SEEDS,
     },
-    expect: "refuses",
+    expect: "fails",
   },
   {
     name: "a single node whose address is not in the certificate",
-    options: { rpcAddress: AT },
+    options: { rpcAddress: ADDRESS },
     expect: "warns",
   },
   {
     name: "a loopback address that is not in the certificate",
-    options: { rpcAddress: { host: "127.0.0.7", port: 0 }, joinSeeds: JOINS },
+    options: { rpcAddress: { host: "127.0.0.7", port: 0 }, joinSeeds: SEEDS },
     expect: "starts",
   },
 ];
 
 /** Runs the check and returns its log output. */
-function check(directory: string, more: Partial<AgentOptions>): string {
+function check(directory: string, overrides: Partial<AgentOptions>): string {
   const lines: string[] = [];
   const write = (line: string) => lines.push(line);
   const options = agentOptions(directory, tlsSecurity(directory));
   const cert = Deno.readTextFileSync(join(directory, "server.pem"));
   const logger = createLogger({ level: "info", format: "text", write });
-  checkAdvertisedHost({ ...options, ...more }, { cert }, logger);
+  checkAdvertisedHost({ ...options, ...overrides }, { cert }, logger);
   return lines.join("");
 }
 
@@ -86,7 +86,7 @@ function withFiles(test: (directory: string) => void): void {
 for (const { name, options, expect } of ROWS) {
   Deno.test(`checkAdvertisedHost(): ${name}: ${expect}`, () =>
     withFiles((directory) => {
-      if (expect === "refuses") {
+      if (expect === "fails") {
         assert.throws(() => check(directory, options), {
           code: "invalid_argument",
         });
@@ -97,25 +97,25 @@ for (const { name, options, expect } of ROWS) {
     }));
 }
 
-const REFUSED = { rpcAddress: AT, joinSeeds: JOINS };
+const UNCOVERED_HOST = { rpcAddress: ADDRESS, joinSeeds: SEEDS };
 
 Deno.test("checkAdvertisedHost() suggests a command that fixes the certificate", () =>
   withFiles((directory) => {
     const command =
       `run \`CONFIG_DIR=${directory} proglog certs renew --host 10.0.0.1\``;
     assert.throws(
-      () => check(directory, REFUSED),
+      () => check(directory, UNCOVERED_HOST),
       ({ message }: Error) => message.includes(command),
     );
     renewCertificates({ directory, hosts: ["10.0.0.1"] });
-    assert.equal(check(directory, REFUSED), "");
+    assert.equal(check(directory, UNCOVERED_HOST), "");
   }));
 
 Deno.test("checkAdvertisedHost() refers to the machine with the CA key if the key is not local", () =>
   withFiles((directory) => {
     Deno.removeSync(join(directory, "ca-key.pem"));
     assert.throws(
-      () => check(directory, REFUSED),
+      () => check(directory, UNCOVERED_HOST),
       /on the machine that has ca-key.pem, and copy server.pem and server-key.pem/,
     );
   }));
@@ -139,10 +139,10 @@ Deno.test("checkAdvertisedHost() also checks certificates from an external CA", 
       Deno.writeTextFileSync(join(directory, "server.pem"), certificatePem);
     };
     issue("10.0.0.1");
-    assert.equal(check(directory, REFUSED), "");
+    assert.equal(check(directory, UNCOVERED_HOST), "");
     issue("log1.example.net");
     assert.throws(
-      () => check(directory, REFUSED),
+      () => check(directory, UNCOVERED_HOST),
       /only log1.example.net. To repair it, have its CA issue one with the subject alternative name 10.0.0.1/,
     );
   }));

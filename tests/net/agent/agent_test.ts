@@ -54,12 +54,12 @@ Deno.test("an agent with TLS enforces its ACL and keeps its records across a res
     const options = agentOptions(directory, tlsSecurity(directory));
     const root = certificateFiles(directory, "root-client");
     await withAgent(options, async ({ client, lines }) => {
-      const ours = client(root);
-      assert.deepEqual(await produce(ours, "one", "two"), {
+      const rootClient = client(root);
+      assert.deepEqual(await produce(rootClient, "one", "two"), {
         offset: 0,
         count: 2,
       });
-      assert.deepEqual(await consume(ours), ["one", "two"]);
+      assert.deepEqual(await consume(rootClient), ["one", "two"]);
       const nobody = client(certificateFiles(directory, "nobody-client"));
       await assert.rejects(produce(nobody, "three"), {
         code: "permission_denied",
@@ -74,9 +74,9 @@ Deno.test("an agent with TLS enforces its ACL and keeps its records across a res
       assert.ok(lines.some((line) => line.includes("refused a connection")));
     });
     await withAgent(options, async ({ client }) => {
-      const ours = client(root);
-      assert.deepEqual(await consume(ours), ["one", "two"]);
-      assert.equal((await produce(ours, "five")).offset, 2);
+      const rootClient = client(root);
+      assert.deepEqual(await consume(rootClient), ["one", "two"]);
+      assert.equal((await produce(rootClient, "five")).offset, 2);
     });
   });
 });
@@ -90,9 +90,9 @@ Deno.test("an agent serves administrative calls", async () => {
     const key = new Uint8Array(32).fill(7).toBase64();
     Deno.writeTextFileSync(options.gossipKeyFile, `${key}\n`);
     await withAgent(options, async ({ agent, address, client }) => {
-      const ours = client();
-      await produce(ours, "one");
-      const status = await ours.status();
+      const rootClient = client();
+      await produce(rootClient, "one");
+      const status = await rootClient.status();
       assert.equal(status.nodeName, "only");
       assert.equal(status.logs[0]?.raft?.role, "leader");
       assert.equal(status.logs[0]?.nextOffset, 1n);
@@ -100,34 +100,43 @@ Deno.test("an agent serves administrative calls", async () => {
       const { proposedRecords, commits } = status.logs[0].measures!;
       const commitCount = commits!.counts.reduce((a, b) => a + b);
       assert.deepEqual([proposedRecords, commitCount], [1n, 1n]);
-      const [server] = await ours.servers();
+      const [server] = await rootClient.servers();
       assert.deepEqual([server?.rpcAddr, server?.isLeader], [address, true]);
-      const members = await ours.members();
+      const members = await rootClient.members();
       assert.deepEqual(members.map(({ name }) => name), ["only"]);
-      const listed = await ours.gossipKey({
+      const listed = await rootClient.gossipKey({
         operation: KeyOperation.LIST,
         key: "",
       });
       assert.deepEqual(listed.keys.map(({ key }) => key), [key]);
-      assert.equal((await ours.trim({ log: "", before: 0 })).lowestOffset, 0);
+      assert.equal(
+        (await rootClient.trim({ log: "", before: 0 })).lowestOffset,
+        0,
+      );
 
-      await assert.rejects(ours.transferLeader({}), /no other voter/);
-      await ours.logs.create("orders");
-      const ofOrders = ours.transferLeader({ log: "orders" });
-      await assert.rejects(ofOrders, /no other voter/);
-      await assert.rejects(ours.transferLeader({ to: "x" }), {
+      await assert.rejects(rootClient.transferLeader({}), /no other voter/);
+      await rootClient.logs.create("orders");
+      const transfer = rootClient.transferLeader({ log: "orders" });
+      await assert.rejects(transfer, /no other voter/);
+      await assert.rejects(rootClient.transferLeader({ to: "x" }), {
         code: "not_found",
       });
-      const dry = await ours.removeNode({ node: "only", mode: "dry_run" });
+      const dry = await rootClient.removeNode({
+        node: "only",
+        mode: "dry_run",
+      });
       assert.deepEqual(dry.remarks, ["only is alive and is the leader"]);
       assert.equal(dry.refusal?.why, "it is the only voter");
-      await assert.rejects(ours.removeNode({ node: "only" }));
-      await assert.rejects(ours.removeNode({ node: "x", mode: "dry_run" }), {
-        code: "not_found",
-      });
-      await assert.rejects(ours.leave("another"));
-      await assert.rejects(ours.leave(status.nodeId), /voter|alone|last/);
-      await assert.rejects(ours.trim({ log: "x", before: 0 }), {
+      await assert.rejects(rootClient.removeNode({ node: "only" }));
+      await assert.rejects(
+        rootClient.removeNode({ node: "x", mode: "dry_run" }),
+        {
+          code: "not_found",
+        },
+      );
+      await assert.rejects(rootClient.leave("another"));
+      await assert.rejects(rootClient.leave(status.nodeId), /voter|alone|last/);
+      await assert.rejects(rootClient.trim({ log: "x", before: 0 }), {
         code: "not_found",
       });
       const failed = await Promise.race([agent.failure, "lives"]);

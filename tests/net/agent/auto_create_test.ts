@@ -29,19 +29,25 @@ Deno.test("--auto-create creates a log for authorized callers and suggests a sim
       await assert.rejects(produced, { code: "not_found" });
     });
     await withAgent({ ...options, autoCreate: true }, async ({ client }) => {
-      const ours = client(files);
-      await assert.rejects(ours.produce("a", { log: "order" }), {
+      const limitedClient = client(files);
+      await assert.rejects(limitedClient.produce("a", { log: "order" }), {
         code: "not_found",
         message: /did you mean "orders"/,
       });
       const log = "mine/new";
-      const one = ours.producer({ log });
+      const producer = limitedClient.producer({ log });
       // All sends wait for the same creation and keep their order.
-      const sent = Array.from({ length: 50 }, (_, n) => one.send([`${n}`]));
-      await one.close();
+      const sent = Array.from(
+        { length: 50 },
+        (_, n) => producer.send([`${n}`]),
+      );
+      await producer.close();
       const offsets = (await Promise.all(sent)).map(({ offset }) => offset);
       assert.deepEqual(offsets, [...offsets.keys()]);
-      assert.equal((await ours.logs.describe(log)).createdBy, "nobody");
+      assert.equal(
+        (await limitedClient.logs.describe(log)).createdBy,
+        "nobody",
+      );
     });
   } finally {
     Deno.removeSync(directory, { recursive: true });

@@ -46,7 +46,7 @@ function makeHost() {
 /** Returns the bind host and the advertised RPC host, or the error message. */
 async function choose(
   directory,
-  { seeds, up = [], isBindDefault = true, ...more },
+  { seeds, up = [], isBindDefault = true, ...overrides },
 ) {
   const { host, time } = makeHost();
   const addresses = (name) => {
@@ -59,7 +59,7 @@ async function choose(
     ...agentOptions(directory, tlsSecurity(directory)),
     joinSeeds: seeds.map((seed) => `${seed}:8401`),
     joinTimeoutMs: 60_000,
-    ...more,
+    ...overrides,
   };
   const choosing = chooseAddresses(options, {
     host,
@@ -158,7 +158,7 @@ Deno.test("chooseAddresses() never leaves an agent on loopback when its seeds ar
 Deno.test("JoinProgress logs joined once, after a seed has responded and a peer has connected", () => {
   const { host, time, lines } = makeHost();
   const progress = new JoinProgress(host);
-  progress.seedsCalled({
+  progress.recordSeedRound({
     answered: [{ host: "10.0.0.1", port: 8401 }],
     failures: [],
   });
@@ -186,7 +186,7 @@ Deno.test("JoinProgress names the likely cause of a failure", () => {
   };
   for (const [reason, advice] of Object.entries(rows)) {
     const progress = new JoinProgress(makeHost().host);
-    progress.seedsCalled({
+    progress.recordSeedRound({
       answered: [],
       failures: [`10.0.0.1:8401: ${reason}`],
     });

@@ -29,7 +29,7 @@ Deno.test("GossipPart.members() returns the last known members after stop()", as
       }),
     },
     tags: () => ({ rpc_addr: "127.0.0.1:1" }),
-    missing: () => [],
+    missingAddresses: () => [],
     isWaiting: () => false,
   });
   assert.deepEqual(part.members(), []);
@@ -61,7 +61,7 @@ Deno.test("GossipPart.start() fails if the gossip key file is missing", async ()
       }),
     },
     tags: () => ({ rpc_addr: "127.0.0.1:1" }),
-    missing: () => [],
+    missingAddresses: () => [],
     isWaiting: () => false,
   });
   await assert.rejects(part.start(), /no gossip key file .*gossip\.kye/);

@@ -1,5 +1,6 @@
-// Tests the part that opens the data directory and loads the node's identity.
-
+/**
+ * Tests the part that opens the data directory and loads the node's identity.
+ */
 import assert from "node:assert/strict";
 import { IdentityPart } from "../../../net/agent/identity_part.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
@@ -20,9 +21,9 @@ Deno.test("IdentityPart logs the data directory and whether it is new", async ()
     await part.start();
     await part.stop();
   }
-  const said = lines.map((line) => JSON.parse(line));
+  const entries = lines.map((line) => JSON.parse(line));
   assert.deepEqual(
-    said.map(({ message, path, state }) => [message, path, state]),
+    entries.map(({ message, path, state }) => [message, path, state]),
     [
       ["opened data directory", "/data", "new"],
       ["opened data directory", "/data", "existing"],

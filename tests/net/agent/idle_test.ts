@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { CoalescingScheduler } from "../../../core/coalescing_scheduler.ts";
 import { atWholeSeconds } from "../../../core/whole_second.ts";
-import { StallWatch } from "../../../net/agent/stall_watch.ts";
+import { StallMonitor } from "../../../net/agent/stall_monitor.ts";
 import { watchFiles } from "../../../net/auth/file_watch.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
@@ -21,7 +21,7 @@ Deno.test("the periodic checks of an idle agent share one wake-up per second", a
   });
   const logger = createLogger({ level: "silent", format: "text" });
   const host = { clock: time, scheduler, logger };
-  const stalls = new StallWatch(host, () => []);
+  const stalls = new StallMonitor(host, () => []);
   await stalls.start();
   // Start the watchers at different times.
   const watches = [];

@@ -1,5 +1,4 @@
-// Tests the log lines written for Raft events.
-
+/** Tests the log lines written for Raft events. */
 import assert from "node:assert/strict";
 import { term } from "../../../core/ids.ts";
 import { RaftEventLogger } from "../../../net/agent/raft_event_logger.ts";
@@ -12,10 +11,10 @@ Deno.test("RaftEventLogger logs repeated election attempts once, with the reason
   const voter = { id: "0a", name: "log1", address: "", role: "voter" } as const;
   const view = { term: 4, configuration: { members: [voter] } };
   const log = new RaftEventLogger(logger, () => view);
-  log.tell({ kind: "leader_changed", leaderId: voter.id });
+  log.log({ kind: "leader_changed", leaderId: voter.id });
   for (let n = 0; n < 100; n++) {
     for (const role of ["pre_candidate", "follower"] as const) {
-      log.tell({ kind: "role_changed", role, term: term(4) });
+      log.log({ kind: "role_changed", role, term: term(4) });
     }
   }
   assert.deepEqual(lines, [

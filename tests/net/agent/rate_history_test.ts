@@ -1,5 +1,4 @@
-// Tests the periodic sampling of throughput and latency.
-
+/** Tests the periodic sampling of throughput and latency. */
 import assert from "node:assert/strict";
 import { Histogram } from "../../../core/histogram.ts";
 import { CoalescingScheduler } from "../../../core/coalescing_scheduler.ts";
@@ -50,7 +49,7 @@ Deno.test("RateHistory samples every ten seconds and keeps one hour", async () =
 });
 
 Deno.test("RateHistory adds no wake-ups to an idle node", async () => {
-  const wakesOf = async (isSampled: boolean) => {
+  const countWakeups = async (isSampled: boolean) => {
     const time = new VirtualTime();
     let wakes = 0;
     const timers = new CoalescingScheduler(time, {
@@ -61,8 +60,8 @@ Deno.test("RateHistory adds no wake-ups to an idle node", async () => {
         }),
     });
     // Simulate the other periodic checks, which run on whole seconds.
-    const look = () => void timers.after(1_000 - time.wallMs() % 1_000, look);
-    look();
+    const tick = () => void timers.after(1_000 - time.wallMs() % 1_000, tick);
+    tick();
     if (isSampled) {
       const { measures } = newHistory(time);
       const options = { clock: time, scheduler: timers };
@@ -71,5 +70,5 @@ Deno.test("RateHistory adds no wake-ups to an idle node", async () => {
     time.advance(60_000);
     return wakes;
   };
-  assert.equal(await wakesOf(true), await wakesOf(false));
+  assert.equal(await countWakeups(true), await countWakeups(false));
 });

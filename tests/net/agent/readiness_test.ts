@@ -7,7 +7,7 @@ import { createLogger } from "../../../net/telemetry/logger.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
 /** A period long enough for gossip to detect failed nodes. */
-const GOSSIP_KNOWS_MS = 30_000;
+const FAILURE_DETECTION_MS = 30_000;
 
 type Node = Awaited<ReturnType<typeof newNode>>;
 
@@ -21,18 +21,18 @@ function newNode() {
     isServing: false,
     tags: {},
     members: [] as MemberView[],
-    answers: true,
+    hasQuorum: true,
     replica: {
       leadership: { leaderId: "a" as string | undefined },
       fenced: undefined as ProglogError | undefined,
       facts: { appendBlocked: "", gap: undefined },
       readBarrier: () =>
-        node.answers
+        node.hasQuorum
           ? Promise.resolve()
           : Promise.reject(new ProglogError("unavailable", "No leader")),
     },
     loseQuorum() {
-      node.answers = false;
+      node.hasQuorum = false;
       node.replica.leadership.leaderId = undefined;
     },
   };
@@ -49,11 +49,11 @@ function newNode() {
     },
     nodeName: "a",
     replica: () => node.replica,
-    waitsBecause: () => undefined,
-    certificateEndsMs: () => undefined,
+    waitReason: () => undefined,
+    certificateExpiryMs: () => undefined,
     isDraining: () => false,
     members: () => node.members,
-    tell: (tags) => {
+    advertise: (tags) => {
       node.tags = tags;
     },
     onChange: (isReady) => {
@@ -96,7 +96,7 @@ Deno.test("Readiness reports a full disk but keeps the node ready", async () => 
     await node.time.run(2_000);
     assert.equal(node.isServing, true);
     node.replica.facts = { appendBlocked: "Cannot append: the disk is full" };
-    await node.time.run(GOSSIP_KNOWS_MS);
+    await node.time.run(FAILURE_DETECTION_MS);
     assert.equal(node.isServing, true);
     assert.deepEqual(node.failed(), ["disk_writable"]);
     assert.match(node.lines.at(-1) ?? "", /disk_writable: .*the disk is full/);
@@ -130,9 +130,9 @@ Deno.test("Readiness marks a partitioned node unready until it catches up", asyn
     node.members = [member("a"), member("b"), member("c")];
     await node.time.run(2_000);
     node.loseQuorum();
-    await node.time.run(GOSSIP_KNOWS_MS);
+    await node.time.run(FAILURE_DETECTION_MS);
     assert.equal(node.isServing, false);
-    node.answers = true;
+    node.hasQuorum = true;
     await node.time.run(2_000);
     assert.equal(node.isServing, true);
   });
@@ -142,9 +142,9 @@ Deno.test("Readiness keeps a newly started node unready until it catches up", as
   await withNode(async (node) => {
     node.loseQuorum();
     await node.readiness.start();
-    await node.time.run(2 * GOSSIP_KNOWS_MS);
+    await node.time.run(2 * FAILURE_DETECTION_MS);
     assert.equal(node.isServing, false);
-    node.answers = true;
+    node.hasQuorum = true;
     await node.time.run(2_000);
     assert.equal(node.isServing, true);
   });

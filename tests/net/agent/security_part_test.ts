@@ -1,5 +1,4 @@
-// Tests the reloading of certificates and the ACL when their files change.
-
+/** Tests the reloading of certificates and the ACL when their files change. */
 import assert from "node:assert/strict";
 import { SecurityPart } from "../../../net/agent/security_part.ts";
 import { createHost } from "../../../net/agent/host.ts";
@@ -15,7 +14,7 @@ interface Running {
   readonly directory: string;
   readonly lines: readonly string[];
   /** Polls the files often enough for a change to be detected and applied. */
-  look(): Promise<void>;
+  poll(): Promise<void>;
 }
 
 /**
@@ -45,82 +44,82 @@ async function withSecurity(
   const part = new SecurityPart(options, host);
   try {
     await part.start();
-    const look = async () => {
+    const poll = async () => {
       for (let times = 0; times < 3; times++) await scheduler.fire();
     };
-    await test({ part, directory, lines, look });
+    await test({ part, directory, lines, poll });
   } finally {
     await part.stop();
     Deno.removeSync(directory, { recursive: true });
   }
 }
 
-const said = (lines: readonly string[], words: string) =>
-  lines.filter((line) => line.includes(words)).length;
+const countLines = (lines: readonly string[], text: string) =>
+  lines.filter((line) => line.includes(text)).length;
 
 Deno.test("SecurityPart reloads renewed certificates and notifies listeners", async () => {
   await withSecurity({ validityDays: 10 }, async (running) => {
-    const { part, directory, lines, look } = running;
-    assert.equal(said(lines, "a certificate expires soon"), 2);
+    const { part, directory, lines, poll } = running;
+    assert.equal(countLines(lines, "a certificate expires soon"), 2);
     const before = { server: part.tls?.cert, peer: part.peerTls?.cert };
-    const shown: string[] = [];
-    part.onRotation(({ cert }) => shown.push(cert));
+    const rotated: string[] = [];
+    part.onRotation(({ cert }) => rotated.push(cert));
     renewCertificates({ directory, validityDays: 90 });
-    await look();
+    await poll();
     assert.notEqual(part.tls?.cert, before.server);
     assert.notEqual(part.peerTls?.cert, before.peer);
-    assert.deepEqual(shown, [part.tls?.cert]);
-    assert.equal(said(lines, "reloaded the certificates"), 2);
+    assert.deepEqual(rotated, [part.tls?.cert]);
+    assert.equal(countLines(lines, "reloaded the certificates"), 2);
   });
 });
 
 Deno.test("SecurityPart warns about an expired CA in a certificate file", async () => {
   await withSecurity({ validityDays: 90 }, async (running) => {
-    const { part, directory, lines, look } = running;
-    const endedMs = Date.now() - 86_400_000;
+    const { part, directory, lines, poll } = running;
+    const expiredMs = Date.now() - 86_400_000;
     const { certificatePem } = makeCertificate({
       commonName: "Issuing CA",
       use: { kind: "authority" },
       hosts: [],
       uris: [],
-      notBeforeMs: endedMs - 86_400_000,
-      notAfterMs: endedMs,
+      notBeforeMs: expiredMs - 86_400_000,
+      notAfterMs: expiredMs,
     });
     const path = `${directory}/server.pem`;
     Deno.writeTextFileSync(path, certificatePem, { append: true });
-    await look();
-    assert.equal(said(lines, "a CA in a certificate file has exp"), 1);
-    assert.equal(said(lines, "CN=Issuing CA"), 1);
-    assert.ok(part.certificates.get("server")! <= endedMs);
-    assert.ok(part.endsMs! > Date.now());
+    await poll();
+    assert.equal(countLines(lines, "a CA in a certificate file has exp"), 1);
+    assert.equal(countLines(lines, "CN=Issuing CA"), 1);
+    assert.ok(part.chainExpiries.get("server")! <= expiredMs);
+    assert.ok(part.expiryMs! > Date.now());
   });
 });
 
 Deno.test("SecurityPart keeps the old certificates if the new ones are invalid", async () => {
   await withSecurity({ validityDays: 90 }, async (running) => {
-    const { part, directory, lines, look } = running;
+    const { part, directory, lines, poll } = running;
     const before = part.tls?.cert;
     Deno.writeTextFileSync(`${directory}/server.pem`, "no certificate\n");
-    await look();
+    await poll();
     assert.equal(part.tls?.cert, before);
-    assert.equal(said(lines, "kept the old certificates"), 1);
+    assert.equal(countLines(lines, "kept the old certificates"), 1);
   });
 });
 
 Deno.test("SecurityPart reloads a valid policy, ignores an invalid one, and warns about patterns compared literally", async () => {
   await withSecurity({ validityDays: 90 }, async (running) => {
-    const { part, directory, lines, look } = running;
+    const { part, directory, lines, poll } = running;
     const { generation } = part.guard;
     const policy = `${directory}/policy.csv`;
     const text = Deno.readTextFileSync(policy);
     Deno.writeTextFileSync(policy, `${text}\np, nobody, default, produce\n`);
-    await look();
+    await poll();
     assert.equal(part.guard.generation, generation + 1);
-    assert.equal(said(lines, "reloaded the policy"), 1);
+    assert.equal(countLines(lines, "reloaded the policy"), 1);
     Deno.writeTextFileSync(policy, "p, nobody\n");
-    await look();
+    await poll();
     assert.equal(part.guard.generation, generation + 1);
-    assert.equal(said(lines, "kept the old policy"), 1);
+    assert.equal(countLines(lines, "kept the old policy"), 1);
     const model = `${directory}/model.conf`;
     const literal = Deno.readTextFileSync(model)
       .replace(
@@ -129,7 +128,7 @@ Deno.test("SecurityPart reloads a valid policy, ignores an invalid one, and warn
       );
     Deno.writeTextFileSync(model, literal);
     Deno.writeTextFileSync(policy, text);
-    await look();
-    assert.equal(said(lines, "compares literally"), 1);
+    await poll();
+    assert.equal(countLines(lines, "compares literally"), 1);
   });
 });

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { ProglogError } from "../../../core/errors.ts";
-import { groupOf } from "../../../net/agent/group_part.ts";
+import { toGroup } from "../../../net/agent/group_part.ts";
 import { Metadata } from "../../../net/protocol/grpc/metadata.ts";
 import type {
   BatchSink,
@@ -47,7 +47,7 @@ class Served {
 
   constructor({ time }: ReplicaWorld, { up }: WorldNode) {
     const parts = { clock: time, scheduler: time };
-    const group = groupOf(up, {
+    const group = toGroup(up, {
       bytesMax: undefined,
       ageMaxMs: undefined,
     });

@@ -1,5 +1,4 @@
-// Tests the output formats, levels and recent-line buffer of the logger.
-
+/** Tests the output formats, levels and recent-line buffer of the logger. */
 import assert from "node:assert/strict";
 import { ProglogError } from "../../../core/errors.ts";
 import {
@@ -8,7 +7,7 @@ import {
   type LogLevel,
 } from "../../../net/telemetry/logger.ts";
 
-function captured(level: LogLevel, format: LogFormat) {
+function createCapturingLogger(level: LogLevel, format: LogFormat) {
   const lines: string[] = [];
   const logger = createLogger({
     level,
@@ -20,7 +19,7 @@ function captured(level: LogLevel, format: LogFormat) {
 }
 
 Deno.test("createLogger() writes one JSON object per line", () => {
-  const { logger, lines } = captured("info", "json");
+  const { logger, lines } = createCapturingLogger("info", "json");
   logger.with({ part: "raft" }).info("became leader", { term: 3 });
   assert.deepEqual(lines.map((line) => JSON.parse(line)), [{
     level: "info",
@@ -33,7 +32,7 @@ Deno.test("createLogger() writes one JSON object per line", () => {
 });
 
 Deno.test("createLogger() writes text lines with quoted and escaped values", () => {
-  const { logger, lines } = captured("debug", "text");
+  const { logger, lines } = createCapturingLogger("debug", "text");
   logger.with({ part: "raft" }).warn("slow disk", {
     took_ms: 812,
     path: "/a b",
@@ -46,14 +45,14 @@ Deno.test("createLogger() writes text lines with quoted and escaped values", () 
 });
 
 Deno.test("createLogger() escapes control and invisible characters in text lines", () => {
-  const { logger, lines } = captured("info", "text");
+  const { logger, lines } = createCapturingLogger("info", "text");
   logger.info("a\x1b[2J\u009b\u202eb", { name: "c\u2028\u202e\u{e0041}d" });
   assert.match(lines.join(""), /^[\x20-\x7e]+\n$/);
   assert.match(lines.join(""), /\\u\{202e\}b name=.*\\u\{202e\}/);
 });
 
 Deno.test("createLogger() drops lines below the configured level", () => {
-  const { logger, lines } = captured("warn", "json");
+  const { logger, lines } = createCapturingLogger("warn", "json");
   logger.debug("no");
   logger.info("no");
   logger.error("yes");
@@ -63,7 +62,7 @@ Deno.test("createLogger() drops lines below the configured level", () => {
 });
 
 Deno.test("createLogger() logs the code, details and cause of an error", () => {
-  const { logger, lines } = captured("info", "json");
+  const { logger, lines } = createCapturingLogger("info", "json");
   const cause = new ProglogError("disk_full", "No space left");
   const error = new ProglogError("unavailable", "Cannot append", {
     details: { offset: 7 },
@@ -79,7 +78,7 @@ Deno.test("createLogger() logs the code, details and cause of an error", () => {
 });
 
 Deno.test("createLogger() includes a stack trace only for unexpected errors", () => {
-  const { logger, lines } = captured("info", "text");
+  const { logger, lines } = createCapturingLogger("info", "text");
   const cause = new Error("ENOENT: no such file");
   const expected = new ProglogError("not_found", "Cannot read x", { cause });
   logger.error("kept the old policy", { error: expected });

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { Histogram } from "../../../core/histogram.ts";
 import {
-  formatFor,
+  formatMetrics,
   type Metric,
-  metricsText,
+  negotiateFormat,
 } from "../../../net/telemetry/metrics.ts";
 
 const METRICS: readonly Metric[] = [
@@ -21,11 +21,11 @@ const METRICS: readonly Metric[] = [
     name: "proglog_test_seconds",
     help: "Durations.",
     type: "histogram",
-    read: () => [{ value: filled(), labels: { path: "loop" } }],
+    read: () => [{ value: createHistogram(), labels: { path: "loop" } }],
   },
 ];
 
-function filled(): Histogram {
+function createHistogram(): Histogram {
   const histogram = new Histogram({ unit: 0.1, bucketCount: 3 });
   for (const value of [0, 0.1, 0.11, 0.2, 0.4, 0.41, 9e9]) {
     histogram.observe(value);
@@ -33,9 +33,9 @@ function filled(): Histogram {
   return histogram;
 }
 
-Deno.test("metricsText() writes counters and histograms in the Prometheus text format", () => {
+Deno.test("formatMetrics() writes counters and histograms in the Prometheus text format", () => {
   assert.equal(
-    metricsText(METRICS, "text"),
+    formatMetrics(METRICS, "text"),
     `# HELP proglog_tests_total A \\\\ and\\na "line".
 # TYPE proglog_tests_total counter
 proglog_tests_total{log="a\\"b\\\\c\\nd"} 3
@@ -52,19 +52,19 @@ proglog_test_seconds_count{path="loop"} 7
   );
 });
 
-Deno.test("metricsText() omits _total from OpenMetrics family names and ends with EOF", () => {
-  const text = metricsText(METRICS, "openmetrics");
+Deno.test("formatMetrics() omits _total from OpenMetrics family names and ends with EOF", () => {
+  const text = formatMetrics(METRICS, "openmetrics");
   assert.match(text, /^# TYPE proglog_tests counter$/m);
   assert.match(text, /^proglog_tests_total\{.*\} 3$/m);
   assert.ok(text.endsWith("\n# EOF\n"));
 });
 
-Deno.test("formatFor() chooses OpenMetrics only if the scraper accepts version 1.0.0", () => {
+Deno.test("negotiateFormat() chooses OpenMetrics only if the scraper accepts version 1.0.0", () => {
   const prometheus =
     "application/openmetrics-text;version=1.0.0,application/openmetrics-text;version=0.0.1;q=0.75,text/plain;version=0.0.4;q=0.5,*/*;q=0.1";
-  assert.equal(formatFor(prometheus), "openmetrics");
-  assert.equal(formatFor("text/plain"), "text");
-  assert.equal(formatFor(""), "text");
+  assert.equal(negotiateFormat(prometheus), "openmetrics");
+  assert.equal(negotiateFormat("text/plain"), "text");
+  assert.equal(negotiateFormat(""), "text");
 });
 
 Deno.test("the buckets of a duration histogram range from 0.1 ms to 6.6 s", () => {

@@ -15,8 +15,8 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     name: "new_nodes_ask_no_seed_first",
     edits: [{
       file: "net/agent/cluster/bootstrap_rules.ts",
-      find: "silentSeeds >= count",
-      replace: "silentSeeds < 0",
+      find: "unresponsiveSeedCount >= count",
+      replace: "unresponsiveSeedCount < 0",
     }],
     hunters: [test("tests/net/agent/cluster/bootstrap_rules_test.ts")],
   },

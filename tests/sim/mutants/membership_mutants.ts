@@ -83,11 +83,11 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     name: "forget_where_gossip_was",
     edits: [{
       file: "net/agent/gossip_part.ts",
-      find: "...this.#known?.addresses ?? []",
+      find: "...this.#knownPeers?.addresses ?? []",
       replace: "",
     }, {
       file: "net/agent/gossip_part.ts",
-      find: "[...this.#seeds(), ...this.#guesses(missed)]",
+      find: "[...this.#seeds(), ...guesses]",
       replace: "this.#seeds()",
     }],
     hunters: [test("tests/sim/node/islands_test.ts")],

@@ -10,7 +10,7 @@ import { VirtualTime } from "../../../support/virtual_time.ts";
 
 const PATH = "/data/gossip_peers";
 
-function world() {
+function setUp() {
   const disk = new MemoryDisk();
   disk.makeDirectory("/data");
   const time = new VirtualTime();
@@ -25,7 +25,7 @@ function world() {
 }
 
 Deno.test("KnownPeers keeps addresses across a restart until asked to forget them", async () => {
-  const { disk, time, open } = world();
+  const { disk, time, open } = setUp();
   const peers = open();
   peers.update(["10.0.0.2:8401", "no address"], "keep");
   await time.run(999);
@@ -40,7 +40,7 @@ Deno.test("KnownPeers keeps addresses across a restart until asked to forget the
 });
 
 Deno.test("KnownPeers ignores a corrupt file", async () => {
-  const { disk, logged, open } = world();
+  const { disk, logged, open } = setUp();
   const peers = open();
   peers.update(["10.0.0.2:8401"], "keep");
   await peers.flush();

@@ -25,7 +25,7 @@ const STATUS = {
  * The status of a leader of four voters, of which d has left and does not
  * respond.
  */
-const LEADS = {
+const LEADER_STATUS = {
   ...STATUS,
   role: "leader",
   configuration: {
@@ -47,9 +47,9 @@ function newLoop() {
   const time = new VirtualTime();
   const logged: string[] = [];
   const failures: unknown[] = [];
-  const world = {
+  const state = {
     error: undefined as Error | undefined,
-    askedCount: 0,
+    statusCallCount: 0,
     status: STATUS as object,
     members: [] as MemberView[],
     removedCount: 0,
@@ -57,12 +57,12 @@ function newLoop() {
   const replica = {
     sections: new Sections({}),
     status: () => {
-      world.askedCount += 1;
-      if (world.error !== undefined) throw world.error;
-      return world.status;
+      state.statusCallCount += 1;
+      if (state.error !== undefined) throw state.error;
+      return state.status;
     },
     changeMembership: () => {
-      world.status = STATUS;
+      state.status = STATUS;
       return Promise.resolve({ ok: true });
     },
   };
@@ -71,12 +71,12 @@ function newLoop() {
     scheduler: time,
     logger: simLogger((message) => logged.push(message)),
     fail: (cause: unknown) => failures.push(cause),
-    events: { removedAbsentMember: () => world.removedCount += 1 },
+    events: { countAbsentMemberRemoval: () => state.removedCount += 1 },
   };
   const loop = new ReconcileLoop({
     host: host as unknown as Host,
     replica: replica as unknown as Replica,
-    members: () => world.members,
+    members: () => state.members,
     clusterId: () => "c",
     setRejected: () => undefined,
     peers: {
@@ -87,26 +87,30 @@ function newLoop() {
     failedReapMs: undefined,
     leftGraceMs: undefined,
   });
-  return { time, logged, failures, world, loop };
+  return { time, logged, failures, state, loop };
 }
 
 Deno.test("ReconcileLoop logs a persistent error once and keeps running", async () => {
-  const { time, logged, failures, world, loop } = newLoop();
+  const { time, logged, failures, state, loop } = newLoop();
   loop.start();
-  const told = ["cannot reconcile membership, will retry"];
-  world.error = new ProglogError("disk_failed", "Cannot read the log");
+  const expected = ["cannot reconcile membership, will retry"];
+  state.error = new ProglogError("disk_failed", "Cannot read the log");
   await time.run(5_500);
   loop.wake();
-  assert.equal(world.askedCount, 6, "one run per second, plus one for wake()");
-  assert.deepEqual(logged, told);
-  world.error = undefined;
+  assert.equal(
+    state.statusCallCount,
+    6,
+    "one run per second, plus one for wake()",
+  );
+  assert.deepEqual(logged, expected);
+  state.error = undefined;
   await time.run(1_000);
-  assert.deepEqual(logged, told);
-  world.error = new ProglogError("disk_failed", "Cannot read the log");
+  assert.deepEqual(logged, expected);
+  state.error = new ProglogError("disk_failed", "Cannot read the log");
   await time.run(1_000);
   assert.deepEqual(
     logged,
-    [...told, ...told],
+    [...expected, ...expected],
     "the error is logged again after a successful run",
   );
   assert.deepEqual(failures, []);
@@ -114,20 +118,20 @@ Deno.test("ReconcileLoop logs a persistent error once and keeps running", async 
 });
 
 Deno.test("ReconcileLoop stops the node on an unexpected error", async () => {
-  const { time, failures, world, loop } = newLoop();
+  const { time, failures, state, loop } = newLoop();
   loop.start();
-  world.error = new TypeError("no function");
+  state.error = new TypeError("no function");
   await time.run(1_000);
-  assert.deepEqual(failures, [world.error]);
+  assert.deepEqual(failures, [state.error]);
   loop.stop();
 });
 
 Deno.test("ReconcileLoop counts the removal of an absent member, but not of a replaced one", async () => {
   for (const isReplaced of [false, true]) {
-    const { time, world, loop } = newLoop();
+    const { time, state, loop } = newLoop();
     const address = { host: "127.0.0.1", port: 8401 };
-    world.status = LEADS;
-    world.members = [{
+    state.status = LEADER_STATUS;
+    state.members = [{
       ...address,
       name: "d",
       tags: {},
@@ -136,8 +140,8 @@ Deno.test("ReconcileLoop counts the removal of an absent member, but not of a re
     }];
     loop.start();
     await time.run(2_000);
-    assert.equal(world.removedCount, isReplaced ? 0 : 1);
-    assert.equal(world.status, STATUS, "the member was removed");
+    assert.equal(state.removedCount, isReplaced ? 0 : 1);
+    assert.equal(state.status, STATUS, "the member was removed");
     loop.stop();
   }
 });

@@ -15,26 +15,26 @@ import type { Part } from "./parts.ts";
 /** The amount of socket traffic that triggers a young-generation collection. */
 export const COLLECT_BYTES = 8 * 1024 * 1024;
 /** The amount of socket traffic from which the agent counts as active. */
-const WORK_BYTES = 64 * 1024;
-/** The agent is idle if it transfers less than `WORK_BYTES` in this period. */
-const REST_MS = 2_000;
+const ACTIVITY_BYTES = 64 * 1024;
+/** The agent is idle if it transfers less than `ACTIVITY_BYTES` in this period. */
+const IDLE_MS = 2_000;
 /**
  * How long to wait after a collection for V8 to free buffers in the background.
  */
-const FREED_MS = 250;
+const FREE_DELAY_MS = 250;
 
 /**
  * Triggers garbage collection based on socket traffic, and releases memory when
  * the agent is idle.
  */
-export class MemoryKeeper implements Part {
+export class MemoryManager implements Part {
   readonly name = "memory";
   readonly #memory: ProcessMemory;
   readonly #scheduler: Scheduler;
-  readonly #growth: GrowthWatch;
-  #movedBytes = 0;
-  #unwatchedBytes = 0;
-  #restBytes = 0;
+  readonly #growth: GrowthMonitor;
+  #bytesSinceCollection = 0;
+  #bytesSinceWake = 0;
+  #bytesSinceIdleCheck = 0;
   /**
    * Cancels the idle timer. It is set only while the agent is busy, so that an
    * idle agent is not woken.
@@ -44,7 +44,7 @@ export class MemoryKeeper implements Part {
   constructor(memory: ProcessMemory, scheduler: Scheduler) {
     this.#memory = memory;
     this.#scheduler = scheduler;
-    this.#growth = new GrowthWatch(memory, scheduler);
+    this.#growth = new GrowthMonitor(memory, scheduler);
   }
 
   start(): Promise<void> {
@@ -58,29 +58,31 @@ export class MemoryKeeper implements Part {
   }
 
   /** Records bytes sent or received on a socket. */
-  readonly moved = (bytes: number): void => {
-    this.#unwatchedBytes += bytes;
-    if (this.#unwatchedBytes >= WORK_BYTES) {
-      this.#unwatchedBytes = 0;
+  readonly recordTraffic = (bytes: number): void => {
+    this.#bytesSinceWake += bytes;
+    if (this.#bytesSinceWake >= ACTIVITY_BYTES) {
+      this.#bytesSinceWake = 0;
       this.#growth.wake();
     }
-    this.#restBytes += bytes;
-    this.#movedBytes += bytes;
-    if (this.#movedBytes < COLLECT_BYTES) return;
-    this.#movedBytes = 0;
+    this.#bytesSinceIdleCheck += bytes;
+    this.#bytesSinceCollection += bytes;
+    if (this.#bytesSinceCollection < COLLECT_BYTES) return;
+    this.#bytesSinceCollection = 0;
     this.#memory.collectYoung();
-    if (this.#cancel === undefined) this.#awaitRest();
+    if (this.#cancel === undefined) this.#waitForIdle();
   };
 
   /**
    * Waits for a period without significant traffic, then releases free pages.
    */
-  #awaitRest(): void {
-    this.#restBytes = 0;
-    this.#cancel = this.#scheduler.after(REST_MS, () => {
-      if (this.#restBytes >= WORK_BYTES) return this.#awaitRest();
+  #waitForIdle(): void {
+    this.#bytesSinceIdleCheck = 0;
+    this.#cancel = this.#scheduler.after(IDLE_MS, () => {
+      if (this.#bytesSinceIdleCheck >= ACTIVITY_BYTES) {
+        return this.#waitForIdle();
+      }
       this.#memory.collectYoung();
-      this.#cancel = this.#scheduler.after(FREED_MS, () => {
+      this.#cancel = this.#scheduler.after(FREE_DELAY_MS, () => {
         this.#cancel = undefined;
         this.#memory.giveBackPages();
       });
@@ -95,11 +97,11 @@ export class MemoryKeeper implements Part {
 export const LARGE_BYTES = 168e6;
 /** The growth in resident size that triggers the next collection. */
 export const GROWTH_BYTES = 12e6;
-const LOOK_INTERVAL_MS = 100;
+const CHECK_INTERVAL_MS = 100;
 /** The time allowed for an incremental collection to finish. */
 export const COLLECT_MS = 200;
 /** The number of checks that follow the most recent activity. */
-const LOOKS = 20;
+const CHECK_COUNT = 20;
 
 type Memory = Pick<ProcessMemory, "residentBytes" | "collectInSteps">;
 
@@ -110,12 +112,12 @@ type Memory = Pick<ProcessMemory, "residentBytes" | "collectInSteps">;
  * the memory held by sockets, buffers and TLS. Each collection requires further
  * growth, so a process of stable size triggers none.
  */
-export class GrowthWatch {
+export class GrowthMonitor {
   readonly #memory: Memory;
   readonly #scheduler: Scheduler;
   /** The lowest resident size since the last collection. */
-  #levelBytes = 0;
-  #looksLeft = 0;
+  #baselineBytes = 0;
+  #checksLeft = 0;
   /**
    * Cancels the next check. It is set only while the agent is active, so that
    * an idle agent is not woken.
@@ -131,31 +133,34 @@ export class GrowthWatch {
    * Starts or extends periodic checks after activity that may allocate memory.
    */
   wake(): void {
-    this.#looksLeft = LOOKS;
-    if (this.#cancel === undefined) this.#lookLater();
+    this.#checksLeft = CHECK_COUNT;
+    if (this.#cancel === undefined) this.#scheduleCheck();
   }
 
   stop(): void {
     this.#cancel?.();
   }
 
-  #lookLater(delayMs = LOOK_INTERVAL_MS): void {
+  #scheduleCheck(delayMs = CHECK_INTERVAL_MS): void {
     this.#cancel = this.#scheduler.after(delayMs, () => {
       this.#cancel = undefined;
       const hasGrown = this.#hasGrown();
       if (hasGrown) this.#memory.collectInSteps();
-      this.#looksLeft -= 1;
-      if (this.#looksLeft <= 0) return;
-      this.#lookLater(hasGrown ? COLLECT_MS : LOOK_INTERVAL_MS);
+      this.#checksLeft -= 1;
+      if (this.#checksLeft <= 0) return;
+      this.#scheduleCheck(hasGrown ? COLLECT_MS : CHECK_INTERVAL_MS);
     });
   }
 
   #hasGrown(): boolean {
     const bytes = this.#memory.residentBytes();
-    this.#levelBytes = Math.min(this.#levelBytes, bytes);
-    const markBytes = Math.max(LARGE_BYTES, this.#levelBytes + GROWTH_BYTES);
-    if (bytes < markBytes) return false;
-    this.#levelBytes = bytes;
+    this.#baselineBytes = Math.min(this.#baselineBytes, bytes);
+    const thresholdBytes = Math.max(
+      LARGE_BYTES,
+      this.#baselineBytes + GROWTH_BYTES,
+    );
+    if (bytes < thresholdBytes) return false;
+    this.#baselineBytes = bytes;
     return true;
   }
 }

@@ -15,10 +15,10 @@ const MINUTE_MS = 60_000;
  * further pairs share one line per minute.
  */
 const SOURCES_MAX = 30;
-const OTHERS = "others";
+const OVERFLOW_KEY = "others";
 
 /** A log line and the remote party that caused it. */
-export interface RemoteLine {
+export interface ThrottledLine {
   readonly level: "warn" | "error";
   readonly message: string;
   /**
@@ -29,16 +29,16 @@ export interface RemoteLine {
 }
 
 /** The throttling state of one message and source in the current minute. */
-interface Minute {
-  leftOut: number;
-  last: RemoteLine;
+interface ThrottleWindow {
+  suppressedCount: number;
+  last: ThrottledLine;
 }
 
 /** A logger that limits how often each source can trigger a message. */
-export class RemoteLines {
+export class ThrottledLogger {
   readonly #logger: Pick<Logger, "debug" | "warn" | "error">;
   readonly #scheduler: Scheduler;
-  readonly #minutes = new Map<string, Minute>();
+  readonly #windows = new Map<string, ThrottleWindow>();
   #cancel: (() => void) | undefined;
 
   constructor(host: {
@@ -53,46 +53,51 @@ export class RemoteLines {
    * Logs a line, or counts it if its message and source were already logged in
    * this minute.
    */
-  add(line: RemoteLine): void {
+  log(line: ThrottledLine): void {
     const { level, message, fields } = line;
-    const own = `${message} ${withoutPort(line.source)}`;
-    const isKnown = this.#minutes.has(own) || this.#minutes.size < SOURCES_MAX;
-    const key = isKnown ? own : OTHERS;
-    const minute = this.#minutes.get(key);
-    if (minute !== undefined) {
-      minute.leftOut += 1;
-      minute.last = line;
+    const sourceKey = `${message} ${withoutPort(line.source)}`;
+    const hasOwnWindow = this.#windows.has(sourceKey) ||
+      this.#windows.size < SOURCES_MAX;
+    const key = hasOwnWindow ? sourceKey : OVERFLOW_KEY;
+    const window = this.#windows.get(key);
+    if (window !== undefined) {
+      window.suppressedCount += 1;
+      window.last = line;
       return this.#logger.debug(message, fields);
     }
-    this.#minutes.set(key, { leftOut: 0, last: line });
+    this.#windows.set(key, { suppressedCount: 0, last: line });
     this.#logger[level](message, fields);
-    this.#cancel ??= this.#nextMinute();
+    this.#cancel ??= this.#scheduleRotation();
   }
 
   /** Logs the pending counts of suppressed lines and stops the timer. */
   stop(): void {
     this.#cancel?.();
-    this.#turn();
-    this.#minutes.clear();
+    this.#rotateWindows();
+    this.#windows.clear();
   }
 
-  #nextMinute(): () => void {
+  #scheduleRotation(): () => void {
     return this.#scheduler.after(MINUTE_MS, () => {
-      this.#turn();
-      this.#cancel = this.#minutes.size > 0 ? this.#nextMinute() : undefined;
+      this.#rotateWindows();
+      this.#cancel = this.#windows.size > 0
+        ? this.#scheduleRotation()
+        : undefined;
     });
   }
 
-  #turn(): void {
-    for (const [key, { leftOut, last }] of this.#minutes) {
-      if (leftOut === 0) {
-        this.#minutes.delete(key);
+  #rotateWindows(): void {
+    for (const [key, { suppressedCount, last }] of this.#windows) {
+      if (suppressedCount === 0) {
+        this.#windows.delete(key);
         continue;
       }
       const { level, message, fields } = last;
-      const count = leftOut > 1 ? { left_out: leftOut - 1 } : {};
+      const count = suppressedCount > 1
+        ? { left_out: suppressedCount - 1 }
+        : {};
       this.#logger[level](message, { ...fields, ...count });
-      this.#minutes.set(key, { leftOut: 0, last });
+      this.#windows.set(key, { suppressedCount: 0, last });
     }
   }
 }

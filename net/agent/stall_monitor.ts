@@ -8,7 +8,7 @@ import { timerSlackMs } from "../../core/coalescing_scheduler.ts";
 import { Histogram } from "../../core/histogram.ts";
 import { toWholeSecond } from "../../core/whole_second.ts";
 import type { Replica } from "../../core/replica/replica.ts";
-import { WORDS } from "../telemetry/log_words.ts";
+import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
 
@@ -21,23 +21,23 @@ const INTERVAL_MS = 1_000;
  * The timer delay from which a stall is logged. It exceeds the election
  * timeout.
  */
-const STOOD_STILL_MS = 1_000;
+const STALL_THRESHOLD_MS = 1_000;
 const SLOW_SYNC_S = 0.2;
 /** Minimum interval between warnings about slow syncs. */
-const TOLD_EVERY_MS = 10_000;
+const WARNING_INTERVAL_MS = 10_000;
 
 /**
  * Measures event loop lag once a second and warns about stalls and slow syncs.
  */
-export class StallWatch implements Part {
-  readonly name = "stall watch";
+export class StallMonitor implements Part {
+  readonly name = "stall monitor";
   /** A histogram of how late timers fired, beyond their permitted slack. */
-  readonly lateSeconds = Histogram.ofSeconds();
+  readonly lagSeconds = Histogram.ofSeconds();
   readonly #host: Pick<Host, "clock" | "scheduler" | "logger">;
   readonly #replicas: () => Iterable<Replica>;
   #cancel: ReturnType<Scheduler["after"]> = () => undefined;
   #slowSyncs = 0;
-  #toldMs = -Infinity;
+  #lastWarningMs = -Infinity;
 
   constructor(
     host: Pick<Host, "clock" | "scheduler" | "logger">,
@@ -64,28 +64,32 @@ export class StallWatch implements Part {
     this.#cancel = scheduler.after(delayMs, () => {
       const nowMs = clock.monotonicMs();
       const lateMs = Math.max(0, nowMs - dueMs);
-      this.lateSeconds.observe(lateMs / 1_000);
-      if (lateMs > STOOD_STILL_MS) {
-        logger.warn(WORDS.stoodStill, { took_ms: Math.round(lateMs) });
+      this.lagSeconds.observe(lateMs / 1_000);
+      if (lateMs > STALL_THRESHOLD_MS) {
+        logger.warn(LOG_MESSAGES.processStalled, {
+          took_ms: Math.round(lateMs),
+        });
       }
-      this.#lookAtSyncs(nowMs);
+      this.#checkSyncs(nowMs);
       this.#measure();
     });
   }
 
-  #lookAtSyncs(nowMs: number): void {
+  #checkSyncs(nowMs: number): void {
     let count = 0;
     let lastMs = 0;
     for (const replica of this.#replicas()) {
       count += countAbove(replica.facts.measures.syncSeconds, SLOW_SYNC_S);
       lastMs = Math.max(lastMs, replica.status().lastSyncMs);
     }
-    const more = count - this.#slowSyncs;
-    if (more <= 0 || nowMs - this.#toldMs < TOLD_EVERY_MS) return;
+    const newCount = count - this.#slowSyncs;
+    if (newCount <= 0 || nowMs - this.#lastWarningMs < WARNING_INTERVAL_MS) {
+      return;
+    }
     this.#slowSyncs = count;
-    this.#toldMs = nowMs;
-    this.#host.logger.warn(WORDS.slowSyncs, {
-      count: more,
+    this.#lastWarningMs = nowMs;
+    this.#host.logger.warn(LOG_MESSAGES.slowSyncs, {
+      count: newCount,
       last_ms: Math.round(lastMs),
     });
   }
@@ -95,9 +99,9 @@ export class StallWatch implements Part {
  * Returns the number of observations in buckets whose lower bound is at least
  * the threshold.
  */
-function countAbove({ bounds, counts }: Histogram, least: number): number {
+function countAbove({ bounds, counts }: Histogram, threshold: number): number {
   return counts.reduce(
-    (sum, count, n) => (bounds[n - 1] ?? 0) >= least ? sum + count : sum,
+    (sum, count, n) => (bounds[n - 1] ?? 0) >= threshold ? sum + count : sum,
     0,
   );
 }

@@ -1,21 +1,21 @@
-// Tests how the disk monitor reacts to low free space.
-
+/** Tests how the disk monitor reacts to low free space. */
 import assert from "node:assert/strict";
 import { statfsSync } from "node:fs";
 import {
-  DiskWatch,
-  type WatchedReplica,
-} from "../../../net/agent/disk_watch.ts";
+  DiskMonitor,
+  type DiskMonitorOptions,
+  type MonitoredReplica,
+} from "../../../net/agent/disk_monitor.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
 /** How long one leadership transfer attempt blocks writes. */
-const TRY_MS = 2_000;
+const TRANSFER_MS = 2_000;
 
-Deno.test("DiskWatch backs off after a leadership transfer times out", async () => {
+Deno.test("DiskMonitor backs off after a leadership transfer times out", async () => {
   const time = new VirtualTime();
-  let heldUpMs = 0;
-  const replica: WatchedReplica = {
+  let blockedMs = 0;
+  const replica: MonitoredReplica = {
     isLeader: true,
     nodeId: "a",
     status: () => ({
@@ -31,13 +31,13 @@ Deno.test("DiskWatch backs off after a leadership transfer times out", async () 
     }),
     facts: { measures: { syncSeconds: { counts: [] } } },
     async transferBeforeStop() {
-      await new Promise<void>((resolve) => time.after(TRY_MS, resolve));
-      heldUpMs += TRY_MS;
+      await new Promise<void>((resolve) => time.after(TRANSFER_MS, resolve));
+      blockedMs += TRANSFER_MS;
       return "timed_out";
     },
     leadAgain: () => Promise.resolve(),
   };
-  const watch = new DiskWatch({
+  const monitor = new DiskMonitor({
     host: {
       clock: time,
       scheduler: time,
@@ -45,23 +45,23 @@ Deno.test("DiskWatch backs off after a leadership transfer times out", async () 
       fail: (cause) => assert.fail(String(cause)),
     },
     directory: ".",
-    room: { refusal: undefined },
-    keptBytes: Infinity,
+    appendGate: { refusal: undefined },
+    freeBytesMin: Infinity,
     replica: () => replica,
     members: () => [],
-    tell: () => undefined,
+    advertise: () => undefined,
     isDraining: () => false,
   });
-  await watch.start();
+  await monitor.start();
   await time.run(60_000);
-  await watch.stop();
-  assert.equal(heldUpMs, TRY_MS);
+  await monitor.stop();
+  assert.equal(blockedMs, TRANSFER_MS);
 });
 
-Deno.test("DiskWatch checks free space early after a large write", async () => {
+Deno.test("DiskMonitor checks free space early after a large write", async () => {
   const time = new VirtualTime();
-  const room = { refusal: undefined };
-  const watch = new DiskWatch({
+  const appendGate: DiskMonitorOptions["appendGate"] = { refusal: undefined };
+  const monitor = new DiskMonitor({
     host: {
       clock: time,
       scheduler: time,
@@ -69,26 +69,31 @@ Deno.test("DiskWatch checks free space early after a large write", async () => {
       fail: (cause) => assert.fail(String(cause)),
     },
     directory: ".",
-    room,
-    keptBytes: 0,
+    appendGate,
+    freeBytesMin: 0,
     replica: () => ({
       isLeader: false,
-      status: () => ({ lastSyncMs: 0 }),
+      nodeId: "a",
+      status: () => ({ configuration: { members: [] }, lastSyncMs: 0 }),
+      transferBeforeStop: () =>
+        assert.fail("A follower has nothing to transfer"),
+      leadAgain: () => Promise.resolve(),
       facts: { measures: { syncSeconds: { counts: [] } } },
     }),
     members: () => [],
-    tell: () => undefined,
+    advertise: () => undefined,
     isDraining: () => false,
   });
-  await watch.start();
-  watch.keptBytes = Infinity;
-  watch.noteWritten(1);
+  await monitor.start();
+  monitor.freeBytesMin = Infinity;
+  monitor.recordWrite(1);
   await time.run(1);
-  assert.equal(room.refusal, undefined);
+  const rejectionCode = () => appendGate.refusal?.code;
+  assert.equal(rejectionCode(), undefined);
 
   const { blocks, bsize } = statfsSync(".");
-  watch.noteWritten(blocks * bsize);
+  monitor.recordWrite(blocks * bsize);
   await time.run(1);
-  assert.equal(room.refusal?.code, "disk_full");
-  await watch.stop();
+  assert.equal(rejectionCode(), "disk_full");
+  await monitor.stop();
 });

@@ -7,13 +7,13 @@ import type { FenceReason } from "../../../core/replica/fence.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { Host } from "../host.ts";
 
-/** The dependencies of a `FenceKeeper`. */
-export interface FenceKeeperOptions {
+/** The dependencies of a `FenceManager`. */
+export interface FenceManagerOptions {
   readonly host: Pick<Host, "clock" | "scheduler" | "logger">;
   readonly replicas: () => Iterable<Pick<Replica, "fence">>;
 }
 
-interface Held {
+interface Hold {
   readonly reason: FenceReason;
   readonly untilMs: number;
 }
@@ -22,24 +22,24 @@ interface Held {
  * Combines fencing reasons from several sources, and logs when the fence
  * changes.
  */
-export class FenceKeeper {
-  readonly #options: FenceKeeperOptions;
+export class FenceManager {
+  readonly #options: FenceManagerOptions;
   /**
    * The active reasons, keyed by source, in the order in which they were first
    * reported.
    */
-  readonly #held = new Map<string, Held>();
-  #told = "";
-  #logged: FenceReason["kind"] | undefined;
+  readonly #holds = new Map<string, Hold>();
+  #appliedText = "";
+  #loggedKind: FenceReason["kind"] | undefined;
   #cancel: () => void = () => undefined;
 
-  constructor(options: FenceKeeperOptions) {
+  constructor(options: FenceManagerOptions) {
     this.#options = options;
   }
 
   /** The oldest active reason, or undefined if the node is not fenced. */
   get reason(): FenceReason | undefined {
-    const [first] = this.#held.values();
+    const [first] = this.#holds.values();
     return first?.reason;
   }
 
@@ -47,9 +47,9 @@ export class FenceKeeper {
    * Fences the node on behalf of a source, for `forMs` or until `release` is
    * called.
    */
-  hold(witness: string, reason: FenceReason, forMs = Infinity): void {
+  hold(source: string, reason: FenceReason, forMs = Infinity): void {
     const { clock } = this.#options.host;
-    this.#held.set(witness, { reason, untilMs: clock.monotonicMs() + forMs });
+    this.#holds.set(source, { reason, untilMs: clock.monotonicMs() + forMs });
     this.#apply();
   }
 
@@ -57,8 +57,8 @@ export class FenceKeeper {
    * Withdraws the reason of a source. The fence is lifted if no other reason
    * remains.
    */
-  release(witness: string): void {
-    if (this.#held.delete(witness)) this.#apply();
+  release(source: string): void {
+    if (this.#holds.delete(source)) this.#apply();
   }
 
   /** Cancels the expiry timer. */
@@ -69,30 +69,31 @@ export class FenceKeeper {
   #apply(): void {
     const { host, replicas } = this.#options;
     const { reason } = this;
-    if (this.#told !== (reason?.text ?? "")) {
-      this.#told = reason?.text ?? "";
+    if (this.#appliedText !== (reason?.text ?? "")) {
+      this.#appliedText = reason?.text ?? "";
       for (const replica of replicas()) replica.fence(reason);
       // Log only when the kind changes. The text contains an address that may
       // change every second.
-      const isNews = reason?.kind !== this.#logged;
-      this.#logged = reason?.kind;
-      if (reason === undefined) host.logger.info("this node has resumed serving");
-      else if (isNews) {
+      const isNewKind = reason?.kind !== this.#loggedKind;
+      this.#loggedKind = reason?.kind;
+      if (reason === undefined) {
+        host.logger.info("this node has resumed serving");
+      } else if (isNewKind) {
         host.logger.error("this node has stopped serving", {
           fenced: reason.kind,
           reason: reason.text,
         });
       }
     }
-    this.#watch();
+    this.#scheduleExpiry();
   }
 
   /** Sets a timer for the earliest expiry among the active reasons. */
-  #watch(): void {
+  #scheduleExpiry(): void {
     this.#cancel();
     const { clock, scheduler } = this.#options.host;
     const untilMs = Math.min(
-      ...[...this.#held.values()].map((held) => held.untilMs),
+      ...[...this.#holds.values()].map((hold) => hold.untilMs),
     );
     if (untilMs === Infinity) return;
     const delayMs = Math.max(1, untilMs - clock.monotonicMs());
@@ -101,8 +102,8 @@ export class FenceKeeper {
 
   #expire(): void {
     const nowMs = this.#options.host.clock.monotonicMs();
-    for (const [witness, { untilMs }] of this.#held) {
-      if (untilMs <= nowMs) this.#held.delete(witness);
+    for (const [source, { untilMs }] of this.#holds) {
+      if (untilMs <= nowMs) this.#holds.delete(source);
     }
     this.#apply();
   }

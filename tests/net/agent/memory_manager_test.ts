@@ -1,14 +1,15 @@
-// Tests garbage collection triggered by socket traffic, and the release of
-// memory when idle.
-
+/**
+ * Tests garbage collection triggered by socket traffic, and the release of
+ * memory when idle.
+ */
 import assert from "node:assert/strict";
 import {
   COLLECT_BYTES,
-  MemoryKeeper,
-} from "../../../net/agent/memory_keeper.ts";
+  MemoryManager,
+} from "../../../net/agent/memory_manager.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
-function newKeeper() {
+function createManager() {
   const time = new VirtualTime();
   const calls: string[] = [];
   const memory = {
@@ -18,22 +19,22 @@ function newKeeper() {
     collectYoung: () => void calls.push("young"),
     giveBackPages: () => void calls.push("pages"),
   };
-  return { time, calls, keeper: new MemoryKeeper(memory, time) };
+  return { time, calls, manager: new MemoryManager(memory, time) };
 }
 
-Deno.test("MemoryKeeper collects when traffic reaches COLLECT_BYTES", () => {
-  const { time, calls, keeper } = newKeeper();
-  keeper.moved(COLLECT_BYTES - 1);
+Deno.test("MemoryManager collects when traffic reaches COLLECT_BYTES", () => {
+  const { time, calls, manager } = createManager();
+  manager.recordTraffic(COLLECT_BYTES - 1);
   time.advance(60_000);
   assert.deepEqual(calls, []);
-  keeper.moved(1);
+  manager.recordTraffic(1);
   assert.deepEqual(calls, ["young"]);
 });
 
-Deno.test("MemoryKeeper releases pages once when the agent becomes idle", () => {
-  const { time, calls, keeper } = newKeeper();
+Deno.test("MemoryManager releases pages once when the agent becomes idle", () => {
+  const { time, calls, manager } = createManager();
   for (let n = 0; n < 5; n++) {
-    keeper.moved(COLLECT_BYTES);
+    manager.recordTraffic(COLLECT_BYTES);
     time.advance(1_000);
   }
   assert.deepEqual(
@@ -45,22 +46,22 @@ Deno.test("MemoryKeeper releases pages once when the agent becomes idle", () => 
   assert.deepEqual(calls.slice(5), ["young", "pages"]);
 });
 
-Deno.test("MemoryKeeper does not treat light traffic as idle", () => {
-  const { time, calls, keeper } = newKeeper();
-  keeper.moved(COLLECT_BYTES);
+Deno.test("MemoryManager does not treat light traffic as idle", () => {
+  const { time, calls, manager } = createManager();
+  manager.recordTraffic(COLLECT_BYTES);
   for (let n = 0; n < 60; n++) {
     time.advance(100);
-    keeper.moved(COLLECT_BYTES / 100);
+    manager.recordTraffic(COLLECT_BYTES / 100);
   }
   assert.deepEqual(calls, ["young"]);
   time.advance(60_000);
   assert.deepEqual(calls, ["young", "young", "pages"]);
 });
 
-Deno.test("MemoryKeeper.stop() cancels the idle timer", async () => {
-  const { time, calls, keeper } = newKeeper();
-  keeper.moved(COLLECT_BYTES);
-  await keeper.stop();
+Deno.test("MemoryManager.stop() cancels the idle timer", async () => {
+  const { time, calls, manager } = createManager();
+  manager.recordTraffic(COLLECT_BYTES);
+  await manager.stop();
   time.advance(60_000);
   assert.deepEqual(calls, ["young"]);
 });

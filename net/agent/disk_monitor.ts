@@ -19,7 +19,7 @@ import type { Tags } from "../../core/swim/wire/tags.ts";
 import { toWholeSecond } from "../../core/whole_second.ts";
 import { storageIfKnown } from "../os/storage.ts";
 import type { Replica } from "../../core/replica/replica.ts";
-import { WORDS } from "../telemetry/log_words.ts";
+import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Metric } from "../telemetry/metrics.ts";
 import type { Host } from "./host.ts";
 import type { Part } from "./parts.ts";
@@ -29,21 +29,21 @@ const INTERVAL_MS = 1_000;
  * How long to wait after a leadership transfer timed out. Each attempt blocks
  * writes, so it must not be repeated often.
  */
-const REFUSED_PAUSE_MS = 60_000;
+const TRANSFER_BACKOFF_MS = 60_000;
 const TAG_DISK = "disk";
 /**
  * The default minimum of free space: enough for one more segment, but at most
  * 5% of the disk.
  */
-const KEPT_BYTES_DEFAULT = 256 * 1024 * 1024;
-const KEPT_SHARE_DEFAULT = 1 / 20;
+const FREE_BYTES_MIN_DEFAULT = 256 * 1024 * 1024;
+const FREE_FRACTION_MIN_DEFAULT = 1 / 20;
 /** Minimum number of bytes written between two early checks. */
 const UNCHECKED_BYTES_MIN = 256 * 1024;
 /** Disk problems in order of increasing severity. */
-const TROUBLES: readonly DiskProblem[] = ["slow", "low"];
+const PROBLEMS: readonly DiskProblem[] = ["slow", "low"];
 
 /** The subset of `Replica` that the monitor uses. */
-export type WatchedReplica =
+export type MonitoredReplica =
   & Pick<
     Replica,
     "isLeader" | "nodeId" | "transferBeforeStop" | "leadAgain"
@@ -55,23 +55,23 @@ export type WatchedReplica =
     };
   };
 
-/** The dependencies and settings of a `DiskWatch`. */
-export interface DiskWatchOptions {
+/** The dependencies and settings of a `DiskMonitor`. */
+export interface DiskMonitorOptions {
   readonly host: Pick<Host, "clock" | "scheduler" | "logger" | "fail">;
   readonly directory: string;
   /**
    * Shared with the replica. The monitor stores here the error with which
    * appends are rejected.
    */
-  readonly room: { refusal: ProglogError | undefined };
+  readonly appendGate: { refusal: ProglogError | undefined };
   /**
    * The minimum free space. If undefined, it depends on the size of the disk.
    */
-  readonly keptBytes: number | undefined;
-  readonly replica: () => WatchedReplica | undefined;
+  readonly freeBytesMin: number | undefined;
+  readonly replica: () => MonitoredReplica | undefined;
   readonly members: () => readonly MemberView[];
   /** Advertises the state of the disk through gossip. */
-  readonly tell: (tags: Tags) => void;
+  readonly advertise: (tags: Tags) => void;
   /**
    * Reports whether the node is draining, in which case it has already given up
    * leadership.
@@ -80,25 +80,25 @@ export interface DiskWatchOptions {
 }
 
 /** Checks the disk once a second and reacts to low space and slow syncs. */
-export class DiskWatch implements Part {
-  readonly name = "disk watch";
-  readonly #options: DiskWatchOptions;
+export class DiskMonitor implements Part {
+  readonly name = "disk monitor";
+  readonly #options: DiskMonitorOptions;
   readonly #health = new DiskHealth();
-  #keptBytes: number | undefined;
-  #trouble: DiskProblem | undefined;
-  #isLeaving = false;
-  #leaveFromMs = -Infinity;
+  #freeBytesMin: number | undefined;
+  #problem: DiskProblem | undefined;
+  #isTransferring = false;
+  #nextTransferMs = -Infinity;
   /** Bytes that may be written before the free space is checked again. */
   #uncheckedBytesLeft = Infinity;
   #cancel: () => void = () => undefined;
 
-  constructor(options: DiskWatchOptions) {
+  constructor(options: DiskMonitorOptions) {
     this.#options = options;
-    this.#keptBytes = options.keptBytes;
+    this.#freeBytesMin = options.freeBytesMin;
   }
 
-  set keptBytes(bytes: number | undefined) {
-    this.#keptBytes = bytes;
+  set freeBytesMin(bytes: number | undefined) {
+    this.#freeBytesMin = bytes;
   }
 
   /** The metrics that report the current disk problem. */
@@ -109,15 +109,15 @@ export class DiskWatch implements Part {
         "1 while the disk has too little free space (low) or slow syncs (slow), else 0.",
       type: "gauge",
       read: () =>
-        TROUBLES.map((kind) => ({
+        PROBLEMS.map((kind) => ({
           labels: { kind },
-          value: this.#trouble === kind ? 1 : 0,
+          value: this.#problem === kind ? 1 : 0,
         })),
     }];
   }
 
   start(): Promise<void> {
-    this.#look();
+    this.#check();
     return Promise.resolve();
   }
 
@@ -131,90 +131,95 @@ export class DiskWatch implements Part {
    * Counts bytes that the replica writes, and checks the disk early after many:
    * a fast writer can take all the space that is kept free within one interval.
    */
-  noteWritten(bytes: number): void {
+  recordWrite(bytes: number): void {
     this.#uncheckedBytesLeft -= bytes;
     if (this.#uncheckedBytesLeft > 0) return;
     this.#uncheckedBytesLeft = Infinity;
     this.#cancel();
-    this.#cancel = this.#options.host.scheduler.after(0, () => this.#look());
+    this.#cancel = this.#options.host.scheduler.after(0, () => this.#check());
   }
 
-  #look(): void {
+  #check(): void {
     const { host, replica } = this.#options;
     this.#cancel = host.scheduler.after(
       toWholeSecond(host.clock.wallMs(), INTERVAL_MS),
-      () => this.#look(),
+      () => this.#check(),
     );
-    const of = replica();
-    if (of === undefined) return;
-    this.#changed(this.#troubleOf(of));
-    if (this.#trouble === undefined || !of.isLeader) return;
-    this.#leave(of, this.#trouble).catch((cause) => host.fail(cause));
+    const current = replica();
+    if (current === undefined) return;
+    this.#setProblem(this.#detectProblem(current));
+    if (this.#problem === undefined || !current.isLeader) return;
+    this.#transferLeadership(current, this.#problem).catch((cause) =>
+      host.fail(cause)
+    );
   }
 
-  #troubleOf(replica: WatchedReplica): DiskProblem | undefined {
+  #detectProblem(replica: MonitoredReplica): DiskProblem | undefined {
     const { directory, host } = this.#options;
     const storage = storageIfKnown(directory);
-    if (storage === undefined) return this.#trouble;
+    if (storage === undefined) return this.#problem;
     const { freeBytes, totalBytes } = storage;
-    const keptBytes = this.#keptBytes ??
-      Math.min(KEPT_BYTES_DEFAULT, totalBytes * KEPT_SHARE_DEFAULT);
+    const keptBytes = this.#freeBytesMin ??
+      Math.min(FREE_BYTES_MIN_DEFAULT, totalBytes * FREE_FRACTION_MIN_DEFAULT);
     // Half, because the reserve grows with the log.
     this.#uncheckedBytesLeft = Math.max(
       (freeBytes - keptBytes) / 2,
       UNCHECKED_BYTES_MIN,
     );
     const { counts } = replica.facts.measures.syncSeconds;
-    const trouble = this.#health.update({
+    const problem = this.#health.update({
       nowMs: host.clock.monotonicMs(),
       freeBytes,
       freeBytesMin: keptBytes,
       syncCount: counts.reduce((sum, count) => sum + count, 0),
       lastSyncMs: replica.status().lastSyncMs,
     });
-    this.#options.room.refusal = trouble === "low"
-      ? tooLow({ freeBytes, keptBytes })
+    this.#options.appendGate.refusal = problem === "low"
+      ? lowSpaceError({ freeBytes, keptBytes })
       : undefined;
-    return trouble;
+    return problem;
   }
 
-  #changed(trouble: DiskProblem | undefined): void {
-    if (trouble === this.#trouble) return;
-    this.#trouble = trouble;
-    const { host: { logger }, tell } = this.#options;
-    if (trouble === undefined) logger.info(WORDS.diskWell);
+  #setProblem(problem: DiskProblem | undefined): void {
+    if (problem === this.#problem) return;
+    this.#problem = problem;
+    const { host: { logger }, advertise } = this.#options;
+    if (problem === undefined) logger.info(LOG_MESSAGES.diskRecovered);
     else {
-      const reason = this.#options.room.refusal?.message ??
+      const reason = this.#options.appendGate.refusal?.message ??
         "disk syncs have been slow for too long";
-      logger.warn(WORDS.diskTrouble, { disk: trouble, reason });
+      logger.warn(LOG_MESSAGES.diskDegraded, { disk: problem, reason });
     }
-    tell(trouble === undefined ? {} : { [TAG_DISK]: trouble });
+    advertise(problem === undefined ? {} : { [TAG_DISK]: problem });
   }
 
   /** Transfers leadership to a voter with a healthier disk, if there is one. */
-  async #leave(replica: WatchedReplica, trouble: DiskProblem): Promise<void> {
+  async #transferLeadership(
+    replica: MonitoredReplica,
+    problem: DiskProblem,
+  ): Promise<void> {
     const { host: { clock, logger }, members, isDraining } = this.#options;
-    if (this.#isLeaving || isDraining()) return;
-    if (clock.monotonicMs() < this.#leaveFromMs) return;
-    const avoid = noBetter(members(), trouble);
-    const isBetter = ({ id, role }: { id: string; role: string }) =>
+    if (this.#isTransferring || isDraining()) return;
+    if (clock.monotonicMs() < this.#nextTransferMs) return;
+    const avoid = findUnsuitableNodes(members(), problem);
+    const isCandidate = ({ id, role }: { id: string; role: string }) =>
       role === "voter" && id !== replica.nodeId && !avoid.has(id);
     const { configuration } = replica.status();
-    if (!configuration.members.some(isBetter)) return;
-    this.#isLeaving = true;
+    if (!configuration.members.some(isCandidate)) return;
+    this.#isTransferring = true;
     try {
       const outcome = await replica.transferBeforeStop(avoid);
       if (outcome === "transferred") {
-        logger.info(WORDS.leftForDisk, { disk: trouble });
+        logger.info(LOG_MESSAGES.transferredForDisk, { disk: problem });
       } else if (outcome === "timed_out") {
-        this.#leaveFromMs = clock.monotonicMs() + REFUSED_PAUSE_MS;
+        this.#nextTransferMs = clock.monotonicMs() + TRANSFER_BACKOFF_MS;
       }
       if (!isDraining()) await replica.leadAgain();
     } catch (error) {
       // The replica is stopping or fenced, so there is nothing to transfer.
       if (!isProglogError(error)) throw error;
     } finally {
-      this.#isLeaving = false;
+      this.#isTransferring = false;
     }
   }
 }
@@ -223,30 +228,30 @@ export class DiskWatch implements Part {
  * Returns the IDs of nodes that are not alive or whose disk problem is at least
  * as severe as the given one.
  */
-function noBetter(
+function findUnsuitableNodes(
   members: readonly MemberView[],
-  trouble: DiskProblem,
+  problem: DiskProblem,
 ): ReadonlySet<string> {
-  const least = TROUBLES.indexOf(trouble);
-  const isWorse = ({ status, tags }: MemberView) =>
+  const severity = PROBLEMS.indexOf(problem);
+  const isUnsuitable = ({ status, tags }: MemberView) =>
     status !== "alive" ||
-    TROUBLES.findIndex((one) => one === tags[TAG_DISK]) >= least;
+    PROBLEMS.findIndex((kind) => kind === tags[TAG_DISK]) >= severity;
   return new Set(
-    members.filter(isWorse).map(({ tags }) => tags[TAG_NODE_ID] ?? ""),
+    members.filter(isUnsuitable).map(({ tags }) => tags[TAG_NODE_ID] ?? ""),
   );
 }
 
-function tooLow(
+function lowSpaceError(
   { freeBytes, keptBytes }: {
     readonly freeBytes: number;
     readonly keptBytes: number;
   },
 ): ProglogError {
-  const mib = (bytes: number) => `${(bytes / 2 ** 20).toFixed(1)} MiB`;
+  const formatMiB = (bytes: number) => `${(bytes / 2 ** 20).toFixed(1)} MiB`;
   return new ProglogError(
     "disk_full",
-    `Cannot append: the disk is full but for ${mib(freeBytes)}, and ${
-      mib(keptBytes)
+    `Cannot append: the disk is full but for ${formatMiB(freeBytes)}, and ${
+      formatMiB(keptBytes)
     } of space are kept free`,
     { outcome: "not_done" },
   );

@@ -5,7 +5,7 @@
  */
 import type { AnyCommand } from "./options/commander.ts";
 
-const VERBS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
+const COMMANDS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
   [
     "certs",
     async () => (await import("./commands/security/certs.ts")).certsCommand(),
@@ -140,15 +140,17 @@ const VERBS: ReadonlyMap<string, () => Promise<AnyCommand>> = new Map([
 ]);
 
 /** Reports whether `name` is a top-level command. */
-export function isVerb(name: string | undefined): name is string {
-  return name !== undefined && VERBS.has(name);
+export function isCommandName(name: string | undefined): name is string {
+  return name !== undefined && COMMANDS.has(name);
 }
 
 /**
  * Loads the named command, or all commands if `name` is undefined. An unknown
  * name loads none.
  */
-export async function loadVerbs(name?: string): Promise<AnyCommand[]> {
-  const loaders = name === undefined ? [...VERBS.values()] : [VERBS.get(name)];
+export async function loadCommands(name?: string): Promise<AnyCommand[]> {
+  const loaders = name === undefined
+    ? [...COMMANDS.values()]
+    : [COMMANDS.get(name)];
   return await Promise.all(loaders.flatMap((load) => load?.() ?? []));
 }

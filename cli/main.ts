@@ -23,41 +23,41 @@ import { VERSION } from "../net/version.ts";
 import {
   describeFailure,
   EXIT,
+  ExitError,
   printError,
-  printRemark,
-  Verdict,
+  printNotice,
 } from "./terminal/output.ts";
 import {
   applySettings,
+  collectOptionNames,
   hasDefaultConfigFile,
-  optionNamesOf,
 } from "./options/settings.ts";
-import { groupOf, HELP_PAGES } from "./options/help_format.ts";
+import { findHelpGroup, HELP_CONFIGURATION } from "./options/help_format.ts";
 import { TOPICS } from "./commands/help/topics.ts";
 import { useLocalAgent } from "./shared/local_agent.ts";
 import { type ClientCommand, isClientCommand } from "./options/options.ts";
 import {
-  misspeltVariables,
+  findMisspelledVariables,
   type StartupWarnings,
 } from "./options/environment.ts";
-import type { VerbTrace } from "./shared/command_trace.ts";
-import { isVerb, loadVerbs } from "./commands.ts";
+import type { CommandTrace } from "./shared/command_trace.ts";
+import { isCommandName, loadCommands } from "./commands.ts";
 
 /**
  * Commands that inspect other commands, and therefore need all of them loaded.
  */
-const ABOUT_ALL_VERBS = ["completion", "config"];
+const NEEDS_ALL_COMMANDS = ["completion", "config"];
 /**
  * The client command that takes its addresses from --from and --to instead of
  * the local agent.
  */
-const NAMES_ITS_AGENTS = "copy";
+const COPY_COMMAND = "copy";
 
 /**
  * Builds the command tree. If `only` is given, the tree contains just that
  * command, or no command if the name is unknown.
  */
-export async function buildProgram(verb?: string): Promise<AnyCommand> {
+export async function buildProgram(only?: string): Promise<AnyCommand> {
   const program = new Command("proglog")
     .description("a distributed commit log in one executable")
     .version(VERSION, "-v, --version", "print the version")
@@ -70,15 +70,15 @@ Run \`proglog help COMMAND\` for a command, or \`proglog help TOPIC\` for a topi
 To get started, run \`proglog dev\`, which starts a local three-node cluster.
 `,
     );
-  for (const command of await loadVerbs(verb)) {
-    program.addCommand(command.helpGroup(groupOf(command.name())));
+  for (const command of await loadCommands(only)) {
+    program.addCommand(command.helpGroup(findHelpGroup(command.name())));
   }
   program.hook("preAction", (_, command) =>
     applySettings(command, {
       env: environment,
-      knownKeys: optionNamesOf(program),
+      knownKeys: collectOptionNames(program),
     }));
-  harden(program);
+  configureCommand(program);
   return program;
 }
 
@@ -86,13 +86,13 @@ To get started, run \`proglog dev\`, which starts a local three-node cluster.
  * Configures a command and its subcommands to use our output streams and help
  * format, and to throw instead of exiting.
  */
-function harden(command: AnyCommand): void {
+function configureCommand(command: AnyCommand): void {
   command.exitOverride().helpCommand(false).configureOutput({
     writeOut: (text) => void writeStream("stdout", text),
     writeErr: tryWriteStderr,
-    outputError: (text, write) => write(usageText(command, text)),
-  }).configureHelp(HELP_PAGES);
-  for (const child of command.commands) harden(child);
+    outputError: (text, write) => write(formatUsageError(command, text)),
+  }).configureHelp(HELP_CONFIGURATION);
+  for (const child of command.commands) configureCommand(child);
 }
 
 /**
@@ -100,10 +100,10 @@ function harden(command: AnyCommand): void {
  * thrown.
  */
 export async function run(args: readonly string[]): Promise<number> {
-  let trace: VerbTrace | undefined;
-  const exitCode = await runVerb(args, async (command) => {
+  let trace: CommandTrace | undefined;
+  const exitCode = await runCommand(args, async (command) => {
     if (!isClientCommand(command)) return;
-    trace = await traceOf(command);
+    trace = await startTrace(command);
     setOption(command, "trace", { value: trace?.span });
   });
   await trace?.end(exitCode);
@@ -111,36 +111,41 @@ export async function run(args: readonly string[]): Promise<number> {
 }
 
 /** Starts the trace of a client command, if --otlp-endpoint is set. */
-async function traceOf(command: ClientCommand): Promise<VerbTrace | undefined> {
+async function startTrace(
+  command: ClientCommand,
+): Promise<CommandTrace | undefined> {
   const { otlpEndpoint: endpoint } = command.opts();
   if (endpoint === undefined) return undefined;
-  const { VerbTrace } = await import("./shared/command_trace.ts");
-  return new VerbTrace({ endpoint, name: fullName(command) });
+  const { CommandTrace } = await import("./shared/command_trace.ts");
+  return new CommandTrace({ endpoint, name: fullName(command) });
 }
 
 /**
  * Parses `args` and runs the command. `before` is called just before its
  * action.
  */
-async function runVerb(
+async function runCommand(
   args: readonly string[],
   before: (command: AnyCommand) => Promise<void>,
 ): Promise<number> {
   try {
-    const words = inOptions(args);
-    const program = await buildProgram(verbAlone(words));
+    const argv = expandShorthand(args);
+    const program = await buildProgram(selectCommandToLoad(argv));
     program.hook("preAction", async (_, command) => {
-      if (!isClientCommand(command) || command.name() === NAMES_ITS_AGENTS) {
+      if (!isClientCommand(command) || command.name() === COPY_COMMAND) {
         return;
       }
       await useLocalAgent(command, environment);
     });
     program.hook("preAction", (_, command) => before(command));
-    program.hook("preAction", (_, command) => tellMisspelt(program, command));
-    await program.parseAsync(words, { from: "user" });
+    program.hook(
+      "preAction",
+      (_, command) => warnOfMisspelledVariables(program, command),
+    );
+    await program.parseAsync(argv, { from: "user" });
     return EXIT.ok;
   } catch (error) {
-    if (error instanceof Verdict) return error.exitCode;
+    if (error instanceof ExitError) return error.exitCode;
     if (error instanceof CommanderError) {
       return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
     }
@@ -154,24 +159,24 @@ async function runVerb(
  * Warns about misspelled environment variables. An agent writes the warnings to
  * its log instead, and `completion` omits them because its stderr is not shown.
  */
-async function tellMisspelt(
+async function warnOfMisspelledVariables(
   program: AnyCommand,
   command: CommandWith<StartupWarnings>,
 ): Promise<void> {
-  const remarks = await remarksOnVariables(program);
+  const warnings = await findVariableWarnings(program);
   if (command.name() === "agent") {
-    setOption(command, "remarks", { value: remarks });
-  } else if (command.name() !== "completion") remarks.forEach(printRemark);
+    setOption(command, "startupWarnings", { value: warnings });
+  } else if (command.name() !== "completion") warnings.forEach(printNotice);
 }
 
-async function remarksOnVariables(program: AnyCommand): Promise<string[]> {
+async function findVariableWarnings(program: AnyCommand): Promise<string[]> {
   const variables = allVariables();
   const find = (from: AnyCommand) =>
-    misspeltVariables(variables, optionNamesOf(from));
+    findMisspelledVariables(variables, collectOptionNames(from));
   if (find(program).length === 0) return [];
   // A variable that this command does not know may belong to another command.
-  return find(await buildProgram()).map(({ name, meant }) =>
-    `the environment variable ${name} has no effect: did you mean ${meant}?`
+  return find(await buildProgram()).map(({ name, intended }) =>
+    `the environment variable ${name} has no effect: did you mean ${intended}?`
   );
 }
 
@@ -181,24 +186,26 @@ async function remarksOnVariables(program: AnyCommand): Promise<string[]> {
  * an unknown command, and for validating a config file, which may contain
  * options of any command.
  */
-function verbAlone(words: readonly string[]): string | undefined {
-  const [first] = words;
+function selectCommandToLoad(argv: readonly string[]): string | undefined {
+  const [first] = argv;
   if (first === "--version" || first === "-v") return first;
-  if (!isVerb(first) || ABOUT_ALL_VERBS.includes(first)) return undefined;
-  const isNamed = words.some((word) => word.startsWith("--config-file")) ||
+  if (!isCommandName(first) || NEEDS_ALL_COMMANDS.includes(first)) {
+    return undefined;
+  }
+  const hasConfigFlag = argv.some((word) => word.startsWith("--config-file")) ||
     (environment("PROGLOG_CONFIG_FILE") ?? "") !== "";
-  return isNamed || hasDefaultConfigFile(environment) ? undefined : first;
+  return hasConfigFlag || hasDefaultConfigFile(environment) ? undefined : first;
 }
 
 /**
  * Expands shorthand forms: `help COMMAND` becomes `COMMAND --help`, `version`
  * becomes `--version`, and a leading `--config-file` starts an agent.
  */
-function inOptions(args: readonly string[]): readonly string[] {
+function expandShorthand(args: readonly string[]): readonly string[] {
   const [first, ...rest] = args;
   if (first === "help") {
-    const isOfVerb = rest[0] === undefined || isVerb(rest[0]);
-    return isOfVerb ? [...rest, "--help"] : args;
+    const isCommandHelp = rest[0] === undefined || isCommandName(rest[0]);
+    return isCommandHelp ? [...rest, "--help"] : args;
   }
   if (first?.startsWith("--config-file")) return ["agent", ...args];
   return first === "version" ? ["--version", ...rest] : args;
@@ -208,15 +215,15 @@ function inOptions(args: readonly string[]): readonly string[] {
  * Reformats a usage error from Commander as one line that points to the
  * command's help.
  */
-function usageText(command: AnyCommand, text: string): string {
-  const what = text.trim().replace(/^error: /, "").replace(/\s+/g, " ")
+function formatUsageError(command: AnyCommand, text: string): string {
+  const message = text.trim().replace(/^error: /, "").replace(/\s+/g, " ")
     .replace(/\.$/, "")
     .replace(
       /^command-argument value ('.*?') is invalid for argument '(.*?)'/,
       "$1 is not a valid $2",
     );
-  const end = what.endsWith("?") ? "" : ".";
-  return `proglog: ${what}${end} See \`${fullName(command)} --help\`\n`;
+  const end = message.endsWith("?") ? "" : ".";
+  return `proglog: ${message}${end} See \`${fullName(command)} --help\`\n`;
 }
 
 function fullName(command: AnyCommand): string {
@@ -226,6 +233,6 @@ function fullName(command: AnyCommand): string {
 }
 
 if (import.meta.main) {
-  setWarningHandler(printRemark);
+  setWarningHandler(printNotice);
   exitProcess(await run(programArguments()));
 }

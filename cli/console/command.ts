@@ -7,15 +7,15 @@ import { onSignal } from "../../net/os/process.ts";
 import { explainAsJson } from "../commands/monitor/explain.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
+  defineCommand,
+  readClientOptions,
   valueOption,
-  verb,
 } from "../options/options.ts";
 import { printLine } from "../terminal/output.ts";
 import { parseWholeNumber } from "../text/units.ts";
 
 export function consoleCommand(): AnyCommand {
-  const command = verb("console", {
+  const command = defineCommand("console", {
     summary: "browse the cluster and its records",
     examples: [
       "proglog console",
@@ -43,7 +43,7 @@ export function consoleCommand(): AnyCommand {
       false,
     )
     .action(async (_, own) => {
-      const options = clientOptionsOf(own);
+      const options = readClientOptions(own);
       const { addrs, tls, timeoutMs, clusterId } = options;
       const { listen: host, port, readOnly: isReadOnly } = own.opts();
       const console = await startConsole({

@@ -15,7 +15,7 @@ import {
 export { stateDirectory };
 
 /** Entries whose presence identifies a data directory of any version. */
-const TRACES = ["node", "groups", "logs"];
+const DATA_MARKERS = ["node", "groups", "logs"];
 
 /**
  * Returns the default data directory, following the XDG Base Directory
@@ -26,11 +26,11 @@ export function defaultDataDirectory(env: Environment): string {
   return join(stateDirectory(env), "proglog");
 }
 
-/** The result of {@link findData}. */
-export interface FoundData {
+/** The result of {@link chooseDataDirectory}. */
+export interface DataDirectoryChoice {
   readonly directory: string;
   /** Warnings about data in the legacy default directory. */
-  readonly remarks: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 /**
@@ -38,35 +38,35 @@ export interface FoundData {
  * legacy default if only that directory has data, so that an upgrade does not
  * lose the log.
  */
-export function findData(env: Environment): FoundData {
+export function chooseDataDirectory(env: Environment): DataDirectoryChoice {
   const directory = defaultDataDirectory(env);
-  const former = join(env("HOME") || "/", ".proglog", "data");
-  if (!hasData(former)) return { directory, remarks: [] };
+  const legacy = join(env("HOME") || "/", ".proglog", "data");
+  if (!hasData(legacy)) return { directory, warnings: [] };
   if (hasData(directory)) {
-    const remark =
-      `ignoring the data of an earlier version in ${former}, because ${directory} also contains data`;
-    return { directory, remarks: [remark] };
+    const warning =
+      `ignoring the data of an earlier version in ${legacy}, because ${directory} also contains data`;
+    return { directory, warnings: [warning] };
   }
-  const remark =
-    `the data is in ${former}, the default of earlier versions: move it to ${directory} while the agent is stopped, or set --data-dir`;
-  return { directory: former, remarks: [remark] };
+  const warning =
+    `the data is in ${legacy}, the default of earlier versions: move it to ${directory} while the agent is stopped, or set --data-dir`;
+  return { directory: legacy, warnings: [warning] };
 }
 
 /**
  * Throws if the local data directory has an older or newer format. Used to
  * explain why no local agent is running.
  */
-export function refuseOtherVersion(env: Environment): void {
-  const { directory } = findData(env);
+export function checkDataFormat(env: Environment): void {
+  const { directory } = chooseDataDirectory(env);
   try {
     readIdentity({ disk: createDisk(), directory });
   } catch (error) {
-    const isOther = isProglogError(error) &&
+    const isOtherFormat = isProglogError(error) &&
       /^(older|newer)_format$/.test(`${error.details["kind"]}`);
-    if (isOther || !isProglogError(error)) throw error;
+    if (isOtherFormat || !isProglogError(error)) throw error;
   }
 }
 
 function hasData(directory: string): boolean {
-  return TRACES.some((name) => isThere(join(directory, name)));
+  return DATA_MARKERS.some((name) => isThere(join(directory, name)));
 }

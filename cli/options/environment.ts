@@ -14,7 +14,7 @@ import {
  * Known variables that do not correspond to an option: directories, and the
  * variables passed to `--exec` commands.
  */
-const OTHERS: readonly string[] = [
+const NON_OPTION_VARIABLES: readonly string[] = [
   "PROGLOG_CACHE_DIR",
   "PROGLOG_CONFIG_DIR",
   "PROGLOG_RECORD_ATTEMPT",
@@ -27,13 +27,13 @@ const OTHERS: readonly string[] = [
 /**
  * Variables for machine-wide directories, which do not depend on the cluster.
  */
-const DIRECTORIES = ["PROGLOG_CACHE_DIR", "PROGLOG_RUNTIME_DIR"];
+const DIRECTORY_VARIABLES = ["PROGLOG_CACHE_DIR", "PROGLOG_RUNTIME_DIR"];
 
 /**
  * Returns the environment variable of an option, such as PROGLOG_TLS_CERT_FILE
  * for --tls-cert-file.
  */
-export function environmentNameOf(option: Pick<Option, "name">): string {
+export function environmentVariableName(option: Pick<Option, "name">): string {
   return variableOf(option.name());
 }
 
@@ -42,7 +42,10 @@ export function environmentNameOf(option: Pick<Option, "name">): string {
  * Service named "proglog-rpc", for example,
  * PROGLOG_RPC_PORT=tcp://10.0.0.1:8400 collides with the name of an option.
  */
-export function isOfService(name: string, value: string): boolean {
+export function isKubernetesServiceVariable(
+  name: string,
+  value: string,
+): boolean {
   return /_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_\w+)?$/
     .test(name) ||
     (name.endsWith("_PORT") && /^(tcp|udp|sctp):\/\//.test(value));
@@ -53,11 +56,11 @@ export function isOfService(name: string, value: string): boolean {
  * counts as unset. Used to keep the user's settings away from child agents that
  * are configured entirely by flags.
  */
-export function withoutSettings(
+export function blankSettings(
   variables: Readonly<Record<string, string>>,
 ): Record<string, string> {
   const settings = Object.keys(variables).filter((name) =>
-    name.startsWith(PREFIX) && !DIRECTORIES.includes(name)
+    name.startsWith(PREFIX) && !DIRECTORY_VARIABLES.includes(name)
   );
   return Object.fromEntries(settings.map((name) => [name, ""]));
 }
@@ -66,19 +69,26 @@ export function withoutSettings(
  * Returns the unknown PROGLOG_ variables that resemble a known one, each with
  * the probably intended name.
  */
-export function misspeltVariables(
+export function findMisspelledVariables(
   variables: Readonly<Record<string, string>>,
   knownOptions: Iterable<string>,
-): { readonly name: string; readonly meant: string }[] {
-  const known = new Set([...knownOptions].map(variableOf).concat(OTHERS));
+): { readonly name: string; readonly intended: string }[] {
+  const known = new Set(
+    [...knownOptions].map(variableOf).concat(NON_OPTION_VARIABLES),
+  );
   // Compare without the common prefix, which would make all names look similar.
-  const bare = (name: string) => name.slice(PREFIX.length).replaceAll("_", "");
-  const byBareName = new Map([...known].map((name) => [bare(name), name]));
+  const normalize = (name: string) =>
+    name.slice(PREFIX.length).replaceAll("_", "");
+  const byNormalizedName = new Map(
+    [...known].map((name) => [normalize(name), name]),
+  );
   return Object.entries(variables).flatMap(([name, value]) => {
     if (!name.startsWith(PREFIX) || known.has(name)) return [];
-    if (isOfService(name, value)) return [];
-    const meant = byBareName.get(nearest(bare(name), byBareName.keys()) ?? "");
-    return meant === undefined ? [] : [{ name, meant }];
+    if (isKubernetesServiceVariable(name, value)) return [];
+    const intended = byNormalizedName.get(
+      nearest(normalize(name), byNormalizedName.keys()) ?? "",
+    );
+    return intended === undefined ? [] : [{ name, intended }];
   });
 }
 
@@ -86,4 +96,4 @@ export function misspeltVariables(
  * The warnings about misspelled variables, which main.ts passes to the agent
  * command.
  */
-export type StartupWarnings = { remarks?: readonly string[] };
+export type StartupWarnings = { startupWarnings?: readonly string[] };

@@ -5,7 +5,7 @@
 import { type AnyCommand, Help, type HelpConfiguration } from "./commander.ts";
 
 /** The heading of the options that all client commands share. */
-export const CONNECTION = "Connection:";
+export const CONNECTION_HEADING = "Connection:";
 
 const INDENT = "  ";
 
@@ -13,7 +13,7 @@ const INDENT = "  ";
  * The headings of the top-level help, each with its commands separated by
  * spaces.
  */
-const GROUPS: readonly (readonly [heading: string, verbs: string])[] = [
+const GROUPS: readonly (readonly [heading: string, names: string])[] = [
   ["Start:", "dev agent certs tokens config"],
   ["Read and write:", "produce consume work queues copy logs cursors trim"],
   ["Watch:", "status top health explain doctor console servers members"],
@@ -23,17 +23,17 @@ const GROUPS: readonly (readonly [heading: string, verbs: string])[] = [
   ],
   ["Back up and repair:", "backup restore recover log"],
 ];
-const OTHERS = "More:";
-const ORDER = [...GROUPS.map(([heading]) => heading), OTHERS];
+const DEFAULT_HEADING = "More:";
+const HEADING_ORDER = [...GROUPS.map(([heading]) => heading), DEFAULT_HEADING];
 
 /** Returns the heading under which the help lists a command. */
-export function groupOf(verb: string): string {
-  const found = GROUPS.find(([, verbs]) => verbs.split(" ").includes(verb));
-  return found?.[0] ?? OTHERS;
+export function findHelpGroup(name: string): string {
+  const found = GROUPS.find(([, names]) => names.split(" ").includes(name));
+  return found?.[0] ?? DEFAULT_HEADING;
 }
 
 /** Commander's help configuration for all commands. */
-export const HELP_PAGES: HelpConfiguration = {
+export const HELP_CONFIGURATION: HelpConfiguration = {
   /** Formats a command with its arguments, omitting the usual "[options]". */
   subcommandTerm: (command: AnyCommand) =>
     [
@@ -57,23 +57,23 @@ export const HELP_PAGES: HelpConfiguration = {
   minWidthToWrap: 24,
   formatItem(term, termWidth, description, helper) {
     const { helpWidth = 80, minWidthToWrap } = helper;
-    const left = helpWidth - termWidth - 2 * INDENT.length;
-    if (description === "" || left >= minWidthToWrap) {
+    const availableWidth = helpWidth - termWidth - 2 * INDENT.length;
+    if (description === "" || availableWidth >= minWidthToWrap) {
       return Help.prototype.formatItem
         .call(this, term, termWidth, description, helper);
     }
-    const below = `\n${INDENT}${INDENT}`;
-    const lines = helper.boxWrap(description, helpWidth - below.length);
-    return `${INDENT}${term}${below}${lines.replaceAll("\n", below)}`;
+    const lineBreak = `\n${INDENT}${INDENT}`;
+    const lines = helper.boxWrap(description, helpWidth - lineBreak.length);
+    return `${INDENT}${term}${lineBreak}${lines.replaceAll("\n", lineBreak)}`;
   },
   groupItems(_, visible, getGroup) {
     const groups = Map.groupBy(visible, getGroup);
     return new Map(
-      [...groups].sort(([a], [b]) => placeOf(a) - placeOf(b)),
+      [...groups].sort(([a], [b]) => headingRank(a) - headingRank(b)),
     );
   },
 };
 
-function placeOf(heading: string): number {
-  return heading === CONNECTION ? 1 : ORDER.indexOf(heading);
+function headingRank(heading: string): number {
+  return heading === CONNECTION_HEADING ? 1 : HEADING_ORDER.indexOf(heading);
 }

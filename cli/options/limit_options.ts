@@ -39,7 +39,9 @@ export function limitOptions() {
 function parseLimitRule(text: string): Parsed<LimitRule> {
   const [, subject = "", name, count = ""] = /^(.+):(\w+)=(.+)$/.exec(text) ??
     [];
-  const what = LIMITED.find((one): one is Limited => one === name);
+  const what = LIMITED.find((candidate): candidate is Limited =>
+    candidate === name
+  );
   if (what === undefined) {
     const message =
       `Invalid limit "${text}": use a form such as *:requests=1000, alice:bytes=10MB or alice:connections=20`;

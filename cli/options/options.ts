@@ -25,25 +25,25 @@ import {
   parseAgentAddress,
   selectCertificate,
 } from "../../net/settings/connection.ts";
-import { CONNECTION } from "./help_format.ts";
+import { CONNECTION_HEADING } from "./help_format.ts";
 import { type Parsed, parseDurationMs, parseHostPort } from "../text/units.ts";
 
 /**
  * Creates a command with a one-line summary and runnable examples in its help.
  */
-export function verb(
+export function defineCommand(
   name: string,
-  about: { summary: string; examples: readonly string[] },
+  help: { summary: string; examples: readonly string[] },
 ): Command {
-  const examples = about.examples.map((example) => `  $ ${example}`).join("\n");
+  const examples = help.examples.map((example) => `  $ ${example}`).join("\n");
   return new Command(name)
-    .description(about.summary)
+    .description(help.summary)
     .addHelpText("after", `\nExamples:\n${examples}\n`);
 }
 
 /** Returns the root of the command tree that contains `command`. */
-export function rootOf(command: AnyCommand): AnyCommand {
-  return command.parent === null ? command : rootOf(command.parent);
+export function rootCommand(command: AnyCommand): AnyCommand {
+  return command.parent === null ? command : rootCommand(command.parent);
 }
 
 /** An option whose parser returns a `T`. */
@@ -64,7 +64,7 @@ export function valueOption<Flags extends string, T>(
   parse: (text: string) => Parsed<T>,
 ): ParsedOption<Flags, T> {
   return new Option(flags, description).argParser((text) =>
-    accepted(parse(text))
+    unwrapParsed(parse(text))
   );
 }
 
@@ -74,20 +74,24 @@ export function listOption<Flags extends string, T>(
   description: string,
   parse: (text: string) => Parsed<T>,
 ): ParsedOption<Flags, T[]> {
-  return repeated(
+  return collectingOption(
     flags,
     description,
-    (text) => text.split(",").map((part) => accepted(parse(part.trim()))),
+    (text) => text.split(",").map((part) => unwrapParsed(parse(part.trim()))),
   );
 }
 
 /** Creates a repeatable option whose values may contain commas. */
-export function eachOption<Flags extends string, T>(
+export function repeatableOption<Flags extends string, T>(
   flags: Flags,
   description: string,
   parse: (text: string) => Parsed<T>,
 ): ParsedOption<Flags, T[]> {
-  return repeated(flags, description, (text) => [accepted(parse(text))]);
+  return collectingOption(
+    flags,
+    description,
+    (text) => [unwrapParsed(parse(text))],
+  );
 }
 
 /**
@@ -95,13 +99,13 @@ export function eachOption<Flags extends string, T>(
  * config file are shared by all commands, and another command may use the same
  * option name with a different meaning.
  */
-export function typedOption<T extends Option>(option: T): T {
-  return Object.assign(option, { isTyped: true });
+export function commandLineOnly<T extends Option>(option: T): T {
+  return Object.assign(option, { isCommandLineOnly: true });
 }
 
 /** Reports whether an option can be set only on the command line. */
-export function isTypedOption(option: Option): boolean {
-  return "isTyped" in option;
+export function isCommandLineOnly(option: Option): boolean {
+  return "isCommandLineOnly" in option;
 }
 
 const REPEATABLE = "(repeatable)";
@@ -111,22 +115,22 @@ export function isRepeatable({ description }: Option): boolean {
   return description.endsWith(REPEATABLE);
 }
 
-function repeated<Flags extends string, T>(
+function collectingOption<Flags extends string, T>(
   flags: Flags,
   description: string,
-  valuesIn: (text: string) => T[],
+  parseValues: (text: string) => T[],
 ): ParsedOption<Flags, T[]> {
   // Collect the values here: Commander passes the default as `previous`, and it
   // must be replaced, not extended.
-  const given: T[] = [];
+  const values: T[] = [];
   return new Option(flags, `${description} ${REPEATABLE}`).argParser((text) => {
-    given.push(...valuesIn(text));
-    return [...given];
+    values.push(...parseValues(text));
+    return [...values];
   });
 }
 
 /** Returns a parsed value, or throws a usage error. */
-export function accepted<T>(parsed: Parsed<T>): T {
+export function unwrapParsed<T>(parsed: Parsed<T>): T {
   if (parsed.ok) return parsed.value;
   throw new InvalidArgumentError(parsed.message);
 }
@@ -156,7 +160,7 @@ export interface ClientOptions {
 const TIMEOUT_DEFAULT = "10s";
 
 /** Parses the address of an agent in any form that clients accept. */
-export function parseAgent(text: string): Parsed<Endpoint> {
+export function parseAgentEndpoint(text: string): Parsed<Endpoint> {
   const value = parseAgentAddress(text);
   return value === undefined ? parseHostPort(text) : { ok: true, value };
 }
@@ -176,7 +180,7 @@ function connectionOptions() {
       listOption(
         "--addr <host:port>",
         "address of an agent in the cluster",
-        parseAgent,
+        parseAgentEndpoint,
       )
         .default([DEFAULT_ADDRESS], formatEndpoint(DEFAULT_ADDRESS)),
     )
@@ -230,7 +234,7 @@ function connectionOptions() {
       "YAML or JSON config file",
     );
   for (const option of group.options) {
-    if (option.name() !== "json") option.helpGroup(CONNECTION);
+    if (option.name() !== "json") option.helpGroup(CONNECTION_HEADING);
   }
   return group;
 }
@@ -252,12 +256,12 @@ export function isClientCommand(command: AnyCommand): command is ClientCommand {
  * Returns the client options of a parsed command. Exits with a usage error if
  * --insecure is combined with a remote address.
  */
-export function clientOptionsOf(command: ClientCommand): ClientOptions {
+export function readClientOptions(command: ClientCommand): ClientOptions {
   const values = command.opts();
-  if (values.insecure) refuseRemote(command, values.addr);
+  if (values.insecure) requireLoopback(command, values.addr);
   return {
     addrs: values.addr.map(formatEndpoint),
-    tls: values.insecure ? undefined : certificateOf(command),
+    tls: values.insecure ? undefined : readCertificateFiles(command),
     timeoutMs: values.timeout,
     clusterId: values.clusterId,
     json: values.json,
@@ -269,12 +273,12 @@ export function clientOptionsOf(command: ClientCommand): ClientOptions {
  * Returns how long a running command reconnects during an outage: --timeout if it was
  * set by a flag, a variable or a config file, else Infinity.
  */
-export function reconnectTimeoutMsOf(command: ClientCommand): number {
+export function readReconnectTimeoutMs(command: ClientCommand): number {
   const isDefault = optionSource(command, "timeout") === "default";
   return isDefault ? Infinity : command.opts().timeout;
 }
 
-function certificateOf(command: ClientCommand): CertificateFiles {
+function readCertificateFiles(command: ClientCommand): CertificateFiles {
   const { as: name, tlsCertFile, tlsKeyFile, tlsCaFile } = command.opts();
   return selectCertificate({
     files: { certFile: tlsCertFile, keyFile: tlsKeyFile, caFile: tlsCaFile },
@@ -288,7 +292,10 @@ function certificateOf(command: ClientCommand): CertificateFiles {
  * Exits with a usage error if an address is not a loopback address, because
  * plaintext traffic must not leave the machine.
  */
-function refuseRemote(command: AnyCommand, addrs: readonly Endpoint[]): void {
+function requireLoopback(
+  command: AnyCommand,
+  addrs: readonly Endpoint[],
+): void {
   const remote = findRemote(addrs);
   if (remote === undefined) return;
   command.error(

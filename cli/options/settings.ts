@@ -28,8 +28,15 @@ import {
 } from "../../net/settings/sources.ts";
 import { nearest } from "../../core/nearest.ts";
 import { findShellSyntax, type ShellSyntax } from "../../core/shell_syntax.ts";
-import { type ClientValues, isRepeatable, isTypedOption } from "./options.ts";
-import { environmentNameOf, isOfService } from "./environment.ts";
+import {
+  type ClientValues,
+  isCommandLineOnly,
+  isRepeatable,
+} from "./options.ts";
+import {
+  environmentVariableName,
+  isKubernetesServiceVariable,
+} from "./environment.ts";
 
 /** The inputs of {@link applySettings}. */
 export interface SettingsSources {
@@ -46,12 +53,12 @@ type ConfigurableCommand = CommandWith<
   Pick<ClientValues, "configFile" | "context">
 >;
 
-type Text = string | AmbiguousScalar;
+type SettingText = string | AmbiguousScalar;
 
 /** The unparsed value of an option from the environment or the config file. */
 export interface Setting {
   /** The values; more than one for a repeatable option. */
-  readonly texts: readonly Text[];
+  readonly texts: readonly SettingText[];
   /**
    * The origin for error messages, such as "environment variable PROGLOG_ADDR".
    */
@@ -72,20 +79,20 @@ export function applySettings(
   command: AnyCommand,
   sources: SettingsSources,
 ): void {
-  const options = settingsOf(command);
+  const options = configurableOptions(command);
   const { env } = sources;
-  refuseShellText(command, env);
+  rejectShellSyntax(command, env);
   for (const option of options) {
-    const setting = inEnvironment(command, { option, env });
-    apply(command, { option, setting, env });
+    const setting = readFromEnvironment(command, { option, env });
+    applySetting(command, { option, setting, env });
   }
-  const file = configFileOf(command, sources.env);
+  const file = loadConfigFile(command, sources.env);
   if (file === undefined) return;
-  refuseUnknownKeys(command, { file, knownKeys: sources.knownKeys });
-  const context = contextOf(command, file);
+  rejectUnknownKeys(command, { file, knownKeys: sources.knownKeys });
+  const context = readContext(command, file);
   for (const option of options) {
-    const setting = inFile(option, file, context);
-    apply(command, { option, setting, env });
+    const setting = readFromFile(option, file, context);
+    applySetting(command, { option, setting, env });
   }
 }
 
@@ -93,9 +100,9 @@ export function applySettings(
  * Returns the options of a command that the environment or a config file may
  * set.
  */
-export function settingsOf(command: AnyCommand): Option[] {
+export function configurableOptions(command: AnyCommand): Option[] {
   return command.options.filter((option) =>
-    !NOT_SETTINGS.includes(option.name()) && !isTypedOption(option)
+    !NOT_SETTINGS.includes(option.name()) && !isCommandLineOnly(option)
   );
 }
 
@@ -103,16 +110,16 @@ export function settingsOf(command: AnyCommand): Option[] {
  * Reads the file given by --config-file, or else the default config file if it
  * exists and the command supports one.
  */
-export function configFileOf(
+export function loadConfigFile(
   command: ConfigurableCommand,
   env: Environment,
 ): ConfigFile | undefined {
-  const named = command.opts().configFile;
-  if (named !== undefined) return readConfigFile(named);
-  const takesOne = settingsOf(command).some((option) =>
+  const path = command.opts().configFile;
+  if (path !== undefined) return readConfigFile(path);
+  const supportsConfigFile = configurableOptions(command).some((option) =>
     option.name() === "config-file"
   );
-  return takesOne && hasDefaultConfigFile(env)
+  return supportsConfigFile && hasDefaultConfigFile(env)
     ? readConfigFile(defaultConfigFile(env))
     : undefined;
 }
@@ -126,11 +133,13 @@ export function hasDefaultConfigFile(env: Environment): boolean {
  * Returns the values of the selected context; empty if none is selected or the
  * command has no --context.
  */
-function contextOf(
+function readContext(
   command: ConfigurableCommand,
   file: ConfigFile,
 ): ConfigValues {
-  if (!settingsOf(command).some((option) => option.name() === "context")) {
+  if (
+    !configurableOptions(command).some((option) => option.name() === "context")
+  ) {
     return new Map();
   }
   try {
@@ -142,10 +151,12 @@ function contextOf(
 }
 
 /** Returns the names of all options in a tree of commands that a file may set. */
-export function optionNamesOf(command: AnyCommand): Set<string> {
-  const own = settingsOf(command).map((option) => option.name());
-  const below = command.commands.flatMap((child) => [...optionNamesOf(child)]);
-  return new Set([...own, ...below]);
+export function collectOptionNames(command: AnyCommand): Set<string> {
+  const own = configurableOptions(command).map((option) => option.name());
+  const nested = command.commands.flatMap((
+    child,
+  ) => [...collectOptionNames(child)]);
+  return new Set([...own, ...nested]);
 }
 
 /**
@@ -153,26 +164,29 @@ export function optionNamesOf(command: AnyCommand): Set<string> {
  * contains unprocessed shell syntax, such as the quotes or trailing comment of
  * an env file.
  */
-function inEnvironment(
+function readFromEnvironment(
   command: AnyCommand,
   { option, env }: { readonly option: Option; readonly env: Environment },
 ): Setting | undefined {
-  const name = environmentNameOf(option);
+  const name = environmentVariableName(option);
   const text = env(name) ?? "";
-  const isGiven =
+  const isSetByFlag =
     command.getOptionValueSource(option.attributeName()) === "cli";
-  if (isGiven || text === "" || isOfService(name, text)) return undefined;
+  if (isSetByFlag || text === "" || isKubernetesServiceVariable(name, text)) {
+    return undefined;
+  }
   const origin = `environment variable ${name}`;
   const found = isFreeText(option)
     ? undefined
     : findShellSyntax(text, { env, comments: "possible" });
   // A parser may accept spaces and "#", so it gets to decide. Leading quotes
   // are always a mistake.
-  const isWrong = option.parseArg === undefined || /^\s*["']/.test(text);
+  const isAlwaysInvalid = option.parseArg === undefined ||
+    /^\s*["']/.test(text);
   const problem = found && !isExistingPath(option, text, found)
-    ? advice(text, found, `${name}=`)
+    ? formatShellProblem(text, found, `${name}=`)
     : undefined;
-  if (problem !== undefined && isWrong) {
+  if (problem !== undefined && isAlwaysInvalid) {
     command.error(`the ${origin} ${problem}`);
   }
   return { texts: [text], origin, source: "env", problem };
@@ -182,16 +196,16 @@ function inEnvironment(
  * Formats a shell syntax problem together with the corrected value, if it is
  * known.
  */
-function advice(
+function formatShellProblem(
   value: string,
-  { problem, intended: meant }: ShellSyntax,
+  { problem, intended }: ShellSyntax,
   before = "",
 ): string {
-  if (meant === undefined) return problem;
-  const both = isThere(value) && isThere(meant)
+  if (intended === undefined) return problem;
+  const both = isThere(value) && isThere(intended)
     ? "; both paths exist, so check which one has your data"
     : "";
-  return `${problem}: use ${before}${meant}${both}`;
+  return `${problem}: use ${before}${intended}${both}`;
 }
 
 /**
@@ -202,10 +216,10 @@ function advice(
 function isExistingPath(
   option: Option,
   value: string,
-  { intended: meant }: ShellSyntax,
+  { intended }: ShellSyntax,
 ): boolean {
   return isPathOption(option) && isThere(value) &&
-    (meant === undefined || !isThere(meant));
+    (intended === undefined || !isThere(intended));
 }
 
 function isPathOption({ flags }: Option): boolean {
@@ -217,7 +231,7 @@ export function literalPathWarnings(
   command: AnyCommand,
   env: Environment,
 ): string[] {
-  return settingsOf(command).filter(isPathOption).flatMap((option) => {
+  return configurableOptions(command).filter(isPathOption).flatMap((option) => {
     const value = command.getOptionValue(option.attributeName());
     if (typeof value !== "string") return [];
     const found = findShellSyntax(value, { env, comments: "impossible" });
@@ -237,12 +251,12 @@ function isFreeText({ flags }: Option): boolean {
  * Exits with a usage error if a path or node name on the command line contains
  * unexpanded shell syntax, as in `--data-dir=~/x` or a container's arguments.
  */
-function refuseShellText(command: AnyCommand, env: Environment): void {
-  for (const option of settingsOf(command)) {
+function rejectShellSyntax(command: AnyCommand, env: Environment): void {
+  for (const option of configurableOptions(command)) {
     const key = option.attributeName();
     const value = command.getOptionValue(key);
     if (command.getOptionValueSource(key) !== "cli") continue;
-    const problem = problemOfPlace(option, value, env);
+    const problem = checkPathOrName(option, value, env);
     if (problem !== undefined) {
       command.error(`--${option.name()} ${problem}`);
     }
@@ -254,34 +268,34 @@ function refuseShellText(command: AnyCommand, env: Environment): void {
  * unexpanded shell syntax. Such a path would silently start the node with an
  * empty directory, and such a name could be identical on several nodes.
  */
-function problemOfPlace(
+function checkPathOrName(
   option: Option,
   value: unknown,
   env: Environment,
 ): string | undefined {
-  const isPlace = isPathOption(option) || option.name() === "node-name";
-  if (!isPlace || typeof value !== "string") return undefined;
+  const isPathOrName = isPathOption(option) || option.name() === "node-name";
+  if (!isPathOrName || typeof value !== "string") return undefined;
   if (value === "") return "is empty";
   const found = findShellSyntax(value, { env, comments: "impossible" });
   if (found === undefined || isExistingPath(option, value, found)) {
     return undefined;
   }
-  return advice(value, found);
+  return formatShellProblem(value, found);
 }
 
-function inFile(
+function readFromFile(
   option: Option,
   { path, values }: ConfigFile,
   context: ConfigValues,
 ): Setting | undefined {
   const name = option.name();
   const value = context.get(name) ?? values.get(name);
-  const texts = value === undefined ? [] : textsOf(value);
+  const texts = value === undefined ? [] : toTexts(value);
   if (texts.length === 0) return undefined;
   return { texts, origin: `key ${name} in ${path}`, source: "config" };
 }
 
-interface Given {
+interface SettingInput {
   readonly option: Option;
   readonly setting: Setting | undefined;
   readonly env: Environment;
@@ -291,52 +305,59 @@ interface Given {
  * Parses and stores a setting, unless the command line or the environment has
  * already set the option.
  */
-function apply(command: AnyCommand, { option, setting, env }: Given): void {
+function applySetting(
+  command: AnyCommand,
+  { option, setting, env }: SettingInput,
+): void {
   const key = option.attributeName();
   const before = command.getOptionValueSource(key);
   if (setting === undefined || before === "cli" || before === "env") return;
-  const read = valueIn(option, setting.texts, env);
-  if (read.ok) {
-    command.setOptionValueWithSource(key, read.value, setting.source);
+  const result = parseSetting(option, setting.texts, env);
+  if (result.ok) {
+    command.setOptionValueWithSource(key, result.value, setting.source);
   } else {
-    command.error(`the ${setting.origin} ${setting.problem ?? read.problem}`);
+    command.error(`the ${setting.origin} ${setting.problem ?? result.problem}`);
   }
 }
 
-function textsOf(value: ConfigValue): Text[] {
-  return [value].flat().map((one) =>
-    one instanceof AmbiguousScalar ? one : `${one}`
+function toTexts(value: ConfigValue): SettingText[] {
+  return [value].flat().map((item) =>
+    item instanceof AmbiguousScalar ? item : `${item}`
   );
 }
 
-type Read =
+type ParseResult =
   | { readonly ok: true; readonly value: unknown }
   | { readonly ok: false; readonly problem: string };
 
 /** Parses the value of an option. A list counts as the option given repeatedly. */
-function valueIn(
+function parseSetting(
   option: Option,
-  texts: readonly Text[],
+  texts: readonly SettingText[],
   env: Environment,
-): Read {
+): ParseResult {
   if (texts.length > 1 && !isRepeatable(option)) {
     return { ok: false, problem: "must be a single value, not a list" };
   }
-  let read: Read = { ok: true, value: undefined };
+  let result: ParseResult = { ok: true, value: undefined };
   // The parser of a repeatable option returns all values so far.
   for (const text of texts) {
-    read = parseText(option, `${text}`, env);
-    if (!read.ok && text instanceof AmbiguousScalar) {
+    result = parseText(option, `${text}`, env);
+    if (!result.ok && text instanceof AmbiguousScalar) {
       // An option that rejects 1e3 as text may accept the number 1000.
       const resolved = parseText(option, text.resolved, env);
-      if (resolved.ok) read = resolved;
+      if (resolved.ok) result = resolved;
     }
-    if (!read.ok) break;
+    if (!result.ok) break;
   }
-  return read;
+  return result;
 }
 
-function parseText(option: Option, text: string, env: Environment): Read {
+function parseText(
+  option: Option,
+  text: string,
+  env: Environment,
+): ParseResult {
   if (option.isBoolean() || option.negate) {
     const value = parseSwitch(text);
     return value === undefined
@@ -345,7 +366,7 @@ function parseText(option: Option, text: string, env: Environment): Read {
   }
   const { parseArg } = option;
   if (parseArg === undefined) {
-    const problem = problemOfPlace(option, text, env);
+    const problem = checkPathOrName(option, text, env);
     return problem === undefined
       ? { ok: true, value: text }
       : { ok: false, problem };
@@ -358,23 +379,25 @@ function parseText(option: Option, text: string, env: Environment): Read {
   }
 }
 
-function refuseUnknownKeys(
+function rejectUnknownKeys(
   command: AnyCommand,
   from: { file: ConfigFile; knownKeys: ReadonlySet<string> },
 ): void {
-  for (const [key] of pairsIn(from.file)) {
+  for (const [key] of configEntries(from.file)) {
     if (!from.knownKeys.has(key)) {
-      command.error(unknownKey(key, from.file.path, from.knownKeys));
+      command.error(formatUnknownKey(key, from.file.path, from.knownKeys));
     }
   }
 }
 
 /** Returns all entries of a config file, including those in contexts. */
-function pairsIn({ values, contexts }: ConfigFile): [string, ConfigValue][] {
+function configEntries(
+  { values, contexts }: ConfigFile,
+): [string, ConfigValue][] {
   return [values, ...contexts.values()].flatMap((map) => [...map]);
 }
 
-function unknownKey(
+function formatUnknownKey(
   key: string,
   path: string,
   known: ReadonlySet<string>,
@@ -388,27 +411,27 @@ function unknownKey(
  * Validates a config file against the options of all commands, and returns one
  * message per error.
  */
-export function faultsOf(
+export function validateConfigFile(
   program: AnyCommand,
   file: ConfigFile,
   env: Environment = () => undefined,
 ): string[] {
-  const known = optionNamesOf(program);
-  return pairsIn(file).flatMap(([name, value]) => {
-    if (!known.has(name)) return [unknownKey(name, file.path, known)];
-    const option = optionNamed(program, name);
-    const read = option && valueIn(option, textsOf(value), env);
-    return read === undefined || read.ok
+  const known = collectOptionNames(program);
+  return configEntries(file).flatMap(([name, value]) => {
+    if (!known.has(name)) return [formatUnknownKey(name, file.path, known)];
+    const option = findOption(program, name);
+    const result = option && parseSetting(option, toTexts(value), env);
+    return result === undefined || result.ok
       ? []
-      : [`the key ${name} in ${file.path} ${read.problem}`];
+      : [`the key ${name} in ${file.path} ${result.problem}`];
   });
 }
 
-function optionNamed(command: AnyCommand, name: string): Option | undefined {
+function findOption(command: AnyCommand, name: string): Option | undefined {
   const own = command.options.find((option) => option.name() === name);
   if (own !== undefined) return own;
   for (const child of command.commands) {
-    const found = optionNamed(child, name);
+    const found = findOption(child, name);
     if (found !== undefined) return found;
   }
   return undefined;

@@ -9,13 +9,13 @@ import { createRandom } from "../../net/os/random.ts";
 import { OtlpExporter } from "../../net/telemetry/otlp.ts";
 import { Tracer } from "../../net/telemetry/tracer.ts";
 import { VERSION } from "../../net/version.ts";
-import { printRemark } from "../terminal/output.ts";
+import { printNotice } from "../terminal/output.ts";
 
 /** Maximum time that an unreachable collector may delay a command. */
 const TIMEOUT_MS = 1_000;
 
 /** The span of a running command, and the exporter that sends it. */
-export class VerbTrace {
+export class CommandTrace {
   readonly #exporter: OtlpExporter;
   /** The command's span; undefined if the parent trace is not sampled. */
   readonly span: Trace | undefined;
@@ -30,7 +30,7 @@ export class VerbTrace {
       timeoutMs: TIMEOUT_MS,
       resource: { "service.name": "proglog-cli", "service.version": VERSION },
       onTrouble: (reason) =>
-        printRemark(`cannot send the trace to ${endpoint}: ${reason}`),
+        printNotice(`cannot send the trace to ${endpoint}: ${reason}`),
     });
     const tracer = new Tracer({
       clock: createClock(),

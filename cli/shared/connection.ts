@@ -6,10 +6,10 @@ import type { ProglogError } from "../../core/errors.ts";
 import { createClient, type ProglogClient } from "../../net/client/mod.ts";
 import { isTerminal } from "../../net/os/terminal.ts";
 import type { ClientOptions } from "../options/options.ts";
-import { printRemark } from "../terminal/output.ts";
+import { printNotice } from "../terminal/output.ts";
 
 /** How long a command waits before it prints a warning. */
-const SILENCE_MAX_MS = 1_000;
+const WARNING_DELAY_MS = 1_000;
 /** A failure after this long without one begins a new outage, which is reported again. */
 const NEW_OUTAGE_AFTER_MS = 60_000;
 
@@ -19,28 +19,29 @@ export async function withClient<T>(
   use: (client: ProglogClient) => Promise<T>,
 ): Promise<T> {
   const { addrs, tls, timeoutMs, clusterId, trace, isQuiet } = options;
-  let waiting: ReturnType<typeof setTimeout> | undefined;
+  let warningTimer: ReturnType<typeof setTimeout> | undefined;
   const client = createClient({
     addrs,
     tls,
     timeoutMs,
     clusterId,
     trace,
-    ...(!isQuiet && { onUnreachable: tellAfter(SILENCE_MAX_MS) }),
+    ...(!isQuiet && { onUnreachable: createOutageReporter(WARNING_DELAY_MS) }),
     // Start the timer at the first dial: an interactive `produce` may not send
     // anything for a long time.
     ...(!isQuiet && isTerminal("stderr") && {
-      onDial: () => waiting ??= setTimeout(tellSilence, SILENCE_MAX_MS),
+      onDial: () =>
+        warningTimer ??= setTimeout(warnOfNoResponse, WARNING_DELAY_MS),
     }),
   });
-  const tellSilence = () => {
+  const warnOfNoResponse = () => {
     if (client.clusterId !== undefined) return;
-    printRemark(`no response from ${addrs.join(", ")} yet`);
+    printNotice(`no response from ${addrs.join(", ")} yet`);
   };
   try {
     return await use(client);
   } finally {
-    clearTimeout(waiting);
+    clearTimeout(warningTimer);
     await client.close();
   }
 }
@@ -49,19 +50,19 @@ export async function withClient<T>(
  * Returns a handler that reports a connection error once per outage, and only
  * after errors have persisted for `silenceMs`.
  */
-function tellAfter(silenceMs: number): (error: ProglogError) => void {
+function createOutageReporter(delayMs: number): (error: ProglogError) => void {
   let sinceMs = -Infinity;
   let lastMs = -Infinity;
-  let isTold = false;
+  let isReported = false;
   return ({ message }) => {
     const nowMs = performance.now();
     // Retries back off, so only a long gap between errors means that the outage
     // has ended.
-    if (nowMs - lastMs > 5 * silenceMs) sinceMs = nowMs;
-    if (nowMs - lastMs > NEW_OUTAGE_AFTER_MS) isTold = false;
+    if (nowMs - lastMs > 5 * delayMs) sinceMs = nowMs;
+    if (nowMs - lastMs > NEW_OUTAGE_AFTER_MS) isReported = false;
     lastMs = nowMs;
-    if (isTold || nowMs - sinceMs < silenceMs) return;
-    isTold = true;
-    printRemark(`${message}. Retrying`);
+    if (isReported || nowMs - sinceMs < delayMs) return;
+    isReported = true;
+    printNotice(`${message}. Retrying`);
   };
 }

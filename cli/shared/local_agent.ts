@@ -10,7 +10,7 @@ import {
 import type { Environment } from "../../net/settings/sources.ts";
 import { optionSource, setOption } from "../options/commander.ts";
 import type { ClientCommand } from "../options/options.ts";
-import { printRemark } from "../terminal/output.ts";
+import { printNotice } from "../terminal/output.ts";
 
 /**
  * Sets the address and the certificates of the local agent. Ends with a usage error
@@ -20,15 +20,17 @@ export async function useLocalAgent(
   command: ClientCommand,
   env: Environment,
 ): Promise<void> {
-  const [usual] = command.opts().addr;
-  if (optionSource(command, "addr") !== "default" || !usual) return;
-  const found = await findLocalAgent(usual, env, "--addr").catch((error) => {
-    if (!isProglogError(error, "invalid_argument")) throw error;
-    return command.error(error.message);
-  });
+  const [defaultAddress] = command.opts().addr;
+  if (optionSource(command, "addr") !== "default" || !defaultAddress) return;
+  const found = await findLocalAgent(defaultAddress, env, "--addr").catch(
+    (error) => {
+      if (!isProglogError(error, "invalid_argument")) throw error;
+      return command.error(error.message);
+    },
+  );
   if (found === undefined) return;
   const { agent, address } = found;
-  if (address !== usual) {
+  if (address !== defaultAddress) {
     setOption(command, "addr", { value: [address], source: "agent" });
   }
   useCertificates(command, agent, env);
@@ -44,13 +46,13 @@ function useCertificates(
   const found = agentCertificates(agent, command.opts().as, env);
   if (found === undefined) return;
   const { files, isComplete, overridesOwn } = found;
-  // clientOptionsOf reports what is missing from a directory of default files.
+  // readClientOptions reports what is missing from a directory of default files.
   const source = isComplete ? "agent" : "default";
   setOption(command, "tlsCertFile", { value: files.certFile, source });
   setOption(command, "tlsKeyFile", { value: files.keyFile, source });
   setOption(command, "tlsCaFile", { value: files.caFile, source });
   if (!overridesOwn) return;
-  printRemark(
+  printNotice(
     `using the agent ${agent.name} at ${
       formatEndpoint(agent.address)
     } and the certificates in ${agent.configDirectory}: those in ${

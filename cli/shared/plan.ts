@@ -22,11 +22,15 @@ import { programArguments } from "../../net/os/process.ts";
 import { ancestry } from "../../net/os/process_table.ts";
 import { askAtTerminal, isTerminal } from "../../net/os/terminal.ts";
 import { withClient } from "./connection.ts";
-import { clientOptionsOf, type ClientValues } from "../options/options.ts";
-import { plainJson, printJson, printNames } from "../terminal/output.ts";
-import { table } from "../text/table.ts";
-import { isTypedCommand } from "./typed_command.ts";
-import { moreFailures, recordsText, sizeText } from "../text/units.ts";
+import { type ClientValues, readClientOptions } from "../options/options.ts";
+import { printEscaped, printJson, toPlainJson } from "../terminal/output.ts";
+import { formatTable } from "../text/table.ts";
+import { isInteractiveCommand } from "./interactive_command.ts";
+import {
+  formatFaultTolerance,
+  formatRecordCount,
+  formatSize,
+} from "../text/units.ts";
 
 /** Adds --dry-run and --yes. */
 export function addPlanOptions<
@@ -63,27 +67,27 @@ function dryRunOptions() {
 }
 
 /** Returns the mode that --dry-run selects. */
-export function modeOf(command: CommandWith<DryRunValues>): Mode {
+export function readMode(command: CommandWith<DryRunValues>): Mode {
   return command.opts().dryRun ? "dry_run" : "do";
 }
 
 /** Prompts the user for confirmation. Tests replace it. */
-export interface Questioner {
+export interface Prompter {
   /** Whether a user is present to respond. */
-  readonly isThere: boolean;
+  readonly isInteractive: boolean;
   /**
    * Prints a question and returns the line that the user typed, or undefined at
    * the end of input.
    */
-  ask(question: string): Promise<string | undefined>;
+  prompt(question: string): Promise<string | undefined>;
 }
 
-const TERMINAL: Questioner = {
-  get isThere() {
+const TERMINAL_PROMPTER: Prompter = {
+  get isInteractive() {
     return isTerminal("stdin") && isTerminal("stderr") &&
-      isTypedCommand(ancestry(), programArguments());
+      isInteractiveCommand(ancestry(), programArguments());
   },
-  ask: askAtTerminal,
+  prompt: askAtTerminal,
 };
 
 /**
@@ -91,37 +95,37 @@ const TERMINAL: Questioner = {
  * `cancelled` unless the user confirms. There is no prompt in scripts, or with
  * --yes, --json or --dry-run.
  */
-export async function askFirst(
+export async function confirmPlan(
   command: CommandWith<ClientValues & PlanValues>,
-  planOf: (client: ProglogClient) => Promise<QuestionedPlan>,
-  questioner: Questioner = TERMINAL,
+  fetchPlan: (client: ProglogClient) => Promise<ConfirmablePlan>,
+  prompter: Prompter = TERMINAL_PROMPTER,
 ): Promise<void> {
-  const options = clientOptionsOf(command);
-  const isAsked = modeOf(command) === "do" &&
-    !options.json && !command.opts().yes && questioner.isThere;
-  if (!isAsked) return;
-  const plan = await withClient(options, planOf);
+  const options = readClientOptions(command);
+  const shouldPrompt = readMode(command) === "do" &&
+    !options.json && !command.opts().yes && prompter.isInteractive;
+  if (!shouldPrompt) return;
+  const plan = await withClient(options, fetchPlan);
   // No prompt is needed if the server will reject the change, or if nothing is
   // lost.
-  if (plan.refusal !== undefined || !losesSomething(plan)) return;
+  if (plan.refusal !== undefined || !needsConfirmation(plan)) return;
   const change = `${plan.change[0]?.toUpperCase()}${plan.change.slice(1)}`;
-  const lines = [...planLines(plan), `${change}? [y/N] `].map(escapeInvisible);
-  const answer = await questioner.ask(lines.join("\n"));
-  if (/^y(es)?$/i.test(answer?.trim() ?? "")) return;
+  const lines = [...formatPlan(plan), `${change}? [y/N] `].map(escapeInvisible);
+  const reply = await prompter.prompt(lines.join("\n"));
+  if (/^y(es)?$/i.test(reply?.trim() ?? "")) return;
   throw new ProglogError("cancelled", "Nothing was changed", {
     details: { kind: "not_confirmed" },
   });
 }
 
 /** A plan, and whether it needs confirmation although it deletes no records. */
-export type QuestionedPlan = Plan & { readonly isDestructive?: boolean };
+export type ConfirmablePlan = Plan & { readonly isDestructive?: boolean };
 
 /**
  * Reports whether a plan needs confirmation. Rewinding a cursor does not: it
  * only repeats records.
  */
-function losesSomething(
-  { records, voters, cursors, isDestructive = false }: QuestionedPlan,
+function needsConfirmation(
+  { records, voters, cursors, isDestructive = false }: ConfirmablePlan,
 ): boolean {
   return isDestructive || records > 0 || voters !== undefined ||
     cursors.some(({ repeated }) => repeated === 0);
@@ -140,7 +144,7 @@ export function printPlan(
   },
 ): void {
   if (json) printJson({ ...planJson(plan), ...more });
-  else for (const line of planLines(plan)) printNames(line);
+  else for (const line of formatPlan(plan)) printEscaped(line);
   const { refusal, change } = plan;
   if (refusal === undefined) return;
   const { why, wayOut, canBeForced } = refusal;
@@ -152,29 +156,29 @@ export function printPlan(
 function planJson(plan: Plan) {
   const { refusal = null, voters, ...rest } = plan;
   const { before = null, after = null } = voters ?? {};
-  const cursors = plan.cursors.map((one) => ({
-    ...one,
-    holder: one.holder ?? null,
+  const cursors = plan.cursors.map((change) => ({
+    ...change,
+    holder: change.holder ?? null,
   }));
-  return plainJson({ ...rest, refusal, before, after, cursors }) as object;
+  return toPlainJson({ ...rest, refusal, before, after, cursors }) as object;
 }
 
 /** Formats a plan as lines of text. */
-export function planLines(plan: Plan): string[] {
+export function formatPlan(plan: Plan): string[] {
   const { change, done, remarks, voters, records, bytes } = plan;
   return [
-    done ? past(change) : `would ${change}`,
+    done ? toPastTense(change) : `would ${change}`,
     ...remarks,
     ...(voters === undefined ? [] : [
-      `before  ${votersInWords(voters.before)}`,
-      `after   ${votersInWords(voters.after)}`,
+      `before  ${formatVoters(voters.before)}`,
+      `after   ${formatVoters(voters.after)}`,
     ]),
     ...(records === 0 ? [] : [
-      `${done ? "deleted" : "would delete"} ${recordsText(records)}, about ${
-        sizeText(bytes)
-      }`,
+      `${done ? "deleted" : "would delete"} ${
+        formatRecordCount(records)
+      }, about ${formatSize(bytes)}`,
     ]),
-    ...cursorLines(plan),
+    ...formatCursorChanges(plan),
   ];
 }
 
@@ -182,36 +186,44 @@ export function planLines(plan: Plan): string[] {
  * Puts the leading verb in the past tense: "remove node a" becomes "removed
  * node a".
  */
-function past(change: string): string {
+function toPastTense(change: string): string {
   return change.replace(
     /^\w+/,
     (verb) => `${verb.replace(/e$/, "").replace(/ry$/, "ri")}ed`,
   );
 }
 
-function cursorLines({ cursors, cursorCount }: Plan): string[] {
+function formatCursorChanges({ cursors, cursorCount }: Plan): string[] {
   if (cursorCount === 0) return [];
-  const heads = ["CURSOR", "LOG", "FROM", "TO", "SKIPS", "REPEATS", "READER"];
-  const rows = cursors.map((one) => [
-    one.cursor,
-    one.log,
-    String(one.fromOffset),
-    String(one.toOffset),
-    String(one.skipped),
-    String(one.repeated),
-    one.holder ?? "-",
+  const headings = [
+    "CURSOR",
+    "LOG",
+    "FROM",
+    "TO",
+    "SKIPS",
+    "REPEATS",
+    "READER",
+  ];
+  const rows = cursors.map((change) => [
+    change.cursor,
+    change.log,
+    String(change.fromOffset),
+    String(change.toOffset),
+    String(change.skipped),
+    String(change.repeated),
+    change.holder ?? "-",
   ]);
   const more = cursorCount - cursors.length;
   const rest = more > 0 ? [`and ${more} more cursors`] : [];
-  return [...table([heads, ...rows]), ...rest];
+  return [...formatTable([headings, ...rows]), ...rest];
 }
 
-function votersInWords(set: VoterSet): string {
+function formatVoters(set: VoterSet): string {
   const { voters, quorum, reachable, faultToleranceLeft } = set;
-  const left = faultToleranceLeft < 0
+  const tolerance = faultToleranceLeft < 0
     ? "no quorum"
-    : `tolerates ${moreFailures(faultToleranceLeft)}`;
+    : `tolerates ${formatFaultTolerance(faultToleranceLeft)}`;
   return `${
     voters.join(", ")
-  }: ${reachable} of ${voters.length} voters reachable, ${quorum} needed, ${left}`;
+  }: ${reachable} of ${voters.length} voters reachable, ${quorum} needed, ${tolerance}`;
 }

@@ -2,11 +2,11 @@
 import { isProglogError } from "../../core/errors.ts";
 import { QUEUE_WAITING_JOBS_MAX } from "../../core/limits.ts";
 import type { QueueInfo } from "../../net/client/mod.ts";
-import type { ClusterLook } from "../commands/monitor/cluster_snapshot.ts";
+import type { ClusterSnapshot } from "../commands/monitor/cluster_snapshot.ts";
 import { withClient } from "./connection.ts";
 import type { ClientOptions } from "../options/options.ts";
-import { counted, listQueues } from "./queue_table.ts";
-import { duration } from "../text/units.ts";
+import { formatCount, listQueues } from "./queue_table.ts";
+import { formatDuration } from "../text/units.ts";
 
 /** The age at which a due job is reported, as in the alert ProglogQueueBehind. */
 const JOB_AGE_MAX_MS = 15 * 60_000;
@@ -30,7 +30,7 @@ export interface QueueFinding {
 
 /** Returns the problems of all queues that the caller may read. */
 export async function checkQueues(
-  { leader }: ClusterLook,
+  { leader }: ClusterSnapshot,
   options: ClientOptions,
 ): Promise<QueueFinding[]> {
   if (leader === undefined) return [];
@@ -58,7 +58,7 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
   const add = (kind: QueueFinding["kind"], problem: string, remedy: string) =>
     findings.push({ kind, subject, problem, remedy });
   if (info.isAtLimit) {
-    const limit = counted(QUEUE_WAITING_JOBS_MAX, "job");
+    const limit = formatCount(QUEUE_WAITING_JOBS_MAX, "job");
     add(
       "at_limit",
       `at its limit of ${limit} that are delayed, failed or blocked, so later jobs wait`,
@@ -68,12 +68,12 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
   if (deleted > 0) {
     add(
       "deleted_jobs",
-      `a trim or retention has deleted ${counted(deleted, "open job")}`,
+      `a trim or retention has deleted ${formatCount(deleted, "open job")}`,
       `Produce them again, and check the limits with \`proglog logs describe ${log}\``,
     );
   }
   if (workers === 0 && info.retentionHeldMs > 0) {
-    const held = duration(info.retentionHeldMs);
+    const held = formatDuration(info.retentionHeldMs);
     add(
       "holds_retention",
       `has no workers, and its open jobs keep records ${held} beyond the log's age limit`,
@@ -83,20 +83,20 @@ export function findQueueProblems(info: QueueInfo): QueueFinding[] {
   if (deadLetters > 0) {
     add(
       "dead_letters",
-      counted(deadLetters, "dead letter"),
+      formatCount(deadLetters, "dead letter"),
       `See the reasons with \`proglog queues failures ${target}\`, then retry or discard the jobs`,
     );
   }
   if (oldest !== undefined && oldest.ageMs > JOB_AGE_MAX_MS) {
-    const age = duration(oldest.ageMs);
-    const show =
+    const age = formatDuration(oldest.ageMs);
+    const showCommand =
       `\`proglog queues show ${log} ${oldest.offset} --queue ${queue}\``;
     add(
       "old_job",
       `job ${oldest.offset} has been due for ${age}${describeHolder(info)}`,
       workers === 0
         ? "Start a worker"
-        : `Inspect it with ${show}; add workers if there is a backlog`,
+        : `Inspect it with ${showCommand}; add workers if there is a backlog`,
     );
   }
   return findings;
@@ -108,6 +108,6 @@ function describeHolder({ oldest, workers }: QueueInfo): string {
   }
   if (workers === 0) return ", and no worker is connected";
   return oldest?.attempts
-    ? ` and has failed ${counted(oldest.attempts, "time")}`
+    ? ` and has failed ${formatCount(oldest.attempts, "time")}`
     : "";
 }

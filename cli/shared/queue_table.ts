@@ -1,8 +1,8 @@
 /** Lists and formats work queues for the commands that show them. */
 import { isProglogError } from "../../core/errors.ts";
 import type { ProglogClient, QueueInfo } from "../../net/client/mod.ts";
-import { table } from "../text/table.ts";
-import { duration } from "../text/units.ts";
+import { formatTable } from "../text/table.ts";
+import { formatDuration } from "../text/units.ts";
 
 /**
  * Returns the queues of one log, or of all logs. Returns none if the agents are
@@ -10,19 +10,19 @@ import { duration } from "../text/units.ts";
  */
 export async function listQueues(
   client: ProglogClient,
-  only: { readonly log?: string } = {},
+  filter: { readonly log?: string } = {},
 ): Promise<QueueInfo[]> {
   try {
-    return await Array.fromAsync(client.queues.list(only));
+    return await Array.fromAsync(client.queues.list(filter));
   } catch (error) {
-    const isOlder = isProglogError(error) &&
+    const isOlderAgent = isProglogError(error) &&
       error.details["kind"] === "older_agent";
-    if (isOlder) return [];
+    if (isOlderAgent) return [];
     throw error;
   }
 }
 
-const HEAD = [
+const HEADINGS = [
   "QUEUE",
   "LOG",
   "OPEN",
@@ -35,44 +35,44 @@ const HEAD = [
 ];
 
 /** The columns to drop, in this order, if the table is too wide. */
-const SPARE = ["DELAYED", "WORKERS", "RUNNING", "OLDEST JOB", "LOG"];
+const OPTIONAL_COLUMNS = ["DELAYED", "WORKERS", "RUNNING", "OLDEST JOB", "LOG"];
 
 /**
  * Formats queues as a table, starting with the queue that has the oldest job.
  */
-export function queueTable(
+export function formatQueueTable(
   queues: readonly QueueInfo[],
   width: number,
 ): string[] {
-  const ageOf = ({ oldest }: QueueInfo) => oldest?.ageMs ?? -1;
-  const sorted = queues.toSorted((a, b) => ageOf(b) - ageOf(a));
-  return table([HEAD, ...sorted.map(rowOf)], {
-    right: [2, 3, 4, 5, 6, 7],
+  const oldestAgeMs = ({ oldest }: QueueInfo) => oldest?.ageMs ?? -1;
+  const sorted = queues.toSorted((a, b) => oldestAgeMs(b) - oldestAgeMs(a));
+  return formatTable([HEADINGS, ...sorted.map(toRow)], {
+    rightAligned: [2, 3, 4, 5, 6, 7],
     width,
-    spare: SPARE,
+    optional: OPTIONAL_COLUMNS,
   });
 }
 
-function rowOf(info: QueueInfo): string[] {
+function toRow(info: QueueInfo): string[] {
   const { queue, log, open, running, delayed, failed, workers } = info;
   const dead = info.deadLetters ?? info.dead;
   const counts = [open, running, delayed, failed, dead, workers].map(String);
-  return [queue, log, ...counts, oldestText(info)];
+  return [queue, log, ...counts, formatOldestJob(info)];
 }
 
-function oldestText({ oldest, open, delayed }: QueueInfo): string {
+function formatOldestJob({ oldest, open, delayed }: QueueInfo): string {
   if (oldest === undefined) return "-";
   const { offset, ageMs, attempts, worker } = oldest;
   if (open === delayed && attempts === 0) return "none due";
   const failures = attempts === 0
     ? ""
-    : `, failed ${counted(attempts, "time")}`;
+    : `, failed ${formatCount(attempts, "time")}`;
   const where = worker === undefined ? "" : `, at ${worker}`;
-  return `#${offset}, ${duration(ageMs)} old${failures}${where}`;
+  return `#${offset}, ${formatDuration(ageMs)} old${failures}${where}`;
 }
 
 /** Formats a count with its noun: "1 job", "3,000 jobs". */
-export function counted(count: number, noun: string): string {
+export function formatCount(count: number, noun: string): string {
   return `${count.toLocaleString("en-US")} ${noun}${count === 1 ? "" : "s"}`;
 }
 
@@ -80,11 +80,13 @@ export function counted(count: number, noun: string): string {
  * Returns the worker count, such as "2 workers", if the cursor belongs to a
  * queue.
  */
-export function workersText(
+export function formatWorkerCount(
   queues: readonly QueueInfo[],
   { log, cursor }: { readonly log: string; readonly cursor: string },
 ): string | undefined {
-  const found = queues.find((one) => one.log === log && one.queue === cursor);
+  const found = queues.find((info) =>
+    info.log === log && info.queue === cursor
+  );
   if (found === undefined) return undefined;
   return found.workers === 1 ? "1 worker" : `${found.workers} workers`;
 }

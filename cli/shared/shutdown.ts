@@ -1,8 +1,8 @@
 /** The stages in which signals stop `work --exec` and `consume --exec`. */
 import { onSignal, type Signal } from "../../net/os/process.ts";
 import { KILL_GRACE_MS } from "../../net/os/termination.ts";
-import { printRemark } from "../terminal/output.ts";
-import { duration } from "../text/units.ts";
+import { printNotice } from "../terminal/output.ts";
+import { formatDuration } from "../text/units.ts";
 
 /**
  * Signals closer together than this count as one. Wrappers such as timeout(1) and npx
@@ -34,7 +34,7 @@ export function listenForShutdown(
   const stop = new AbortController();
   const terminate = new AbortController();
   const kill = new AbortController();
-  const grace = duration(KILL_GRACE_MS);
+  const grace = formatDuration(KILL_GRACE_MS);
   const stages: [AbortController, string][] = [
     [stop, "waiting for running commands; a second signal terminates them"],
     [
@@ -52,7 +52,7 @@ export function listenForShutdown(
     if (stage === undefined) return;
     const [controller, message] = stage;
     controller.abort();
-    if (runsCommands) printRemark(message);
+    if (runsCommands) printNotice(message);
   });
   return {
     stop: stop.signal,

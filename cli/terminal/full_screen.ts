@@ -8,19 +8,19 @@ import { onSignal } from "../../net/os/process.ts";
 import { type TerminalSize, terminalSize } from "../../net/os/terminal.ts";
 import { listenToKeys } from "./keys.ts";
 import { writeOut } from "./output.ts";
-import { type Line, pause, shownLine } from "./lines.ts";
+import { type Line, pause, renderLine } from "./lines.ts";
 
 /**
  * Escape sequence that switches to the alternate screen and hides the cursor.
  */
-const BEGIN = "\x1b[?1049h\x1b[?25l";
-const END = "\x1b[?25h\x1b[?1049l";
-const HOME = "\x1b[H";
-const REST_OF_LINE = "\x1b[K";
-const REST_OF_SCREEN = "\x1b[J";
+const ENTER_SCREEN = "\x1b[?1049h\x1b[?25l";
+const LEAVE_SCREEN = "\x1b[?25h\x1b[?1049l";
+const CURSOR_HOME = "\x1b[H";
+const CLEAR_TO_LINE_END = "\x1b[K";
+const CLEAR_TO_SCREEN_END = "\x1b[J";
 
 /** The content and behavior of a {@link FullScreen}. */
-export interface ScreenParts {
+export interface FullScreenOptions {
   /**
    * Returns the lines to show. Called after each refresh, key press and resize.
    */
@@ -28,7 +28,7 @@ export interface ScreenParts {
   /**
    * Fetches new data. Called once per interval, starting after the first draw.
    */
-  readonly look: () => Promise<void>;
+  readonly refresh: () => Promise<void>;
   readonly intervalMs: number;
   /** Handles any key except q, which quits. */
   readonly onKey?: (key: string) => void;
@@ -38,53 +38,53 @@ export interface ScreenParts {
 
 /** A periodically refreshed view that occupies the whole terminal. */
 export class FullScreen {
-  readonly #parts: ScreenParts;
+  readonly #options: FullScreenOptions;
   /** The error message of the last refresh; empty if it succeeded. */
-  #trouble = "";
+  #refreshError = "";
 
-  private constructor(parts: ScreenParts) {
-    this.#parts = parts;
+  private constructor(options: FullScreenOptions) {
+    this.#options = options;
   }
 
   /** Shows the view until the user presses q or a signal arrives. */
-  static async use(parts: ScreenParts): Promise<void> {
-    const screen = new FullScreen(parts);
+  static async show(options: FullScreenOptions): Promise<void> {
+    const screen = new FullScreen(options);
     const ended = Promise.withResolvers<void>();
     const unlisten = [
       onSignal(["SIGHUP", "SIGINT", "SIGTERM"], () => ended.resolve()),
       onSignal(["SIGWINCH"], () => screen.#redraw()),
       listenToKeys((key) => {
         if (key.toLowerCase() === "q") return ended.resolve();
-        parts.onKey?.(key);
+        options.onKey?.(key);
         screen.#redraw();
       }),
     ];
-    writeOut(BEGIN);
+    writeOut(ENTER_SCREEN);
     try {
       await screen.#run(ended.promise);
     } finally {
-      writeOut(END);
+      writeOut(LEAVE_SCREEN);
       for (const stop of unlisten) stop();
     }
   }
 
   async #run(ended: Promise<void>): Promise<void> {
-    let isOver = false;
-    const end = ended.then(() => isOver = true);
-    while (!isOver) {
+    let isClosed = false;
+    const end = ended.then(() => isClosed = true);
+    while (!isClosed) {
       this.#redraw();
-      await Promise.race([end, pause(this.#parts.intervalMs)]);
-      if (!isOver) await Promise.race([end, this.#look()]);
+      await Promise.race([end, pause(this.#options.intervalMs)]);
+      if (!isClosed) await Promise.race([end, this.#refresh()]);
     }
   }
 
-  async #look(): Promise<void> {
+  async #refresh(): Promise<void> {
     try {
-      await this.#parts.look();
-      this.#trouble = "";
+      await this.#options.refresh();
+      this.#refreshError = "";
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      this.#trouble = error.message;
+      this.#refreshError = error.message;
     }
   }
 
@@ -92,19 +92,25 @@ export class FullScreen {
     const { columns, rows } = terminalSize();
     const size = { columns, rows: rows - 1 };
     // Dim the content while it is stale.
-    const above = this.#parts.draw(size).slice(0, size.rows)
+    const content = this.#options.draw(size).slice(0, size.rows)
       .map((line): Line =>
-        this.#trouble === "" ? line : { ...line, colour: "dim" }
+        this.#refreshError === "" ? line : { ...line, color: "dim" }
       );
-    const space = Array<Line>(size.rows - above.length).fill({ text: "" });
-    const last: Line = this.#trouble === ""
-      ? { text: this.#parts.footer, colour: "dim" }
-      : { text: ` NO RESPONSE: ${this.#trouble}`, colour: "red" };
-    const lines = [...above, ...space, last]
-      .map(({ text, colour }) =>
-        shownLine({ text: fitted(text, colour, size.columns), colour })
+    const padding = Array<Line>(size.rows - content.length).fill({ text: "" });
+    const footer: Line = this.#refreshError === ""
+      ? { text: this.#options.footer, color: "dim" }
+      : { text: ` NO RESPONSE: ${this.#refreshError}`, color: "red" };
+    const lines = [...content, ...padding, footer]
+      .map(({ text, color }) =>
+        renderLine({
+          text: fitToWidth(text, color, size.columns),
+          color,
+        })
       );
-    writeOut(HOME + lines.join(`${REST_OF_LINE}\r\n`) + REST_OF_SCREEN);
+    writeOut(
+      CURSOR_HOME + lines.join(`${CLEAR_TO_LINE_END}\r\n`) +
+        CLEAR_TO_SCREEN_END,
+    );
   }
 }
 
@@ -112,7 +118,11 @@ export class FullScreen {
  * Truncates a line to the terminal width. A title bar is also padded to that
  * width.
  */
-function fitted(text: string, colour: Line["colour"], columns: number): string {
-  const cut = text.slice(0, columns);
-  return colour === "bar" ? cut.padEnd(columns) : cut;
+function fitToWidth(
+  text: string,
+  color: Line["color"],
+  columns: number,
+): string {
+  const truncated = text.slice(0, columns);
+  return color === "bar" ? truncated.padEnd(columns) : truncated;
 }

@@ -8,13 +8,14 @@ import type { ProglogError } from "../../core/errors.ts";
 /**
  * Returns the hint for an error: an imperative sentence without a final period.
  */
-export function hintFor(error: ProglogError, verb = ""): string {
-  if (verb === "produce" && error.outcome === "unknown") {
-    return BY_CODE.outcome_unknown;
+export function findHint(error: ProglogError, commandName = ""): string {
+  if (commandName === "produce" && error.outcome === "unknown") {
+    return HINTS_BY_CODE.outcome_unknown;
   }
   const { kind = "", directory = "DIR", flags = "" } = error.details;
-  const hint = BY_CAUSE[`${kind} ${error.code}`] ?? BY_CAUSE[kind] ??
-    BY_VERB[`${verb} ${error.code}`] ?? BY_CODE[error.code];
+  const hint = HINTS_BY_KIND[`${kind} ${error.code}`] ?? HINTS_BY_KIND[kind] ??
+    HINTS_BY_COMMAND[`${commandName} ${error.code}`] ??
+    HINTS_BY_CODE[error.code];
   return hint.replace("DIR", `${directory}`).replace("FLAGS", `${flags}`);
 }
 
@@ -22,7 +23,7 @@ export function hintFor(error: ProglogError, verb = ""): string {
  * Hints keyed by "KIND" or "KIND CODE". DIR and FLAGS are replaced with values
  * from the error's details.
  */
-const BY_CAUSE: Readonly<Record<string, string>> = {
+const HINTS_BY_KIND: Readonly<Record<string, string>> = {
   advertised_host:
     "Or advertise a name that is in the certificate, with --advertise-addr NAME:PORT",
   "certificate not_found":
@@ -148,7 +149,7 @@ const BY_CAUSE: Readonly<Record<string, string>> = {
  * Hints keyed by "COMMAND CODE", for commands where the generic hint would be
  * misleading.
  */
-const BY_VERB: Readonly<Record<string, string>> = {
+const HINTS_BY_COMMAND: Readonly<Record<string, string>> = {
   "agent invalid_argument": "Correct it and start again",
   "agent permission_denied":
     "Check the permissions of the files and directories",
@@ -163,7 +164,7 @@ const BY_VERB: Readonly<Record<string, string>> = {
 };
 
 /** The fallback hint for each error code. */
-const BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
+const HINTS_BY_CODE: Readonly<Record<ProglogError["code"], string>> = {
   already_exists: "Choose another name or remove it first",
   cancelled: "Run the command again",
   conflict: "Check the current state, then try again",

@@ -6,10 +6,10 @@ import { escapeInvisible } from "../../core/names.ts";
 import { environment } from "../../net/os/process.ts";
 import { isTerminal } from "../../net/os/terminal.ts";
 import { printLine } from "./output.ts";
-import { wrapped } from "../text/table.ts";
+import { wrapText } from "../text/table.ts";
 
 /** ANSI SGR codes by style name. "bar" is reverse video. */
-const COLOURS = {
+const COLORS = {
   red: 31,
   green: 32,
   yellow: 33,
@@ -22,30 +22,30 @@ const COLOURS = {
 /** A line of output and its style. */
 export interface Line {
   readonly text: string;
-  readonly colour?: keyof typeof COLOURS | undefined;
+  readonly color?: keyof typeof COLORS | undefined;
 }
 
 /** Prints lines to stdout. */
 export function printLines(lines: readonly Line[]): void {
-  for (const line of lines) printLine(shownLine(line));
+  for (const line of lines) printLine(renderLine(line));
 }
 
 /**
  * Returns the text of a line with its color codes. Control characters in the
  * text are escaped, because it may come from a server or another user.
  */
-export function shownLine({ text, colour }: Line): string {
-  const seen = escapeInvisible(text);
-  const isColoured = isTerminal("stdout") &&
+export function renderLine({ text, color }: Line): string {
+  const escaped = escapeInvisible(text);
+  const useColor = isTerminal("stdout") &&
     (environment("NO_COLOR") ?? "") === "";
-  return isColoured && colour !== undefined
-    ? `\x1b[${COLOURS[colour]}m${seen}\x1b[0m`
-    : seen;
+  return useColor && color !== undefined
+    ? `\x1b[${COLORS[color]}m${escaped}\x1b[0m`
+    : escaped;
 }
 
 /** Wraps a line at `width` columns, keeping its color. */
-export function wrappedLine({ text, colour }: Line, width: number): Line[] {
-  return wrapped(text, width).map((part) => ({ text: part, colour }));
+export function wrapLine({ text, color }: Line, width: number): Line[] {
+  return wrapText(text, width).map((part) => ({ text: part, color }));
 }
 
 /** Resolves after `delayMs` milliseconds. */

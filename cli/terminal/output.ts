@@ -13,15 +13,15 @@ import { tryWriteStderr, writeStream } from "../../net/os/terminal.ts";
 import { AssertionError } from "../../core/assert.ts";
 import { isProglogError } from "../../core/errors.ts";
 import { escapeInvisible } from "../../core/names.ts";
-import { hintFor } from "./hints.ts";
+import { findHint } from "./hints.ts";
 
 /** The exit codes. `care` means that the cluster works but needs attention. */
-export const EXIT = { ok: 0, failed: 1, usage: 2, care: 3 } as const;
+export const EXIT = { ok: 0, failed: 1, usage: 2, needsAttention: 3 } as const;
 
 /**
  * Thrown to exit with a code after the command has already printed its result.
  */
-export class Verdict extends Error {
+export class ExitError extends Error {
   readonly exitCode: number;
 
   constructor(exitCode: number) {
@@ -52,19 +52,19 @@ export function printLine(text: string): void {
   writeStream("stdout", `${text}\n`);
 }
 
-/** Prints a value as one line of JSON (see {@link jsonText}). */
+/** Prints a value as one line of JSON (see {@link toSafeJson}). */
 export function printJson(value: unknown): void {
-  printLine(jsonText(value));
+  printLine(toSafeJson(value));
 }
 
 /**
  * Serializes a value as JSON, escaping control and other invisible characters
  * that a terminal might interpret.
  */
-export function jsonText(value: unknown): string {
+export function toSafeJson(value: unknown): string {
   return JSON.stringify(value).replace(
     /[\p{C}\p{Zl}\p{Zp}]/gu,
-    (character) => character.split("").map(escapedUnit).join(""),
+    (character) => character.split("").map(escapeCodeUnit).join(""),
   );
 }
 
@@ -72,13 +72,13 @@ export function jsonText(value: unknown): string {
  * Converts a message to plain JSON data: keys become snake_case, bigints become
  * numbers, and protobuf's `$` fields are dropped.
  */
-export function plainJson(message: unknown): unknown {
+export function toPlainJson(message: unknown): unknown {
   if (typeof message === "bigint") return Number(message);
-  if (Array.isArray(message)) return message.map(plainJson);
+  if (Array.isArray(message)) return message.map(toPlainJson);
   if (typeof message !== "object" || message === null) return message;
   return Object.fromEntries(
     Object.entries(message).filter(([name]) => !name.startsWith("$"))
-      .map(([name, value]) => [snakeCase(name), plainJson(value)]),
+      .map(([name, value]) => [snakeCase(name), toPlainJson(value)]),
   );
 }
 
@@ -86,14 +86,14 @@ function snakeCase(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }
 
-function escapedUnit(unit: string): string {
+function escapeCodeUnit(unit: string): string {
   return `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
 }
 
 /**
  * Prints a line that may contain untrusted text, escaping control characters.
  */
-export function printNames(line: string): void {
+export function printEscaped(line: string): void {
   printLine(escapeInvisible(line));
 }
 
@@ -106,7 +106,7 @@ export function printError(text: string): void {
  * Prints a notice or warning to stderr with the prefix "proglog: ". Control
  * characters are escaped, because the text may come from a server.
  */
-export function printRemark(text: string): void {
+export function printNotice(text: string): void {
   tryWriteStderr(`proglog: ${escapeInvisible(text)}\n`);
 }
 
@@ -114,27 +114,29 @@ export function printRemark(text: string): void {
  * Returns the message and exit code for an error thrown by a command. Anything
  * other than a ProglogError is reported as a bug, with its stack trace.
  */
-export function describeFailure(error: unknown, verb = ""): Failure {
+export function describeFailure(error: unknown, commandName = ""): Failure {
   if (isProglogError(error)) {
     return {
-      text: sentence(error.message, hintFor(error, verb)),
+      text: formatError(error.message, findHint(error, commandName)),
       exitCode: EXIT.failed,
     };
   }
   const stack = error instanceof Error
     ? error.stack ?? error.message
     : String(error);
-  const what = error instanceof AssertionError
+  const summary = error instanceof AssertionError
     ? "an assertion failed"
     : "an unexpected error";
   return {
     text:
-      `proglog: ${what}, which is a bug in proglog. Please report it with this output:\n${stack}`,
+      `proglog: ${summary}, which is a bug in proglog. Please report it with this output:\n${stack}`,
     exitCode: EXIT.failed,
   };
 }
 
-function sentence(what: string, hint: string): string {
-  const end = what.endsWith("?") ? "" : ".";
-  return `proglog: ${escapeInvisible(what.replace(/\.$/, ""))}${end} ${hint}`;
+function formatError(summary: string, hint: string): string {
+  const end = summary.endsWith("?") ? "" : ".";
+  return `proglog: ${
+    escapeInvisible(summary.replace(/\.$/, ""))
+  }${end} ${hint}`;
 }

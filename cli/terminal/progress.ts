@@ -3,7 +3,7 @@
  * only module that imports cli-progress.
  */
 import { isTerminal, tryWriteStderr } from "../../net/os/terminal.ts";
-import { sizeText } from "../text/units.ts";
+import { formatSize } from "../text/units.ts";
 import process from "node:process";
 // @ts-types="@types/cli-progress"
 import cliProgress from "cli-progress";
@@ -11,7 +11,7 @@ import cliProgress from "cli-progress";
 const UPDATES_PER_SECOND = 5;
 /** Width of the bar, chosen so that the whole line fits in 80 columns. */
 const BAR_CHARACTERS = 20;
-const number = new Intl.NumberFormat("en");
+const numberFormat = new Intl.NumberFormat("en");
 
 /**
  * A minimal stream for cli-progress. Writing to `process.stderr` directly fails
@@ -30,7 +30,7 @@ export class Progress {
   readonly #bar: cliProgress.SingleBar | undefined;
   readonly #unit: string;
   /** Whether the bar measures input bytes instead of items. */
-  readonly #isOfInput: boolean;
+  readonly #measuresInput: boolean;
   readonly #startedMs = performance.now();
   #count = 0;
   #bytes = 0;
@@ -44,7 +44,7 @@ export class Progress {
     total?: number | { readonly inputBytes: number },
   ) {
     this.#unit = unit;
-    this.#isOfInput = typeof total === "object";
+    this.#measuresInput = typeof total === "object";
     const size = typeof total === "object" ? total.inputBytes : total ?? 0;
     if (!isTerminal("stderr")) return;
     this.#bar = new cliProgress.SingleBar({
@@ -57,9 +57,9 @@ export class Progress {
       clearOnComplete: true,
       hideCursor: true,
     });
-    const all = this.#isOfInput
-      ? sizeText(size)
-      : `${number.format(size)} ${unit}`;
+    const all = this.#measuresInput
+      ? formatSize(size)
+      : `${numberFormat.format(size)} ${unit}`;
     this.#bar.start(size, 0, { all, count: "0", rate: "0/s" });
   }
 
@@ -70,16 +70,16 @@ export class Progress {
   add(count: number, bytes = 0): void {
     this.#count += count;
     this.#bytes += bytes;
-    const rate = `${number.format(this.#perSecond(this.#count))}/s`;
-    this.#bar?.increment(this.#isOfInput ? 0 : count, {
-      count: number.format(this.#count),
+    const rate = `${numberFormat.format(this.#perSecond(this.#count))}/s`;
+    this.#bar?.increment(this.#measuresInput ? 0 : count, {
+      count: numberFormat.format(this.#count),
       rate,
     });
   }
 
   /** Records that `bytes` more bytes of the input were read. */
-  read(bytes: number): void {
-    if (this.#isOfInput) this.#bar?.increment(bytes);
+  addInputBytes(bytes: number): void {
+    if (this.#measuresInput) this.#bar?.increment(bytes);
   }
 
   /** Removes the progress bar. Safe to call more than once. */
@@ -90,11 +90,11 @@ export class Progress {
   /** The totals so far, such as "1,000 records, 1.2 MB in 2.5 s (400/s)". */
   get summary(): string {
     const seconds = ((performance.now() - this.#startedMs) / 1000).toFixed(1);
-    const size = this.#bytes === 0 ? "" : `, ${sizeText(this.#bytes)}`;
+    const size = this.#bytes === 0 ? "" : `, ${formatSize(this.#bytes)}`;
     const unit = this.#count === 1 ? this.#unit.replace(/s$/, "") : this.#unit;
-    const rate = number.format(this.#perSecond(this.#count));
+    const rate = numberFormat.format(this.#perSecond(this.#count));
     return `${
-      number.format(this.#count)
+      numberFormat.format(this.#count)
     } ${unit}${size} in ${seconds} s (${rate}/s)`;
   }
 

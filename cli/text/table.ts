@@ -1,16 +1,16 @@
 /** Lays out text for a terminal: aligned tables and word wrapping. */
 
-/** The options of {@link table}. */
+/** The options of {@link formatTable}. */
 export interface TableOptions {
   /** The indexes of the columns to right-align. */
-  readonly right?: readonly number[];
+  readonly rightAligned?: readonly number[];
   /** Maximum line width, in terminal columns. Unlimited by default. */
   readonly width?: number;
   /**
    * The headings of the columns to drop, in this order, if the table is too
    * wide.
    */
-  readonly spare?: readonly string[];
+  readonly optional?: readonly string[];
 }
 
 /**
@@ -18,9 +18,9 @@ export interface TableOptions {
  * is still too wide after dropping columns, the cells of the first column are
  * shortened.
  */
-export function table(
+export function formatTable(
   rows: readonly (readonly string[])[],
-  { right = [], width = Infinity, spare = [] }: TableOptions = {},
+  { rightAligned = [], width = Infinity, optional = [] }: TableOptions = {},
 ): string[] {
   const widths: number[] = [];
   for (const row of rows) {
@@ -28,31 +28,33 @@ export function table(
       widths[column] = Math.max(widths[column] ?? 0, cell.length);
     }
   }
-  const [heads = []] = rows;
-  const spareColumns = spare.map((head) => heads.indexOf(head));
-  const shown = columnsThatFit(widths, { width, spareColumns });
+  const [headings = []] = rows;
+  const optionalColumns = optional.map((head) => headings.indexOf(head));
+  const shown = selectColumns(widths, { width, optionalColumns });
   const excess = lineWidth(widths, shown) - width;
-  const nameWidth = Math.max((widths[0] ?? 0) - excess, NAME_MIN);
+  const nameWidth = Math.max((widths[0] ?? 0) - excess, NAME_WIDTH_MIN);
   if (excess > 0) widths[0] = Math.min(widths[0] ?? 0, nameWidth);
   return rows.map((row) =>
     row.flatMap((cell, column) => {
       if (!shown.has(column)) return [];
       const width = widths[column] ?? 0;
-      const text = column === 0 ? shortened(cell, width) : cell;
-      return right.includes(column) ? text.padStart(width) : text.padEnd(width);
-    }).join(BETWEEN).trimEnd()
+      const text = column === 0 ? elideMiddle(cell, width) : cell;
+      return rightAligned.includes(column)
+        ? text.padStart(width)
+        : text.padEnd(width);
+    }).join(COLUMN_GAP).trimEnd()
   );
 }
 
-const BETWEEN = "  ";
+const COLUMN_GAP = "  ";
 /** Minimum width to which the first column, which holds names, is shortened. */
-const NAME_MIN = 8;
+const NAME_WIDTH_MIN = 8;
 
 /**
  * Shortens a name by eliding its middle, since related names often share a
  * prefix or a suffix.
  */
-function shortened(name: string, width: number): string {
+function elideMiddle(name: string, width: number): string {
   if (name.length <= width) return name;
   const end = Math.floor((width - 1) / 2);
   return `${name.slice(0, width - 1 - end)}…${name.slice(-end)}`;
@@ -62,19 +64,22 @@ function lineWidth(
   widths: readonly number[],
   shown: ReadonlySet<number>,
 ): number {
-  const columns = [...shown].reduce((sum, one) => sum + (widths[one] ?? 0), 0);
-  return columns + (shown.size - 1) * BETWEEN.length;
+  const columns = [...shown].reduce(
+    (sum, column) => sum + (widths[column] ?? 0),
+    0,
+  );
+  return columns + (shown.size - 1) * COLUMN_GAP.length;
 }
 
-function columnsThatFit(
+function selectColumns(
   widths: readonly number[],
-  { width, spareColumns }: {
+  { width, optionalColumns }: {
     readonly width: number;
-    readonly spareColumns: readonly number[];
+    readonly optionalColumns: readonly number[];
   },
 ): ReadonlySet<number> {
   const shown = new Set(widths.keys());
-  for (const column of spareColumns) {
+  for (const column of optionalColumns) {
     if (lineWidth(widths, shown) <= width) break;
     shown.delete(column);
   }
@@ -82,7 +87,7 @@ function columnsThatFit(
 }
 
 /** Wraps text at spaces. A word longer than `width` is not split. */
-export function wrapped(text: string, width: number): string[] {
+export function wrapText(text: string, width: number): string[] {
   const lines: string[] = [];
   let line = "";
   for (const word of text.split(" ")) {

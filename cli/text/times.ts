@@ -6,20 +6,20 @@ import { type Parsed, parseDurationMs } from "./units.ts";
  * Formats a Unix time in milliseconds as ISO 8601 with the local offset, such
  * as "2026-01-31T08:00:00.000+01:00".
  */
-export function localTime(ms: number): string {
+export function formatLocalTime(ms: number): string {
   const minutes = -new Date(ms).getTimezoneOffset();
   const local = new Date(ms + minutes * 60_000).toISOString().slice(0, -1);
   if (minutes === 0) return `${local}Z`;
-  const two = (count: number) => `${Math.floor(count)}`.padStart(2, "0");
-  const size = Math.abs(minutes);
-  return `${local}${minutes < 0 ? "-" : "+"}${two(size / 60)}:${
-    two(size % 60)
+  const pad2 = (count: number) => `${Math.floor(count)}`.padStart(2, "0");
+  const offsetMinutes = Math.abs(minutes);
+  return `${local}${minutes < 0 ? "-" : "+"}${pad2(offsetMinutes / 60)}:${
+    pad2(offsetMinutes % 60)
   }`;
 }
 
-/** Like {@link localTime}, but without fractional seconds. */
-export function localSecond(ms: number): string {
-  return localTime(ms).replace(/\.\d+/, "");
+/** Like {@link formatLocalTime}, but without fractional seconds. */
+export function formatLocalSeconds(ms: number): string {
+  return formatLocalTime(ms).replace(/\.\d+/, "");
 }
 
 /**
@@ -28,7 +28,7 @@ export function localSecond(ms: number): string {
  * common log file formats. A time without a zone is local, even if it is only a
  * date. `formatError` is the message for text in none of these forms.
  */
-export function parseMoment(
+export function parseTime(
   text: string,
   nowMs: number,
   formatError =
@@ -36,18 +36,18 @@ export function parseMoment(
 ): Parsed<number> {
   const ago = parseDurationMs(text);
   if (ago.ok) return { ok: true, value: Math.max(nowMs - ago.value, 0) };
-  const written = asInIso8601(text);
-  const today = localTime(nowMs).slice(0, 10);
-  const full = /^\d\d:\d\d(:\d\d(\.\d+)?)?$/.test(written)
-    ? `${today}T${written}`
-    : /^\d{4}-\d\d-\d\d$/.test(written)
-    ? `${written}T00:00`
-    : written;
+  const normalized = toIso8601(text);
+  const today = formatLocalTime(nowMs).slice(0, 10);
+  const full = /^\d\d:\d\d(:\d\d(\.\d+)?)?$/.test(normalized)
+    ? `${today}T${normalized}`
+    : /^\d{4}-\d\d-\d\d$/.test(normalized)
+    ? `${normalized}T00:00`
+    : normalized;
   const ms = /^\d{4}-\d\d-\d\dT\d\d:\d\d/.test(full) ? Date.parse(full) : NaN;
   if (!(ms >= 0)) return { ok: false, message: formatError };
   // A date alone means the start of that day, even if the day has no midnight.
   const problem = checkDate(full) ??
-    (written.includes(":") ? skippedTimeProblem(full, ms) : undefined);
+    (normalized.includes(":") ? skippedTimeProblem(full, ms) : undefined);
   return problem === undefined
     ? { ok: true, value: ms }
     : { ok: false, message: problem };
@@ -66,7 +66,7 @@ function skippedTimeProblem(text: string, ms: number): string | undefined {
  * Converts a log file timestamp, such as "2026-01-31 08:30:00,123 UTC", to ISO
  * 8601.
  */
-function asInIso8601(text: string): string {
+function toIso8601(text: string): string {
   return text.trim().replace(/(:\d\d),(\d+)/, "$1.$2")
     .replace(/(:\d\d(?:\.\d+)?) ?(?:UTC|GMT|Z)$/, "$1Z")
     .replace(/(:\d\d(?:\.\d+)?) ?([+-]\d\d):?(\d\d)$/, "$1$2:$3")
@@ -77,11 +77,11 @@ function asInIso8601(text: string): string {
  * Returns the parse error for a future time where only past times make sense,
  * such as "23:30" entered shortly after midnight.
  */
-export function stillToCome(ms: number): Parsed<never> {
+export function futureTimeError(ms: number): Parsed<never> {
   return {
     ok: false,
     message: `${
-      localTime(ms)
+      formatLocalTime(ms)
     } is in the future: use a past time, and include the date if it is not today`,
   };
 }

@@ -41,11 +41,11 @@ const BYTES_PER_UNIT: Readonly<Record<string, number>> = {
  * returns milliseconds.
  */
 export function parseDurationMs(text: string): Parsed<number> {
-  const refused = refuse(
+  const invalid = parseError(
     `Invalid duration "${text}": use a unit, as in 250ms, 5s, 1h30m or 7d`,
   );
   if (text === "0") return { ok: true, value: 0 };
-  if (!/^(\d+(\.\d+)?(ms|s|m|h|d|w))+$/.test(text)) return refused;
+  if (!/^(\d+(\.\d+)?(ms|s|m|h|d|w))+$/.test(text)) return invalid;
   let totalMs = 0;
   for (
     const [, count, unit] of text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|d|w)/g)
@@ -53,7 +53,7 @@ export function parseDurationMs(text: string): Parsed<number> {
     totalMs += Number(count) * (MS_PER_UNIT[unit ?? ""] ?? NaN);
   }
   const value = Math.round(totalMs);
-  return Number.isSafeInteger(value) ? { ok: true, value } : refused;
+  return Number.isSafeInteger(value) ? { ok: true, value } : invalid;
 }
 
 /**
@@ -61,14 +61,14 @@ export function parseDurationMs(text: string): Parsed<number> {
  * case-insensitive.
  */
 export function parseSizeBytes(text: string): Parsed<number> {
-  const refused = refuse(
+  const invalid = parseError(
     `Invalid size "${text}": use a form such as 65536, 64KiB, 256MiB or 10GB`,
   );
   const match = /^(\d+(?:\.\d+)?)\s*([a-z]*)$/i.exec(text);
   const unit = (match?.[2] ?? "").toLowerCase();
-  if (match === null || !Object.hasOwn(BYTES_PER_UNIT, unit)) return refused;
+  if (match === null || !Object.hasOwn(BYTES_PER_UNIT, unit)) return invalid;
   const value = Math.round(Number(match[1]) * (BYTES_PER_UNIT[unit] ?? NaN));
-  return Number.isSafeInteger(value) ? { ok: true, value } : refused;
+  return Number.isSafeInteger(value) ? { ok: true, value } : invalid;
 }
 
 /**
@@ -76,11 +76,11 @@ export function parseSizeBytes(text: string): Parsed<number> {
  * host, as in ":8400", means 127.0.0.1.
  */
 export function parseHostPort(text: string): Parsed<Endpoint> {
-  const refused = refuse(
+  const invalid = parseError(
     `Invalid address "${text}": use host:port, as in 127.0.0.1:8400 or [::1]:8400`,
   );
   const value = parseEndpoint(text.startsWith(":") ? `127.0.0.1${text}` : text);
-  return value === undefined ? refused : { ok: true, value };
+  return value === undefined ? invalid : { ok: true, value };
 }
 
 /**
@@ -88,7 +88,7 @@ export function parseHostPort(text: string): Parsed<Endpoint> {
  */
 export function parseOrigin(text: string): Parsed<string> {
   const isOrigin = URL.canParse(text) && new URL(text).origin === text;
-  return isOrigin ? { ok: true, value: text } : refuse(
+  return isOrigin ? { ok: true, value: text } : parseError(
     `Invalid origin "${text}": use a scheme and a host, as in https://app.example.net`,
   );
 }
@@ -102,12 +102,12 @@ export function parseWholeNumber(
   if (/^\d+$/.test(text) && value >= range.min && value <= range.max) {
     return { ok: true, value };
   }
-  return refuse(
+  return parseError(
     `"${text}" is not an integer from ${range.min} to ${range.max}`,
   );
 }
 
-function refuse(
+function parseError(
   message: string,
 ): { readonly ok: false; readonly message: string } {
   return { ok: false, message };
@@ -117,7 +117,7 @@ function refuse(
  * Formats a duration, rounded down to a single unit: "20 s", "4 min", "30 h" or
  * "12 d".
  */
-export function duration(ms: number): string {
+export function formatDuration(ms: number): string {
   const seconds = Math.floor(ms / 1000);
   if (seconds < 120) return `${seconds} s`;
   if (seconds < 7_200) return `${Math.floor(seconds / 60)} min`;
@@ -128,20 +128,20 @@ export function duration(ms: number): string {
 /**
  * Formats the number of voters that may still fail, such as "1 more failure".
  */
-export function moreFailures(faultToleranceLeft: number): string {
+export function formatFaultTolerance(faultToleranceLeft: number): string {
   const count = Math.max(0, faultToleranceLeft);
   return `${count} more ${count === 1 ? "failure" : "failures"}`;
 }
 
 /** Formats a record count, such as "1 record" or "3,000 records". */
-export function recordsText(count: number | bigint): string {
+export function formatRecordCount(count: number | bigint): string {
   return `${count.toLocaleString("en-US")} ${
     count === 1 ? "record" : "records"
   }`;
 }
 
 /** Formats a size in decimal units, such as "512 B" or "10.0 MB". */
-export function sizeText(bytes: number): string {
+export function formatSize(bytes: number): string {
   if (bytes < 1e3) return `${bytes} B`;
   const [unit, size] = bytes < 1e6
     ? ["kB", 1e3]

@@ -5,8 +5,8 @@
  */
 import { join } from "node:path";
 import { buildProgram } from "../../cli/main.ts";
-import { isTypedOption } from "../../cli/options/options.ts";
-import { environmentNameOf } from "../../cli/options/environment.ts";
+import { isCommandLineOnly } from "../../cli/options/options.ts";
+import { environmentVariableName } from "../../cli/options/environment.ts";
 import { configDirectory } from "../../net/auth/security_files.ts";
 import { environment } from "../../net/os/process.ts";
 
@@ -92,7 +92,7 @@ function section(title: string, options: readonly Option[]): string {
     `\`${option.flags}\``,
     option.description,
     defaultOf(option),
-    isTypedOption(option) ? "" : `\`${environmentNameOf(option)}\``,
+    isCommandLineOnly(option) ? "" : `\`${environmentVariableName(option)}\``,
   ]);
   const table = alignedTable([
     ["flag", "meaning", "default", "environment"],

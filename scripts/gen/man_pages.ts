@@ -3,7 +3,7 @@
  * commands themselves like the help and the tables of options.
  */
 import { buildProgram } from "../../cli/main.ts";
-import { environmentNameOf } from "../../cli/options/environment.ts";
+import { environmentVariableName } from "../../cli/options/environment.ts";
 import { TOPICS } from "../../cli/commands/help/topics.ts";
 import { VERSION } from "../../net/version.ts";
 import { defaultOf } from "./flags_table.ts";
@@ -85,7 +85,7 @@ function option(one: Command["options"][number]): string[] {
   return [
     ".TP",
     `.B ${escaped(one.flags)}`,
-    `${escaped(text)}. ${escaped(environmentNameOf(one))}`,
+    `${escaped(text)}. ${escaped(environmentVariableName(one))}`,
   ];
 }
 

@@ -6,11 +6,13 @@ import { buildProgram, run } from "../../cli/main.ts";
 import { TOPICS } from "../../cli/commands/help/topics.ts";
 import { VERSION } from "../../net/version.ts";
 
-function verbsBelow(command: Command): Command[] {
-  return command.commands.flatMap((child) => [child, ...verbsBelow(child)]);
+function listSubcommands(command: Command): Command[] {
+  return command.commands.flatMap((
+    child,
+  ) => [child, ...listSubcommands(child)]);
 }
 
-function helpOf(command: Command): string {
+function renderHelp(command: Command): string {
   let text = "";
   command.configureOutput({ writeOut: (part) => text += part });
   command.outputHelp();
@@ -18,8 +20,8 @@ function helpOf(command: Command): string {
 }
 
 Deno.test("buildProgram() gives every command a summary and an example", async () => {
-  for (const command of verbsBelow(await buildProgram())) {
-    const help = helpOf(command);
+  for (const command of listSubcommands(await buildProgram())) {
+    const help = renderHelp(command);
     assert.notEqual(command.description(), "", command.name());
     assert.match(help, /Examples:\n {2}\$ .*proglog /, command.name());
   }
@@ -27,7 +29,7 @@ Deno.test("buildProgram() gives every command a summary and an example", async (
 
 // The type check does not cover the names that are passed to conflicts().
 Deno.test("buildProgram() declares conflicts only with existing options", async () => {
-  const conflicts = verbsBelow(await buildProgram()).flatMap((command) =>
+  const conflicts = listSubcommands(await buildProgram()).flatMap((command) =>
     command.options.flatMap((option) =>
       option.conflictsWith.map((name) => ({ command, option, name }))
     )
@@ -86,6 +88,6 @@ Deno.test("help prints each topic within 80 columns, rejects unknown topics, and
   }
   assert.equal(await run(["help", "offests"]), 2);
   const { commands } = await buildProgram();
-  const places = commands.map((command) => command.helpGroup());
-  assert.ok(places.filter((place) => place === "More:").length < 5);
+  const groups = commands.map((command) => command.helpGroup());
+  assert.ok(groups.filter((group) => group === "More:").length < 5);
 });

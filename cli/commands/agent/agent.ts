@@ -26,26 +26,26 @@ import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import {
   addAgentOptions,
   type AgentCommand,
-  agentOptionsOf,
   type AgentValues,
+  readAgentOptions,
 } from "./agent_options.ts";
-import { withAddresses, withStartHint } from "./agent_start.ts";
+import { resolveAgentAddresses, withStartHint } from "./agent_start.ts";
 import { zeroRetentionWarnings } from "../../options/limit_options.ts";
-import { findData } from "../../options/data_directory.ts";
+import { chooseDataDirectory } from "../../options/data_directory.ts";
 import { recordAgent } from "../../../net/settings/local_agent.ts";
-import { rootOf, verb } from "../../options/options.ts";
+import { defineCommand, rootCommand } from "../../options/options.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import {
   applySettings,
+  collectOptionNames,
+  configurableOptions,
   literalPathWarnings,
-  optionNamesOf,
-  settingsOf,
 } from "../../options/settings.ts";
 import type { StartupWarnings } from "../../options/environment.ts";
 
 /** Creates the `proglog agent` command. */
 export function agentCommand(): AnyCommand {
-  const command = verb("agent", {
+  const command = defineCommand("agent", {
     summary: "run a node",
     examples: [
       "proglog agent",
@@ -54,24 +54,24 @@ export function agentCommand(): AnyCommand {
       "proglog agent --data-dir /var/lib/proglog --rpc-port 8400 --retention-age 7d",
     ],
   });
-  return addAgentOptions(command).action((_, own) => runAgent(own));
+  return addAgentOptions(command).action((_, cmd) => runAgent(cmd));
 }
 
 async function runAgent(
   command: CommandWith<AgentValues & StartupWarnings>,
 ): Promise<void> {
-  const asked = agentOptionsOf(command);
+  const requested = readAgentOptions(command);
   const logger = createLogger({
-    level: asked.logLevel,
-    format: asked.logFormat,
+    level: requested.logLevel,
+    format: requested.logFormat,
   });
-  const isToldWhere = optionSource(command, "dataDir") !== "default";
-  const { directory: dataDirectory, remarks } = isToldWhere
-    ? { directory: asked.dataDirectory, remarks: [] }
-    : findData(environment);
+  const isDataDirSet = optionSource(command, "dataDir") !== "default";
+  const { directory: dataDirectory, warnings: dataWarnings } = isDataDirSet
+    ? { directory: requested.dataDirectory, warnings: [] }
+    : chooseDataDirectory(environment);
   const warnings = [
-    ...command.opts().remarks ?? [],
-    ...remarks,
+    ...command.opts().startupWarnings ?? [],
+    ...dataWarnings,
     ...zeroRetentionWarnings(command.opts()),
     ...literalPathWarnings(command, environment),
   ];
@@ -80,11 +80,14 @@ async function runAgent(
     logger.warn("ignoring the reload signal: the agent is still starting");
   using signals = listenForSignals(() => reload());
   const { stopSignal } = signals;
-  const choosing = withAddresses({ ...asked, dataDirectory }, {
+  const addressSelection = resolveAgentAddresses({
+    ...requested,
+    dataDirectory,
+  }, {
     command,
     logger,
   });
-  const options = await Promise.race([choosing, stopSignal]);
+  const options = await Promise.race([addressSelection, stopSignal]);
   if (typeof options === "string") {
     return logger.info("stopped", { cause: options });
   }
@@ -92,7 +95,7 @@ async function runAgent(
     throw withStartHint(error, options);
   });
   reload = () => reloadSettings(command, { agent, logger });
-  const forget = record(options, agent, logger);
+  const unregister = registerLocalAgent(options, agent, logger);
   try {
     const { failure, resigned } = agent;
     // A failure rejects here and skips the graceful stop, which could
@@ -100,7 +103,7 @@ async function runAgent(
     const cause = await Promise.race([stopSignal, failure, resigned]);
     logger.info(LOG_MESSAGES.stopping, { cause });
   } finally {
-    forget();
+    unregister();
   }
   await agent.stop();
   logger.info("stopped");
@@ -110,7 +113,7 @@ async function runAgent(
  * Registers the agent so that local commands can find it, and returns a
  * function that unregisters it. A failure is logged and otherwise ignored.
  */
-function record(
+function registerLocalAgent(
   options: AgentOptions,
   agent: Agent,
   logger: Logger,
@@ -136,11 +139,11 @@ function record(
  * terminal: then the terminal was closed, and the agent stops.
  */
 function listenForSignals(
-  readAgain: () => void,
+  onReload: () => void,
 ): { stopSignal: Promise<Signal> } & Disposable {
   const { promise, resolve } = Promise.withResolvers<Signal>();
   const unlisten = onSignal(["SIGINT", "SIGTERM", "SIGHUP"], (signal) => {
-    if (signal === "SIGHUP" && !isTerminal("stderr")) readAgain();
+    if (signal === "SIGHUP" && !isTerminal("stderr")) onReload();
     else resolve(signal);
   }, { handlesIgnoredHangup: !isTerminal("stderr") });
   return { stopSignal: promise, [Symbol.dispose]: unlisten };
@@ -150,7 +153,7 @@ function listenForSignals(
  * The options that can change without a restart, mapped to their fields in
  * LiveOptions.
  */
-const LIVE: Readonly<Record<string, keyof LiveOptions>> = {
+const RELOADABLE_OPTIONS: Readonly<Record<string, keyof LiveOptions>> = {
   "log-level": "logLevel",
   "limit": "limits",
   "disk-free-min": "diskFreeMinBytes",
@@ -171,20 +174,22 @@ function reloadSettings(
 ): void {
   try {
     const fresh = readAgain(command);
-    agent.reload(agentOptionsOf(fresh));
-    const changed = settingsOf(fresh)
+    agent.reload(readAgentOptions(fresh));
+    const changed = configurableOptions(fresh)
       .filter((option) => {
         const key = option.attributeName();
-        return textOf(command, key) !== textOf(fresh, key);
+        return serializeOption(command, key) !== serializeOption(fresh, key);
       }).map((option) => option.name());
-    const needRestart = changed.filter((name) => !Object.hasOwn(LIVE, name));
+    const needRestart = changed.filter((name) =>
+      !Object.hasOwn(RELOADABLE_OPTIONS, name)
+    );
     if (needRestart.length > 0) {
       logger.warn("some changed settings need a restart", {
         settings: needRestart.join(", "),
       });
     }
     logger.info("reloaded the settings", {
-      in_force: Object.keys(LIVE).join(", "),
+      in_force: Object.keys(RELOADABLE_OPTIONS).join(", "),
     });
   } catch (error) {
     if (!(error instanceof CommanderError) && !isProglogError(error)) {
@@ -204,16 +209,16 @@ function readAgain(command: AnyCommand): AgentCommand {
   const fresh = addAgentOptions(new Command("agent"))
     .exitOverride()
     .configureOutput({ writeErr: () => undefined });
-  for (const option of settingsOf(command)) {
+  for (const option of configurableOptions(command)) {
     const key = option.attributeName();
     if (command.getOptionValueSource(key) !== "cli") continue;
     fresh.setOptionValueWithSource(key, command.getOptionValue(key), "cli");
   }
-  const knownKeys = optionNamesOf(rootOf(command));
+  const knownKeys = collectOptionNames(rootCommand(command));
   applySettings(fresh, { env: environment, knownKeys });
   return fresh;
 }
 
-function textOf(command: AnyCommand, key: string): string {
+function serializeOption(command: AnyCommand, key: string): string {
   return JSON.stringify(command.getOptionValue(key)) ?? "";
 }

@@ -47,7 +47,7 @@ type LogValues = OptionsOf<typeof logOptions>;
  * Returns the tracing configuration, or undefined if --otlp-endpoint is not
  * set.
  */
-export function tracesOf(values: LogValues): AgentOptions["traces"] {
+export function toTraceOptions(values: LogValues): AgentOptions["traces"] {
   const { otlpEndpoint: endpoint, tracePercent } = values;
   return endpoint === undefined
     ? undefined

@@ -29,7 +29,7 @@ import {
   SECURITY_FILES,
 } from "../../../net/auth/security_files.ts";
 import type { FsyncPolicy } from "../../../core/replica/fsync.ts";
-import { logOptions, tracesOf } from "./agent_log_options.ts";
+import { logOptions, toTraceOptions } from "./agent_log_options.ts";
 import { defaultDataDirectory } from "../../options/data_directory.ts";
 import {
   agentRetentionLimit,
@@ -65,8 +65,8 @@ export function addAgentOptions(
     "--config-file <path>",
     "YAML or JSON config file",
   );
-  const withPlace = addOptions(withConfig, placeOptions(env));
-  const withMembership = addOptions(withPlace, membershipOptions());
+  const withNode = addOptions(withConfig, nodeOptions(env));
+  const withMembership = addOptions(withNode, membershipOptions());
   const withSecurity = addOptions(withMembership, securityOptions(env));
   const withStorage = addOptions(withSecurity, storageOptions());
   const withLimits = addOptions(withStorage, limitOptions());
@@ -79,7 +79,7 @@ export type AgentValues = OptionsOf<typeof addAgentOptions>;
 /** A command with the options of an agent. */
 export type AgentCommand = CommandWith<AgentValues>;
 
-function placeOptions(env: Environment) {
+function nodeOptions(env: Environment) {
   return new Command()
     .addOption(
       new Option("--data-dir <path>", "directory for records and Raft state")
@@ -384,22 +384,22 @@ function parseFsync(text: string): Parsed<FsyncPolicy> {
  * Returns the agent options of a parsed command. Exits with a usage error if
  * its addresses are invalid.
  */
-export function agentOptionsOf(command: AgentCommand): AgentOptions {
+export function readAgentOptions(command: AgentCommand): AgentOptions {
   const values = command.opts();
   const bindAddress: Endpoint = values.bindAddr;
   const rpcAddress: Endpoint = values.rpcAddr ??
     { host: bindAddress.host, port: values.rpcPort };
   const advertiseAddress: Endpoint | undefined = values.advertiseAddr;
   const advertiseRpcAddress: Endpoint | undefined = values.advertiseRpcAddr ??
-    advertisedRpc(advertiseAddress, rpcAddress);
-  const security = securityOf(values);
+    deriveAdvertisedRpcAddress(advertiseAddress, rpcAddress);
+  const security = readSecurity(values);
   if (security.kind === "insecure") {
-    refuseReachable(command, {
+    requireLoopback(command, {
       "--bind-addr": bindAddress,
       "--rpc-addr": rpcAddress,
     });
   }
-  refuseUnreachable(command, {
+  rejectWildcardAddresses(command, {
     "--advertise-addr": advertiseAddress ?? bindAddress,
     "--advertise-rpc-addr": advertiseRpcAddress ?? rpcAddress,
   });
@@ -410,7 +410,7 @@ export function agentOptionsOf(command: AgentCommand): AgentOptions {
     rpcAddress,
     advertiseAddress,
     advertiseRpcAddress,
-    httpAddress: httpAddressOf(command),
+    httpAddress: readHttpAddress(command),
     joinSeeds: [...values.join, ...values.startJoinAddrs],
     joinTimeoutMs: values.joinTimeout,
     bootstrap: values.bootstrap,
@@ -435,7 +435,7 @@ export function agentOptionsOf(command: AgentCommand): AgentOptions {
     limits: values.limit,
     diskFreeMinBytes: values.diskFreeMin,
     auditFile: values.auditFile,
-    traces: tracesOf(values),
+    traces: toTraceOptions(values),
     logLevel: values.logLevel,
     logFormat: values.logFormat,
   };
@@ -446,14 +446,14 @@ export function agentOptionsOf(command: AgentCommand): AgentOptions {
  * runs without HTTP, so that several agents can share a machine without extra
  * flags.
  */
-function httpAddressOf(command: AgentCommand): HttpAddress | undefined {
+function readHttpAddress(command: AgentCommand): HttpAddress | undefined {
   const address = command.opts().httpAddr;
   if (address === NONE) return undefined;
   const isDefault = optionSource(command, "httpAddr") === "default";
   return { ...address, ifTaken: isDefault ? "go_without" : "fail" };
 }
 
-function securityOf(values: AgentValues): AgentSecurity {
+function readSecurity(values: AgentValues): AgentSecurity {
   if (values.insecure) return { kind: "insecure" };
   return {
     kind: "tls",
@@ -476,7 +476,7 @@ function securityOf(values: AgentValues): AgentSecurity {
  * Derives the advertised RPC address from the host of the advertised gossip
  * address.
  */
-function advertisedRpc(
+function deriveAdvertisedRpcAddress(
   advertised: Endpoint | undefined,
   { port }: Endpoint,
 ): Endpoint | undefined {
@@ -487,7 +487,7 @@ function advertisedRpc(
  * Exits with a usage error if an advertised address is a wildcard, which other
  * nodes cannot connect to.
  */
-function refuseUnreachable(
+function rejectWildcardAddresses(
   command: AnyCommand,
   addresses: Record<string, Endpoint>,
 ): void {
@@ -503,7 +503,7 @@ function refuseUnreachable(
  * Exits with a usage error if an address is not a loopback address. Used with
  * --insecure.
  */
-function refuseReachable(
+function requireLoopback(
   command: AnyCommand,
   addresses: Record<string, Endpoint>,
 ): void {

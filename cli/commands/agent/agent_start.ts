@@ -19,7 +19,7 @@ import { unreachableAt } from "../../../net/settings/reach.ts";
 const PORT_STEP = 10;
 
 /** Returns the options with the addresses that the agent will use on this machine. */
-export function withAddresses(
+export function resolveAgentAddresses(
   options: AgentOptions,
   { command, logger }: {
     readonly command: AgentCommand;
@@ -49,12 +49,14 @@ export function withAddresses(
 export function withStartHint(error: unknown, options: AgentOptions): unknown {
   if (!isProglogError(error)) return error;
   const { code, message, details, cause } = error;
-  const retag = (more: Record<string, string>) =>
+  const retag = (extraDetails: Record<string, string>) =>
     new ProglogError(code, message, {
-      details: { ...details, ...more },
+      details: { ...details, ...extraDetails },
       cause,
     });
-  const systemCode = details["kind"] === "listen" ? rootCodeOf(error) : "";
+  const systemCode = details["kind"] === "listen"
+    ? findRootCauseCode(error)
+    : "";
   // The runtime reports EINVAL for an address that this machine does not have.
   if (/^(EADDRNOTAVAIL|EINVAL)$/.test(systemCode)) {
     return retag({ kind: "foreign_address" });
@@ -76,8 +78,8 @@ export function withStartHint(error: unknown, options: AgentOptions): unknown {
   return retag({ kind: "second_agent", flags });
 }
 
-function rootCodeOf(error: Error): string {
+function findRootCauseCode(error: Error): string {
   return error.cause instanceof Error
-    ? rootCodeOf(error.cause)
+    ? findRootCauseCode(error.cause)
     : systemCodeOf(error);
 }

@@ -7,20 +7,24 @@ import type { AnyCommand, Option } from "../../options/commander.ts";
 import { environment } from "../../../net/os/process.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { readConfigFile } from "../../../net/settings/config_file.ts";
-import { isRepeatable, rootOf, verb } from "../../options/options.ts";
+import {
+  defineCommand,
+  isRepeatable,
+  rootCommand,
+} from "../../options/options.ts";
 import { printJson, printLine } from "../../terminal/output.ts";
 import {
   applySettings,
-  faultsOf,
-  optionNamesOf,
-  settingsOf,
+  collectOptionNames,
+  configurableOptions,
+  validateConfigFile,
 } from "../../options/settings.ts";
-import { table } from "../../text/table.ts";
-import { environmentNameOf } from "../../options/environment.ts";
+import { formatTable } from "../../text/table.ts";
+import { environmentVariableName } from "../../options/environment.ts";
 
 /** Creates the `proglog config` command. */
 export function configCommand(): AnyCommand {
-  return verb("config", {
+  return defineCommand("config", {
     summary: "show options and their sources, and check config files",
     examples: [
       "proglog config show agent",
@@ -34,7 +38,7 @@ export function configCommand(): AnyCommand {
 }
 
 function showCommand(): AnyCommand {
-  return verb("show", {
+  return defineCommand("show", {
     summary: "show the options that a command would use, and their sources",
     examples: [
       "proglog config show agent",
@@ -43,18 +47,20 @@ function showCommand(): AnyCommand {
   })
     .argument("<command...>", "the command, such as agent or consume")
     .option("--json", "print JSON", false)
-    .action((names: string[], { json }, own) => {
-      const root = rootOf(own);
-      const found = commandAt(root, names);
+    .action((names: string[], { json }, cmd) => {
+      const root = rootCommand(cmd);
+      const found = findCommand(root, names);
       applySettings(found, {
         env: environment,
-        knownKeys: optionNamesOf(root),
+        knownKeys: collectOptionNames(root),
       });
-      const rows = settingsOf(found).map((option) => rowOf(found, option));
+      const rows = configurableOptions(found).map((option) =>
+        toRow(found, option)
+      );
       if (json) return printJson(rows);
       const lines = rows.map(({ name, value, from }) => [name, value, from]);
-      const shown = table([["SETTING", "VALUE", "FROM"], ...lines]);
-      for (const line of shown) printLine(line);
+      const tableLines = formatTable([["SETTING", "VALUE", "FROM"], ...lines]);
+      for (const line of tableLines) printLine(line);
     });
 }
 
@@ -64,24 +70,24 @@ interface Row {
   readonly from: string;
 }
 
-function rowOf(command: AnyCommand, option: Option): Row {
+function toRow(command: AnyCommand, option: Option): Row {
   const key = option.attributeName();
   const source = command.getOptionValueSource(key);
   const value = command.getOptionValue(key);
   const text = source === "default" && option.defaultValueDescription
     ? option.defaultValueDescription
-    : textOf(value);
+    : formatValue(value);
   const from = source === "env"
-    ? environmentNameOf(option)
+    ? environmentVariableName(option)
     : source === "config"
     ? "config file"
     : "default";
   return { name: option.name(), value: text, from };
 }
 
-function textOf(value: unknown): string {
+function formatValue(value: unknown): string {
   if (value === undefined) return "-";
-  if (Array.isArray(value)) return value.map(textOf).join(",");
+  if (Array.isArray(value)) return value.map(formatValue).join(",");
   if (typeof value !== "object" || value === null) return String(value);
   return "host" in value && "port" in value
     ? `${value.host}:${value.port}`
@@ -89,19 +95,19 @@ function textOf(value: unknown): string {
 }
 
 function checkCommand(): AnyCommand {
-  return verb("check", {
+  return defineCommand("check", {
     summary: "list all errors in a config file",
     examples: ["proglog config check /etc/proglog/config.yaml"],
   })
     .argument("<file>", "YAML or JSON config file")
-    .action((path: string, _, own) => {
+    .action((path: string, _, cmd) => {
       const file = readConfigFile(path);
-      const faults = faultsOf(rootOf(own), file, environment);
-      for (const fault of faults) printLine(fault);
-      if (faults.length > 0) {
+      const errors = validateConfigFile(rootCommand(cmd), file, environment);
+      for (const error of errors) printLine(error);
+      if (errors.length > 0) {
         throw new ProglogError(
           "invalid_argument",
-          `Invalid config file ${path}: ${faults.length} of its keys have errors`,
+          `Invalid config file ${path}: ${errors.length} of its keys have errors`,
           { details: { path, kind: "config" } },
         );
       }
@@ -110,20 +116,23 @@ function checkCommand(): AnyCommand {
 }
 
 function schemaCommand(): AnyCommand {
-  return verb("schema", {
+  return defineCommand("schema", {
     summary: "print the JSON Schema of the config file, for editors and CI",
     examples: ["proglog config schema > proglog.schema.json"],
-  }).action((_, own) => printJson(schemaOf(rootOf(own))));
+  }).action((_, cmd) => printJson(buildConfigSchema(rootCommand(cmd))));
 }
 
 /** Returns the JSON Schema (draft 2020-12) of the config file. */
-export function schemaOf(program: AnyCommand): unknown {
-  const options = Map.groupBy(optionsIn(program), (option) => option.name());
+export function buildConfigSchema(program: AnyCommand): unknown {
+  const options = Map.groupBy(
+    collectOptions(program),
+    (option) => option.name(),
+  );
   const properties = Object.fromEntries(
     [...options].sort(([a], [b]) => a < b ? -1 : 1)
-      .map(([name, same]) => [name, {
-        ...same.map(propertyOf).at(-1),
-        ...commonDefault(same),
+      .map(([name, namesakes]) => [name, {
+        ...namesakes.map(toSchemaProperty).at(-1),
+        ...commonDefault(namesakes),
       }]),
   );
   const settings = { type: "object", properties, additionalProperties: false };
@@ -147,8 +156,8 @@ export function schemaOf(program: AnyCommand): unknown {
  * Returns the schema's `default` for options with the same name, if they all
  * have the same default.
  */
-function commonDefault(same: readonly Option[]): { default?: unknown } {
-  const [value, ...others] = new Set(same.map(defaultIn));
+function commonDefault(namesakes: readonly Option[]): { default?: unknown } {
+  const [value, ...others] = new Set(namesakes.map(schemaDefault));
   return value === undefined || others.length > 0 ? {} : { default: value };
 }
 
@@ -157,14 +166,18 @@ function commonDefault(same: readonly Option[]): { default?: unknown } {
  * undefined if there is none, or if only a description such as "host name" is
  * available.
  */
-function defaultIn({ defaultValue, defaultValueDescription: words }: Option) {
-  if (words === undefined) {
+function schemaDefault(
+  { defaultValue, defaultValueDescription: description }: Option,
+) {
+  if (description === undefined) {
     return typeof defaultValue === "object" ? undefined : defaultValue;
   }
-  return /^[\w.]*\d[\w.:]*$|^always$/.test(words) ? words : undefined;
+  return /^[\w.]*\d[\w.:]*$|^always$/.test(description)
+    ? description
+    : undefined;
 }
 
-function propertyOf(option: Option) {
+function toSchemaProperty(option: Option) {
   const { description, argChoices } = option;
   if (option.isBoolean()) return { description, type: "boolean" };
   if (argChoices !== undefined) return { description, enum: argChoices };
@@ -174,15 +187,18 @@ function propertyOf(option: Option) {
     : { description, ...scalar };
 }
 
-function optionsIn(command: AnyCommand): Option[] {
-  return [...settingsOf(command), ...command.commands.flatMap(optionsIn)];
+function collectOptions(command: AnyCommand): Option[] {
+  return [
+    ...configurableOptions(command),
+    ...command.commands.flatMap(collectOptions),
+  ];
 }
 
 /**
  * Returns the subcommand at a path of names. Throws `invalid_argument` if there
  * is none.
  */
-function commandAt(root: AnyCommand, names: readonly string[]): AnyCommand {
+function findCommand(root: AnyCommand, names: readonly string[]): AnyCommand {
   let found = root;
   for (const name of names) {
     const next = found.commands.find((child) => child.name() === name);

@@ -18,13 +18,13 @@ import { ProglogError } from "../../../core/errors.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { SECURITY_FILES } from "../../../net/auth/security_files.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
-import { type AgentCommand, DevNode, playWith } from "./dev_nodes.ts";
+import { type AgentCommand, DevNode, superviseNodes } from "./dev_nodes.ts";
 import { V8_FLAGS } from "../../shared/v8_flags.ts";
-import { valueOption, verb } from "../../options/options.ts";
+import { defineCommand, valueOption } from "../../options/options.ts";
 import { printLine } from "../../terminal/output.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 import { pause } from "../../terminal/lines.ts";
-import { withoutSettings } from "../../options/environment.ts";
+import { blankSettings } from "../../options/environment.ts";
 
 const NODE_COUNT = 3;
 const READY_TIMEOUT_MS = 30_000;
@@ -32,7 +32,7 @@ const POLL_MS = 100;
 /** The file mode bit that makes a directory world-writable. */
 const OTHERS_WRITE = 0o002;
 
-interface Plan {
+interface DevOptions {
   readonly directory: string;
   readonly basePort: number;
   /**
@@ -44,7 +44,7 @@ interface Plan {
 
 /** Creates the `proglog dev` command. */
 export function devCommand(): AnyCommand {
-  return verb("dev", {
+  return defineCommand("dev", {
     summary: "run a local three-node cluster",
     examples: ["proglog dev", "proglog dev --dir /tmp/try --base-port 9000"],
   })
@@ -67,35 +67,36 @@ export function devCommand(): AnyCommand {
       )
         .choices(["debug", "info", "warn", "error"]),
     )
-    .action((_, own) => {
-      const { dir: directory, basePort, logLevel } = own.opts();
+    .action((_, cmd) => {
+      const { dir: directory, basePort, logLevel } = cmd.opts();
       return runDev({ directory, basePort, logLevel });
     });
 }
 
-async function runDev(plan: Plan): Promise<void> {
-  refuseForeign(plan.directory);
-  const config = join(plan.directory, "config");
+async function runDev(options: DevOptions): Promise<void> {
+  checkDirectoryOwnership(options.directory);
+  const config = join(options.directory, "config");
   if (!existsSync(join(config, SECURITY_FILES.authority.certificate))) {
     initSecurityFiles({ directory: config });
   }
-  const interrupted = untilInterrupted();
+  const interrupted = waitForInterrupt();
   const startedMs = performance.now();
   const nodes = Array.from(
     { length: NODE_COUNT },
-    (_, at) => new DevNode(at + 1, () => startAgent(plan, at + 1)),
+    (_, index) =>
+      new DevNode(index + 1, () => buildAgentCommand(options, index + 1)),
   );
-  const client = clientOf(plan);
+  const client = createDevClient(options);
   try {
     const started = await Promise.race([
-      untilReady(client, startedMs),
+      waitUntilReady(client, startedMs),
       ...nodes.map(({ number, ended }) => ended.then(() => number)),
       interrupted,
     ]);
     if (started === "interrupted") return;
-    if (started !== "ready") throw notStarted(started, { ...plan, nodes });
-    showCommands(plan);
-    await playWith(nodes, { client, interrupted });
+    if (started !== "ready") throw startError(started, { ...options, nodes });
+    printInstructions(options);
+    await superviseNodes(nodes, { client, interrupted });
   } finally {
     await client.close();
     await Promise.all(nodes.map((node) => node.stop()));
@@ -106,12 +107,12 @@ async function runDev(plan: Plan): Promise<void> {
  * Throws if the directory belongs to another user or is world-writable, since
  * someone else could then control its certificates and data.
  */
-function refuseForeign(directory: string): void {
+function checkDirectoryOwnership(directory: string): void {
   if (!existsSync(directory)) return;
   const { uid, mode } = statSync(directory);
   const isOurs = uid === process.getuid?.();
-  const isLoose = (mode & OTHERS_WRITE) !== 0;
-  if (isOurs && !isLoose) return;
+  const isWorldWritable = (mode & OTHERS_WRITE) !== 0;
+  if (isOurs && !isWorldWritable) return;
   throw new ProglogError(
     "invalid_argument",
     `Cannot use ${directory}: ${
@@ -124,8 +125,8 @@ function refuseForeign(directory: string): void {
 /**
  * Returns the command line and environment of agent number `n`, counted from 1.
  */
-function startAgent(
-  { directory, basePort, logLevel }: Plan,
+function buildAgentCommand(
+  { directory, basePort, logLevel }: DevOptions,
   n: number,
 ): AgentCommand {
   const port = basePort + 2 * (n - 1);
@@ -142,18 +143,18 @@ function startAgent(
       "--bind-addr",
       `127.0.0.1:${port + 1}`,
       "--http-addr",
-      `127.0.0.1:${httpPortOf(basePort, n)}`,
+      `127.0.0.1:${httpPort(basePort, n)}`,
       "--bootstrap-expect",
       `${NODE_COUNT}`,
-      ...seedsOf(basePort, n),
+      ...joinArguments(basePort, n),
       "--log-level",
       logLevel ?? "warn",
     ],
     env: {
-      ...withoutSettings(allVariables()),
+      ...blankSettings(allVariables()),
       CONFIG_DIR: join(directory, "config"),
     },
-    isShown: logLevel !== undefined,
+    showsLog: logLevel !== undefined,
   };
 }
 
@@ -161,7 +162,7 @@ function startAgent(
  * Returns the HTTP port of agent `n`. HTTP ports follow the RPC and gossip
  * ports of all nodes.
  */
-function httpPortOf(basePort: number, n: number): number {
+function httpPort(basePort: number, n: number): number {
   return basePort + 2 * NODE_COUNT + n - 1;
 }
 
@@ -169,8 +170,8 @@ function httpPortOf(basePort: number, n: number): number {
  * Returns the --join arguments for agent `n`: the gossip addresses of the other
  * agents.
  */
-function seedsOf(basePort: number, n: number): string[] {
-  return Array.from({ length: NODE_COUNT }, (_, at) => at + 1)
+function joinArguments(basePort: number, n: number): string[] {
+  return Array.from({ length: NODE_COUNT }, (_, index) => index + 1)
     .filter((other) => other !== n)
     .flatMap((other) => ["--join", `127.0.0.1:${basePort + 2 * other - 1}`]);
 }
@@ -179,19 +180,19 @@ function seedsOf(basePort: number, n: number): string[] {
  * Prints the relevant logs and returns the error for a failed start. `which` is
  * the number of the agent that exited, or "late" after a timeout.
  */
-function notStarted(
+function startError(
   which: number | "late",
-  plan: Plan & { readonly nodes: readonly DevNode[] },
+  options: DevOptions & { readonly nodes: readonly DevNode[] },
 ): ProglogError {
-  for (const node of plan.nodes) {
-    if (which === "late" || node.number === which) node.tellLog();
+  for (const node of options.nodes) {
+    if (which === "late" || node.number === which) node.flushLog();
   }
-  const what = which === "late"
+  const reason = which === "late"
     ? `no leader in ${READY_TIMEOUT_MS} ms`
     : `node-${which} exited, see its log above`;
   return new ProglogError(
     "unavailable",
-    `Cannot run three agents in ${plan.directory}: ${what}`,
+    `Cannot run three agents in ${options.directory}: ${reason}`,
     { details: { kind: "dev" } },
   );
 }
@@ -200,7 +201,7 @@ function notStarted(
  * Waits until the cluster has three servers and a leader. Returns "late" on
  * timeout.
  */
-async function untilReady(
+async function waitUntilReady(
   client: ProglogClient,
   startedMs: number,
 ): Promise<"ready" | "late"> {
@@ -218,16 +219,16 @@ async function untilReady(
   return "late";
 }
 
-function clientOf(plan: Plan): ProglogClient {
-  const ports = [0, 2, 4].map((at) => plan.basePort + at);
+function createDevClient(options: DevOptions): ProglogClient {
+  const ports = [0, 2, 4].map((index) => options.basePort + index);
   return createClient({
     addrs: ports.map((port) => `127.0.0.1:${port}`),
-    tls: clientFiles(plan),
+    tls: clientFiles(options),
     timeoutMs: 1_000,
   });
 }
 
-function clientFiles({ directory }: Plan) {
+function clientFiles({ directory }: DevOptions) {
   const path = (name: string) => join(directory, "config", name);
   const { rootClient, authority } = SECURITY_FILES;
   return {
@@ -237,7 +238,7 @@ function clientFiles({ directory }: Plan) {
   };
 }
 
-function showCommands({ directory, basePort }: Plan): void {
+function printInstructions({ directory, basePort }: DevOptions): void {
   const addr = basePort === 8400 ? "" : ` --addr 127.0.0.1:${basePort}`;
   const keys = isTerminal("stdin")
     ? `
@@ -256,12 +257,12 @@ Kill one of them, and the others continue; Ctrl-C stops all.`;
   proglog consume --follow${addr}
   proglog top${addr}
   proglog console${addr}
-  curl http://127.0.0.1:${httpPortOf(basePort, 1)}/metrics
+  curl http://127.0.0.1:${httpPort(basePort, 1)}/metrics
 ${keys}
 Data is kept in ${directory}.`);
 }
 
-function untilInterrupted(): Promise<"interrupted"> {
+function waitForInterrupt(): Promise<"interrupted"> {
   return new Promise((resolve) => {
     // Handle SIGHUP too: the agents treat it as a reload, and would outlive a
     // closed terminal.

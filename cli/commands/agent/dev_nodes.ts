@@ -7,7 +7,7 @@ import type { ProglogClient } from "../../../net/client/mod.ts";
 import { type ChildProcess, startProcess } from "../../../net/os/process.ts";
 import { isTerminal } from "../../../net/os/terminal.ts";
 import { listenToKeys } from "../../terminal/keys.ts";
-import { printError, printRemark } from "../../terminal/output.ts";
+import { printError, printNotice } from "../../terminal/output.ts";
 import { pause } from "../../terminal/lines.ts";
 
 /** Describes how to start an agent process. */
@@ -15,24 +15,24 @@ export interface AgentCommand {
   readonly command: readonly string[];
   readonly env: Readonly<Record<string, string>>;
   /** Whether to print the agent's log as it is written. */
-  readonly isShown: boolean;
+  readonly showsLog: boolean;
 }
 
 /** Maximum number of log lines buffered per agent. */
-const LINES_MAX = 20;
-const LOOK_MS = 100;
+const LOG_LINES_MAX = 20;
+const POLL_INTERVAL_MS = 100;
 
 /** An agent process that can be killed and restarted. */
 export class DevNode {
   readonly number: number;
-  readonly #commandOf: () => AgentCommand;
+  readonly #buildCommand: () => AgentCommand;
   #process: ChildProcess;
   #lines: string[] = [];
   #state: "runs" | "killed" | "ended" = "runs";
 
-  constructor(number: number, commandOf: () => AgentCommand) {
+  constructor(number: number, buildCommand: () => AgentCommand) {
     this.number = number;
-    this.#commandOf = commandOf;
+    this.#buildCommand = buildCommand;
     this.#process = this.#start();
   }
 
@@ -50,13 +50,13 @@ export class DevNode {
   }
 
   #start(): ChildProcess {
-    const { command, env, isShown } = this.#commandOf();
+    const { command, env, showsLog } = this.#buildCommand();
     this.#state = "runs";
     const process = startProcess(command, {
       env,
       onLine: (line) => {
-        if (isShown) printError(`${this.name} | ${line}`);
-        else this.#lines = [...this.#lines, line].slice(-LINES_MAX);
+        if (showsLog) printError(`${this.name} | ${line}`);
+        else this.#lines = [...this.#lines, line].slice(-LOG_LINES_MAX);
       },
     });
     process.ended.then(() => {
@@ -66,7 +66,7 @@ export class DevNode {
   }
 
   /** Prints and clears the buffered log lines. */
-  tellLog(): void {
+  flushLog(): void {
     for (const line of this.#lines) printError(`${this.name} | ${line}`);
     this.#lines = [];
   }
@@ -78,12 +78,12 @@ export class DevNode {
     if (this.#state === "runs") {
       this.#state = "killed";
       this.#process.end("SIGKILL");
-      printRemark(
+      printNotice(
         `${this.name} was killed; press ${this.number} to restart it`,
       );
     } else {
       this.#process = this.#start();
-      printRemark(`${this.name} is restarting`);
+      printNotice(`${this.name} is restarting`);
     }
   }
 
@@ -91,15 +91,15 @@ export class DevNode {
    * Waits for the process to exit, and reports an unexpected exit unless the
    * session has ended.
    */
-  async watch(isOver: () => boolean): Promise<void> {
+  async watch(isStopped: () => boolean): Promise<void> {
     await this.ended;
-    if (isOver() || this.#state !== "ended") return;
-    this.tellLog();
-    const again = isTerminal("stdin")
+    if (isStopped() || this.#state !== "ended") return;
+    this.flushLog();
+    const restartHint = isTerminal("stdin")
       ? `Press ${this.number} to restart it`
       : "To restart all nodes, press Ctrl-C and run `proglog dev` again";
-    printRemark(
-      `${this.name} exited; the cluster works as long as two nodes run. ${again}`,
+    printNotice(
+      `${this.name} exited; the cluster works as long as two nodes run. ${restartHint}`,
     );
   }
 
@@ -116,7 +116,7 @@ export class DevNode {
  * signal arrives. Without a terminal, it also returns once all agents have
  * exited.
  */
-export async function playWith(
+export async function superviseNodes(
   nodes: readonly DevNode[],
   { client, interrupted }: {
     readonly client: ProglogClient;
@@ -124,16 +124,16 @@ export async function playWith(
   },
 ): Promise<void> {
   const quit = Promise.withResolvers<void>();
-  let isOver = false;
-  const watch = (node: DevNode) => node.watch(() => isOver);
-  const leaders = new Leaders(client, nodes);
+  let isStopped = false;
+  const watch = (node: DevNode) => node.watch(() => isStopped);
+  const leaders = new LeaderWatcher(client, nodes);
   const toggle = (node: DevNode | undefined) => {
     if (node === undefined) return;
     node.toggle();
     leaders.expectChange();
     const running = nodes.filter(({ isRunning }) => isRunning).length;
     if (running < majority(nodes.length)) {
-      printRemark(
+      printNotice(
         `${running} of ${nodes.length} nodes running: writes block until another one starts`,
       );
     }
@@ -150,22 +150,22 @@ export async function playWith(
     await Promise.race([
       interrupted,
       quit.promise,
-      leaders.tell(() => isOver),
+      leaders.reportChanges(() => isStopped),
       ...ends,
     ]);
   } finally {
-    isOver = true;
+    isStopped = true;
     stopKeys();
   }
 }
 
 /** Polls the cluster and reports each leader change. */
-export class Leaders {
+export class LeaderWatcher {
   readonly #client: Pick<ProglogClient, "status">;
   readonly #nodes: readonly DevNode[];
   leader: DevNode | undefined;
   /** The last time at which the current leader was seen leading. */
-  #ledMs = 0;
+  #lastSeenLeadingMs = 0;
   readonly #nowMs: () => number;
 
   constructor(
@@ -183,34 +183,34 @@ export class Leaders {
    * started.
    */
   expectChange(): void {
-    this.#ledMs = this.#nowMs();
+    this.#lastSeenLeadingMs = this.#nowMs();
   }
 
   /** Prints leader changes until the session ends. */
-  async tell(isOver: () => boolean): Promise<void> {
-    while (!isOver()) {
+  async reportChanges(isStopped: () => boolean): Promise<void> {
+    while (!isStopped()) {
       const change = await this.poll();
-      if (change !== undefined) printRemark(change);
-      await pause(LOOK_MS);
+      if (change !== undefined) printNotice(change);
+      await pause(POLL_INTERVAL_MS);
     }
   }
 
   /** Returns a message if the leader has changed since the previous call. */
   async poll(): Promise<string | undefined> {
-    const name = await this.#ask();
+    const name = await this.#fetchLeaderName();
     const leader = this.#nodes.find((node) => node.name === name);
     // The others report a killed leader until they notice its loss.
     if (!leader?.isRunning) return undefined;
     const previous = this.leader;
-    const seconds = (this.#nowMs() - this.#ledMs) / 1000;
+    const seconds = (this.#nowMs() - this.#lastSeenLeadingMs) / 1000;
     this.leader = leader;
-    this.#ledMs = this.#nowMs();
+    this.#lastSeenLeadingMs = this.#nowMs();
     if (leader === previous) return undefined;
     const after = previous ? `, after ${seconds.toFixed(1)} s` : "";
     return `${leader.name} leads${after}`;
   }
 
-  async #ask(): Promise<string | undefined> {
+  async #fetchLeaderName(): Promise<string | undefined> {
     try {
       const { logs: [log] } = await this.#client.status();
       return log?.raft?.leaderName;

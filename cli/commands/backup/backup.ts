@@ -14,7 +14,7 @@ import {
   inspectBackup,
 } from "./read_backup.ts";
 import { type BackupDisk, checkBackupPrefix } from "./backup_file.ts";
-import { Pace } from "./throttle.ts";
+import { Throttle } from "./throttle.ts";
 import {
   type BackupOptions,
   type BackupSummary,
@@ -35,27 +35,31 @@ import { ProglogError } from "../../../core/errors.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
+  commandLineOnly,
+  defineCommand,
   listOption,
-  typedOption,
+  readClientOptions,
   valueOption,
-  verb,
 } from "../../options/options.ts";
 import {
-  jsonText,
   printError,
+  printEscaped,
   printJson,
-  printNames,
-  printRemark,
+  printNotice,
+  toSafeJson,
 } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
-import { table } from "../../text/table.ts";
-import { localSecond } from "../../text/times.ts";
-import { parseSizeBytes, recordsText, sizeText } from "../../text/units.ts";
+import { formatTable } from "../../text/table.ts";
+import { formatLocalSeconds } from "../../text/times.ts";
+import {
+  formatRecordCount,
+  formatSize,
+  parseSizeBytes,
+} from "../../text/units.ts";
 
 /** Creates the `proglog backup` command. */
 export function backupCommand(): AnyCommand {
-  return verb("backup", {
+  return defineCommand("backup", {
     summary: "back up a running cluster, or verify a backup",
     examples: [
       "proglog backup monday.backup",
@@ -68,13 +72,13 @@ export function backupCommand(): AnyCommand {
 }
 
 function takeCommand(): AnyCommand {
-  return declareTake().action(take);
+  return declareTake().action(runBackup);
 }
 
 type TakeCommand = CommandWith<OptionsOf<typeof declareTake>>;
 
 function declareTake() {
-  const command = verb("take", {
+  const command = defineCommand("take", {
     summary: "write logs, cursors and producers to a file",
     examples: [
       "proglog backup take monday.backup",
@@ -83,12 +87,12 @@ function declareTake() {
   }).argument("<file>", "output file; - is standard output");
   return addClientOptions(command)
     .addOption(
-      typedOption(
+      commandLineOnly(
         new Option("--force", "replace the file if it exists").default(false),
       ),
     )
     .addOption(
-      typedOption(listOption(
+      commandLineOnly(listOption(
         "--log <pattern>",
         "back up only the logs that match; * matches any text",
         (text) => ({ ok: true, value: text }),
@@ -104,13 +108,17 @@ function declareTake() {
 }
 
 /** The file name that stands for stdin or stdout. */
-const STANDARD = "-";
+const STDIO_PATH = "-";
 
-async function take(path: string, _: unknown, own: TakeCommand): Promise<void> {
-  const options = clientOptionsOf(own);
-  const { log: patterns = ["*"], rate = Infinity, force } = own.opts();
-  if (path === STANDARD && isTerminal("stdout")) {
-    own.error(
+async function runBackup(
+  path: string,
+  _: unknown,
+  cmd: TakeCommand,
+): Promise<void> {
+  const options = readClientOptions(cmd);
+  const { log: patterns = ["*"], rate = Infinity, force } = cmd.opts();
+  if (path === STDIO_PATH && isTerminal("stdout")) {
+    cmd.error(
       "cannot write a backup to a terminal: redirect it to a file or a pipe",
     );
   }
@@ -122,12 +130,12 @@ async function take(path: string, _: unknown, own: TakeCommand): Promise<void> {
       const backup: BackupOptions = {
         client,
         patterns,
-        pace: new Pace(pace),
+        throttle: new Throttle(pace),
         nowMs: clock.wallMs(),
         onBegin: (count) => progress = new Progress("records", count),
         onRecords: (count) => progress?.add(count),
       };
-      if (path === STANDARD) return writeBackup(backup, STANDARD_OUTPUT);
+      if (path === STDIO_PATH) return writeBackup(backup, STANDARD_OUTPUT);
       const existing = force ? "replaced" : "refused";
       const target = resolveTarget(path);
       return takeBackup({
@@ -139,7 +147,7 @@ async function take(path: string, _: unknown, own: TakeCommand): Promise<void> {
       });
     });
     progress?.stop();
-    report(path, summary, options.json);
+    printSummary(path, summary, options.json);
   } finally {
     progress?.stop();
   }
@@ -160,16 +168,20 @@ const STANDARD_OUTPUT = {
  * Prints the summary of a backup. It goes to stderr if the backup itself was
  * written to stdout.
  */
-function report(path: string, summary: BackupSummary, isJson: boolean): void {
-  const isBeside = path === STANDARD;
+function printSummary(
+  path: string,
+  summary: BackupSummary,
+  isJson: boolean,
+): void {
+  const usesStdout = path === STDIO_PATH;
   if (isJson) {
     const json = summaryJson(path, summary);
-    return isBeside ? printError(jsonText(json)) : printJson(json);
+    return usesStdout ? printError(toSafeJson(json)) : printJson(json);
   }
-  const name = isBeside ? "backup" : path;
-  for (const line of summaryInWords(name, summary)) {
-    if (isBeside) printRemark(line);
-    else printNames(line);
+  const name = usesStdout ? "backup" : path;
+  for (const line of formatSummary(name, summary)) {
+    if (usesStdout) printNotice(line);
+    else printEscaped(line);
   }
 }
 
@@ -182,7 +194,7 @@ export interface BackupInput extends Disposable {
 
 /** Opens a backup in a file, a pipe or standard input ("-"). It may be gzipped. */
 export async function openBackup(argument: string): Promise<BackupInput> {
-  const path = argument === STANDARD ? "on standard input" : argument;
+  const path = argument === STDIO_PATH ? "on standard input" : argument;
   const input = await openSeekable(argument, {
     name: `the backup ${path}`,
     checkPrefix: (prefix) => checkBackupPrefix(prefix, path),
@@ -212,23 +224,23 @@ function summaryJson(path: string, summary: BackupSummary) {
   };
 }
 
-function* summaryInWords(path: string, summary: BackupSummary) {
+function* formatSummary(path: string, summary: BackupSummary) {
   const { logCount, recordCount, expiredCount, index, clusterId } = summary;
   yield `${path}: ${
-    recordsText(recordCount)
+    formatRecordCount(recordCount)
   } of ${logCount} logs, as of entry ${index} of cluster ${clusterId}`;
-  yield `${sizeText(summary.recordBytes)} of records in ${
-    sizeText(summary.fileBytes)
+  yield `${formatSize(summary.recordBytes)} of records in ${
+    formatSize(summary.fileBytes)
   }`;
   if (expiredCount > 0) {
     yield `retention deleted ${
-      recordsText(expiredCount)
+      formatRecordCount(expiredCount)
     } before the backup reached them`;
   }
 }
 
 function verifyCommand(): AnyCommand {
-  return verb("verify", {
+  return defineCommand("verify", {
     summary: "check the integrity of a backup and list its contents",
     examples: ["proglog backup verify monday.backup --json"],
   })
@@ -241,7 +253,7 @@ function verifyCommand(): AnyCommand {
       using backup = await openBackup(path);
       const contents = await inspectBackup(backup.disk, backup.path);
       if (json) printJson(contentsJson(contents));
-      else for (const line of contentsInWords(contents)) printNames(line);
+      else for (const line of formatContents(contents)) printEscaped(line);
     });
 }
 
@@ -264,20 +276,20 @@ function contentsJson({ head, logs, sections, fileBytes }: BackupContents) {
 }
 
 /** Yields lines that describe the contents of a backup. */
-export function* contentsInWords(contents: BackupContents) {
+export function* formatContents(contents: BackupContents) {
   const { head, logs, sections } = contents;
-  const when = localSecond(head.createdMs);
+  const when = formatLocalSeconds(head.createdMs);
   yield `backup of ${when}, as of entry ${head.index} of cluster ${head.clusterId}`;
-  const rows = logs.map(rowOf);
-  yield* table([["LOG", "OFFSETS", "RECORDS", "SIZE"], ...rows], {
+  const rows = logs.map(toRow);
+  yield* formatTable([["LOG", "OFFSETS", "RECORDS", "SIZE"], ...rows], {
     width: outputWidth(),
-    spare: ["OFFSETS", "SIZE"],
+    optional: ["OFFSETS", "SIZE"],
   });
   yield `${sections.cursors.size} cursors`;
 }
 
-function rowOf({ name, firstOffset, nextOffset, recordBytes }: BackupLog) {
+function toRow({ name, firstOffset, nextOffset, recordBytes }: BackupLog) {
   const count = nextOffset - firstOffset;
   const offsets = count === 0 ? "-" : `${firstOffset} .. ${nextOffset - 1}`;
-  return [name, offsets, `${count}`, sizeText(recordBytes)];
+  return [name, offsets, `${count}`, formatSize(recordBytes)];
 }

@@ -40,7 +40,7 @@ export interface BackupDisk {
 export class BackupWriter {
   readonly #file: BackupOutput;
   #position = 0;
-  #number = 0;
+  #blockNumber = 0;
   #records = new ByteWriter();
 
   constructor(file: BackupOutput) {
@@ -53,33 +53,36 @@ export class BackupWriter {
   }
 
   /** Buffers a batch of records, and writes a block once the buffer is full. */
-  async records(batch: BackupBatch): Promise<void> {
+  async addRecords(batch: BackupBatch): Promise<void> {
     writeRecords(this.#records, batch);
     if (this.#records.length >= CONTENT_BYTES_TARGET) await this.flush();
   }
 
   /** Writes the buffered records as a block. */
   async flush(): Promise<void> {
-    const records = this.#records;
-    if (records.length === 0) return;
+    const addRecords = this.#records;
+    if (addRecords.length === 0) return;
     this.#records = new ByteWriter();
-    await this.block("records", records.finish());
+    await this.writeBlock("records", addRecords.finish());
   }
 
   /** Writes one block, compressed if that makes it smaller. */
-  async block(kind: BlockHeader["kind"], content: Uint8Array): Promise<void> {
-    const packed = await compress(content);
-    const isSmaller = packed.length < content.length;
+  async writeBlock(
+    kind: BlockHeader["kind"],
+    content: Uint8Array,
+  ): Promise<void> {
+    const compressed = await compress(content);
+    const isSmaller = compressed.length < content.length;
     const header = {
-      number: this.#number,
+      number: this.#blockNumber,
       kind,
       codec: isSmaller ? "zstd" : "none",
       contentBytes: content.length,
     } as const;
-    const block = encodeBlock(header, isSmaller ? packed : content);
-    this.#file.writeAt(block, this.#position);
-    this.#position += block.length;
-    this.#number += 1;
+    const writeBlock = encodeBlock(header, isSmaller ? compressed : content);
+    this.#file.writeAt(writeBlock, this.#position);
+    this.#position += writeBlock.length;
+    this.#blockNumber += 1;
   }
 }
 
@@ -93,7 +96,7 @@ export interface Block {
 
 /** Throws `corrupt` unless `prefix` is the start of a backup of any version. */
 export function checkBackupPrefix(prefix: Uint8Array, path: string): void {
-  // The last byte of the magic number is the version, which blocksIn checks.
+  // The last byte of the magic number is the version, which readBlocks checks.
   const isBackup = [24, 16, 8].every((shift, index) =>
     prefix[index] === ((BACKUP_MAGIC >>> shift) & 0xff)
   );
@@ -112,14 +115,14 @@ export function checkBackupPrefix(prefix: Uint8Array, path: string): void {
  * Yields the verified blocks of a backup in order. Throws `corrupt` with the
  * file name and position.
  */
-export async function* blocksIn(
+export async function* readBlocks(
   file: Pick<DiskFile, "size" | "readAt">,
   path: string,
 ): AsyncGenerator<Block, void, undefined> {
   const sizeBytes = file.size();
   let position = 0;
   for (let number = 0; position < sizeBytes; number++) {
-    const fail = (reason: string) => damaged({ path, position, reason });
+    const fail = (reason: string) => damageError({ path, position, reason });
     const head = new Uint8Array(BLOCK_HEADER_BYTES);
     file.readAt(head, position);
     const found = detectOtherVersion(head, BACKUP_MAGIC);
@@ -138,7 +141,7 @@ export async function* blocksIn(
       throw fail("the block's checksum does not match");
     }
     if (header.number !== number) throw fail(`block ${number} is missing`);
-    const content = await contentOf(header, block);
+    const content = await decodeContent(header, block);
     if (content === undefined) throw fail("the block cannot be decompressed");
     yield { kind, content, position };
     position += lengthBytes;
@@ -148,14 +151,14 @@ export async function* blocksIn(
 /**
  * Returns the decompressed content of a block, or undefined if it is invalid.
  */
-async function contentOf(
+async function decodeContent(
   { codec, contentBytes }: BlockHeader,
   block: Uint8Array,
 ): Promise<Uint8Array | undefined> {
-  const packed = block.subarray(BLOCK_HEADER_BYTES);
-  if (codec === "none") return packed;
+  const compressed = block.subarray(BLOCK_HEADER_BYTES);
+  if (codec === "none") return compressed;
   try {
-    const content = await decompress(packed, { bytesMax: BLOCK_BYTES_MAX });
+    const content = await decompress(compressed, { bytesMax: BLOCK_BYTES_MAX });
     return content.length === contentBytes ? content : undefined;
   } catch (error) {
     // The decompressor's message adds nothing to the caller's.
@@ -165,7 +168,7 @@ async function contentOf(
 }
 
 /** Returns a `corrupt` error for damage at a position in a backup. */
-export function damaged(
+export function damageError(
   { path, position, reason }: {
     readonly path: string;
     readonly position: number;

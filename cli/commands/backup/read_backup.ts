@@ -19,8 +19,8 @@ import { checkRecords } from "../../../core/log/record_walk.ts";
 import {
   type BackupDisk,
   type Block,
-  blocksIn,
-  damaged,
+  damageError,
+  readBlocks,
 } from "./backup_file.ts";
 
 /** A log in a backup. */
@@ -42,7 +42,7 @@ export interface BackupContents {
 }
 
 /** The offset range and size of the records read so far for one log. */
-interface Found {
+interface LogProgress {
   readonly firstOffset: number;
   nextOffset: number;
   recordBytes: number;
@@ -57,19 +57,19 @@ export async function inspectBackup(
   path: string,
 ): Promise<BackupContents> {
   const file = disk.open(path, "existing");
-  const inspection = new Inspection();
+  const validator = new BackupValidator();
   let position = 0;
   try {
-    for await (const block of blocksIn(file, path)) {
+    for await (const block of readBlocks(file, path)) {
       position = block.position;
-      inspection.take(block);
+      validator.addBlock(block);
     }
     position = file.size();
-    return { ...inspection.end(), fileBytes: position };
+    return { ...validator.end(), fileBytes: position };
   } catch (error) {
     if (!isProglogError(error, "corrupt")) throw error;
     if (error.details["file"] !== undefined) throw error;
-    throw damaged({ path, position, reason: error.message });
+    throw damageError({ path, position, reason: error.message });
   } finally {
     file.close();
   }
@@ -79,13 +79,13 @@ export async function inspectBackup(
  * Yields the record batches of a backup that {@link inspectBackup} has
  * validated.
  */
-export async function* recordsIn(
+export async function* readBackupRecords(
   disk: BackupDisk,
   path: string,
 ): AsyncGenerator<BackupBatch, void, undefined> {
   const file = disk.open(path, "existing");
   try {
-    for await (const { kind, content } of blocksIn(file, path)) {
+    for await (const { kind, content } of readBlocks(file, path)) {
       if (kind === "records") yield* decodeBatches(content);
     }
   } finally {
@@ -94,23 +94,25 @@ export async function* recordsIn(
 }
 
 /** Validates the blocks of a backup in order, and collects its contents. */
-class Inspection {
+class BackupValidator {
   #head: BackupHead | undefined;
   readonly #parts: Uint8Array[] = [];
   #sections: Sections | undefined;
-  readonly #found = new Map<LogId, Found>();
+  readonly #progress = new Map<LogId, LogProgress>();
   #recordCount = 0;
   #isEnded = false;
 
-  take({ kind, content }: Block): void {
-    if (this.#isEnded) throw corrupt("unexpected data after the end block");
+  addBlock({ kind, content }: Block): void {
+    if (this.#isEnded) {
+      throw corruptError("unexpected data after the end block");
+    }
     if (kind === "head") this.#head = decodeHead(content);
     else if (this.#head === undefined) {
-      throw corrupt("the head block is missing");
+      throw corruptError("the head block is missing");
     } else if (kind === "state") this.#parts.push(content);
     else if (kind === "records") {
-      for (const batch of decodeBatches(content)) this.#records(batch);
-    } else this.#atEnd(content);
+      for (const batch of decodeBatches(content)) this.#addRecords(batch);
+    } else this.#addEnd(content);
   }
 
   get #state(): Sections {
@@ -123,42 +125,46 @@ class Inspection {
     return this.#sections;
   }
 
-  #records(batch: BackupBatch): void {
+  #addRecords(batch: BackupBatch): void {
     const { logId, baseOffset, records } = batch;
     const log = this.#state.logs.get(logId);
-    if (log === undefined) throw corrupt(`records of unknown log ${logId}`);
+    if (log === undefined) {
+      throw corruptError(`records of unknown log ${logId}`);
+    }
     const next = batchEndOffset(batch);
     const check = checkRecords(records);
     if (!check.ok || check.count !== next - baseOffset) {
-      throw corrupt(
+      throw corruptError(
         `invalid records in log "${log.name}" at offset ${baseOffset}`,
       );
     }
-    const found = this.#found.get(logId) ??
+    const progress = this.#progress.get(logId) ??
       { firstOffset: baseOffset, nextOffset: baseOffset, recordBytes: 0 };
-    const isInPlace = baseOffset === found.nextOffset &&
+    const isContiguous = baseOffset === progress.nextOffset &&
       baseOffset >= log.startOffset && next <= log.nextOffset;
-    if (!isInPlace) throw corrupt(`log "${log.name}" has a gap`);
-    found.nextOffset = next;
-    found.recordBytes += records.length;
-    this.#found.set(logId, found);
+    if (!isContiguous) throw corruptError(`log "${log.name}" has a gap`);
+    progress.nextOffset = next;
+    progress.recordBytes += records.length;
+    this.#progress.set(logId, progress);
     this.#recordCount += check.count;
   }
 
-  #atEnd(content: Uint8Array): void {
+  #addEnd(content: Uint8Array): void {
     const { recordCount } = decodeEnd(content);
-    if (recordCount !== this.#recordCount) throw corrupt("records are missing");
+    if (recordCount !== this.#recordCount) {
+      throw corruptError("records are missing");
+    }
     this.#isEnded = true;
   }
 
   end(): Omit<BackupContents, "fileBytes"> {
     const [head, sections] = [this.#head, this.#state];
     if (head === undefined || !this.#isEnded) {
-      throw corrupt("the end block is missing");
+      throw corruptError("the end block is missing");
     }
     const logs = [...sections.logs.ids()].flatMap((id) => {
       const log = sections.logs.get(id);
-      return log === undefined ? [] : [this.#logOf(log)];
+      return log === undefined ? [] : [this.#completeLog(log)];
     });
     return { head, sections, logs };
   }
@@ -167,19 +173,19 @@ class Inspection {
    * Verifies that a log is complete. A log with no records in the backup was
    * emptied by retention.
    */
-  #logOf(log: LogState): BackupLog {
+  #completeLog(log: LogState): BackupLog {
     const { nextOffset } = log;
-    const found = this.#found.get(log.id) ??
+    const progress = this.#progress.get(log.id) ??
       { firstOffset: nextOffset, nextOffset, recordBytes: 0 };
-    if (found.nextOffset < nextOffset) {
-      throw corrupt(`the end of log "${log.name}" is missing`);
+    if (progress.nextOffset < nextOffset) {
+      throw corruptError(`the end of log "${log.name}" is missing`);
     }
-    const { firstOffset, recordBytes } = found;
+    const { firstOffset, recordBytes } = progress;
     return { ...log, firstOffset, recordBytes };
   }
 }
 
 /** Returns a `corrupt` error. inspectBackup adds the file name and position. */
-function corrupt(reason: string): ProglogError {
+function corruptError(reason: string): ProglogError {
   return new ProglogError("corrupt", reason);
 }

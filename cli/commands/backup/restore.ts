@@ -17,25 +17,25 @@ import {
 } from "./read_backup.ts";
 import { checkTarget, restoreBackup } from "./restore_backup.ts";
 import { checkNames, restoreLogs } from "./restore_logs.ts";
-import { type BackupInput, contentsInWords, openBackup } from "./backup.ts";
+import { type BackupInput, formatContents, openBackup } from "./backup.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
   type ClientOptions,
-  clientOptionsOf,
+  commandLineOnly,
+  defineCommand,
   listOption,
-  typedOption,
-  verb,
+  readClientOptions,
 } from "../../options/options.ts";
 import {
+  printEscaped,
   printJson,
   printLine,
-  printNames,
-  printRemark,
+  printNotice,
 } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
 import type { Parsed } from "../../text/units.ts";
-import { recordsText } from "../../text/units.ts";
+import { formatRecordCount } from "../../text/units.ts";
 
 /** Creates the `proglog restore` command. */
 export function restoreCommand(): AnyCommand {
@@ -45,7 +45,7 @@ export function restoreCommand(): AnyCommand {
 type RestoreCommand = CommandWith<OptionsOf<typeof declareRestore>>;
 
 function declareRestore() {
-  const command = verb("restore", {
+  const command = defineCommand("restore", {
     summary:
       "restore a backup into a new cluster, or selected logs into any cluster",
     examples: [
@@ -59,7 +59,7 @@ function declareRestore() {
   );
   return addClientOptions(command)
     .addOption(
-      typedOption(
+      commandLineOnly(
         listOption(
           "--log <name[=new-name]>",
           "restore only these logs, as new logs, into a running cluster",
@@ -73,37 +73,37 @@ function declareRestore() {
     );
 }
 
-interface Restoring extends Pick<BackupInput, "disk" | "path"> {
+interface RestoreInput extends Pick<BackupInput, "disk" | "path"> {
   readonly contents: BackupContents;
-  readonly isDry: boolean;
+  readonly isDryRun: boolean;
 }
 
 async function restore(
   file: string,
   _: unknown,
-  own: RestoreCommand,
+  cmd: RestoreCommand,
 ): Promise<void> {
-  const options = clientOptionsOf(own);
-  const { dryRun: isDry = false, log: names } = own.opts();
+  const options = readClientOptions(cmd);
+  const { dryRun: isDryRun = false, log: names } = cmd.opts();
   using backup = await openBackup(file);
   const { disk, path } = backup;
   const contents = await inspectBackup(disk, path);
-  const restoring = { disk, path, contents, isDry };
-  if (names === undefined) await restoreAll(options, restoring);
-  else await restoreSome(options, restoring, names);
+  const input = { disk, path, contents, isDryRun };
+  if (names === undefined) await restoreAll(options, input);
+  else await restoreSelected(options, input, names);
 }
 
 async function restoreAll(
   options: ClientOptions,
-  { disk, path, contents, isDry }: Restoring,
+  { disk, path, contents, isDryRun }: RestoreInput,
 ): Promise<void> {
   const { head, logs } = contents;
-  const recordCount = countOf(logs);
-  const words = [...contentsInWords(contents)];
+  const recordCount = countRecords(logs);
+  const lines = [...formatContents(contents)];
   await withClient(options, async (client) => {
     const target = await checkTarget(client, contents);
-    if (target === "begun") printRemark("resuming an earlier restore");
-    if (isDry) return;
+    if (target === "begun") printNotice("resuming an earlier restore");
+    if (isDryRun) return;
     await withProgress(
       recordCount,
       (onRecords) => restoreBackup({ client, disk, path, contents, onRecords }),
@@ -112,31 +112,33 @@ async function restoreAll(
   if (options.json) {
     const { backupId, index } = head;
     const counts = { logs: logs.length, records: recordCount };
-    printJson({ restored: !isDry, backup_id: backupId, index, ...counts });
+    printJson({ restored: !isDryRun, backup_id: backupId, index, ...counts });
     return;
   }
-  for (const line of words) printNames(line);
+  for (const line of lines) printEscaped(line);
   printLine(
-    isDry
+    isDryRun
       ? "the backup can be restored; nothing was changed"
-      : `restored ${recordsText(recordCount)}: the cluster now accepts clients`,
+      : `restored ${
+        formatRecordCount(recordCount)
+      }: the cluster now accepts clients`,
   );
 }
 
-async function restoreSome(
+async function restoreSelected(
   options: ClientOptions,
-  { disk, path, contents, isDry }: Restoring,
+  { disk, path, contents, isDryRun }: RestoreInput,
   names: readonly LogNames[],
 ): Promise<void> {
   const choices = names.map(({ from, to }) => {
     const log = contents.logs.find(({ name }) => name === from);
-    if (log === undefined) throw notInBackup(from);
+    if (log === undefined) throw notInBackupError(from);
     return { log, name: to };
   });
-  const recordCount = countOf(choices.map(({ log }) => log));
+  const recordCount = countRecords(choices.map(({ log }) => log));
   await withClient(options, async (client) => {
     await checkNames({ client, contents }, choices);
-    if (isDry) return;
+    if (isDryRun) return;
     await withProgress(
       recordCount,
       (onRecords) =>
@@ -146,17 +148,17 @@ async function restoreSome(
   if (options.json) {
     const { backupId, index } = contents.head;
     const counts = { logs: choices.length, records: recordCount };
-    printJson({ restored: !isDry, backup_id: backupId, index, ...counts });
+    printJson({ restored: !isDryRun, backup_id: backupId, index, ...counts });
     return;
   }
   for (const { log, name } of choices) {
     const { firstOffset } = log;
-    const count = countOf([log]);
+    const count = countRecords([log]);
     const moved = firstOffset === 0
       ? ""
       : `; offset ${firstOffset} in the backup becomes offset 0`;
-    const verb = isDry ? "can be restored" : "restored";
-    printNames(`${name}: ${verb}, ${recordsText(count)}${moved}`);
+    const outcome = isDryRun ? "can be restored" : "restored";
+    printEscaped(`${name}: ${outcome}, ${formatRecordCount(count)}${moved}`);
   }
 }
 
@@ -168,7 +170,7 @@ async function withProgress(
   try {
     await work((count) => progress.add(count));
   } catch (error) {
-    printRemark(
+    printNotice(
       "the restore is incomplete: run the same command again to resume it",
     );
     throw error;
@@ -177,7 +179,7 @@ async function withProgress(
   }
 }
 
-function countOf(logs: readonly BackupLog[]): number {
+function countRecords(logs: readonly BackupLog[]): number {
   return logs.reduce((sum, log) => sum + log.nextOffset - log.firstOffset, 0);
 }
 
@@ -190,14 +192,14 @@ interface LogNames {
 /** Parses "NAME" or "NAME=NEW-NAME". Log names cannot contain "=". */
 function parseLogNames(text: string): Parsed<LogNames> {
   const [from = "", to = from, ...more] = text.split("=");
-  const isGood = more.length === 0 && isLogName(from) && isLogName(to);
-  return isGood ? { ok: true, value: { from, to } } : {
+  const isValid = more.length === 0 && isLogName(from) && isLogName(to);
+  return isValid ? { ok: true, value: { from, to } } : {
     ok: false,
     message: `Invalid log name "${text}": use NAME or NAME=NEW-NAME`,
   };
 }
 
-function notInBackup(name: string): ProglogError {
+function notInBackupError(name: string): ProglogError {
   return new ProglogError(
     "not_found",
     `Cannot restore log "${name}": it is not in the backup`,

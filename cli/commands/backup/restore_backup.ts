@@ -14,13 +14,13 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { BackupDisk } from "./backup_file.ts";
-import { type BackupContents, recordsIn } from "./read_backup.ts";
+import { type BackupContents, readBackupRecords } from "./read_backup.ts";
 
 /**
  * Maximum number of logs appended to concurrently. Concurrency lets small logs
  * share disk syncs.
  */
-const LOGS_AT_ONCE_MAX = 32;
+const CONCURRENT_LOGS_MAX = 32;
 
 /** The arguments of {@link restoreBackup}. */
 export interface RestoreOptions {
@@ -47,7 +47,7 @@ export async function checkTarget(
   if (!isUnused) {
     throw new ProglogError(
       "already_exists",
-      `Cannot restore the backup: ${whyNot(restored, head.backupId)}`,
+      `Cannot restore the backup: ${describeConflict(restored, head.backupId)}`,
       { details: { kind: "restore" } },
     );
   }
@@ -67,7 +67,10 @@ async function readState(client: ProglogClient): Promise<Sections> {
   return sections;
 }
 
-function whyNot({ isOpen, backup }: RestoreState, backupId: string): string {
+function describeConflict(
+  { isOpen, backup }: RestoreState,
+  backupId: string,
+): string {
   if (isOpen) return `another backup, ${backup}, is being restored`;
   if (backup === backupId) return "it was already restored to this cluster";
   return "the cluster already has logs, records or cursors";
@@ -97,7 +100,7 @@ async function appendAll(
   { client, disk, path, contents, onRecords }: RestoreOptions,
 ): Promise<void> {
   const { backupId } = contents.head;
-  const underWay = new Map<LogId, Promise<void>>();
+  const inFlight = new Map<LogId, Promise<void>>();
   const nextOffsets = new Map<LogId, number>();
   const append = async (batch: BackupBatch) => {
     const { logId } = batch;
@@ -110,22 +113,22 @@ async function appendAll(
     onRecords(batchEndOffset(batch) - batch.baseOffset);
   };
   try {
-    for await (const batch of recordsIn(disk, path)) {
+    for await (const batch of readBackupRecords(disk, path)) {
       const { logId } = batch;
-      await underWay.get(logId);
-      if (underWay.size >= LOGS_AT_ONCE_MAX) {
-        await Promise.race(underWay.values());
+      await inFlight.get(logId);
+      if (inFlight.size >= CONCURRENT_LOGS_MAX) {
+        await Promise.race(inFlight.values());
       }
       const appending = append(batch);
-      underWay.set(logId, appending);
-      const forget = () => {
-        if (underWay.get(logId) === appending) underWay.delete(logId);
+      inFlight.set(logId, appending);
+      const onSuccess = () => {
+        if (inFlight.get(logId) === appending) inFlight.delete(logId);
       };
       // A failed append stays in the map, so that awaiting it later throws.
-      appending.then(forget, () => undefined);
+      appending.then(onSuccess, () => undefined);
     }
   } finally {
-    await Promise.allSettled(underWay.values());
+    await Promise.allSettled(inFlight.values());
   }
-  await Promise.all(underWay.values());
+  await Promise.all(inFlight.values());
 }

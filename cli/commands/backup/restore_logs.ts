@@ -11,19 +11,19 @@ import { ProglogError } from "../../../core/errors.ts";
 import type { LogId } from "../../../core/ids.ts";
 import { skipRecords } from "../../../core/log/record_walk.ts";
 import type { ConsumeBatch, ProglogClient } from "../../../net/client/mod.ts";
-import { findLog } from "../copy/copy_end.ts";
+import { findLog } from "../copy/copy_side.ts";
 import {
   CopyTarget,
-  isPlaceLabel,
-  placeLabelOf,
-  positionsIn,
+  isPositionLabel,
+  positionLabel,
+  readPositions,
 } from "../copy/copy_target.ts";
 import { isOffsetLabel, streamLabels } from "../copy/stream_metadata.ts";
 import type { BackupDisk } from "./backup_file.ts";
 import {
   type BackupContents,
   type BackupLog,
-  recordsIn,
+  readBackupRecords,
 } from "./read_backup.ts";
 import { restoreQueues } from "./restore_queues.ts";
 
@@ -64,9 +64,9 @@ export async function checkNames(
     }
     names.add(name);
     const existing = await findLog({ client, log: name });
-    const label = placeLabelOf(sourceOf(contents, log));
+    const label = positionLabel(sourceId(contents, log));
     if (existing === undefined || label in existing.labels) continue;
-    throw nameTaken({ log, name });
+    throw nameTakenError({ log, name });
   }
 }
 
@@ -77,12 +77,15 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
   const targets = new Map<LogId, CopyTarget[]>();
   for (const choice of choices) {
     const others = targets.get(choice.log.id) ?? [];
-    targets.set(choice.log.id, [...others, await open(options, choice)]);
+    targets.set(choice.log.id, [
+      ...others,
+      await openRestoreTarget(options, choice),
+    ]);
   }
-  for await (const batch of recordsIn(disk, path)) {
+  for await (const batch of readBackupRecords(disk, path)) {
     for (const target of targets.get(batch.logId) ?? []) {
       if (batchEndOffset(batch) > target.next) {
-        await target.append(appendsOf(batch));
+        await target.append(splitByAppendTime(batch));
       }
       onRecords(batchEndOffset(batch) - batch.baseOffset);
     }
@@ -90,7 +93,7 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
   for (const choice of choices) {
     await restoreCursors(options, choice);
     await restoreQueues(client, { ...choice, sections: contents.sections });
-    const label = placeLabelOf(sourceOf(contents, choice.log));
+    const label = positionLabel(sourceId(contents, choice.log));
     await client.logs.alter(choice.name, { labels: { [label]: "" } });
   }
 }
@@ -99,14 +102,14 @@ export async function restoreLogs(options: RestoreLogsOptions): Promise<void> {
  * Opens the target log, creating it if necessary. It is created with its
  * position label, so that a later run can recognize it.
  */
-async function open(
+async function openRestoreTarget(
   { client, contents }: Target,
   { log, name }: LogChoice,
 ): Promise<CopyTarget> {
-  const source = sourceOf(contents, log);
+  const source = sourceId(contents, log);
   const { retentionBytes = "default", retentionMs = "default" } = log;
   const labels = [...log.labels].filter(([label]) =>
-    !isPlaceLabel(label) && !isOffsetLabel(label)
+    !isPositionLabel(label) && !isOffsetLabel(label)
   );
   const end = { client, log: name };
   const info = await findLog(end) ?? await client.logs.create(name, {
@@ -115,15 +118,15 @@ async function open(
     labels: {
       ...Object.fromEntries(labels),
       ...streamLabels(Object.fromEntries(log.labels), log.firstOffset),
-      [placeLabelOf(source)]: `${log.firstOffset} 0`,
+      [positionLabel(source)]: `${log.firstOffset} 0`,
     },
   });
-  const position = positionsIn(info).find((found) => found.source === source);
-  if (position === undefined) throw nameTaken({ log, name });
+  const position = readPositions(info).find((found) => found.source === source);
+  if (position === undefined) throw nameTakenError({ log, name });
   return await CopyTarget.resume({ ...end, info }, position);
 }
 
-function nameTaken({ log, name }: LogChoice): ProglogError {
+function nameTakenError({ log, name }: LogChoice): ProglogError {
   return new ProglogError(
     "already_exists",
     `Cannot restore log "${log.name}" as "${name}": a log with this name already exists`,
@@ -149,20 +152,20 @@ async function restoreCursors(
 /**
  * Returns the source ID under which the restore position of a log is stored.
  */
-function sourceOf({ head }: BackupContents, { id }: BackupLog): string {
+function sourceId({ head }: BackupContents, { id }: BackupLog): string {
   return `${head.backupId}.${id}`;
 }
 
 /** Splits a batch into batches whose records share an append time. */
-function appendsOf(batch: BackupBatch): ConsumeBatch[] {
+function splitByAppendTime(batch: BackupBatch): ConsumeBatch[] {
   const nextOffset = batchEndOffset(batch);
   let { baseOffset } = batch;
-  let at = 0;
+  let position = 0;
   return batch.appends.map(({ count, timeMs: appendTimeMs }) => {
-    const end = skipRecords(batch.records, at, count);
-    const records = batch.records.subarray(at, end);
+    const end = skipRecords(batch.records, position, count);
+    const records = batch.records.subarray(position, end);
     const piece = { baseOffset, count, appendTimeMs, nextOffset, records };
-    at = end;
+    position = end;
     baseOffset += count;
     return piece;
   });

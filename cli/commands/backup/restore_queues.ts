@@ -32,7 +32,7 @@ export async function restoreQueues(
       retryMs,
       byKey,
     };
-    const { finished, failed } = progressOf(queue, log.firstOffset);
+    const { finished, failed } = shiftProgress(queue, log.firstOffset);
     do {
       await client.queues.import({
         options,
@@ -47,7 +47,7 @@ export async function restoreQueues(
  * Returns the finished ranges and failed jobs of a queue, with offsets relative
  * to `firstOffset`.
  */
-function progressOf(queue: QueueState, firstOffset: number) {
+function shiftProgress(queue: QueueState, firstOffset: number) {
   const finished = queue.finished.runs
     .filter(({ end }) => end > firstOffset)
     .map(({ start, end }) => {

@@ -19,7 +19,7 @@ import type { ProglogClient } from "../../../net/client/mod.ts";
 import type { ClusterState } from "../../../net/client/backups.ts";
 import { VERSION } from "../../../net/version.ts";
 import { type BackupOutput, BackupWriter } from "./backup_file.ts";
-import type { Pace } from "./throttle.ts";
+import type { Throttle } from "./throttle.ts";
 
 /** Maximum bytes of encoded state per block. */
 const PART_BYTES = 1024 * 1024;
@@ -29,7 +29,7 @@ export interface BackupOptions {
   readonly client: ProglogClient;
   /** Selects logs by name; `*` matches any text. Each pattern must match a log. */
   readonly patterns: readonly string[];
-  readonly pace: Pace;
+  readonly throttle: Throttle;
   readonly nowMs: number;
   /** Called with the expected number of records, before any is read. */
   readonly onBegin: (recordCount: number) => void;
@@ -78,17 +78,17 @@ export async function takeBackup(
   }
   const partial = `${path}.partial`;
   const file = disk.open(partial, "create_or_existing");
-  let isWhole = false;
+  let isComplete = false;
   try {
     file.truncate(0);
     const summary = await writeBackup(options, file);
     options.onWritten?.(partial);
     await file.sync();
-    isWhole = true;
+    isComplete = true;
     return summary;
   } finally {
     file.close();
-    if (isWhole) disk.rename(partial, path);
+    if (isComplete) disk.rename(partial, path);
     else disk.remove(partial);
     await disk.syncDirectory(dirname(path));
   }
@@ -106,18 +106,18 @@ export async function writeBackup(
   const { client, nowMs: createdMs } = options;
   const state = await client.backups.readState();
   const { clusterId, index } = state;
-  const { sections, logs } = wantedOf(state, options.patterns);
+  const { sections, logs } = selectState(state, options.patterns);
   const backupId = `${clusterId}-${index}-${createdMs}`;
   const head = { backupId, clusterId, index, createdMs, version: VERSION };
-  await writer.block("head", encodeHead(head));
+  await writer.writeBlock("head", encodeHead(head));
   const bytes = sections.encode();
-  for (let at = 0; at < bytes.length; at += PART_BYTES) {
-    await writer.block("state", bytes.subarray(at, at + PART_BYTES));
+  for (let start = 0; start < bytes.length; start += PART_BYTES) {
+    await writer.writeBlock("state", bytes.subarray(start, start + PART_BYTES));
   }
   const counts = await writeRecords(options, writer, logs);
   const end = { logCount: logs.length, ...counts };
-  await writer.block("end", encodeEnd(end));
-  const expected = recordsOf(logs);
+  await writer.writeBlock("end", encodeEnd(end));
+  const expected = countRecords(logs);
   return {
     clusterId,
     index,
@@ -130,7 +130,7 @@ export async function writeBackup(
 /**
  * Decodes the cluster state and reduces it to the logs that match `patterns`.
  */
-function wantedOf(
+function selectState(
   { parts }: ClusterState,
   patterns: readonly string[],
 ): { readonly sections: Sections; readonly logs: readonly LogState[] } {
@@ -172,11 +172,11 @@ function selectLogs(
 }
 
 async function writeRecords(
-  { client, pace, onBegin, onRecords }: BackupOptions,
+  { client, throttle, onBegin, onRecords }: BackupOptions,
   writer: BackupWriter,
   logs: readonly LogState[],
 ): Promise<{ recordCount: number; recordBytes: number }> {
-  onBegin(recordsOf(logs));
+  onBegin(countRecords(logs));
   const ranges = logs.map(({ id, startOffset, nextOffset }) => ({
     logId: id,
     from: startOffset,
@@ -186,16 +186,16 @@ async function writeRecords(
   let recordBytes = 0;
   for await (const batch of client.backups.readRecords(ranges)) {
     const count = batchEndOffset(batch) - batch.baseOffset;
-    await writer.records(batch);
+    await writer.addRecords(batch);
     recordCount += count;
     recordBytes += batch.records.length;
     onRecords(count);
-    await pace.passed(batch.records.length);
+    await throttle.consume(batch.records.length);
   }
   await writer.flush();
   return { recordCount, recordBytes };
 }
 
-function recordsOf(logs: readonly LogState[]): number {
+function countRecords(logs: readonly LogState[]): number {
   return logs.reduce((sum, log) => sum + log.nextOffset - log.startOffset, 0);
 }

@@ -5,7 +5,7 @@
 import type { Clock, Scheduler } from "../../../core/env.ts";
 
 /** Delays its caller to keep to a maximum number of bytes per second. */
-export class Pace {
+export class Throttle {
   readonly #options: {
     readonly clock: Pick<Clock, "monotonicMs">;
     readonly scheduler: Scheduler;
@@ -25,7 +25,7 @@ export class Pace {
   /**
    * Accounts for `bytes` transferred, and waits as long as the rate requires.
    */
-  async passed(bytes: number): Promise<void> {
+  async consume(bytes: number): Promise<void> {
     const { clock, scheduler, bytesPerSecond } = this.#options;
     const nowMs = clock.monotonicMs();
     this.#dueMs = Math.max(this.#dueMs, nowMs) + 1_000 * bytes / bytesPerSecond;

@@ -25,16 +25,16 @@ import type { LatencySummary } from "./latencies.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
   type ClientValues,
+  defineCommand,
+  readClientOptions,
   valueOption,
-  verb,
 } from "../../options/options.ts";
 import {
   EXIT,
-  plainJson,
   printJson,
   printLine,
+  toPlainJson,
 } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
 import {
@@ -58,7 +58,7 @@ interface Workload {
 
 /** Creates the `proglog bench` command. */
 export function benchCommand(): AnyCommand {
-  return verb("bench", {
+  return defineCommand("bench", {
     summary: "benchmark a running cluster; uses a temporary log",
     examples: [
       "proglog bench produce --in-flight 64",
@@ -74,7 +74,7 @@ export function benchCommand(): AnyCommand {
 }
 
 function produceCommand(): AnyCommand {
-  const command = workloadVerb(
+  const command = defineWorkloadCommand(
     "produce",
     "measure unary appends of one record per request",
   )
@@ -87,9 +87,9 @@ function produceCommand(): AnyCommand {
     .addOption(durationOption());
   return addOptions(command, logOptions()).action((
     { size, inFlight, duration },
-    own,
+    cmd,
   ) =>
-    runWorkload(own, {
+    runWorkload(cmd, {
       run: (env) =>
         loadProduce(env, { sizeBytes: size, inFlight, durationMs: duration }),
     })
@@ -97,7 +97,10 @@ function produceCommand(): AnyCommand {
 }
 
 function streamCommand(): AnyCommand {
-  const command = workloadVerb("stream", "measure pipelined appends of batches")
+  const command = defineWorkloadCommand(
+    "stream",
+    "measure pipelined appends of batches",
+  )
     .addOption(sizeOption())
     .addOption(recordsOption())
     .addOption(
@@ -105,9 +108,9 @@ function streamCommand(): AnyCommand {
     );
   return addOptions(command, logOptions()).action((
     { size, records, batch },
-    own,
+    cmd,
   ) =>
-    runWorkload(own, {
+    runWorkload(cmd, {
       records,
       run: (env) =>
         loadStream(env, { sizeBytes: size, records, batchCount: batch }),
@@ -116,7 +119,7 @@ function streamCommand(): AnyCommand {
 }
 
 function consumeCommand(): AnyCommand {
-  return workloadVerb("consume", "measure reading from an offset")
+  return defineWorkloadCommand("consume", "measure reading from an offset")
     .addOption(
       valueOption(
         "--offset <n>",
@@ -126,8 +129,8 @@ function consumeCommand(): AnyCommand {
     )
     .addOption(recordsOption())
     .option("--log <name>", "log to read", "default")
-    .action(({ offset, records }, own) =>
-      runWorkload(own, {
+    .action(({ offset, records }, cmd) =>
+      runWorkload(cmd, {
         records,
         run: (env) => loadConsume(env, { offset, records }),
       })
@@ -137,15 +140,15 @@ function consumeCommand(): AnyCommand {
 function latencyCommand(): AnyCommand {
   const summary =
     "measure the latency from producer to consumer at a fixed rate";
-  const command = workloadVerb("latency", summary)
+  const command = defineWorkloadCommand("latency", summary)
     .addOption(sizeOption())
     .addOption(countOption("--rate <n>", "records per second").default(1_000))
     .addOption(durationOption());
   return addOptions(command, logOptions()).action((
     { size, rate, duration },
-    own,
+    cmd,
   ) =>
-    runWorkload(own, {
+    runWorkload(cmd, {
       run: (env) =>
         loadLatency(env, {
           sizeBytes: size,
@@ -156,9 +159,9 @@ function latencyCommand(): AnyCommand {
   );
 }
 
-function workloadVerb(name: string, summary: string) {
+function defineWorkloadCommand(name: string, summary: string) {
   const examples = [`proglog bench ${name}`];
-  return addClientOptions(verb(name, { summary, examples }));
+  return addClientOptions(defineCommand(name, { summary, examples }));
 }
 
 function countOption<Flags extends string>(flags: Flags, description: string) {
@@ -187,25 +190,29 @@ async function runWorkload(
   command: BenchCommand,
   workload: Workload,
 ): Promise<void> {
-  const options = clientOptionsOf(command);
-  const [result, about] = await withClient(
+  const options = readClientOptions(command);
+  const [result, setup] = await withClient(
     options,
     async (client) => [
-      await inLog(client, command, (log) => measure({ client, log }, workload)),
-      await measuredWith(client),
+      await withBenchLog(
+        client,
+        command,
+        (log) => measure({ client, log }, workload),
+      ),
+      await describeSetup(client),
     ],
   );
   if (options.json) {
-    return printJson(plainJson({ workload: command.name(), ...result }));
+    return printJson(toPlainJson({ workload: command.name(), ...result }));
   }
-  for (const line of [about, ...table(result)]) printLine(line);
+  for (const line of [setup, ...formatResult(result)]) printLine(line);
 }
 
 /**
  * Returns a line that describes the cluster, such as "measured   3 agents of
  * version 0.2.0, fsync always, TLS".
  */
-async function measuredWith(client: ProglogClient): Promise<string> {
+async function describeSetup(client: ProglogClient): Promise<string> {
   const { version, fsync, tls } = await client.status();
   const { length: count } = await client.servers();
   const agents = count === 1 ? "1 agent" : `${count} agents`;
@@ -215,29 +222,29 @@ async function measuredWith(client: ProglogClient): Promise<string> {
 }
 
 function failoverCommand(): AnyCommand {
-  const command = verb("failover", {
+  const command = defineCommand("failover", {
     summary:
       "measure the longest gap between acknowledgements during a failure",
     examples: ["proglog bench failover --duration 10s"],
   });
   return addOptions(addClientOptions(command), logOptions())
     .addOption(durationOption().default(6_000, "6s"))
-    .action(async (_, own) => {
-      const options = clientOptionsOf(own);
+    .action(async (_, cmd) => {
+      const options = readClientOptions(cmd);
       const result = await withClient(
         options,
         (client) =>
-          inLog(client, own, (log) =>
+          withBenchLog(client, cmd, (log) =>
             loadFailover({
               client,
               log,
               clock: createClock(),
               scheduler: createScheduler(),
               onProgress: () => undefined,
-            }, { durationMs: own.opts().duration })),
+            }, { durationMs: cmd.opts().duration })),
       );
       if (options.json) {
-        return printJson(plainJson({ workload: "failover", ...result }));
+        return printJson(toPlainJson({ workload: "failover", ...result }));
       }
       printLine(`acknowledged  ${result.acknowledged}`);
       printLine(`longest gap   ${result.gapMs.toFixed(0)} ms`);
@@ -245,13 +252,13 @@ function failoverCommand(): AnyCommand {
 }
 
 async function measure(
-  place: Pick<LoadEnvironment, "client" | "log">,
+  target: Pick<LoadEnvironment, "client" | "log">,
   workload: Workload,
 ): Promise<LoadResult> {
   const progress = new Progress("records", workload.records);
   try {
     return await workload.run({
-      ...place,
+      ...target,
       clock: createClock(),
       scheduler: createScheduler(),
       onProgress: (records) => progress.add(records),
@@ -261,7 +268,7 @@ async function measure(
   }
 }
 
-function table(result: LoadResult): string[] {
+function formatResult(result: LoadResult): string[] {
   const { latency, acknowledged } = result;
   const lines = [
     `records    ${result.records} in ${result.seconds.toFixed(2)} s`,
@@ -305,14 +312,14 @@ function logOptions() {
  * Calls `use` with the log given by --log, or with a temporary log that is
  * deleted afterwards, even on a signal.
  */
-async function inLog<T>(
+async function withBenchLog<T>(
   client: ProglogClient,
   command: BenchCommand,
   use: (log: string) => Promise<T>,
 ): Promise<T> {
   const { log: named, yes } = command.opts();
   if (named !== undefined) {
-    if (yes === false) await refuseRecords(client, named);
+    if (yes === false) await requireEmptyLog(client, named);
     return await use(named);
   }
   const log = `bench-${crypto.randomUUID().slice(0, 8)}`;
@@ -332,7 +339,7 @@ async function inLog<T>(
  * Throws if the log has records: it is probably in use, and its consumers would
  * receive the benchmark's data.
  */
-async function refuseRecords(
+async function requireEmptyLog(
   client: ProglogClient,
   log: string,
 ): Promise<void> {

@@ -42,7 +42,7 @@ export class Latencies {
  * Returns the nearest-rank percentile: the smallest value such that at least
  * `share` of the samples are at or below it.
  */
-function percentile(sorted: Float64Array, share: number): number {
-  const rank = Math.max(1, Math.ceil(sorted.length * share));
+function percentile(sorted: Float64Array, fraction: number): number {
+  const rank = Math.max(1, Math.ceil(sorted.length * fraction));
   return sorted[rank - 1] ?? 0;
 }

@@ -80,7 +80,7 @@ async function runProduce(env: LoadEnvironment, options: {
   await Promise.all(Array.from({ length: options.inFlight }, worker));
   const elapsedMs = clock.monotonicMs() - startedMs;
   const latency = latencies.summary();
-  return { ...rates(records, elapsedMs, options.sizeBytes), latency };
+  return { ...computeRates(records, elapsedMs, options.sizeBytes), latency };
 }
 
 /** Measures ProduceStream with `batchCount` records per request. */
@@ -109,7 +109,7 @@ export async function loadStream(env: LoadEnvironment, options: {
   await producer.close();
   const elapsedMs = clock.monotonicMs() - startedMs;
   expectCount(acknowledged, options.records);
-  return rates(acknowledged, elapsedMs, options.sizeBytes);
+  return computeRates(acknowledged, elapsedMs, options.sizeBytes);
 }
 
 /** Measures ConsumeStream from `offset`, decoding each record. */
@@ -134,7 +134,7 @@ export async function loadConsume(env: LoadEnvironment, options: {
   }
   const elapsedMs = clock.monotonicMs() - startedMs;
   expectCount(Math.min(records, options.records), options.records);
-  return rates(records, elapsedMs, bytes / records);
+  return computeRates(records, elapsedMs, bytes / records);
 }
 
 /**
@@ -149,15 +149,17 @@ export async function loadLatency(env: LoadEnvironment, options: {
   const { client, clock, log } = env;
   const total = Math.floor(options.ratePerSecond * options.durationMs / 1000);
   const sentMs = new Float64Array(total);
-  const first = await client.produce(batchOf(options.sizeBytes), { log });
+  const first = await client.produce(singleRecordBatch(options.sizeBytes), {
+    log,
+  });
   const base = first.offset + 1;
   const receiving = receive(env, { base, total, sentMs });
   const startedMs = clock.monotonicMs();
-  const answers: Promise<void>[] = [];
+  const requests: Promise<void>[] = [];
   const acknowledged = new Latencies();
   const send = async () => {
     const atMs = clock.monotonicMs();
-    await client.produce(batchOf(options.sizeBytes), { log });
+    await client.produce(singleRecordBatch(options.sizeBytes), { log });
     acknowledged.add(clock.monotonicMs() - atMs);
   };
   for (let sent = 0; sent < total;) {
@@ -165,15 +167,15 @@ export async function loadLatency(env: LoadEnvironment, options: {
       1000;
     for (; sent < Math.min(due, total); sent++) {
       sentMs[sent] = clock.monotonicMs();
-      answers.push(send());
+      requests.push(send());
     }
     await sleep(env, 0.5);
   }
-  await Promise.all(answers);
+  await Promise.all(requests);
   const latency = await receiving;
   const elapsedMs = clock.monotonicMs() - startedMs;
   return {
-    ...rates(total, elapsedMs, options.sizeBytes),
+    ...computeRates(total, elapsedMs, options.sizeBytes),
     latency,
     acknowledged: acknowledged.summary(),
   };
@@ -202,7 +204,7 @@ export async function loadFailover(
   let gapMs = 0;
   let lastMs = 0;
   while (clock.monotonicMs() < endMs) {
-    producer.send(batchOf(128)).then(() => {
+    producer.send(singleRecordBatch(128)).then(() => {
       const nowMs = clock.monotonicMs();
       if (lastMs > 0) gapMs = Math.max(gapMs, nowMs - lastMs);
       lastMs = nowMs;
@@ -239,7 +241,7 @@ function sleep(env: LoadEnvironment, delayMs: number): Promise<void> {
   return new Promise((resolve) => env.scheduler.after(delayMs, resolve));
 }
 
-function batchOf(sizeBytes: number) {
+function singleRecordBatch(sizeBytes: number) {
   return { records: encodeRecord(sizeBytes), count: 1 };
 }
 
@@ -255,7 +257,7 @@ function payload(sizeBytes: number): Uint8Array {
   return Uint8Array.from({ length: sizeBytes }, (_, n) => 33 + (n * 37) % 94);
 }
 
-function rates(
+function computeRates(
   records: number,
   elapsedMs: number,
   sizeBytes: number,

@@ -8,15 +8,15 @@ import { ProglogError } from "../../../core/errors.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
-  verb,
+  defineCommand,
+  readClientOptions,
 } from "../../options/options.ts";
-import { printNames, printRemark } from "../../terminal/output.ts";
-import { addDryRun, modeOf, printPlan } from "../../shared/plan.ts";
+import { printEscaped, printNotice } from "../../terminal/output.ts";
+import { addDryRun, printPlan, readMode } from "../../shared/plan.ts";
 
 /** Creates the `proglog drain` command. */
 export function drainCommand(): AnyCommand {
-  const command = verb("drain", {
+  const command = defineCommand("drain", {
     summary: "prepare the agent at --addr to stop without disrupting clients",
     examples: [
       "proglog drain --addr log2:8400",
@@ -25,16 +25,16 @@ export function drainCommand(): AnyCommand {
   });
   return addDryRun(addClientOptions(command))
     .option("--end", "end the drain and return the agent to service", false)
-    .action(async (_, own) => {
-      const options = clientOptionsOf(own);
+    .action(async (_, cmd) => {
+      const options = readClientOptions(cmd);
       if (options.addrs.length > 1) {
         throw new ProglogError(
           "invalid_argument",
           "Cannot drain: --addr lists several agents; specify only one",
         );
       }
-      const end = own.opts().end;
-      const mode = modeOf(own);
+      const end = cmd.opts().end;
+      const mode = readMode(cmd);
       const { nodeName, leadsStill, plan } = await withClient(
         options,
         (client) => client.drain({ end, mode }),
@@ -48,10 +48,10 @@ export function drainCommand(): AnyCommand {
       if (options.json || !isDone) {
         return printPlan(plan, { ...options, more });
       }
-      printNames(`${nodeName} is ${end ? "back in service" : "drained"}`);
-      for (const remark of plan.remarks) printRemark(remark);
+      printEscaped(`${nodeName} is ${end ? "back in service" : "drained"}`);
+      for (const remark of plan.remarks) printNotice(remark);
       if (leadsStill) {
-        printRemark(
+        printNotice(
           "no other node can lead now: stopping this one interrupts writes",
         );
       }

@@ -2,35 +2,35 @@
 import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { FeatureLevel, ProglogClient } from "../../../net/client/mod.ts";
-import { lookAtCluster } from "../monitor/cluster_snapshot.ts";
+import { takeClusterSnapshot } from "../monitor/cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   featureLevelJson,
   formatFeatureLevel,
 } from "../../shared/feature_level_text.ts";
 import {
-  accepted,
   addClientOptions,
   type ClientOptions,
-  clientOptionsOf,
-  verb,
+  defineCommand,
+  readClientOptions,
+  unwrapParsed,
 } from "../../options/options.ts";
 import {
+  printEscaped,
   printJson,
   printLine,
-  printNames,
-  printRemark,
+  printNotice,
 } from "../../terminal/output.ts";
-import { table } from "../../text/table.ts";
+import { formatTable } from "../../text/table.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
 /** Creates the `proglog feature-level` command. */
 export function featureLevelCommand(): AnyCommand {
-  const show = verb("show", {
+  const show = defineCommand("show", {
     summary: "show the level, the pin, and the level that each node supports",
     examples: ["proglog feature-level show --json"],
   });
-  const pin = verb("pin", {
+  const pin = defineCommand("pin", {
     summary: "reject features above a level, so that rollback stays possible",
     examples: ["proglog feature-level pin", "proglog feature-level pin 2"],
   }).argument(
@@ -38,22 +38,22 @@ export function featureLevelCommand(): AnyCommand {
     "level to pin (default: the current level)",
     parseLevel,
   );
-  const unpin = verb("unpin", {
+  const unpin = defineCommand("unpin", {
     summary: "allow the level to rise when a new feature is used",
     examples: ["proglog feature-level unpin"],
   });
-  addClientOptions(show).action((_, own) => showLevel(clientOptionsOf(own)));
+  addClientOptions(show).action((_, cmd) => showLevel(readClientOptions(cmd)));
   addClientOptions(pin).action((
     level: number | undefined,
     _,
-    own,
+    cmd,
   ) =>
-    changePin(clientOptionsOf(own), (client) => client.pinFeatureLevel(level))
+    changePin(readClientOptions(cmd), (client) => client.pinFeatureLevel(level))
   );
-  addClientOptions(unpin).action((_, own) =>
-    changePin(clientOptionsOf(own), (client) => client.unpinFeatureLevel())
+  addClientOptions(unpin).action((_, cmd) =>
+    changePin(readClientOptions(cmd), (client) => client.unpinFeatureLevel())
   );
-  return verb("feature-level", {
+  return defineCommand("feature-level", {
     summary:
       "show or pin the feature level; it limits how far you can roll back",
     examples: [
@@ -65,7 +65,7 @@ export function featureLevelCommand(): AnyCommand {
 }
 
 async function showLevel(options: ClientOptions): Promise<void> {
-  const { featureLevel, nodes } = await lookAtCluster(options);
+  const { featureLevel, nodes } = await takeClusterSnapshot(options);
   if (featureLevel === undefined) {
     throw new ProglogError(
       "not_found",
@@ -86,8 +86,8 @@ async function showLevel(options: ClientOptions): Promise<void> {
   const cells = rows.map((row) =>
     Object.values(row).map((value) => `${value ?? "?"}`)
   );
-  for (const line of table([["NODE", "VERSION", "SUPPORTS"], ...cells])) {
-    printNames(line);
+  for (const line of formatTable([["NODE", "VERSION", "SUPPORTS"], ...cells])) {
+    printEscaped(line);
   }
 }
 
@@ -112,7 +112,7 @@ async function warnIfUnenforced(client: ProglogClient): Promise<void> {
     .filter(({ tags }) => tags["version"] === "0.2.0")
     .map(({ name }) => name).sort();
   if (names.length === 0) return;
-  printRemark(
+  printNotice(
     `version 0.2.0 ignores the pin while it leads: upgrade ${names.join(", ")}`,
   );
 }
@@ -129,5 +129,5 @@ function explainOldLeader(cause: unknown): never {
 }
 
 function parseLevel(text: string): number {
-  return accepted(parseWholeNumber(text, { min: 1, max: 999 }));
+  return unwrapParsed(parseWholeNumber(text, { min: 1, max: 999 }));
 }

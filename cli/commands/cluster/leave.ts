@@ -7,39 +7,39 @@ import { ProglogError } from "../../../core/errors.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
-  verb,
+  defineCommand,
+  readClientOptions,
 } from "../../options/options.ts";
 import { printLine } from "../../terminal/output.ts";
 import {
   addPlanOptions,
-  askFirst,
-  modeOf,
+  confirmPlan,
   printPlan,
+  readMode,
 } from "../../shared/plan.ts";
 
 /** Creates the `proglog leave` command. */
 export function leaveCommand(): AnyCommand {
-  const command = verb("leave", {
+  const command = defineCommand("leave", {
     summary: "remove the agent at --addr from the cluster and stop it",
     examples: ["proglog leave --dry-run", "proglog leave --addr 10.0.0.7:8400"],
   });
   return addPlanOptions(addClientOptions(command)).action(
-    async (_, own) => {
-      const options = clientOptionsOf(own);
+    async (_, cmd) => {
+      const options = readClientOptions(cmd);
       if (options.addrs.length > 1) {
         throw new ProglogError(
           "invalid_argument",
           "Cannot leave: --addr lists several agents; specify the agent to remove",
         );
       }
-      await askFirst(own, async (client) => {
+      await confirmPlan(cmd, async (client) => {
         const { nodeId } = await client.status();
         return await client.leave(nodeId, "dry_run");
       });
       const { plan, node } = await withClient(options, async (client) => {
         const { nodeId, nodeName } = await client.status();
-        const plan = await client.leave(nodeId, modeOf(own));
+        const plan = await client.leave(nodeId, readMode(cmd));
         return { plan, node: { id: nodeId, name: nodeName } };
       });
       if (options.json || !plan.done) {

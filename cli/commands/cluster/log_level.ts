@@ -4,14 +4,14 @@ import { LOG_LEVELS } from "../../../net/telemetry/logger.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
-  verb,
+  defineCommand,
+  readClientOptions,
 } from "../../options/options.ts";
 import { printJson, printLine } from "../../terminal/output.ts";
 
 /** Creates the `proglog log-level` command. */
 export function logLevelCommand(): AnyCommand {
-  const command = verb("log-level", {
+  const command = defineCommand("log-level", {
     summary: "show or change the log level of the agent at --addr",
     examples: ["proglog log-level", "proglog log-level debug"],
   });
@@ -23,11 +23,11 @@ export function logLevelCommand(): AnyCommand {
       )
         .choices(LOG_LEVELS),
     )
-    .action(async (asked: string | undefined, _, own) => {
-      const options = clientOptionsOf(own);
+    .action(async (requested: string | undefined, _, cmd) => {
+      const options = readClientOptions(cmd);
       const { level } = await withClient(
         options,
-        (client) => client.setLogLevel(asked ?? ""),
+        (client) => client.setLogLevel(requested ?? ""),
       );
       if (options.json) printJson({ level });
       else printLine(level);

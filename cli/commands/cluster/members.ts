@@ -10,22 +10,22 @@ import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
   type ClientOptions,
-  clientOptionsOf,
-  verb,
+  defineCommand,
+  readClientOptions,
 } from "../../options/options.ts";
-import { jsonText, writeOut } from "../../terminal/output.ts";
-import { table } from "../../text/table.ts";
-import { duration } from "../../text/units.ts";
+import { toSafeJson, writeOut } from "../../terminal/output.ts";
+import { formatTable } from "../../text/table.ts";
+import { formatDuration } from "../../text/units.ts";
 
 /** Creates the `proglog members` command. */
 export function membersCommand(): AnyCommand {
-  const command = verb("members", {
+  const command = defineCommand("members", {
     summary: "list all nodes known to gossip, including stopped ones",
     examples: ["proglog members", "proglog members --watch"],
   });
   return addClientOptions(command)
     .option("--watch", "show every change until Ctrl-C", false)
-    .action((_, own) => showMembers(clientOptionsOf(own), own.opts()));
+    .action((_, cmd) => showMembers(readClientOptions(cmd), cmd.opts()));
 }
 
 const WATCH_INTERVAL_MS = 500;
@@ -35,7 +35,7 @@ async function showMembers(
   { watch }: { readonly watch: boolean },
 ): Promise<void> {
   await withClient(options, async (client) => {
-    let shown = "";
+    let previousState = "";
     do {
       const members = await client.members();
       const state = JSON.stringify(
@@ -46,14 +46,14 @@ async function showMembers(
           tags,
         ]),
       );
-      if (state !== shown) {
+      if (state !== previousState) {
         const lines = options.json
-          ? [jsonText(membersJson(members))]
+          ? [toSafeJson(membersJson(members))]
           : membersTable(members).map(escapeInvisible);
         if (watch && !options.json) lines.push("");
         writeOut(lines.map((line) => `${line}\n`).join(""));
       }
-      shown = state;
+      previousState = state;
       if (watch) await pause(WATCH_INTERVAL_MS);
     } while (watch);
   });
@@ -78,11 +78,11 @@ function membersTable(members: Members): string[] {
     address,
     // A plain Serf agent has no RPC address.
     tags["rpc_addr"] ?? "-",
-    `${status} for ${duration(Number(sinceMs))}`,
+    `${status} for ${formatDuration(Number(sinceMs))}`,
   ]);
-  return table([["NODE", "GOSSIP", "RPC", "STATE"], ...rows], {
+  return formatTable([["NODE", "GOSSIP", "RPC", "STATE"], ...rows], {
     width: outputWidth(),
-    spare: ["GOSSIP", "RPC"],
+    optional: ["GOSSIP", "RPC"],
   });
 }
 

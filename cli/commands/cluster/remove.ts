@@ -6,30 +6,30 @@ import type { AnyCommand } from "../../options/commander.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
-  verb,
+  defineCommand,
+  readClientOptions,
 } from "../../options/options.ts";
 import {
   addPlanOptions,
-  askFirst,
-  modeOf,
+  confirmPlan,
   printPlan,
+  readMode,
 } from "../../shared/plan.ts";
 
 /** Creates the `proglog remove` command. */
 export function removeCommand(): AnyCommand {
-  const command = verb("remove", {
+  const command = defineCommand("remove", {
     summary: "remove a dead node from the cluster",
     examples: ["proglog remove node-3 --dry-run", "proglog remove node-3"],
   }).argument("<node>", "name or ID of the node");
   return addPlanOptions(addClientOptions(command))
     .option("--force", "remove the node even if it is alive", false)
-    .action(async (node: string, _, own) => {
-      const options = clientOptionsOf(own);
-      const mode = modeOf(own);
-      const living = own.opts().force ? "removed" : "refused";
-      await askFirst(
-        own,
+    .action(async (node: string, _, cmd) => {
+      const options = readClientOptions(cmd);
+      const mode = readMode(cmd);
+      const living = cmd.opts().force ? "removed" : "refused";
+      await confirmPlan(
+        cmd,
         (client) => client.removeNode({ node, mode: "dry_run", living }),
       );
       const plan = await withClient(

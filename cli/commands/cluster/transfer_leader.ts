@@ -3,14 +3,14 @@ import type { AnyCommand } from "../../options/commander.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
-  verb,
+  defineCommand,
+  readClientOptions,
 } from "../../options/options.ts";
 import { printJson, printLine } from "../../terminal/output.ts";
 
 /** Creates the `proglog transfer-leader` command. */
 export function transferLeaderCommand(): AnyCommand {
-  const command = verb("transfer-leader", {
+  const command = defineCommand("transfer-leader", {
     summary: "move leadership to another node",
     examples: [
       "proglog transfer-leader",
@@ -23,9 +23,9 @@ export function transferLeaderCommand(): AnyCommand {
       "name or ID of the new leader (default: the most up-to-date voter)",
     )
     .option("--log <name>", "log whose leadership to transfer", "default")
-    .action(async (_, own) => {
-      const options = clientOptionsOf(own);
-      const { to, log } = own.opts();
+    .action(async (_, cmd) => {
+      const options = readClientOptions(cmd);
+      const { to, log } = cmd.opts();
       const leader = await withClient(
         options,
         (client) =>

@@ -11,14 +11,14 @@ import type { ConsumeBatch, EncodedRecords } from "../../../net/client/mod.ts";
 import { shiftStreamEnd } from "./stream_metadata.ts";
 
 /** The position of a copy, as stored in a record header. */
-export interface CopyMark {
+export interface CopyCheckpoint {
   /** The unique ID of the source log. */
   readonly source: string;
   /** The first source offset that is not yet copied. */
   readonly nextOffset: number;
 }
 
-const MARK_HEADER = "proglog-copied";
+const CHECKPOINT_HEADER = "proglog-copied";
 const NO_BYTES = new Uint8Array(0);
 
 /** The records to append to a target. */
@@ -31,9 +31,9 @@ export interface CopiedRecords extends EncodedRecords {
  * Encodes batches for an append at `targetOffset`. A record without a timestamp gets
  * its append time in the source.
  */
-export function copiedRecords(
+export function encodeCopiedRecords(
   batches: readonly ConsumeBatch[],
-  mark: CopyMark,
+  checkpoint: CopyCheckpoint,
   targetOffset: number,
 ): CopiedRecords {
   const writer = new ByteWriter();
@@ -43,16 +43,22 @@ export function copiedRecords(
   let streamEnd: number | undefined;
   const onStreamEnd = (end: number): void => void (streamEnd = end);
   for (const batch of batches) {
-    const time = fieldsOf({ timestampMs: batch.appendTimeMs });
+    const time = encodeFields({ timestampMs: batch.appendTimeMs });
     const cursor = new RecordCursor(batch.records);
     while (cursor.next()) {
       count += 1;
       const isLast = batch === last && cursor.end === batch.records.length;
-      const more = [
+      const extraFields = [
         cursor.timestampMs === 0 ? time : NO_BYTES,
-        isLast ? fieldsOf({ headers: [headerOf(mark)] }) : NO_BYTES,
+        isLast
+          ? encodeFields({ headers: [checkpointHeader(checkpoint)] })
+          : NO_BYTES,
       ];
-      writeRecord(writer, translateHeaders(cursor, shift, onStreamEnd), more);
+      writeRecord(
+        writer,
+        translateHeaders(cursor, shift, onStreamEnd),
+        extraFields,
+      );
     }
   }
   return { records: writer.finish(), count, streamEnd };
@@ -69,7 +75,9 @@ function translateHeaders(
 ): RecordCursor {
   if (cursor.headerCount === 0) return cursor;
   const record = decodeRecord(cursor.bytes, cursor.start);
-  const headers = record.headers.filter(({ name }) => name !== MARK_HEADER)
+  const headers = record.headers.filter(({ name }) =>
+    name !== CHECKPOINT_HEADER
+  )
     .map((header) => {
       const shifted = shiftStreamEnd(header, shift);
       if (shifted !== undefined) onStreamEnd(shifted.end);
@@ -86,7 +94,7 @@ function translateHeaders(
  * fallback for records that would otherwise exceed the size limit. If the copy
  * is killed before it saves its position, these records are appended twice.
  */
-export function unchangedRecords(
+export function concatUnchanged(
   batches: readonly ConsumeBatch[],
 ): EncodedRecords {
   return {
@@ -102,17 +110,17 @@ export function unchangedRecords(
 function writeRecord(
   writer: ByteWriter,
   { bytes, start, bodyStart, end }: RecordCursor,
-  more: readonly Uint8Array[],
+  extraFields: readonly Uint8Array[],
 ): void {
-  const moreBytes = more.reduce((sum, { length }) => sum + length, 0);
+  const extraBytes = extraFields.reduce((sum, { length }) => sum + length, 0);
   writer.raw(bytes.subarray(start, start + 1));
-  writer.varint(end - bodyStart + moreBytes);
+  writer.varint(end - bodyStart + extraBytes);
   writer.raw(bytes.subarray(bodyStart, end));
-  for (const fields of more) writer.raw(fields);
+  for (const fields of extraFields) writer.raw(fields);
 }
 
 /** Encodes record fields without the enclosing tag and length. */
-function fieldsOf(fields: Omit<NewRecord, "value">): Uint8Array {
+function encodeFields(fields: Omit<NewRecord, "value">): Uint8Array {
   const cursor = new RecordCursor(
     encodeRecords([{ ...fields, value: NO_BYTES }]),
   );
@@ -120,16 +128,16 @@ function fieldsOf(fields: Omit<NewRecord, "value">): Uint8Array {
   return cursor.bytes.subarray(cursor.bodyStart, cursor.end);
 }
 
-function headerOf({ source, nextOffset }: CopyMark) {
+function checkpointHeader({ source, nextOffset }: CopyCheckpoint) {
   const value = new TextEncoder().encode(`${source} ${nextOffset}`);
-  return { name: MARK_HEADER, value };
+  return { name: CHECKPOINT_HEADER, value };
 }
 
 /**
  * Returns the source offset in the last checkpoint of `source`, or undefined if
  * the records contain none.
  */
-export function markIn(
+export function findCheckpoint(
   records: Uint8Array,
   source: string,
 ): number | undefined {
@@ -138,9 +146,11 @@ export function markIn(
   while (cursor.next()) {
     if (cursor.headerCount === 0) continue;
     for (const { name, value } of cursor.headers()) {
-      if (name !== MARK_HEADER) continue;
-      const [of, nextOffset] = new TextDecoder().decode(value).split(" ");
-      if (of === source) found = Number(nextOffset);
+      if (name !== CHECKPOINT_HEADER) continue;
+      const [headerSource, nextOffset] = new TextDecoder().decode(value).split(
+        " ",
+      );
+      if (headerSource === source) found = Number(nextOffset);
     }
   }
   return found;

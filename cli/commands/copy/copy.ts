@@ -20,36 +20,36 @@ import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { environment, onSignal } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
-import { parseFrom } from "../records/consume.ts";
+import { parseStartPosition } from "../records/consume.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
 import {
   applySettings,
-  configFileOf,
-  optionNamesOf,
+  collectOptionNames,
+  loadConfigFile,
 } from "../../options/settings.ts";
 import { parseHostPort } from "../../text/units.ts";
 import {
   addClientOptions,
   type ClientCommand,
   type ClientOptions,
-  clientOptionsOf,
-  reconnectTimeoutMsOf,
-  rootOf,
+  defineCommand,
+  readClientOptions,
+  readReconnectTimeoutMs,
+  rootCommand,
   valueOption,
-  verb,
 } from "../../options/options.ts";
-import { printJson, printNames, printRemark } from "../../terminal/output.ts";
+import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
 
 /** Creates the `proglog copy` command. */
 export function copyCommand(): AnyCommand {
-  return declareCopy().action((_, own) => copy(own));
+  return declareCopy().action((_, cmd) => copy(cmd));
 }
 
 type CopyCommand = CommandWith<OptionsOf<typeof declareCopy>>;
 
 function declareCopy() {
-  const command = verb("copy", {
+  const command = defineCommand("copy", {
     summary: "copy logs within or between clusters; resumes where it stopped",
     examples: [
       "proglog copy --from orders --to orders-2026",
@@ -71,7 +71,7 @@ function declareCopy() {
       valueOption(
         "-o, --offset <position>",
         "where a new copy starts, as in `proglog consume`",
-        parseFrom,
+        parseStartPosition,
       ).default({ start: "earliest", offset: 0 }, "earliest"),
     )
     .option("-f, --follow", "keep copying new records until Ctrl-C", false);
@@ -79,17 +79,17 @@ function declareCopy() {
 
 async function copy(command: CopyCommand): Promise<void> {
   const { from, to } = command.opts();
-  const named = [from, to].map((text) => namedEndOf(command, text));
+  const named = [from, to].map((text) => parseRemoteLog(command, text));
   if (named.includes(undefined)) await useLocalAgent(command, environment);
   const [source, target] = [
-    named[0] ?? { options: clientOptionsOf(command), log: from },
-    named[1] ?? { options: clientOptionsOf(command), log: to },
+    named[0] ?? { options: readClientOptions(command), log: from },
+    named[1] ?? { options: readClientOptions(command), log: to },
   ];
   const starCounts = [source, target].map(({ log }) =>
     log.split("*").length - 1
   );
-  const isOfMany = Math.max(...starCounts) > 0;
-  if (isOfMany && starCounts.some((count) => count !== 1)) {
+  const isPattern = Math.max(...starCounts) > 0;
+  if (isPattern && starCounts.some((count) => count !== 1)) {
     command.error(
       "to copy several logs, --from and --to must each contain exactly one *",
     );
@@ -112,7 +112,7 @@ async function copy(command: CopyCommand): Promise<void> {
         }),
     );
     if (command.opts().json) printJson(report.json);
-    else printNames(report.text);
+    else printEscaped(report.text);
   } finally {
     unlisten();
   }
@@ -123,11 +123,11 @@ interface Report {
   readonly text: string;
 }
 
-type Connected = End & { readonly client: ProglogClient };
+type ConnectedSide = ClusterLog & { readonly client: ProglogClient };
 
-interface Ends {
-  readonly source: Connected;
-  readonly target: Connected;
+interface CopySides {
+  readonly source: ConnectedSide;
+  readonly target: ConnectedSide;
   readonly signal: AbortSignal;
 }
 
@@ -137,36 +137,39 @@ type CommonOptions = Omit<CopyOptions, "source" | "target" | "onBegin">;
 /** The minimum time between two messages about an outage. */
 const RETRY_MESSAGE_INTERVAL_MS = 60_000;
 
-async function copyBetween(command: CopyCommand, ends: Ends): Promise<Report> {
-  const { source, target, signal } = ends;
+async function copyBetween(
+  command: CopyCommand,
+  sides: CopySides,
+): Promise<Report> {
+  const { source, target, signal } = sides;
   const { from, to, follow } = command.opts();
   // This also makes a wrong address an error, which a mirror would retry forever.
   await source.client.servers();
   await target.client.servers();
-  refuseItself(source, target);
+  rejectSelfCopy(source, target);
   const clock = createClock();
   let progress = new Progress("records");
   let copied = 0;
   let quietUntilMs = 0;
   const common: CommonOptions = {
-    start: startOf(command),
+    start: readStart(command),
     follow,
-    failsOnOutage: reconnectTimeoutMsOf(command) !== Infinity,
+    failsOnOutage: readReconnectTimeoutMs(command) !== Infinity,
     signal,
     clock,
     scheduler: createScheduler(),
-    onWarning: printRemark,
+    onWarning: printNotice,
     onRetry: ({ message }) => {
       if (clock.monotonicMs() < quietUntilMs) return;
       quietUntilMs = clock.monotonicMs() + RETRY_MESSAGE_INTERVAL_MS;
-      printRemark(`${message}. Retrying until the cluster is available`);
+      printNotice(`${message}. Retrying until the cluster is available`);
     },
     onCopied: (records, bytes) => {
       copied += records;
       progress.add(records, bytes);
     },
   };
-  const where = `; the target is ${target.log} at ${
+  const targetNote = `; the target is ${target.log} at ${
     target.options.addrs.join(", ")
   }`;
   try {
@@ -179,7 +182,7 @@ async function copyBetween(command: CopyCommand, ends: Ends): Promise<Report> {
       const text = copied > 0
         ? `Copied ${progress.summary} of ${logs.length} logs`
         : `Nothing new: ${to} has all of ${from}, ${logs.length} logs`;
-      return { json: { copied, logs }, text: text + where };
+      return { json: { copied, logs }, text: text + targetNote };
     }
     const next = await copyLog({
       ...common,
@@ -187,7 +190,7 @@ async function copyBetween(command: CopyCommand, ends: Ends): Promise<Report> {
       target,
       onBegin: ({ next, end }) => {
         if (next > 0 && next < end) {
-          printRemark(`copying ${from} to ${to} from offset ${next}`);
+          printNotice(`copying ${from} to ${to} from offset ${next}`);
         }
         progress.stop();
         progress = new Progress("records", follow ? undefined : end - next);
@@ -196,21 +199,21 @@ async function copyBetween(command: CopyCommand, ends: Ends): Promise<Report> {
     const text = copied > 0
       ? `Copied ${progress.summary}, up to offset ${next - 1}`
       : `Nothing new: ${to} has all of ${from}`;
-    return { json: { copied, next_offset: next }, text: text + where };
+    return { json: { copied, next_offset: next }, text: text + targetNote };
   } finally {
     progress.stop();
   }
 }
 
 /** Returns the value of --offset, or undefined if it is not set. */
-function startOf(command: CopyCommand): CopyOptions["start"] {
+function readStart(command: CopyCommand): CopyOptions["start"] {
   const source = optionSource(command, "offset");
   if (source === "default") return undefined;
   if (source !== "cli") {
     const origin = source === "env"
       ? "PROGLOG_OFFSET"
       : "the config key offset";
-    printRemark(`${origin} sets where a new copy begins`);
+    printNotice(`${origin} sets where a new copy begins`);
   }
   return command.opts().offset;
 }
@@ -218,16 +221,16 @@ function startOf(command: CopyCommand): CopyOptions["start"] {
 /** Warns if a local log name looks like a misspelled CONTEXT/LOG. */
 function warnOfSimilarContext(command: CopyCommand, log: string): void {
   const [first = "", ...rest] = log.split("/");
-  const contexts = configFileOf(command, environment)?.contexts.keys() ?? [];
+  const contexts = loadConfigFile(command, environment)?.contexts.keys() ?? [];
   const similar = rest.length > 0 ? nearest(first, contexts) : undefined;
   if (similar === undefined) return;
   const addrs = command.opts().addr.map(formatEndpoint).join(", ");
-  printRemark(
+  printNotice(
     `"${first}" is not a context (did you mean "${similar}"?), so ${log} is a log at ${addrs}`,
   );
 }
 
-function refuseItself(from: Connected, to: Connected): void {
+function rejectSelfCopy(from: ConnectedSide, to: ConnectedSide): void {
   if (from.log !== to.log) return;
   if (from.client.clusterId !== to.client.clusterId) return;
   throw new ProglogError(
@@ -237,7 +240,7 @@ function refuseItself(from: Connected, to: Connected): void {
 }
 
 /** One side of a copy: a log, and the options for connecting to its cluster. */
-interface End {
+interface ClusterLog {
   readonly options: ClientOptions;
   readonly log: string;
 }
@@ -250,33 +253,36 @@ interface End {
  * Log names may also contain "/", so the first segment counts as a context only
  * if the config file defines it.
  */
-export function namedEndOf(
+export function parseRemoteLog(
   command: ClientCommand,
   text: string,
-): End | undefined {
-  const place = text.replace(/^https?:\/\//, "");
-  const at = place.indexOf("/");
-  const [first, rest] = [place.slice(0, Math.max(at, 0)), place.slice(at + 1)];
+): ClusterLog | undefined {
+  const location = text.replace(/^https?:\/\//, "");
+  const slash = location.indexOf("/");
+  const [first, rest] = [
+    location.slice(0, Math.max(slash, 0)),
+    location.slice(slash + 1),
+  ];
   if (first.includes(":")) {
     const addr = parseHostPort(first);
     if (!addr.ok) command.error(addr.message);
     const addrs = [formatEndpoint(addr.value)];
-    const { clusterId, ...options } = clientOptionsOf(command);
+    const { clusterId, ...options } = readClientOptions(command);
     // A cluster ID from the environment or the config file belongs to the
     // default cluster, not to this address.
-    const isMeant = optionSource(command, "clusterId") === "cli";
+    const isSetByFlag = optionSource(command, "clusterId") === "cli";
     return {
       options: {
         ...options,
         addrs,
-        clusterId: isMeant ? clusterId : undefined,
+        clusterId: isSetByFlag ? clusterId : undefined,
       },
       log: rest,
     };
   }
-  const contexts = configFileOf(command, environment)?.contexts;
+  const contexts = loadConfigFile(command, environment)?.contexts;
   return contexts?.has(first)
-    ? { options: inContext(command, first), log: rest }
+    ? { options: readContextOptions(command, first), log: rest }
     : undefined;
 }
 
@@ -284,7 +290,10 @@ export function namedEndOf(
  * Returns the client options of a context. Connection flags and environment
  * variables are ignored, because they describe the default cluster.
  */
-function inContext(command: ClientCommand, context: string): ClientOptions {
+function readContextOptions(
+  command: ClientCommand,
+  context: string,
+): ClientOptions {
   const end = addClientOptions(new Command(command.name()));
   const { configFile, timeout } = command.opts();
   setOption(end, "context", { value: context, source: "cli" });
@@ -297,7 +306,7 @@ function inContext(command: ClientCommand, context: string): ClientOptions {
       name.endsWith("CONFIG_DIR") || name === "HOME"
         ? environment(name)
         : undefined,
-    knownKeys: optionNamesOf(rootOf(command)),
+    knownKeys: collectOptionNames(rootCommand(command)),
   });
-  return clientOptionsOf(end);
+  return readClientOptions(end);
 }

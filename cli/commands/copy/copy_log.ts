@@ -9,18 +9,18 @@ import type {
   CursorPosition,
   LogInfo,
 } from "../../../net/client/mod.ts";
-import { type CopyEnd, describeSameLog } from "./copy_end.ts";
+import { type CopySide, describeSameLog } from "./copy_side.ts";
 import type { CopyTarget } from "./copy_target.ts";
 import { openTarget } from "./open_target.ts";
 import { isTransient, type OutageOptions, retryOutages } from "./outages.ts";
 
 /** The arguments of {@link copyLog}. */
 export interface CopyOptions extends OutageOptions {
-  readonly source: CopyEnd & {
+  readonly source: CopySide & {
     /** Returns the ID of the source cluster, once it has responded. */
     readonly clusterId: () => string | undefined;
   };
-  readonly target: CopyEnd;
+  readonly target: CopySide;
   /** Where a new copy begins; by default at the oldest record. */
   readonly start?: CursorPosition | undefined;
   /** Whether to wait for new records, and for clusters that are unavailable. */
@@ -29,14 +29,14 @@ export interface CopyOptions extends OutageOptions {
   /** Returns how often an idle mirror checks that both logs exist; default 5 s. */
   readonly idleCheckMs?: () => number;
   /** Called once, when the position is known. */
-  readonly onBegin: (place: CopyPlace) => void;
+  readonly onBegin: (range: CopyRange) => void;
   readonly onCopied: (count: number, bytes: number) => void;
   /** Receives events that the user should know about, such as lost records. */
   readonly onWarning?: (message: string) => void;
 }
 
 /** The range that a copy begins with, in offsets of the source. */
-export interface CopyPlace {
+export interface CopyRange {
   readonly next: number;
   /** The end of the source when the copy began. */
   readonly end: number;
@@ -47,9 +47,9 @@ export interface CopyPlace {
 /** The approximate size of one append. */
 const APPEND_BYTES = 512 * 1024;
 /** How long a batch waits for more batches to share its append. */
-const GATHER_MS = 2;
+const LINGER_MS = 2;
 /** How often a busy copy stores its position in the label. */
-const NOTE_INTERVAL_MS = 60_000;
+const SAVE_INTERVAL_MS = 60_000;
 /** The default of `CopyOptions.idleCheckMs`. */
 export const IDLE_CHECK_MS = 5_000;
 
@@ -62,7 +62,9 @@ export async function copyLog(options: CopyOptions): Promise<number> {
   try {
     await retryOutages(options, () => copy.run());
   } catch (error) {
-    throw isProglogError(error, "wrong_cluster") ? replaced(error) : error;
+    throw isProglogError(error, "wrong_cluster")
+      ? clusterReplacedError(error)
+      : error;
   }
   return copy.next;
 }
@@ -90,7 +92,7 @@ class LogCopy {
     do await this.#checkRange(target); while (
       await this.#transfer(target) === "moved"
     );
-    await target.note();
+    await target.savePosition();
   }
 
   async #open(): Promise<CopyTarget> {
@@ -118,7 +120,9 @@ class LogCopy {
   async #checkRange(target: CopyTarget): Promise<void> {
     const { source: { log }, onBegin, onWarning } = this.#options;
     const { lowestOffset, nextOffset } = await this.#describeSource();
-    if (target.next > nextOffset) throw shorter(log, target.next, nextOffset);
+    if (target.next > nextOffset) {
+      throw sourceTooShortError(log, target.next, nextOffset);
+    }
     const lostCount = Math.max(lowestOffset - target.next, 0);
     if (lostCount > 0) {
       const records = lostCount === 1 ? "1 record" : `${lostCount} records`;
@@ -156,31 +160,31 @@ class LogCopy {
   async #appendAll(target: CopyTarget): Promise<"end" | "moved"> {
     const options = this.#options;
     const { source: { client, log }, follow, clock } = options;
-    const leaving = new AbortController();
+    const reading = new AbortController();
     const batches = client.consume({
       log,
       offset: target.next,
       follow,
-      signal: AbortSignal.any([options.signal, leaving.signal]),
+      signal: AbortSignal.any([options.signal, reading.signal]),
       consistency: "linearizable",
       appendTimes: "all",
     });
-    let notedMs = clock.monotonicMs();
+    let savedMs = clock.monotonicMs();
     try {
-      for await (const group of gathered(batches, options)) {
+      for await (const group of groupBatches(batches, options)) {
         // Checking after the read proves that the records are from the same log.
         await this.#checkLogs(target);
         if (group.length > 0) {
           if (await target.append(group) === "moved") return "moved";
-          options.onCopied(countOf(group), bytesOf(group));
-          if (clock.monotonicMs() - notedMs < NOTE_INTERVAL_MS) continue;
+          options.onCopied(countRecords(group), countBytes(group));
+          if (clock.monotonicMs() - savedMs < SAVE_INTERVAL_MS) continue;
         }
-        notedMs = clock.monotonicMs();
-        await target.note();
+        savedMs = clock.monotonicMs();
+        await target.savePosition();
       }
       return "end";
     } finally {
-      leaving.abort();
+      reading.abort();
     }
   }
 
@@ -194,7 +198,7 @@ class LogCopy {
 }
 
 /** Groups batches that arrive close together. Yields an empty group while idle. */
-async function* gathered(
+async function* groupBatches(
   batches: AsyncGenerator<ConsumeBatch>,
   { scheduler, idleCheckMs }: Pick<CopyOptions, "scheduler" | "idleCheckMs">,
 ): AsyncGenerator<ConsumeBatch[], void, undefined> {
@@ -223,7 +227,7 @@ async function* gathered(
   for (let next = read();;) {
     const group: ConsumeBatch[] = [];
     let timeoutMs = idleCheckMs?.() ?? IDLE_CHECK_MS;
-    for (let bytes = 0; bytes < APPEND_BYTES; timeoutMs = GATHER_MS) {
+    for (let bytes = 0; bytes < APPEND_BYTES; timeoutMs = LINGER_MS) {
       if (!await waitUntilReady(timeoutMs)) break;
       const { done, value } = await next;
       if (done && group.length === 0) return;
@@ -236,15 +240,19 @@ async function* gathered(
   }
 }
 
-function countOf(group: readonly ConsumeBatch[]): number {
+function countRecords(group: readonly ConsumeBatch[]): number {
   return group.reduce((sum, { count }) => sum + count, 0);
 }
 
-function bytesOf(group: readonly ConsumeBatch[]): number {
+function countBytes(group: readonly ConsumeBatch[]): number {
   return group.reduce((sum, { records }) => sum + records.length, 0);
 }
 
-function shorter(log: string, next: number, end: number): ProglogError {
+function sourceTooShortError(
+  log: string,
+  next: number,
+  end: number,
+): ProglogError {
   return new ProglogError(
     "conflict",
     `Cannot continue the copy of ${log} at offset ${next}: the log ends at ${end}`,
@@ -253,7 +261,7 @@ function shorter(log: string, next: number, end: number): ProglogError {
 }
 
 /** Explains a `wrong_cluster` error that ends a running copy. */
-export function replaced(cause: ProglogError): ProglogError {
+export function clusterReplacedError(cause: ProglogError): ProglogError {
   return new ProglogError("wrong_cluster", cause.message, {
     details: { ...cause.details, kind: "copy_cluster" },
     cause,

@@ -5,23 +5,23 @@
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import {
+  clusterReplacedError,
   copyLog,
   type CopyOptions,
   IDLE_CHECK_MS,
-  replaced,
 } from "./copy_log.ts";
 import { retryOutages, sleep } from "./outages.ts";
 
 /** The arguments of {@link copyMatching}. */
 export interface CopyMatchingOptions
   extends Omit<CopyOptions, "source" | "target" | "onBegin"> {
-  readonly source: PatternEnd;
-  readonly target: PatternEnd;
+  readonly source: PatternSide;
+  readonly target: PatternSide;
   /** How often a mirror lists the logs of the source; default 5 s. */
   readonly listIntervalMs?: number;
 }
 
-interface PatternEnd {
+interface PatternSide {
   readonly client: ProglogClient;
   /** A name with one "*", which stands for the same text at both ends. */
   readonly log: string;
@@ -61,7 +61,9 @@ export async function copyMatching(
     await copies.run();
   } catch (error) {
     copies.fail(
-      isProglogError(error, "wrong_cluster") ? replaced(error) : error,
+      isProglogError(error, "wrong_cluster")
+        ? clusterReplacedError(error)
+        : error,
     );
   }
   return await copies.results();
@@ -88,7 +90,7 @@ class Copies {
       const pairs = await retryOutages(options, () => listMatches(options));
       if (pairs === undefined) return;
       if (isFirst && pairs.length === 0) {
-        if (!follow) throw noMatch(source.log);
+        if (!follow) throw noMatchError(source.log);
         onWarning?.(`no log matches "${source.log}" yet; waiting for one`);
       }
       // All records of a log that appears later are new, so none is skipped.
@@ -167,7 +169,7 @@ async function listMatches(
     const to = target.log.replace(STAR, () => text);
     const isSameCluster = source.client.clusterId === target.client.clusterId;
     if (isSameCluster && matchStar(source.log, to) !== undefined) {
-      throw copiedAgain(source.log, to);
+      throw recursiveCopyError(source.log, to);
     }
     pairs.push({ from: name, to });
   }
@@ -184,7 +186,7 @@ function matchStar(pattern: string, name: string): string | undefined {
     : undefined;
 }
 
-function noMatch(pattern: string): ProglogError {
+function noMatchError(pattern: string): ProglogError {
   return new ProglogError(
     "not_found",
     `Cannot copy: no log matches "${pattern}"`,
@@ -192,7 +194,7 @@ function noMatch(pattern: string): ProglogError {
   );
 }
 
-function copiedAgain(pattern: string, to: string): ProglogError {
+function recursiveCopyError(pattern: string, to: string): ProglogError {
   return new ProglogError(
     "invalid_argument",
     `Cannot copy ${pattern} to ${to}: the target also matches the pattern and would be copied again`,

@@ -13,11 +13,15 @@ import {
   ProglogError,
 } from "../../../core/errors.ts";
 import type { ConsumeBatch, LogInfo } from "../../../net/client/mod.ts";
-import { copiedRecords, markIn, unchangedRecords } from "./copied_records.ts";
-import { type CopyEnd, describeSameLog } from "./copy_end.ts";
+import {
+  concatUnchanged,
+  encodeCopiedRecords,
+  findCheckpoint,
+} from "./copied_records.ts";
+import { type CopySide, describeSameLog } from "./copy_side.ts";
 import { CLOSED_LABEL } from "./stream_metadata.ts";
 
-export type { CopyClient, CopyEnd } from "./copy_end.ts";
+export type { CopyClient, CopySide } from "./copy_side.ts";
 
 /** The position of a copy, as stored in a label of the target. */
 export interface CopyPosition {
@@ -31,7 +35,7 @@ export interface CopyPosition {
   readonly createdMs: number | undefined;
 }
 
-type DescribedTarget = CopyEnd & { readonly info: LogInfo };
+type DescribedTarget = CopySide & { readonly info: LogInfo };
 
 /**
  * The factor by which each step of the backward search grows, starting from one
@@ -39,32 +43,37 @@ type DescribedTarget = CopyEnd & { readonly info: LogInfo };
  */
 const STEP_GROWTH = 16;
 /** Maximum number of consecutive appends with an unknown outcome. */
-const UNKNOWN_MAX = 3;
+const UNKNOWN_OUTCOMES_MAX = 3;
 /** The prefix of position labels. The permission to produce is enough to set them. */
-const LABEL = "copy.";
+const POSITION_LABEL_PREFIX = "copy.";
 
 /** Returns the name of the label with the position of a source. */
-export function placeLabelOf(source: string): string {
-  return `${LABEL}${source}`;
+export function positionLabel(source: string): string {
+  return `${POSITION_LABEL_PREFIX}${source}`;
 }
 
 /** Reports whether a label holds the position of a copy. */
-export function isPlaceLabel(label: string): boolean {
-  return label.startsWith(LABEL);
+export function isPositionLabel(label: string): boolean {
+  return label.startsWith(POSITION_LABEL_PREFIX);
 }
 
 /** Returns the positions of all copies into a log. */
-export function positionsIn({ labels }: LogInfo): CopyPosition[] {
-  return Object.entries(labels).filter(([label]) => isPlaceLabel(label))
+export function readPositions({ labels }: LogInfo): CopyPosition[] {
+  return Object.entries(labels).filter(([label]) => isPositionLabel(label))
     .map(([label, text]) => {
       const [next = 0, endOffset = 0, createdMs] = text.split(" ").map(Number);
-      return { source: label.slice(LABEL.length), next, endOffset, createdMs };
+      return {
+        source: label.slice(POSITION_LABEL_PREFIX.length),
+        next,
+        endOffset,
+        createdMs,
+      };
     });
 }
 
 /** Appends the records of one source to a log, each exactly once. */
 export class CopyTarget {
-  readonly #end: DescribedTarget;
+  readonly #target: DescribedTarget;
   readonly #source: string;
   readonly #createdMs: number | undefined;
   #endOffset: number;
@@ -74,8 +83,8 @@ export class CopyTarget {
   /** The end offset of the stream in the target, once its last record is copied. */
   #streamEnd: number | undefined;
 
-  private constructor(end: DescribedTarget, position: CopyPosition) {
-    this.#end = end;
+  private constructor(side: DescribedTarget, position: CopyPosition) {
+    this.#target = side;
     this.#source = position.source;
     this.#createdMs = position.createdMs;
     this.#endOffset = position.endOffset;
@@ -84,21 +93,21 @@ export class CopyTarget {
 
   /** Starts a new copy at the end of the target, and stores its position. */
   static async start(
-    end: DescribedTarget,
+    side: DescribedTarget,
     position: Omit<CopyPosition, "endOffset">,
   ): Promise<CopyTarget> {
-    const endOffset = end.info.nextOffset;
-    const target = new CopyTarget(end, { ...position, endOffset });
-    await target.note();
+    const endOffset = side.info.nextOffset;
+    const target = new CopyTarget(side, { ...position, endOffset });
+    await target.savePosition();
     return target;
   }
 
   /** Resumes a copy from a stored position and the records appended since. */
   static async resume(
-    end: DescribedTarget,
+    side: DescribedTarget,
     position: CopyPosition,
   ): Promise<CopyTarget> {
-    const target = new CopyTarget(end, position);
+    const target = new CopyTarget(side, position);
     await target.refresh();
     return target;
   }
@@ -115,8 +124,8 @@ export class CopyTarget {
 
   /** Describes the target. Throws `not_found` if it was deleted or renamed. */
   describe(): Promise<LogInfo> {
-    const { id } = this.#end.info;
-    return describeSameLog(this.#end, { role: "target", id });
+    const { id } = this.#target.info;
+    return describeSameLog(this.#target, { role: "target", id });
   }
 
   /**
@@ -124,32 +133,32 @@ export class CopyTarget {
    * may have contained it were deleted.
    */
   async refresh(): Promise<void> {
-    if (await this.#look() !== "lost") return;
-    throw lostPlace(this.#end.log, placeLabelOf(this.#source));
+    if (await this.#findPosition() !== "lost") return;
+    throw lostPositionError(this.#target.log, positionLabel(this.#source));
   }
 
   /** Moves the position past source records that no longer exist. */
   async skipTo(next: number): Promise<void> {
     this.#next = next;
-    await this.note();
+    await this.savePosition();
   }
 
   /** Appends batches. Returns "moved" if a concurrent copy has advanced `next`. */
   async append(batches: readonly ConsumeBatch[]): Promise<"done" | "moved"> {
-    const { client, log } = this.#end;
+    const { client, log } = this.#target;
     const before = this.#next;
     const last = batches.at(-1);
     const nextOffset = last === undefined
       ? before
       : last.baseOffset + last.count;
-    const mark = { source: this.#source, nextOffset };
-    let isMarked = true;
+    const checkpoint = { source: this.#source, nextOffset };
+    let hasCheckpoint = true;
     for (let unknownCount = 0;;) {
       const expectNextOffset = this.#endOffset;
-      const copied = copiedRecords(batches, mark, expectNextOffset);
+      const copied = encodeCopiedRecords(batches, checkpoint, expectNextOffset);
       try {
         const accepted = await client.produce(
-          isMarked ? copied : unchangedRecords(batches),
+          hasCheckpoint ? copied : concatUnchanged(batches),
           { log, expectNextOffset },
         );
         this.#endOffset = accepted.offset + accepted.count;
@@ -158,25 +167,27 @@ export class CopyTarget {
         break;
       } catch (error) {
         if (!isProglogError(error)) throw error;
-        if (isMarked && error.code === "too_large") {
-          isMarked = false;
+        if (hasCheckpoint && error.code === "too_large") {
+          hasCheckpoint = false;
           continue;
         }
         const isUnknown = outcomeOf(error) === "unknown";
         if (!isUnknown && error.code !== "conflict") throw error;
-        if (isUnknown && ++unknownCount === UNKNOWN_MAX) throw error;
+        if (isUnknown && ++unknownCount === UNKNOWN_OUTCOMES_MAX) throw error;
       }
-      await this.#look();
+      await this.#findPosition();
       if (this.#next === nextOffset) return "done";
       if (this.#next !== before) return "moved";
     }
-    if (!isMarked || this.#streamEnd !== undefined) await this.note();
+    if (!hasCheckpoint || this.#streamEnd !== undefined) {
+      await this.savePosition();
+    }
     return "done";
   }
 
   /** Stores the position in its label, which outlives the records. */
-  async note(): Promise<void> {
-    const { client, log } = this.#end;
+  async savePosition(): Promise<void> {
+    const { client, log } = this.#target;
     const position = [this.#next, this.#endOffset, this.#createdMs ?? []]
       .flat().join(" ");
     if (position === this.#stored) return;
@@ -185,7 +196,7 @@ export class CopyTarget {
     const streamEnd = this.#streamEnd;
     await client.logs.alter(log, {
       labels: {
-        [placeLabelOf(this.#source)]: position,
+        [positionLabel(this.#source)]: position,
         ...(streamEnd !== undefined && { [CLOSED_LABEL]: `${streamEnd}` }),
       },
     });
@@ -194,7 +205,7 @@ export class CopyTarget {
   }
 
   /** Searches the records after `#endOffset` for the position, newest first. */
-  async #look(): Promise<"found" | "none" | "lost"> {
+  async #findPosition(): Promise<"found" | "none" | "lost"> {
     const { lowestOffset, nextOffset } = await this.describe();
     const isTrimmed = lowestOffset > this.#endOffset;
     const from = Math.max(this.#endOffset, lowestOffset);
@@ -210,19 +221,19 @@ export class CopyTarget {
   }
 
   async #read(start: number) {
-    const { client, log } = this.#end;
+    const { client, log } = this.#target;
     let endOffset = start;
     let next: number | undefined;
     const range = { log, offset: start, consistency: "linearizable" } as const;
     for await (const { baseOffset, count, records } of client.consume(range)) {
       endOffset = baseOffset + count;
-      next = markIn(records, this.#source) ?? next;
+      next = findCheckpoint(records, this.#source) ?? next;
     }
     return { endOffset, next };
   }
 }
 
-function lostPlace(log: string, label: string): ProglogError {
+function lostPositionError(log: string, label: string): ProglogError {
   return new ProglogError(
     "not_found",
     `Cannot find the position of the copy in ${log}: the records that were copied last have been deleted`,

@@ -2,15 +2,15 @@
 import { isProglogError } from "../../../core/errors.ts";
 import { LOG_LABELS_MAX } from "../../../core/limits.ts";
 import type { CursorPosition, LogInfo } from "../../../net/client/mod.ts";
-import { type CopyEnd, findLog } from "./copy_end.ts";
-import { CopyTarget, isPlaceLabel, positionsIn } from "./copy_target.ts";
-import { type DescribedEnd, findRestoredPosition } from "./restored_source.ts";
+import { type CopySide, findLog } from "./copy_side.ts";
+import { CopyTarget, isPositionLabel, readPositions } from "./copy_target.ts";
+import { type DescribedSide, findRestoredPosition } from "./restored_source.ts";
 import { streamLabels } from "./stream_metadata.ts";
 
 /** The arguments of {@link openTarget}. */
 export interface OpenOptions {
-  readonly source: DescribedEnd & { readonly clusterId: string };
-  readonly target: CopyEnd;
+  readonly source: DescribedSide & { readonly clusterId: string };
+  readonly target: CopySide;
   /** Where a new copy begins, if the user chose an offset. */
   readonly start: CursorPosition | undefined;
   readonly warn: (message: string) => void;
@@ -29,7 +29,7 @@ export async function openTarget(options: OpenOptions): Promise<CopyTarget> {
   const identity = { source: `${source.clusterId}.${id}`, createdMs };
   const info = await findLog(options.target) ?? await createTarget(options);
   const target = { ...options.target, info };
-  const positions = positionsIn(info);
+  const positions = readPositions(info);
   const stored = positions.find(({ source }) => source === identity.source);
   if (stored !== undefined) {
     return await CopyTarget.resume(target, { ...stored, createdMs });
@@ -57,7 +57,7 @@ async function createTarget(
   { source, target: { client, log }, warn }: OpenOptions,
 ): Promise<LogInfo> {
   const labels = Object.entries(source.info.labels).filter(([label]) =>
-    !isPlaceLabel(label) && !label.startsWith("stream.")
+    !isPositionLabel(label) && !label.startsWith("stream.")
   );
   const omitted = labels.splice(USER_LABELS_MAX).map(([label]) => label);
   if (omitted.length > 0) {
@@ -74,7 +74,7 @@ async function createTarget(
 }
 
 async function resolveStart(
-  { client, log, info }: DescribedEnd,
+  { client, log, info }: DescribedSide,
   start: CursorPosition | undefined,
 ): Promise<number> {
   if (start === undefined) return info.lowestOffset;

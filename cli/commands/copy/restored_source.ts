@@ -10,11 +10,11 @@ import {
   type LogInfo,
   type LogRecord,
 } from "../../../net/client/mod.ts";
-import type { CopyEnd } from "./copy_end.ts";
-import { CopyTarget, positionsIn } from "./copy_target.ts";
+import type { CopySide } from "./copy_side.ts";
+import { CopyTarget, readPositions } from "./copy_target.ts";
 
 /** A log of a copy, and its current description. */
-export interface DescribedEnd extends CopyEnd {
+export interface DescribedSide extends CopySide {
   readonly info: LogInfo;
 }
 
@@ -24,12 +24,12 @@ export interface DescribedEnd extends CopyEnd {
  * records that the restored source lacks, because its offsets may have been reused.
  */
 export async function findRestoredPosition(
-  source: DescribedEnd,
-  target: DescribedEnd,
+  source: DescribedSide,
+  target: DescribedSide,
 ): Promise<number | undefined> {
   const { id, createdMs, lowestOffset } = source.info;
   // A restore keeps the ID and the creation time of a log.
-  const [latest] = positionsIn(target.info)
+  const [latest] = readPositions(target.info)
     .filter((position) => position.source.endsWith(`.${id}`))
     .filter((position) =>
       position.createdMs === undefined || position.createdMs === createdMs
@@ -54,7 +54,7 @@ export async function findRestoredPosition(
 }
 
 async function readRecord(
-  { client, log, info }: DescribedEnd,
+  { client, log, info }: DescribedSide,
   offset: number,
 ): Promise<LogRecord | undefined> {
   if (offset < info.lowestOffset || offset >= info.nextOffset) return undefined;

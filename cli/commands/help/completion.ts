@@ -3,13 +3,13 @@
  * command tree.
  */
 import { type AnyCommand, Argument, Option } from "../../options/commander.ts";
-import { isKnownByCluster, valuesOf } from "./completion_values.ts";
-import { rootOf, verb } from "../../options/options.ts";
-import { printNames, writeOut } from "../../terminal/output.ts";
+import { hasDynamicValues, listValues } from "./completion_values.ts";
+import { defineCommand, rootCommand } from "../../options/options.ts";
+import { printEscaped, writeOut } from "../../terminal/output.ts";
 
 /** Creates the `proglog completion` command. */
 export function completionCommand(): AnyCommand {
-  return verb("completion", {
+  return defineCommand("completion", {
     summary: "print a completion script for bash, zsh or fish",
     examples: [
       "source <(proglog completion bash)",
@@ -31,11 +31,11 @@ export function completionCommand(): AnyCommand {
       ).hideHelp(),
     )
     .action(async (shell, { values }, command) => {
-      const root = rootOf(command);
+      const root = rootCommand(command);
       if (values === undefined) {
         return writeOut(completionScript(root, shell));
       }
-      for (const value of await valuesOf(values, root)) printNames(value);
+      for (const value of await listValues(values, root)) printEscaped(value);
     });
 }
 
@@ -44,16 +44,16 @@ export type Shell = "bash" | "zsh" | "fish";
 
 /** Returns the completion script for `program`. */
 export function completionScript(program: AnyCommand, shell: Shell): string {
-  const words = wordsOf(program);
+  const commands = collectCandidates(program);
   switch (shell) {
     case "bash":
-      return bashScript(words);
+      return bashScript(commands);
     case "zsh":
       return `#compdef proglog\nautoload -U +X bashcompinit && bashcompinit\n${
-        bashScript(words)
+        bashScript(commands)
       }`;
     case "fish":
-      return fishScript(words);
+      return fishScript(commands);
   }
 }
 
@@ -61,21 +61,24 @@ export function completionScript(program: AnyCommand, shell: Shell): string {
  * The completion candidates after a command. `path` is "" for the root, or a
  * command such as "certs init".
  */
-interface Words {
+interface CommandCandidates {
   readonly path: string;
-  readonly verbs: readonly Word[];
-  readonly options: readonly Word[];
+  readonly subcommands: readonly Candidate[];
+  readonly options: readonly Candidate[];
 }
 
-interface Word {
+interface Candidate {
   readonly word: string;
   readonly description: string;
   /** The allowed values of an option; undefined if it accepts any text. */
   readonly values?: readonly string[] | undefined;
 }
 
-function wordsOf(command: AnyCommand, path: readonly string[] = []): Words[] {
-  const verbs = command.commands.map((child) => ({
+function collectCandidates(
+  command: AnyCommand,
+  path: readonly string[] = [],
+): CommandCandidates[] {
+  const subcommands = command.commands.map((child) => ({
     word: child.name(),
     description: child.description(),
   }));
@@ -84,36 +87,36 @@ function wordsOf(command: AnyCommand, path: readonly string[] = []): Words[] {
       typeof long === "string" ? [{ word: long, description, values }] : [],
   );
   const help = { word: "--help", description: "show help" };
-  const arguments_ = command.registeredArguments.flatMap(({ argChoices }) =>
-    (argChoices ?? []).map((word) => ({ word, description: "" }))
-  );
-  const own = {
+  const argumentChoices = command.registeredArguments.flatMap((
+    { argChoices },
+  ) => (argChoices ?? []).map((word) => ({ word, description: "" })));
+  const current = {
     path: path.join(" "),
-    verbs: [...verbs, ...arguments_],
+    subcommands: [...subcommands, ...argumentChoices],
     options: [...options, help],
   };
-  const below = command.commands.flatMap((child) =>
-    wordsOf(child, [...path, child.name()])
+  const nested = command.commands.flatMap((child) =>
+    collectCandidates(child, [...path, child.name()])
   );
-  return [own, ...below];
+  return [current, ...nested];
 }
 
-function bashScript(words: readonly Words[]): string {
-  const cases = words.map(({ path, verbs, options }) => {
-    const all = [...verbs, ...options].map(({ word }) => word).join(" ");
+function bashScript(commands: readonly CommandCandidates[]): string {
+  const cases = commands.map(({ path, subcommands, options }) => {
+    const all = [...subcommands, ...options].map(({ word }) => word).join(" ");
     return `    "${path}") candidates="${all}" ;;`;
   });
-  const values = words.flatMap(({ path, options }) =>
+  const values = commands.flatMap(({ path, options }) =>
     options.flatMap(({ word, values }) => {
       const name = word.slice(2);
       const found = values?.join(" ") ??
-        (isKnownByCluster(name) ? askFor(name, "bash") : undefined);
+        (hasDynamicValues(name) ? lookupCommand(name, "bash") : undefined);
       return found === undefined
         ? []
         : [`    "${path} ${word}") candidates="${found}" ;;`];
     })
   );
-  const paths = words.map(({ path }) => `"${path}"`).join("|");
+  const paths = commands.map(({ path }) => `"${path}"`).join("|");
   return `_proglog() {
   local current="\${COMP_WORDS[COMP_CWORD]}" path="" candidates="" longer word
   for word in "\${COMP_WORDS[@]:1:COMP_CWORD-1}"; do
@@ -137,12 +140,12 @@ complete -F _proglog proglog
  * Returns a command substitution that fetches the current values of an option
  * each time the user presses Tab.
  */
-function askFor(option: string, shell: Shell): string {
+function lookupCommand(option: string, shell: Shell): string {
   return `$(proglog completion ${shell} --values ${option} 2>/dev/null)`;
 }
 
-function fishScript(words: readonly Words[]): string {
-  return words.flatMap(({ path, verbs, options }) => {
+function fishScript(commands: readonly CommandCandidates[]): string {
+  return commands.flatMap(({ path, subcommands, options }) => {
     const seen = path.split(" ").filter((word) => word !== "")
       .map((word) => `__fish_seen_subcommand_from ${word}`);
     const when = seen.length === 0
@@ -150,27 +153,29 @@ function fishScript(words: readonly Words[]): string {
       : seen.join("; and ");
     const head = `complete -c proglog -n '${when}'`;
     return [
-      ...verbs.map((verb) =>
-        `${head} -f -a ${verb.word} -d ${quoted(verb.description)}`
+      ...subcommands.map((subcommand) =>
+        `${head} -f -a ${subcommand.word} -d ${
+          quoteForFish(subcommand.description)
+        }`
       ),
       ...options.map((option) =>
-        `${head} -l ${option.word.slice(2)} -d ${quoted(option.description)}${
-          fishValues(option)
-        }`
+        `${head} -l ${option.word.slice(2)} -d ${
+          quoteForFish(option.description)
+        }${fishValues(option)}`
       ),
     ];
   }).join("\n") + "\n";
 }
 
-function fishValues({ word, values }: Word): string {
-  if (values !== undefined) return ` -x -a ${quoted(values.join(" "))}`;
+function fishValues({ word, values }: Candidate): string {
+  if (values !== undefined) return ` -x -a ${quoteForFish(values.join(" "))}`;
   const name = word.slice(2);
   // Single quotes make fish run the command at completion time.
-  return isKnownByCluster(name)
-    ? ` -x -a ${quoted(askFor(name, "fish").slice(1))}`
+  return hasDynamicValues(name)
+    ? ` -x -a ${quoteForFish(lookupCommand(name, "fish").slice(1))}`
     : "";
 }
 
-function quoted(text: string): string {
+function quoteForFish(text: string): string {
   return `'${text.replaceAll("'", "\\'")}'`;
 }

@@ -12,16 +12,16 @@ import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
   type ClientCommand,
-  clientOptionsOf,
+  readClientOptions,
 } from "../../options/options.ts";
 import {
   applySettings,
-  configFileOf,
-  optionNamesOf,
+  collectOptionNames,
+  loadConfigFile,
 } from "../../options/settings.ts";
 
 /** Maximum time that a completion waits for the cluster. */
-const PATIENCE_MS = 1_000;
+const TIMEOUT_MS = 1_000;
 const NAMES_MAX = 1_000;
 /**
  * Matches client certificate files, except hidden ones such as macOS's
@@ -34,30 +34,34 @@ const SOURCES: Readonly<
   Record<string, (program: AnyCommand) => Promise<string[]>>
 > = {
   log: (program) =>
-    asked(program, ({ logs }) => logs.list(), ({ name }) => name),
-  from: (program) => places(program),
-  to: (program) => places(program),
+    listFromCluster(program, ({ logs }) => logs.list(), ({ name }) => name),
+  from: (program) => listCopyLocations(program),
+  to: (program) => listCopyLocations(program),
   cursor: (program) =>
-    asked(program, ({ cursors }) => cursors.list(), ({ cursor }) => cursor),
-  context: (program) => Promise.resolve(contexts(program)),
-  as: () => Promise.resolve(users()),
+    listFromCluster(
+      program,
+      ({ cursors }) => cursors.list(),
+      ({ cursor }) => cursor,
+    ),
+  context: (program) => Promise.resolve(listContexts(program)),
+  as: () => Promise.resolve(listUsers()),
 };
 
 /**
  * Reports whether the candidates for an option are looked up at completion
  * time.
  */
-export function isKnownByCluster(option: string): boolean {
+export function hasDynamicValues(option: string): boolean {
   return Object.hasOwn(SOURCES, option);
 }
 
 /** Returns the candidates for an option, or none if the lookup fails. */
-export async function valuesOf(
+export async function listValues(
   option: string,
   program: AnyCommand,
 ): Promise<string[]> {
   try {
-    return harmless(await SOURCES[option]?.(program) ?? []);
+    return filterShellSafe(await SOURCES[option]?.(program) ?? []);
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return [];
@@ -68,21 +72,21 @@ export async function valuesOf(
  * Returns the names that contain no shell metacharacters. Shells expand
  * candidates, so a name from a server could otherwise run a command.
  */
-export function harmless(names: readonly string[]): string[] {
+export function filterShellSafe(names: readonly string[]): string[] {
   return names.filter((name) => /^[\w./@-]+$/.test(name));
 }
 
-async function asked<T>(
+async function listFromCluster<T>(
   program: AnyCommand,
   list: (client: ProglogClient) => AsyncIterable<T>,
-  nameOf: (one: T) => string,
+  getName: (item: T) => string,
 ): Promise<string[]> {
-  const verb = verbWithSettings(program);
-  const options = { ...clientOptionsOf(verb), timeoutMs: PATIENCE_MS };
+  const command = createConfiguredCommand(program);
+  const options = { ...readClientOptions(command), timeoutMs: TIMEOUT_MS };
   return await withClient({ ...options, isQuiet: true }, async (client) => {
     const names = new Set<string>();
-    for await (const one of list(client)) {
-      names.add(nameOf(one));
+    for await (const item of list(client)) {
+      names.add(getName(item));
       if (names.size === NAMES_MAX) break;
     }
     return [...names];
@@ -92,17 +96,17 @@ async function asked<T>(
 /**
  * Returns the candidates for `proglog copy`: context prefixes and log names.
  */
-async function places(program: AnyCommand): Promise<string[]> {
-  const there = contexts(program).map((name) => `${name}/`);
-  return [...there, ...await valuesOf("log", program)];
+async function listCopyLocations(program: AnyCommand): Promise<string[]> {
+  const prefixes = listContexts(program).map((name) => `${name}/`);
+  return [...prefixes, ...await listValues("log", program)];
 }
 
-function contexts(program: AnyCommand): string[] {
-  const file = configFileOf(verbWithSettings(program), environment);
+function listContexts(program: AnyCommand): string[] {
+  const file = loadConfigFile(createConfiguredCommand(program), environment);
   return [...file?.contexts.keys() ?? []];
 }
 
-function users(): string[] {
+function listUsers(): string[] {
   return createDisk().list(configDirectory(environment))
     .flatMap(({ name }) => CLIENT_CERTIFICATE.exec(name)?.[1] ?? []);
 }
@@ -111,10 +115,10 @@ function users(): string[] {
  * Returns a client command without flags, configured from the environment and
  * the config file.
  */
-function verbWithSettings(program: AnyCommand): ClientCommand {
-  const verb = addClientOptions(new Command("completion"));
-  verb.exitOverride().configureOutput({ writeErr: () => undefined });
-  const knownKeys = optionNamesOf(program);
-  applySettings(verb, { env: environment, knownKeys });
-  return verb;
+function createConfiguredCommand(program: AnyCommand): ClientCommand {
+  const command = addClientOptions(new Command("completion"));
+  command.exitOverride().configureOutput({ writeErr: () => undefined });
+  const knownKeys = collectOptionNames(program);
+  applySettings(command, { env: environment, knownKeys });
+  return command;
 }

@@ -3,14 +3,14 @@
  * `COMMAND --help`.
  */
 import { type AnyCommand, Argument } from "../../options/commander.ts";
-import { verb } from "../../options/options.ts";
+import { defineCommand } from "../../options/options.ts";
 import { printLine } from "../../terminal/output.ts";
-import { table } from "../../text/table.ts";
+import { formatTable } from "../../text/table.ts";
 import { TOPICS } from "./topics.ts";
 
 /** Creates the `proglog help` command. */
 export function helpCommand(): AnyCommand {
-  return verb("help", {
+  return defineCommand("help", {
     summary:
       "show help for a command or a topic: offsets, times, formats and others",
     examples: ["proglog help offsets", "proglog help consume"],
@@ -28,5 +28,5 @@ export function helpCommand(): AnyCommand {
 /** Returns the list of topics with their summaries. */
 function topicLines(): string[] {
   const rows = [...TOPICS].map(([name, { summary }]) => [`  ${name}`, summary]);
-  return ["Topics, for `proglog help TOPIC`:", ...table(rows)];
+  return ["Topics, for `proglog help TOPIC`:", ...formatTable(rows)];
 }

@@ -5,28 +5,32 @@
 import type { AnyCommand } from "../../options/commander.ts";
 import type { CursorInfo, CursorPosition } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
-import { parseFrom } from "../records/consume.ts";
+import { parseStartPosition } from "../records/consume.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
+  defineCommand,
+  readClientOptions,
   valueOption,
-  verb,
 } from "../../options/options.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
-import { printJson, printNames } from "../../terminal/output.ts";
+import { printEscaped, printJson } from "../../terminal/output.ts";
 import {
   addPlanOptions,
-  askFirst,
-  modeOf,
+  confirmPlan,
   printPlan,
+  readMode,
 } from "../../shared/plan.ts";
-import { listQueues, queueJson, queueTable } from "../../shared/queue_table.ts";
-import { table } from "../../text/table.ts";
-import { duration, sizeText } from "../../text/units.ts";
+import {
+  formatQueueTable,
+  listQueues,
+  queueJson,
+} from "../../shared/queue_table.ts";
+import { formatTable } from "../../text/table.ts";
+import { formatDuration, formatSize } from "../../text/units.ts";
 
 /** Creates the `proglog cursors` command. */
 export function cursorsCommand(): AnyCommand {
-  return verb("cursors", {
+  return defineCommand("cursors", {
     summary:
       "list, reset and delete cursors: the stored positions of consumers",
     examples: [
@@ -40,19 +44,19 @@ export function cursorsCommand(): AnyCommand {
 }
 
 function listCommand(): AnyCommand {
-  const command = verb("list", {
+  const command = defineCommand("list", {
     summary: "list cursors and work queues, with their lag",
     examples: ["proglog cursors list --log orders/eu"],
   });
   return addClientOptions(command)
     .option("--log <name>", "only cursors of this log")
-    .action(async (_, own) => {
-      const options = clientOptionsOf(own);
-      const log = own.opts().log;
-      const only = log === undefined ? {} : { log };
+    .action(async (_, cmd) => {
+      const options = readClientOptions(cmd);
+      const log = cmd.opts().log;
+      const filter = log === undefined ? {} : { log };
       const { cursors, queues } = await withClient(options, async (client) => ({
-        cursors: await Array.fromAsync(client.cursors.list(only)),
-        queues: await listQueues(client, only),
+        cursors: await Array.fromAsync(client.cursors.list(filter)),
+        queues: await listQueues(client, filter),
       }));
       if (options.json) {
         return printJson({
@@ -61,14 +65,16 @@ function listCommand(): AnyCommand {
         });
       }
       const width = outputWidth();
-      for (const line of cursorTable(cursors, width)) printNames(line);
+      for (const line of formatCursorTable(cursors, width)) printEscaped(line);
       if (queues.length === 0) return;
-      for (const line of ["", ...queueTable(queues, width)]) printNames(line);
+      for (const line of ["", ...formatQueueTable(queues, width)]) {
+        printEscaped(line);
+      }
     });
 }
 
 function resetCommand(): AnyCommand {
-  const command = verb("reset", {
+  const command = defineCommand("reset", {
     summary: "move a cursor forward or back; its consumers continue from there",
     examples: [
       "proglog cursors reset billing --to earliest --dry-run",
@@ -81,16 +87,19 @@ function resetCommand(): AnyCommand {
       valueOption(
         "--to <position>",
         "new position: an offset, earliest, latest, -N for the last N records, or @TIME such as @1h or @2026-01-31",
-        parseFrom,
+        parseStartPosition,
       ).makeOptionMandatory(),
     )
-    .action(async (cursor: string, _, own) => {
-      const options = clientOptionsOf(own);
-      const { log, to } = own.opts();
-      const place: CursorPosition = to;
-      const mode = modeOf(own);
-      const request = { log, cursor, ...place };
-      await askFirst(own, ({ cursors }) => cursors.reset(request, "dry_run"));
+    .action(async (cursor: string, _, cmd) => {
+      const options = readClientOptions(cmd);
+      const { log, to } = cmd.opts();
+      const position: CursorPosition = to;
+      const mode = readMode(cmd);
+      const request = { log, cursor, ...position };
+      await confirmPlan(
+        cmd,
+        ({ cursors }) => cursors.reset(request, "dry_run"),
+      );
       const plan = await withClient(
         options,
         (client) => client.cursors.reset(request, mode),
@@ -100,17 +109,20 @@ function resetCommand(): AnyCommand {
 }
 
 function deleteCommand(): AnyCommand {
-  const command = verb("delete", {
+  const command = defineCommand("delete", {
     summary: "delete a cursor",
     examples: ["proglog cursors delete billing --dry-run"],
   }).argument("<cursor>", "name of the cursor");
   return addPlanOptions(addClientOptions(command))
     .option("--log <name>", "log of the cursor", "default")
-    .action(async (cursor: string, _, own) => {
-      const options = clientOptionsOf(own);
-      const request = { log: own.opts().log, cursor };
-      const mode = modeOf(own);
-      await askFirst(own, ({ cursors }) => cursors.delete(request, "dry_run"));
+    .action(async (cursor: string, _, cmd) => {
+      const options = readClientOptions(cmd);
+      const request = { log: cmd.opts().log, cursor };
+      const mode = readMode(cmd);
+      await confirmPlan(
+        cmd,
+        ({ cursors }) => cursors.delete(request, "dry_run"),
+      );
       const plan = await withClient(
         options,
         (client) => client.cursors.delete(request, mode),
@@ -120,12 +132,12 @@ function deleteCommand(): AnyCommand {
 }
 
 /** Formats cursors as a table that fits in `width` columns. */
-export function cursorTable(
+export function formatCursorTable(
   cursors: readonly CursorInfo[],
   width: number,
 ): string[] {
   if (cursors.length === 0) return ["no cursors"];
-  const heads = [
+  const headings = [
     "LOG",
     "CURSOR",
     "NEXT",
@@ -135,11 +147,14 @@ export function cursorTable(
     "LOSS IN",
     "READER",
   ];
-  const spare = ["BYTES", "READER", "NEXT", "BEHIND", "LOG", "LOSS IN"];
-  return table([heads, ...cursors.map(rowOf)], { width, spare });
+  const optional = ["BYTES", "READER", "NEXT", "BEHIND", "LOG", "LOSS IN"];
+  return formatTable([headings, ...cursors.map(toRow)], {
+    width,
+    optional,
+  });
 }
 
-function rowOf(info: CursorInfo): string[] {
+function toRow(info: CursorInfo): string[] {
   const { lagRecords, lostRecords, timeToLossMs, holder, waiting } = info;
   const lost = lostRecords > 0 ? ` (${lostRecords} lost)` : "";
   const others = waiting > 0 ? ` (${waiting} waiting)` : "";
@@ -148,9 +163,9 @@ function rowOf(info: CursorInfo): string[] {
     info.cursor,
     String(info.nextOffset),
     `${lagRecords}${lost}`,
-    sizeText(info.lagBytes),
-    lagRecords === 0 ? "-" : duration(info.lagMs),
-    timeToLossMs === undefined ? "-" : duration(timeToLossMs),
+    formatSize(info.lagBytes),
+    lagRecords === 0 ? "-" : formatDuration(info.lagMs),
+    timeToLossMs === undefined ? "-" : formatDuration(timeToLossMs),
     `${holder ?? "-"}${others}`,
   ];
 }

@@ -15,28 +15,28 @@ import type {
 } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
-import { cursorJson, cursorTable } from "./cursors.ts";
+import { cursorJson, formatCursorTable } from "./cursors.ts";
 import { logRetentionOptions } from "../../options/limit_options.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
+  defineCommand,
   listOption,
-  verb,
+  readClientOptions,
 } from "../../options/options.ts";
-import { printJson, printNames } from "../../terminal/output.ts";
+import { printEscaped, printJson } from "../../terminal/output.ts";
 import {
   addPlanOptions,
-  askFirst,
-  modeOf,
+  confirmPlan,
   printPlan,
+  readMode,
 } from "../../shared/plan.ts";
-import { table } from "../../text/table.ts";
-import { localSecond } from "../../text/times.ts";
-import { duration, type Parsed, sizeText } from "../../text/units.ts";
+import { formatTable } from "../../text/table.ts";
+import { formatLocalSeconds } from "../../text/times.ts";
+import { formatDuration, formatSize, type Parsed } from "../../text/units.ts";
 
 /** Creates the `proglog logs` command. */
 export function logsCommand(): AnyCommand {
-  return verb("logs", {
+  return defineCommand("logs", {
     summary: "list, create and change logs: one per topic, device or session",
     examples: ["proglog logs", "proglog logs create orders/eu"],
   })
@@ -49,45 +49,47 @@ export function logsCommand(): AnyCommand {
 }
 
 function listCommand(): AnyCommand {
-  const command = verb("list", {
+  const command = defineCommand("list", {
     summary: "list all logs, or those with a prefix",
     examples: ["proglog logs list orders/"],
   }).argument("[prefix]", "list only logs whose names start with this", "");
   return addClientOptions(command)
-    .action(async (prefix: string, _, own) => {
-      const options = clientOptionsOf(own);
+    .action(async (prefix: string, _, cmd) => {
+      const options = readClientOptions(cmd);
       const logs = await withClient(
         options,
         (client) => Array.fromAsync(client.logs.list({ prefix })),
       );
       if (options.json) printJson({ logs: logs.map(logJson) });
-      else {for (const line of logTable(logs, Date.now(), outputWidth())) {
-          printNames(line);
+      else {for (
+          const line of formatLogTable(logs, Date.now(), outputWidth())
+        ) {
+          printEscaped(line);
         }}
     });
 }
 
 function createCommand(): AnyCommand {
-  return settingsVerb("create", {
+  return defineSettingsCommand("create", {
     summary: "create a log",
     examples: [
       "proglog logs create orders/eu",
       "proglog logs create sensors/7 --retention-age 7d --label site=north",
     ],
-  }).action(async (name, values, own) => {
-    const changes = changesOf(values);
-    const options = clientOptionsOf(own);
+  }).action(async (name, values, cmd) => {
+    const changes = toLogChanges(values);
+    const options = readClientOptions(cmd);
     const log = await withClient(
       options,
       ({ logs }) => logs.create(name, changes),
     );
     if (options.json) printJson(logJson(log));
-    else for (const line of logLines(log)) printNames(line);
+    else for (const line of formatLogDetails(log)) printEscaped(line);
   });
 }
 
 function setCommand(): AnyCommand {
-  const command = settingsVerb("set", {
+  const command = defineSettingsCommand("set", {
     summary: "change the retention and the labels of a log",
     examples: [
       "proglog logs set orders/eu --retention-bytes 10GB --dry-run",
@@ -95,23 +97,23 @@ function setCommand(): AnyCommand {
       "proglog logs set orders/eu --retention-bytes default --label site=",
     ],
   });
-  return addPlanOptions(command).action(async (name, values, own) => {
-    const changes = changesOf(values);
-    await askFirst(
-      own,
+  return addPlanOptions(command).action(async (name, values, cmd) => {
+    const changes = toLogChanges(values);
+    await confirmPlan(
+      cmd,
       async ({ logs }) => (await logs.alter(name, changes, "dry_run")).plan,
     );
-    const options = clientOptionsOf(own);
+    const options = readClientOptions(cmd);
     const { log, plan } = await withClient(
       options,
       ({ logs }) =>
-        isEmpty(changes) && modeOf(own) === "dry_run"
+        isEmpty(changes) && readMode(cmd) === "dry_run"
           ? previewRetention(logs, name)
-          : logs.alter(name, changes, modeOf(own)),
+          : logs.alter(name, changes, readMode(cmd)),
     );
     const { json } = options;
     if (!json && plan.done) {
-      for (const line of logLines(log)) printNames(line);
+      for (const line of formatLogDetails(log)) printEscaped(line);
     }
     printPlan(plan, { json, more: { log: logJson(log) } });
   });
@@ -141,8 +143,14 @@ async function previewRetention(logs: Logs, name: string): Promise<AlteredLog> {
 }
 
 /** Declares a subcommand that takes a log name, retention limits and labels. */
-function settingsVerb(name: string, about: Parameters<typeof verb>[1]) {
-  const command = verb(name, about).argument("<log>", "name of the log");
+function defineSettingsCommand(
+  name: string,
+  help: Parameters<typeof defineCommand>[1],
+) {
+  const command = defineCommand(name, help).argument(
+    "<log>",
+    "name of the log",
+  );
   return addClientOptions(addOptions(command, logRetentionOptions()))
     .addOption(
       listOption(
@@ -153,7 +161,9 @@ function settingsVerb(name: string, about: Parameters<typeof verb>[1]) {
     );
 }
 
-function changesOf(values: OptionsOf<typeof settingsVerb>): LogChanges {
+function toLogChanges(
+  values: OptionsOf<typeof defineSettingsCommand>,
+): LogChanges {
   const { retentionBytes, retentionAge: retentionMs, label } = values;
   return {
     ...(retentionBytes !== undefined && { retentionBytes }),
@@ -163,13 +173,13 @@ function changesOf(values: OptionsOf<typeof settingsVerb>): LogChanges {
 }
 
 function describeCommand(): AnyCommand {
-  const command = verb("describe", {
+  const command = defineCommand("describe", {
     summary: "show a log and its cursors",
     examples: ["proglog logs describe orders/eu"],
   }).argument("<log>", "name of the log");
   return addClientOptions(command)
-    .action(async (log: string, _, own) => {
-      const options = clientOptionsOf(own);
+    .action(async (log: string, _, cmd) => {
+      const options = readClientOptions(cmd);
       await withClient(options, async (client) => {
         const info = await client.logs.describe(log);
         const cursors = await Array.fromAsync(client.cursors.list({ log }));
@@ -180,98 +190,98 @@ function describeCommand(): AnyCommand {
           });
         }
         const lines = [
-          ...logLines(info),
-          ...cursorTable(cursors, outputWidth()),
+          ...formatLogDetails(info),
+          ...formatCursorTable(cursors, outputWidth()),
         ];
-        for (const line of lines) printNames(line);
+        for (const line of lines) printEscaped(line);
       });
     });
 }
 
 function renameCommand(): AnyCommand {
-  const command = verb("rename", {
+  const command = defineCommand("rename", {
     summary: "rename a log, keeping its records and cursors",
     examples: ["proglog logs rename orders/eu orders/europe"],
   }).argument("<log>", "name of the log").argument("<new-name>", "new name");
   return addClientOptions(command)
-    .action(async (log: string, newName: string, _, own) => {
-      const options = clientOptionsOf(own);
+    .action(async (log: string, newName: string, _, cmd) => {
+      const options = readClientOptions(cmd);
       const info = await withClient(
         options,
         (client) => client.logs.rename(log, newName),
       );
       if (options.json) printJson(logJson(info));
-      else printNames(`renamed ${log} to ${info.name}`);
+      else printEscaped(`renamed ${log} to ${info.name}`);
     });
 }
 
 function deleteCommand(): AnyCommand {
-  const command = verb("delete", {
+  const command = defineCommand("delete", {
     summary: "delete a log with its records and cursors",
     examples: ["proglog logs delete orders/eu --dry-run"],
   }).argument("<log>", "name of the log");
   return addPlanOptions(addClientOptions(command))
-    .action(async (log: string, _, own) => {
-      const options = clientOptionsOf(own);
-      await askFirst(own, ({ logs }) => logs.delete(log, "dry_run"));
+    .action(async (log: string, _, cmd) => {
+      const options = readClientOptions(cmd);
+      await confirmPlan(cmd, ({ logs }) => logs.delete(log, "dry_run"));
       const plan = await withClient(
         options,
-        (client) => client.logs.delete(log, modeOf(own)),
+        (client) => client.logs.delete(log, readMode(cmd)),
       );
       printPlan(plan, options);
     });
 }
 
-/** The fields of a log that {@link logTable} shows. */
+/** The fields of a log that {@link formatLogTable} shows. */
 export type LogRow = Pick<
   LogInfo,
   "name" | "lowestOffset" | "nextOffset" | "sizeBytes" | "appendedMs"
 >;
 
 /** Formats logs as a table that fits in `width` columns. */
-export function logTable(
+export function formatLogTable(
   logs: readonly LogRow[],
   nowMs: number,
   width: number,
 ): string[] {
-  const heads = ["LOG", "OFFSETS", "RECORDS", "SIZE", "LAST RECORD"];
-  return table([
-    heads,
+  const headings = ["LOG", "OFFSETS", "RECORDS", "SIZE", "LAST RECORD"];
+  return formatTable([
+    headings,
     ...logs.map((log) => [
       log.name,
-      offsetsOf(log),
+      formatOffsets(log),
       String(log.nextOffset - log.lowestOffset),
-      sizeText(log.sizeBytes),
+      formatSize(log.sizeBytes),
       log.appendedMs === undefined
         ? "-"
-        : `${duration(Math.max(0, nowMs - log.appendedMs))} ago`,
+        : `${formatDuration(Math.max(0, nowMs - log.appendedMs))} ago`,
     ]),
-  ], { width, spare: ["OFFSETS", "LAST RECORD", "SIZE"] });
+  ], { width, optional: ["OFFSETS", "LAST RECORD", "SIZE"] });
 }
 
-function offsetsOf({ lowestOffset, nextOffset }: LogRow): string {
+function formatOffsets({ lowestOffset, nextOffset }: LogRow): string {
   return nextOffset === lowestOffset
     ? `next ${nextOffset}`
     : `${lowestOffset} .. ${nextOffset - 1}`;
 }
 
-function logLines(log: LogInfo): string[] {
+function formatLogDetails(log: LogInfo): string[] {
   const labels = Object.entries(log.labels)
     .map(([key, value]) => `${key}=${value}`).join(" ");
   const by = log.createdBy === "" ? "" : ` by ${log.createdBy}`;
-  const made = log.createdMs === undefined
+  const created = log.createdMs === undefined
     ? "with the cluster"
-    : `${localSecond(log.createdMs)}${by}`;
-  return table([
+    : `${formatLocalSeconds(log.createdMs)}${by}`;
+  return formatTable([
     ["log", `${log.name} (number ${log.id})`],
-    ["offsets", `${offsetsOf(log)}, ${sizeText(log.sizeBytes)}`],
-    ["keeps", retentionInWords(log)],
-    ["made", made],
+    ["offsets", `${formatOffsets(log)}, ${formatSize(log.sizeBytes)}`],
+    ["keeps", formatRetention(log)],
+    ["made", created],
     ...(labels === "" ? [] : [["labels", labels]]),
   ]);
 }
 
-function retentionInWords(log: Required<LogRetention>): string {
+function formatRetention(log: Required<LogRetention>): string {
   const { retentionBytes: bytes, retentionMs: ms } = log;
   if (bytes === "default" && ms === "default") {
     return "the agents' --retention-bytes and --retention-age";
@@ -280,12 +290,12 @@ function retentionInWords(log: Required<LogRetention>): string {
     ? "the agents' --retention-bytes"
     : bytes === Infinity
     ? "any size"
-    : sizeText(bytes);
+    : formatSize(bytes);
   const age = ms === "default"
     ? "the agents' --retention-age"
     : ms === Infinity
     ? "records of any age"
-    : `records of the last ${duration(ms)}`;
+    : `records of the last ${formatDuration(ms)}`;
   return `${size}, ${age}`;
 }
 

@@ -18,18 +18,18 @@ import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
   type ClientOptions,
-  clientOptionsOf,
+  defineCommand,
+  readClientOptions,
   valueOption,
-  verb,
 } from "../../options/options.ts";
-import { printJson, printLine, printRemark } from "../../terminal/output.ts";
+import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 import {
   addPlanOptions,
-  askFirst,
-  modeOf,
+  confirmPlan,
   printPlan,
+  readMode,
 } from "../../shared/plan.ts";
-import { parseMoment, stillToCome } from "../../text/times.ts";
+import { futureTimeError, parseTime } from "../../text/times.ts";
 import { type Parsed, parseWholeNumber } from "../../text/units.ts";
 
 /** The result from one server, with the field names of the JSON output. */
@@ -42,7 +42,7 @@ interface TrimmedServer {
 
 /** Creates the `proglog trim` command. */
 export function trimCommand(): AnyCommand {
-  const command = verb("trim", {
+  const command = defineCommand("trim", {
     summary: "delete the oldest records of a log",
     examples: [
       "proglog trim --before 7d --dry-run",
@@ -58,12 +58,12 @@ export function trimCommand(): AnyCommand {
       ).makeOptionMandatory(),
     )
     .option("--log <name>", "log to trim", "default")
-    .action(async (_, own) => {
-      const options = clientOptionsOf(own);
-      const { before, log } = own.opts();
+    .action(async (_, cmd) => {
+      const options = readClientOptions(cmd);
+      const { before, log } = cmd.opts();
       const request = { before, log };
-      const mode = modeOf(own);
-      await askFirst(own, async (client) => {
+      const mode = readMode(cmd);
+      await confirmPlan(cmd, async (client) => {
         const { plan } = await client.trim({ ...request, mode: "dry_run" });
         return plan;
       });
@@ -78,7 +78,7 @@ export function trimCommand(): AnyCommand {
  * Errors that every server would return, so there is no point in trying the
  * others.
  */
-const FINAL: ReadonlySet<ErrorCode> = new Set([
+const PERMANENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
   "invalid_argument",
   "not_found",
   "offset_out_of_range",
@@ -101,29 +101,31 @@ async function trimAll(
   for (const { id, rpcAddr } of servers) {
     const addrs = servers.length === 1 ? options.addrs : [rpcAddr];
     try {
-      const answer = await withClient(
+      const response = await withClient(
         { ...options, addrs },
         (server) => server.trim(request),
       );
       trimmed.push({
         id,
         rpc_addr: rpcAddr,
-        lowest_offset: answer.lowestOffset,
-        removed_bytes: answer.removedBytes,
+        lowest_offset: response.lowestOffset,
+        removed_bytes: response.removedBytes,
       });
       // Keep the first plan: later servers find the records already deleted.
-      if (answer.plan.done) plan ??= answer.plan;
+      if (response.plan.done) plan ??= response.plan;
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      if (FINAL.has(error.code)) throw error;
+      if (PERMANENT_ERRORS.has(error.code)) throw error;
       failed.push(id);
-      printRemark(`${id}: ${error.message}`);
+      printNotice(`${id}: ${error.message}`);
     }
   }
   const more = { servers: trimmed, failed };
   if (plan !== undefined) printPlan(plan, { ...options, more });
   else if (options.json) printJson(more);
-  if (!options.json) { for (const one of trimmed) printLine(inWords(one)); }
+  if (!options.json) {
+    for (const server of trimmed) printLine(formatResult(server));
+  }
   if (failed.length === 0) return;
   throw new ProglogError(
     "unavailable",
@@ -144,7 +146,7 @@ export function parseBefore(
   if (/^\d+$/.test(text)) {
     return parseWholeNumber(text, { min: 0, max: 2 ** 53 - 1 });
   }
-  const time = parseMoment(
+  const time = parseTime(
     text.replace(/^@/, ""),
     nowMs,
     `Invalid offset or time "${text}": use a form such as 1000000, 7d (ago), 08:30, 2026-01-31 or 2026-01-31T08:30:00Z`,
@@ -152,9 +154,9 @@ export function parseBefore(
   if (!time.ok) return time;
   return time.value <= nowMs
     ? { ok: true, value: new Date(time.value) }
-    : stillToCome(time.value);
+    : futureTimeError(time.value);
 }
 
-function inWords(one: TrimmedServer): string {
-  return `${one.id} starts at ${one.lowest_offset}, freed ${one.removed_bytes} bytes`;
+function formatResult(server: TrimmedServer): string {
+  return `${server.id} starts at ${server.lowest_offset}, freed ${server.removed_bytes} bytes`;
 }

@@ -5,8 +5,8 @@
 import { describeTooOld } from "../../../core/cluster/feature_levels.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
-import type { ClusterLook, NodeLook } from "./cluster_snapshot.ts";
-import { duration, sizeText } from "../../text/units.ts";
+import type { ClusterSnapshot, NodeSnapshot } from "./cluster_snapshot.ts";
+import { formatDuration, formatSize } from "../../text/units.ts";
 
 /** A problem of the cluster or of one node. */
 export interface Finding {
@@ -24,12 +24,15 @@ const FREE_BYTES_MIN = 1e9;
 const LAG_MS_MAX = 10_000;
 
 /** Returns the problems of a cluster, most severe first. */
-export function findingsOf(look: ClusterLook, nowMs: number): Finding[] {
+export function findProblems(
+  snapshot: ClusterSnapshot,
+  nowMs: number,
+): Finding[] {
   const all = [
-    ...leadership(look),
-    ...checkPin(look),
-    ...look.nodes.flatMap((node) =>
-      checkVersion(node, look) ?? ofNode(node, look, nowMs)
+    ...checkLeadership(snapshot),
+    ...checkPin(snapshot),
+    ...snapshot.nodes.flatMap((node) =>
+      checkVersion(node, snapshot) ?? checkNode(node, snapshot, nowMs)
     ),
   ];
   return all.sort((a, b) =>
@@ -41,21 +44,21 @@ export function findingsOf(look: ClusterLook, nowMs: number): Finding[] {
  * Describes the quorum, such as "2 of 3 voters reachable, 2 needed
  * (unreachable: log3)".
  */
-export function quorumInWords({ nodes }: ClusterLook): string {
+export function formatQuorum({ nodes }: ClusterSnapshot): string {
   const voters = nodes.filter(({ role }) =>
     role !== "learner" && role !== "joining"
   );
-  const silent = voters.filter(({ status }) => status === undefined);
-  const up = voters.length - silent.length;
+  const unreachable = voters.filter(({ status }) => status === undefined);
+  const up = voters.length - unreachable.length;
   const needed = majority(voters.length);
-  const names = silent.map(({ name }) => name).join(", ");
-  const missing = silent.length === 0 ? "" : ` (unreachable: ${names})`;
+  const names = unreachable.map(({ name }) => name).join(", ");
+  const missing = unreachable.length === 0 ? "" : ` (unreachable: ${names})`;
   return `${up} of ${voters.length} voters reachable, ${needed} needed${missing}`;
 }
 
-function leadership(look: ClusterLook): Finding[] {
-  if (look.leader !== undefined) return [];
-  if (look.log?.raft?.replicas.length === 0) {
+function checkLeadership(snapshot: ClusterSnapshot): Finding[] {
+  if (snapshot.leader !== undefined) return [];
+  if (snapshot.log?.raft?.replicas.length === 0) {
     return [{
       severity: "down",
       node: "",
@@ -66,7 +69,7 @@ function leadership(look: ClusterLook): Finding[] {
   return [{
     severity: "down",
     node: "",
-    problem: `no leader: ${quorumInWords(look)}`,
+    problem: `no leader: ${formatQuorum(snapshot)}`,
     remedy: "Start the unreachable agents, and fix the problems listed below",
   }];
 }
@@ -75,7 +78,7 @@ function leadership(look: ClusterLook): Finding[] {
  * Reports a feature level above the pin, which a leader of version 0.2.0 can
  * cause.
  */
-function checkPin({ featureLevel }: ClusterLook): Finding[] {
+function checkPin({ featureLevel }: ClusterSnapshot): Finding[] {
   const { level = 0, pinnedLevel = 0 } = featureLevel ?? {};
   if (pinnedLevel === 0 || level <= pinnedLevel) return [];
   return [{
@@ -89,8 +92,8 @@ function checkPin({ featureLevel }: ClusterLook): Finding[] {
 
 /** Reports a node that is too old, which explains all its other problems. */
 function checkVersion(
-  { name, supportedLevel }: NodeLook,
-  { featureLevel }: ClusterLook,
+  { name, supportedLevel }: NodeSnapshot,
+  { featureLevel }: ClusterSnapshot,
 ): Finding | undefined {
   if (featureLevel === undefined || supportedLevel === undefined) return;
   const { level, minVersion: version } = featureLevel;
@@ -103,13 +106,13 @@ function checkVersion(
   };
 }
 
-function ofNode(
-  node: NodeLook,
-  { featureLevel }: ClusterLook,
+function checkNode(
+  node: NodeSnapshot,
+  { featureLevel }: ClusterSnapshot,
   nowMs: number,
 ): Finding[] {
   const { name, status, progress } = node;
-  const care = (problem: string, remedy: string): Finding => ({
+  const warning = (problem: string, remedy: string): Finding => ({
     severity: "care",
     node: name,
     problem,
@@ -117,24 +120,24 @@ function ofNode(
   });
   if (status === undefined) {
     const since = node.state === "failed" || node.state === "left"
-      ? ` (${node.state} for ${duration(node.sinceMs)})`
+      ? ` (${node.state} for ${formatDuration(node.sinceMs)})`
       : "";
     // A node that was rolled back too far stops before it can announce its version.
     const version = featureLevel !== undefined && featureLevel.level > 1
       ? ` with version ${featureLevel.minVersion} or later`
       : "";
-    return [care(
+    return [warning(
       `is unreachable at ${node.address}${since}`,
       `Start it again${version}, or remove it with \`proglog remove ${name}\``,
     )];
   }
-  const found = [...ofStatus(status, nowMs)].map(([problem, remedy]) =>
-    care(problem, remedy)
+  const found = [...checkStatus(status, nowMs)].map(([problem, remedy]) =>
+    warning(problem, remedy)
   );
   if (progress !== undefined && Number(progress.lagMs) > LAG_MS_MAX) {
-    found.push(care(
+    found.push(warning(
       `is ${progress.lagRecords} records (${
-        duration(Number(progress.lagMs))
+        formatDuration(Number(progress.lagMs))
       }) behind`,
       "Check its disk and network; it catches up automatically",
     ));
@@ -165,7 +168,7 @@ function describeFailedCheck(
   }
 }
 
-function* ofStatus(
+function* checkStatus(
   status: GetStatusResponse,
   nowMs: number,
 ): Iterable<[problem: string, remedy: string]> {
@@ -183,7 +186,7 @@ function* ofStatus(
   }
   if (Number(status.diskFreeBytes) < FREE_BYTES_MIN) {
     yield [
-      `has ${sizeText(Number(status.diskFreeBytes))} left on its disk`,
+      `has ${formatSize(Number(status.diskFreeBytes))} left on its disk`,
       "Free space, lower --retention-bytes, or drop old records with `proglog trim --before 7d`",
     ];
   }

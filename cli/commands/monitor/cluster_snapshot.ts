@@ -16,10 +16,10 @@ import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
 
 /** How long to wait for a node before treating it as unreachable. */
-const ANSWER_MS_MAX = 2_000;
+const NODE_TIMEOUT_MS = 2_000;
 
 /** The state of one node at the time of a snapshot. */
-export interface NodeLook {
+export interface NodeSnapshot {
   readonly name: string;
   readonly id: string;
   /** The RPC address, as "host:port". */
@@ -41,7 +41,7 @@ export interface NodeLook {
 }
 
 /** The state of a cluster at one point in time. */
-export interface ClusterLook {
+export interface ClusterSnapshot {
   readonly clusterId: string;
   /** The first of `logs`, which carries the Raft status. */
   readonly log: LogStatus | undefined;
@@ -52,7 +52,7 @@ export interface ClusterLook {
   readonly logs: readonly LogStatus[];
   /** The name of the leader; undefined if there is none. */
   readonly leader: string | undefined;
-  readonly nodes: readonly NodeLook[];
+  readonly nodes: readonly NodeSnapshot[];
   /** The feature level; undefined if only agents older than 0.3.0 responded. */
   readonly featureLevel: FeatureLevel | undefined;
 }
@@ -61,9 +61,9 @@ export interface ClusterLook {
  * Returns `options` extended with the addresses of all reachable nodes, so that
  * later requests succeed even if the configured agent stops.
  */
-export function withNodes(
+export function withNodeAddresses(
   options: ClientOptions,
-  { nodes }: ClusterLook,
+  { nodes }: ClusterSnapshot,
 ): ClientOptions {
   const addrs = nodes.filter(({ status }) => status !== undefined)
     .map(({ address }) => address);
@@ -74,13 +74,13 @@ export function withNodes(
  * Describes mixed versions, such as "0.1.0 on log1, 0.2.0 on log2, log3".
  * Returns undefined if all nodes run the same version.
  */
-export function versionsInWords({ nodes }: ClusterLook): string | undefined {
-  const answering = nodes.flatMap(({ name, status }) =>
+export function formatVersions({ nodes }: ClusterSnapshot): string | undefined {
+  const reachable = nodes.flatMap(({ name, status }) =>
     status === undefined ? [] : [{ name, version: status.version }]
   );
-  const versions = Map.groupBy(answering, ({ version }) => version);
+  const versions = Map.groupBy(reachable, ({ version }) => version);
   if (versions.size < 2) return undefined;
-  return [...versions].sort(([one], [other]) => one < other ? -1 : 1)
+  return [...versions].sort(([a], [b]) => a < b ? -1 : 1)
     .map(([version, nodes]) =>
       `${version} on ${nodes.map(({ name }) => name).join(", ")}`
     ).join(", ");
@@ -90,35 +90,43 @@ export function versionsInWords({ nodes }: ClusterLook): string | undefined {
  * Queries all nodes and returns a snapshot. Throws if none of the agents in
  * `options` responds.
  */
-export async function lookAtCluster(
+export async function takeClusterSnapshot(
   options: ClientOptions,
-): Promise<ClusterLook> {
-  const { asked, members } = await withClient(options, async (client) => ({
-    asked: await client.status(),
-    members: await client.members(),
-  }));
-  const places = placesOf(asked, members);
+): Promise<ClusterSnapshot> {
+  const { contacted, members } = await withClient(
+    options,
+    async (client) => ({
+      contacted: await client.status(),
+      members: await client.members(),
+    }),
+  );
+  const knownNodes = listKnownNodes(contacted, members);
   const statuses = await Promise.all(
-    places.map(({ id, address }) =>
-      id === asked.nodeId ? asked : statusAt(options, { id, address })
+    knownNodes.map(({ id, address }) =>
+      id === contacted.nodeId
+        ? contacted
+        : fetchStatus(options, { id, address })
     ),
   );
-  const leading = statuses.find((status) => status?.logs[0]?.raft?.isLeader);
-  const logs = (leading ?? asked).logs;
+  const leaderStatus = statuses.find((status) =>
+    status?.logs[0]?.raft?.isLeader
+  );
+  const logs = (leaderStatus ?? contacted).logs;
   const replicas = logs[0]?.raft?.replicas ?? [];
   return {
-    clusterId: asked.clusterId,
+    clusterId: contacted.clusterId,
     log: logs[0],
     logs,
-    leader: leading?.nodeName,
-    featureLevel: leading?.featureLevel ?? latestFeatureLevel(statuses),
-    nodes: places.map((place, n) => {
-      const replica = replicas.find(({ id }) => id === place.id);
-      const isLeader = leading !== undefined && place.id === leading.nodeId;
+    leader: leaderStatus?.nodeName,
+    featureLevel: leaderStatus?.featureLevel ?? latestFeatureLevel(statuses),
+    nodes: knownNodes.map((node, n) => {
+      const replica = replicas.find(({ id }) => id === node.id);
+      const isLeader = leaderStatus !== undefined &&
+        node.id === leaderStatus.nodeId;
       return {
-        ...place,
-        role: isLeader ? "leader" : roleOf(replica),
-        progress: leading === undefined || isLeader ? undefined : replica,
+        ...node,
+        role: isLeader ? "leader" : replicaRole(replica),
+        progress: leaderStatus === undefined || isLeader ? undefined : replica,
         status: statuses[n],
       };
     }),
@@ -139,19 +147,19 @@ function latestFeatureLevel(
  * Runs a query against one specific node. Returns undefined if the node is
  * unreachable, but rethrows `permission_denied`.
  */
-export async function askNode<T>(
+export async function queryNode<T>(
   options: ClientOptions,
-  { id, address }: Pick<NodeLook, "id" | "address">,
-  ask: (client: ProglogClient, status: GetStatusResponse) => Promise<T>,
+  { id, address }: Pick<NodeSnapshot, "id" | "address">,
+  query: (client: ProglogClient, status: GetStatusResponse) => Promise<T>,
 ): Promise<T | undefined> {
-  const timeoutMs = Math.min(options.timeoutMs, ANSWER_MS_MAX);
+  const timeoutMs = Math.min(options.timeoutMs, NODE_TIMEOUT_MS);
   try {
     return await withClient(
       { ...options, addrs: [address], timeoutMs },
       async (client) => {
         const status = await client.status();
         // The client fails over to other nodes, so check which one responded.
-        return status.nodeId === id ? await ask(client, status) : undefined;
+        return status.nodeId === id ? await query(client, status) : undefined;
       },
     );
   } catch (error) {
@@ -161,15 +169,15 @@ export async function askNode<T>(
   }
 }
 
-function statusAt(
+function fetchStatus(
   options: ClientOptions,
-  place: Pick<NodeLook, "id" | "address">,
+  node: Pick<NodeSnapshot, "id" | "address">,
 ): Promise<GetStatusResponse | undefined> {
-  return askNode(options, place, (_, status) => Promise.resolve(status));
+  return queryNode(options, node, (_, status) => Promise.resolve(status));
 }
 
-type Place = Pick<
-  NodeLook,
+type KnownNode = Pick<
+  NodeSnapshot,
   "name" | "id" | "address" | "state" | "sinceMs" | "supportedLevel"
 >;
 
@@ -177,14 +185,16 @@ type Place = Pick<
  * Returns the Raft members and the joining nodes, sorted by name. Addresses
  * come from gossip where possible, because they are more recent there.
  */
-function placesOf(
+function listKnownNodes(
   { clusterId, nodeId, nodeName, logs }: GetStatusResponse,
   members: readonly Member[],
-): Place[] {
+): KnownNode[] {
   const replicas = logs[0]?.raft?.replicas ?? [];
-  const seen = new Map(members.map((one) => [one.tags["node_id"] ?? "", one]));
-  const ofRaft = replicas.map(({ id, name, address }) => {
-    const member = seen.get(id);
+  const membersById = new Map(
+    members.map((member) => [member.tags["node_id"] ?? "", member]),
+  );
+  const raftNodes = replicas.map(({ id, name, address }) => {
+    const member = membersById.get(id);
     return {
       id,
       name,
@@ -195,7 +205,7 @@ function placesOf(
     };
   });
   const known = new Set(replicas.map(({ id }) => id));
-  const others = [...seen].filter(([id, { status, tags }]) =>
+  const others = [...membersById].filter(([id, { status, tags }]) =>
     id !== "" && !known.has(id) && status === "alive" &&
     (id === nodeId || tags["cluster_id"] === clusterId ||
       tags["cluster_id"] === "")
@@ -207,10 +217,10 @@ function placesOf(
     sinceMs: Number(sinceMs),
     supportedLevel: parseSupportedLevel(tags),
   }));
-  return [...ofRaft, ...others].sort((a, b) => a.name < b.name ? -1 : 1);
+  return [...raftNodes, ...others].sort((a, b) => a.name < b.name ? -1 : 1);
 }
 
-function roleOf(replica: ReplicaStatus | undefined) {
+function replicaRole(replica: ReplicaStatus | undefined) {
   if (replica === undefined) return "joining";
   return replica.role === "learner" ? "learner" : "voter";
 }

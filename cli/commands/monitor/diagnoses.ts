@@ -12,14 +12,14 @@ import {
 import { createDisk } from "../../../net/os/disk.ts";
 import { openFilesMax } from "../../../net/os/file_limit.ts";
 import {
-  askNode,
-  type ClusterLook,
-  versionsInWords,
+  type ClusterSnapshot,
+  formatVersions,
+  queryNode,
 } from "./cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { unreachableAt } from "../../../net/settings/reach.ts";
-import { duration } from "../../text/units.ts";
+import { formatDuration } from "../../text/units.ts";
 
 /** The result of one check. */
 export interface Diagnosis {
@@ -32,17 +32,19 @@ export interface Diagnosis {
 }
 
 const OPEN_FILES_MIN = 4_096;
-const SYNCS = 20;
+const SYNC_COUNT = 20;
 const SYNC_MS_MAX = 50;
 const SKEW_MS_MAX = 1_000;
 const CONNECT_MS_MAX = 2_000;
 
 /** Checks the expiry of each certificate in `directory`. */
-export function ofCertificates(directory: string): Diagnosis[] {
+export function checkCertificates(directory: string): Diagnosis[] {
   try {
-    return describeCertificates(directory, Date.now()).map((one) => ({
-      what: `certificate ${one.file} expires in ${one.daysLeft} days`,
-      remedy: one.daysLeft < DAYS_LEFT_WARNING
+    return describeCertificates(directory, Date.now()).map((
+      { file, daysLeft },
+    ) => ({
+      what: `certificate ${file} expires in ${daysLeft} days`,
+      remedy: daysLeft < DAYS_LEFT_WARNING
         ? "Renew the certificates with `proglog certs renew`"
         : undefined,
     }));
@@ -56,7 +58,7 @@ export function ofCertificates(directory: string): Diagnosis[] {
 }
 
 /** Checks the limit on open files. */
-export function ofOpenFiles(): Diagnosis {
+export function checkOpenFiles(): Diagnosis {
   const max = openFilesMax();
   return {
     what: `the open file limit is ${max}`,
@@ -69,41 +71,41 @@ export function ofOpenFiles(): Diagnosis {
 /**
  * Measures the latency of disk syncs in `directory`, using a temporary file.
  */
-export async function ofDisk(directory: string): Promise<Diagnosis> {
+export async function checkDisk(directory: string): Promise<Diagnosis> {
   const disk = createDisk();
   const path = join(directory, `proglog-doctor-${crypto.randomUUID()}`);
-  const tookMs: number[] = [];
+  const durationsMs: number[] = [];
   const file = disk.open(path, "create");
   try {
     const block = new Uint8Array(4_096);
-    for (let n = 0; n < SYNCS; n++) {
+    for (let n = 0; n < SYNC_COUNT; n++) {
       const startedMs = performance.now();
       file.writeAt(block, n * block.length);
       await file.sync();
-      tookMs.push(performance.now() - startedMs);
+      durationsMs.push(performance.now() - startedMs);
     }
   } finally {
     file.close();
     disk.remove(path);
   }
-  const [medianMs = 0, mostMs = 0, worstMs = 0] = ranked(tookMs);
+  const [medianMs = 0, p90Ms = 0, maxMs = 0] = percentiles(durationsMs);
   return {
     what: `a sync in ${directory} takes ${medianMs.toFixed(1)} ms (maximum ${
-      worstMs.toFixed(1)
+      maxMs.toFixed(1)
     } ms)`,
     // Judge by the 90th percentile: any shared disk has an occasional slow
     // sync.
-    remedy: mostMs > SYNC_MS_MAX
+    remedy: p90Ms > SYNC_MS_MAX
       ? "Every write waits for a sync: use a dedicated disk with a power-protected cache"
       : undefined,
   };
 }
 
 /** Returns the median, the 90th percentile and the maximum. */
-function ranked(values: readonly number[]): (number | undefined)[] {
+function percentiles(values: readonly number[]): (number | undefined)[] {
   const sorted = values.toSorted((a, b) => a - b);
-  return [0.5, 0.9, 1].map((share) =>
-    sorted[Math.ceil(share * sorted.length) - 1]
+  return [0.5, 0.9, 1].map((fraction) =>
+    sorted[Math.ceil(fraction * sorted.length) - 1]
   );
 }
 
@@ -111,20 +113,20 @@ function ranked(values: readonly number[]): (number | undefined)[] {
  * Checks the version and clock of each node, and that its gossip and RPC ports
  * are reachable. `options.gossip` maps node IDs to gossip addresses.
  */
-export async function ofNodes(
-  look: ClusterLook,
+export async function checkNodes(
+  snapshot: ClusterSnapshot,
   options: ClientOptions & { readonly gossip: ReadonlyMap<string, string> },
 ): Promise<Diagnosis[]> {
-  const versions = versionsInWords(look);
-  const version = look.nodes.find(({ status }) => status)?.status?.version;
-  const ofEach = await Promise.all(look.nodes.map(async (node) => [
-    await ofClock(node, options),
-    await ofPort(
+  const versions = formatVersions(snapshot);
+  const version = snapshot.nodes.find(({ status }) => status)?.status?.version;
+  const perNode = await Promise.all(snapshot.nodes.map(async (node) => [
+    await checkClock(node, options),
+    await checkPort(
       `the gossip port of ${node.name}`,
       options.gossip.get(node.id),
     ),
-    await ofPort(`the RPC port of ${node.name}`, node.address),
-    node.status === undefined ? await ofHandshake(node, options) : undefined,
+    await checkPort(`the RPC port of ${node.name}`, node.address),
+    node.status === undefined ? await checkHandshake(node, options) : undefined,
   ]));
   return [
     {
@@ -133,38 +135,38 @@ export async function ofNodes(
         ? undefined
         : "Finish the upgrade: mixed versions are meant to be temporary",
     },
-    ...ofEach.flat().filter((one) => one !== undefined),
+    ...perNode.flat().filter((result) => result !== undefined),
   ];
 }
 
-async function ofClock(
-  node: ClusterLook["nodes"][number],
+async function checkClock(
+  node: ClusterSnapshot["nodes"][number],
   options: ClientOptions,
 ): Promise<Diagnosis | undefined> {
-  const aheadMs = await askNode(options, node, async (client) => {
-    const askedMs = Date.now();
+  const aheadMs = await queryNode(options, node, async (client) => {
+    const sentMs = Date.now();
     const { nowMs } = await client.events();
-    return Number(nowMs) - (askedMs + Date.now()) / 2;
+    return Number(nowMs) - (sentMs + Date.now()) / 2;
   });
   if (aheadMs === undefined) return undefined;
-  const isOff = Math.abs(aheadMs) > SKEW_MS_MAX;
+  const isSkewed = Math.abs(aheadMs) > SKEW_MS_MAX;
   return {
     what: `the clock of ${node.name} ${
-      isOff
-        ? `is ${duration(Math.abs(aheadMs))} ${
+      isSkewed
+        ? `is ${formatDuration(Math.abs(aheadMs))} ${
           aheadMs > 0 ? "ahead of" : "behind"
         }`
         : "agrees with"
     } the local clock`,
-    remedy: isOff
+    remedy: isSkewed
       ? "Synchronize both clocks: retention by age and append times use them"
       : undefined,
   };
 }
 
 /** Checks whether a node is unreachable because of a certificate problem. */
-async function ofHandshake(
-  { name, address }: ClusterLook["nodes"][number],
+async function checkHandshake(
+  { name, address }: ClusterSnapshot["nodes"][number],
   options: ClientOptions,
 ): Promise<Diagnosis | undefined> {
   const timeoutMs = Math.min(options.timeoutMs, CONNECT_MS_MAX);
@@ -185,7 +187,7 @@ async function ofHandshake(
   }
 }
 
-async function ofPort(
+async function checkPort(
   what: string,
   address: string | undefined,
 ): Promise<Diagnosis> {

@@ -7,30 +7,30 @@ import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
 import { environment } from "../../../net/os/process.ts";
-import { findingsOf } from "./cluster_findings.ts";
-import { lookAtCluster } from "./cluster_snapshot.ts";
+import { findProblems } from "./cluster_findings.ts";
+import { takeClusterSnapshot } from "./cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
+  checkCertificates,
+  checkDisk,
+  checkNodes,
+  checkOpenFiles,
   type Diagnosis,
-  ofCertificates,
-  ofDisk,
-  ofNodes,
-  ofOpenFiles,
 } from "./diagnoses.ts";
-import { hintFor } from "../../terminal/hints.ts";
+import { findHint } from "../../terminal/hints.ts";
 import {
   addClientOptions,
   type ClientOptions,
-  clientOptionsOf,
-  verb,
+  defineCommand,
+  readClientOptions,
 } from "../../options/options.ts";
-import { EXIT, printJson, Verdict } from "../../terminal/output.ts";
+import { EXIT, ExitError, printJson } from "../../terminal/output.ts";
 import { checkQueues } from "../../shared/queue_findings.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
 
 /** Creates the `proglog doctor` command. */
 export function doctorCommand(): AnyCommand {
-  const command = verb("doctor", {
+  const command = defineCommand("doctor", {
     summary: "diagnose this machine and all nodes, and suggest fixes",
     examples: ["proglog doctor", "proglog doctor --dir /var/lib/proglog"],
   });
@@ -40,15 +40,15 @@ export function doctorCommand(): AnyCommand {
       "directory in which to measure disk sync latency",
       ".",
     )
-    .action(async (_, own) => {
-      const options = clientOptionsOf(own);
-      const here = [
-        ...(options.tls ? ofCertificates(configDirectory(environment)) : []),
-        ofOpenFiles(),
-        await ofDisk(own.opts().dir),
+    .action(async (_, cmd) => {
+      const options = readClientOptions(cmd);
+      const local = [
+        ...(options.tls ? checkCertificates(configDirectory(environment)) : []),
+        checkOpenFiles(),
+        await checkDisk(cmd.opts().dir),
       ];
-      const { isReached, found } = await ofCluster(options);
-      const all = [...here, ...found];
+      const { isReached, found } = await checkCluster(options);
+      const all = [...local, ...found];
       if (options.json) {
         printJson({
           diagnoses: all.map((diagnosis) => ({
@@ -57,35 +57,37 @@ export function doctorCommand(): AnyCommand {
             ...(diagnosis.remedy !== undefined && { remedy: diagnosis.remedy }),
           })),
         });
-      } else printLines(all.flatMap(linesOf));
-      if (!isReached) throw new Verdict(EXIT.failed);
-      if (!all.every(isOk)) throw new Verdict(EXIT.care);
+      } else printLines(all.flatMap(formatDiagnosis));
+      if (!isReached) throw new ExitError(EXIT.failed);
+      if (!all.every(isOk)) throw new ExitError(EXIT.needsAttention);
     });
 }
 
-async function ofCluster(
+async function checkCluster(
   options: ClientOptions,
 ): Promise<{ isReached: boolean; found: Diagnosis[] }> {
   try {
-    const look = await lookAtCluster(options);
+    const snapshot = await takeClusterSnapshot(options);
     const members = await withClient(options, (client) => client.members());
     const gossip = new Map(
       members.map(({ tags, address }) => [tags["node_id"] ?? "", address]),
     );
-    const nodes = await ofNodes(look, { ...options, gossip });
-    const findings = findingsOf(look, Date.now()).map((one) => ({
-      what: `${one.node === "" ? "the cluster" : one.node}: ${one.problem}`,
-      remedy: one.remedy,
+    const nodes = await checkNodes(snapshot, { ...options, gossip });
+    const findings = findProblems(snapshot, Date.now()).map((finding) => ({
+      what: `${
+        finding.node === "" ? "the cluster" : finding.node
+      }: ${finding.problem}`,
+      remedy: finding.remedy,
     }));
-    const queues = (await checkQueues(look, options)).map((one) => ({
-      what: `${one.subject}: ${one.problem}`,
-      remedy: one.remedy,
-      isHistorical: one.kind === "deleted_jobs",
+    const queues = (await checkQueues(snapshot, options)).map((finding) => ({
+      what: `${finding.subject}: ${finding.problem}`,
+      remedy: finding.remedy,
+      isHistorical: finding.kind === "deleted_jobs",
     }));
     return { isReached: true, found: [...nodes, ...findings, ...queues] };
   } catch (error) {
     if (!isProglogError(error)) throw error;
-    const found = [{ what: error.message, remedy: hintFor(error, "doctor") }];
+    const found = [{ what: error.message, remedy: findHint(error, "doctor") }];
     return { isReached: false, found };
   }
 }
@@ -94,10 +96,10 @@ function isOk({ remedy, isHistorical = false }: Diagnosis): boolean {
   return remedy === undefined || isHistorical;
 }
 
-function linesOf({ what, remedy, isHistorical }: Diagnosis): Line[] {
+function formatDiagnosis({ what, remedy, isHistorical }: Diagnosis): Line[] {
   if (remedy === undefined) return [{ text: `ok  ${what}` }];
   return [
-    { text: `${isHistorical ? "--" : "!!"}  ${what}`, colour: "yellow" },
+    { text: `${isHistorical ? "--" : "!!"}  ${what}`, color: "yellow" },
     { text: `    ${remedy}` },
   ];
 }

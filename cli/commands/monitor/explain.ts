@@ -4,17 +4,17 @@
  * memory.
  */
 import type { AnyCommand } from "../../options/commander.ts";
-import { type Finding, findingsOf } from "./cluster_findings.ts";
-import { lookAtCluster } from "./cluster_snapshot.ts";
+import { type Finding, findProblems } from "./cluster_findings.ts";
+import { takeClusterSnapshot } from "./cluster_snapshot.ts";
 import { explain, type Explanation } from "./explanations.ts";
 import {
   addClientOptions,
   type ClientOptions,
-  clientOptionsOf,
+  defineCommand,
+  readClientOptions,
   valueOption,
-  verb,
 } from "../../options/options.ts";
-import { jsonText } from "../../terminal/output.ts";
+import { toSafeJson } from "../../terminal/output.ts";
 import { findingLine } from "./status.ts";
 import { readTimeline, type TimelineEvent } from "./timeline.ts";
 import { parseDurationMs } from "../../text/units.ts";
@@ -24,7 +24,7 @@ const DAY_MS = 86_400_000;
 
 /** Creates the `proglog explain` command. */
 export function explainCommand(): AnyCommand {
-  const command = verb("explain", {
+  const command = defineCommand("explain", {
     summary: "explain leader changes and rejected writes",
     examples: ["proglog explain", "proglog explain --since 10m --events"],
   });
@@ -34,17 +34,19 @@ export function explainCommand(): AnyCommand {
         .default(DAY_MS, "24h"),
     )
     .option("--events", "also show all log lines of the nodes", false)
-    .action(async (_, own) => {
-      const options = clientOptionsOf(own);
-      const { since, events: withEvents } = own.opts();
-      const story = await readStory(options, Date.now() - since);
-      const events = withEvents ? story.events : [];
-      const { explanations, findings } = story;
+    .action(async (_, cmd) => {
+      const options = readClientOptions(cmd);
+      const { since, events: withEvents } = cmd.opts();
+      const report = await buildReport(options, Date.now() - since);
+      const events = withEvents ? report.events : [];
+      const { explanations, findings } = report;
       if (options.json) {
-        return printLines([{ text: jsonText(plain({ ...story, events })) }]);
+        return printLines([{
+          text: toSafeJson(reportJson({ ...report, events })),
+        }]);
       }
       printLines([
-        ...events.map((event) => ({ text: eventText(event) })),
+        ...events.map((event) => ({ text: formatEvent(event) })),
         ...explanations.flatMap(explanationLines),
         ...(explanations.length === 0
           ? [{
@@ -59,23 +61,23 @@ export function explainCommand(): AnyCommand {
 /**
  * Recent events, their explanations, and the current problems of the cluster.
  */
-interface Story {
+interface IncidentReport {
   readonly explanations: readonly Explanation[];
   readonly events: readonly TimelineEvent[];
   readonly findings: readonly Finding[];
 }
 
-async function readStory(
+async function buildReport(
   options: ClientOptions,
   fromMs: number,
-): Promise<Story> {
-  const look = await lookAtCluster(options);
-  const timeline = await readTimeline(look, options);
+): Promise<IncidentReport> {
+  const snapshot = await takeClusterSnapshot(options);
+  const timeline = await readTimeline(snapshot, options);
   const isRecent = ({ timeMs }: { timeMs: number }) => timeMs >= fromMs;
   return {
     explanations: explain(timeline).filter(isRecent),
     events: timeline.events.filter(isRecent),
-    findings: findingsOf(look, Date.now()),
+    findings: findProblems(snapshot, Date.now()),
   };
 }
 
@@ -84,44 +86,48 @@ async function readStory(
  * by the console.
  */
 export async function explainAsJson(options: ClientOptions): Promise<string> {
-  return jsonText(plain(await readStory(options, Date.now() - DAY_MS)));
+  return toSafeJson(
+    reportJson(await buildReport(options, Date.now() - DAY_MS)),
+  );
 }
 
 function explanationLines(
   { timeMs, what, why, evidence }: Explanation,
 ): Line[] {
   return [
-    { text: `${timeText(timeMs)}  ${what}`, colour: "bold" },
+    { text: `${formatTimestamp(timeMs)}  ${what}`, color: "bold" },
     { text: `  because ${why}` },
     ...evidence.map((event): Line => ({
-      text: `    ${eventText(event)}`,
-      colour: "dim",
+      text: `    ${formatEvent(event)}`,
+      color: "dim",
     })),
   ];
 }
 
-function eventText({ timeMs, node, message, fields }: TimelineEvent): string {
-  const words = Object.entries(fields).map(([name, value]) =>
+function formatEvent({ timeMs, node, message, fields }: TimelineEvent): string {
+  const pairs = Object.entries(fields).map(([name, value]) =>
     `${name}=${typeof value === "string" ? value : JSON.stringify(value)}`
   );
-  return [timeText(timeMs), ` ${node}:`, message, ...words].join(" ");
+  return [formatTimestamp(timeMs), ` ${node}:`, message, ...pairs].join(" ");
 }
 
 /** Formats a timestamp in the local time zone, with milliseconds. */
-function timeText(timeMs: number): string {
+function formatTimestamp(timeMs: number): string {
   const time = new Date(timeMs);
-  const two = (value: number) => String(value).padStart(2, "0");
+  const pad2 = (value: number) => String(value).padStart(2, "0");
   const day = [
     time.getFullYear(),
-    two(time.getMonth() + 1),
-    two(time.getDate()),
+    pad2(time.getMonth() + 1),
+    pad2(time.getDate()),
   ];
-  const hour = [time.getHours(), time.getMinutes(), time.getSeconds()].map(two);
+  const hour = [time.getHours(), time.getMinutes(), time.getSeconds()].map(
+    pad2,
+  );
   const ms = String(time.getMilliseconds()).padStart(3, "0");
   return `${day.join("-")} ${hour.join(":")}.${ms}`;
 }
 
-function plain({ explanations, events, findings }: Story) {
+function reportJson({ explanations, events, findings }: IncidentReport) {
   const event = ({ timeMs, ...rest }: TimelineEvent) => ({
     time: new Date(timeMs).toISOString(),
     ...rest,

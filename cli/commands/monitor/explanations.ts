@@ -5,7 +5,7 @@
 import { majority } from "../../../core/raft/quorum.ts";
 import { LOG_MESSAGES } from "../../../net/telemetry/log_messages.ts";
 import type { Timeline, TimelineEvent } from "./timeline.ts";
-import { duration } from "../../text/units.ts";
+import { formatDuration } from "../../text/units.ts";
 
 /** An incident and its probable cause. */
 export interface Explanation {
@@ -18,7 +18,7 @@ export interface Explanation {
 }
 
 /** A term and the node that led in it. */
-interface Reign {
+interface LeaderTerm {
   readonly leader: string;
   readonly term: number;
   /** When the first node reported this leader. */
@@ -37,18 +37,21 @@ const SLOW_SYNC_MS = 500;
  * Tolerance for clock skew and logging delay when matching an event to an
  * election.
  */
-const SETTLED_MS = 5_000;
+const TOLERANCE_MS = 5_000;
 /** Log messages of the gossip layer. */
 const MEMBER_FAILED = "member failed";
 const MEMBER_LEFT = "member leave";
-const GONE: ReadonlySet<string> = new Set([MEMBER_FAILED, MEMBER_LEFT]);
-const SIGNS_OF_LIFE: ReadonlySet<string> = new Set([
+const MEMBER_GONE_MESSAGES: ReadonlySet<string> = new Set([
+  MEMBER_FAILED,
+  MEMBER_LEFT,
+]);
+const MEMBER_ALIVE_MESSAGES: ReadonlySet<string> = new Set([
   "member join",
   "member update",
   MEMBER_LEFT,
 ]);
 /** Log messages that report a change in the readiness checks. */
-const OF_CHECKS: ReadonlySet<string> = new Set([
+const READINESS_MESSAGES: ReadonlySet<string> = new Set([
   LOG_MESSAGES.notReady,
   LOG_MESSAGES.checksFailing,
   LOG_MESSAGES.ready,
@@ -56,20 +59,22 @@ const OF_CHECKS: ReadonlySet<string> = new Set([
 /**
  * Minimum gap between two stall events for them to count as separate stalls.
  */
-const STALL_OVER_MS = 60_000;
+const STALL_GAP_MS = 60_000;
 
 /** Returns an explanation for each incident in the timeline, oldest first. */
 export function explain(timeline: Timeline): Explanation[] {
-  const reigns = reignsOf(timeline.events);
-  const changes = reigns.flatMap((reign, n) => {
-    const before = reigns[n - 1];
-    return before === undefined ? [] : [changeOf(before, reign, timeline)];
+  const terms = findLeaderTerms(timeline.events);
+  const changes = terms.flatMap((term, n) => {
+    const previous = terms[n - 1];
+    return previous === undefined
+      ? []
+      : [explainChange(previous, term, timeline)];
   });
-  const told = new Set(changes.flatMap(({ evidence }) => evidence));
-  const stalls = stallsIn(timeline.events).filter(({ evidence }) =>
-    !evidence.some((event) => told.has(event))
+  const explained = new Set(changes.flatMap(({ evidence }) => evidence));
+  const stalls = explainStalls(timeline.events).filter(({ evidence }) =>
+    !evidence.some((event) => explained.has(event))
   );
-  return [...changes, ...refusals(timeline.events), ...stalls]
+  return [...changes, ...explainRejectedAppends(timeline.events), ...stalls]
     .sort((a, b) => a.timeMs - b.timeMs);
 }
 
@@ -77,9 +82,9 @@ export function explain(timeline: Timeline): Explanation[] {
  * Returns the leader of each term, in order. Several nodes report the same
  * election.
  */
-function reignsOf(events: readonly TimelineEvent[]): Reign[] {
-  const byTerm = new Map<number, Reign>();
-  const names = namesOf(events);
+function findLeaderTerms(events: readonly TimelineEvent[]): LeaderTerm[] {
+  const byTerm = new Map<number, LeaderTerm>();
+  const names = mapNodeNames(events);
   for (const { message, fields, timeMs } of events) {
     if (message !== LOG_MESSAGES.leaderChanged) continue;
     const term = Number(fields["term"]);
@@ -94,7 +99,7 @@ function reignsOf(events: readonly TimelineEvent[]): Reign[] {
  * Maps node IDs to names. A node logs a leader's ID in place of its name until
  * gossip supplies the name.
  */
-function namesOf(events: readonly TimelineEvent[]): Map<unknown, string> {
+function mapNodeNames(events: readonly TimelineEvent[]): Map<unknown, string> {
   const names = new Map<unknown, string>();
   for (const { message, node, fields } of events) {
     const { leader, leader_id, node_id } = fields;
@@ -106,23 +111,27 @@ function namesOf(events: readonly TimelineEvent[]): Map<unknown, string> {
   return names;
 }
 
-function changeOf(before: Reign, now: Reign, timeline: Timeline): Explanation {
-  const what = before.leader === now.leader
-    ? `${now.leader} was elected again (term ${now.term})`
-    : `${now.leader} took over from ${before.leader} (term ${now.term})`;
-  const around = timeline.events.filter(({ timeMs }) =>
-    timeMs >= Math.max(before.timeMs, now.timeMs - BEFORE_MS) &&
-    timeMs <= now.timeMs + AFTER_MS
+function explainChange(
+  previous: LeaderTerm,
+  current: LeaderTerm,
+  timeline: Timeline,
+): Explanation {
+  const what = previous.leader === current.leader
+    ? `${current.leader} was elected again (term ${current.term})`
+    : `${current.leader} took over from ${previous.leader} (term ${current.term})`;
+  const nearbyEvents = timeline.events.filter(({ timeMs }) =>
+    timeMs >= Math.max(previous.timeMs, current.timeMs - BEFORE_MS) &&
+    timeMs <= current.timeMs + AFTER_MS
   );
-  const cause = causeOf({ before, now, around, timeline });
-  return { timeMs: now.timeMs, what, ...cause };
+  const cause = findCause({ previous, current, nearbyEvents, timeline });
+  return { timeMs: current.timeMs, what, ...cause };
 }
 
 /** A leader change, with the events around it. */
-interface Case {
-  readonly before: Reign;
-  readonly now: Reign;
-  readonly around: readonly TimelineEvent[];
+interface LeaderChange {
+  readonly previous: LeaderTerm;
+  readonly current: LeaderTerm;
+  readonly nearbyEvents: readonly TimelineEvent[];
   readonly timeline: Timeline;
 }
 
@@ -132,75 +141,85 @@ type Cause = Pick<Explanation, "why" | "evidence">;
  * Returns the first cause that matches. Deliberate changes are tried first,
  * then failures; a network problem is the fallback.
  */
-function causeOf(one: Case): Cause {
-  return wanted(one) ?? ended(one) ?? forgotten(one) ?? majorityAway(one) ??
-    diskTrouble(one) ?? stoodStill(one) ?? cutOff(one);
+function findCause(change: LeaderChange): Cause {
+  return detectDeliberateChange(change) ?? detectCrash(change) ??
+    detectMissingEvents(change) ?? detectLostMajority(change) ??
+    detectDiskProblem(change) ?? detectStall(change) ?? blameNetwork(change);
 }
 
 /**
  * Detects a deliberate change: a transfer, a drain, a removal or a graceful
  * shutdown.
  */
-function wanted({ before, now, around }: Case): Cause | undefined {
-  const old = before.leader;
-  const acts = around.filter(({ message, timeMs }) =>
-    message === LOG_MESSAGES.adminCall && timeMs <= now.timeMs + SETTLED_MS
+function detectDeliberateChange(
+  { previous, current, nearbyEvents }: LeaderChange,
+): Cause | undefined {
+  const oldLeader = previous.leader;
+  const adminEvents = nearbyEvents.filter(({ message, timeMs }) =>
+    message === LOG_MESSAGES.adminCall &&
+    timeMs <= current.timeMs + TOLERANCE_MS
   );
   // A transfer is logged on completion, so one closer to the previous election
   // caused that election instead.
-  const transfer = acts.find(({ fields, timeMs }) =>
+  const transfer = adminEvents.find(({ fields, timeMs }) =>
     fields["act"] === "TransferLeader" &&
-    Math.abs(timeMs - now.timeMs) <= Math.abs(timeMs - before.timeMs)
+    Math.abs(timeMs - current.timeMs) <= Math.abs(timeMs - previous.timeMs)
   );
   if (transfer !== undefined) {
     const why = `${transfer.fields["subject"]} transferred leadership`;
     return { why, evidence: [transfer] };
   }
-  const drain = acts.find(({ node, fields }) =>
-    node === old && fields["act"] === "Drain" && !fields["end"]
+  const drain = adminEvents.find(({ node, fields }) =>
+    node === oldLeader && fields["act"] === "Drain" && !fields["end"]
   );
   if (drain !== undefined) {
-    const why = `${drain.fields["subject"]} drained ${old}`;
+    const why = `${drain.fields["subject"]} drained ${oldLeader}`;
     return { why, evidence: [drain] };
   }
-  const removed = around.find(({ message, node, fields }) =>
-    node === old && message === LOG_MESSAGES.steppedDown &&
+  const removed = nearbyEvents.find(({ message, node, fields }) =>
+    node === oldLeader && message === LOG_MESSAGES.steppedDown &&
     fields["reason"] === "removed"
   );
   if (removed !== undefined) {
     return {
-      why: `${old} was removed from the cluster`,
-      evidence: [...acts, removed],
+      why: `${oldLeader} was removed from the cluster`,
+      evidence: [...adminEvents, removed],
     };
   }
-  const leaving = around.find(({ message, fields, timeMs }) =>
-    timeMs <= now.timeMs + SETTLED_MS &&
-    message === MEMBER_LEFT && fields["member"] === old
+  const leaving = nearbyEvents.find(({ message, fields, timeMs }) =>
+    timeMs <= current.timeMs + TOLERANCE_MS &&
+    message === MEMBER_LEFT && fields["member"] === oldLeader
   );
   return leaving === undefined
     ? undefined
-    : { why: `${old} was shut down gracefully`, evidence: [leaving] };
+    : { why: `${oldLeader} was shut down gracefully`, evidence: [leaving] };
 }
 
 /**
  * Detects that the old leader was killed, crashed or lost power. Its own events
  * are lost in that case.
  */
-function ended({ before, now, around, timeline }: Case): Cause | undefined {
-  const old = before.leader;
-  if (!hasEnded(old, { atMs: before.timeMs, now, timeline })) return undefined;
-  const evidence = around.filter(({ message, fields, timeMs }) =>
-    timeMs <= now.timeMs + SETTLED_MS &&
+function detectCrash(
+  { previous, current, nearbyEvents, timeline }: LeaderChange,
+): Cause | undefined {
+  const oldLeader = previous.leader;
+  if (!hasExited(oldLeader, { atMs: previous.timeMs, current, timeline })) {
+    return undefined;
+  }
+  const evidence = nearbyEvents.filter(({ message, fields, timeMs }) =>
+    timeMs <= current.timeMs + TOLERANCE_MS &&
     (message === LOG_MESSAGES.campaigning ||
-      message === MEMBER_FAILED && fields["member"] === old)
+      message === MEMBER_FAILED && fields["member"] === oldLeader)
   );
-  const startedMs = timeline.startedMs.get(old);
+  const startedMs = timeline.startedMs.get(oldLeader);
   const after = startedMs === undefined
     ? "it is still unreachable"
-    : `it was restarted ${duration(Math.max(0, startedMs - now.timeMs))} later`;
+    : `it was restarted ${
+      formatDuration(Math.max(0, startedMs - current.timeMs))
+    } later`;
   return {
     why:
-      `the process of ${old} ended without a log line (killed, crashed, or its machine failed); ${after}`,
+      `the process of ${oldLeader} ended without a log line (killed, crashed, or its machine failed); ${after}`,
     evidence,
   };
 }
@@ -210,18 +229,18 @@ function ended({ before, now, around, timeline }: Case): Cause | undefined {
  * time of the election. A process that was seen alive afterwards must have
  * exited later.
  */
-function hasEnded(
+function hasExited(
   node: string,
-  { atMs, now, timeline }: Pick<Case, "now" | "timeline"> & {
+  { atMs, current, timeline }: Pick<LeaderChange, "current" | "timeline"> & {
     readonly atMs: number;
   },
 ): boolean {
   const startedMs = timeline.startedMs.get(node) ?? Infinity;
   if (startedMs <= atMs) return false;
   return !timeline.events.some(({ message, fields, timeMs }) =>
-    timeMs > now.timeMs + SETTLED_MS && timeMs < startedMs &&
+    timeMs > current.timeMs + TOLERANCE_MS && timeMs < startedMs &&
     (message === LOG_MESSAGES.leaderChanged && fields["leader"] === node ||
-      SIGNS_OF_LIFE.has(message) && fields["member"] === node)
+      MEMBER_ALIVE_MESSAGES.has(message) && fields["member"] === node)
   );
 }
 
@@ -229,15 +248,17 @@ function hasEnded(
  * Detects that the old leader's events from that time are no longer available,
  * in which case no cause is guessed.
  */
-function forgotten({ before, now, timeline }: Case): Cause | undefined {
-  const old = before.leader;
-  const oldest = timeline.events.find(({ node }) => node === old);
-  if (oldest !== undefined && oldest.timeMs <= now.timeMs) return undefined;
-  const startedMs = timeline.startedMs.get(old) ?? Infinity;
+function detectMissingEvents(
+  { previous, current, timeline }: LeaderChange,
+): Cause | undefined {
+  const oldLeader = previous.leader;
+  const oldest = timeline.events.find(({ node }) => node === oldLeader);
+  if (oldest !== undefined && oldest.timeMs <= current.timeMs) return undefined;
+  const startedMs = timeline.startedMs.get(oldLeader) ?? Infinity;
   return {
-    why: startedMs <= now.timeMs
-      ? `${old} was running, but its log lines from that time are no longer kept`
-      : `${old} has been restarted since, so its log lines from that time are lost`,
+    why: startedMs <= current.timeMs
+      ? `${oldLeader} was running, but its log lines from that time are no longer kept`
+      : `${oldLeader} has been restarted since, so its log lines from that time are lost`,
     evidence: [],
   };
 }
@@ -246,53 +267,61 @@ function forgotten({ before, now, timeline }: Case): Cause | undefined {
  * Detects that the old leader lost its majority because other nodes were down
  * or stalled.
  */
-function majorityAway(one: Case): Cause | undefined {
-  const old = one.before.leader;
-  const nodes = othersOf(one);
-  const { words, evidence, count } = awayOf(one, nodes);
+function detectLostMajority(change: LeaderChange): Cause | undefined {
+  const oldLeader = change.previous.leader;
+  const nodes = findOtherNodes(change);
+  const { description, evidence, count } = findUnavailableNodes(
+    change,
+    nodes,
+  );
   const left = 1 + nodes.size - count;
   return left >= majority(1 + nodes.size)
     ? undefined
-    : { why: `${words}: ${old} had no majority`, evidence };
+    : { why: `${description}: ${oldLeader} had no majority`, evidence };
 }
 
 /**
  * Finds those of `nodes` that were down or stalled when the old leader stepped
  * down.
  */
-function awayOf(one: Case, nodes: ReadonlySet<string>) {
-  const { before, now, around, timeline } = one;
-  const lost = around.find(({ message, node, timeMs }) =>
-    message === LOG_MESSAGES.steppedDown && node === before.leader &&
-    timeMs <= now.timeMs
+function findUnavailableNodes(
+  change: LeaderChange,
+  nodes: ReadonlySet<string>,
+) {
+  const { previous, current, nearbyEvents, timeline } = change;
+  const lost = nearbyEvents.find(({ message, node, timeMs }) =>
+    message === LOG_MESSAGES.steppedDown && node === previous.leader &&
+    timeMs <= current.timeMs
   );
-  const atMs = lost?.timeMs ?? now.timeMs;
+  const atMs = lost?.timeMs ?? current.timeMs;
   // A node that gossip reports as gone only later may still have voted.
   const isGone = ({ message, fields, timeMs }: TimelineEvent, node: string) =>
-    GONE.has(message) && fields["member"] === node &&
-    timeMs <= now.timeMs + SETTLED_MS;
+    MEMBER_GONE_MESSAGES.has(message) && fields["member"] === node &&
+    timeMs <= current.timeMs + TOLERANCE_MS;
   const down = [...nodes].filter((node) =>
-    hasEnded(node, { atMs, now, timeline }) &&
-    (around.some((event) => isGone(event, node)) ||
-      (timeline.startedMs.get(node) ?? Infinity) <= now.timeMs + SETTLED_MS)
+    hasExited(node, { atMs, current, timeline }) &&
+    (nearbyEvents.some((event) => isGone(event, node)) ||
+      (timeline.startedMs.get(node) ?? Infinity) <=
+        current.timeMs + TOLERANCE_MS)
   );
-  const stalls = around.filter((event) =>
-    nodes.has(event.node) && !down.includes(event.node) && isDuring(event, atMs)
+  const stalls = nearbyEvents.filter((event) =>
+    nodes.has(event.node) && !down.includes(event.node) &&
+    isStallAt(event, atMs)
   );
-  const still = [...new Set(stalls.map(({ node }) => node))];
-  const words = [
-    ...down.length === 0 ? [] : [`${listOf(down)} down`],
-    ...still.length === 0 ? [] : [`${still.join(" and ")} stalled`],
+  const stalled = [...new Set(stalls.map(({ node }) => node))];
+  const description = [
+    ...down.length === 0 ? [] : [`${formatSubject(down)} down`],
+    ...stalled.length === 0 ? [] : [`${stalled.join(" and ")} stalled`],
   ].join(", and ");
-  const gone = around.filter((event) =>
+  const gone = nearbyEvents.filter((event) =>
     down.some((node) => isGone(event, node))
   );
   const evidence = [...lost === undefined ? [] : [lost], ...gone, ...stalls];
-  return { words, evidence, count: down.length + still.length };
+  return { description, evidence, count: down.length + stalled.length };
 }
 
 /** Formats nodes as the subject of a sentence: "b was" or "b and c were". */
-function listOf(nodes: readonly string[]): string {
+function formatSubject(nodes: readonly string[]): string {
   return `${nodes.join(" and ")} ${nodes.length === 1 ? "was" : "were"}`;
 }
 
@@ -300,12 +329,16 @@ function listOf(nodes: readonly string[]): string {
  * Returns the nodes other than the old leader: those reachable now, and those
  * that failed or left around the election.
  */
-function othersOf(one: Case): ReadonlySet<string> {
-  const gone = one.around.filter(({ message }) => GONE.has(message))
+function findOtherNodes(change: LeaderChange): ReadonlySet<string> {
+  const gone = change.nearbyEvents.filter(({ message }) =>
+    MEMBER_GONE_MESSAGES.has(message)
+  )
     .map(({ fields }) => String(fields["member"]));
-  const all = [...one.timeline.startedMs.keys(), ...gone];
+  const all = [...change.timeline.startedMs.keys(), ...gone];
   return new Set(
-    all.filter((node) => node !== one.before.leader && !joinedAfter(node, one)),
+    all.filter((node) =>
+      node !== change.previous.leader && !joinedAfter(node, change)
+    ),
   );
 }
 
@@ -313,10 +346,13 @@ function othersOf(one: Case): ReadonlySet<string> {
  * Reports whether a node joined the cluster after the election, and so could
  * not vote in it.
  */
-function joinedAfter(node: string, { now, timeline }: Case): boolean {
+function joinedAfter(
+  node: string,
+  { current, timeline }: LeaderChange,
+): boolean {
   return timeline.events.some((event) =>
     event.node === node && event.message === LOG_MESSAGES.joinedCluster &&
-    event.timeMs > now.timeMs
+    event.timeMs > current.timeMs
   );
 }
 
@@ -324,76 +360,80 @@ function joinedAfter(node: string, { now, timeline }: Case): boolean {
  * Reports whether an event describes a stall that included `atMs`. A stall is
  * logged when it ends.
  */
-function isDuring({ message, fields, timeMs }: TimelineEvent, atMs: number) {
+function isStallAt({ message, fields, timeMs }: TimelineEvent, atMs: number) {
   return message === LOG_MESSAGES.processStalled &&
-    timeMs - Number(fields["took_ms"]) <= atMs + SETTLED_MS &&
-    timeMs >= atMs - SETTLED_MS;
+    timeMs - Number(fields["took_ms"]) <= atMs + TOLERANCE_MS &&
+    timeMs >= atMs - TOLERANCE_MS;
 }
 
 /** Detects that the old leader's disk was full or slow. */
-function diskTrouble({ before, around }: Case): Cause | undefined {
-  const old = before.leader;
-  const own = around.filter(({ node }) => node === old);
-  const down = own.find(({ message }) =>
+function detectDiskProblem(
+  { previous, nearbyEvents }: LeaderChange,
+): Cause | undefined {
+  const oldLeader = previous.leader;
+  const leaderEvents = nearbyEvents.filter(({ node }) => node === oldLeader);
+  const down = leaderEvents.find(({ message }) =>
     message === LOG_MESSAGES.steppedDown ||
     message === LOG_MESSAGES.transferredForDisk
   );
-  const trouble = down?.fields["disk"];
+  const diskState = down?.fields["disk"];
   const reason = down?.fields["reason"];
   const evidence = down === undefined ? [] : [down];
-  const full = own.find(isDiskRefusal);
-  const isFull = reason === "write_failed" || trouble === "low";
+  const full = leaderEvents.find(isDiskRejection);
+  const isFull = reason === "write_failed" || diskState === "low";
   const isOther = down === undefined || reason === "quorum_lost" ||
     reason === "quorum_late";
   if (isFull || full !== undefined && !isOther) {
-    const problem = full === undefined ? "" : `: ${problemOf(full)}`;
+    const problem = full === undefined ? "" : `: ${parseDiskProblem(full)}`;
     return {
-      why: `the disk of ${old} stopped accepting records${problem}`,
+      why: `the disk of ${oldLeader} stopped accepting records${problem}`,
       evidence: full === undefined ? evidence : [...evidence, full],
     };
   }
-  const slow = own.find(({ message, fields }) =>
+  const slow = leaderEvents.find(({ message, fields }) =>
     message === LOG_MESSAGES.slowSyncs &&
     Number(fields["last_ms"]) >= SLOW_SYNC_MS
   );
-  const isSlow = reason === "disk_stalled" || trouble === "slow";
+  const isSlow = reason === "disk_stalled" || diskState === "slow";
   if (!isSlow && slow === undefined) return undefined;
   const took = slow === undefined
     ? ""
     : `: a sync took ${Number(slow.fields["last_ms"]) / 1_000} s`;
   return {
-    why: `the disk of ${old} is too slow${took}`,
+    why: `the disk of ${oldLeader} is too slow${took}`,
     evidence: slow === undefined ? evidence : [...evidence, slow],
   };
 }
 
 /** Detects that the old leader's process was stalled. */
-function stoodStill({ before, now, around }: Case): Cause | undefined {
-  const still = around.find((event) =>
-    event.node === before.leader && isDuring(event, now.timeMs)
+function detectStall(
+  { previous, current, nearbyEvents }: LeaderChange,
+): Cause | undefined {
+  const stalled = nearbyEvents.find((event) =>
+    event.node === previous.leader && isStallAt(event, current.timeMs)
   );
-  if (still === undefined) return undefined;
-  const seconds = Number(still.fields["took_ms"]) / 1_000;
+  if (stalled === undefined) return undefined;
+  const seconds = Number(stalled.fields["took_ms"]) / 1_000;
   return {
     why:
-      `the process of ${before.leader} stalled for ${seconds} s (paused, or starved of CPU)`,
-    evidence: [still],
+      `the process of ${previous.leader} stalled for ${seconds} s (paused, or starved of CPU)`,
+    evidence: [stalled],
   };
 }
 
 /** Attributes the change to the network. */
-function cutOff(one: Case): Cause {
-  const { before, now, around } = one;
-  const old = before.leader;
-  const evidence = around.filter(({ message, node, timeMs }) =>
-    message === LOG_MESSAGES.steppedDown && node === old ||
-    message === LOG_MESSAGES.campaigning && timeMs <= now.timeMs
+function blameNetwork(change: LeaderChange): Cause {
+  const { previous, current, nearbyEvents } = change;
+  const oldLeader = previous.leader;
+  const evidence = nearbyEvents.filter(({ message, node, timeMs }) =>
+    message === LOG_MESSAGES.steppedDown && node === oldLeader ||
+    message === LOG_MESSAGES.campaigning && timeMs <= current.timeMs
   );
-  const { words } = awayOf(one, othersOf(one));
-  const away = words === "" ? "" : ` (${words})`;
+  const { description } = findUnavailableNodes(change, findOtherNodes(change));
+  const unavailable = description === "" ? "" : ` (${description})`;
   return {
     why:
-      `${old} was running, but could not reach a majority${away}: the network was partitioned, slow or losing packets`,
+      `${oldLeader} was running, but could not reach a majority${unavailable}: the network was partitioned, slow or losing packets`,
     evidence,
   };
 }
@@ -402,39 +442,41 @@ function cutOff(one: Case): Cause {
  * Returns one explanation for each period in which a node rejected appends.
  * Changes in other checks repeat the problem in the log, and are ignored.
  */
-function refusals(events: readonly TimelineEvent[]): Explanation[] {
-  const refusing = new Set<string>();
+function explainRejectedAppends(
+  events: readonly TimelineEvent[],
+): Explanation[] {
+  const rejecting = new Set<string>();
   const begins = (event: TimelineEvent) => {
-    if (!OF_CHECKS.has(event.message)) return false;
-    const isNew = isDiskRefusal(event) && !refusing.has(event.node);
-    if (isDiskRefusal(event)) refusing.add(event.node);
-    else refusing.delete(event.node);
+    if (!READINESS_MESSAGES.has(event.message)) return false;
+    const isNew = isDiskRejection(event) && !rejecting.has(event.node);
+    if (isDiskRejection(event)) rejecting.add(event.node);
+    else rejecting.delete(event.node);
     return isNew;
   };
   return events.filter(begins).map((event) => ({
     timeMs: event.timeMs,
     what: `${event.node} rejected appends`,
-    why: problemOf(event),
+    why: parseDiskProblem(event),
     evidence: [event],
   }));
 }
 
 /** Returns one explanation for each stall, based on its first event. */
-function stallsIn(events: readonly TimelineEvent[]): Explanation[] {
+function explainStalls(events: readonly TimelineEvent[]): Explanation[] {
   const lastMs = new Map<string, number>();
   return events.flatMap((event) => {
     const { node, message, timeMs } = event;
-    const stall = stallOf(event);
+    const stall = describeStall(event);
     if (stall === undefined) return [];
     const sinceMs = timeMs - (lastMs.get(node + message) ?? -Infinity);
     lastMs.set(node + message, timeMs);
-    return sinceMs < STALL_OVER_MS
+    return sinceMs < STALL_GAP_MS
       ? []
       : [{ timeMs, ...stall, evidence: [event] }];
   });
 }
 
-function stallOf(
+function describeStall(
   { node, message, fields }: TimelineEvent,
 ): Pick<Explanation, "what" | "why"> | undefined {
   if (message === LOG_MESSAGES.processStalled) {
@@ -450,14 +492,14 @@ function stallOf(
     : undefined;
 }
 
-function isDiskRefusal({ message, fields }: TimelineEvent): boolean {
+function isDiskRejection({ message, fields }: TimelineEvent): boolean {
   return (message === LOG_MESSAGES.notReady ||
     message === LOG_MESSAGES.checksFailing) &&
     String(fields["problem"]).includes("disk_writable: ");
 }
 
-function problemOf({ fields }: TimelineEvent): string {
+function parseDiskProblem({ fields }: TimelineEvent): string {
   const problems = String(fields["problem"]).split("; ");
-  const found = problems.find((one) => one.startsWith("disk_writable: "));
+  const found = problems.find((text) => text.startsWith("disk_writable: "));
   return found?.slice("disk_writable: ".length) ?? "";
 }

@@ -9,18 +9,25 @@ import { type Endpoint, formatEndpoint } from "../../../core/address.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { timeoutSignal } from "../../../net/os/clock.ts";
 import { environment } from "../../../net/os/process.ts";
-import { type Finding, findingsOf, quorumInWords } from "./cluster_findings.ts";
-import { type ClusterLook, lookAtCluster } from "./cluster_snapshot.ts";
+import {
+  type Finding,
+  findProblems,
+  formatQuorum,
+} from "./cluster_findings.ts";
+import {
+  type ClusterSnapshot,
+  takeClusterSnapshot,
+} from "./cluster_snapshot.ts";
 import { useLocalAgent } from "../../shared/local_agent.ts";
 import {
   addClientOptions,
   type ClientCommand,
   type ClientOptions,
-  clientOptionsOf,
+  defineCommand,
+  readClientOptions,
   valueOption,
-  verb,
 } from "../../options/options.ts";
-import { EXIT, jsonText, Verdict } from "../../terminal/output.ts";
+import { EXIT, ExitError, toSafeJson } from "../../terminal/output.ts";
 import { checkQueues, type QueueFinding } from "../../shared/queue_findings.ts";
 import { parseHostPort } from "../../text/units.ts";
 import { type Line, pause, printLines } from "../../terminal/lines.ts";
@@ -38,12 +45,12 @@ interface Health {
   /** Problems of work queues. They do not affect the status of the cluster. */
   readonly queues?: readonly QueueFinding[];
   /** The snapshot behind the result; undefined if no agent responded. */
-  readonly look: ClusterLook | undefined;
+  readonly snapshot: ClusterSnapshot | undefined;
 }
 
 /** Creates the `proglog health` command. */
 export function healthCommand(): AnyCommand {
-  const command = verb("health", {
+  const command = defineCommand("health", {
     summary:
       "check the health of the cluster: exit code 0 if healthy, 1 if down, 3 if something needs attention",
     examples: [
@@ -73,42 +80,47 @@ export function healthCommand(): AnyCommand {
       )
         .default(HTTP_DEFAULT, formatEndpoint(HTTP_DEFAULT)),
     )
-    .action(async (_, own) => {
-      const { wait, watch: isWatching, live, httpAddr, timeout } = own.opts();
-      if (live) return await checkLife(httpAddr, timeout);
+    .action(async (_, cmd) => {
+      const { wait, watch: isWatching, live, httpAddr, timeout } = cmd.opts();
+      if (live) return await checkLiveness(httpAddr, timeout);
       if (isWatching) {
         return await watch(
-          clientOptionsOf(own),
+          readClientOptions(cmd),
           async (options) => {
-            const health = await askOrDown(options);
-            return { look: health.look, lines: linesOf(health, options) };
+            const health = await checkHealthOrDown(options);
+            return {
+              snapshot: health.snapshot,
+              lines: formatHealth(health, options),
+            };
           },
         );
       }
       const health = wait
-        ? await untilHealthy(own)
-        : await ask(clientOptionsOf(own));
-      printLines(linesOf(health, own.opts()));
+        ? await waitUntilHealthy(cmd)
+        : await checkHealth(readClientOptions(cmd));
+      printLines(formatHealth(health, cmd.opts()));
       if (health.status === "healthy") return;
-      throw new Verdict(health.status === "down" ? EXIT.failed : EXIT.care);
+      throw new ExitError(
+        health.status === "down" ? EXIT.failed : EXIT.needsAttention,
+      );
     });
 }
 
-async function checkLife(
+async function checkLiveness(
   address: Endpoint,
   timeoutMs: number,
 ): Promise<void> {
-  const where = `http://${formatEndpoint(address)}/livez`;
+  const url = `http://${formatEndpoint(address)}/livez`;
   const signal = timeoutSignal(timeoutMs);
   try {
-    const answer = await fetch(where, { signal });
-    await answer.text();
-    if (answer.ok) return;
-    throw new Error(`status ${answer.status}`);
+    const response = await fetch(url, { signal });
+    await response.text();
+    if (response.ok) return;
+    throw new Error(`status ${response.status}`);
   } catch (cause) {
     throw new ProglogError(
       "unavailable",
-      `The liveness check at ${where} failed`,
+      `The liveness check at ${url} failed`,
       {
         cause,
       },
@@ -121,15 +133,15 @@ async function checkLife(
  * looked up in each round, because it registers its address and certificates
  * only once it has started.
  */
-async function untilHealthy(command: ClientCommand): Promise<Health> {
+async function waitUntilHealthy(command: ClientCommand): Promise<Health> {
   const endMs = performance.now() + command.opts().timeout;
   for (;;) {
     await useLocalAgent(command, environment);
     const timeoutMs = Math.max(1, endMs - performance.now());
     const isLast = timeoutMs < POLL_MS;
     try {
-      const options = { ...clientOptionsOf(command), timeoutMs };
-      const health = await askOrDown(options);
+      const options = { ...readClientOptions(command), timeoutMs };
+      const health = await checkHealthOrDown(options);
       if (health.status === "healthy" || isLast) return health;
     } catch (error) {
       const isFound = optionSource(command, "addr") !== "default";
@@ -139,46 +151,57 @@ async function untilHealthy(command: ClientCommand): Promise<Health> {
   }
 }
 
-async function ask(options: ClientOptions): Promise<Health> {
-  const look = await lookAtCluster(options);
-  return { ...judge(look), queues: await checkQueues(look, options) };
+async function checkHealth(options: ClientOptions): Promise<Health> {
+  const snapshot = await takeClusterSnapshot(options);
+  return {
+    ...evaluateHealth(snapshot),
+    queues: await checkQueues(snapshot, options),
+  };
 }
 
 /**
  * Checks the health, reporting an unreachable cluster as "down" instead of
  * throwing.
  */
-async function askOrDown(options: ClientOptions): Promise<Health> {
+async function checkHealthOrDown(options: ClientOptions): Promise<Health> {
   try {
-    return await ask(options);
+    return await checkHealth(options);
   } catch (error) {
     if (!isProglogError(error, "unavailable")) throw error;
     const summary = error.message;
-    return { status: "down", summary, findings: [], look: undefined };
+    return { status: "down", summary, findings: [], snapshot: undefined };
   }
 }
 
-function judge(look: ClusterLook): Health {
-  const findings = findingsOf(look, Date.now());
+function evaluateHealth(snapshot: ClusterSnapshot): Health {
+  const findings = findProblems(snapshot, Date.now());
   const isDown = findings.some(({ severity }) => severity === "down");
-  const led = look.leader === undefined ? "no leader" : `${look.leader} leads`;
+  const leadership = snapshot.leader === undefined
+    ? "no leader"
+    : `${snapshot.leader} leads`;
   return {
     status: isDown ? "down" : findings.length > 0 ? "care" : "healthy",
-    summary: `${quorumInWords(look)}; ${led}`,
+    summary: `${formatQuorum(snapshot)}; ${leadership}`,
     findings,
-    look,
+    snapshot,
   };
 }
 
-const COLOURS = { healthy: "green", care: "yellow", down: "red" } as const;
+const STATUS_COLORS = {
+  healthy: "green",
+  care: "yellow",
+  down: "red",
+} as const;
 
-function linesOf(
+function formatHealth(
   { status, summary, findings, queues = [] }: Health,
   { json }: { readonly json: boolean },
 ): Line[] {
-  if (json) return [{ text: jsonText({ status, summary, findings, queues }) }];
+  if (json) {
+    return [{ text: toSafeJson({ status, summary, findings, queues }) }];
+  }
   return [
-    { text: `${status}: ${summary}`, colour: COLOURS[status] },
+    { text: `${status}: ${summary}`, color: STATUS_COLORS[status] },
     ...findings.map(({ node, problem, remedy }) => ({
       text: `  ${node === "" ? "" : `${node}: `}${problem}. ${remedy}`,
     })),

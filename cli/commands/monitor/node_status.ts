@@ -7,20 +7,24 @@ import type {
   ReplicaStatus,
 } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { formatFeatureLevel } from "../../shared/feature_level_text.ts";
-import { duration, moreFailures, sizeText } from "../../text/units.ts";
+import {
+  formatDuration,
+  formatFaultTolerance,
+  formatSize,
+} from "../../text/units.ts";
 
 /** Returns lines that describe a node, its logs and its Raft state. */
-export function statusLines(status: GetStatusResponse): string[] {
+export function formatNodeStatus(status: GetStatusResponse): string[] {
   return [
     `node      ${status.nodeName}, proglog ${status.version}, up ${
-      duration(Number(status.uptimeMs))
+      formatDuration(Number(status.uptimeMs))
     }`,
     ...featureLines(status),
     `security  ${status.tls ? "mutual TLS" : "none (--insecure)"}`,
-    `fsync     ${fsyncInWords(status.fsync)}`,
-    `memory    ${sizeText(Number(status.memoryBytes))}`,
+    `fsync     ${formatFsync(status.fsync)}`,
+    `memory    ${formatSize(Number(status.memoryBytes))}`,
     `data      ${status.dataDirectory}, ${
-      sizeText(Number(status.diskFreeBytes))
+      formatSize(Number(status.diskFreeBytes))
     } free`,
     ...status.logs.flatMap(logLines),
   ];
@@ -42,7 +46,7 @@ function logLines(log: LogStatus): string[] {
     : `offsets ${log.lowestOffset} to ${log.nextOffset - 1n}`;
   const lines = [
     `log       ${log.name}: ${range}, ${
-      sizeText(Number(log.sizeBytes))
+      formatSize(Number(log.sizeBytes))
     } in ${log.segmentCount} segments, index ${log.lastIndex}, term ${log.lastTerm}`,
   ];
   if (log.appendBlocked !== "") {
@@ -65,18 +69,21 @@ function raftLines(raft: RaftStatus): string[] {
   const lines = [
     `raft      ${raft.role} in term ${raft.term}, ${leader}, committed ${raft.commitIndex}, applied ${raft.appliedIndex}`,
   ];
-  if (raft.isLeader) lines.push(`          ${toleranceInWords(raft)}`);
+  if (raft.isLeader) lines.push(`          ${formatTolerance(raft)}`);
   if (raft.isDoubtful) {
     lines.push(
       "          may have lost acknowledged records, and does not vote until it has recovered them",
     );
   }
-  return [...lines, ...raft.replicas.map((one) => replicaLine(raft, one))];
+  return [
+    ...lines,
+    ...raft.replicas.map((replica) => replicaLine(raft, replica)),
+  ];
 }
 
-function toleranceInWords({ faultToleranceLeft }: RaftStatus): string {
+function formatTolerance({ faultToleranceLeft }: RaftStatus): string {
   if (faultToleranceLeft < 0) return "no quorum: writes have stopped";
-  return `tolerates ${moreFailures(faultToleranceLeft)}`;
+  return `tolerates ${formatFaultTolerance(faultToleranceLeft)}`;
 }
 
 /**
@@ -101,7 +108,7 @@ function replicaLine(raft: RaftStatus, replica: ReplicaStatus): string {
   return `${head}${role}, ${state}, ${lag}, last contact ${silentMs} ms ago${blocked}${lost}`;
 }
 
-function fsyncInWords(fsync: string): string {
+function formatFsync(fsync: string): string {
   return fsync === "always"
     ? "always: an acknowledged record is on disk"
     : `${fsync}: a power failure can lose acknowledged records`;

@@ -6,40 +6,48 @@ import { type AnyCommand, optionSource } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { majority } from "../../../core/raft/quorum.ts";
 import { environment } from "../../../net/os/process.ts";
-import { type Finding, findingsOf } from "./cluster_findings.ts";
+import { type Finding, findProblems } from "./cluster_findings.ts";
 import { withClient } from "../../shared/connection.ts";
-import { refuseOtherVersion } from "../../options/data_directory.ts";
+import { checkDataFormat } from "../../options/data_directory.ts";
 import {
   featureLevelJson,
   formatFeatureLevel,
 } from "../../shared/feature_level_text.ts";
-import { type LogRow, logTable } from "../logs/logs.ts";
+import { formatLogTable, type LogRow } from "../logs/logs.ts";
 import {
-  type ClusterLook,
-  lookAtCluster,
-  type NodeLook,
-  versionsInWords,
-  withNodes,
+  type ClusterSnapshot,
+  formatVersions,
+  type NodeSnapshot,
+  takeClusterSnapshot,
+  withNodeAddresses,
 } from "./cluster_snapshot.ts";
-import { statusLines } from "./node_status.ts";
+import { formatNodeStatus } from "./node_status.ts";
 import {
   addClientOptions,
   type ClientOptions,
-  clientOptionsOf,
-  verb,
+  defineCommand,
+  readClientOptions,
 } from "../../options/options.ts";
-import { jsonText, plainJson } from "../../terminal/output.ts";
+import { toPlainJson, toSafeJson } from "../../terminal/output.ts";
 import type { QueueInfo } from "../../../net/client/mod.ts";
-import { listQueues, queueJson, queueTable } from "../../shared/queue_table.ts";
-import { table } from "../../text/table.ts";
+import {
+  formatQueueTable,
+  listQueues,
+  queueJson,
+} from "../../shared/queue_table.ts";
+import { formatTable } from "../../text/table.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
-import { duration, moreFailures, sizeText } from "../../text/units.ts";
-import { type Line, printLines, wrappedLine } from "../../terminal/lines.ts";
+import {
+  formatDuration,
+  formatFaultTolerance,
+  formatSize,
+} from "../../text/units.ts";
+import { type Line, printLines, wrapLine } from "../../terminal/lines.ts";
 import { watch } from "./watch.ts";
 
 /** Creates the `proglog status` command. */
 export function statusCommand(): AnyCommand {
-  const command = verb("status", {
+  const command = defineCommand("status", {
     summary: "show the state of the cluster, or of one node",
     examples: [
       "proglog status",
@@ -50,27 +58,30 @@ export function statusCommand(): AnyCommand {
   return addClientOptions(command)
     .argument("[node]", "name or ID of a node")
     .option("--watch", "show every change until Ctrl-C", false)
-    .action(async (node: string | undefined, _, own) => {
-      const options = clientOptionsOf(own);
+    .action(async (node: string | undefined, _, cmd) => {
+      const options = readClientOptions(cmd);
       const show = async (options: ClientOptions, rows: number) => {
-        const look = await lookAtCluster(options);
-        const known = withNodes(options, look);
-        return { look, lines: await linesOf(look, { ...known, node, rows }) };
+        const snapshot = await takeClusterSnapshot(options);
+        const known = withNodeAddresses(options, snapshot);
+        return {
+          snapshot,
+          lines: await renderStatus(snapshot, { ...known, node, rows }),
+        };
       };
       try {
-        if (own.opts().watch) await watch(options, show);
+        if (cmd.opts().watch) await watch(options, show);
         else printLines((await show(options, Infinity)).lines);
       } catch (error) {
-        const isHere = optionSource(own, "addr") === "default";
-        if (isHere && isProglogError(error, "unavailable")) {
-          refuseOtherVersion(environment);
+        const isLocal = optionSource(cmd, "addr") === "default";
+        if (isLocal && isProglogError(error, "unavailable")) {
+          checkDataFormat(environment);
         }
         throw error;
       }
     });
 }
 
-interface Shown extends ClientOptions {
+interface StatusOptions extends ClientOptions {
   /**
    * The name or ID of the node to show in detail; undefined for the overview.
    */
@@ -79,17 +90,20 @@ interface Shown extends ClientOptions {
   readonly rows: number;
 }
 
-async function linesOf(look: ClusterLook, options: Shown): Promise<Line[]> {
+async function renderStatus(
+  snapshot: ClusterSnapshot,
+  options: StatusOptions,
+): Promise<Line[]> {
   const { node, json, rows } = options;
-  if (node !== undefined) return nodeLines(look, { node, json });
-  const findings = findingsOf(look, Date.now());
-  const logs = await logsOf(look, options);
-  const queues = look.leader === undefined
+  if (node !== undefined) return nodeLines(snapshot, { node, json });
+  const findings = findProblems(snapshot, Date.now());
+  const logs = await fetchLogs(snapshot, options);
+  const queues = snapshot.leader === undefined
     ? []
     : await withClient(options, (client) => listQueues(client));
-  const view = { look, logs, queues, findings };
+  const view = { snapshot, logs, queues, findings };
   return json
-    ? [{ text: jsonText(clusterJson(view)) }]
+    ? [{ text: toSafeJson(clusterJson(view)) }]
     : clusterLines(view, rows);
 }
 
@@ -97,8 +111,8 @@ async function linesOf(look: ClusterLook, options: Shown): Promise<Line[]> {
  * Returns the first logs by name, at most LOGS_MAX + 1. Without a leader,
  * returns those in the contacted node's status.
  */
-async function logsOf(
-  { leader, logs }: ClusterLook,
+async function fetchLogs(
+  { leader, logs }: ClusterSnapshot,
   options: ClientOptions,
 ): Promise<LogRow[]> {
   if (leader === undefined) {
@@ -120,26 +134,28 @@ async function logsOf(
 }
 
 function nodeLines(
-  look: ClusterLook,
+  snapshot: ClusterSnapshot,
   { node, json }: { node: string; json: boolean },
 ): Line[] {
-  const found = look.nodes.find(({ name, id }) => name === node || id === node);
+  const found = snapshot.nodes.find(({ name, id }) =>
+    name === node || id === node
+  );
   if (found?.status === undefined) {
-    const why = found === undefined
+    const message = found === undefined
       ? `There is no node "${node}" in the cluster`
       : `The node ${found.name} is unreachable at ${found.address}`;
     throw new ProglogError(
       found === undefined ? "not_found" : "unavailable",
-      why,
+      message,
     );
   }
   return json
-    ? [{ text: jsonText(plainJson(found.status)) }]
-    : statusLines(found.status).map((text) => ({ text }));
+    ? [{ text: toSafeJson(toPlainJson(found.status)) }]
+    : formatNodeStatus(found.status).map((text) => ({ text }));
 }
 
 interface ClusterView {
-  readonly look: ClusterLook;
+  readonly snapshot: ClusterSnapshot;
   /** The logs to show. One extra entry indicates that the list is truncated. */
   readonly logs: readonly LogRow[];
   readonly queues: readonly QueueInfo[];
@@ -151,63 +167,64 @@ interface ClusterView {
  * problems.
  */
 function clusterLines(
-  { look, logs, queues, findings }: ClusterView,
+  { snapshot, logs, queues, findings }: ClusterView,
   rows: number,
 ): Line[] {
   const nowMs = Date.now();
   const width = outputWidth();
-  const ofQueues = queueLines(queues, width);
-  const left = rows - look.nodes.length - ofQueues.length - findings.length -
-    LINES_AROUND;
-  const logsMax = Math.max(0, Math.min(left, LOGS_MAX));
-  const [nodeHead = "", ...nodes] = table([
-    NODE_HEAD,
-    ...look.nodes.map((node) => nodeRow(node, nowMs)),
-  ], { width, spare: NODE_SPARE });
-  const [logHead = "", ...logRows] = logTable(
+  const queueSection = queueLines(queues, width);
+  const rowsLeft = rows - snapshot.nodes.length - queueSection.length -
+    findings.length -
+    FIXED_ROWS;
+  const logsMax = Math.max(0, Math.min(rowsLeft, LOGS_MAX));
+  const [nodeHead = "", ...nodes] = formatTable([
+    NODE_HEADINGS,
+    ...snapshot.nodes.map((node) => nodeRow(node, nowMs)),
+  ], { width, optional: OPTIONAL_NODE_COLUMNS });
+  const [logHead = "", ...logRows] = formatLogTable(
     logs.slice(0, logsMax),
     nowMs,
     width,
   );
-  const versions = versionsInWords(look);
-  const lines: Line[] = headlines(look);
-  if (look.featureLevel !== undefined) {
+  const versions = formatVersions(snapshot);
+  const lines: Line[] = headlines(snapshot);
+  if (snapshot.featureLevel !== undefined) {
     lines.push({
-      text: `feature level ${formatFeatureLevel(look.featureLevel)}`,
+      text: `feature level ${formatFeatureLevel(snapshot.featureLevel)}`,
     });
   }
   if (versions !== undefined) {
-    lines.push({ text: `different versions: ${versions}`, colour: "yellow" });
+    lines.push({ text: `different versions: ${versions}`, color: "yellow" });
   }
   return [
-    ...lines.flatMap((line) => wrappedLine(line, width)),
+    ...lines.flatMap((line) => wrapLine(line, width)),
     { text: "" },
-    { text: nodeHead, colour: "dim" },
+    { text: nodeHead, color: "dim" },
     ...nodes.map((text, n): Line => ({
       text,
-      colour: look.nodes[n]?.status === undefined ? "red" : undefined,
+      color: snapshot.nodes[n]?.status === undefined ? "red" : undefined,
     })),
     { text: "" },
-    { text: logHead, colour: "dim" },
+    { text: logHead, color: "dim" },
     ...logRows.map((text) => ({ text })),
     ...(logs.length > logsMax
-      ? [{ text: "and more: proglog logs list", colour: "dim" } as const]
+      ? [{ text: "and more: proglog logs list", color: "dim" } as const]
       : []),
-    ...ofQueues,
+    ...queueSection,
     ...(findings.length > 0 ? [{ text: "" }] : []),
-    ...findings.flatMap((found) => wrappedLine(findingLine(found), width)),
+    ...findings.flatMap((found) => wrapLine(findingLine(found), width)),
   ];
 }
 
 /** Formats the queues with the oldest jobs, preceded by a blank line. */
 function queueLines(queues: readonly QueueInfo[], width: number): Line[] {
   if (queues.length === 0) return [];
-  const [head = "", ...rows] = queueTable(queues, width);
+  const [head = "", ...rows] = formatQueueTable(queues, width);
   const shown = rows.slice(0, QUEUES_MAX);
   const isMore = shown.length < rows.length;
   return [
     { text: "" },
-    { text: head, colour: "dim" },
+    { text: head, color: "dim" },
     ...shown.map((text) => ({ text })),
     ...(isMore ? [{ text: "and more: proglog queues" }] : []),
   ];
@@ -217,11 +234,11 @@ function queueLines(queues: readonly QueueInfo[], width: number): Line[] {
 export function findingLine({ severity, node, problem }: Finding): Line {
   return {
     text: `! ${node === "" ? "" : `${node}: `}${problem}`,
-    colour: severity === "down" ? "red" : "yellow",
+    color: severity === "down" ? "red" : "yellow",
   };
 }
 
-const NODE_HEAD = [
+const NODE_HEADINGS = [
   "NODE",
   "RPC",
   "ROLE",
@@ -231,52 +248,52 @@ const NODE_HEAD = [
   "CERT",
   "UP",
 ];
-const NODE_SPARE = ["CERT", "RPC", "UP", "DISK FREE", "LAG"];
+const OPTIONAL_NODE_COLUMNS = ["CERT", "RPC", "UP", "DISK FREE", "LAG"];
 /** The number of rows taken by headlines, table headings and blank lines. */
-const LINES_AROUND = 9;
+const FIXED_ROWS = 9;
 /** Maximum number of logs shown, so that the overview fits on one screen. */
 const LOGS_MAX = 10;
 const QUEUES_MAX = 5;
 const DAY_MS = 86_400_000;
 
-function headlines({ clusterId, log, leader, nodes }: ClusterLook): Line[] {
+function headlines({ clusterId, log, leader, nodes }: ClusterSnapshot): Line[] {
   const voters = nodes.filter(({ role }) =>
     role === "voter" || role === "leader"
   );
-  const answering = voters.filter(({ status }) => status !== undefined).length;
+  const reachable = voters.filter(({ status }) => status !== undefined).length;
   const { term = 0n, faultToleranceLeft = 0 } = log?.raft ?? {};
   // Prefer the leader's count, so that it agrees with the fault tolerance. Our
   // own view may differ briefly when a node starts or stops.
   const up = leader === undefined
-    ? answering
+    ? reachable
     : faultToleranceLeft + majority(voters.length);
   const cluster = `cluster ${clusterId || "none"}`;
   const votes = `${up} of ${voters.length} voters up`;
   if (leader === undefined) {
     return [
       { text: `${cluster}, term ${term}` },
-      { text: `NO LEADER, ${votes}`, colour: "red" },
+      { text: `NO LEADER, ${votes}`, color: "red" },
     ];
   }
-  const since = duration(Number(log?.ledForMs ?? 0));
+  const since = formatDuration(Number(log?.ledForMs ?? 0));
   return [
     { text: `${cluster}, led by ${leader} for ${since}, term ${term}` },
     {
-      text: `${votes}, tolerates ${moreFailures(faultToleranceLeft)}`,
-      colour: up === voters.length ? "green" : "yellow",
+      text: `${votes}, tolerates ${formatFaultTolerance(faultToleranceLeft)}`,
+      color: up === voters.length ? "green" : "yellow",
     },
   ];
 }
 
-function nodeRow(node: NodeLook, nowMs: number): string[] {
+function nodeRow(node: NodeSnapshot, nowMs: number): string[] {
   const { name, address, role, state, sinceMs, status } = node;
-  const place = [name, address, role];
+  const identity = [name, address, role];
   if (status === undefined) {
     const seen = state === "alive" || state === "unknown"
       ? "silent"
-      : `${state} for ${duration(sinceMs)}`;
+      : `${state} for ${formatDuration(sinceMs)}`;
     return [
-      ...place,
+      ...identity,
       state === "alive" ? "SILENT" : state.toUpperCase(),
       "?",
       "?",
@@ -285,33 +302,33 @@ function nodeRow(node: NodeLook, nowMs: number): string[] {
     ];
   }
   return [
-    ...place,
+    ...identity,
     state,
-    lagOf(node),
-    sizeText(Number(status.diskFreeBytes)),
+    formatLag(node),
+    formatSize(Number(status.diskFreeBytes)),
     status.certificateEndsMs === 0n
       ? "none"
       : `${Math.floor((Number(status.certificateEndsMs) - nowMs) / DAY_MS)} d`,
-    duration(Number(status.uptimeMs)),
+    formatDuration(Number(status.uptimeMs)),
   ];
 }
 
 /** Formats the replication lag in records, as reported by the leader. */
-function lagOf({ progress }: NodeLook): string {
+function formatLag({ progress }: NodeSnapshot): string {
   if (progress === undefined) return "-";
   return progress.isHeard ? `${progress.lagRecords}` : "?";
 }
 
-function clusterJson({ look, logs, queues, findings }: ClusterView) {
+function clusterJson({ snapshot, logs, queues, findings }: ClusterView) {
   return {
-    cluster_id: look.clusterId,
-    leader: look.leader ?? "",
-    term: Number(look.log?.raft?.term ?? 0n),
-    led_for_ms: Number(look.log?.ledForMs ?? 0n),
-    feature_level: look.featureLevel
-      ? featureLevelJson(look.featureLevel)
+    cluster_id: snapshot.clusterId,
+    leader: snapshot.leader ?? "",
+    term: Number(snapshot.log?.raft?.term ?? 0n),
+    led_for_ms: Number(snapshot.log?.ledForMs ?? 0n),
+    feature_level: snapshot.featureLevel
+      ? featureLevelJson(snapshot.featureLevel)
       : null,
-    nodes: look.nodes.map((node) => nodeJson(node)),
+    nodes: snapshot.nodes.map((node) => nodeJson(node)),
     logs: logs.slice(0, LOGS_MAX).map((log) => ({
       name: log.name,
       lowest_offset: log.lowestOffset,
@@ -324,7 +341,7 @@ function clusterJson({ look, logs, queues, findings }: ClusterView) {
   };
 }
 
-function nodeJson({ status, progress, ...node }: NodeLook) {
+function nodeJson({ status, progress, ...node }: NodeSnapshot) {
   return {
     name: node.name,
     id: node.id,

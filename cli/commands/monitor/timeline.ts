@@ -2,7 +2,7 @@
  * Merges the recent log events of all nodes into one timeline, corrected for
  * clock skew.
  */
-import { askNode, type ClusterLook } from "./cluster_snapshot.ts";
+import { type ClusterSnapshot, queryNode } from "./cluster_snapshot.ts";
 import type { ClientOptions } from "../../options/options.ts";
 
 /** A log event of one node, with its time converted to the local clock. */
@@ -23,27 +23,31 @@ export interface Timeline {
 
 /** Fetches the recent events of every reachable node and merges them. */
 export async function readTimeline(
-  look: ClusterLook,
+  snapshot: ClusterSnapshot,
   options: ClientOptions,
 ): Promise<Timeline> {
   const startedMs = new Map<string, number>();
-  const names = new Map(look.nodes.map(({ id, name }) => [id, name]));
-  const ofNodes = await Promise.all(look.nodes.map(async (node) => {
+  const names = new Map(snapshot.nodes.map(({ id, name }) => [id, name]));
+  const eventsPerNode = await Promise.all(snapshot.nodes.map(async (node) => {
     const { name, status } = node;
     if (status === undefined) return [];
     startedMs.set(name, Date.now() - Number(status.uptimeMs));
-    const askedMs = Date.now();
-    const answer = await askNode(options, node, (client) => client.events());
-    if (answer === undefined) return [];
-    const aheadMs = Number(answer.nowMs) - (askedMs + Date.now()) / 2;
-    return answer.events.map((event) => ({
+    const sentMs = Date.now();
+    const response = await queryNode(
+      options,
+      node,
+      (client) => client.events(),
+    );
+    if (response === undefined) return [];
+    const aheadMs = Number(response.nowMs) - (sentMs + Date.now()) / 2;
+    return response.events.map((event) => ({
       timeMs: Number(event.timeMs) - aheadMs,
       node: name,
       message: event.message,
-      fields: withNames(JSON.parse(event.fields), names),
+      fields: replaceIdsWithNames(JSON.parse(event.fields), names),
     }));
   }));
-  const events = ofNodes.flat().sort((a, b) => a.timeMs - b.timeMs);
+  const events = eventsPerNode.flat().sort((a, b) => a.timeMs - b.timeMs);
   return { events, startedMs };
 }
 
@@ -51,7 +55,7 @@ export async function readTimeline(
  * Replaces node IDs in log fields with names, except in fields ending in "_id".
  * A node logs a peer's ID until gossip supplies its name.
  */
-export function withNames(
+export function replaceIdsWithNames(
   fields: Readonly<Record<string, unknown>>,
   names: ReadonlyMap<unknown, string>,
 ): Record<string, unknown> {

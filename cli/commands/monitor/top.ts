@@ -4,32 +4,42 @@
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { isTerminal, type TerminalSize } from "../../../net/os/terminal.ts";
-import { withNodes } from "./cluster_snapshot.ts";
+import { withNodeAddresses } from "./cluster_snapshot.ts";
 import { FullScreen } from "../../terminal/full_screen.ts";
 import {
   addClientOptions,
   type ClientOptions,
-  clientOptionsOf,
+  defineCommand,
+  readClientOptions,
   valueOption,
-  verb,
 } from "../../options/options.ts";
 import { printJson } from "../../terminal/output.ts";
 import { queueJson } from "../../shared/queue_table.ts";
-import { ratesOf, type Sample, takeSample, workOf } from "./top_sample.ts";
-import { type Order, ORDERS, topLines, type View } from "./top_view.ts";
+import {
+  computeActivity,
+  computeLogRates,
+  type Sample,
+  takeSample,
+} from "./top_sample.ts";
+import {
+  renderTop,
+  SORT_ORDERS,
+  type SortOrder,
+  type TopView,
+} from "./top_view.ts";
 import { parseDurationMs } from "../../text/units.ts";
 import { type Line, pause, printLines } from "../../terminal/lines.ts";
 
 const FOOTER = " q quit  sort logs by: r rate s size n name";
 /** The screen size assumed for a pipe, large enough to show everything. */
-const ENDLESS = { columns: 200, rows: 1_000 };
+const PIPE_SIZE = { columns: 200, rows: 1_000 };
 /** How long to wait for a response before showing a node as unreachable. */
-const PATIENCE_MS = 3_000;
+const TIMEOUT_MS = 3_000;
 const HISTORY_MAX = 500;
 
 /** Creates the `proglog top` command. */
 export function topCommand(): AnyCommand {
-  const command = verb("top", {
+  const command = defineCommand("top", {
     summary:
       "show live cluster activity: nodes, rates, busiest logs, consumer lag",
     examples: [
@@ -46,11 +56,11 @@ export function topCommand(): AnyCommand {
         parseDurationMs,
       ).default(1_000, "1s"),
     )
-    .action(async (_, own) => {
-      const options = clientOptionsOf(own);
-      const top = new Top(options, own.opts().interval);
-      if (isTerminal("stdout") && !options.json) await top.live();
-      else await top.once();
+    .action(async (_, cmd) => {
+      const options = readClientOptions(cmd);
+      const top = new Top(options, cmd.opts().interval);
+      if (isTerminal("stdout") && !options.json) await top.showLive();
+      else await top.printOnce();
     });
 }
 
@@ -58,11 +68,11 @@ export function topCommand(): AnyCommand {
 class Top {
   #options: ClientOptions;
   readonly #intervalMs: number;
-  #view: View | undefined;
-  #order: Order = "rate";
+  #view: TopView | undefined;
+  #order: SortOrder = "rate";
 
   constructor(options: ClientOptions, intervalMs: number) {
-    const timeoutMs = Math.min(options.timeoutMs, PATIENCE_MS);
+    const timeoutMs = Math.min(options.timeoutMs, TIMEOUT_MS);
     this.#options = { ...options, timeoutMs };
     this.#intervalMs = intervalMs;
   }
@@ -70,33 +80,34 @@ class Top {
   /**
    * Prints the view once. Rates need two samples, so this takes one interval.
    */
-  async once(): Promise<void> {
-    this.#take(await takeSample(this.#options));
+  async printOnce(): Promise<void> {
+    this.#addSample(await takeSample(this.#options));
     await pause(this.#intervalMs);
-    const view = this.#take(await takeSample(this.#options));
+    const view = this.#addSample(await takeSample(this.#options));
     if (this.#options.json) printJson(topJson(view));
-    else printLines(topLines(view, ENDLESS));
+    else printLines(renderTop(view, PIPE_SIZE));
   }
 
   /** Shows the view full-screen until the user quits. */
-  async live(): Promise<void> {
+  async showLive(): Promise<void> {
     // If the first sample fails, the command exits with the usual error.
-    this.#take(await takeSample(this.#options));
+    this.#addSample(await takeSample(this.#options));
     // Warnings would corrupt the full-screen view.
     this.#options = { ...this.#options, isQuiet: true };
-    await FullScreen.use({
+    await FullScreen.show({
       draw: (size) => this.#draw(size),
-      look: async () => void this.#take(await takeSample(this.#options)),
+      refresh: async () =>
+        void this.#addSample(await takeSample(this.#options)),
       intervalMs: this.#intervalMs,
-      onKey: (key) => this.#press(key),
+      onKey: (key) => this.#handleKey(key),
       footer: FOOTER,
     });
   }
 
-  #take(now: Sample): View {
+  #addSample(now: Sample): TopView {
     const before = this.#view?.now;
-    const rates = [...ratesOf(now, before).values()];
-    const rate = rates.reduce((sum, one) => sum + one, 0);
+    const rates = [...computeLogRates(now, before).values()];
+    const rate = rates.reduce((sum, value) => sum + value, 0);
     const history = [...this.#view?.history ?? [], rate].slice(-HISTORY_MAX);
     this.#view = {
       now,
@@ -105,12 +116,14 @@ class Top {
       order: this.#order,
       nowMs: Date.now(),
     };
-    this.#options = withNodes(this.#options, now.look);
+    this.#options = withNodeAddresses(this.#options, now.snapshot);
     return this.#view;
   }
 
-  #press(key: string): void {
-    const order = ORDERS.find((one) => one.startsWith(key.toLowerCase()));
+  #handleKey(key: string): void {
+    const order = SORT_ORDERS.find((value) =>
+      value.startsWith(key.toLowerCase())
+    );
     if (order === undefined) return;
     this.#order = order;
   }
@@ -118,25 +131,25 @@ class Top {
   #draw(size: TerminalSize): Line[] {
     return this.#view === undefined
       ? []
-      : topLines({ ...this.#view, order: this.#order }, size);
+      : renderTop({ ...this.#view, order: this.#order }, size);
   }
 }
 
-function topJson({ now, before }: View) {
-  const rates = ratesOf(now, before);
+function topJson({ now, before }: TopView) {
+  const rates = computeLogRates(now, before);
   return {
-    leader: now.look.leader ?? "",
-    nodes: now.look.nodes.map((node) => {
-      const work = workOf(node, now, before);
+    leader: now.snapshot.leader ?? "",
+    nodes: now.snapshot.nodes.map((node) => {
+      const activity = computeActivity(node, now, before);
       return {
         name: node.name,
         role: node.role,
         answers: node.status !== undefined,
-        ...(work !== undefined && {
-          written_bytes_per_second: Math.round(work.writtenPerSecond),
-          read_bytes_per_second: Math.round(work.readPerSecond),
-          sync_ms_p50: work.syncs.usualMs ?? 0,
-          sync_ms_p99: work.syncs.slowMs ?? 0,
+        ...(activity !== undefined && {
+          written_bytes_per_second: Math.round(activity.writtenPerSecond),
+          read_bytes_per_second: Math.round(activity.readPerSecond),
+          sync_ms_p50: activity.syncs.p50Ms ?? 0,
+          sync_ms_p99: activity.syncs.p99Ms ?? 0,
         }),
       };
     }),

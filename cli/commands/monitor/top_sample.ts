@@ -9,9 +9,9 @@ import type {
 } from "../../../net/client/mod.ts";
 import type { Durations } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import {
-  type ClusterLook,
-  lookAtCluster,
-  type NodeLook,
+  type ClusterSnapshot,
+  type NodeSnapshot,
+  takeClusterSnapshot,
 } from "./cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
@@ -21,7 +21,7 @@ import { listQueues } from "../../shared/queue_table.ts";
 export interface Sample {
   /** When the sample was taken, on the monotonic clock. */
   readonly atMs: number;
-  readonly look: ClusterLook;
+  readonly snapshot: ClusterSnapshot;
   readonly logs: readonly LogInfo[];
   readonly cursors: readonly CursorInfo[];
   readonly queues: readonly QueueInfo[];
@@ -29,50 +29,51 @@ export interface Sample {
 
 /** Queries the nodes, logs, cursors and queues of the cluster. */
 export async function takeSample(options: ClientOptions): Promise<Sample> {
-  const [look, lists] = await Promise.all([
-    lookAtCluster(options),
+  const [snapshot, lists] = await Promise.all([
+    takeClusterSnapshot(options),
     withClient(options, async (client) => ({
       logs: await Array.fromAsync(client.logs.list()),
       cursors: await Array.fromAsync(client.cursors.list()),
       queues: await listQueues(client),
     })),
   ]);
-  return { atMs: performance.now(), look, ...lists };
+  return { atMs: performance.now(), snapshot, ...lists };
 }
 
 /**
  * The activity of a node between two samples. Rates are in bytes per second.
  */
-export interface NodeWork {
+export interface NodeActivity {
   readonly writtenPerSecond: number;
   readonly readPerSecond: number;
   /** The latency of disk syncs. */
-  readonly syncs: Times;
+  readonly syncs: Latency;
   /**
    * The time until a write is on a majority of nodes. Only the leader measures
    * it.
    */
-  readonly commits: Times;
+  readonly commits: Latency;
 }
 
 /** Latency percentiles for one interval; undefined if it had no samples. */
-export interface Times {
-  readonly usualMs: number | undefined;
-  readonly slowMs: number | undefined;
+export interface Latency {
+  readonly p50Ms: number | undefined;
+  readonly p99Ms: number | undefined;
 }
 
 /**
  * Returns the activity of a node between two samples, or undefined if either
  * lacks its metrics.
  */
-export function workOf(
-  node: NodeLook,
+export function computeActivity(
+  node: NodeSnapshot,
   now: Sample,
   before: Sample | undefined,
-): NodeWork | undefined {
+): NodeActivity | undefined {
   const after = node.status?.logs[0]?.measures;
-  const former = before?.look.nodes.find(({ id }) => id === node.id)?.status;
-  const first = former?.logs[0]?.measures;
+  const previous = before?.snapshot.nodes.find(({ id }) => id === node.id)
+    ?.status;
+  const first = previous?.logs[0]?.measures;
   if (before === undefined || after === undefined || first === undefined) {
     return undefined;
   }
@@ -81,42 +82,42 @@ export function workOf(
   return {
     writtenPerSecond: perSecond(after.writtenBytes - first.writtenBytes),
     readPerSecond: perSecond(after.readBytes - first.readBytes),
-    syncs: timesBetween(first.syncs, after.syncs),
-    commits: timesBetween(first.commits, after.commits),
+    syncs: latencyBetween(first.syncs, after.syncs),
+    commits: latencyBetween(first.commits, after.commits),
   };
 }
 
-function timesBetween(
+function latencyBetween(
   before: Durations | undefined,
   after: Durations | undefined,
-): Times {
+): Latency {
   const { boundsMs = [], counts = [] } = after ?? {};
-  const more = counts.map((count, n) =>
+  const delta = counts.map((count, n) =>
     Number(count - (before?.counts[n] ?? 0n))
   );
   const quantile = (share: number) => {
-    const wanted = more.reduce((sum, count) => sum + count, 0) * share;
+    const wanted = delta.reduce((sum, count) => sum + count, 0) * share;
     if (wanted <= 0) return undefined;
     let seen = 0;
-    const at = more.findIndex((count) => (seen += count) >= wanted);
+    const at = delta.findIndex((count) => (seen += count) >= wanted);
     // Of what took longer than the last bound only that is known.
     return boundsMs[at] ?? boundsMs.at(-1);
   };
-  return { usualMs: quantile(0.5), slowMs: quantile(0.99) };
+  return { p50Ms: quantile(0.5), p99Ms: quantile(0.99) };
 }
 
 /**
  * Returns the records per second of each log, by name. A log that is not in the
  * earlier sample has a rate of 0.
  */
-export function ratesOf(
+export function computeLogRates(
   now: Sample,
   before: Sample | undefined,
 ): ReadonlyMap<string, number> {
-  const former = new Map(before?.logs.map((log) => [log.id, log.nextOffset]));
+  const previous = new Map(before?.logs.map((log) => [log.id, log.nextOffset]));
   const seconds = (now.atMs - (before?.atMs ?? 0)) / 1000;
   return new Map(now.logs.map(({ id, name, nextOffset }) => {
-    const more = nextOffset - (former.get(id) ?? nextOffset);
-    return [name, Math.max(more, 0) / seconds];
+    const delta = nextOffset - (previous.get(id) ?? nextOffset);
+    return [name, Math.max(delta, 0) / seconds];
   }));
 }

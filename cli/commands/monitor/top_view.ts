@@ -3,102 +3,120 @@
  * and the cursors with the most lag, fitted to the terminal.
  */
 import type { TerminalSize } from "../../../net/os/terminal.ts";
-import { type Finding, findingsOf, quorumInWords } from "./cluster_findings.ts";
-import type { NodeLook } from "./cluster_snapshot.ts";
-import { workersText } from "../../shared/queue_table.ts";
-import { table, type TableOptions, wrapped } from "../../text/table.ts";
-import { ratesOf, type Sample, workOf } from "./top_sample.ts";
-import { duration, sizeText } from "../../text/units.ts";
+import {
+  type Finding,
+  findProblems,
+  formatQuorum,
+} from "./cluster_findings.ts";
+import type { NodeSnapshot } from "./cluster_snapshot.ts";
+import { formatWorkerCount } from "../../shared/queue_table.ts";
+import { formatTable, type TableOptions, wrapText } from "../../text/table.ts";
+import { computeActivity, computeLogRates, type Sample } from "./top_sample.ts";
+import { formatDuration, formatSize } from "../../text/units.ts";
 import type { Line } from "../../terminal/lines.ts";
 
 /** The sort orders of the log table. The first letter of each is its key. */
-export const ORDERS = ["rate", "size", "name"] as const;
-export type Order = typeof ORDERS[number];
+export const SORT_ORDERS = ["rate", "size", "name"] as const;
+export type SortOrder = typeof SORT_ORDERS[number];
 
 /** The data that one screen is rendered from. */
-export interface View {
+export interface TopView {
   readonly now: Sample;
   readonly before: Sample | undefined;
   /** The total records per second in each past interval, newest last. */
   readonly history: readonly number[];
-  readonly order: Order;
+  readonly order: SortOrder;
   readonly nowMs: number;
 }
 
 const GAP = "   ";
-const STEPS = "▁▂▃▄▅▆▇█";
+const SPARK_LEVELS = "▁▂▃▄▅▆▇█";
 const NODES_MAX = 9;
 /** The width of the activity text, after which the sparkline starts. */
 const ACTIVITY_COLUMNS = 58;
-const number = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const numberFormat = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 
 /** Renders the screen for a terminal of the given size. */
-export function topLines(view: View, { columns, rows }: TerminalSize): Line[] {
+export function renderTop(
+  view: TopView,
+  { columns, rows }: TerminalSize,
+): Line[] {
   const head = [
     headline(view, columns),
-    ...activity(view, columns),
+    ...activityLines(view, columns),
     ...worstFinding(view, columns),
     ...nodeLines(view, columns),
   ];
-  const left = rows - head.length - 1;
+  const remaining = rows - head.length - 1;
   const cursors = cursorRows(view);
   // Reserve up to a third of the rows for cursors. They also get any rows that
   // the logs leave unused.
-  const logsMax = Math.max(left - Math.min(cursors.length, left / 3), 3);
-  const logs = withHead([LOG_HEAD, ...logRows(view)], {
+  const logsMax = Math.max(
+    remaining - Math.min(cursors.length, remaining / 3),
+    3,
+  );
+  const logs = formatSection([LOG_HEADINGS, ...logRows(view)], {
     linesMax: Math.floor(logsMax),
-    right: LOG_NUMBERS,
+    rightAligned: NUMERIC_LOG_COLUMNS,
     width: columns,
-    spare: LOG_SPARE,
+    optional: OPTIONAL_LOG_COLUMNS,
   });
-  const ofCursors = withHead([CURSOR_HEAD, ...cursors], {
-    linesMax: left - logs.length,
-    right: CURSOR_NUMBERS,
+  const cursorLines = formatSection([CURSOR_HEADINGS, ...cursors], {
+    linesMax: remaining - logs.length,
+    rightAligned: NUMERIC_CURSOR_COLUMNS,
     width: columns,
-    spare: CURSOR_SPARE,
+    optional: OPTIONAL_CURSOR_COLUMNS,
   });
-  return [...head, ...logs, ...ofCursors];
+  return [...head, ...logs, ...cursorLines];
 }
 
-function headline({ now: { look }, nowMs }: View, columns: number): Line {
-  const { leader, log, clusterId } = look;
-  const since = duration(Number(log?.ledForMs ?? 0));
-  const led = leader === undefined
+function headline(
+  { now: { snapshot }, nowMs }: TopView,
+  columns: number,
+): Line {
+  const { leader, log, clusterId } = snapshot;
+  const since = formatDuration(Number(log?.ledForMs ?? 0));
+  const leadership = leader === undefined
     ? "NO LEADER"
     : `${leader} leads for ${since}`;
   const time = `${new Date(nowMs).toTimeString().slice(0, 8)} `;
-  const parts = ["proglog top", `cluster ${clusterId.slice(0, 8)}`, led];
-  while (parts.length > 1 && widthOf(parts) + time.length >= columns) {
+  const parts = ["proglog top", `cluster ${clusterId.slice(0, 8)}`, leadership];
+  while (parts.length > 1 && joinedWidth(parts) + time.length >= columns) {
     parts.shift();
   }
-  const left = ` ${parts.join(GAP)}`;
+  const remaining = ` ${parts.join(GAP)}`;
   return {
-    text: left.padEnd(Math.max(columns - time.length, left.length + 1)) + time,
-    colour: "bar",
+    text:
+      remaining.padEnd(Math.max(columns - time.length, remaining.length + 1)) +
+      time,
+    color: "bar",
   };
 }
 
-function activity(view: View, columns: number): Line[] {
+function activityLines(view: TopView, columns: number): Line[] {
   const { now, before, history } = view;
-  const works = now.look.nodes.flatMap((node) =>
-    workOf(node, now, before) ?? []
+  const activities = now.snapshot.nodes.flatMap((node) =>
+    computeActivity(node, now, before) ?? []
   );
-  const read = works.reduce((sum, work) => sum + work.readPerSecond, 0);
-  const written = Math.max(0, ...works.map((work) => work.writtenPerSecond));
-  const acked = works.map(({ commits }) => commits)
-    .find(({ usualMs }) => usualMs !== undefined);
+  const read = activities.reduce((sum, work) => sum + work.readPerSecond, 0);
+  const written = Math.max(
+    0,
+    ...activities.map((work) => work.writtenPerSecond),
+  );
+  const acked = activities.map(({ commits }) => commits)
+    .find(({ p50Ms }) => p50Ms !== undefined);
   const parts = [
-    `in ${number.format(history.at(-1) ?? 0)}/s ${rateText(written)}`,
-    `out ${rateText(read)}`,
-    `acks ${timeText(acked?.usualMs)} p99 ${timeText(acked?.slowMs)}`,
+    `in ${numberFormat.format(history.at(-1) ?? 0)}/s ${formatRate(written)}`,
+    `out ${formatRate(read)}`,
+    `acks ${formatLatency(acked?.p50Ms)} p99 ${formatLatency(acked?.p99Ms)}`,
   ];
-  while (parts.length > 1 && widthOf(parts) > columns) parts.pop();
+  while (parts.length > 1 && joinedWidth(parts) > columns) parts.pop();
   const text = parts.join(GAP).padEnd(Math.min(ACTIVITY_COLUMNS, columns - 2));
   const curve = sparkline(history, columns - text.length - 2);
-  return [{ text: `${text}  ${curve}`, colour: "cyan" }];
+  return [{ text: `${text}  ${curve}`, color: "cyan" }];
 }
 
-function widthOf(parts: readonly string[]): number {
+function joinedWidth(parts: readonly string[]): number {
   return parts.join(GAP).length;
 }
 
@@ -110,25 +128,33 @@ export function sparkline(values: readonly number[], width: number): string {
   const shown = width > 0 ? values.slice(-width) : [];
   const top = Math.max(...shown, 1);
   return shown.map((value) =>
-    STEPS[Math.min(Math.floor((value / top) * STEPS.length), STEPS.length - 1)]
+    SPARK_LEVELS[
+      Math.min(
+        Math.floor((value / top) * SPARK_LEVELS.length),
+        SPARK_LEVELS.length - 1,
+      )
+    ]
   ).join("");
 }
 
-function worstFinding({ now: { look }, nowMs }: View, width: number): Line[] {
-  const findings: Finding[] = findingsOf(look, nowMs);
+function worstFinding(
+  { now: { snapshot }, nowMs }: TopView,
+  width: number,
+): Line[] {
+  const findings: Finding[] = findProblems(snapshot, nowMs);
   const [worst, ...others] = findings;
   if (worst === undefined) {
-    return wrapped(quorumInWords(look), width)
-      .map((text) => ({ text, colour: "green" }));
+    return wrapText(formatQuorum(snapshot), width)
+      .map((text) => ({ text, color: "green" }));
   }
   const { node, problem, severity } = worst;
   const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
-  const what = `! ${node === "" ? "" : `${node} `}${problem}${more}`;
-  const colour = severity === "down" ? "red" : "yellow";
-  return wrapped(what, width).map((text) => ({ text, colour }));
+  const label = `! ${node === "" ? "" : `${node} `}${problem}${more}`;
+  const color = severity === "down" ? "red" : "yellow";
+  return wrapText(label, width).map((text) => ({ text, color }));
 }
 
-const NODE_HEAD = [
+const NODE_HEADINGS = [
   "NODE",
   "ROLE",
   "LAG",
@@ -141,20 +167,32 @@ const NODE_HEAD = [
   "UP",
 ];
 
-const NODE_SPARE = ["MEMORY", "P99", "UP", "FREE", "READS", "SYNC", "WRITES"];
+const OPTIONAL_NODE_COLUMNS = [
+  "MEMORY",
+  "P99",
+  "UP",
+  "FREE",
+  "READS",
+  "SYNC",
+  "WRITES",
+];
 
-function nodeLines(view: View, width: number): Line[] {
-  const nodes = view.now.look.nodes.slice(0, NODES_MAX);
-  const [head = "", ...rows] = table([
-    NODE_HEAD,
+function nodeLines(view: TopView, width: number): Line[] {
+  const nodes = view.now.snapshot.nodes.slice(0, NODES_MAX);
+  const [head = "", ...rows] = formatTable([
+    NODE_HEADINGS,
     ...nodes.map((node) => nodeRow(node, view)),
-  ], { right: [2, 3, 4, 5, 6, 7, 8], width, spare: NODE_SPARE });
+  ], {
+    rightAligned: [2, 3, 4, 5, 6, 7, 8],
+    width,
+    optional: OPTIONAL_NODE_COLUMNS,
+  });
   return [
     { text: "" },
-    { text: head, colour: "dim" },
+    { text: head, color: "dim" },
     ...rows.map((text, n): Line => ({
       text,
-      colour: nodes[n]?.status === undefined
+      color: nodes[n]?.status === undefined
         ? "red"
         : nodes[n]?.role === "leader"
         ? "bold"
@@ -163,29 +201,29 @@ function nodeLines(view: View, width: number): Line[] {
   ];
 }
 
-function nodeRow(node: NodeLook, { now, before }: View): string[] {
+function nodeRow(node: NodeSnapshot, { now, before }: TopView): string[] {
   const { name, role, status, progress, state, sinceMs } = node;
   if (status === undefined) {
-    const what = state === "alive" || state === "unknown" ? "silent" : state;
-    return [name, role, what.toUpperCase(), duration(sinceMs)];
+    const label = state === "alive" || state === "unknown" ? "silent" : state;
+    return [name, role, label.toUpperCase(), formatDuration(sinceMs)];
   }
-  const work = workOf(node, now, before);
+  const work = computeActivity(node, now, before);
   const lag = progress === undefined
     ? "-"
     : progress.isHeard
-    ? number.format(Number(progress.lagRecords))
+    ? numberFormat.format(Number(progress.lagRecords))
     : "?";
   return [
     name,
     role,
     lag,
-    timeText(work?.syncs.usualMs),
-    timeText(work?.syncs.slowMs),
-    work === undefined ? "..." : rateText(work.writtenPerSecond),
-    work === undefined ? "..." : rateText(work.readPerSecond),
-    roughly(status.memoryBytes),
-    roughly(status.diskFreeBytes),
-    duration(Number(status.uptimeMs)),
+    formatLatency(work?.syncs.p50Ms),
+    formatLatency(work?.syncs.p99Ms),
+    work === undefined ? "..." : formatRate(work.writtenPerSecond),
+    work === undefined ? "..." : formatRate(work.readPerSecond),
+    formatRoundedSize(status.memoryBytes),
+    formatRoundedSize(status.diskFreeBytes),
+    formatDuration(Number(status.uptimeMs)),
   ];
 }
 
@@ -193,58 +231,60 @@ function nodeRow(node: NodeLook, { now, before }: View): string[] {
  * Formats a size without decimals, such as "129 MB", so that a row fits in 80
  * columns.
  */
-function roughly(bytes: bigint): string {
-  return sizeText(Number(bytes)).replace(/\.\d/, "");
+function formatRoundedSize(bytes: bigint): string {
+  return formatSize(Number(bytes)).replace(/\.\d/, "");
 }
 
-function timeText(ms: number | undefined): string {
+function formatLatency(ms: number | undefined): string {
   return ms === undefined
     ? "-"
     : `${ms < 10 ? ms.toFixed(1) : ms.toFixed(0)}ms`;
 }
 
-function rateText(bytesPerSecond: number): string {
+function formatRate(bytesPerSecond: number): string {
   const bytes = Math.round(bytesPerSecond);
-  return bytes === 0 ? "-" : `${sizeText(bytes)}/s`;
+  return bytes === 0 ? "-" : `${formatSize(bytes)}/s`;
 }
 
-const LOG_HEAD = ["LOG", "RECORDS/S", "RECORDS", "SIZE", "LAST RECORD"];
-const LOG_NUMBERS = [1, 2, 3];
-const LOG_SPARE = ["LAST RECORD", "SIZE", "RECORDS"];
+const LOG_HEADINGS = ["LOG", "RECORDS/S", "RECORDS", "SIZE", "LAST RECORD"];
+const NUMERIC_LOG_COLUMNS = [1, 2, 3];
+const OPTIONAL_LOG_COLUMNS = ["LAST RECORD", "SIZE", "RECORDS"];
 
-function logRows({ now, before, order, nowMs }: View): string[][] {
-  const rates = ratesOf(now, before);
-  const rateOf = (name: string) => rates.get(name) ?? 0;
+function logRows({ now, before, order, nowMs }: TopView): string[][] {
+  const rates = computeLogRates(now, before);
+  const logRate = (name: string) => rates.get(name) ?? 0;
   const sorted = now.logs.toSorted((a, b) => {
-    const byRate = order === "rate" ? rateOf(b.name) - rateOf(a.name) : 0;
+    const byRate = order === "rate" ? logRate(b.name) - logRate(a.name) : 0;
     const bySize = order === "name" ? 0 : b.sizeBytes - a.sizeBytes;
     return byRate || bySize || (a.name < b.name ? -1 : 1);
   });
   return sorted.map((log) => [
     log.name,
-    before === undefined ? "..." : number.format(rateOf(log.name)),
-    number.format(log.nextOffset - log.lowestOffset),
-    sizeText(log.sizeBytes),
+    before === undefined ? "..." : numberFormat.format(logRate(log.name)),
+    numberFormat.format(log.nextOffset - log.lowestOffset),
+    formatSize(log.sizeBytes),
     log.appendedMs === undefined
       ? "-"
-      : `${duration(Math.max(nowMs - log.appendedMs, 0))} ago`,
+      : `${formatDuration(Math.max(nowMs - log.appendedMs, 0))} ago`,
   ]);
 }
 
-const CURSOR_HEAD = ["CURSOR", "LOG", "LAG", "BEHIND", "LOSS IN", "READER"];
-const CURSOR_NUMBERS = [2, 3, 4];
-const CURSOR_SPARE = ["READER", "BEHIND", "LOSS IN", "LOG"];
+const CURSOR_HEADINGS = ["CURSOR", "LOG", "LAG", "BEHIND", "LOSS IN", "READER"];
+const NUMERIC_CURSOR_COLUMNS = [2, 3, 4];
+const OPTIONAL_CURSOR_COLUMNS = ["READER", "BEHIND", "LOSS IN", "LOG"];
 
 /** Returns a row for each cursor, largest lag first. */
-function cursorRows({ now: { cursors, queues } }: View): string[][] {
+function cursorRows({ now: { cursors, queues } }: TopView): string[][] {
   return cursors.toSorted((a, b) => b.lagRecords - a.lagRecords)
     .map((cursor) => [
       cursor.cursor,
       cursor.log,
-      number.format(cursor.lagRecords),
-      cursor.lagRecords === 0 ? "-" : duration(cursor.lagMs),
-      cursor.timeToLossMs === undefined ? "-" : duration(cursor.timeToLossMs),
-      cursor.holder ?? workersText(queues, cursor) ?? "nobody",
+      numberFormat.format(cursor.lagRecords),
+      cursor.lagRecords === 0 ? "-" : formatDuration(cursor.lagMs),
+      cursor.timeToLossMs === undefined
+        ? "-"
+        : formatDuration(cursor.timeToLossMs),
+      cursor.holder ?? formatWorkerCount(queues, cursor) ?? "nobody",
     ]);
 }
 
@@ -252,18 +292,18 @@ function cursorRows({ now: { cursors, queues } }: View): string[][] {
  * Formats a table in at most `linesMax` lines, preceded by a blank line.
  * Returns nothing if no data row is shown.
  */
-function withHead(
+function formatSection(
   rows: readonly (readonly string[])[],
   { linesMax, ...options }: TableOptions & { readonly linesMax: number },
 ): Line[] {
   const shown = rows.slice(0, Math.max(linesMax - 1, 0));
   if (shown.length < 2) return [];
   const hidden = rows.length - shown.length;
-  const [names = "", ...lines] = table(shown, options);
+  const [names = "", ...lines] = formatTable(shown, options);
   const more = hidden === 0 ? "" : `   (${hidden} more)`;
   return [
     { text: "" },
-    { text: `${names}${more}`, colour: "dim" },
+    { text: `${names}${more}`, color: "dim" },
     ...lines.map((text) => ({ text })),
   ];
 }

@@ -4,26 +4,26 @@
  */
 import { isProglogError } from "../../../core/errors.ts";
 import { isTerminal, terminalSize } from "../../../net/os/terminal.ts";
-import { type ClusterLook, withNodes } from "./cluster_snapshot.ts";
+import { type ClusterSnapshot, withNodeAddresses } from "./cluster_snapshot.ts";
 import { FullScreen } from "../../terminal/full_screen.ts";
 import {
   type Line,
   pause,
   printLines,
-  shownLine,
+  renderLine,
 } from "../../terminal/lines.ts";
 import type { ClientOptions } from "../../options/options.ts";
 import { writeOut } from "../../terminal/output.ts";
 
 const INTERVAL_MS = 1_000;
 /** How long to wait for a response before showing a node as unreachable. */
-const PATIENCE_MS = 3_000;
+const TIMEOUT_MS = 3_000;
 
 /** One rendering of the watched output. */
-export interface View {
+export interface WatchView {
   readonly lines: readonly Line[];
   /** The snapshot behind the lines; undefined if no agent responded. */
-  readonly look: ClusterLook | undefined;
+  readonly snapshot: ClusterSnapshot | undefined;
 }
 
 /**
@@ -32,26 +32,28 @@ export interface View {
  */
 export async function watch(
   options: ClientOptions,
-  show: (options: ClientOptions, rows: number) => Promise<View>,
+  show: (options: ClientOptions, rows: number) => Promise<WatchView>,
 ): Promise<void> {
-  let known = options;
-  const showAgain = async (rows: number) => {
-    const { lines, look } = await show(known, rows);
-    if (look !== undefined) known = withNodes(known, look);
+  let currentOptions = options;
+  const refresh = async (rows: number) => {
+    const { lines, snapshot } = await show(currentOptions, rows);
+    if (snapshot !== undefined) {
+      currentOptions = withNodeAddresses(currentOptions, snapshot);
+    }
     return lines;
   };
   if (!isTerminal("stdout") || options.json) {
-    return await watchAsText(() => showAgain(Infinity));
+    return await watchAsText(() => refresh(Infinity));
   }
   // If the first request fails, the command exits with the usual error.
-  let lines = await showAgain(terminalSize().rows - 1);
-  const timeoutMs = Math.min(options.timeoutMs, PATIENCE_MS);
+  let lines = await refresh(terminalSize().rows - 1);
+  const timeoutMs = Math.min(options.timeoutMs, TIMEOUT_MS);
   // Warnings would corrupt the full-screen view.
-  known = { ...known, timeoutMs, isQuiet: true };
-  await FullScreen.use({
+  currentOptions = { ...currentOptions, timeoutMs, isQuiet: true };
+  await FullScreen.show({
     draw: () => lines,
-    look: async () => {
-      lines = await showAgain(terminalSize().rows - 1);
+    refresh: async () => {
+      lines = await refresh(terminalSize().rows - 1);
     },
     intervalMs: INTERVAL_MS,
     footer: " q quit",
@@ -63,17 +65,17 @@ export async function watch(
 async function watchAsText(
   show: () => Promise<readonly Line[]>,
 ): Promise<never> {
-  let shown: string | undefined;
+  let previousText: string | undefined;
   for (;;) {
     const lines = await show().catch((error): Line[] => {
-      if (shown === undefined || !isProglogError(error)) throw error;
+      if (previousText === undefined || !isProglogError(error)) throw error;
       return [{ text: `NO RESPONSE: ${error.message}` }];
     });
     const text = lines.map((line) => line.text).join("\n");
-    if (text !== shown) {
-      writeOut(lines.map((line) => `${shownLine(line)}\n`).join(""));
+    if (text !== previousText) {
+      writeOut(lines.map((line) => `${renderLine(line)}\n`).join(""));
     }
-    shown = text;
+    previousText = text;
     await pause(INTERVAL_MS);
   }
 }

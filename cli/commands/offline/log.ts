@@ -8,11 +8,11 @@ import type { AnyCommand, OptionsOf } from "../../options/commander.ts";
 import { basename, dirname, join, resolve } from "node:path";
 import { ProglogError } from "../../../core/errors.ts";
 import { FORMAT_1_LOG } from "../../../core/node/node_file.ts";
-import { verb } from "../../options/options.ts";
+import { defineCommand } from "../../options/options.ts";
 import {
+  printEscaped,
   printJson,
   printLine,
-  printNames,
   writeOut,
 } from "../../terminal/output.ts";
 import { dumpLogFiles } from "../../../core/log/dump.ts";
@@ -22,14 +22,14 @@ import {
 } from "../../../core/log/repair_files.ts";
 import { verifyLogFiles } from "../../../core/log/verify.ts";
 import { createDisk } from "../../../net/os/disk.ts";
-import { table } from "../../text/table.ts";
+import { formatTable } from "../../text/table.ts";
 import { createRandom } from "../../../net/os/random.ts";
 import { upgradeData, type UpgradeResult } from "../../../core/node/upgrade.ts";
 import { Progress } from "../../terminal/progress.ts";
 
 /** Creates the `proglog log` command. */
 export function logCommand(): AnyCommand {
-  return verb("log", {
+  return defineCommand("log", {
     summary: "check, print, repair or upgrade the files of a stopped agent",
     examples: [
       "proglog log verify ~/.local/state/proglog",
@@ -43,13 +43,13 @@ export function logCommand(): AnyCommand {
 }
 
 function verifyCommand(): AnyCommand {
-  return verb("verify", {
+  return defineCommand("verify", {
     summary: "check all data and print a JSON report; exit 1 if it is damaged",
     examples: ["proglog log verify ~/.local/state/proglog"],
   })
     .argument("<dir>", "a data directory, or the directory of one log in it")
     .action((directory: string) => {
-      const damaged = logsIn(directory).filter((log) =>
+      const damaged = findLogDirectories(directory).filter((log) =>
         !verifyLog(log, printLine)
       );
       if (damaged.length === 0) return;
@@ -68,7 +68,7 @@ function repairCommand(): AnyCommand {
 }
 
 function declareRepair() {
-  return verb("repair", {
+  return defineCommand("repair", {
     summary: "replace damaged entries with those from a copy of the log",
     examples: [
       "proglog log repair ~/.local/state/proglog",
@@ -92,8 +92,8 @@ async function repair(
   options: OptionsOf<typeof declareRepair>,
 ): Promise<void> {
   const { from, dryRun } = options;
-  const copies = from === undefined ? [] : logsIn(from);
-  const logs = logsIn(directory);
+  const copies = from === undefined ? [] : findLogDirectories(from);
+  const logs = findLogDirectories(directory);
   const damaged: string[] = [];
   for (const log of logs) {
     const copy = copies.length === 1
@@ -101,12 +101,12 @@ async function repair(
       : copies.find((path) =>
         basename(dirname(path)) === basename(dirname(log))
       );
-    const isWhole = await repairLog({
+    const isIntact = await repairLog({
       directory: log,
       from: copy,
       mode: copy === undefined || dryRun ? "dry_run" : "repair",
     }, printLine);
-    if (!isWhole) damaged.push(log);
+    if (!isIntact) damaged.push(log);
   }
   if (damaged.length === 0) return;
   throw new ProglogError(
@@ -117,14 +117,14 @@ async function repair(
 }
 
 function dumpCommand(): AnyCommand {
-  return verb("dump", {
+  return defineCommand("dump", {
     summary: "print every segment, entry and record as a line of JSON",
     examples: ["proglog log dump ~/.local/state/proglog | head"],
   })
     .argument("<dir>", "a data directory, or the directory of one log in it")
     .action((directory: string) => {
       const write = (line: string) => writeOut(`${line}\n`);
-      for (const log of logsIn(directory)) dumpLog(log, write);
+      for (const log of findLogDirectories(directory)) dumpLog(log, write);
     });
 }
 
@@ -132,7 +132,7 @@ function dumpCommand(): AnyCommand {
  * Returns the segment directories under `directory`: DIR/groups/NAME/log,
  * DIR/log, or DIR itself.
  */
-function logsIn(directory: string): string[] {
+function findLogDirectories(directory: string): string[] {
   const groups = join(directory, "groups");
   const names = namesIn(groups)?.filter((name) =>
     !isSystemName(name) && namesIn(join(groups, name)) !== undefined
@@ -142,9 +142,11 @@ function logsIn(directory: string): string[] {
   }
   // Include the format 1 location: reading it fails with a hint to run `log
   // upgrade`.
-  const old = join(directory, FORMAT_1_LOG, "log");
-  const own = join(directory, "log");
-  return [[old, own].find((path) => namesIn(path) !== undefined) ?? directory];
+  const legacy = join(directory, FORMAT_1_LOG, "log");
+  const current = join(directory, "log");
+  return [
+    [legacy, current].find((path) => namesIn(path) !== undefined) ?? directory,
+  ];
 }
 
 /** Writes one line without its line break. */
@@ -170,10 +172,10 @@ async function repairLog(
   write: WriteLine,
 ): Promise<boolean> {
   const rows: string[][] = [];
-  let isWhole = true;
+  let isIntact = true;
   for await (const finding of repairLogFiles(createDisk(), options)) {
     const { range, outcome, reason } = finding;
-    if (outcome === "lost") isWhole = false;
+    if (outcome === "lost") isIntact = false;
     const { firstIndex, lastIndex } = range;
     rows.push([
       OUTCOMES[outcome],
@@ -183,10 +185,10 @@ async function repairLog(
       reason === "" ? range.reason : `${range.reason}; ${reason}`,
     ]);
   }
-  const head = ["OUTCOME", "ENTRIES", "POSITION", "FILE", "REASON"];
+  const headings = ["OUTCOME", "ENTRIES", "POSITION", "FILE", "REASON"];
   if (rows.length === 0) write(`${options.directory}: nothing is damaged`);
-  else for (const line of table([head, ...rows])) write(line);
-  return isWhole;
+  else for (const line of formatTable([headings, ...rows])) write(line);
+  return isIntact;
 }
 
 const OUTCOMES = {
@@ -202,7 +204,7 @@ function dumpLog(directory: string, write: WriteLine): void {
   }
 }
 
-interface Upgraded extends UpgradeResult {
+interface UpgradeReport extends UpgradeResult {
   readonly from: string;
   readonly to: string;
 }
@@ -217,7 +219,7 @@ function upgradeCommand(): AnyCommand {
 }
 
 function declareUpgrade() {
-  return verb("upgrade", {
+  return defineCommand("upgrade", {
     summary: "convert the data of an older version; the old files are kept",
     examples: [
       "proglog log upgrade ~/.proglog/data",
@@ -247,13 +249,16 @@ async function upgrade(
   }
   for (const directory of directories) {
     const from = resolve(directory);
-    const upgraded = await upgradeOne(from, resolve(to ?? directory));
-    if (json) printJson(asJson(upgraded));
-    else for (const line of inWords(upgraded)) printNames(line);
+    const upgraded = await upgradeDirectory(from, resolve(to ?? directory));
+    if (json) printJson(upgradeJson(upgraded));
+    else for (const line of formatUpgrade(upgraded)) printEscaped(line);
   }
 }
 
-async function upgradeOne(from: string, to: string): Promise<Upgraded> {
+async function upgradeDirectory(
+  from: string,
+  to: string,
+): Promise<UpgradeReport> {
   let progress: Progress | undefined;
   try {
     const result = await upgradeData({
@@ -266,7 +271,7 @@ async function upgradeOne(from: string, to: string): Promise<Upgraded> {
       },
       onRead: ({ sizeBytes, recordCount }) => {
         progress?.add(recordCount, sizeBytes);
-        progress?.read(sizeBytes);
+        progress?.addInputBytes(sizeBytes);
       },
     });
     return { ...result, from, to };
@@ -275,7 +280,7 @@ async function upgradeOne(from: string, to: string): Promise<Upgraded> {
   }
 }
 
-function* inWords({ from, to, outcome, recordCount }: Upgraded) {
+function* formatUpgrade({ from, to, outcome, recordCount }: UpgradeReport) {
   if (outcome === "done_before") {
     yield `${to}: already in the current format`;
     return;
@@ -284,6 +289,8 @@ function* inWords({ from, to, outcome, recordCount }: Upgraded) {
   yield `start its agent with --data-dir ${to}; once it works, you can delete the old files in ${from}/logs`;
 }
 
-function asJson({ from, to, outcome, entryCount, recordCount }: Upgraded) {
+function upgradeJson(
+  { from, to, outcome, entryCount, recordCount }: UpgradeReport,
+) {
   return { from, to, outcome, entries: entryCount, records: recordCount };
 }

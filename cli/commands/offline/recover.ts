@@ -20,13 +20,13 @@ import {
   lookAt,
   type Survivor,
 } from "../../../core/node/inspect.ts";
-import { verb } from "../../options/options.ts";
-import { printJson, printNames } from "../../terminal/output.ts";
-import { table } from "../../text/table.ts";
+import { defineCommand } from "../../options/options.ts";
+import { printEscaped, printJson } from "../../terminal/output.ts";
+import { formatTable } from "../../text/table.ts";
 
 /** Creates the `proglog recover` command. */
 export function recoverCommand(): AnyCommand {
-  return verb("recover", {
+  return defineCommand("recover", {
     summary: "start a new cluster from one node after a majority is lost",
     examples: [
       "proglog recover /mnt/log1 /mnt/log2",
@@ -55,9 +55,11 @@ async function recover(
   checkOneCluster(survivors);
   const furthest = furthestOf(survivors);
   const isMajority = areMajority(survivors);
-  if (json) printJson(foundJson(survivors, furthest, isMajority));
-  else for (const line of foundInWords(survivors, furthest)) printNames(line);
-  if (isMajority) throw notLost(survivors, furthest);
+  if (json) printJson(survivorsJson(survivors, furthest, isMajority));
+  else {for (const line of formatSurvivors(survivors, furthest)) {
+      printEscaped(line);
+    }}
+  if (isMajority) throw majorityPresentError(survivors, furthest);
   if (!yes) return;
   const clock = createClock();
   const env = {
@@ -68,14 +70,14 @@ async function recover(
   };
   const result = await goOnAlone(env, furthest);
   if (json) printJson(resultJson(furthest, result));
-  else for (const line of resultInWords(furthest, result)) printNames(line);
+  else for (const line of formatResult(furthest, result)) printEscaped(line);
 }
 
-function notLost(
+function majorityPresentError(
   survivors: readonly Survivor[],
   { configuration }: Survivor,
 ): ProglogError {
-  const count = `${survivors.length} of ${votersIn(configuration).length}`;
+  const count = `${survivors.length} of ${voterNames(configuration).length}`;
   return new ProglogError(
     "already_exists",
     `Recovery is not needed: these directories hold ${count} voters, which is a majority`,
@@ -94,26 +96,26 @@ function checkOneCluster(survivors: readonly Survivor[]): void {
   );
 }
 
-function votersIn({ members }: Configuration): string[] {
+function voterNames({ members }: Configuration): string[] {
   return members.filter(({ role }) => role === "voter").map(({ name }) => name)
     .sort();
 }
 
-function nameOf({ nodeId, configuration }: Survivor): string {
+function nodeName({ nodeId, configuration }: Survivor): string {
   return configuration.members.find(({ id }) => id === nodeId)?.name ?? nodeId;
 }
 
-function* foundInWords(survivors: readonly Survivor[], furthest: Survivor) {
-  const voters = votersIn(furthest.configuration);
+function* formatSurvivors(survivors: readonly Survivor[], furthest: Survivor) {
+  const voters = voterNames(furthest.configuration);
   yield `cluster ${furthest.clusterId}, voters ${voters.join(", ")}`;
-  yield* table([
+  yield* formatTable([
     ["NODE", "TERM", "LAST ENTRY", "COMMITTED", "DIRECTORY"],
-    ...survivors.map((one) => [
-      nameOf(one),
-      `${one.term}`,
-      `${one.last.index} of term ${one.last.term}`,
-      `${one.committedIndex} at least`,
-      one.directory,
+    ...survivors.map((survivor) => [
+      nodeName(survivor),
+      `${survivor.term}`,
+      `${survivor.last.index} of term ${survivor.last.term}`,
+      `${survivor.committedIndex} at least`,
+      survivor.directory,
     ]),
   ]);
   for (const { directory, damage } of survivors) {
@@ -121,10 +123,10 @@ function* foundInWords(survivors: readonly Survivor[], furthest: Survivor) {
       yield `${directory}: read up to damage in ${damage}`;
     }
   }
-  yield `${nameOf(furthest)} has the most entries, with these logs:`;
-  yield* table([
+  yield `${nodeName(furthest)} has the most entries, with these logs:`;
+  yield* formatTable([
     ["LOG", "OFFSETS", "RECORDS"],
-    ...logsOf(furthest).map(
+    ...listLogs(furthest).map(
       ({ name, startOffset, nextOffset }) => [
         name,
         startOffset === nextOffset
@@ -137,11 +139,11 @@ function* foundInWords(survivors: readonly Survivor[], furthest: Survivor) {
   yield `records that other nodes acknowledged after entry ${furthest.last.index} are missing`;
 }
 
-function logsOf({ sections: { logs } }: Survivor) {
+function listLogs({ sections: { logs } }: Survivor) {
   return [...logs.ids()].flatMap((id) => logs.get(id) ?? []);
 }
 
-function* resultInWords(
+function* formatResult(
   { directory }: Survivor,
   { clusterId, copies }: AloneResult,
 ) {
@@ -150,26 +152,26 @@ function* resultInWords(
   yield "start its agent as before, then start the others with empty data directories and --join";
 }
 
-function foundJson(
+function survivorsJson(
   survivors: readonly Survivor[],
   furthest: Survivor,
   isMajority: boolean,
 ) {
   return {
     cluster_id: furthest.clusterId,
-    voters: votersIn(furthest.configuration),
+    voters: voterNames(furthest.configuration),
     is_majority: isMajority,
     furthest: furthest.directory,
-    nodes: survivors.map((one) => ({
-      name: nameOf(one),
-      node_id: one.nodeId,
-      directory: one.directory,
-      term: one.term,
-      last_index: one.last.index,
-      last_term: one.last.term,
-      committed_index: one.committedIndex,
-      damage: one.damage ?? "",
-      logs: logsOf(one).map(({ name, startOffset, nextOffset }) => ({
+    nodes: survivors.map((survivor) => ({
+      name: nodeName(survivor),
+      node_id: survivor.nodeId,
+      directory: survivor.directory,
+      term: survivor.term,
+      last_index: survivor.last.index,
+      last_term: survivor.last.term,
+      committed_index: survivor.committedIndex,
+      damage: survivor.damage ?? "",
+      logs: listLogs(survivor).map(({ name, startOffset, nextOffset }) => ({
         name,
         lowest_offset: startOffset,
         next_offset: nextOffset,

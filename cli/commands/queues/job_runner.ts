@@ -18,7 +18,7 @@ import {
   type ShellResult,
 } from "../../../net/os/shell.ts";
 import { whenStderrIsReady } from "../../../net/os/stderr_relay.ts";
-import { printRemark } from "../../terminal/output.ts";
+import { printNotice } from "../../terminal/output.ts";
 import { recordVariables } from "../records/record_variables.ts";
 import type { Shutdown } from "../../shared/shutdown.ts";
 
@@ -189,7 +189,7 @@ function report(confirmation: Promise<void>): void {
 async function fail(job: Job, cause: string, errorLine = ""): Promise<void> {
   const message =
     `job ${job.offset} failed in attempt ${job.attempt}: ${cause}`;
-  await whenStderrIsReady(() => printRemark(message));
+  await whenStderrIsReady(() => printNotice(message));
   report(job.retry({ reason: errorLine || cause }));
 }
 

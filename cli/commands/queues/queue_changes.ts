@@ -21,24 +21,24 @@ import type {
 } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
-  clientOptionsOf,
-  typedOption,
-  type verb,
+  commandLineOnly,
+  type defineCommand,
+  readClientOptions,
 } from "../../options/options.ts";
-import { plainJson, printRemark } from "../../terminal/output.ts";
+import { printNotice, toPlainJson } from "../../terminal/output.ts";
 import {
   addPlanOptions,
-  askFirst,
-  modeOf,
+  confirmPlan,
   printPlan,
+  readMode,
 } from "../../shared/plan.ts";
 import {
   chooseQueue,
-  jobCommand,
+  defineJobCommand,
   letterOption,
   parseOffset,
 } from "./queue_jobs.ts";
-import { counted } from "../../shared/queue_table.ts";
+import { formatCount } from "../../shared/queue_table.ts";
 
 const SKIPPED_SHOWN_MAX = 20;
 
@@ -62,8 +62,8 @@ export function retryCommand(): AnyCommand {
       "proglog queues retry jobs 42",
       "proglog queues retry jobs --all dead --dry-run",
     ],
-  }).action((log: string, offsets: number[] = [], _, own) =>
-    change(own, { log, offsets }, {
+  }).action((log: string, offsets: number[] = [], _, cmd) =>
+    change(cmd, { log, offsets }, {
       verb: "retry",
       apply: ({ queues }, selection, mode) => queues.retryJobs(selection, mode),
       remarks: describeRetry,
@@ -87,10 +87,10 @@ export function discardCommand(): AnyCommand {
       "proglog queues discard jobs --all dead --dry-run",
     ],
   })
-    .addOption(typedOption(reason))
-    .addOption(typedOption(drop))
-    .action((log: string, offsets: number[] = [], { reason = "", drop }, own) =>
-      change(own, { log, offsets }, {
+    .addOption(commandLineOnly(reason))
+    .addOption(commandLineOnly(drop))
+    .action((log: string, offsets: number[] = [], { reason = "", drop }, cmd) =>
+      change(cmd, { log, offsets }, {
         verb: "discard",
         apply: ({ queues }, selection, mode) =>
           queues.discardJobs({ ...selection, reason, drop }, mode),
@@ -99,16 +99,19 @@ export function discardCommand(): AnyCommand {
     );
 }
 
-function changeCommand(name: string, about: Parameters<typeof verb>[1]) {
+function changeCommand(
+  name: string,
+  help: Parameters<typeof defineCommand>[1],
+) {
   const all = new Option("--all <state>", "select all jobs in this state")
     .choices(UNFINISHED_JOB_STATES).conflicts("letter");
-  return addPlanOptions(jobCommand(name, about))
+  return addPlanOptions(defineJobCommand(name, help))
     .argument(
       "[offsets...]",
       "the offsets of the jobs in the log",
       (text, earlier: number[] = []) => [...earlier, parseOffset(text)],
     )
-    .addOption(typedOption(all))
+    .addOption(commandLineOnly(all))
     .addOption(letterOption());
 }
 
@@ -128,13 +131,13 @@ async function change(
   if ((all === undefined) === (target.offsets.length === 0)) {
     command.error("specify either job offsets or --all <state>");
   }
-  const options = clientOptionsOf(command);
+  const options = readClientOptions(command);
   // The selection is made once, so that only the jobs that were confirmed change.
   const selection = await withClient(
     options,
     (client) => select(client, command, target),
   );
-  await askFirst(command, async (client) => {
+  await confirmPlan(command, async (client) => {
     const changes = await action.apply(client, selection, "dry_run");
     const isDestructive = changes.changed.some(({ state }) =>
       action.verb === "discard" || all !== undefined || state === "running"
@@ -142,14 +145,14 @@ async function change(
     const plan = toPlan(changes, { selection, action, done: false });
     return { ...plan, isDestructive };
   });
-  const mode = modeOf(command);
+  const mode = readMode(command);
   const changes = await withClient(
     options,
     (client) => action.apply(client, selection, mode),
   );
   const plan = toPlan(changes, { selection, action, done: mode === "do" });
   const { changed, skipped } = changes;
-  const more = { jobs: plainJson(changed), skipped };
+  const more = { jobs: toPlainJson(changed), skipped };
   const isFailure = all === undefined && skipped.length > 0;
   if (options.json || changed.length > 0 || !isFailure) {
     printPlan(plan, { json: options.json, more });
@@ -187,7 +190,7 @@ function toPlan(
   const [first, ...rest] = changes.changed;
   const jobs = first !== undefined && rest.length === 0
     ? `job ${first.offset}`
-    : counted(changes.changed.length, "job");
+    : formatCount(changes.changed.length, "job");
   return {
     ...NO_EFFECT,
     change: `${action.verb} ${jobs} of queue ${queue}`,
@@ -202,11 +205,11 @@ function describeRetry(changes: JobChanges, log: string): string[] {
   const { dead, running, waiting } = countByState(changes);
   const others = changes.otherQueues.join(", ");
   return [
-    waiting > 0 && `${counted(waiting, "waiting job")}: due now`,
+    waiting > 0 && `${formatCount(waiting, "waiting job")}: due now`,
     running > 0 &&
-    `${counted(running, "running job")}: aborted and started again`,
+    `${formatCount(running, "running job")}: aborted and started again`,
     dead > 0 &&
-    `${counted(dead, "dead job")}: appended to log ${log} at a new offset`,
+    `${formatCount(dead, "dead job")}: appended to log ${log} at a new offset`,
     dead > 0 && others !== "" &&
     `the log's other queues also run appended jobs: ${others}`,
   ].filter((remark) => remark !== false);
@@ -217,14 +220,15 @@ function describeDiscard(
   { drop }: { readonly drop: boolean },
 ): string[] {
   const { dead, running, waiting } = countByState(changes);
-  const fate = drop
+  const outcome = drop
     ? "dropped without a dead letter"
     : "moved to the dead letters";
   return [
-    waiting > 0 && `${counted(waiting, "waiting job")}: ${fate}`,
-    running > 0 && `${counted(running, "running job")}: aborted and ${fate}`,
+    waiting > 0 && `${formatCount(waiting, "waiting job")}: ${outcome}`,
+    running > 0 &&
+    `${formatCount(running, "running job")}: aborted and ${outcome}`,
     dead > 0 &&
-    `${counted(dead, "dead job")}: resolved, so that no retry returns it`,
+    `${formatCount(dead, "dead job")}: resolved, so that no retry returns it`,
   ].filter((remark) => remark !== false);
 }
 
@@ -251,9 +255,9 @@ function reportSkipped(
     `Cannot ${action.verb} ${noun} ${job.offset}: ${job.reason}`
   );
   if (skipped.length > messages.length) {
-    messages.push(`Skipped ${counted(skipped.length, noun)} in total`);
+    messages.push(`Skipped ${formatCount(skipped.length, noun)} in total`);
   }
   const last = isFailure ? messages.pop() : undefined;
-  for (const message of messages) printRemark(message);
+  for (const message of messages) printNotice(message);
   if (last !== undefined) throw new ProglogError("conflict", last);
 }

@@ -8,15 +8,19 @@ import type {
   QueueInfo,
 } from "../../../net/client/mod.ts";
 import {
-  accepted,
   addClientOptions,
-  typedOption,
-  verb,
+  commandLineOnly,
+  defineCommand,
+  unwrapParsed,
 } from "../../options/options.ts";
 import { recordToJson } from "../records/record_json.ts";
-import { table } from "../../text/table.ts";
-import { localSecond } from "../../text/times.ts";
-import { duration, parseWholeNumber, sizeText } from "../../text/units.ts";
+import { formatTable } from "../../text/table.ts";
+import { formatLocalSeconds } from "../../text/times.ts";
+import {
+  formatDuration,
+  formatSize,
+  parseWholeNumber,
+} from "../../text/units.ts";
 
 /** Maximum number of bytes of a value that `show` prints without --json. */
 const SHOWN_BYTES_MAX = 4_096;
@@ -24,15 +28,21 @@ const VALUE_COLUMN_MAX = 40;
 const REASON_COLUMN_MIN = 24;
 
 /** Declares a subcommand that works on the jobs of one queue. */
-export function jobCommand(name: string, about: Parameters<typeof verb>[1]) {
-  const command = verb(name, about).argument("<log>", "the log of the queue");
+export function defineJobCommand(
+  name: string,
+  help: Parameters<typeof defineCommand>[1],
+) {
+  const command = defineCommand(name, help).argument(
+    "<log>",
+    "the log of the queue",
+  );
   return addClientOptions(command)
     .option("--queue <name>", "the queue (default: the log's only queue)");
 }
 
 /** Declares --letter. */
 export function letterOption() {
-  return typedOption(
+  return commandLineOnly(
     new Option(
       "--letter",
       "interpret offsets as offsets in the dead-letter log",
@@ -43,7 +53,7 @@ export function letterOption() {
 /** Parses an argument that is an offset. Throws a usage error. */
 export function parseOffset(text: string): number {
   const range = { min: 0, max: Number.MAX_SAFE_INTEGER };
-  return accepted(parseWholeNumber(text.replace(/^#/, ""), range));
+  return unwrapParsed(parseWholeNumber(text.replace(/^#/, ""), range));
 }
 
 /** Returns the named queue of a log, or its only one. Throws if there is no such queue. */
@@ -75,7 +85,7 @@ export async function chooseQueue(
 }
 
 /** Formats jobs as a table. Columns that are empty in every row are omitted. */
-export function jobTable(
+export function formatJobTable(
   jobs: readonly JobInfo[],
   nowMs: number,
   width: number,
@@ -90,32 +100,34 @@ export function jobTable(
     VALUE: truncate(preview(job), VALUE_COLUMN_MAX),
     REASON: escapeInvisible(job.reason ?? ""),
   }));
-  type Head = keyof typeof rows[number];
-  const heads = (Object.keys(rows[0] ?? {}) as Head[])
+  type Heading = keyof typeof rows[number];
+  const headings = (Object.keys(rows[0] ?? {}) as Heading[])
     .filter((head) => rows.some((row) => row[head] !== ""));
-  const layOut = (reasonMax: number, spare: readonly string[]) =>
-    table([
-      heads,
+  const layOut = (reasonMax: number, optional: readonly string[]) =>
+    formatTable([
+      headings,
       ...rows.map((row) =>
-        heads.map((head) =>
+        headings.map((head) =>
           (head === "REASON" ? truncate(row[head], reasonMax) : row[head]) ||
           "-"
         )
       ),
-    ], { width, spare });
+    ], { width, optional });
   // Drop other columns until the start of the reason fits, then give the reason
   // all remaining width.
-  const spare = ["LETTER", "VALUE", "WORKER", "WHEN"];
-  const [head = "", ...narrow] = layOut(REASON_COLUMN_MIN, spare);
-  if (!heads.includes("REASON")) return [head, ...narrow];
+  const optional = ["LETTER", "VALUE", "WORKER", "WHEN"];
+  const [head = "", ...narrow] = layOut(REASON_COLUMN_MIN, optional);
+  if (!headings.includes("REASON")) return [head, ...narrow];
   const reasonMax = Math.max(width - head.indexOf("REASON"), REASON_COLUMN_MIN);
-  return layOut(reasonMax, spare.filter((name) => !head.includes(name)));
+  return layOut(reasonMax, optional.filter((name) => !head.includes(name)));
 }
 
 function formatWhen(job: JobInfo, nowMs: number): string {
   const { state, dueMs = 0, appendTimeMs } = job;
-  if (dueMs > nowMs) return `due in ${duration(dueMs - nowMs)}`;
-  const ago = duration(Math.max(0, nowMs - Math.max(dueMs, appendTimeMs)));
+  if (dueMs > nowMs) return `due in ${formatDuration(dueMs - nowMs)}`;
+  const ago = formatDuration(
+    Math.max(0, nowMs - Math.max(dueMs, appendTimeMs)),
+  );
   if (state === "dead") return `died ${ago} ago`;
   return dueMs > 0 ? `due for ${ago}` : `added ${ago} ago`;
 }
@@ -145,15 +157,17 @@ const STATE_DESCRIPTIONS: Readonly<Record<JobInfo["state"], string>> = {
 };
 
 /** Formats all details of one job. */
-export function jobLines(
+export function formatJobDetails(
   job: JobInfo,
   { log, queue, attemptsMax, deadLog }: QueueInfo,
   nowMs: number,
 ): string[] {
   const { state, attempts, dueMs, letter, record, appendTimeMs } = job;
-  const moment = (ms: number) =>
-    `${localSecond(ms)} (${
-      ms > nowMs ? `in ${duration(ms - nowMs)}` : `${duration(nowMs - ms)} ago`
+  const formatTime = (ms: number) =>
+    `${formatLocalSeconds(ms)} (${
+      ms > nowMs
+        ? `in ${formatDuration(ms - nowMs)}`
+        : `${formatDuration(nowMs - ms)} ago`
     })`;
   const rows: [string, string | false | undefined][] = [
     ["job", `${job.offset} of queue ${queue} of log ${log}`],
@@ -161,10 +175,10 @@ export function jobLines(
     ["worker", job.worker],
     ["failures", state !== "done" && `${attempts} of ${attemptsMax}`],
     ["reason", job.reason],
-    ["due", dueMs !== undefined && formatDue(dueMs, moment)],
+    ["due", dueMs !== undefined && formatDue(dueMs, formatTime)],
     [
       letter === undefined ? "added" : "died",
-      appendTimeMs > 0 && moment(appendTimeMs),
+      appendTimeMs > 0 && formatTime(appendTimeMs),
     ],
     ["letter", letter !== undefined && `offset ${letter} of log ${deadLog}`],
     ["key", record && decode(record.key.subarray(0, SHOWN_BYTES_MAX))],
@@ -174,14 +188,18 @@ export function jobLines(
     ]),
     ["value", formatValue(job)],
   ];
-  return table(rows.filter((row): row is [string, string] => Boolean(row[1])));
+  return formatTable(
+    rows.filter((row): row is [string, string] => Boolean(row[1])),
+  );
 }
 
 /**
  * Formats a due time, which a producer may have set beyond the range of `Date`.
  */
-function formatDue(dueMs: number, moment: (ms: number) => string): string {
-  return dueMs < Date.UTC(10_000) ? moment(dueMs) : `${dueMs} ms since 1970`;
+function formatDue(dueMs: number, formatTime: (ms: number) => string): string {
+  return dueMs < Date.UTC(10_000)
+    ? formatTime(dueMs)
+    : `${dueMs} ms since 1970`;
 }
 
 function formatValue({ record, valueBytes }: JobInfo): string {
@@ -190,7 +208,7 @@ function formatValue({ record, valueBytes }: JobInfo): string {
   const text = decode(record.value.subarray(0, SHOWN_BYTES_MAX));
   return valueBytes <= SHOWN_BYTES_MAX
     ? text
-    : `${text}… (${sizeText(valueBytes)}; --json prints all of it)`;
+    : `${text}… (${formatSize(valueBytes)}; --json prints all of it)`;
 }
 
 /** Formats a job for --json. Its record has the format of `consume --json`. */

@@ -11,34 +11,34 @@ import type {
 } from "../../../net/client/mod.ts";
 import { outputWidth } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
-import { printLines, wrappedLine } from "../../terminal/lines.ts";
+import { printLines, wrapLine } from "../../terminal/lines.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
-  typedOption,
+  commandLineOnly,
+  defineCommand,
+  readClientOptions,
   valueOption,
-  verb,
 } from "../../options/options.ts";
-import { printJson, printNames, printRemark } from "../../terminal/output.ts";
+import { printEscaped, printJson, printNotice } from "../../terminal/output.ts";
 import { discardCommand, retryCommand } from "./queue_changes.ts";
 import { findQueueProblems } from "../../shared/queue_findings.ts";
 import {
   chooseQueue,
-  jobCommand,
+  defineJobCommand,
+  formatJobDetails,
+  formatJobTable,
   jobJson,
-  jobLines,
-  jobTable,
   letterOption,
   parseOffset,
 } from "./queue_jobs.ts";
-import { queueJson, queueTable } from "../../shared/queue_table.ts";
+import { formatQueueTable, queueJson } from "../../shared/queue_table.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
 const LIMIT_DEFAULT = 100;
 
 /** Creates the `proglog queues` command. */
 export function queuesCommand(): AnyCommand {
-  return verb("queues", {
+  return defineCommand("queues", {
     summary: "list work queues; inspect, retry and discard their jobs",
     examples: [
       "proglog queues",
@@ -55,15 +55,15 @@ export function queuesCommand(): AnyCommand {
 }
 
 function listCommand(): AnyCommand {
-  const command = verb("list", {
+  const command = defineCommand("list", {
     summary: "list the work queues of one log, or of all logs",
     examples: ["proglog queues list --log jobs"],
   });
   return addClientOptions(command)
     .option("--log <name>", "only queues of this log")
-    .action(async (_, own) => {
-      const options = clientOptionsOf(own);
-      const { log } = own.opts();
+    .action(async (_, cmd) => {
+      const options = readClientOptions(cmd);
+      const { log } = cmd.opts();
       const queues = await withClient(
         options,
         ({ queues }) =>
@@ -71,14 +71,14 @@ function listCommand(): AnyCommand {
       );
       if (options.json) return printJson({ queues: queues.map(queueJson) });
       if (queues.length === 0) {
-        return printNames(`no queues${log ? ` on log ${log}` : ""}`);
+        return printEscaped(`no queues${log ? ` on log ${log}` : ""}`);
       }
       const width = outputWidth();
-      for (const line of queueTable(queues, width)) printNames(line);
+      for (const line of formatQueueTable(queues, width)) printEscaped(line);
       const notices = queues.flatMap(findQueueProblems)
         .filter(({ kind }) => kind !== "dead_letters" && kind !== "old_job")
         .map(({ subject, problem }) => ({ text: `${subject}: ${problem}` }));
-      printLines(notices.flatMap((line) => wrappedLine(line, width)));
+      printLines(notices.flatMap((line) => wrapLine(line, width)));
     });
 }
 
@@ -87,59 +87,64 @@ function jobsCommand(): AnyCommand {
     "--state <state>",
     "only jobs in this state (default: all open jobs)",
   ).choices(UNFINISHED_JOB_STATES);
-  return jobCommand("jobs", {
+  return defineJobCommand("jobs", {
     summary: "list the jobs of a queue, oldest first",
     examples: [
       "proglog queues jobs jobs",
       "proglog queues jobs jobs --queue mail --state running",
     ],
   })
-    .addOption(typedOption(state))
+    .addOption(commandLineOnly(state))
     .addOption(limitOption("maximum number of jobs"))
-    .action(async (log: string, { queue, state, limit }, own) => {
-      const options = clientOptionsOf(own);
+    .action(async (log: string, { queue, state, limit }, cmd) => {
+      const options = readClientOptions(cmd);
       const states = [state as UnfinishedJobState | undefined];
       const listing = await withClient(
         options,
         (client) => listJobs(client, { log, queue, states, limit }),
       );
-      printJobs(listing, { ...options, none: `no ${state ?? "open"} jobs` });
+      printJobs(listing, {
+        ...options,
+        emptyMessage: `no ${state ?? "open"} jobs`,
+      });
     });
 }
 
 function failuresCommand(): AnyCommand {
-  return jobCommand("failures", {
+  return defineJobCommand("failures", {
     summary: "list the jobs that wait for a retry or are dead, with reasons",
     examples: ["proglog queues failures jobs --queue mail"],
   })
     .addOption(limitOption("maximum number of jobs in each of the two states"))
-    .action(async (log: string, { queue, limit }, own) => {
-      const options = clientOptionsOf(own);
+    .action(async (log: string, { queue, limit }, cmd) => {
+      const options = readClientOptions(cmd);
       const states = ["retrying", "dead"] as const;
       const listing = await withClient(
         options,
         (client) => listJobs(client, { log, queue, states, limit }),
       );
-      printJobs(listing, { ...options, none: "no failed jobs" });
+      printJobs(listing, { ...options, emptyMessage: "no failed jobs" });
     });
 }
 
 function showCommand(): AnyCommand {
-  return jobCommand("show", {
+  return defineJobCommand("show", {
     summary: "show the state and the record of one job",
     examples: ["proglog queues show jobs 42"],
   })
     .argument("<offset>", "the offset of the job in the log", parseOffset)
     .addOption(letterOption())
-    .action(async (log: string, offset: number, values, own) => {
-      const options = clientOptionsOf(own);
+    .action(async (log: string, offset: number, values, cmd) => {
+      const options = readClientOptions(cmd);
       await withClient(options, async (client) => {
         const info = await chooseQueue(client, log, values.queue);
         const name = { log: info.log, queue: info.queue };
         const isLetter = values.letter;
         const job = await client.queues.job({ ...name, offset, isLetter });
         if (options.json) return printJson({ ...name, ...jobJson(job) });
-        for (const line of jobLines(job, info, Date.now())) printNames(line);
+        for (const line of formatJobDetails(job, info, Date.now())) {
+          printEscaped(line);
+        }
       });
     });
 }
@@ -147,7 +152,7 @@ function showCommand(): AnyCommand {
 function limitOption(description: string) {
   const parse = (text: string) =>
     parseWholeNumber(text, { min: 1, max: Number.MAX_SAFE_INTEGER });
-  return typedOption(
+  return commandLineOnly(
     valueOption("--limit <n>", description, parse).default(LIMIT_DEFAULT),
   );
 }
@@ -188,17 +193,20 @@ async function listJobs(
 
 function printJobs(
   { log, queue, jobs, isTruncated }: Listing,
-  { json, none }: { readonly json: boolean; readonly none: string },
+  { json, emptyMessage }: {
+    readonly json: boolean;
+    readonly emptyMessage: string;
+  },
 ): void {
   if (json) {
     const listed = jobs.map(jobJson);
     return printJson({ log, queue, jobs: listed, truncated: isTruncated });
   }
-  if (jobs.length === 0) return printNames(none);
-  for (const line of jobTable(jobs, Date.now(), outputWidth())) {
-    printNames(line);
+  if (jobs.length === 0) return printEscaped(emptyMessage);
+  for (const line of formatJobTable(jobs, Date.now(), outputWidth())) {
+    printEscaped(line);
   }
   if (isTruncated) {
-    printRemark("there are more jobs; raise --limit to see them");
+    printNotice("there are more jobs; raise --limit to see them");
   }
 }

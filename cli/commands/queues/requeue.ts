@@ -15,8 +15,8 @@ import type {
   ProglogClient,
   RequeuedLetters,
 } from "../../../net/client/mod.ts";
-import { printRemark } from "../../terminal/output.ts";
-import { recordsText } from "../../text/units.ts";
+import { printNotice } from "../../terminal/output.ts";
+import { formatRecordCount } from "../../text/units.ts";
 
 /**
  * Requeues all unresolved dead letters. `log` is a dead-letter log or the log
@@ -28,23 +28,26 @@ export async function requeue(
 ): Promise<ReadonlyMap<string, number>> {
   const { requeued, skipped } = await client.queues.requeue(log).catch(
     async (error) => {
-      const isOlder = isProglogError(error) &&
+      const isOlderAgent = isProglogError(error) &&
         error.details["kind"] === "older_agent";
-      if (!isOlder) throw error;
-      return await requeueInClient(client, await findLetterLog(client, log));
+      if (!isOlderAgent) throw error;
+      return await requeueInClient(
+        client,
+        await findDeadLetterLog(client, log),
+      );
     },
   );
   if (skipped > 0) {
-    printRemark(
+    printNotice(
       `skipped ${
-        recordsText(skipped)
+        formatRecordCount(skipped)
       }: not a dead letter, or the letter of a deleted job`,
     );
   }
   return new Map(Object.entries(requeued));
 }
 
-async function findLetterLog(
+async function findDeadLetterLog(
   client: ProglogClient,
   log: string,
 ): Promise<string> {

@@ -18,11 +18,11 @@ import { withClient } from "../../shared/connection.ts";
 import { JobRunner } from "./job_runner.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
+  defineCommand,
+  readClientOptions,
   valueOption,
-  verb,
 } from "../../options/options.ts";
-import { printJson, printLine, printRemark } from "../../terminal/output.ts";
+import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 import { requeue } from "./requeue.ts";
 import { listenForShutdown } from "../../shared/shutdown.ts";
 import {
@@ -33,14 +33,14 @@ import {
 
 /** Creates the `proglog work` command. */
 export function workCommand(): AnyCommand {
-  return declareWork().action((log: string, _, own) => work(log, own));
+  return declareWork().action((log: string, _, cmd) => work(log, cmd));
 }
 
 type WorkValues = OptionsOf<typeof declareWork>;
 type WorkCommand = CommandWith<WorkValues>;
 
 function declareWork() {
-  const command = verb("work", {
+  const command = defineCommand("work", {
     summary:
       "run a command for each job in a log: several workers can share the jobs",
     examples: [
@@ -109,7 +109,7 @@ function declareWork() {
 
 async function work(log: string, command: WorkCommand): Promise<void> {
   const options = command.opts();
-  if (options.requeue) return await returnLetters(log, command);
+  if (options.requeue) return await runRequeue(log, command);
   const { exec } = options;
   if (exec === undefined) {
     command.error("--exec is required: it is the command to run for each job");
@@ -124,11 +124,11 @@ async function work(log: string, command: WorkCommand): Promise<void> {
     shutdown,
   });
   try {
-    await withClient(clientOptionsOf(command), (client) =>
+    await withClient(readClientOptions(command), (client) =>
       client.work({
-        ...workOptionsOf(log, options),
+        ...toWorkOptions(log, options),
         signal: AbortSignal.any([shutdown.stop, runner.failure]),
-        onWarning: ({ message }) => printRemark(message),
+        onWarning: ({ message }) => printNotice(message),
       }).run((job) => runner.run(job)));
   } finally {
     await runner.idle();
@@ -146,7 +146,7 @@ function parseLease(text: string): Parsed<number> {
     : { ok: false, message: `"${text}" is not between 1s and 12h` };
 }
 
-function workOptionsOf(
+function toWorkOptions(
   log: string,
   options: WorkValues,
 ): WorkOptions {
@@ -163,8 +163,8 @@ function workOptionsOf(
   };
 }
 
-async function returnLetters(log: string, command: WorkCommand): Promise<void> {
-  const options = clientOptionsOf(command);
+async function runRequeue(log: string, command: WorkCommand): Promise<void> {
+  const options = readClientOptions(command);
   const counts = await withClient(options, (client) => requeue(client, log));
   if (options.json) printJson({ requeued: Object.fromEntries(counts) });
   else if (counts.size === 0) printLine("no dead letters to requeue");

@@ -16,37 +16,37 @@ import { withClient } from "../../shared/connection.ts";
 import { consumeFromCursor, parseAckEvery } from "./consume_cursor.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
-  reconnectTimeoutMsOf,
-  typedOption,
+  commandLineOnly,
+  defineCommand,
+  readClientOptions,
+  readReconnectTimeoutMs,
   valueOption,
-  verb,
 } from "../../options/options.ts";
 import {
   fileSizeOf,
   isTerminal,
   terminalSize,
 } from "../../../net/os/terminal.ts";
-import { printRemark } from "../../terminal/output.ts";
+import { printNotice } from "../../terminal/output.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { parseFormat } from "./record_format.ts";
 import { RecordTable, SAFE_LINES } from "./record_table.ts";
 import { Printer, type PrintOptions } from "./record_printer.ts";
-import { parseMoment, stillToCome } from "../../text/times.ts";
+import { futureTimeError, parseTime } from "../../text/times.ts";
 import { type Parsed, parseWholeNumber } from "../../text/units.ts";
 
-type From = Required<Pick<ConsumeRange, "start" | "offset">>;
+type StartPosition = Required<Pick<ConsumeRange, "start" | "offset">>;
 
 /** Creates the `proglog consume` command. */
 export function consumeCommand(): AnyCommand {
-  return declareConsume().action((_, own) => consume(own));
+  return declareConsume().action((_, cmd) => consume(cmd));
 }
 
 type ConsumeValues = OptionsOf<typeof declareConsume>;
 type ConsumeCommand = CommandWith<ConsumeValues>;
 
 function declareConsume() {
-  const command = verb("consume", {
+  const command = defineCommand("consume", {
     summary: "print the records of a log",
     examples: [
       "proglog consume --offset 3",
@@ -64,7 +64,7 @@ function declareConsume() {
       valueOption(
         "-o, --offset <position>",
         "where to start: an offset, earliest, latest, -N for the last N records, or @TIME as in --since",
-        parseFrom,
+        parseStartPosition,
       ).default({ start: "earliest", offset: 0 }, "earliest"),
     )
     .addOption(
@@ -78,7 +78,7 @@ function declareConsume() {
       valueOption(
         "--until <time>",
         "stop after the last record appended at or before this time",
-        parseTime,
+        parseUntil,
       ).conflicts("cursor"),
     )
     .addOption(
@@ -88,7 +88,7 @@ function declareConsume() {
       ).choices(["local", "leader", "linearizable"]).default("linearizable"),
     )
     .addOption(
-      typedOption(
+      commandLineOnly(
         new Option(
           "--key <text>",
           "print only the records with exactly this key",
@@ -143,30 +143,32 @@ function declareConsume() {
 }
 
 /** Creates the printer that the output options select. */
-function printerOf(command: ConsumeCommand): Printer {
+function createPrinter(command: ConsumeCommand): Printer {
   const { count, key, until } = command.opts();
   return new Printer({
-    form: formOf(command.opts()),
+    form: selectFormat(command.opts()),
     countMax: count ?? Infinity,
     key: key === undefined ? undefined : new TextEncoder().encode(key),
     untilMs: until ?? Infinity,
   });
 }
 
-function formOf(options: ConsumeValues): PrintOptions["form"] {
+function selectFormat(options: ConsumeValues): PrintOptions["form"] {
   const { json, raw, format, table, exec } = options;
-  const isSeen = isTerminal("stdout") && exec === undefined;
+  const isOnTerminal = isTerminal("stdout") && exec === undefined;
   if (format !== undefined) return format;
-  if (table) return new RecordTable(isSeen ? terminalSize().columns : Infinity);
+  if (table) {
+    return new RecordTable(isOnTerminal ? terminalSize().columns : Infinity);
+  }
   if (json) return "json";
   if (raw) return "raw";
-  return isSeen ? SAFE_LINES : "lines";
+  return isOnTerminal ? SAFE_LINES : "lines";
 }
 
 async function consume(command: ConsumeCommand): Promise<void> {
   const options = command.opts();
   if (options.cursor !== undefined) {
-    return await consumeFromCursor(clientOptionsOf(command), {
+    return await consumeFromCursor(readClientOptions(command), {
       log: options.log,
       cursor: options.cursor,
       from: options.offset,
@@ -174,8 +176,8 @@ async function consume(command: ConsumeCommand): Promise<void> {
       exec: options.exec,
       execBatch: options.execBatch,
       ackEvery: options.ackEvery,
-      reconnectTimeoutMs: reconnectTimeoutMsOf(command),
-    }, printerOf(command));
+      reconnectTimeoutMs: readReconnectTimeoutMs(command),
+    }, createPrinter(command));
   }
   if (options.exec !== undefined) {
     command.error(
@@ -188,32 +190,32 @@ async function consume(command: ConsumeCommand): Promise<void> {
     ? onReaderGone(() => stop.abort())
     : () => undefined;
   const sinceMs = options.since;
-  const from: From = sinceMs === undefined
+  const from: StartPosition = sinceMs === undefined
     ? options.offset
     : { start: "time", offset: sinceMs };
-  const cancelEnd = endOfFollowing(options, () => stop.abort());
-  const progress = options.follow ? undefined : progressIntoFile(options);
+  const cancelEnd = scheduleStop(options, () => stop.abort());
+  const progress = options.follow ? undefined : createProgress(options);
   try {
-    await withClient(clientOptionsOf(command), async (client) => {
-      const printer = printerOf(command);
+    await withClient(readClientOptions(command), async (client) => {
+      const printer = createPrinter(command);
       const batches = client.consume({
         ...from,
         log: options.log,
         follow: options.follow,
-        reconnectTimeoutMs: reconnectTimeoutMsOf(command),
+        reconnectTimeoutMs: readReconnectTimeoutMs(command),
         consistency: options.consistency,
         appendTimes: printer.appendTimes,
         signal: stop.signal,
       });
       for await (const batch of batches) {
         const before = printer.printed;
-        const isAll = printer.print(batch);
+        const isFinished = printer.print(batch);
         progress?.add(printer.printed - before);
-        if (isAll) return;
+        if (isFinished) return;
       }
     });
     progress?.stop();
-    if (progress !== undefined) printRemark(progress.summary);
+    if (progress !== undefined) printNotice(progress.summary);
   } finally {
     progress?.stop();
     cancelEnd();
@@ -226,11 +228,12 @@ async function consume(command: ConsumeCommand): Promise<void> {
  * Returns a progress bar if the output is redirected to a file and stderr is a
  * terminal.
  */
-function progressIntoFile(
+function createProgress(
   { count }: ConsumeValues,
 ): Progress | undefined {
-  const isSeen = isTerminal("stderr") && fileSizeOf("stdout") !== undefined;
-  if (!isSeen) return undefined;
+  const isOnTerminal = isTerminal("stderr") &&
+    fileSizeOf("stdout") !== undefined;
+  if (!isOnTerminal) return undefined;
   return new Progress("records", count);
 }
 
@@ -238,7 +241,7 @@ function progressIntoFile(
  * Schedules `stop` for the --until time, so that --follow also ends on an idle
  * log. Returns a function that cancels the timer.
  */
-function endOfFollowing(
+function scheduleStop(
   { follow, until }: ConsumeValues,
   stop: () => void,
 ): () => void {
@@ -246,13 +249,13 @@ function endOfFollowing(
   return createScheduler().after(Math.max(until - Date.now(), 0), stop);
 }
 
-const parseTime = (text: string) => parseMoment(text, Date.now());
+const parseUntil = (text: string) => parseTime(text, Date.now());
 
 /**
  * How far in the future a start time may be, to allow for clock skew between
  * machines.
  */
-const CLOCK_AHEAD_MAX_MS = 60_000;
+const CLOCK_SKEW_MAX_MS = 60_000;
 
 /** Parses a start time, and rejects one in the future. */
 export function parseSince(
@@ -260,15 +263,15 @@ export function parseSince(
   nowMs = Date.now(),
   formatError?: string,
 ): Parsed<number> {
-  const time = parseMoment(text, nowMs, formatError);
-  const isToCome = time.ok && time.value > nowMs + CLOCK_AHEAD_MAX_MS;
-  return isToCome ? stillToCome(time.value) : time;
+  const time = parseTime(text, nowMs, formatError);
+  const isFuture = time.ok && time.value > nowMs + CLOCK_SKEW_MAX_MS;
+  return isFuture ? futureTimeError(time.value) : time;
 }
 
 /**
  * Parses a start position: an offset, "earliest", "latest", "-N" or "@TIME".
  */
-export function parseFrom(text: string): Parsed<From> {
+export function parseStartPosition(text: string): Parsed<StartPosition> {
   if (text === "earliest" || text === "latest") {
     return { ok: true, value: { start: text, offset: 0 } };
   }

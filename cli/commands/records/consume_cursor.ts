@@ -12,16 +12,16 @@ import type {
 } from "../../../net/client/mod.ts";
 import { hostName } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
-import { type Execution, runFor } from "./consume_exec.ts";
+import { execForBatch, type ExecOptions } from "./consume_exec.ts";
 import type { ClientOptions } from "../../options/options.ts";
-import { printRemark } from "../../terminal/output.ts";
+import { printNotice } from "../../terminal/output.ts";
 import type { Printer } from "./record_printer.ts";
 import { listenForShutdown } from "../../shared/shutdown.ts";
 import {
+  formatRecordCount,
   type Parsed,
   parseDurationMs,
   parseWholeNumber,
-  recordsText,
 } from "../../text/units.ts";
 
 /**
@@ -73,7 +73,7 @@ export async function consumeFromCursor(
     signals: ["SIGINT", "SIGTERM"],
     runsCommands: options.exec !== undefined,
   });
-  const work: Work = {
+  const task: ConsumeTask = {
     printer,
     countMax: options.count ?? Infinity,
     execution: options.exec === undefined ? undefined : {
@@ -93,26 +93,28 @@ export async function consumeFromCursor(
     appendTimes: printer.appendTimes,
     clientId: `${hostName()}-${crypto.randomUUID().slice(0, 8)}`,
     onWaiting: (holder) =>
-      printRemark(
+      printNotice(
         `${holder} holds cursor ${cursor}: waiting for it to be released`,
       ),
     onLease: ({ lostRecords }) => {
       if (lostRecords === 0) return;
-      printRemark(
-        `retention deleted ${recordsText(lostRecords)} before they were read`,
+      printNotice(
+        `retention deleted ${
+          formatRecordCount(lostRecords)
+        } before they were read`,
       );
     },
   };
   await withClient(
     connection,
-    (client) => untilStopped(client, subscribe, work),
+    (client) => consumeUntilStopped(client, subscribe, task),
   );
 }
 
-interface Work {
+interface ConsumeTask {
   readonly printer: Printer;
   readonly countMax: number;
-  readonly execution: Execution | undefined;
+  readonly execution: ExecOptions | undefined;
   readonly ackEvery: AckEvery;
   readonly stop: AbortSignal;
 }
@@ -121,27 +123,27 @@ interface Work {
  * Consumes until stopped. If the consumer is fenced, it waits for the lease
  * again and resumes from the cursor.
  */
-async function untilStopped(
+async function consumeUntilStopped(
   client: ProglogClient,
   options: SubscribeOptions,
-  work: Work,
+  task: ConsumeTask,
 ): Promise<void> {
   for (let next = client.subscribe(options);; next = next.successor()) {
     await using records = next;
     try {
-      return await readAll(records, work);
+      return await readAll(records, task);
     } catch (error) {
-      if (work.stop.aborted) return;
+      if (task.stop.aborted) return;
       const isUnexplained = isProglogError(error, "not_found") &&
         error.details["reason"] === undefined;
-      if (records.epoch > 0 && isUnexplained) throw gone(options);
+      if (records.epoch > 0 && isUnexplained) throw cursorDeletedError(options);
       if (!isProglogError(error, "fenced")) throw error;
-      printRemark(error.message);
+      printNotice(error.message);
     }
   }
 }
 
-function gone({ log, cursor }: SubscribeOptions): ProglogError {
+function cursorDeletedError({ log, cursor }: SubscribeOptions): ProglogError {
   return new ProglogError(
     "not_found",
     `Cannot continue with cursor "${cursor}": the cursor or its log "${log}" was deleted`,
@@ -149,27 +151,30 @@ function gone({ log, cursor }: SubscribeOptions): ProglogError {
   );
 }
 
-async function readAll(records: Subscription, work: Work): Promise<void> {
-  const acks = new Acks(records, work.ackEvery);
-  let left = work.countMax;
-  for await (const batch of untilAborted(records.batches(), work.stop)) {
-    const count = Math.min(left, batch.count);
-    if (work.execution === undefined) {
-      work.printer.print(batch);
-      acks.done(batch.baseOffset + count, count);
+async function readAll(
+  records: Subscription,
+  task: ConsumeTask,
+): Promise<void> {
+  const acks = new AckBatcher(records, task.ackEvery);
+  let remaining = task.countMax;
+  for await (const batch of untilAborted(records.batches(), task.stop)) {
+    const count = Math.min(remaining, batch.count);
+    if (task.execution === undefined) {
+      task.printer.print(batch);
+      acks.markProcessed(batch.baseOffset + count, count);
     } else {
-      const runs = runFor({ ...batch, count }, work.execution);
-      for await (const { nextOffset, done, failure } of runs) {
-        if (failure === undefined) acks.done(nextOffset, done);
+      const results = execForBatch({ ...batch, count }, task.execution);
+      for await (const { nextOffset, count: processed, failure } of results) {
+        if (failure === undefined) acks.markProcessed(nextOffset, processed);
         else {
           acks.flush();
           throw failure;
         }
-        if (work.stop.aborted) break;
+        if (task.stop.aborted) break;
       }
     }
-    left -= count;
-    if (left === 0 || work.stop.aborted) break;
+    remaining -= count;
+    if (remaining === 0 || task.stop.aborted) break;
   }
   acks.flush();
 }
@@ -196,7 +201,7 @@ async function* untilAborted<T>(
 }
 
 /** Batches acknowledgements according to --ack-every. */
-class Acks {
+class AckBatcher {
   readonly #records: Subscription;
   readonly #every: AckEvery;
   #next = 0;
@@ -212,7 +217,7 @@ class Acks {
    * Records that `count` records before `nextOffset` were processed, and
    * acknowledges them if due.
    */
-  done(nextOffset: number, count: number): void {
+  markProcessed(nextOffset: number, count: number): void {
     this.#next = nextOffset;
     this.#count += count;
     const isDue = "records" in this.#every

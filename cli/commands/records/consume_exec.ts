@@ -16,7 +16,7 @@ import { recordVariables } from "./record_variables.ts";
 import type { Shutdown } from "../../shared/shutdown.ts";
 
 /** Describes how to run the --exec command. */
-export interface Execution {
+export interface ExecOptions {
   readonly command: string;
   /**
    * Maximum number of records per run. If undefined, each run receives the raw
@@ -28,11 +28,11 @@ export interface Execution {
 }
 
 /** The result of one run of the command. */
-export interface Run {
+export interface ExecResult {
   /** The offset after the last record of the run. */
   readonly nextOffset: number;
   /** The number of records in the run. */
-  readonly done: number;
+  readonly count: number;
   /**
    * The error if the command failed, in which case its records must not be
    * acknowledged.
@@ -44,31 +44,31 @@ export interface Run {
  * Runs the command for the records of a batch in order, and yields each result.
  * Stops after the first failure.
  */
-export async function* runFor(
+export async function* execForBatch(
   batch: ConsumeBatch,
-  { command, batchCountMax, printer, shutdown }: Execution,
-): AsyncGenerator<Run, void, undefined> {
-  for (const piece of piecesOf(batch, batchCountMax ?? 1)) {
-    const { baseOffset, count, records } = piece;
+  { command, batchCountMax, printer, shutdown }: ExecOptions,
+): AsyncGenerator<ExecResult, void, undefined> {
+  for (const part of splitBatch(batch, batchCountMax ?? 1)) {
+    const { baseOffset, count, records } = part;
     const first = new RecordCursor(records);
     first.next();
-    const partOf = (start: number, end: number) => records.subarray(start, end);
+    const slice = (start: number, end: number) => records.subarray(start, end);
     const nextOffset = baseOffset + count;
     // Not detached: the command may prompt on the terminal, as psql does.
     const result = await runShell(command, {
       ...(shutdown && { terminate: shutdown.terminate, kill: shutdown.kill }),
       input: batchCountMax === undefined
-        ? partOf(first.valueStart, first.valueEnd)
-        : printer.formatted(piece),
+        ? slice(first.valueStart, first.valueEnd)
+        : printer.render(part),
       env: recordVariables({
         offset: baseOffset,
         count,
-        key: partOf(first.keyStart, first.keyEnd),
+        key: slice(first.keyStart, first.keyEnd),
       }),
     });
     const isDone = result.code === 0 && !result.wasTerminated;
-    const failure = isDone ? undefined : failed(result, piece);
-    yield { nextOffset, done: count, failure };
+    const failure = isDone ? undefined : commandFailedError(result, part);
+    yield { nextOffset, count: count, failure };
     if (failure !== undefined) return;
   }
 }
@@ -77,22 +77,22 @@ export async function* runFor(
  * Splits the first `batch.count` records into batches of at most `countMax`
  * records.
  */
-function* piecesOf(
+function* splitBatch(
   batch: ConsumeBatch,
   countMax: number,
 ): Generator<ConsumeBatch, void, undefined> {
   const cursor = new RecordCursor(batch.records);
-  for (let at = 0; at < batch.count;) {
-    const count = Math.min(countMax, batch.count - at);
+  for (let index = 0; index < batch.count;) {
+    const count = Math.min(countMax, batch.count - index);
     const start = cursor.end;
     for (let n = 0; n < count; n++) cursor.next();
     const records = batch.records.subarray(start, cursor.end);
-    yield { ...batch, baseOffset: batch.baseOffset + at, count, records };
-    at += count;
+    yield { ...batch, baseOffset: batch.baseOffset + index, count, records };
+    index += count;
   }
 }
 
-function failed(
+function commandFailedError(
   result: ShellResult,
   { baseOffset, count }: ConsumeBatch,
 ): ProglogError {

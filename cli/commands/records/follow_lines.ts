@@ -11,12 +11,12 @@ import type {
 import type { FileSpan } from "./follow_position_format.ts";
 import type { Line } from "./line_splitter.ts";
 import { LINE_BYTES_MAX } from "./produce_job.ts";
-import { addLine, type LineForm } from "./produce_options.ts";
+import { addLine, type LineFormat } from "./produce_options.ts";
 import {
+  detectLayout,
   hasInnerReturn,
   type Layout,
   LAYOUT_BYTES,
-  layoutOf,
   NO_NEWLINE_ADVICE,
   NULS_WARNING,
 } from "./text_input.ts";
@@ -25,7 +25,7 @@ import {
 const CHUNK_BYTES = 256 * 1024;
 
 /** Configures a {@link LineReader}. */
-export interface LineReaderOptions extends LineForm {
+export interface LineReaderOptions extends LineFormat {
   readonly batchCountMax: number;
   /** The line delimiter; undefined for text lines. */
   readonly delimiter: Uint8Array | undefined;
@@ -78,7 +78,7 @@ export class LineReader {
   #read(file: UnreadFile): ReadResult | "truncated" {
     const start = file.read(0, LAYOUT_BYTES);
     if (start === undefined) return "truncated";
-    const layout = this.#layoutOf(file, start);
+    const layout = this.#detectLayout(file, start);
     for (let length = CHUNK_BYTES;; length *= 2) {
       const bytes = file.read(file.state.position, length);
       if (bytes === undefined) return "truncated";
@@ -93,9 +93,9 @@ export class LineReader {
    * Detects the layout of a file. Returns undefined for a rotated file that is
    * not text, so that it is skipped instead of blocking newer files.
    */
-  #layoutOf({ state }: UnreadFile, start: Uint8Array): Layout | undefined {
+  #detectLayout({ state }: UnreadFile, start: Uint8Array): Layout | undefined {
     try {
-      return layoutOf(start, this.#options.delimiter);
+      return detectLayout(start, this.#options.delimiter);
     } catch (error) {
       if (state.status === "current" || !isProglogError(error)) throw error;
       this.#warnOnce(`skipped ${state.path}: ${error.message}`);
@@ -116,11 +116,12 @@ export class LineReader {
     },
   ): ReadResult | "longer" {
     const { path, position, partialLine } = file.state;
-    const markBytes = Math.max(0, layout.markBytes - position);
+    const markBytes = Math.max(0, layout.bomBytes - position);
     const text = bytes.subarray(markBytes);
     const splitter = layout.newSplitter();
-    const isAlone = partialLine === "skipped" || bytes.length > CHUNK_BYTES;
-    const countMax = isAlone ? 1 : this.#options.batchCountMax;
+    const isSingleLine = partialLine === "skipped" ||
+      bytes.length > CHUNK_BYTES;
+    const countMax = isSingleLine ? 1 : this.#options.batchCountMax;
     const lines: Line[] = [];
     for (const line of splitter.split(text)) {
       if (splitter.nulCount > 0) this.#warnOnce(NULS_WARNING);
@@ -129,7 +130,7 @@ export class LineReader {
 
     if (lines.length > 0) {
       const used = bytes.subarray(0, markBytes + splitter.lastLineEnd);
-      return this.#batchOf(file, { lines, used });
+      return this.#buildBatch(file, { lines, used });
     }
     const { pendingBytes } = splitter;
     if (isAtEnd) {
@@ -139,7 +140,7 @@ export class LineReader {
         this.#warnOnce(`${path} has no newline: ${NO_NEWLINE_ADVICE}`);
       }
       if (!file.isFinished) return "idle";
-      return this.#batchOf(file, { lines: last, used: bytes, isOpen: true });
+      return this.#buildBatch(file, { lines: last, used: bytes, isOpen: true });
     }
     if (pendingBytes === 0) return this.#skipNuls(file, bytes);
     if (partialLine !== "skipped") {
@@ -166,7 +167,7 @@ export class LineReader {
    * Builds a batch from `lines` and advances the file past `used`, the bytes
    * they came from. `isOpen` means that the last line is unterminated.
    */
-  #batchOf(
+  #buildBatch(
     file: UnreadFile,
     { lines, used, isOpen = false }: {
       readonly lines: readonly Line[];

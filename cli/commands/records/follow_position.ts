@@ -35,7 +35,7 @@ import {
   type StoredBatch,
 } from "./follow_position_format.ts";
 
-const PRIVATE = 0o600;
+const FILE_MODE = 0o600;
 /**
  * Maximum length of the name prefix, leaving space for the hash and a temporary
  * suffix within 255 bytes.
@@ -56,11 +56,11 @@ export class PositionFile {
   /** Throws `locked` while another process follows the same file into the same log. */
   constructor(target: FollowTarget, stateDirectory: string) {
     this.#directory = join(stateDirectory, "proglog-follow");
-    this.#path = join(this.#directory, nameOf(target));
+    this.#path = join(this.#directory, positionFileName(target));
     this.#target = target;
     const lock = writing(this.#path, () => {
       makePrivateDirectory(this.#directory);
-      return tryLock(`${this.#path}.lock`, PRIVATE);
+      return tryLock(`${this.#path}.lock`, FILE_MODE);
     });
     if (lock === undefined) throw lockedError(target);
     this.#lock = lock;
@@ -101,7 +101,9 @@ export class PositionFile {
       statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
     const ownMs = this.#state.epoch === 0 ? 0 : savedMs(this.#path);
     return (namesIn(this.#directory) ?? [])
-      .filter((name) => name.startsWith(prefixOf(file)) && /\.json$/.test(name))
+      .filter((name) =>
+        name.startsWith(fileNamePrefix(file)) && /\.json$/.test(name)
+      )
       .map((name) => join(this.#directory, name))
       .filter((path) => path !== this.#path && savedMs(path) > ownMs)
       .sort((a, b) => savedMs(b) - savedMs(a))
@@ -141,7 +143,7 @@ export class PositionFile {
   acknowledge(batch: EncodedRecords, { offset, count }: Accepted): void {
     const value = decodeRecords(batch.records).at(-1)?.value;
     const lastRecord = value &&
-      { offset: offset + count - 1, digest: digestOfValue(value) };
+      { offset: offset + count - 1, digest: hashValue(value) };
     this.#state = { ...this.#state, lastRecord };
     this.dropPending();
   }
@@ -173,7 +175,7 @@ export class PositionFile {
     this.#state = { ...this.#state, target: this.#target, rotation };
     const text = encodeState(this.#state);
     if (text === this.#saved) return;
-    writeAtomically({ path: this.#path, text, mode: PRIVATE });
+    writeAtomically({ path: this.#path, text, mode: FILE_MODE });
     this.#saved = text;
   }
 
@@ -186,7 +188,7 @@ export class PositionFile {
 /**
  * Returns the hash of a record's value, as stored in `FollowState.lastRecord`.
  */
-export function digestOfValue(value: Uint8Array): string {
+export function hashValue(value: Uint8Array): string {
   return createHash("sha256").update(value).digest("base64url").slice(0, 22);
 }
 
@@ -228,16 +230,16 @@ function decodeBatch({ records, count }: StoredBatch): EncodedRecords {
 }
 
 /** Returns the name of the position file. It must stay the name that 0.2.0 uses. */
-function nameOf({ file, log, clusterId }: FollowTarget): string {
+function positionFileName({ file, log, clusterId }: FollowTarget): string {
   const target = JSON.stringify([file, log, clusterId]);
   const hash = createHash("sha256").update(target).digest("hex");
-  return `${prefixOf(file)}-${hash.slice(0, 16)}.json`;
+  return `${fileNamePrefix(file)}-${hash.slice(0, 16)}.json`;
 }
 
-function prefixOf(file: string): string {
+function fileNamePrefix(file: string): string {
   const name = basename(file);
-  const room = new Uint8Array(NAME_BYTES_MAX);
-  return name.slice(0, new TextEncoder().encodeInto(name, room).read);
+  const buffer = new Uint8Array(NAME_BYTES_MAX);
+  return name.slice(0, new TextEncoder().encodeInto(name, buffer).read);
 }
 
 function lockedError({ file, log }: FollowTarget): ProglogError {

@@ -69,7 +69,7 @@ export interface FollowState {
 }
 
 /** The position of version 1. `file` is the device and inode, or empty. */
-interface Place {
+interface LegacyPosition {
   readonly file: string;
   readonly position: number;
   readonly before: string;
@@ -78,7 +78,7 @@ interface Place {
 
 /** Serializes a state as version 2, including the version 1 fields. */
 export function encodeState(state: FollowState): string {
-  const place = placeOf(state.rotation);
+  const place = toLegacyPosition(state.rotation);
   return JSON.stringify({ version: VERSION, ...state, place });
 }
 
@@ -86,7 +86,7 @@ export function encodeState(state: FollowState): string {
  * Returns the position from which 0.2.0 continues. It reads every later file from its
  * start, so this is in the newest file that was begun, or in the next one.
  */
-function placeOf({ files }: RotationState): Place {
+function toLegacyPosition({ files }: RotationState): LegacyPosition {
   const begun = files.findLastIndex(({ position }) => position > 0);
   const file = files.slice(Math.max(0, begun))
     .find(({ position, size }) => position < size) ?? files.at(-1);
@@ -117,7 +117,7 @@ export function readState(
   }
   if (version === 1 && isVersion1(json)) {
     const { producerId, epoch, pending } = fields as unknown as FollowState;
-    const rotation = rotationOf(place as Place, file);
+    const rotation = toRotationState(place as LegacyPosition, file);
     const added = {
       previousEpoch: Math.max(0, epoch - 1),
       deferred: [],
@@ -133,7 +133,7 @@ export function readState(
   );
 }
 
-function rotationOf(place: Place, path: string): RotationState {
+function toRotationState(place: LegacyPosition, path: string): RotationState {
   const { file: id, position, before, modifiedMs } = place;
   if (id === "") return INITIAL_ROTATION_STATE;
   const known = { id, path, position, before, modifiedMs, size: position };
@@ -183,10 +183,11 @@ function objectOf(checks: Readonly<Record<string, Check>>): Check {
 
 /** Checks an object with a position, the bytes before it, and other fields. */
 function positionWith(checks: Readonly<Record<string, Check>>): Check {
-  const own = { position: isCount, before: isText, modifiedMs: isTime };
+  const common = { position: isCount, before: isText, modifiedMs: isTime };
   return (value) =>
-    objectOf({ ...own, ...checks })(value) &&
-    (value as Place).before.length <= (value as Place).position;
+    objectOf({ ...common, ...checks })(value) &&
+    (value as LegacyPosition).before.length <=
+      (value as LegacyPosition).position;
 }
 
 function isBatch(value: unknown): boolean {

@@ -10,7 +10,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import { type ProglogClient, RecordBuilder } from "../../../net/client/mod.ts";
 import { infoOf } from "../../../net/os/file_content.ts";
 import { encodeProduceRequest } from "../../../net/rpc/log_messages.ts";
-import { digestOfValue, type PositionFile } from "./follow_position.ts";
+import { hashValue, type PositionFile } from "./follow_position.ts";
 import type { FollowState, FollowTarget } from "./follow_position_format.ts";
 
 /** A sequence number that no follower reaches. */
@@ -27,9 +27,11 @@ export async function recoverPosition(
 ): Promise<void> {
   const { file, log } = target;
   const isNew = position.state.epoch === 0;
-  const states = position.newerStates().filter((one) => isOfFile(one, file));
+  const states = position.newerStates().filter((state) =>
+    belongsToFile(state, file)
+  );
   for (const state of states) {
-    const epoch = await lastEpochOf(client, { log, state });
+    const epoch = await probeLastEpoch(client, { log, state });
     const isCopy = epoch === undefined && isNew &&
       await hasLastRecord(client, { log, state });
     if (epoch === undefined && !isCopy) continue;
@@ -43,7 +45,7 @@ export async function recoverPosition(
       `lines are missing: log "${log}" lacks lines that were appended after its backup, and their position is no longer known`,
     );
   }
-  if (isNew && states.some((one) => (one.target?.log ?? log) === log)) {
+  if (isNew && states.some((state) => (state.target?.log ?? log) === log)) {
     warn(
       `lines may be repeated: the saved position of ${file} belongs to another cluster or log; starting at the beginning`,
     );
@@ -54,13 +56,16 @@ export async function recoverPosition(
  * Reports whether a state belongs to `file`. Version 1 states are matched by
  * inode.
  */
-function isOfFile({ target, rotation }: FollowState, file: string): boolean {
+function belongsToFile(
+  { target, rotation }: FollowState,
+  file: string,
+): boolean {
   if (target !== undefined) return true;
   const stats = statSync(file, { throwIfNoEntry: false });
   return stats !== undefined && rotation.files[0]?.id === infoOf(stats).id;
 }
 
-interface Question {
+interface RecoveryQuery {
   readonly log: string;
   readonly state: FollowState;
 }
@@ -70,9 +75,9 @@ interface Question {
  * does not know the producer. The request is always rejected: as fenced if the producer
  * is known, else as out of order. It needs only the permission to produce.
  */
-async function lastEpochOf(
+async function probeLastEpoch(
   client: ProglogClient,
-  { log, state }: Question,
+  { log, state }: RecoveryQuery,
 ): Promise<number | undefined> {
   const builder = new RecordBuilder();
   builder.add("probe");
@@ -98,14 +103,14 @@ async function lastEpochOf(
 /** Reports whether the log has the last acknowledged record of `state` at its offset. */
 async function hasLastRecord(
   client: ProglogClient,
-  { log, state: { lastRecord } }: Question,
+  { log, state: { lastRecord } }: RecoveryQuery,
 ): Promise<boolean> {
   if (lastRecord === undefined) return false;
   const { offset, digest } = lastRecord;
   try {
     const range = { log, offset, consistency: "linearizable" } as const;
     for await (const { value } of client.records(range)) {
-      return digestOfValue(value) === digest;
+      return hashValue(value) === digest;
     }
   } catch (error) {
     const isUnreadable = isProglogError(error, "offset_out_of_range") ||

@@ -6,7 +6,7 @@ import { concatBytes, equalBytes } from "../../../core/bytes.ts";
 
 const NUL = 0;
 const NEWLINE = 10;
-const RETURN = 13;
+const CARRIAGE_RETURN = 13;
 const NO_BYTES = new Uint8Array(0);
 
 /** A line, as the range `start` to `end` (exclusive) of `bytes`. */
@@ -24,8 +24,8 @@ export class LineSplitter {
    * The chunks of the current incomplete line. They are joined only once, to
    * avoid quadratic copying.
    */
-  #rest: Uint8Array[] = [];
-  #restBytes = 0;
+  #partial: Uint8Array[] = [];
+  #partialBytes = 0;
   #nulCount = 0;
   #lastLineEnd = 0;
 
@@ -41,7 +41,7 @@ export class LineSplitter {
 
   /** The length of the incomplete line, in bytes. */
   get pendingBytes(): number {
-    return this.#restBytes;
+    return this.#partialBytes;
   }
 
   /** The number of NUL bytes dropped so far. */
@@ -62,35 +62,38 @@ export class LineSplitter {
    * afterwards.
    */
   *split(chunk: Uint8Array): Generator<Line, void, undefined> {
-    let start = this.#begin(chunk, 0);
+    let start = this.#findLineStart(chunk, 0);
     for (
-      let end = this.#endIn(chunk, start);
+      let end = this.#findLineEnd(chunk, start);
       end >= 0;
-      end = this.#endIn(chunk, start)
+      end = this.#findLineEnd(chunk, start)
     ) {
       this.#lastLineEnd = end;
-      yield this.#restBytes > 0
-        ? this.#joined(chunk.subarray(start, end), this.#delimiter.length)
-        : this.#line(chunk, start, end - this.#delimiter.length);
-      start = this.#begin(chunk, end);
+      yield this.#partialBytes > 0
+        ? this.#completePartial(
+          chunk.subarray(start, end),
+          this.#delimiter.length,
+        )
+        : this.#toLine(chunk, start, end - this.#delimiter.length);
+      start = this.#findLineStart(chunk, end);
     }
-    this.#keep(chunk.subarray(start));
+    this.#appendPartial(chunk.subarray(start));
   }
 
   /** Yields the unterminated last line, if there is one. */
   *end(): Generator<Line, void, undefined> {
-    if (this.#restBytes > 0) yield this.#joined(NO_BYTES, 0);
+    if (this.#partialBytes > 0) yield this.#completePartial(NO_BYTES, 0);
   }
 
   /**
    * Returns the start of the line at `at`, skipping leading NUL bytes in text
    * mode.
    */
-  #begin(chunk: Uint8Array, at: number): number {
-    if (!this.#isText || this.#restBytes > 0) return at;
-    let start = at;
+  #findLineStart(chunk: Uint8Array, index: number): number {
+    if (!this.#isText || this.#partialBytes > 0) return index;
+    let start = index;
     while (chunk[start] === NUL) start += 1;
-    this.#nulCount += start - at;
+    this.#nulCount += start - index;
     return start;
   }
 
@@ -98,36 +101,38 @@ export class LineSplitter {
    * Returns the index just past the next delimiter, or -1. The delimiter may
    * start in an earlier chunk.
    */
-  #endIn(chunk: Uint8Array, start: number): number {
+  #findLineEnd(chunk: Uint8Array, start: number): number {
     const { length } = this.#delimiter;
     const last = this.#delimiter[length - 1] ?? NEWLINE;
     for (
-      let at = chunk.indexOf(last, start);
-      at >= 0;
-      at = chunk.indexOf(last, at + 1)
+      let index = chunk.indexOf(last, start);
+      index >= 0;
+      index = chunk.indexOf(last, index + 1)
     ) {
-      if (length === 1 || this.#endsAt(chunk, start, at + 1)) return at + 1;
+      if (length === 1 || this.#hasDelimiterBefore(chunk, start, index + 1)) {
+        return index + 1;
+      }
     }
     return -1;
   }
 
-  #endsAt(chunk: Uint8Array, start: number, end: number): boolean {
+  #hasDelimiterBefore(chunk: Uint8Array, start: number, end: number): boolean {
     const { length } = this.#delimiter;
     const from = end - length;
     if (from >= start) {
       return equalBytes(chunk.subarray(from, end), this.#delimiter);
     }
     const missing = start - from;
-    if (missing > this.#restBytes) return false;
-    const before = this.#lastOfRest(missing);
+    if (missing > this.#partialBytes) return false;
+    const before = this.#partialTail(missing);
     const found = concatBytes([before, chunk.subarray(start, end)]);
     return equalBytes(found, this.#delimiter);
   }
 
-  #lastOfRest(count: number): Uint8Array {
+  #partialTail(count: number): Uint8Array {
     let last = NO_BYTES;
-    for (let n = this.#rest.length - 1; last.length < count; n--) {
-      last = concatBytes([this.#rest[n] ?? NO_BYTES, last]);
+    for (let n = this.#partial.length - 1; last.length < count; n--) {
+      last = concatBytes([this.#partial[n] ?? NO_BYTES, last]);
     }
     return last.subarray(last.length - count);
   }
@@ -136,24 +141,25 @@ export class LineSplitter {
    * Completes the buffered line with `tail`, and strips the last `endBytes`
    * bytes, which are the delimiter.
    */
-  #joined(tail: Uint8Array, endBytes: number): Line {
-    const bytes = concatBytes([...this.#rest, tail]);
-    this.#rest = [];
-    this.#restBytes = 0;
+  #completePartial(tail: Uint8Array, endBytes: number): Line {
+    const bytes = concatBytes([...this.#partial, tail]);
+    this.#partial = [];
+    this.#partialBytes = 0;
     const end = bytes.length - endBytes;
     return endBytes === 0
       ? { bytes, start: 0, end }
-      : this.#line(bytes, 0, end);
+      : this.#toLine(bytes, 0, end);
   }
 
-  #line(bytes: Uint8Array, start: number, end: number): Line {
-    const isReturn = this.#isText && end > start && bytes[end - 1] === RETURN;
+  #toLine(bytes: Uint8Array, start: number, end: number): Line {
+    const isReturn = this.#isText && end > start &&
+      bytes[end - 1] === CARRIAGE_RETURN;
     return { bytes, start, end: isReturn ? end - 1 : end };
   }
 
-  #keep(bytes: Uint8Array): void {
+  #appendPartial(bytes: Uint8Array): void {
     if (bytes.length === 0) return;
-    this.#rest.push(bytes);
-    this.#restBytes += bytes.length;
+    this.#partial.push(bytes);
+    this.#partialBytes += bytes.length;
   }
 }

@@ -20,15 +20,15 @@ import type { Accepted } from "../../../net/client/mod.ts";
 import { withClient } from "../../shared/connection.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
-  typedOption,
+  commandLineOnly,
+  defineCommand,
+  readClientOptions,
   valueOption,
-  verb,
 } from "../../options/options.ts";
-import { printJson, printLine, printRemark } from "../../terminal/output.ts";
+import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 import { followFile } from "./produce_follow.ts";
 import { LINE_BYTES_MAX, ProduceJob } from "./produce_job.ts";
-import { commonFieldsOf, recordOptions } from "./produce_options.ts";
+import { recordOptions, toCommonFields } from "./produce_options.ts";
 import { Progress } from "../../terminal/progress.ts";
 import { JsonRecords } from "./record_json.ts";
 import { parseWholeNumber } from "../../text/units.ts";
@@ -38,8 +38,8 @@ const utf8 = new TextEncoder();
 
 /** Creates the `proglog produce` command. */
 export function produceCommand(): AnyCommand {
-  return declareProduce().action((values: string[], _, own) =>
-    produce(values, own)
+  return declareProduce().action((values: string[], _, cmd) =>
+    produce(values, cmd)
   );
 }
 
@@ -47,7 +47,7 @@ type ProduceValues = OptionsOf<typeof declareProduce>;
 type ProduceCommand = CommandWith<ProduceValues>;
 
 function declareProduce() {
-  const command = verb("produce", {
+  const command = defineCommand("produce", {
     summary: "append records: the arguments, or each line of stdin",
     examples: [
       "proglog produce hello world",
@@ -64,7 +64,7 @@ function declareProduce() {
   return addOptions(addClientOptions(command), recordOptions())
     .option("--log <name>", "log to append to", "default")
     .addOption(
-      typedOption(
+      commandLineOnly(
         new Option(
           "--follow <file>",
           "follow a log file and append each line exactly once, across rotations and restarts",
@@ -98,31 +98,35 @@ async function produce(
   if (options.follow !== undefined) {
     return await follow(options.follow, values, command);
   }
-  await withClient(clientOptionsOf(command), async (client) => {
+  await withClient(readClientOptions(command), async (client) => {
     const producer = client.producer({ log: options.log });
     const files = options.file ?? [];
     const readsLines = values.length + files.length === 0;
-    const isTyped = readsLines && isTerminal("stdin");
-    if (isTyped) printRemark("each line is a record; press Ctrl-D to finish");
+    const isInteractive = readsLines && isTerminal("stdin");
+    if (isInteractive) {
+      printNotice("each line is a record; press Ctrl-D to finish");
+    }
     // On a terminal, show progress and a summary instead of thousands of
     // offsets.
-    const isWatched = readsLines && !isTyped && isTerminal("stdout") &&
+    const showsSummary = readsLines && !isInteractive && isTerminal("stdout") &&
       !options.json;
     const job = new ProduceJob(producer, {
-      common: commonFieldsOf(options),
+      common: toCommonFields(options),
       keySeparator: options.keySeparator,
       delimiter: options.delimiter,
       batchCountMax: options.batch,
-      json: jsonOf(options),
-      report: isWatched ? () => undefined : reportOf(options),
-      progress: readsLines && !isTyped ? progressOfInput() : undefined,
+      json: createJsonParser(options),
+      report: showsSummary ? () => undefined : selectReporter(options),
+      progress: readsLines && !isInteractive
+        ? createInputProgress()
+        : undefined,
     });
     if (readsLines) {
-      await job.allLines(standardInput());
-      if (isWatched) printLine(job.summary);
+      await job.appendLines(standardInput());
+      if (showsSummary) printLine(job.summary);
       return job.checkReports();
     }
-    await job.values(function* () {
+    await job.addValues(function* () {
       for (const value of values) yield utf8.encode(value);
       for (const path of files) {
         yield readBytes(path, { what: "file", kind: "input" }, LINE_BYTES_MAX);
@@ -145,32 +149,35 @@ async function follow(
   const stop = new AbortController();
   const unlisten = onSignal(["SIGINT", "SIGTERM"], () => stop.abort());
   try {
-    await withClient(clientOptionsOf(command), (client) =>
-      followFile(client, {
-        file,
-        log: options.log,
-        common: commonFieldsOf(options),
-        keySeparator: options.keySeparator,
-        json: undefined,
-        delimiter: options.delimiter,
-        batchCountMax: options.batch,
-        report: reportOf(options),
-        timeoutMs: options.timeout,
-        signal: stop.signal,
-      }));
+    await withClient(
+      readClientOptions(command),
+      (client) =>
+        followFile(client, {
+          file,
+          log: options.log,
+          common: toCommonFields(options),
+          keySeparator: options.keySeparator,
+          json: undefined,
+          delimiter: options.delimiter,
+          batchCountMax: options.batch,
+          report: selectReporter(options),
+          timeoutMs: options.timeout,
+          signal: stop.signal,
+        }),
+    );
   } finally {
     unlisten();
   }
 }
 
-function reportOf({ json }: ProduceValues) {
+function selectReporter({ json }: ProduceValues) {
   return json ? printAcceptedJson : printOffsets;
 }
 
-function jsonOf(options: ProduceValues): JsonRecords | undefined {
+function createJsonParser(options: ProduceValues): JsonRecords | undefined {
   const { jsonInput, jsonBase64 } = options;
   return jsonInput || jsonBase64
-    ? new JsonRecords({ isBase64: jsonBase64, warn: printRemark })
+    ? new JsonRecords({ isBase64: jsonBase64, warn: printNotice })
     : undefined;
 }
 
@@ -178,7 +185,7 @@ function jsonOf(options: ProduceValues): JsonRecords | undefined {
  * Creates a progress bar, which estimates the remaining time if stdin is a
  * file.
  */
-function progressOfInput(): Progress {
+function createInputProgress(): Progress {
   const inputBytes = fileSizeOf("stdin");
   return new Progress(
     "records",

@@ -27,11 +27,11 @@ import { stateDirectory } from "../../options/data_directory.ts";
 import { LineReader } from "./follow_lines.ts";
 import { PositionFile } from "./follow_position.ts";
 import { recoverPosition } from "./follow_recovery.ts";
-import { printRemark } from "../../terminal/output.ts";
-import type { LineForm } from "./produce_options.ts";
+import { printNotice } from "../../terminal/output.ts";
+import type { LineFormat } from "./produce_options.ts";
 
 /** The arguments of {@link followFile}. */
-export interface FollowOptions extends LineForm {
+export interface FollowOptions extends LineFormat {
   readonly file: string;
   readonly log: string;
   readonly batchCountMax: number;
@@ -92,7 +92,7 @@ function processEnvironment(): FollowEnvironment {
     clock: createClock(),
     scheduler: createScheduler(),
     stateDirectory: stateDirectory(environment),
-    warn: printRemark,
+    warn: printNotice,
   };
 }
 

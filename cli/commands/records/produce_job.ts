@@ -17,8 +17,8 @@ import {
   RecordBuilder,
 } from "../../../net/client/mod.ts";
 import type { Line, LineSplitter } from "./line_splitter.ts";
-import { printRemark } from "../../terminal/output.ts";
-import { addLine, type LineForm } from "./produce_options.ts";
+import { printNotice } from "../../terminal/output.ts";
+import { addLine, type LineFormat } from "./produce_options.ts";
 import type { Progress } from "../../terminal/progress.ts";
 import {
   hasInnerReturn,
@@ -36,7 +36,7 @@ const BATCH_BYTES = 256 * 1024;
 export const LINE_BYTES_MAX = PROPOSAL_BYTES_MAX;
 
 /** Configures a {@link ProduceJob}. */
-export interface JobOptions extends LineForm {
+export interface JobOptions extends LineFormat {
   /** The line delimiter; undefined for text lines (see text_input.ts). */
   readonly delimiter: Uint8Array | undefined;
   readonly batchCountMax: number;
@@ -56,23 +56,23 @@ export class ProduceJob {
   readonly #producer: JobProducer;
   readonly #options: JobOptions;
   readonly #builder = new RecordBuilder();
-  #waiting = 0;
+  #inFlightCount = 0;
   /** Resolves when the most recent request has succeeded or failed. */
-  #lastAnswer = Promise.resolve();
+  #lastResponse = Promise.resolve();
   /** The length of the longest line in the unsent batch. */
   #longestBytes = 0;
   /**
    * The length of the longest acknowledged line. The agent is known to accept
    * lines up to this length.
    */
-  #takenBytes = 0;
+  #longestAcceptedBytes = 0;
   /** The number of the last line that was parsed successfully. */
   #lineNumber = 0;
-  #saidNuls = false;
+  #hasWarnedOfNuls = false;
   /**
    * The number of the last acknowledged line. Acknowledgements arrive in order.
    */
-  #doneLine = 0;
+  #acknowledgedLine = 0;
   #firstOffset: number | undefined;
   /** The first error from `report`. It does not stop the appends. */
   #reportFailure: unknown;
@@ -95,8 +95,8 @@ export class ProduceJob {
   }
 
   /** Adds each value as a record. Call `finish` afterwards. */
-  async values(values: Iterable<Uint8Array>): Promise<void> {
-    for (const value of values) {
+  async addValues(addValues: Iterable<Uint8Array>): Promise<void> {
+    for (const value of addValues) {
       const { json } = this.#options;
       const record = json === undefined
         ? { value }
@@ -112,10 +112,10 @@ export class ProduceJob {
    * Appends all lines of `input` and waits for the acknowledgements. On
    * failure, prints where to resume and rethrows.
    */
-  async allLines(input: ReadableStream<Uint8Array>): Promise<void> {
+  async appendLines(input: ReadableStream<Uint8Array>): Promise<void> {
     let failure: unknown;
     try {
-      await this.#lines(input);
+      await this.#readLines(input);
     } catch (error) {
       failure = error;
     }
@@ -123,28 +123,28 @@ export class ProduceJob {
     // flight.
     await this.finish().catch((error) => failure ??= error);
     if (failure === undefined) return;
-    const remark = this.#outcome === "unknown"
-      ? whatIsOpen(this.#doneLine)
-      : whereToGoOn(this.#doneLine, failure);
-    if (remark !== undefined) printRemark(remark);
+    const advice = this.#outcome === "unknown"
+      ? unknownOutcomeAdvice(this.#acknowledgedLine)
+      : resumeAdvice(this.#acknowledgedLine, failure);
+    if (advice !== undefined) printNotice(advice);
     throw failure;
   }
 
-  async #lines(input: ReadableStream<Uint8Array>): Promise<void> {
+  async #readLines(input: ReadableStream<Uint8Array>): Promise<void> {
     const { delimiter } = this.#options;
     const { chunks, splitter } = await openInput(input, delimiter);
     for await (const chunk of chunks) {
       await this.#addLines(splitter.split(chunk));
-      this.#checkRest(splitter);
-      this.#options.progress?.read(chunk.length);
+      this.#checkPartialLine(splitter);
+      this.#options.progress?.addInputBytes(chunk.length);
       // If nothing is in flight, send now, so that slow input does not wait for
       // a full batch.
-      if (this.#waiting === 0) this.#send();
+      if (this.#inFlightCount === 0) this.#send();
     }
     const last = [...splitter.end()];
-    const isAlone = this.#lineNumber === 0 && delimiter === undefined;
-    if (isAlone && last.some(hasInnerReturn)) {
-      printRemark(
+    const isOnlyLine = this.#lineNumber === 0 && delimiter === undefined;
+    if (isOnlyLine && last.some(hasInnerReturn)) {
+      printNotice(
         `the input has no newline, so it is a single record: ${NO_NEWLINE_ADVICE}`,
       );
     }
@@ -152,11 +152,11 @@ export class ProduceJob {
     this.#options.json?.end();
   }
 
-  #checkRest({ pendingBytes, nulCount }: LineSplitter): void {
+  #checkPartialLine({ pendingBytes, nulCount }: LineSplitter): void {
     const next = this.#lineNumber + 1;
-    if (nulCount > 0 && !this.#saidNuls) {
-      this.#saidNuls = true;
-      printRemark(NULS_WARNING);
+    if (nulCount > 0 && !this.#hasWarnedOfNuls) {
+      this.#hasWarnedOfNuls = true;
+      printNotice(NULS_WARNING);
     }
     if (pendingBytes <= LINE_BYTES_MAX) return;
     throw new ProglogError(
@@ -173,7 +173,7 @@ export class ProduceJob {
         await this.#sendAndWait();
         // If this line is rejected as too large, the requests in flight fail
         // with it and the line cannot be identified.
-        if (length > this.#takenBytes) await this.#lastAnswer;
+        if (length > this.#longestAcceptedBytes) await this.#lastResponse;
       }
       this.#longestBytes = Math.max(this.#longestBytes, length);
       this.#addLine(line);
@@ -202,7 +202,7 @@ export class ProduceJob {
    */
   checkReports(): void {
     if (this.#reportFailure === undefined) return;
-    printRemark(
+    printNotice(
       "all records were appended, but not all offsets could be printed",
     );
     throw this.#reportFailure;
@@ -241,7 +241,7 @@ export class ProduceJob {
 
   #send(): void {
     if (this.#builder.count === 0) return;
-    this.#waiting += 1;
+    this.#inFlightCount += 1;
     // The lines of an incomplete JSON object are not part of this batch.
     const openLine = this.#options.json?.openLine;
     const lastLine = openLine === undefined ? this.#lineNumber : openLine - 1;
@@ -249,11 +249,14 @@ export class ProduceJob {
     const longestBytes = this.#longestBytes;
     this.#longestBytes = 0;
     const sent = this.#producer.send(this.#builder.take());
-    this.#lastAnswer = sent.then((acknowledgement) => {
+    this.#lastResponse = sent.then((acknowledgement) => {
       const { offset, count } = acknowledgement;
-      this.#waiting -= 1;
-      this.#doneLine = lastLine;
-      this.#takenBytes = Math.max(this.#takenBytes, longestBytes);
+      this.#inFlightCount -= 1;
+      this.#acknowledgedLine = lastLine;
+      this.#longestAcceptedBytes = Math.max(
+        this.#longestAcceptedBytes,
+        longestBytes,
+      );
       this.#firstOffset ??= offset;
       this.#report(acknowledgement);
       this.#options.progress?.add(count, bytes);
@@ -270,29 +273,32 @@ export class ProduceJob {
  * Returns the advice for a failure after which unacknowledged lines may be in
  * the log.
  */
-function whatIsOpen(doneLine: number): string {
-  const done = doneLine === 0
+function unknownOutcomeAdvice(acknowledgedLine: number): string {
+  const done = acknowledgedLine === 0
     ? "no line was acknowledged"
-    : `lines 1 to ${doneLine} are in the log`;
+    : `lines 1 to ${acknowledgedLine} are in the log`;
   return `${done}, and later lines may have been appended: check the end of the log before you resume at line ${
-    doneLine + 1
+    acknowledgedLine + 1
   }`;
 }
 
 /**
- * Returns the advice for a failure after which exactly `doneLine` lines are in
+ * Returns the advice for a failure after which exactly `acknowledgedLine` lines are in
  * the log.
  */
-function whereToGoOn(doneLine: number, failure: unknown): string | undefined {
-  const next = doneLine + 1;
-  const after = `\`tail -n +${next + 1} FILE\` skips line ${next}`;
+function resumeAdvice(
+  acknowledgedLine: number,
+  failure: unknown,
+): string | undefined {
+  const next = acknowledgedLine + 1;
+  const skipAdvice = `\`tail -n +${next + 1} FILE\` skips line ${next}`;
   const isLong = isProglogError(failure, "too_large");
-  if (doneLine === 0) {
-    return isLong ? `nothing was appended; ${after}` : undefined;
+  if (acknowledgedLine === 0) {
+    return isLong ? `nothing was appended; ${skipAdvice}` : undefined;
   }
-  const isOfLine = isLong ||
+  const isLineError = isLong ||
     (isProglogError(failure) && "line" in failure.details);
-  return `lines 1 to ${doneLine} are in the log. Resume at line ${next} with \`tail -n +${next} FILE\`${
-    isOfLine ? `; ${after}` : ""
+  return `lines 1 to ${acknowledgedLine} are in the log. Resume at line ${next} with \`tail -n +${next} FILE\`${
+    isLineError ? `; ${skipAdvice}` : ""
   }`;
 }

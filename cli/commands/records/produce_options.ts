@@ -8,8 +8,8 @@ import { withNotBefore } from "../../../core/log/job_headers.ts";
 import type { NewRecord, RecordHeader } from "../../../core/log/record.ts";
 import type { RecordBuilder } from "../../../net/client/mod.ts";
 import type { Line } from "./line_splitter.ts";
-import { eachOption, valueOption } from "../../options/options.ts";
-import { unescaped } from "./record_format.ts";
+import { repeatableOption, valueOption } from "../../options/options.ts";
+import { unescapeText } from "./record_format.ts";
 import type { JsonRecords } from "./record_json.ts";
 import { type Parsed, parseDurationMs } from "../../text/units.ts";
 
@@ -20,7 +20,7 @@ export function recordOptions() {
   return new Command()
     .option("--key <text>", "key for every record")
     .addOption(
-      eachOption(
+      repeatableOption(
         "--header <name=value>",
         "header for every record",
         parseHeader,
@@ -34,7 +34,7 @@ export function recordOptions() {
       ).conflicts(["jsonInput", "jsonBase64"]),
     )
     .addOption(
-      eachOption(
+      repeatableOption(
         "--file <path>",
         "append the contents of this file as one record",
         (path) => ({ ok: true, value: path }),
@@ -60,7 +60,7 @@ export function recordOptions() {
 export type CommonFields = Pick<NewRecord, "key" | "headers">;
 
 /** Describes how an input line is converted to a record. */
-export interface LineForm {
+export interface LineFormat {
   /** The fields to set on every record. */
   readonly common: CommonFields | undefined;
   readonly keySeparator: Uint8Array | undefined;
@@ -75,7 +75,7 @@ export interface LineForm {
 export function addLine(
   builder: RecordBuilder,
   line: Line & { readonly number: number },
-  { common, keySeparator, json }: LineForm,
+  { common, keySeparator, json }: LineFormat,
 ): void {
   const { bytes, start, end, number } = line;
   if (
@@ -96,7 +96,7 @@ export function addLine(
 /**
  * Returns the fields to set on every record, or undefined if there are none.
  */
-export function commonFieldsOf(
+export function toCommonFields(
   options: OptionsOf<typeof recordOptions>,
 ): CommonFields | undefined {
   const { key, header: headers, delay } = options;
@@ -104,7 +104,7 @@ export function commonFieldsOf(
     ...(key !== undefined ? { key: utf8.encode(key) } : {}),
     ...(headers !== undefined ? { headers } : {}),
   };
-  if (delay !== undefined) return delayed(common, delay);
+  if (delay !== undefined) return withDelay(common, delay);
   return key === undefined && headers === undefined ? undefined : common;
 }
 
@@ -112,7 +112,7 @@ export function commonFieldsOf(
  * Adds the header for --delay. It is a getter, so each record's delay starts
  * when the record is read.
  */
-function delayed(common: CommonFields, delayMs: number): CommonFields {
+function withDelay(common: CommonFields, delayMs: number): CommonFields {
   return {
     ...common,
     get headers() {
@@ -122,17 +122,17 @@ function delayed(common: CommonFields, delayMs: number): CommonFields {
 }
 
 function parseHeader(text: string): Parsed<RecordHeader> {
-  const at = text.indexOf("=");
-  if (at > 0) {
-    const value = utf8.encode(text.slice(at + 1));
-    return { ok: true, value: { name: text.slice(0, at), value } };
+  const index = text.indexOf("=");
+  if (index > 0) {
+    const value = utf8.encode(text.slice(index + 1));
+    return { ok: true, value: { name: text.slice(0, index), value } };
   }
   return { ok: false, message: `Invalid header "${text}": use name=value` };
 }
 
 /** Parses a non-empty byte string that may contain backslash escapes. */
 function parseBytes(text: string): Parsed<Uint8Array> {
-  const value = utf8.encode(unescaped(text));
+  const value = utf8.encode(unescapeText(text));
   return value.length > 0
     ? { ok: true, value }
     : { ok: false, message: "The value must not be empty" };
@@ -144,13 +144,13 @@ function parseBytes(text: string): Parsed<Uint8Array> {
  */
 function splitAtKey(separator: Uint8Array, line: Uint8Array): NewRecord {
   const [first = 0] = separator;
-  let at = line.indexOf(first);
-  while (at >= 0) {
-    const end = at + separator.length;
-    if (equalBytes(line.subarray(at, end), separator)) {
-      return { key: line.subarray(0, at), value: line.subarray(end) };
+  let index = line.indexOf(first);
+  while (index >= 0) {
+    const end = index + separator.length;
+    if (equalBytes(line.subarray(index, end), separator)) {
+      return { key: line.subarray(0, index), value: line.subarray(end) };
     }
-    at = line.indexOf(first, at + 1);
+    index = line.indexOf(first, index + 1);
   }
   return { value: line };
 }

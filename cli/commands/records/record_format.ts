@@ -3,11 +3,11 @@
  * letters match those of kcat where possible.
  */
 import type { RecordHeader } from "../../../core/log/record.ts";
-import { localTime } from "../../text/times.ts";
+import { formatLocalTime } from "../../text/times.ts";
 import type { Parsed } from "../../text/units.ts";
 
 /** The fields of a record that a format can print. */
-export interface FormatSource {
+export interface FormattableRecord {
   readonly offset: number;
   readonly appendTimeMs: number;
   readonly key: Uint8Array;
@@ -15,15 +15,15 @@ export interface FormatSource {
   readonly headers: () => readonly RecordHeader[];
 }
 
-type Part = (record: FormatSource) => Uint8Array;
+type Part = (record: FormattableRecord) => Uint8Array;
 
 const utf8 = new TextEncoder();
-const text = (write: (record: FormatSource) => string): Part => (record) =>
+const text = (write: (record: FormattableRecord) => string): Part => (record) =>
   utf8.encode(write(record));
 
 const FIELDS: Readonly<Record<string, Part>> = {
   o: text(({ offset }) => `${offset}`),
-  t: text(({ appendTimeMs }) => localTime(appendTimeMs)),
+  t: text(({ appendTimeMs }) => formatLocalTime(appendTimeMs)),
   T: text(({ appendTimeMs }) => `${appendTimeMs}`),
   k: ({ key }) => key,
   v: ({ value }) => value,
@@ -48,7 +48,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
 /** Converts records to output bytes. */
 export interface RecordWriter {
   /** Returns the output for one record, as chunks to be written in order. */
-  write(record: FormatSource): Uint8Array[];
+  write(record: FormattableRecord): Uint8Array[];
 }
 
 /** A parsed format string. */
@@ -59,7 +59,7 @@ export class RecordFormat implements RecordWriter {
     this.#parts = parts;
   }
 
-  write(record: FormatSource): Uint8Array[] {
+  write(record: FormattableRecord): Uint8Array[] {
     return this.#parts.map((part) => part(record));
   }
 }
@@ -69,7 +69,7 @@ export function parseFormat(format: string): Parsed<RecordFormat> {
   const parts: Part[] = [];
   for (const piece of format.match(/%.|[^%]+|%$/gsu) ?? []) {
     if (!piece.startsWith("%")) {
-      const fixed = utf8.encode(unescaped(piece));
+      const fixed = utf8.encode(unescapeText(piece));
       parts.push(() => fixed);
       continue;
     }
@@ -90,7 +90,7 @@ export function parseFormat(format: string): Parsed<RecordFormat> {
  * Replaces the escape sequences \n, \r, \t, \0 and \\ with the characters they
  * stand for.
  */
-export function unescaped(text: string): string {
+export function unescapeText(text: string): string {
   return text.replace(
     /\\([nrt0\\])/g,
     (_, letter: string) => ESCAPES[letter] ?? "",

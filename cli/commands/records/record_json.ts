@@ -9,7 +9,7 @@ import { PROPOSAL_BYTES_MAX } from "../../../core/limits.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
 
 /** A record with its offset and append time. */
-export interface ShownRecord extends NewRecord {
+export interface ConsumedRecord extends NewRecord {
   readonly offset: number;
   /**
    * When the leader appended the record, in Unix milliseconds; 0 if unknown.
@@ -35,7 +35,7 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const utf8 = new TextEncoder();
 
 /** Serializes a record as one line of JSON, omitting empty optional fields. */
-export function recordToJson(record: ShownRecord): string {
+export function recordToJson(record: ConsumedRecord): string {
   const { offset, appendTimeMs, timestampMs, key, headers, value } = record;
   return JSON.stringify({
     offset,
@@ -45,12 +45,12 @@ export function recordToJson(record: ShownRecord): string {
       ? {
         headers: headers.map(({ name, value }) => ({
           name,
-          ...shown("value", value),
+          ...encodeField("value", value),
         })),
       }
       : {}),
-    ...(key?.length ? shown("key", key) : {}),
-    ...shown("value", value),
+    ...(key?.length ? encodeField("key", key) : {}),
+    ...encodeField("value", value),
   });
 }
 
@@ -58,7 +58,7 @@ export function recordToJson(record: ShownRecord): string {
  * Returns `{ NAME: "text" }`, or `{ NAME_base64: "/w==" }` if the bytes are not
  * valid UTF-8.
  */
-function shown(name: string, bytes: Uint8Array): Fields {
+function encodeField(name: string, bytes: Uint8Array): Fields {
   try {
     return { [name]: strictUtf8.decode(bytes) };
   } catch {
@@ -139,8 +139,8 @@ export class JsonRecords {
 
   #parse(json: Uint8Array, source: Source): NewRecord {
     const reader = new ObjectReader(source, this.#isBase64);
-    const fields = reader.fieldsOf(json);
-    const record = reader.recordOf(fields);
+    const fields = reader.parseFields(json);
+    const record = reader.toRecord(fields);
     // Only the output of `consume` has an offset.
     if ("offset" in fields) this.#checkBase64(fields, source);
     else this.#checkSeconds(record, source);
@@ -171,13 +171,13 @@ export class JsonRecords {
 }
 
 /** JSON white space: space, tab, line feed, carriage return. */
-const BLANKS = [32, 9, 10, 13];
+const WHITESPACE = [32, 9, 10, 13];
 const NEWLINE = Uint8Array.of(10);
 const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
 
 function isBlank(bytes: Uint8Array): boolean {
-  return bytes.every((byte) => BLANKS.includes(byte));
+  return bytes.every((byte) => WHITESPACE.includes(byte));
 }
 
 function isBraceLine(line: Uint8Array, brace: number): boolean {
@@ -229,90 +229,96 @@ class ObjectReader {
     this.#isBase64 = isBase64;
   }
 
-  refuse(reason: string, cause?: unknown): ProglogError {
+  error(reason: string, cause?: unknown): ProglogError {
     return inputError(this.#source, reason, cause);
   }
 
-  fieldsOf(line: Uint8Array): Fields {
+  parseFields(line: Uint8Array): Fields {
     let text = "";
     try {
       text = strictUtf8.decode(line);
     } catch (cause) {
-      throw this.refuse("it is not UTF-8", cause);
+      throw this.error("it is not UTF-8", cause);
     }
     try {
       const parsed: unknown = JSON.parse(text);
-      if (Array.isArray(parsed)) throw this.refuse(ARRAY);
-      return this.#object(parsed, "it", RECORD_FIELDS);
+      if (Array.isArray(parsed)) throw this.error(ARRAY_MESSAGE);
+      return this.#checkObject(parsed, "it", RECORD_FIELDS);
     } catch (cause) {
       if (!(cause instanceof SyntaxError)) throw cause;
-      throw this.refuse(whatIsWrong(text.trim()), cause);
+      throw this.error(explainSyntaxError(text.trim()), cause);
     }
   }
 
-  recordOf(fields: Fields): NewRecord {
-    const value = this.#bytes(fields, "value");
-    if (value === undefined) throw this.refuse(`it has no "value"`);
+  toRecord(fields: Fields): NewRecord {
+    const value = this.#readBytes(fields, "value");
+    if (value === undefined) throw this.error(`it has no "value"`);
     const headers = fields["headers"] ?? [];
     if (!Array.isArray(headers)) {
-      throw this.refuse(`"headers" must be an array`);
+      throw this.error(`"headers" must be an array`);
     }
     return {
       value,
-      key: this.#bytes(fields, "key") ?? new Uint8Array(0),
-      headers: headers.map((one) => {
-        const header = this.#object(one, "a header", HEADER_FIELDS);
+      key: this.#readBytes(fields, "key") ?? new Uint8Array(0),
+      headers: headers.map((item) => {
+        const header = this.#checkObject(item, "a header", HEADER_FIELDS);
         const name = header["name"];
-        if (typeof name !== "string") throw this.refuse(NO_NAME);
+        if (typeof name !== "string") throw this.error(HEADER_NAME_MESSAGE);
         return {
           name,
-          value: this.#bytes(header, "value") ?? new Uint8Array(0),
+          value: this.#readBytes(header, "value") ?? new Uint8Array(0),
         };
       }),
-      timestampMs: this.#time(fields),
+      timestampMs: this.#readTimestamp(fields),
     };
   }
 
-  #object(value: unknown, what: string, known: readonly string[]): Fields {
+  #checkObject(
+    value: unknown,
+    subject: string,
+    known: readonly string[],
+  ): Fields {
     if (typeof value !== "object" || value === null || Array.isArray(value)) {
-      throw this.refuse(`${what} is not a JSON object`);
+      throw this.error(`${subject} is not a JSON object`);
     }
     const unknown = Object.keys(value).find((name) => !known.includes(name));
     if (unknown === undefined) return value as Fields;
-    throw this.refuse(
+    throw this.error(
       `unknown field "${unknown}" (expected ${
         known.join(", ")
       }); without --json-input the whole line is the value`,
     );
   }
 
-  #bytes(fields: Fields, name: string): Uint8Array | undefined {
+  #readBytes(fields: Fields, name: string): Uint8Array | undefined {
     const text = fields[name] ?? undefined;
     const base64 = fields[`${name}_base64`] ?? undefined;
     if (text !== undefined && base64 !== undefined) {
-      throw this.refuse(`it has both "${name}" and "${name}_base64"`);
+      throw this.error(`it has both "${name}" and "${name}_base64"`);
     }
     if (typeof text === "string") {
-      return this.#isBase64 ? this.#decoded(text, name) : utf8.encode(text);
+      return this.#isBase64
+        ? this.#decodeBase64(text, name)
+        : utf8.encode(text);
     }
-    if (text !== undefined) throw this.refuse(`"${name}" must be a string`);
+    if (text !== undefined) throw this.error(`"${name}" must be a string`);
     return base64 === undefined
       ? undefined
-      : this.#decoded(base64, `${name}_base64`);
+      : this.#decodeBase64(base64, `${name}_base64`);
   }
 
-  #decoded(text: unknown, name: string): Uint8Array {
+  #decodeBase64(text: unknown, name: string): Uint8Array {
     try {
       return Uint8Array.fromBase64(text as string);
     } catch (cause) {
-      throw this.refuse(`"${name}" is not base64`, cause);
+      throw this.error(`"${name}" is not base64`, cause);
     }
   }
 
-  #time(fields: Fields): number {
+  #readTimestamp(fields: Fields): number {
     const time = fields["timestamp_ms"] ?? 0;
     if (typeof time !== "number" || !Number.isSafeInteger(time) || time < 0) {
-      throw this.refuse(`"timestamp_ms" must be a non-negative integer`);
+      throw this.error(`"timestamp_ms" must be a non-negative integer`);
     }
     return time;
   }
@@ -322,13 +328,15 @@ class ObjectReader {
 const SECONDS = { from: 1e9, end: 1e10 } as const;
 
 /** Returns the likely reason why a line is not valid JSON. */
-function whatIsWrong(text: string): string {
-  if (text.startsWith("[")) return ARRAY;
-  return text.startsWith("{") && !text.endsWith("}") ? LONG : "it is not JSON";
+function explainSyntaxError(text: string): string {
+  if (text.startsWith("[")) return ARRAY_MESSAGE;
+  return text.startsWith("{") && !text.endsWith("}")
+    ? INCOMPLETE_OBJECT_MESSAGE
+    : "it is not JSON";
 }
 
-const NO_NAME = `a header's "name" must be a string`;
-const ARRAY =
+const HEADER_NAME_MESSAGE = `a header's "name" must be a string`;
+const ARRAY_MESSAGE =
   "it starts an array, but each record must be a separate object: convert it with `jq -c '.[]' FILE`";
-const LONG =
+const INCOMPLETE_OBJECT_MESSAGE =
   "it is an incomplete object: put each record on one line with `jq -c . FILE`";

@@ -27,14 +27,14 @@ export class Printer {
   readonly #form: PrintOptions["form"];
   readonly #key: Uint8Array | undefined;
   readonly #untilMs: number;
-  #left: number;
+  #remaining: number;
   /** The number of records printed so far. */
   printed = 0;
 
   constructor({ form, countMax, key, untilMs }: PrintOptions) {
     this.#form = form;
     this.#key = key;
-    this.#left = countMax;
+    this.#remaining = countMax;
     this.#untilMs = untilMs;
   }
 
@@ -43,32 +43,32 @@ export class Printer {
    * filtered on.
    */
   get appendTimes(): AppendTimes {
-    const isTold = this.#form === "json" || typeof this.#form === "object";
-    return isTold || this.#untilMs < Infinity ? "all" : "first";
+    const printsTime = this.#form === "json" || typeof this.#form === "object";
+    return printsTime || this.#untilMs < Infinity ? "all" : "first";
   }
 
   /** Prints a batch. Returns true once the count or time limit is reached. */
   print(batch: ConsumeBatch): boolean {
     if (batch.count > 0 && batch.appendTimeMs > this.#untilMs) return true;
-    writeOut(this.formatted(batch));
-    return this.#left === 0;
+    writeOut(this.render(batch));
+    return this.#remaining === 0;
   }
 
   /**
    * Returns the output for a batch without writing it. Its records count as
    * printed.
    */
-  formatted(batch: ConsumeBatch): Uint8Array {
+  render(batch: ConsumeBatch): Uint8Array {
     const cursor = new RecordCursor(batch.records);
-    if (this.#form === "json") return this.#asJson(cursor, batch);
+    if (this.#form === "json") return this.#renderJson(cursor, batch);
     return typeof this.#form === "object"
-      ? this.#inFormat(this.#form, cursor, batch)
-      : this.#values(cursor);
+      ? this.#renderWith(this.#form, cursor, batch)
+      : this.#renderValues(cursor);
   }
 
-  #asJson(cursor: RecordCursor, batch: ConsumeBatch): Uint8Array {
+  #renderJson(cursor: RecordCursor, batch: ConsumeBatch): Uint8Array {
     let text = "";
-    for (const record of this.#shown(cursor, batch)) {
+    for (const record of this.#selectedRecords(cursor, batch)) {
       const { timestampMs } = cursor;
       const headers = cursor.headers();
       text += `${recordToJson({ ...record, headers, timestampMs })}\n`;
@@ -76,20 +76,23 @@ export class Printer {
     return new TextEncoder().encode(text);
   }
 
-  #inFormat(
+  #renderWith(
     format: RecordWriter,
     cursor: RecordCursor,
     batch: ConsumeBatch,
   ): Uint8Array {
     const pieces: Uint8Array[] = [];
     const headers = () => cursor.headers();
-    for (const record of this.#shown(cursor, batch)) {
+    for (const record of this.#selectedRecords(cursor, batch)) {
       pieces.push(...format.write({ ...record, headers }));
     }
     return concatBytes(pieces);
   }
 
-  *#shown(cursor: RecordCursor, { baseOffset, appendTimeMs }: ConsumeBatch) {
+  *#selectedRecords(
+    cursor: RecordCursor,
+    { baseOffset, appendTimeMs }: ConsumeBatch,
+  ) {
     const { bytes } = cursor;
     let offset = baseOffset - 1;
     for (let steps; (steps = this.#next(cursor)) > 0;) {
@@ -105,32 +108,35 @@ export class Printer {
    * advanced, or 0 if there is none.
    */
   #next(cursor: RecordCursor): number {
-    if (this.#left === 0) return 0;
+    if (this.#remaining === 0) return 0;
     for (let steps = 1; cursor.next(); steps++) {
-      if (!this.#isWanted(cursor)) continue;
-      this.#left -= 1;
+      if (!this.#matchesKey(cursor)) continue;
+      this.#remaining -= 1;
       this.printed += 1;
       return steps;
     }
     return 0;
   }
 
-  #isWanted({ bytes, keyStart, keyEnd }: RecordCursor): boolean {
+  #matchesKey({ bytes, keyStart, keyEnd }: RecordCursor): boolean {
     return this.#key === undefined ||
       equalBytes(bytes.subarray(keyStart, keyEnd), this.#key);
   }
 
-  #values(cursor: RecordCursor): Uint8Array {
+  #renderValues(cursor: RecordCursor): Uint8Array {
     const newline = this.#form === "lines" ? 1 : 0;
     // A record is at least one byte longer than its value, which leaves space
     // for the newline.
     const out = new Uint8Array(cursor.bytes.length);
-    let at = 0;
+    let position = 0;
     while (this.#next(cursor) > 0) {
-      out.set(cursor.bytes.subarray(cursor.valueStart, cursor.valueEnd), at);
-      at += cursor.valueEnd - cursor.valueStart;
-      if (newline === 1) out[at++] = NEWLINE;
+      out.set(
+        cursor.bytes.subarray(cursor.valueStart, cursor.valueEnd),
+        position,
+      );
+      position += cursor.valueEnd - cursor.valueStart;
+      if (newline === 1) out[position++] = NEWLINE;
     }
-    return out.subarray(0, at);
+    return out.subarray(0, position);
   }
 }

@@ -3,11 +3,11 @@
  * print on a terminal.
  */
 import { escapeInvisible } from "../../../core/names.ts";
-import type { FormatSource, RecordWriter } from "./record_format.ts";
-import { localTime } from "../../text/times.ts";
+import type { FormattableRecord, RecordWriter } from "./record_format.ts";
+import { formatLocalTime } from "../../text/times.ts";
 
 const utf8 = new TextEncoder();
-const text = new TextDecoder();
+const decoder = new TextDecoder();
 const OFFSET_CHARACTERS = 9;
 const KEY_CHARACTERS = 12;
 /**
@@ -30,27 +30,27 @@ const WIDE_COLUMNS = 60;
 export class RecordTable implements RecordWriter {
   readonly #columns: number;
   readonly #isWide: boolean;
-  #hasBegun = false;
+  #hasPrintedHeadings = false;
 
   constructor(columns: number) {
     this.#columns = columns;
     this.#isWide = columns >= WIDE_COLUMNS;
   }
 
-  write({ offset, appendTimeMs, key, value }: FormatSource): Uint8Array[] {
+  write({ offset, appendTimeMs, key, value }: FormattableRecord): Uint8Array[] {
     const { start, end } = this.#isWide ? TIME : CLOCK;
     const row = this.#row({
       offset: `${offset}`,
-      time: localTime(appendTimeMs).replace("T", " ").slice(start, end),
-      key: cut(escapeInvisible(text.decode(key)), KEY_CHARACTERS),
-      value: escapeInvisible(text.decode(value)),
+      time: formatLocalTime(appendTimeMs).replace("T", " ").slice(start, end),
+      key: truncate(escapeInvisible(decoder.decode(key)), KEY_CHARACTERS),
+      value: escapeInvisible(decoder.decode(value)),
     });
-    const head = this.#hasBegun ? "" : this.#row(HEAD);
-    this.#hasBegun = true;
+    const head = this.#hasPrintedHeadings ? "" : this.#row(HEADINGS);
+    this.#hasPrintedHeadings = true;
     return [utf8.encode(head + row)];
   }
 
-  #row({ offset, time, key, value }: typeof HEAD): string {
+  #row({ offset, time, key, value }: typeof HEADINGS): string {
     const cells = this.#isWide
       ? [
         offset.padStart(OFFSET_CHARACTERS),
@@ -58,18 +58,18 @@ export class RecordTable implements RecordWriter {
         key.padEnd(KEY_CHARACTERS),
       ]
       : [
-        offset.padStart(HEAD.offset.length),
+        offset.padStart(HEADINGS.offset.length),
         time.padEnd(CLOCK.end - CLOCK.start),
       ];
     const row = [...cells, value].join("  ");
-    return `${cut(row, this.#columns).trimEnd()}\n`;
+    return `${truncate(row, this.#columns).trimEnd()}\n`;
   }
 }
 
-const HEAD = { offset: "OFFSET", time: "TIME", key: "KEY", value: "VALUE" };
+const HEADINGS = { offset: "OFFSET", time: "TIME", key: "KEY", value: "VALUE" };
 
-function cut(words: string, length: number): string {
-  return words.length > length ? `${words.slice(0, length - 1)}…` : words;
+function truncate(text: string, length: number): string {
+  return text.length > length ? `${text.slice(0, length - 1)}…` : text;
 }
 
 /**
@@ -78,10 +78,10 @@ function cut(words: string, length: number): string {
  */
 export const SAFE_LINES: RecordWriter = {
   write: ({ value }) => {
-    const parts = text.decode(value).split(/([\n\t])/);
-    const seen = parts.map((part) =>
+    const parts = decoder.decode(value).split(/([\n\t])/);
+    const escaped = parts.map((part) =>
       /^[\n\t]$/.test(part) ? part : escapeInvisible(part)
     );
-    return [utf8.encode(`${seen.join("")}\n`)];
+    return [utf8.encode(`${escaped.join("")}\n`)];
   },
 };

@@ -13,9 +13,9 @@ import {
 import { type Line, LineSplitter } from "./line_splitter.ts";
 
 const NEWLINE = 10;
-const RETURN = 13;
+const CARRIAGE_RETURN = 13;
 
-/** Number of bytes at the start of a file that are enough for `layoutOf`. */
+/** Number of bytes at the start of a file that are enough for `detectLayout`. */
 export const LAYOUT_BYTES = 8 * 1024;
 /** The advice for input whose lines end in CR alone. */
 export const NO_NEWLINE_ADVICE = "use --delimiter '\\r' to split it";
@@ -32,11 +32,11 @@ export interface Input {
 /** How the bytes of an input become lines. */
 export interface Layout {
   /** Length of the byte order mark, which is not part of the first line. */
-  readonly markBytes: number;
+  readonly bomBytes: number;
   readonly newSplitter: () => LineSplitter;
 }
 
-/** Opens a stream for reading lines. Throws as `layoutOf`. */
+/** Opens a stream for reading lines. Throws as `detectLayout`. */
 export async function openInput(
   input: AsyncIterable<Uint8Array>,
   delimiter: Uint8Array | undefined,
@@ -45,10 +45,10 @@ export async function openInput(
     return { chunks: input, splitter: new LineSplitter(delimiter) };
   }
   const chunks = input[Symbol.asyncIterator]();
-  const start = await firstBytes(chunks);
-  const { markBytes, newSplitter } = layoutOf(start, delimiter);
+  const start = await readPrefix(chunks);
+  const { bomBytes, newSplitter } = detectLayout(start, delimiter);
   return {
-    chunks: joined(start.subarray(markBytes), chunks),
+    chunks: prepend(start.subarray(bomBytes), chunks),
     splitter: newSplitter(),
   };
 }
@@ -58,24 +58,24 @@ export async function openInput(
  * and the CR of CRLF. Binary input, and input with a delimiter, keeps every byte. Throws
  * `invalid_argument` for compressed files and UTF-16, which cannot be split into lines.
  */
-export function layoutOf(
+export function detectLayout(
   start: Uint8Array,
   delimiter: Uint8Array | undefined,
 ): Layout {
   if (delimiter !== undefined) {
-    return { markBytes: 0, newSplitter: () => new LineSplitter(delimiter) };
+    return { bomBytes: 0, newSplitter: () => new LineSplitter(delimiter) };
   }
   rejectForeignFormat(start);
-  const markBytes = byteOrderMarkLength(start);
-  const end = isBinary(start.subarray(markBytes))
+  const bomBytes = byteOrderMarkLength(start);
+  const end = isBinary(start.subarray(bomBytes))
     ? Uint8Array.of(NEWLINE)
     : "text";
-  return { markBytes, newSplitter: () => new LineSplitter(end) };
+  return { bomBytes, newSplitter: () => new LineSplitter(end) };
 }
 
 /** Reports whether a line has a CR before its last byte, as a file with CR line ends does. */
 export function hasInnerReturn({ bytes, start, end }: Line): boolean {
-  return bytes.subarray(start, end - 1).includes(RETURN);
+  return bytes.subarray(start, end - 1).includes(CARRIAGE_RETURN);
 }
 
 function rejectForeignFormat(start: Uint8Array): void {
@@ -94,7 +94,7 @@ function rejectForeignFormat(start: Uint8Array): void {
  * Reads enough bytes to detect the format, but stops at the first newline so
  * that interactive input is not delayed.
  */
-async function firstBytes(
+async function readPrefix(
   chunks: AsyncIterator<Uint8Array>,
 ): Promise<Uint8Array> {
   let start = new Uint8Array(0);
@@ -106,7 +106,7 @@ async function firstBytes(
   return start;
 }
 
-async function* joined(
+async function* prepend(
   first: Uint8Array,
   rest: AsyncIterator<Uint8Array>,
 ): AsyncGenerator<Uint8Array, void, undefined> {

@@ -19,19 +19,23 @@ import {
   type WrittenFile,
 } from "../../../net/auth/security_files.ts";
 import { rotateCommand } from "./certs_rotate.ts";
-import { listOption, valueOption, verb } from "../../options/options.ts";
 import {
-  plainJson,
+  defineCommand,
+  listOption,
+  valueOption,
+} from "../../options/options.ts";
+import {
   printJson,
   printLine,
-  printRemark,
+  printNotice,
+  toPlainJson,
 } from "../../terminal/output.ts";
-import { localSecond } from "../../text/times.ts";
+import { formatLocalSeconds } from "../../text/times.ts";
 import { parseWholeNumber } from "../../text/units.ts";
 
 /** Creates the `proglog certs` command. */
 export function certsCommand(): AnyCommand {
-  return verb("certs", {
+  return defineCommand("certs", {
     summary: "create and show certificates, permissions and the gossip key",
     examples: [
       "proglog certs init",
@@ -48,7 +52,7 @@ export function certsCommand(): AnyCommand {
 }
 
 function bundleCommand(): AnyCommand {
-  return verb("bundle", {
+  return defineCommand("bundle", {
     summary: "create the certificates and keys for an additional machine",
     examples: [
       "proglog certs bundle log4 --host log4.example.net --host 10.0.0.14",
@@ -67,7 +71,7 @@ function bundleCommand(): AnyCommand {
     .option("--force", "replace the files of an earlier bundle", false)
     .option("--json", "print JSON", false)
     .action((out: string, options, command) =>
-      asUsage(command, async () => {
+      withUsageErrors(command, async () => {
         const { writeBundle } = await import("../../../net/auth/bundle.ts");
         const files = writeBundle({
           directory: directory(),
@@ -82,7 +86,7 @@ function bundleCommand(): AnyCommand {
 }
 
 function initCommand(): AnyCommand {
-  return verb("init", {
+  return defineCommand("init", {
     summary: "create a CA, certificates, permissions and a gossip key",
     examples: [
       "proglog certs init",
@@ -98,7 +102,7 @@ function initCommand(): AnyCommand {
     .option("--force", "replace existing files", false)
     .option("--json", "print JSON", false)
     .action((options, command) =>
-      asUsage(command, async () => {
+      withUsageErrors(command, async () => {
         const { initSecurityFiles } = await loadPki();
         const files = initSecurityFiles({
           directory: directory(),
@@ -112,7 +116,7 @@ function initCommand(): AnyCommand {
 }
 
 function showCommand(): AnyCommand {
-  return verb("show", {
+  return defineCommand("show", {
     summary: "show the certificates in the config directory",
     examples: ["proglog certs show", "proglog certs show --json"],
   })
@@ -120,15 +124,17 @@ function showCommand(): AnyCommand {
     .action((options) => {
       const certificates = describeCertificates(directory(), Date.now());
       if (options.json) {
-        printJson(plainJson({ directory: directory(), certificates }));
-      } else for (const one of certificates) printLine(textOf(one));
-      for (const one of certificates) warnAbout(one);
-      failIfEnded(certificates);
+        printJson(toPlainJson({ directory: directory(), certificates }));
+      } else {for (const certificate of certificates) {
+          printLine(formatCertificate(certificate));
+        }}
+      for (const certificate of certificates) warnIfExpiring(certificate);
+      failIfExpired(certificates);
     });
 }
 
 function issueCommand(): AnyCommand {
-  return verb("issue", {
+  return defineCommand("issue", {
     summary: "create a client certificate; NAME is the subject in policy.csv",
     examples: [
       "proglog certs issue alice",
@@ -140,7 +146,7 @@ function issueCommand(): AnyCommand {
     .option("--force", "replace the files of an earlier certificate", false)
     .option("--json", "print JSON", false)
     .action((name: string, options, command) =>
-      asUsage(command, async () => {
+      withUsageErrors(command, async () => {
         const { issueClientCertificate } = await loadPki();
         const files = issueClientCertificate({
           directory: directory(),
@@ -154,7 +160,7 @@ function issueCommand(): AnyCommand {
 }
 
 function renewCommand(): AnyCommand {
-  return verb("renew", {
+  return defineCommand("renew", {
     summary: "reissue all certificates with the same CA",
     examples: [
       "proglog certs renew",
@@ -167,7 +173,7 @@ function renewCommand(): AnyCommand {
     .addOption(validityOption())
     .option("--json", "print JSON", false)
     .action((options, command) =>
-      asUsage(command, async () => {
+      withUsageErrors(command, async () => {
         const { renewCertificates } = await import(
           "../../../net/auth/renew.ts"
         );
@@ -210,7 +216,7 @@ function validityOption() {
 }
 
 /** Calls `run`, and reports an `invalid_argument` error as a usage error. */
-async function asUsage(
+async function withUsageErrors(
   command: AnyCommand,
   run: () => Promise<void>,
 ): Promise<void> {
@@ -240,7 +246,7 @@ function printWritten(
   for (const { path, validUntilMs } of files) {
     const until = validUntilMs === undefined
       ? ""
-      : `  valid until ${localSecond(validUntilMs)}`;
+      : `  valid until ${formatLocalSeconds(validUntilMs)}`;
     printLine(`${path}${until}`);
   }
 }
@@ -249,34 +255,40 @@ function isoTime(atMs: number): string {
   return new Date(atMs).toISOString().replace(/\.\d+Z$/, "Z");
 }
 
-function textOf(one: CertificateDescription): string {
-  const [from, to] = [one.notBefore, one.notAfter].map((time) =>
-    localSecond(Date.parse(time))
+function formatCertificate(certificate: CertificateDescription): string {
+  const [from, to] = [certificate.notBefore, certificate.notAfter].map((time) =>
+    formatLocalSeconds(Date.parse(time))
   );
   return [
-    one.file,
-    `  role     ${one.role}`,
-    `  subject  ${one.subject}`,
-    `  issuer   ${one.issuer}`,
-    ...(one.hosts.length === 0 ? [] : [`  hosts    ${one.hosts.join(", ")}`]),
-    `  valid    ${from} to ${to} (${one.daysLeft} days left)`,
-    ...(one.endsFirst === undefined ? [] : [
-      `  limited  by ${one.endsFirst} in the same file, which expires first`,
+    certificate.file,
+    `  role     ${certificate.role}`,
+    `  subject  ${certificate.subject}`,
+    `  issuer   ${certificate.issuer}`,
+    ...(certificate.hosts.length === 0
+      ? []
+      : [`  hosts    ${certificate.hosts.join(", ")}`]),
+    `  valid    ${from} to ${to} (${certificate.daysLeft} days left)`,
+    ...(certificate.endsFirst === undefined ? [] : [
+      `  limited  by ${certificate.endsFirst} in the same file, which expires first`,
     ]),
   ].join("\n");
 }
 
-function failIfEnded(certificates: readonly CertificateDescription[]): void {
-  const ended = certificates.filter(({ daysLeft }) => daysLeft < 0);
-  if (ended.length === 0) return;
+function failIfExpired(certificates: readonly CertificateDescription[]): void {
+  const expired = certificates.filter(({ daysLeft }) => daysLeft < 0);
+  if (expired.length === 0) return;
   throw new ProglogError(
     "invalid_argument",
-    `Expired certificates: ${ended.map(({ file }) => file).join(", ")}`,
+    `Expired certificates: ${expired.map(({ file }) => file).join(", ")}`,
     { details: { path: directory(), kind: "own_certificate" } },
   );
 }
 
-function warnAbout(one: CertificateDescription): void {
-  if (one.daysLeft >= DAYS_LEFT_WARNING || one.daysLeft < 0) return;
-  printRemark(`warning: ${one.file} expires in ${one.daysLeft} days`);
+function warnIfExpiring(certificate: CertificateDescription): void {
+  if (certificate.daysLeft >= DAYS_LEFT_WARNING || certificate.daysLeft < 0) {
+    return;
+  }
+  printNotice(
+    `warning: ${certificate.file} expires in ${certificate.daysLeft} days`,
+  );
 }

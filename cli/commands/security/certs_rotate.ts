@@ -10,41 +10,41 @@ import { configDirectory } from "../../../net/auth/security_files.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { environment } from "../../../net/os/process.ts";
 import { withClient } from "../../shared/connection.ts";
-import { removeUnusedKeys, useNewKey } from "./gossip_keys.ts";
+import { removeUnusedKeys, rotateGossipKey } from "./gossip_keys.ts";
 import {
   addClientOptions,
   type ClientCommand,
-  clientOptionsOf,
-  verb,
+  defineCommand,
+  readClientOptions,
 } from "../../options/options.ts";
 import { printLine } from "../../terminal/output.ts";
 
-const SAME_FILES =
+const COPY_INSTRUCTION =
   "Copy it to the config directory of every machine, then run this command again.";
 
 /** Creates the `certs rotate-ca` command. */
 export function rotateCommand(): AnyCommand {
-  const command = verb("rotate-ca", {
+  const command = defineCommand("rotate-ca", {
     summary:
       "replace the CA and the gossip key of a running cluster, one step per run",
     examples: ["proglog certs rotate-ca --addr log1:8400"],
   });
-  return addClientOptions(command).action(async (_, own) => {
+  return addClientOptions(command).action(async (_, cmd) => {
     const rotation = await import("../../../net/auth/rotate_authority.ts");
     const directory = configDirectory(environment);
-    const servers = await serversOf(own);
+    const servers = await listServerAddresses(cmd);
     switch (rotation.nextStep(directory)) {
       case "begin":
         rotation.beginRotation(directory);
         return printLine(
-          `Step 1 of 3: ca.pem now contains the old and the new CA. ${SAME_FILES}`,
+          `Step 1 of 3: ca.pem now contains the old and the new CA. ${COPY_INSTRUCTION}`,
         );
       case "sign": {
-        await checkEach(servers, rotation.proofOfTrust(directory), {
-          own,
-          lacks: "does not trust the new CA yet: copy ca.pem there",
+        await verifyServers(servers, rotation.proofOfTrust(directory), {
+          cmd,
+          problem: "does not trust the new CA yet: copy ca.pem there",
         });
-        const key = await onAll(own, useNewKey);
+        const key = await withCommandClient(cmd, rotateGossipKey);
         if (key !== undefined) rotation.writeGossipKey(directory, key);
         rotation.signByNext(directory);
         const gossip = key === undefined ? "" : ", and gossip has a new key";
@@ -55,12 +55,12 @@ export function rotateCommand(): AnyCommand {
         );
       }
       case "finish":
-        await checkEach(servers, rotation.proofOfSigning(directory), {
-          own,
-          lacks:
+        await verifyServers(servers, rotation.proofOfSigning(directory), {
+          cmd,
+          problem:
             "still has a certificate from the old CA: copy the new one there",
         });
-        await onAll(own, removeUnusedKeys);
+        await withCommandClient(cmd, removeUnusedKeys);
         rotation.finishRotation(directory);
         return printLine(
           "Step 3 of 3: ca.pem now contains only the new CA. Copy it to every machine, so that " +
@@ -70,15 +70,18 @@ export function rotateCommand(): AnyCommand {
   });
 }
 
-function onAll<T>(
+function withCommandClient<T>(
   command: ClientCommand,
   run: (client: ProglogClient) => Promise<T>,
 ): Promise<T> {
-  return withClient(clientOptionsOf(command), run);
+  return withClient(readClientOptions(command), run);
 }
 
-async function serversOf(command: ClientCommand): Promise<string[]> {
-  const servers = await onAll(command, (client) => client.servers());
+async function listServerAddresses(command: ClientCommand): Promise<string[]> {
+  const servers = await withCommandClient(
+    command,
+    (client) => client.servers(),
+  );
   return servers.map(({ rpcAddr }) => rpcAddr);
 }
 
@@ -86,12 +89,12 @@ async function serversOf(command: ClientCommand): Promise<string[]> {
  * Connects to each server with `tls`. Throws `unavailable` for the first one
  * that fails, with `lacks` as the reason.
  */
-async function checkEach(
+async function verifyServers(
   servers: readonly string[],
   tls: ProofMaterial,
-  { own, lacks }: { readonly own: ClientCommand; readonly lacks: string },
+  { cmd, problem }: { readonly cmd: ClientCommand; readonly problem: string },
 ): Promise<void> {
-  const { timeoutMs } = clientOptionsOf(own);
+  const { timeoutMs } = readClientOptions(cmd);
   for (const address of servers) {
     await using client = createClient({ addrs: [address], tls, timeoutMs });
     try {
@@ -99,7 +102,7 @@ async function checkEach(
     } catch (cause) {
       throw new ProglogError(
         "unavailable",
-        `Cannot continue the rotation: ${address} ${lacks}`,
+        `Cannot continue the rotation: ${address} ${problem}`,
         { cause, details: { kind: "rotation" } },
       );
     }

@@ -9,27 +9,27 @@ import { readUtf8 } from "../../../core/text_format.ts";
 import { KeyOperation } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { standardInput } from "../../../net/os/terminal.ts";
 import { withClient } from "../../shared/connection.ts";
-import { assertDone, newGossipKey } from "./gossip_keys.ts";
+import { checkKeyResponse, newGossipKey } from "./gossip_keys.ts";
 import {
   addClientOptions,
   type ClientCommand,
-  clientOptionsOf,
-  verb,
+  defineCommand,
+  readClientOptions,
 } from "../../options/options.ts";
-import { printJson, printLine, printRemark } from "../../terminal/output.ts";
+import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 
 const STDIN = "-";
 const KEY_HELP = "32 bytes in base64; - reads the key from stdin";
 
 /** The definition of a `gossip keys` subcommand. */
-interface KeyVerb {
+interface KeySubcommand {
   readonly name: string;
   readonly summary: string;
   readonly operation: KeyOperation;
   readonly key: "none" | "given" | "given_or_new";
 }
 
-const VERBS: readonly KeyVerb[] = [
+const SUBCOMMANDS: readonly KeySubcommand[] = [
   {
     name: "list",
     summary: "list the keys, and how many nodes have and use each",
@@ -58,69 +58,72 @@ const VERBS: readonly KeyVerb[] = [
 
 /** Creates the `proglog gossip` command. */
 export function gossipCommand(): AnyCommand {
-  const keys = verb("keys", {
+  const keys = defineCommand("keys", {
     summary: "list and rotate gossip encryption keys",
     examples: [
       "proglog gossip keys list",
       "proglog gossip keys add > new.key && proglog gossip keys use - < new.key",
     ],
   });
-  for (const keyVerb of VERBS) keys.addCommand(keyCommand(keyVerb));
-  return verb("gossip", {
+  for (const subcommand of SUBCOMMANDS) keys.addCommand(keyCommand(subcommand));
+  return defineCommand("gossip", {
     summary: "manage gossip encryption keys",
     examples: ["proglog gossip keys list"],
   }).addCommand(keys);
 }
 
-function keyCommand(keyVerb: KeyVerb): AnyCommand {
-  const { name, summary } = keyVerb;
-  const command = verb(name, {
+function keyCommand(subcommand: KeySubcommand): AnyCommand {
+  const { name, summary } = subcommand;
+  const command = defineCommand(name, {
     summary,
     examples: [
       `proglog gossip keys ${name}${
-        keyVerb.key === "given" ? " - < file" : ""
+        subcommand.key === "given" ? " - < file" : ""
       }`,
     ],
   });
-  if (keyVerb.key === "given") command.argument("<key>", KEY_HELP);
-  if (keyVerb.key === "given_or_new") {
+  if (subcommand.key === "given") command.argument("<key>", KEY_HELP);
+  if (subcommand.key === "given_or_new") {
     command.argument("[key]", KEY_HELP);
   }
   const client = addClientOptions(command);
-  return client.action(() => changeKey(keyVerb, client));
+  return client.action(() => runKeyOperation(subcommand, client));
 }
 
 /**
  * Returns the key argument, or a new key for `add` without one. "-" reads the
  * key from stdin, which keeps it out of the process list.
  */
-async function keyOf(keyVerb: KeyVerb, command: AnyCommand): Promise<string> {
-  const [given] = command.args;
-  if (given === STDIN) {
+async function readKey(
+  subcommand: KeySubcommand,
+  command: AnyCommand,
+): Promise<string> {
+  const [argument] = command.args;
+  if (argument === STDIN) {
     const reading = readUtf8(await new Response(standardInput()).bytes());
     return reading.ok
       ? reading.text.trim()
       : command.error(`cannot read the key from stdin: ${reading.problem}`);
   }
-  if (given !== undefined) return given;
-  return keyVerb.key === "given_or_new" ? newGossipKey() : "";
+  if (argument !== undefined) return argument;
+  return subcommand.key === "given_or_new" ? newGossipKey() : "";
 }
 
-async function changeKey(
-  keyVerb: KeyVerb,
+async function runKeyOperation(
+  subcommand: KeySubcommand,
   command: ClientCommand,
 ): Promise<void> {
-  const options = clientOptionsOf(command);
-  const key = await keyOf(keyVerb, command);
+  const options = readClientOptions(command);
+  const key = await readKey(subcommand, command);
   const { length } = Buffer.from(key, "base64");
-  if (keyVerb.key !== "none" && ![16, 24, 32].includes(length)) {
+  if (subcommand.key !== "none" && ![16, 24, 32].includes(length)) {
     command.error(
       `invalid key: expected 16, 24 or 32 bytes in base64, got ${length}`,
     );
   }
   const report = await withClient(
     options,
-    (client) => client.gossipKey({ operation: keyVerb.operation, key }),
+    (client) => client.gossipKey({ operation: subcommand.operation, key }),
   );
   const { nodeCount, keys, failures } = report;
   if (options.json) {
@@ -133,7 +136,7 @@ async function changeKey(
       })),
       failures,
     });
-  } else if (keyVerb.operation === KeyOperation.LIST) {
+  } else if (subcommand.operation === KeyOperation.LIST) {
     for (const { key, installedCount, primaryCount } of keys) {
       printLine(
         `${key}  on ${installedCount} of ${nodeCount} nodes, encrypts on ${primaryCount}`,
@@ -141,9 +144,9 @@ async function changeKey(
     }
   } else if (failures.length === 0) {
     printLine(key);
-    if (keyVerb.operation === KeyOperation.USE) {
-      printRemark("machines that join later need this key in their gossip.key");
+    if (subcommand.operation === KeyOperation.USE) {
+      printNotice("machines that join later need this key in their gossip.key");
     }
   }
-  assertDone(report);
+  checkKeyResponse(report);
 }

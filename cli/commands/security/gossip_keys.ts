@@ -20,7 +20,9 @@ export function newGossipKey(): string {
 }
 
 /** Throws `unavailable` if a key operation failed on any node. */
-export function assertDone({ nodeCount, failures }: GossipKeyResponse): void {
+export function checkKeyResponse(
+  { nodeCount, failures }: GossipKeyResponse,
+): void {
   const [first] = failures;
   if (first === undefined) return;
   throw new ProglogError(
@@ -33,13 +35,17 @@ export function assertDone({ nodeCount, failures }: GossipKeyResponse): void {
  * Installs a new key on all nodes, makes it the primary key, and returns it.
  * Returns undefined if gossip is not encrypted.
  */
-export async function useNewKey(
+export async function rotateGossipKey(
   client: KeyClient,
 ): Promise<string | undefined> {
-  if (await list(client) === undefined) return undefined;
+  if (await listKeys(client) === undefined) return undefined;
   const key = newGossipKey();
-  assertDone(await client.gossipKey({ operation: KeyOperation.INSTALL, key }));
-  assertDone(await client.gossipKey({ operation: KeyOperation.USE, key }));
+  checkKeyResponse(
+    await client.gossipKey({ operation: KeyOperation.INSTALL, key }),
+  );
+  checkKeyResponse(
+    await client.gossipKey({ operation: KeyOperation.USE, key }),
+  );
   return key;
 }
 
@@ -50,11 +56,11 @@ export async function useNewKey(
  */
 export async function removeUnusedKeys(client: KeyClient): Promise<void> {
   const operation = KeyOperation.REMOVE;
-  for (const key of unused(await list(client))) {
+  for (const key of findUnusedKeys(await listKeys(client))) {
     await client.gossipKey({ operation, key });
   }
-  const left = unused(await list(client));
-  if (left.length === 0) return;
+  const remaining = findUnusedKeys(await listKeys(client));
+  if (remaining.length === 0) return;
   throw new ProglogError(
     "unavailable",
     "Cannot continue the rotation: a node still has an old gossip key",
@@ -62,20 +68,22 @@ export async function removeUnusedKeys(client: KeyClient): Promise<void> {
   );
 }
 
-function unused(answer: GossipKeyResponse | undefined): string[] {
-  const keys = answer?.keys.filter(({ primaryCount }) => primaryCount === 0);
+function findUnusedKeys(response: GossipKeyResponse | undefined): string[] {
+  const keys = response?.keys.filter(({ primaryCount }) => primaryCount === 0);
   return keys?.map(({ key }) => key) ?? [];
 }
 
 /**
  * Lists the keys of all nodes. Returns undefined if gossip is not encrypted.
  */
-async function list(client: KeyClient): Promise<GossipKeyResponse | undefined> {
+async function listKeys(
+  client: KeyClient,
+): Promise<GossipKeyResponse | undefined> {
   try {
     const operation = KeyOperation.LIST;
-    const answer = await client.gossipKey({ operation, key: "" });
-    assertDone(answer);
-    return answer;
+    const response = await client.gossipKey({ operation, key: "" });
+    checkKeyResponse(response);
+    return response;
   } catch (error) {
     if (isProglogError(error, "invalid_argument")) return undefined;
     throw error;

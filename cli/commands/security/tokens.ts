@@ -12,16 +12,16 @@ import {
 } from "../../../net/auth/tokens.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
 import { environment } from "../../../net/os/process.ts";
-import { valueOption, verb } from "../../options/options.ts";
-import { printJson, printLine, printRemark } from "../../terminal/output.ts";
-import { localSecond } from "../../text/times.ts";
+import { defineCommand, valueOption } from "../../options/options.ts";
+import { printJson, printLine, printNotice } from "../../terminal/output.ts";
+import { formatLocalSeconds } from "../../text/times.ts";
 import { parseDurationMs } from "../../text/units.ts";
 
 const DAY_MS = 86_400_000;
 
 /** Creates the `proglog tokens` command. */
 export function tokensCommand(): AnyCommand {
-  return verb("tokens", {
+  return defineCommand("tokens", {
     summary: "issue, list and revoke tokens for clients without a certificate",
     examples: [
       "proglog tokens issue alice --expires 30d",
@@ -35,7 +35,7 @@ export function tokensCommand(): AnyCommand {
 }
 
 function issueCommand(): AnyCommand {
-  return withFile(verb("issue", {
+  return addFileOption(defineCommand("issue", {
     summary: "create a token and print it once",
     examples: ["proglog tokens issue alice --expires 30d"],
   }))
@@ -51,27 +51,27 @@ function issueCommand(): AnyCommand {
     .action((subject: string, { file, expires }) => {
       const untilMs = Date.now() + expires;
       printLine(issueToken(file, { subject, untilMs }));
-      printRemark(
+      printNotice(
         `The token's hash is stored in ${file}; agents with --tokens-file load it`,
       );
     });
 }
 
 function listCommand(): AnyCommand {
-  return withFile(verb("list", {
+  return addFileOption(defineCommand("list", {
     summary: "list the tokens in the file",
     examples: ["proglog tokens list"],
   }))
     .option("--json", "print JSON", false)
     .action(({ file, json }) => {
       const tokens = readTokens(file);
-      if (json) printJson({ tokens: tokens.map(jsonOf) });
-      else for (const one of tokens) printLine(textOf(one));
+      if (json) printJson({ tokens: tokens.map(tokenJson) });
+      else for (const token of tokens) printLine(formatToken(token));
     });
 }
 
 function revokeCommand(): AnyCommand {
-  return withFile(verb("revoke", {
+  return addFileOption(defineCommand("revoke", {
     summary: "revoke tokens; takes effect within seconds",
     examples: ["proglog tokens revoke alice"],
   }))
@@ -80,13 +80,13 @@ function revokeCommand(): AnyCommand {
       "a subject, or a prefix of a token's hash",
     )
     .action((name: string, { file }, command) => {
-      const gone = revokeTokens(file, name);
-      if (gone.length === 0) command.error(`No token matches ${name}`);
-      for (const one of gone) printLine(`revoked ${textOf(one)}`);
+      const revoked = revokeTokens(file, name);
+      if (revoked.length === 0) command.error(`No token matches ${name}`);
+      for (const token of revoked) printLine(`revoked ${formatToken(token)}`);
     });
 }
 
-function withFile(command: Command) {
+function addFileOption(command: Command) {
   return command.option(
     "--file <path>",
     "file with the hashes of the tokens",
@@ -94,15 +94,15 @@ function withFile(command: Command) {
   );
 }
 
-function jsonOf({ hash, subject, untilMs }: TokenEntry) {
+function tokenJson({ hash, subject, untilMs }: TokenEntry) {
   return { id: hash.slice(0, 12), subject, until: isoTime(untilMs) };
 }
 
-function textOf(entry: TokenEntry): string {
-  const { id, subject } = jsonOf(entry);
-  const until = localSecond(entry.untilMs);
-  const isOver = entry.untilMs <= Date.now();
-  return `${id}  ${subject}  ${isOver ? "ended" : "until"} ${until}`;
+function formatToken(entry: TokenEntry): string {
+  const { id, subject } = tokenJson(entry);
+  const until = formatLocalSeconds(entry.untilMs);
+  const isExpired = entry.untilMs <= Date.now();
+  return `${id}  ${subject}  ${isExpired ? "ended" : "until"} ${until}`;
 }
 
 function isoTime(ms: number): string {

@@ -2,45 +2,53 @@
 // directory.
 
 import assert from "node:assert/strict";
-import { findData } from "../../../cli/options/data_directory.ts";
+import { chooseDataDirectory } from "../../../cli/options/data_directory.ts";
 
-const FORMER = ".proglog/data";
-const PRESENT = ".local/state/proglog";
+const LEGACY = ".proglog/data";
+const CURRENT = ".local/state/proglog";
 
 /**
- * Calls findData() for a home directory that has data in the given
+ * Calls chooseDataDirectory() for a home directory that has data in the given
  * subdirectories.
  */
-function foundIn(...places: string[]) {
+function chooseWithDataIn(...directories: string[]) {
   const home = Deno.makeTempDirSync({ prefix: "proglog-home-" });
   try {
-    for (const place of places) {
-      Deno.mkdirSync(`${home}/${place}/groups`, { recursive: true });
+    for (const directory of directories) {
+      Deno.mkdirSync(`${home}/${directory}/groups`, { recursive: true });
     }
-    const found = findData((name) => name === "HOME" ? home : undefined);
+    const found = chooseDataDirectory((name) =>
+      name === "HOME" ? home : undefined
+    );
     return {
-      place: found.directory.slice(home.length + 1),
-      remark: found.remarks.join(),
+      directory: found.directory.slice(home.length + 1),
+      warning: found.warnings.join(),
     };
   } finally {
     Deno.removeSync(home, { recursive: true });
   }
 }
 
-Deno.test("findData() returns the default without a warning if there is no legacy data", () => {
-  for (const places of [[], [PRESENT]]) {
-    assert.deepEqual(foundIn(...places), { place: PRESENT, remark: "" });
+Deno.test("chooseDataDirectory() returns the default without a warning if there is no legacy data", () => {
+  for (const directories of [[], [CURRENT]]) {
+    assert.deepEqual(chooseWithDataIn(...directories), {
+      directory: CURRENT,
+      warning: "",
+    });
   }
 });
 
-Deno.test("findData() returns the legacy directory with a warning if only it has data", () => {
-  const { place, remark } = foundIn(FORMER);
-  assert.equal(place, FORMER);
-  assert.match(remark, /move it to .*\/\.local\/state\/proglog .*--data-dir/);
+Deno.test("chooseDataDirectory() returns the legacy directory with a warning if only it has data", () => {
+  const { directory, warning } = chooseWithDataIn(LEGACY);
+  assert.equal(directory, LEGACY);
+  assert.match(warning, /move it to .*\/\.local\/state\/proglog .*--data-dir/);
 });
 
-Deno.test("findData() prefers the current default, with a warning, if both directories have data", () => {
-  const { place, remark } = foundIn(FORMER, PRESENT);
-  assert.equal(place, PRESENT);
-  assert.match(remark, /^ignoring the data .*\.proglog\/data, because/);
+Deno.test("chooseDataDirectory() prefers the current default, with a warning, if both directories have data", () => {
+  const { directory, warning } = chooseWithDataIn(
+    LEGACY,
+    CURRENT,
+  );
+  assert.equal(directory, CURRENT);
+  assert.match(warning, /^ignoring the data .*\.proglog\/data, because/);
 });

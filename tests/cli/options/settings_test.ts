@@ -4,18 +4,21 @@ import assert from "node:assert/strict";
 import { Command, CommanderError } from "commander";
 import {
   addAgentOptions,
-  agentOptionsOf,
+  readAgentOptions,
 } from "../../../cli/commands/agent/agent_options.ts";
 import { buildProgram } from "../../../cli/main.ts";
-import { applySettings, optionNamesOf } from "../../../cli/options/settings.ts";
-import { eachOption } from "../../../cli/options/options.ts";
 import {
-  misspeltVariables,
-  withoutSettings,
+  applySettings,
+  collectOptionNames,
+} from "../../../cli/options/settings.ts";
+import { repeatableOption } from "../../../cli/options/options.ts";
+import {
+  blankSettings,
+  findMisspelledVariables,
 } from "../../../cli/options/environment.ts";
 import type { AgentOptions } from "../../../net/agent/agent_config.ts";
 
-interface Given {
+interface Sources {
   readonly args?: string[];
   readonly env?: Record<string, string>;
   readonly file?: string;
@@ -25,8 +28,8 @@ interface Given {
  * Reads the agent options from all sources. Returns the message if there is a
  * usage error.
  */
-function agentWith(
-  { args = [], env = {}, file }: Given,
+function parseAgentOptions(
+  { args = [], env = {}, file }: Sources,
 ): AgentOptions | string {
   const path = Deno.makeTempFileSync({ suffix: ".yaml" });
   if (file !== undefined) Deno.writeTextFileSync(path, file);
@@ -37,11 +40,11 @@ function agentWith(
   command.hook("preAction", () =>
     applySettings(command, {
       env: (name) => home[name],
-      knownKeys: optionNamesOf(command),
+      knownKeys: collectOptionNames(command),
     }));
   let options: AgentOptions | undefined;
   command.action(() => {
-    options = agentOptionsOf(command);
+    options = readAgentOptions(command);
   });
   try {
     const config = file === undefined ? [] : ["--config-file", path];
@@ -55,14 +58,14 @@ function agentWith(
   return options ?? "no action";
 }
 
-function optionsWith(given: Given): AgentOptions {
-  const options = agentWith(given);
+function parseValidOptions(given: Sources): AgentOptions {
+  const options = parseAgentOptions(given);
   assert.ok(typeof options !== "string", String(options));
   return options;
 }
 
 Deno.test("a retention limit of none or 0 means no limit, in every source", () => {
-  const given = (value: string): Given[] => [
+  const given = (value: string): Sources[] => [
     { args: ["--retention-bytes", value, "--retention-age", value] },
     {
       env: { PROGLOG_RETENTION_BYTES: value, PROGLOG_RETENTION_AGE: value },
@@ -70,13 +73,13 @@ Deno.test("a retention limit of none or 0 means no limit, in every source", () =
     { file: `retention-bytes: ${value}\nretention-age: ${value}` },
   ];
   for (const from of [...given("none"), ...given("0")]) {
-    const { retentionBytes, retentionAgeMs } = optionsWith(from);
+    const { retentionBytes, retentionAgeMs } = parseValidOptions(from);
     assert.deepEqual([retentionBytes, retentionAgeMs], [Infinity, Infinity]);
   }
 });
 
-Deno.test("agentOptionsOf() returns the documented defaults", () => {
-  const options = optionsWith({});
+Deno.test("readAgentOptions() returns the documented defaults", () => {
+  const options = parseValidOptions({});
   assert.equal(options.dataDirectory, "/home/u/.local/state/proglog");
   assert.equal(options.nodeName, Deno.hostname());
   assert.deepEqual(options.bindAddress, { host: "127.0.0.1", port: 8401 });
@@ -90,20 +93,22 @@ Deno.test("agentOptionsOf() returns the documented defaults", () => {
   assert.equal(options.security.acl.modelFile, "/home/u/.proglog/model.conf");
 });
 
-Deno.test("agentOptionsOf() looks for security files in $CONFIG_DIR", () => {
-  const { security } = optionsWith({ env: { CONFIG_DIR: "/etc/proglog" } });
+Deno.test("readAgentOptions() looks for security files in $CONFIG_DIR", () => {
+  const { security } = parseValidOptions({
+    env: { CONFIG_DIR: "/etc/proglog" },
+  });
   assert.ok(security.kind === "tls");
   assert.equal(security.acl.policyFile, "/etc/proglog/policy.csv");
 });
 
 Deno.test("applySettings() prefers a flag, then the environment, then the file, then the default", () => {
-  const all: Given = {
+  const all: Sources = {
     args: ["--rpc-port", "1"],
     env: { PROGLOG_RPC_PORT: "2" },
     file: "rpc-port: 3",
   };
   const { args: _, ...noFlag } = all;
-  const portOf = (given: Given) => optionsWith(given).rpcAddress.port;
+  const portOf = (given: Sources) => parseValidOptions(given).rpcAddress.port;
   assert.equal(portOf(all), 1);
   assert.equal(portOf(noFlag), 2);
   assert.equal(portOf({ file: "rpc-port: 3" }), 3);
@@ -118,15 +123,15 @@ Deno.test("applySettings() reads the ACL model under the name of its flag", () =
       { file: "acl-model-file: /m" },
     ]
   ) {
-    const { security } = optionsWith(given);
+    const { security } = parseValidOptions(given);
     assert.equal(security.kind === "tls" && security.acl.modelFile, "/m");
   }
 });
 
-Deno.test("agentOptionsOf() disables HTTP for --http-addr none", () => {
-  const { httpAddress } = optionsWith({ args: ["--http-addr", "none"] });
+Deno.test("readAgentOptions() disables HTTP for --http-addr none", () => {
+  const { httpAddress } = parseValidOptions({ args: ["--http-addr", "none"] });
   assert.equal(httpAddress, undefined);
-  assert.equal(optionsWith({}).httpAddress?.port, 8402);
+  assert.equal(parseValidOptions({}).httpAddress?.port, 8402);
 });
 
 Deno.test("applySettings() reads every agent option from the environment and from a file", () => {
@@ -162,15 +167,17 @@ Deno.test("applySettings() reads every agent option from the environment and fro
     "limit": "*:requests=5",
     "disk-free-min": "1GiB",
   };
-  const text = JSON.stringify(optionsWith({}));
+  const text = JSON.stringify(parseValidOptions({}));
   const ignoredAlone = ["config-file", "gossip-key-file", "trace-percent"];
-  for (const name of optionNamesOf(command)) {
+  for (const name of collectOptionNames(command)) {
     if (ignoredAlone.includes(name)) continue;
     const value = values[name] ?? "/some/value";
     const variable = `PROGLOG_${name.toUpperCase().replaceAll("-", "_")}`;
-    const fromEnv = JSON.stringify(optionsWith({ env: { [variable]: value } }));
+    const fromEnv = JSON.stringify(
+      parseValidOptions({ env: { [variable]: value } }),
+    );
     const fromFile = JSON.stringify(
-      optionsWith({ file: `${name}: "${value}"` }),
+      parseValidOptions({ file: `${name}: "${value}"` }),
     );
     assert.notEqual(fromEnv, text, name);
     assert.equal(fromFile, fromEnv, name);
@@ -187,33 +194,36 @@ Deno.test("applySettings() reads lists and JSON", () => {
       { file: "join:\n  - a:1\n  - b:2\n" },
       { file: '{"join": ["a:1", "b:2"]}' },
     ]
-  ) assert.deepEqual(optionsWith(given).joinSeeds, expected);
+  ) assert.deepEqual(parseValidOptions(given).joinSeeds, expected);
 });
 
 Deno.test("applySettings() parses boolean values", () => {
   assert.equal(
-    optionsWith({ env: { PROGLOG_INSECURE: "false" } }).security.kind,
+    parseValidOptions({ env: { PROGLOG_INSECURE: "false" } }).security.kind,
     "tls",
   );
   assert.equal(
-    optionsWith({ env: { PROGLOG_INSECURE: "1" } }).security.kind,
+    parseValidOptions({ env: { PROGLOG_INSECURE: "1" } }).security.kind,
     "insecure",
   );
-  assert.equal(optionsWith({ file: "insecure: false" }).security.kind, "tls");
+  assert.equal(
+    parseValidOptions({ file: "insecure: false" }).security.kind,
+    "tls",
+  );
 });
 
 Deno.test("applySettings() reads the path of the config file from the environment", () => {
   const path = Deno.makeTempFileSync();
   Deno.writeTextFileSync(path, "node-name: from-file\n");
   assert.equal(
-    optionsWith({ env: { PROGLOG_CONFIG_FILE: path } }).nodeName,
+    parseValidOptions({ env: { PROGLOG_CONFIG_FILE: path } }).nodeName,
     "from-file",
   );
   Deno.removeSync(path);
 });
 
-Deno.test("applySettings() and agentOptionsOf() reject invalid values with a reason", () => {
-  const rows: [string, Given, RegExp][] = [
+Deno.test("applySettings() and readAgentOptions() reject invalid values with a reason", () => {
+  const rows: [string, Sources, RegExp][] = [
     [
       "unknown key",
       { file: "acl-mode-file: /m" },
@@ -273,17 +283,17 @@ Deno.test("applySettings() and agentOptionsOf() reject invalid values with a rea
     ],
   ];
   for (const [name, given, message] of rows) {
-    const result = agentWith(given);
+    const result = parseAgentOptions(given);
     assert.ok(typeof result === "string", name);
     assert.match(result, message, name);
   }
 });
 
 Deno.test("applySettings() rejects unexpanded shell syntax and suggests the correct value", () => {
-  const there = Deno.makeTempDirSync();
-  Deno.mkdirSync(`${there}/data `);
-  Deno.mkdirSync(`${there}/data`);
-  const rows: [Given, string | RegExp][] = [
+  const existing = Deno.makeTempDirSync();
+  Deno.mkdirSync(`${existing}/data `);
+  Deno.mkdirSync(`${existing}/data`);
+  const rows: [Sources, string | RegExp][] = [
     [
       { env: { PROGLOG_DATA_DIR: '"/data"' } },
       "the environment variable PROGLOG_DATA_DIR has quotes around it: use PROGLOG_DATA_DIR=/data",
@@ -325,28 +335,28 @@ Deno.test("applySettings() rejects unexpanded shell syntax and suggests the corr
     [{ args: ["--node-name=$(POD_NAME)"] }, /has \$\(POD_NAME\), which only/],
     [{ file: "data-dir: ~/x" }, /the key data-dir in FILE begins with "~"/],
     [
-      { args: ["--data-dir", `${there}/data `] },
+      { args: ["--data-dir", `${existing}/data `] },
       /use .*\/data; both paths exist, so check which one has your data$/,
     ],
   ];
   try {
     for (const [given, message] of rows) {
-      const result = agentWith(given);
+      const result = parseAgentOptions(given);
       assert.ok(typeof result === "string", JSON.stringify(given));
       if (typeof message === "string") assert.equal(result, message);
       else assert.match(result, message);
     }
   } finally {
-    Deno.removeSync(there, { recursive: true });
+    Deno.removeSync(existing, { recursive: true });
   }
-  const options = optionsWith({
+  const options = parseValidOptions({
     env: { PROGLOG_JOIN: "a:1, b:2 " },
     args: ["--data-dir", "/my data #1"],
   });
   assert.deepEqual(options.joinSeeds, ["a:1", "b:2"]);
   assert.equal(options.dataDirectory, "/my data #1");
   assert.equal(
-    optionsWith({ args: ["--data-dir", "x/../data"] }).dataDirectory,
+    parseValidOptions({ args: ["--data-dir", "x/../data"] }).dataDirectory,
     `${Deno.cwd()}/data`,
   );
 });
@@ -360,7 +370,7 @@ Deno.test("applySettings() accepts an unexpanded path that version 0.1.0 has cre
       env: { PROGLOG_DATA_DIR: path },
     }, { file: `data-dir: ${path}` }];
     for (const given of sources) {
-      assert.equal(optionsWith(given).dataDirectory, path);
+      assert.equal(parseValidOptions(given).dataDirectory, path);
     }
   } finally {
     Deno.removeSync(parent, { recursive: true });
@@ -373,31 +383,34 @@ Deno.test("applySettings() ignores the variables that Kubernetes sets for a Serv
     PROGLOG_RPC_SERVICE_HOST: "10.0.0.1",
     PROGLOG_RPC_PORT_8400_TCP_ADDR: "10.0.0.1",
   };
-  assert.equal(optionsWith({ env }).rpcAddress.port, 8400);
-  assert.deepEqual(misspeltVariables(env, ["rpc-port", "http-addr"]), []);
+  assert.equal(parseValidOptions({ env }).rpcAddress.port, 8400);
+  assert.deepEqual(findMisspelledVariables(env, ["rpc-port", "http-addr"]), []);
 });
 
-Deno.test("withoutSettings() clears the user's settings but keeps machine directories", () => {
+Deno.test("blankSettings() clears the user's settings but keeps machine directories", () => {
   const variables = {
     PROGLOG_CONFIG_DIR: "/etc/proglog",
     PROGLOG_RPC_ADDR: "10.0.0.1:8400",
     PROGLOG_CACHE_DIR: "/var/cache/proglog",
     HOME: "/home/u",
   };
-  const env = { ...variables, ...withoutSettings(variables) };
-  assert.equal(optionsWith({ env }).rpcAddress.host, "127.0.0.1");
+  const env = { ...variables, ...blankSettings(variables) };
+  assert.equal(parseValidOptions({ env }).rpcAddress.host, "127.0.0.1");
   assert.equal(env.PROGLOG_CACHE_DIR, "/var/cache/proglog");
   assert.equal(env.PROGLOG_CONFIG_DIR, "");
 });
 
-Deno.test("misspeltVariables() suggests the intended variable", () => {
-  const known = optionNamesOf(addAgentOptions(new Command("agent")));
-  const meantBy = (name: string) =>
-    misspeltVariables({ [name]: "x" }, known)[0]?.meant;
-  assert.equal(meantBy("PROGLOG_DATADIR"), "PROGLOG_DATA_DIR");
-  assert.equal(meantBy("PROGLOG_RETENTION_AGES"), "PROGLOG_RETENTION_AGE");
+Deno.test("findMisspelledVariables() suggests the intended variable", () => {
+  const known = collectOptionNames(addAgentOptions(new Command("agent")));
+  const suggestionFor = (name: string) =>
+    findMisspelledVariables({ [name]: "x" }, known)[0]?.intended;
+  assert.equal(suggestionFor("PROGLOG_DATADIR"), "PROGLOG_DATA_DIR");
   assert.equal(
-    meantBy("PROGLOG_BOOTSTRAP_EXPECTED"),
+    suggestionFor("PROGLOG_RETENTION_AGES"),
+    "PROGLOG_RETENTION_AGE",
+  );
+  assert.equal(
+    suggestionFor("PROGLOG_BOOTSTRAP_EXPECTED"),
     "PROGLOG_BOOTSTRAP_EXPECT",
   );
   for (
@@ -407,20 +420,24 @@ Deno.test("misspeltVariables() suggests the intended variable", () => {
       "PROGLOG_VERSION",
       "DATADIR",
     ]
-  ) assert.equal(meantBy(name), undefined, name);
+  ) assert.equal(suggestionFor(name), undefined, name);
 });
 
 Deno.test("applySettings() accepts a list in the file only for a repeatable option", () => {
   const command = new Command("produce")
     .addOption(
-      eachOption(
+      repeatableOption(
         "--header <name=value>",
         "",
         (text) => ({ ok: true, value: text }),
       ),
     )
     .addOption(
-      eachOption("--file <path>", "", (text) => ({ ok: true, value: text })),
+      repeatableOption(
+        "--file <path>",
+        "",
+        (text) => ({ ok: true, value: text }),
+      ),
     )
     .option("--key <text>")
     .option("--config-file <path>");
@@ -431,7 +448,10 @@ Deno.test("applySettings() accepts a list in the file only for a repeatable opti
       "header: [a=1, 'b=2,3']\nfile:\n  - x y\n  - z\n",
     );
     command.setOptionValueWithSource("configFile", path, "cli");
-    const sources = { env: () => undefined, knownKeys: optionNamesOf(command) };
+    const sources = {
+      env: () => undefined,
+      knownKeys: collectOptionNames(command),
+    };
     applySettings(command, sources);
     const { header, file } = command.opts();
     assert.deepEqual({ header, file }, {
@@ -447,13 +467,13 @@ Deno.test("applySettings() accepts a list in the file only for a repeatable opti
   } finally {
     Deno.removeSync(path);
   }
-  assert.deepEqual(optionsWith({ file: "join: []" }).joinSeeds, []);
+  assert.deepEqual(parseValidOptions({ file: "join: []" }).joinSeeds, []);
 });
 
-Deno.test("agentOptionsOf() derives the advertised RPC address from --advertise-addr", () => {
+Deno.test("readAgentOptions() derives the advertised RPC address from --advertise-addr", () => {
   const args = ["--bind-addr", "0.0.0.0:8401", "--advertise-addr", "log1:9401"];
   const advertised = (more: string[]) =>
-    optionsWith({ args: [...args, ...more] }).advertiseRpcAddress;
+    parseValidOptions({ args: [...args, ...more] }).advertiseRpcAddress;
   assert.deepEqual(advertised([]), { host: "log1", port: 8400 });
   assert.deepEqual(advertised(["--rpc-port", "9400"]), {
     host: "log1",
@@ -463,12 +483,12 @@ Deno.test("agentOptionsOf() derives the advertised RPC address from --advertise-
     host: "public",
     port: 443,
   });
-  assert.equal(optionsWith({}).advertiseRpcAddress, undefined);
+  assert.equal(parseValidOptions({}).advertiseRpcAddress, undefined);
 });
 
-Deno.test("agentOptionsOf() reads the three fsync policies", () => {
+Deno.test("readAgentOptions() reads the three fsync policies", () => {
   const policyOf = (text: string) =>
-    optionsWith({ args: ["--fsync", text] }).fsync;
+    parseValidOptions({ args: ["--fsync", text] }).fsync;
   assert.deepEqual(policyOf("always"), { kind: "always" });
   assert.deepEqual(policyOf("never"), { kind: "never" });
   assert.deepEqual(policyOf("interval:50"), {
@@ -477,8 +497,9 @@ Deno.test("agentOptionsOf() reads the three fsync policies", () => {
   });
 });
 
-Deno.test("agentOptionsOf() disables gossip encryption for --gossip-key-file none", () => {
-  const keyFileOf = (...args: string[]) => optionsWith({ args }).gossipKeyFile;
+Deno.test("readAgentOptions() disables gossip encryption for --gossip-key-file none", () => {
+  const keyFileOf = (...args: string[]) =>
+    parseValidOptions({ args }).gossipKeyFile;
   assert.match(keyFileOf() ?? "", /gossip\.key$/);
   assert.equal(keyFileOf("--gossip-key-file", "none"), undefined);
 });
@@ -494,7 +515,7 @@ Deno.test("applySettings() does not set options that are restricted to the comma
   const optionsOf = async (...path: string[]) => {
     let command = await buildProgram(path[0]);
     for (const name of path) {
-      command = command.commands.find((one) => one.name() === name) ??
+      command = command.commands.find((child) => child.name() === name) ??
         assert.fail(name);
     }
     const env = (name: string) => values[name];
@@ -522,17 +543,20 @@ Deno.test("a string setting in YAML keeps its literal text", () => {
     "12345678901234567890",
   ];
   for (const name of names) {
-    assert.equal(optionsWith({ file: `node-name: ${name}\n` }).nodeName, name);
+    assert.equal(
+      parseValidOptions({ file: `node-name: ${name}\n` }).nodeName,
+      name,
+    );
   }
   const old = "%YAML 1.1\n---\nnode-name: no\nauto-create: on\n";
-  const { nodeName, autoCreate } = optionsWith({ file: old });
+  const { nodeName, autoCreate } = parseValidOptions({ file: old });
   assert.deepEqual([nodeName, autoCreate], ["no", true]);
 });
 
 Deno.test("a numeric setting in YAML accepts every form of a YAML number", () => {
   const file =
     "rpc-port: 0x1F90\nsegment-bytes-max: 1e9\nbootstrap-expect: +3\nauto-create: True\n";
-  const options = optionsWith({ file });
+  const options = parseValidOptions({ file });
   assert.deepEqual(
     [
       options.rpcAddress.port,
@@ -543,13 +567,13 @@ Deno.test("a numeric setting in YAML accepts every form of a YAML number", () =>
     [8080, 1e9, 3, true],
   );
   assert.match(
-    agentWith({ file: "rpc-port: 1e9\n" }),
+    parseAgentOptions({ file: "rpc-port: 1e9\n" }),
     /"1e9" is not an integer/,
   );
 });
 
 Deno.test("a seed without a port uses the default gossip port", () => {
-  const { joinSeeds } = optionsWith({
+  const { joinSeeds } = parseValidOptions({
     args: ["--join", "log1,10.0.0.1,[fd00::1],log2:9"],
   });
   assert.deepEqual(joinSeeds, [
@@ -562,7 +586,7 @@ Deno.test("a seed without a port uses the default gossip port", () => {
     const seed of ["http://log1:8401", "fd00::1", "fd00::a", "log1:", "log1,"]
   ) {
     assert.match(
-      agentWith({ args: ["--join", seed] }),
+      parseAgentOptions({ args: ["--join", seed] }),
       /use a form such as 10.0.0.1:8401/,
       seed,
     );

@@ -50,14 +50,16 @@ Deno.test("a command with --otlp-endpoint is the root span of the agent's spans"
     Deno.removeSync(directory, { recursive: true });
   }
 
-  const [verb, failed, ...more] = find("proglog logs create");
-  assert.ok(verb && failed);
+  const [commandSpan, failed, ...more] = find("proglog logs create");
+  assert.ok(commandSpan && failed);
   assert.deepEqual(more, []);
-  assert.equal(verb.parentSpanId, "");
-  assert.notEqual(failed.traceId, verb.traceId);
-  const inTrace = spans.filter(({ traceId }) => traceId === verb.traceId);
+  assert.equal(commandSpan.parentSpanId, "");
+  assert.notEqual(failed.traceId, commandSpan.traceId);
+  const inTrace = spans.filter(({ traceId }) =>
+    traceId === commandSpan.traceId
+  );
   const call = inTrace.find((span) =>
-    span.name === name && span.parentSpanId === verb.spanId
+    span.name === name && span.parentSpanId === commandSpan.spanId
   );
   assert.equal(call?.node, undefined);
   const served = inTrace.find((span) => span.parentSpanId === call?.spanId);

@@ -9,8 +9,8 @@ import { useLocalAgent } from "../../../cli/shared/local_agent.ts";
 import { recordAgent } from "../../../net/settings/local_agent.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
-  verb,
+  defineCommand,
+  readClientOptions,
 } from "../../../cli/options/options.ts";
 
 /** A simulated machine with its own directories and listening addresses. */
@@ -18,11 +18,13 @@ class Machine {
   readonly directory = Deno.makeTempDirSync({ prefix: "proglog_local_" });
   readonly #listeners: Deno.Listener[] = [];
   /** Stands in for the default address, 127.0.0.1:8400, which may be in use. */
-  readonly usual: Endpoint;
+  readonly defaultAddress: Endpoint;
 
-  constructor({ usual }: { readonly usual: "listens" | "silent" }) {
-    this.usual = this.listen("127.0.0.1");
-    if (usual === "silent") this.#listeners.pop()?.close();
+  constructor(
+    { defaultAddress }: { readonly defaultAddress: "listens" | "silent" },
+  ) {
+    this.defaultAddress = this.listen("127.0.0.1");
+    if (defaultAddress === "silent") this.#listeners.pop()?.close();
   }
 
   listen(hostname: string): Endpoint {
@@ -40,28 +42,34 @@ class Machine {
   }
 
   /** Writes fake certificate files whose content is the name of their CA. */
-  certificates(config: string, authority: string): void {
+  writeCertificates(config: string, ca: string): void {
     const directory = join(this.directory, config);
     Deno.mkdirSync(directory);
     for (const name of ["root-client.pem", "root-client-key.pem", "ca.pem"]) {
-      Deno.writeTextFileSync(join(directory, name), authority);
+      Deno.writeTextFileSync(join(directory, name), ca);
     }
   }
 
-  record(name: string, at: Endpoint): () => void {
-    const place = { listensAt: at, address: at, dataDirectory: name };
-    return recordAgent({ name, ...place }, this.env("agents"));
+  registerAgent(name: string, endpoint: Endpoint): () => void {
+    const address = {
+      listensAt: endpoint,
+      address: endpoint,
+      dataDirectory: name,
+    };
+    return recordAgent({ name, ...address }, this.env("agents"));
   }
 
   /** Returns the address and the certificate that a command would use. */
-  async ask(): Promise<{ addr: Endpoint[]; tlsCertFile: string }> {
+  async resolveOptions(): Promise<{ addr: Endpoint[]; tlsCertFile: string }> {
     return (await this.command()).opts();
   }
 
   async command(): Promise<Command> {
-    const command = addClientOptions(verb("ask", { summary: "", examples: [] }))
+    const command = addClientOptions(
+      defineCommand("ask", { summary: "", examples: [] }),
+    )
       .exitOverride().configureOutput({ writeErr: () => undefined });
-    command.setOptionValueWithSource("addr", [this.usual], "default");
+    command.setOptionValueWithSource("addr", [this.defaultAddress], "default");
     await useLocalAgent(command, this.env("own"));
     return command;
   }
@@ -73,69 +81,80 @@ class Machine {
 }
 
 Deno.test("useLocalAgent() selects the only local agent and its certificates", async () => {
-  using machine = new Machine({ usual: "silent" });
-  machine.certificates("agents", "A");
-  const place = machine.listen("127.0.0.2");
-  const forget = machine.record("log1", place);
-  const found = await machine.ask();
-  assert.deepEqual(found.addr, [place]);
+  using machine = new Machine({ defaultAddress: "silent" });
+  machine.writeCertificates("agents", "A");
+  const address = machine.listen("127.0.0.2");
+  const unregister = machine.registerAgent("log1", address);
+  const found = await machine.resolveOptions();
+  assert.deepEqual(found.addr, [address]);
   assert.equal(
     found.tlsCertFile,
     join(machine.directory, "agents", "root-client.pem"),
   );
-  forget();
-  assert.deepEqual((await machine.ask()).addr, [machine.usual]);
+  unregister();
+  assert.deepEqual((await machine.resolveOptions()).addr, [
+    machine.defaultAddress,
+  ]);
 });
 
 Deno.test("useLocalAgent() keeps the user's certificates if they are from the agent's CA", async () => {
-  using machine = new Machine({ usual: "silent" });
-  machine.certificates("agents", "A");
-  machine.certificates("own", "A");
-  machine.record("log1", machine.listen("127.0.0.2"));
-  const { tlsCertFile } = await machine.ask();
+  using machine = new Machine({ defaultAddress: "silent" });
+  machine.writeCertificates("agents", "A");
+  machine.writeCertificates("own", "A");
+  machine.registerAgent("log1", machine.listen("127.0.0.2"));
+  const { tlsCertFile } = await machine.resolveOptions();
   assert.ok(!tlsCertFile.startsWith(machine.directory), tlsCertFile);
 });
 
 Deno.test("useLocalAgent() reports the agent's directory if there is no client certificate", async () => {
-  using machine = new Machine({ usual: "silent" });
-  machine.certificates("agents", "A");
+  using machine = new Machine({ defaultAddress: "silent" });
+  machine.writeCertificates("agents", "A");
   Deno.removeSync(join(machine.directory, "agents", "root-client.pem"));
-  machine.record("log4", machine.listen("127.0.0.2"));
+  machine.registerAgent("log4", machine.listen("127.0.0.2"));
   const command = await machine.command();
-  assert.throws(() => clientOptionsOf(command), {
+  assert.throws(() => readClientOptions(command), {
     code: "not_found",
     message: /agents has those of an agent only/,
   });
 });
 
 Deno.test("useLocalAgent() keeps the default address if something listens on it", async () => {
-  using machine = new Machine({ usual: "listens" });
-  machine.record("log1", machine.listen("127.0.0.2"));
-  assert.deepEqual((await machine.ask()).addr, [machine.usual]);
+  using machine = new Machine({ defaultAddress: "listens" });
+  machine.registerAgent("log1", machine.listen("127.0.0.2"));
+  assert.deepEqual((await machine.resolveOptions()).addr, [
+    machine.defaultAddress,
+  ]);
 });
 
 Deno.test("useLocalAgent() ignores killed agents and addresses of other machines", async () => {
-  using machine = new Machine({ usual: "silent" });
-  machine.record("killed", machine.usual);
-  machine.record("other", { host: "192.0.2.1", port: 8400 });
-  assert.deepEqual((await machine.ask()).addr, [machine.usual]);
+  using machine = new Machine({ defaultAddress: "silent" });
+  machine.registerAgent("killed", machine.defaultAddress);
+  machine.registerAgent("other", { host: "192.0.2.1", port: 8400 });
+  assert.deepEqual((await machine.resolveOptions()).addr, [
+    machine.defaultAddress,
+  ]);
 });
 
 Deno.test("useLocalAgent() fails if several local agents are running", async () => {
-  using machine = new Machine({ usual: "silent" });
-  machine.record("log1", machine.listen("127.0.0.2"));
-  machine.record("log2", machine.listen("127.0.0.3"));
-  await assert.rejects(machine.ask(), /2 agents run on this machine: name one/);
+  using machine = new Machine({ defaultAddress: "silent" });
+  machine.registerAgent("log1", machine.listen("127.0.0.2"));
+  machine.registerAgent("log2", machine.listen("127.0.0.3"));
+  await assert.rejects(
+    machine.resolveOptions(),
+    /2 agents run on this machine: name one/,
+  );
 });
 
-Deno.test("clientOptionsOf() reports a config directory that has no client certificate", () => {
-  using machine = new Machine({ usual: "silent" });
-  machine.certificates("own", "A");
+Deno.test("readClientOptions() reports a config directory that has no client certificate", () => {
+  using machine = new Machine({ defaultAddress: "silent" });
+  machine.writeCertificates("own", "A");
   const path = join(machine.directory, "own", "root-client.pem");
   Deno.removeSync(path);
-  const command = addClientOptions(verb("ask", { summary: "", examples: [] }));
+  const command = addClientOptions(
+    defineCommand("ask", { summary: "", examples: [] }),
+  );
   command.setOptionValueWithSource("tlsCertFile", path, "default");
-  assert.throws(() => clientOptionsOf(command), {
+  assert.throws(() => readClientOptions(command), {
     code: "not_found",
     message: /has those of an agent only/,
   });

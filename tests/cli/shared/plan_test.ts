@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { Command } from "commander";
 import { addClientOptions } from "../../../cli/options/options.ts";
-import { addPlanOptions, askFirst } from "../../../cli/shared/plan.ts";
+import { addPlanOptions, confirmPlan } from "../../../cli/shared/plan.ts";
 import type { Plan } from "../../../net/client/mod.ts";
 
-const NOTHING: Plan = {
+const EMPTY_PLAN: Plan = {
   change: "delete log payments",
   done: false,
   refusal: undefined,
@@ -16,7 +16,7 @@ const NOTHING: Plan = {
   cursorCount: 0,
   remarks: [],
 };
-const RECORDS = { ...NOTHING, records: 3_000_000, bytes: 1.2e9 };
+const DELETE_PLAN = { ...EMPTY_PLAN, records: 3_000_000, bytes: 1.2e9 };
 const CURSOR = {
   log: "payments",
   cursor: "billing",
@@ -31,23 +31,26 @@ const CURSOR = {
  * Runs the confirmation. Returns the prompt, "none" if there was none, or the
  * error message if it was declined.
  */
-async function asked(
-  { plan = RECORDS, answer = "y", args = [], isThere = true }: {
+async function runPrompt(
+  { plan = DELETE_PLAN, reply = "y", args = [], isInteractive = true }: {
     readonly plan?: Plan;
-    readonly answer?: string;
+    readonly reply?: string;
     readonly args?: readonly string[];
-    readonly isThere?: boolean;
+    readonly isInteractive?: boolean;
   },
 ): Promise<string> {
   const command = addPlanOptions(addClientOptions(new Command("delete")));
   command.parse(["--insecure", ...args], { from: "user" });
   let question = "none";
-  const ask = (text: string) => {
+  const prompt = (text: string) => {
     question = text;
-    return Promise.resolve(answer === "end of input" ? undefined : answer);
+    return Promise.resolve(reply === "end of input" ? undefined : reply);
   };
   try {
-    await askFirst(command, () => Promise.resolve(plan), { isThere, ask });
+    await confirmPlan(command, () => Promise.resolve(plan), {
+      isInteractive,
+      prompt,
+    });
     return question;
   } catch (error) {
     assert.ok(error instanceof Error);
@@ -55,30 +58,30 @@ async function asked(
   }
 }
 
-Deno.test("askFirst() shows the plan, and cancels unless the user confirms", async () => {
+Deno.test("confirmPlan() shows the plan, and cancels unless the user confirms", async () => {
   assert.equal(
-    await asked({}),
+    await runPrompt({}),
     "would delete log payments\nwould delete 3,000,000 records, about 1.2 GB\nDelete log payments? [y/N] ",
   );
-  for (const answer of ["", "n", "nyes", "end of input"]) {
-    assert.equal(await asked({ answer }), "Nothing was changed", answer);
+  for (const reply of ["", "n", "nyes", "end of input"]) {
+    assert.equal(await runPrompt({ reply }), "Nothing was changed", reply);
   }
 });
 
-Deno.test("askFirst() does not prompt in a script, with --yes, --json or --dry-run, or if nothing is lost", async () => {
-  const back = { ...NOTHING, cursors: [CURSOR], cursorCount: 1 };
+Deno.test("confirmPlan() does not prompt in a script, with --yes, --json or --dry-run, or if nothing is lost", async () => {
+  const rewind = { ...EMPTY_PLAN, cursors: [CURSOR], cursorCount: 1 };
   const rows = [
-    { isThere: false },
+    { isInteractive: false },
     { args: ["--yes"] },
     { args: ["--json"] },
     { args: ["--dry-run"] },
-    { plan: NOTHING },
-    { plan: back },
+    { plan: EMPTY_PLAN },
+    { plan: rewind },
   ];
   for (const row of rows) {
-    assert.equal(await asked({ ...row, answer: "n" }), "none");
+    assert.equal(await runPrompt({ ...row, reply: "n" }), "none");
   }
-  const forgotten = { ...CURSOR, repeated: 0 };
-  const plan = { ...NOTHING, cursors: [forgotten], cursorCount: 1 };
-  assert.match(await asked({ plan }), /billing/);
+  const deleted = { ...CURSOR, repeated: 0 };
+  const plan = { ...EMPTY_PLAN, cursors: [deleted], cursorCount: 1 };
+  assert.match(await runPrompt({ plan }), /billing/);
 });

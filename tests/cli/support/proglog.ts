@@ -6,7 +6,7 @@ import { run } from "../../../cli/main.ts";
 import { nonBlocking } from "../../../net/os/nonblocking.ts";
 
 /** The input and environment of one run. */
-export interface Surroundings {
+export interface RunOptions {
   /** The contents of stdin. */
   readonly input?: string;
   /** Environment variables to set in addition to those of the test process. */
@@ -20,7 +20,7 @@ export interface Surroundings {
  */
 export async function proglog(
   args: readonly string[],
-  { input = "", env = {} }: Surroundings = {},
+  { input = "", env = {} }: RunOptions = {},
 ): Promise<{ code: number; out: string; err: string }> {
   const out: Uint8Array<ArrayBuffer>[] = [];
   const err: Uint8Array<ArrayBuffer>[] = [];
@@ -51,7 +51,7 @@ export async function proglog(
       err: await new Blob(err).text(),
     };
   } finally {
-    for (const back of restore) back();
+    for (const undo of restore) undo();
   }
 }
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { AssertionError } from "../../../core/assert.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { describeFailure, jsonText } from "../../../cli/terminal/output.ts";
+import { describeFailure, toSafeJson } from "../../../cli/terminal/output.ts";
 
 Deno.test("describeFailure() returns the error and a hint on one line", () => {
   const rows: [string, ProglogError, RegExp][] = [
@@ -80,7 +80,7 @@ Deno.test("describeFailure() reports an unexpected error as a bug, with its stac
 
 Deno.test("jsonText() escapes invisible characters and preserves the value", () => {
   const value = { name: "a\x1b\u009b\u202eb\u2028\u{e0041}zoë" };
-  const text = jsonText(value);
+  const text = toSafeJson(value);
   assert.match(text, /^[\x20-\x7e\u00a1-\uffff]+$/);
   assert.ok(!/[\u0080-\u009f\u202e\u2028\u{e0041}]/u.test(text));
   assert.deepEqual(JSON.parse(text), value);
@@ -91,7 +91,7 @@ Deno.test("describeFailure() escapes control characters in the message", () => {
   assert.match(describeFailure(error).text, /no \\u\{1b\}\[2Jnode \\u\{202e\}/);
 });
 
-Deno.test("printRemark() escapes terminal control sequences", async () => {
+Deno.test("printNotice() escapes terminal control sequences", async () => {
   const module =
     new URL("../../../cli/terminal/output.ts", import.meta.url).href;
   const code = `import { printRemark } from "${module}";

@@ -2,16 +2,17 @@
 
 import assert from "node:assert/strict";
 import { buildProgram } from "../../../cli/main.ts";
-import { table, wrapped } from "../../../cli/text/table.ts";
+import { formatTable, wrapText } from "../../../cli/text/table.ts";
 
 const ROWS = [
   ["LOG", "OFFSETS", "RECORDS", "SIZE"],
   ["orders", "100 .. 199", "100", "12 MB"],
 ];
 
-Deno.test("table() drops only as many optional columns as needed to fit", () => {
-  const spare = ["OFFSETS", "SIZE"];
-  const at = (width: number) => table(ROWS, { width, spare, right: [2] });
+Deno.test("formatTable() drops only as many optional columns as needed to fit", () => {
+  const optional = ["OFFSETS", "SIZE"];
+  const at = (width: number) =>
+    formatTable(ROWS, { width, optional, rightAligned: [2] });
   assert.deepEqual(at(Infinity), [
     "LOG     OFFSETS     RECORDS  SIZE",
     "orders  100 .. 199      100  12 MB",
@@ -21,18 +22,21 @@ Deno.test("table() drops only as many optional columns as needed to fit", () => 
   assert.deepEqual(at(5), ["LOG     RECORDS", "orders      100"]);
 });
 
-Deno.test("table() elides the middle of names if no column can be dropped", () => {
+Deno.test("formatTable() elides the middle of names if no column can be dropped", () => {
   const rows = [["LOG", "RECORDS"], ["devices/thermostat-1/temperature", "12"]];
-  assert.deepEqual(table(rows, { width: 24 }), [
+  assert.deepEqual(formatTable(rows, { width: 24 }), [
     "LOG              RECORDS",
     "devices…erature  12",
   ]);
 });
 
-Deno.test("wrapped() breaks lines at spaces and does not split long words", () => {
-  assert.deepEqual(wrapped("a leader of 3", 8), ["a leader", "of 3"]);
-  assert.deepEqual(wrapped("see 127.0.0.1:8400", 8), ["see", "127.0.0.1:8400"]);
-  assert.deepEqual(wrapped("", 8), [""]);
+Deno.test("wrapText() breaks lines at spaces and does not split long words", () => {
+  assert.deepEqual(wrapText("a leader of 3", 8), ["a leader", "of 3"]);
+  assert.deepEqual(wrapText("see 127.0.0.1:8400", 8), [
+    "see",
+    "127.0.0.1:8400",
+  ]);
+  assert.deepEqual(wrapText("", 8), [""]);
 });
 
 Deno.test("the help puts descriptions below their terms on a narrow terminal", async () => {

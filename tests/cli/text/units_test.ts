@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { formatEndpoint } from "../../../core/address.ts";
-import { parseAgent } from "../../../cli/options/options.ts";
+import { parseAgentEndpoint } from "../../../cli/options/options.ts";
 import {
   parseDurationMs,
   parseHostPort,
@@ -11,7 +11,7 @@ import {
 } from "../../../cli/text/units.ts";
 import { fc } from "../../support/property.ts";
 
-function valueOf<T>(
+function unwrap<T>(
   parsed: { ok: true; value: T } | { ok: false; message: string },
 ): T | string {
   return parsed.ok ? parsed.value : "invalid";
@@ -36,7 +36,7 @@ Deno.test("parseDurationMs() parses single and combined units", () => {
     ["99999999999999999d", "invalid"],
   ];
   for (const [text, expected] of rows) {
-    assert.equal(valueOf(parseDurationMs(text)), expected, text);
+    assert.equal(unwrap(parseDurationMs(text)), expected, text);
   }
 });
 
@@ -59,7 +59,7 @@ Deno.test("parseSizeBytes() distinguishes decimal and binary units", () => {
     ["9999999TiB", "invalid"],
   ];
   for (const [text, expected] of rows) {
-    assert.equal(valueOf(parseSizeBytes(text)), expected, text);
+    assert.equal(unwrap(parseSizeBytes(text)), expected, text);
   }
 });
 
@@ -87,7 +87,7 @@ Deno.test("parseHostPort() parses host names, IPv4 and bracketed IPv6 addresses"
   }
 });
 
-Deno.test("parseAgent() accepts a bare host, or a URL with a port", () => {
+Deno.test("parseAgentEndpoint() accepts a bare host, or a URL with a port", () => {
   const rows: [string, string][] = [
     ["log1", "log1:8400"],
     ["log1:9400", "log1:9400"],
@@ -97,7 +97,7 @@ Deno.test("parseAgent() accepts a bare host, or a URL with a port", () => {
     ["https://log1:8400/x", "invalid"],
   ];
   for (const [text, expected] of rows) {
-    const parsed = parseAgent(text);
+    const parsed = parseAgentEndpoint(text);
     const address = parsed.ok ? formatEndpoint(parsed.value) : "invalid";
     assert.equal(address, expected, text);
   }
@@ -115,7 +115,7 @@ Deno.test("parseWholeNumber() enforces its range", () => {
     ["", "invalid"],
   ];
   for (const [text, expected] of rows) {
-    assert.equal(valueOf(parseWholeNumber(text, range)), expected, text);
+    assert.equal(unwrap(parseWholeNumber(text, range)), expected, text);
   }
 });
 

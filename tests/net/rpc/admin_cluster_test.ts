@@ -8,8 +8,8 @@ import { logIndex, term } from "../../../core/ids.ts";
 import type { Member } from "../../../core/raft/configuration.ts";
 import { ProglogClient } from "../../../net/client/client.ts";
 import type { GroupStatus } from "../../../net/service/node.ts";
-import { statusLines } from "../../../cli/commands/monitor/node_status.ts";
-import { planLines } from "../../../cli/shared/plan.ts";
+import { formatNodeStatus } from "../../../cli/commands/monitor/node_status.ts";
+import { formatPlan } from "../../../cli/shared/plan.ts";
 import { type ClusterCalls, fakeCluster } from "../../support/fake_cluster.ts";
 import { CLIENT, MemoryCluster } from "../../support/memory_cluster.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
@@ -147,7 +147,7 @@ Deno.test("TransferLeader and RemoveNode are done by the leader, once", async ()
     const leader = await client.transferLeader({ to: "b" });
     assert.equal(leader.leaderName, "b");
     const plan = await client.removeNode({ node: "c", mode: "dry_run" });
-    assert.deepEqual(planLines(plan), [
+    assert.deepEqual(formatPlan(plan), [
       "would remove node c",
       "c is alive",
       "before  a, b, c: 2 of 3 voters reachable, 2 needed, tolerates 0 more failures",
@@ -199,7 +199,7 @@ Deno.test("GetStatus shows the Raft group, in words too", async () => {
     const status = await client.status();
     assert.equal(status.nodeId, "id-a");
     assert.equal(status.clusterId, "c1");
-    assert.deepEqual(statusLines(status).slice(-4), [
+    assert.deepEqual(formatNodeStatus(status).slice(-4), [
       "raft      leader in term 7, a at a:1 leads, committed 90, applied 89",
       "          tolerates 0 more failures",
       "          a  a:1  leader",

@@ -4,9 +4,12 @@ import { Command } from "commander";
 import { useLocalAgent } from "../../../cli/shared/local_agent.ts";
 import {
   addClientOptions,
-  clientOptionsOf,
+  readClientOptions,
 } from "../../../cli/options/options.ts";
-import { applySettings, optionNamesOf } from "../../../cli/options/settings.ts";
+import {
+  applySettings,
+  collectOptionNames,
+} from "../../../cli/options/settings.ts";
 import { discoverCluster } from "../../../net/settings/discover.ts";
 import { recordAgent } from "../../../net/settings/local_agent.ts";
 
@@ -22,9 +25,9 @@ async function fromCommandLine(env, defaultAddress) {
   const command = addClientOptions(new Command()).exitOverride()
     .configureOutput({ writeErr: () => {} });
   command.setOptionValueWithSource("addr", [defaultAddress], "default");
-  applySettings(command, { env, knownKeys: optionNamesOf(command) });
+  applySettings(command, { env, knownKeys: collectOptionNames(command) });
   await useLocalAgent(command, env);
-  const { addrs, clusterId, tls } = clientOptionsOf(command);
+  const { addrs, clusterId, tls } = readClientOptions(command);
   return { addrs, clusterId, tls };
 }
 

@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { buildProgram } from "../../../../cli/main.ts";
-import { schemaOf } from "../../../../cli/commands/agent/config.ts";
-import { namedEndOf } from "../../../../cli/commands/copy/copy.ts";
-import { clientOptionsOf } from "../../../../cli/options/options.ts";
+import { buildConfigSchema } from "../../../../cli/commands/agent/config.ts";
+import { parseRemoteLog } from "../../../../cli/commands/copy/copy.ts";
+import { readClientOptions } from "../../../../cli/options/options.ts";
 import {
   applySettings,
-  faultsOf,
-  optionNamesOf,
+  collectOptionNames,
+  validateConfigFile,
 } from "../../../../cli/options/settings.ts";
 import { parseConfig } from "../../../../net/settings/config_file.ts";
 
@@ -34,14 +34,16 @@ async function statusWith(args: string[], env: Record<string, string> = {}) {
   try {
     Deno.writeTextFileSync(join(directory, "config.yaml"), FILE);
     const program = await buildProgram();
-    const status = program.commands.find((one) => one.name() === "status")!;
+    const status = program.commands.find((command) =>
+      command.name() === "status"
+    )!;
     status.parseOptions(args);
     const all: Record<string, string> = { CONFIG_DIR: directory, ...env };
     applySettings(status, {
       env: (name) => all[name],
-      knownKeys: optionNamesOf(program),
+      knownKeys: collectOptionNames(program),
     });
-    const { addrs, timeoutMs, tls } = clientOptionsOf(status);
+    const { addrs, timeoutMs, tls } = readClientOptions(status);
     return { addrs, timeoutMs, certificate: tls?.certFile.split("/").at(-1) };
   } finally {
     Deno.removeSync(directory, { recursive: true });
@@ -71,7 +73,7 @@ Deno.test("a context selects the cluster and user, and overrides the top level o
   );
 });
 
-Deno.test("namedEndOf() uses only the settings of the named cluster", async () => {
+Deno.test("parseRemoteLog() uses only the settings of the named cluster", async () => {
   const directory = Deno.makeTempDirSync();
   try {
     const path = join(directory, "config.yaml");
@@ -80,20 +82,20 @@ Deno.test("namedEndOf() uses only the settings of the named cluster", async () =
       FILE.replace("as: alice", "as: alice\n    cluster-id: abc"),
     );
     const program = await buildProgram();
-    const copy = program.commands.find((one) => one.name() === "copy")!;
+    const copy = program.commands.find((command) => command.name() === "copy")!;
     copy.parseOptions(["--config-file", path]);
     applySettings(copy, {
       env: () => undefined,
-      knownKeys: optionNamesOf(program),
+      knownKeys: collectOptionNames(program),
     });
-    const settingsOf = (place: string) => {
-      const end = namedEndOf(copy, place);
-      assert.ok(end, place);
+    const settingsOf = (location: string) => {
+      const end = parseRemoteLog(copy, location);
+      assert.ok(end, location);
       const { options: { addrs, clusterId }, log } = end;
       return { addrs, clusterId, log };
     };
     const other = { addrs: ["127.0.0.1:9400"], clusterId: undefined };
-    assert.equal(namedEndOf(copy, "a/b"), undefined);
+    assert.equal(parseRemoteLog(copy, "a/b"), undefined);
     assert.deepEqual(settingsOf("test/a/b"), { ...other, log: "a/b" });
     assert.deepEqual(settingsOf("127.0.0.1:9400/a"), { ...other, log: "a" });
     assert.deepEqual(settingsOf("https://127.0.0.1:9400/a"), {
@@ -105,32 +107,32 @@ Deno.test("namedEndOf() uses only the settings of the named cluster", async () =
   }
 });
 
-Deno.test("faultsOf() reports every error in a file and suggests similar keys", async () => {
+Deno.test("validateConfigFile() reports every error in a file and suggests similar keys", async () => {
   const program = await buildProgram();
-  assert.deepEqual(faultsOf(program, parseConfig(FILE, "f")), []);
-  const faults = faultsOf(
+  assert.deepEqual(validateConfigFile(program, parseConfig(FILE, "f")), []);
+  const errors = validateConfigFile(
     program,
     parseConfig(
       "retention-aeg: 7d\nrpc-port: x\nnode-name: [a, b]\ndata-dir: $X/a\ncontexts: {a: {ass: b}}",
       "f",
     ),
   );
-  assert.match(faults[0]!, /unknown key retention-aeg in f. Did you mean/);
-  assert.match(faults[1]!, /rpc-port in f cannot be used: "x"/);
-  assert.match(faults[2]!, /node-name in f must be a single value, not a list/);
-  assert.match(faults[3]!, /data-dir in f has \$X, which only a shell expands/);
-  assert.match(faults[4]!, /unknown key ass in f/);
+  assert.match(errors[0]!, /unknown key retention-aeg in f. Did you mean/);
+  assert.match(errors[1]!, /rpc-port in f cannot be used: "x"/);
+  assert.match(errors[2]!, /node-name in f must be a single value, not a list/);
+  assert.match(errors[3]!, /data-dir in f has \$X, which only a shell expands/);
+  assert.match(errors[4]!, /unknown key ass in f/);
 });
 
-Deno.test("schemaOf() includes every option that a file may set, and contexts", async () => {
+Deno.test("buildConfigSchema() includes every option that a file may set, and contexts", async () => {
   const program = await buildProgram();
-  const schema = schemaOf(program) as {
+  const schema = buildConfigSchema(program) as {
     properties: Record<string, { type?: unknown; default?: unknown }>;
   };
   const names = Object.keys(schema.properties);
   assert.deepEqual(
     new Set(names),
-    new Set([...optionNamesOf(program), "contexts"]),
+    new Set([...collectOptionNames(program), "contexts"]),
   );
   assert.equal(schema.properties["insecure"]?.type, "boolean");
   const defaults = ["timeout", "rpc-port", "bind-addr", "fsync", "duration"]

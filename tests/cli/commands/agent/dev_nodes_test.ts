@@ -1,13 +1,13 @@
 // Tests of how `proglog dev` reports leader changes.
 
 import assert from "node:assert/strict";
-import { Leaders } from "../../../../cli/commands/agent/dev_nodes.ts";
+import { LeaderWatcher } from "../../../../cli/commands/agent/dev_nodes.ts";
 
-Deno.test("Leaders measures an election from the last time the old leader was seen leading", async () => {
+Deno.test("LeaderWatcher measures an election from the last time the old leader was seen leading", async () => {
   const nodes = ["a", "b"].map((name) => ({ name, isRunning: true }));
   let [nowMs, leaderName] = [0, ""];
   const status = () => Promise.resolve({ logs: [{ raft: { leaderName } }] });
-  const leaders = new Leaders({ status }, nodes, () => nowMs);
+  const leaders = new LeaderWatcher({ status }, nodes, () => nowMs);
   const poll = (atMs: number, name: string) => {
     [nowMs, leaderName] = [atMs, name];
     return leaders.poll();

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { isProglogError } from "../../../../core/errors.ts";
-import { Pace } from "../../../../cli/commands/backup/throttle.ts";
+import { Throttle } from "../../../../cli/commands/backup/throttle.ts";
 import { inspectBackup } from "../../../../cli/commands/backup/read_backup.ts";
 import {
   checkTarget,
@@ -51,7 +51,7 @@ function take(client: ProglogClient, path: string, log = "") {
     disk,
     path,
     patterns: [`${log}*`],
-    pace: new Pace({ clock, scheduler, bytesPerSecond: Infinity }),
+    throttle: new Throttle({ clock, scheduler, bytesPerSecond: Infinity }),
     nowMs: clock.wallMs(),
     onBegin: () => {},
     onRecords: () => {},
@@ -156,18 +156,18 @@ Deno.test("an interrupted restore resumes, and writes are rejected until it comp
       await take(client, path);
     });
     await onAgent(directory, "new", async (running) => {
-      const breaking = running.client();
-      const { backups } = breaking;
-      const go = backups.restoreRecords.bind(backups);
+      const failingClient = running.client();
+      const { backups } = failingClient;
+      const realRestore = backups.restoreRecords.bind(backups);
       backups.restoreRecords = async (backupId, batch) => {
         if (batch.baseOffset === 7) throw new Error("connection lost");
-        return await go(backupId, batch);
+        return await realRestore(backupId, batch);
       };
-      await assert.rejects(restore(breaking, path), /connection lost/);
+      await assert.rejects(restore(failingClient, path), /connection lost/);
       const addrs = [running.address];
-      await using hasty = createClient({ addrs, timeoutMs: 300 });
+      await using impatientClient = createClient({ addrs, timeoutMs: 300 });
       await assert.rejects(
-        hasty.produce([{ value: utf8.encode("early") }]),
+        impatientClient.produce([{ value: utf8.encode("early") }]),
         (error) => isProglogError(error),
       );
       const client = running.client();
@@ -186,27 +186,27 @@ Deno.test("inspectBackup() detects any corrupted byte and any truncation", async
       await client.produce([{ value: utf8.encode("one") }]);
       await take(client, path);
     });
-    const whole = await Deno.readFile(path);
-    const refuses = async (bytes: Uint8Array, what: string) => {
+    const intact = await Deno.readFile(path);
+    const assertCorrupt = async (bytes: Uint8Array, label: string) => {
       await Deno.writeFile(path, bytes);
       await assert.rejects(
         inspectBackup(disk, path),
         (error) => isProglogError(error, "corrupt"),
-        what,
+        label,
       );
     };
-    for (let at = 0; at < whole.length; at++) {
-      const bytes = whole.slice();
+    for (let at = 0; at < intact.length; at++) {
+      const bytes = intact.slice();
       bytes[at]! ^= 0x10;
-      await refuses(bytes, `byte ${at}`);
+      await assertCorrupt(bytes, `byte ${at}`);
     }
-    for (let end = 0; end < whole.length; end += 7) {
-      await refuses(whole.slice(0, end), `truncated at ${end}`);
+    for (let end = 0; end < intact.length; end += 7) {
+      await assertCorrupt(intact.slice(0, end), `truncated at ${end}`);
     }
-    await Deno.writeFile(path, whole);
+    await Deno.writeFile(path, intact);
     assert.equal((await inspectBackup(disk, path)).logs[0]?.nextOffset, 1);
-    whole[3] = 2;
-    await Deno.writeFile(path, whole);
+    intact[3] = 2;
+    await Deno.writeFile(path, intact);
     await assert.rejects(inspectBackup(disk, path), {
       message: /a newer proglog wrote it \(format 2\)/,
     });

@@ -8,7 +8,7 @@ import type { AgentOptions } from "../../../../net/agent/agent_config.ts";
 import type { LogRecord, ProglogClient } from "../../../../net/client/mod.ts";
 import {
   copyLog,
-  type CopyPlace,
+  type CopyRange,
 } from "../../../../cli/commands/copy/copy_log.ts";
 import type { CopyClient } from "../../../../cli/commands/copy/copy_target.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
@@ -21,10 +21,10 @@ const [FROM, TO] = ["orders", "mirror"];
  * The fault to inject into one append. Appends beyond the list of faults
  * succeed.
  */
-type Fate = "works" | "dies_before" | "dies_after" | "unknown_after";
+type Fault = "works" | "dies_before" | "dies_after" | "unknown_after";
 
 interface Run {
-  readonly fates?: readonly Fate[];
+  readonly faults?: readonly Fault[];
   readonly start?: number;
   readonly from?: string;
   readonly to?: string;
@@ -42,9 +42,9 @@ async function withLogs(
       ...limits,
     };
     await withAgent(options, async ({ client }) => {
-      const one = client();
-      await one.logs.create(FROM);
-      await test(one);
+      const connected = client();
+      await connected.logs.create(FROM);
+      await test(connected);
     });
   } finally {
     await Deno.remove(directory, { recursive: true });
@@ -55,8 +55,8 @@ async function withLogs(
  * Runs a copy and returns the range that it began with. Throws "killed" for an
  * injected crash.
  */
-async function copy(client: ProglogClient, run: Run = {}): Promise<CopyPlace> {
-  let begun: CopyPlace | undefined;
+async function copy(client: ProglogClient, run: Run = {}): Promise<CopyRange> {
+  let begun: CopyRange | undefined;
   await copyLog({
     source: {
       client,
@@ -71,7 +71,7 @@ async function copy(client: ProglogClient, run: Run = {}): Promise<CopyPlace> {
     signal: new AbortController().signal,
     clock: createClock(),
     scheduler: createScheduler(),
-    onBegin: (place) => begun = place,
+    onBegin: (range) => begun = range,
     onCopied: () => undefined,
   });
   assert.ok(begun);
@@ -79,17 +79,17 @@ async function copy(client: ProglogClient, run: Run = {}): Promise<CopyPlace> {
 }
 
 function faulty(client: ProglogClient, run: Run): CopyClient {
-  const fates = [...run.fates ?? []];
+  const faults = [...run.faults ?? []];
   return {
     logs: client.logs,
     consume: (range) => client.consume(range),
     async produce(batch, settings) {
-      const fate = fates.shift() ?? "works";
+      const fault = faults.shift() ?? "works";
       await run.beforeAppend?.();
-      if (fate === "dies_before") throw new Error("killed");
+      if (fault === "dies_before") throw new Error("killed");
       const accepted = await client.produce(batch, settings);
-      if (fate === "dies_after") throw new Error("killed");
-      if (fate === "unknown_after") {
+      if (fault === "dies_after") throw new Error("killed");
+      if (fault === "unknown_after") {
         throw new ProglogError("outcome_unknown", "The response was lost");
       }
       return accepted;
@@ -101,12 +101,12 @@ async function write(client: ProglogClient, from: number, to: number) {
   for (let n = from; n < to; n++) await client.produce(`${n}`, { log: FROM });
 }
 
-async function valuesOf(client: ProglogClient, log = TO): Promise<string[]> {
-  const records = await recordsOf(client, log);
+async function readValues(client: ProglogClient, log = TO): Promise<string[]> {
+  const records = await readRecords(client, log);
   return records.map(({ value }) => text.decode(value));
 }
 
-function recordsOf(client: ProglogClient, log: string): Promise<LogRecord[]> {
+function readRecords(client: ProglogClient, log: string): Promise<LogRecord[]> {
   const range = { start: "earliest", consistency: "linearizable" } as const;
   return Array.fromAsync(client.records({ log, ...range }));
 }
@@ -124,10 +124,10 @@ Deno.test("copyLog() keeps values, keys, headers and times", async () => {
       "plain",
     ], { log: FROM });
     await copy(client);
-    const source = await recordsOf(client, FROM);
-    const target = await recordsOf(client, TO);
+    const source = await readRecords(client, FROM);
+    const target = await readRecords(client, TO);
     const appendedMs = source[0]?.appendTimeMs ?? 0;
-    assert.deepEqual(target.map((one) => one.timestampMs), [
+    assert.deepEqual(target.map(({ timestampMs }) => timestampMs), [
       7,
       appendedMs,
       appendedMs,
@@ -145,21 +145,21 @@ Deno.test("copyLog() keeps values, keys, headers and times", async () => {
 Deno.test("copyLog() neither loses nor duplicates records when it is killed", async () => {
   await withLogs(async (client) => {
     let end = 0;
-    const lives: Fate[][] = [
+    const attempts: Fault[][] = [
       ["dies_before"],
       ["dies_after"],
       ["unknown_after"],
       ["dies_after"],
     ];
-    for (const fates of lives) {
+    for (const faults of attempts) {
       await write(client, end, end += 5);
-      const run = copy(client, { fates });
-      await (fates[0] === "unknown_after"
+      const run = copy(client, { faults });
+      await (faults[0] === "unknown_after"
         ? run
         : assert.rejects(run, /killed/));
     }
     await copy(client);
-    assert.deepEqual(await valuesOf(client), numbers(end));
+    assert.deepEqual(await readValues(client), numbers(end));
   });
 });
 
@@ -169,15 +169,15 @@ Deno.test("copyLog() copies each record once despite concurrent producers and co
     await client.logs.create(TO);
     await client.produce("before", { log: TO });
     const other = () => client.produce("other", { log: TO });
-    let pushes = 3;
-    const beforeAppend = async () => pushes-- > 0 && await other();
+    let writesLeft = 3;
+    const beforeAppend = async () => writesLeft-- > 0 && await other();
     await Promise.all([copy(client, { beforeAppend }), copy(client)]);
     await other();
     await write(client, 10, 20);
     await Promise.all([copy(client), copy(client), copy(client)]);
-    const values = await valuesOf(client);
+    const values = await readValues(client);
     assert.equal(values[0], "before");
-    assert.deepEqual(values.filter((one) => /^\d/.test(one)), numbers(20));
+    assert.deepEqual(values.filter((value) => /^\d/.test(value)), numbers(20));
   });
 });
 
@@ -185,15 +185,15 @@ Deno.test("copyLog() starts at the given offset, and keeps its position when eit
   await withLogs(async (client) => {
     await write(client, 0, 6);
     assert.equal((await copy(client, { start: 2 })).next, 2);
-    assert.deepEqual(await valuesOf(client), ["2", "3", "4", "5"]);
+    assert.deepEqual(await readValues(client), ["2", "3", "4", "5"]);
     await client.trim({ log: TO, before: 4 });
     await write(client, 6, 8);
     assert.deepEqual(await copy(client), { next: 6, end: 8, lostCount: 0 });
-    assert.deepEqual(await valuesOf(client), ["6", "7"]);
+    assert.deepEqual(await readValues(client), ["6", "7"]);
     await write(client, 8, 12);
     await client.trim({ log: FROM, before: 10 });
     assert.deepEqual(await copy(client), { next: 10, end: 12, lostCount: 2 });
-    assert.deepEqual(await valuesOf(client), ["6", "7", "10", "11"]);
+    assert.deepEqual(await readValues(client), ["6", "7", "10", "11"]);
   });
 });
 
@@ -208,7 +208,7 @@ Deno.test("copyLog() ignores the checkpoints of records that arrived through ano
     await write(client, 6, 8);
     await copy(client);
     const direct = ["0", "1", "2", "3", "4", "5"];
-    assert.deepEqual(await valuesOf(client), [
+    assert.deepEqual(await readValues(client), [
       ...direct,
       "0",
       "1",
@@ -228,7 +228,7 @@ Deno.test("copyLog() copies a record of the maximum size", async () => {
     await copy(client);
     await client.produce("1", { log: FROM });
     await copy(client);
-    const lengths = (await recordsOf(client, TO))
+    const lengths = (await readRecords(client, TO))
       .map(({ value }) => value.length);
     assert.deepEqual(lengths, [1, largest.length, 1]);
   }, { recordBytesMax });

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { completionScript } from "../../../../cli/commands/help/completion.ts";
-import { harmless } from "../../../../cli/commands/help/completion_values.ts";
+import { filterShellSafe } from "../../../../cli/commands/help/completion_values.ts";
 import { buildProgram } from "../../../../cli/main.ts";
 
 /** Returns the completions that bash offers for the last word. */
-async function offered(...words: string[]): Promise<string[]> {
+async function complete(...words: string[]): Promise<string[]> {
   const script = completionScript(await buildProgram(), "bash");
   const quoted = words.map((word) => `'${word}'`).join(" ");
   const { stdout } = await new Deno.Command("bash", {
@@ -21,14 +21,14 @@ async function offered(...words: string[]): Promise<string[]> {
 }
 
 Deno.test("completionScript() completes commands, subcommands and options in bash", async () => {
-  assert.ok((await offered("proglog", "")).includes("certs"));
-  assert.deepEqual(await offered("proglog", "cer"), ["certs"]);
-  assert.deepEqual(await offered("proglog", "certs", "i"), ["init", "issue"]);
-  assert.deepEqual(await offered("proglog", "certs", "init", "--fo"), [
+  assert.ok((await complete("proglog", "")).includes("certs"));
+  assert.deepEqual(await complete("proglog", "cer"), ["certs"]);
+  assert.deepEqual(await complete("proglog", "certs", "i"), ["init", "issue"]);
+  assert.deepEqual(await complete("proglog", "certs", "init", "--fo"), [
     "--force",
   ]);
   assert.deepEqual(
-    await offered("proglog", "certs", "init", "--force", "--js"),
+    await complete("proglog", "certs", "init", "--force", "--js"),
     ["--json"],
   );
 });
@@ -45,20 +45,20 @@ Deno.test("completionScript() includes every command for every shell", async () 
 });
 
 Deno.test("completionScript() completes the choices of an option", async () => {
-  assert.deepEqual(await offered("proglog", "consume", "--consistency", "l"), [
+  assert.deepEqual(await complete("proglog", "consume", "--consistency", "l"), [
     "local",
     "leader",
     "linearizable",
   ]);
-  assert.deepEqual(await offered("proglog", "completion", "f"), ["fish"]);
-  assert.deepEqual(await offered("proglog", "agent", "--log-format", "j"), [
+  assert.deepEqual(await complete("proglog", "completion", "f"), ["fish"]);
+  assert.deepEqual(await complete("proglog", "agent", "--log-format", "j"), [
     "json",
   ]);
 });
 
-Deno.test("harmless() removes names that contain shell metacharacters", () => {
+Deno.test("filterShellSafe() removes names that contain shell metacharacters", () => {
   const names = ["orders/eu-1", "$(id)", "`id`", "a b", "x;id", "a@b.c", "*"];
-  assert.deepEqual(harmless(names), ["orders/eu-1", "a@b.c"]);
+  assert.deepEqual(filterShellSafe(names), ["orders/eu-1", "a@b.c"]);
 });
 
 Deno.test("completionScript() looks up log and user names at completion time", async () => {

@@ -3,8 +3,8 @@
  * connect to.
  */
 import assert from "node:assert/strict";
-import type { NodeLook } from "../../../../cli/commands/monitor/cluster_snapshot.ts";
-import { ofNodes } from "../../../../cli/commands/monitor/diagnoses.ts";
+import type { NodeSnapshot } from "../../../../cli/commands/monitor/cluster_snapshot.ts";
+import { checkNodes } from "../../../../cli/commands/monitor/diagnoses.ts";
 import { initSecurityFiles } from "../../../../net/auth/pki.ts";
 import {
   agentOptions,
@@ -29,7 +29,7 @@ testWith(
         rpcAddress: { host: HOST, port: 0 },
       };
       await withAgent(options, async ({ agent }) => {
-        const node: NodeLook = {
+        const node: NodeSnapshot = {
           name: "a",
           id: "0a",
           address: `${HOST}:${agent.rpcPort}`,
@@ -39,14 +39,14 @@ testWith(
           progress: undefined,
           status: undefined,
         };
-        const look = {
+        const snapshot = {
           clusterId: "",
           log: undefined,
           logs: [],
           leader: undefined,
           nodes: [node],
         };
-        const found = await ofNodes(look, {
+        const found = await checkNodes(snapshot, {
           addrs: [node.address],
           tls: certificateFiles(directory, "root-client"),
           timeoutMs: 2_000,

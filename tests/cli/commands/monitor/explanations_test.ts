@@ -13,11 +13,11 @@ type Line = [
   fields?: Record<string, unknown>,
 ];
 
-const LEADS: readonly Line[] = [
+const FIRST_ELECTION: readonly Line[] = [
   [0, "b", "leader changed", { leader: "a", term: 1 }],
   [0.1, "a", "leader changed", { leader: "a", term: 1 }],
 ];
-const NEXT: readonly Line[] = [
+const SECOND_ELECTION: readonly Line[] = [
   [99, "b", "standing for election", { term: 1, reason: "no word of a" }],
   [100, "b", "leader changed", { leader: "b", term: 2 }],
   [100.1, "c", "leader changed", { leader: "b", term: 2 }],
@@ -26,12 +26,16 @@ const NEXT: readonly Line[] = [
 /** The start time of each node's process, in seconds. The default is -1. */
 type Started = Partial<Record<"a" | "b" | "c", number>>;
 
-function whyOf(lines: readonly Line[], started: Started = {}) {
+function findCause(lines: readonly Line[], started: Started = {}) {
   const startedMs = new Map(
     Object.entries({ a: -1, b: -1, c: -1, ...started })
       .map(([node, atS]) => [node, atS * 1_000]),
   );
-  const events: TimelineEvent[] = [...LEADS, ...lines, ...NEXT]
+  const events: TimelineEvent[] = [
+    ...FIRST_ELECTION,
+    ...lines,
+    ...SECOND_ELECTION,
+  ]
     .map(([atS, node, message, fields = {}]) => ({
       timeMs: atS * 1_000,
       node,
@@ -186,12 +190,12 @@ const CASES: [name: string, lines: Line[], why: RegExp, started?: Started][] = [
 
 for (const [name, lines, why, started] of CASES) {
   Deno.test(`explain() recognizes ${name}`, () => {
-    assert.match(whyOf(lines, started), why);
+    assert.match(findCause(lines, started), why);
   });
 }
 
 Deno.test("explain() reports nothing for the first election", () => {
-  const events = LEADS.map(([atS, node, message, fields = {}]) => ({
+  const events = FIRST_ELECTION.map(([atS, node, message, fields = {}]) => ({
     timeMs: atS,
     node,
     message,
@@ -223,14 +227,14 @@ Deno.test("explain() resolves the name of a leader that was logged only by its I
 });
 
 Deno.test("explain() does not guess a cause if the leader's events are no longer kept", () => {
-  const leads = (timeMs: number, leader: string, term: number) => ({
+  const election = (timeMs: number, leader: string, term: number) => ({
     timeMs,
     node: "b",
     message: "leader changed",
     fields: { leader, term },
   });
   const later = { timeMs: 20_000, node: "a", message: "ready", fields: {} };
-  const events = [leads(0, "a", 1), leads(10_000, "b", 2), later];
+  const events = [election(0, "a", 1), election(10_000, "b", 2), later];
   const startedMs = new Map([["a", -1_000], ["b", -1_000]]);
   const [change] = explain({ events, startedMs });
   assert.equal(
@@ -240,7 +244,7 @@ Deno.test("explain() does not guess a cause if the leader's events are no longer
 });
 
 Deno.test("explain() attributes a transfer to the change that it caused, not to the next one", () => {
-  const leads = (timeMs: number, leader: string, term: number) => ({
+  const election = (timeMs: number, leader: string, term: number) => ({
     timeMs,
     node: "b",
     message: "leader changed",
@@ -248,12 +252,12 @@ Deno.test("explain() attributes a transfer to the change that it caused, not to 
   });
   const fields = { act: "TransferLeader", subject: "root" };
   const events = [
-    leads(0, "a", 1),
-    leads(10_000, "b", 2),
+    election(0, "a", 1),
+    election(10_000, "b", 2),
     { timeMs: 10_100, node: "b", message: "an operator's call", fields },
-    leads(16_000, "a", 3),
+    election(16_000, "a", 3),
   ];
-  events.unshift({ ...leads(0, "a", 1), node: "a" });
+  events.unshift({ ...election(0, "a", 1), node: "a" });
   const startedMs = new Map([["a", -1_000], ["b", -1_000]]);
   const [first, second] = explain({ events, startedMs });
   assert.match(first!.why, /^root transferred leadership/);
@@ -274,8 +278,8 @@ Deno.test("explain() reports each stall without a leader change once", () => {
     line(25, "syncs of the log are slow", { last_ms: 210 }),
     line(600, "syncs of the log are slow", { last_ms: 900 }),
   ];
-  const told = explain({ events, startedMs: new Map() });
-  assert.deepEqual(told.map(({ what, why }) => `${what} as ${why}`), [
+  const explanations = explain({ events, startedMs: new Map() });
+  assert.deepEqual(explanations.map(({ what, why }) => `${what} as ${why}`), [
     "b stalled for 3 s as its process was paused or starved of CPU",
     "writes on b were delayed as its disk is too slow: a sync took 2 s",
     "writes on b were delayed as its disk is too slow: a sync took 0.9 s",
@@ -297,6 +301,6 @@ Deno.test("explain() reports a period of rejected appends once, even if other ch
     line(20, "ready"),
     line(30, calls, "disk_writable: full"),
   ];
-  const told = explain({ events, startedMs: new Map() });
-  assert.deepEqual(told.map(({ timeMs }) => timeMs), [0, 30_000]);
+  const explanations = explain({ events, startedMs: new Map() });
+  assert.deepEqual(explanations.map(({ timeMs }) => timeMs), [0, 30_000]);
 });

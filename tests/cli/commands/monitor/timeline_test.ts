@@ -1,10 +1,13 @@
 // Tests of the merged event timeline of `proglog explain`.
 
 import assert from "node:assert/strict";
-import { withNames } from "../../../../cli/commands/monitor/timeline.ts";
+import { replaceIdsWithNames } from "../../../../cli/commands/monitor/timeline.ts";
 
-Deno.test("withNames() replaces node IDs with names, except in ID fields", () => {
+Deno.test("replaceIdsWithNames() replaces node IDs with names, except in ID fields", () => {
   const fields = { leader: "3f78", leader_id: "3f78", term: 2, peer: "x" };
   const names = new Map([["3f78", "node-1"]]);
-  assert.deepEqual(withNames(fields, names), { ...fields, leader: "node-1" });
+  assert.deepEqual(replaceIdsWithNames(fields, names), {
+    ...fields,
+    leader: "node-1",
+  });
 });

@@ -1,11 +1,11 @@
 /** Tests of the `proglog top` screen, rendered from synthetic samples. */
 import assert from "node:assert/strict";
-import type { NodeLook } from "../../../../cli/commands/monitor/cluster_snapshot.ts";
+import type { NodeSnapshot } from "../../../../cli/commands/monitor/cluster_snapshot.ts";
 import type { Sample } from "../../../../cli/commands/monitor/top_sample.ts";
 import {
+  renderTop,
   sparkline,
-  topLines,
-  type View,
+  type TopView,
 } from "../../../../cli/commands/monitor/top_view.ts";
 import type { LogInfo } from "../../../../net/client/mod.ts";
 import { create } from "../../../../net/rpc/protobuf.ts";
@@ -13,7 +13,7 @@ import { GetStatusResponseSchema } from "../../../../net/rpc/gen/proglog/v1/admi
 
 const SECOND_MS = 1_000;
 
-function node(name: string, syncs: readonly number[] | "dead"): NodeLook {
+function node(name: string, syncs: readonly number[] | "dead"): NodeSnapshot {
   return {
     name,
     id: name,
@@ -52,19 +52,25 @@ function log(name: string, nextOffset: number, sizeBytes: number): LogInfo {
 
 function sample(
   atMs: number,
-  nodes: readonly NodeLook[],
+  nodes: readonly NodeSnapshot[],
   logs: readonly LogInfo[],
 ): Sample {
-  const look = {
+  const snapshot = {
     clusterId: "c0ffee",
     log: undefined,
     logs: [],
     leader: "log1",
   };
-  return { atMs, look: { ...look, nodes }, logs, cursors: [], queues: [] };
+  return {
+    atMs,
+    snapshot: { ...snapshot, nodes },
+    logs,
+    cursors: [],
+    queues: [],
+  };
 }
 
-const VIEW: View = {
+const VIEW: TopView = {
   before: sample(0, [node("log1", [0, 0, 0]), node("log2", "dead")], [
     log("a", 10, 900),
     log("bb", 10, 100),
@@ -78,32 +84,32 @@ const VIEW: View = {
   nowMs: 0,
 };
 
-function textOf(view: View, size = { columns: 80, rows: 24 }): string {
-  return topLines(view, size).map(({ text }) => text).join("\n");
+function render(view: TopView, size = { columns: 80, rows: 24 }): string {
+  return renderTop(view, size).map(({ text }) => text).join("\n");
 }
 
-Deno.test("topLines() shows rates and sync latency, and marks a failed node in red", () => {
-  const text = textOf(VIEW);
+Deno.test("renderTop() shows rates and sync latency, and marks a failed node in red", () => {
+  const text = render(VIEW);
   assert.match(text, /^in 1,500\/s/m);
   assert.match(text, /^log1 +leader +- +0\.1ms +0\.2ms/m);
   assert.match(text, /^log2 +voter +FAILED/m);
-  const dead = topLines(VIEW, { columns: 80, rows: 24 })
+  const dead = renderTop(VIEW, { columns: 80, rows: 24 })
     .find(({ text }) => text.startsWith("log2"));
-  assert.equal(dead?.colour, "red");
+  assert.equal(dead?.color, "red");
 });
 
-Deno.test("topLines() sorts logs in the selected order and fits the screen", () => {
-  assert.match(textOf(VIEW), /\nbb +1,500 .*\na /);
-  assert.match(textOf({ ...VIEW, order: "size" }), /\na .*\nbb /);
+Deno.test("renderTop() sorts logs in the selected order and fits the screen", () => {
+  assert.match(render(VIEW), /\nbb +1,500 .*\na /);
+  assert.match(render({ ...VIEW, order: "size" }), /\na .*\nbb /);
   const logs = Array.from({ length: 500 }, (_, n) => log(`log-${n}`, n, n));
   const many = { ...VIEW, now: { ...VIEW.now, logs } };
-  const lines = topLines(many, { columns: 80, rows: 24 });
+  const lines = renderTop(many, { columns: 80, rows: 24 });
   assert.ok(lines.length <= 24, `${lines.length} lines`);
-  assert.match(textOf(many), /LAST RECORD +\(4\d\d more\)/);
+  assert.match(render(many), /LAST RECORD +\(4\d\d more\)/);
 });
 
-Deno.test("topLines() keeps names and problems visible at 40 columns", () => {
-  const text = textOf(VIEW, { columns: 40, rows: 24 });
+Deno.test("renderTop() keeps names and problems visible at 40 columns", () => {
+  const text = render(VIEW, { columns: 40, rows: 24 });
   const lines = text.split("\n").map((line) => line.trimEnd());
   assert.deepEqual(lines.filter((line) => line.length > 40), []);
   assert.match(text, /log1 leads/);

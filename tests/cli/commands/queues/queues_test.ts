@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { findQueueProblems } from "../../../../cli/shared/queue_findings.ts";
-import { jobTable } from "../../../../cli/commands/queues/queue_jobs.ts";
+import { formatJobTable } from "../../../../cli/commands/queues/queue_jobs.ts";
 import { until } from "../../../e2e/support/process.ts";
 import {
   fillQueue,
@@ -178,7 +178,7 @@ Deno.test("findQueueProblems() reports exactly one finding for each problem", ()
   }
 });
 
-Deno.test("jobTable() fits a terminal, keeps the reason and escapes control characters", () => {
+Deno.test("formatJobTable() fits a terminal, keeps the reason and escapes control characters", () => {
   const job = {
     offset: 12,
     state: "dead",
@@ -189,7 +189,7 @@ Deno.test("jobTable() fits a terminal, keeps the reason and escapes control char
     record: { value: new TextEncoder().encode("\x07".repeat(200)) },
   };
   for (const width of [60, 80, 120]) {
-    const [head, row, ...rest] = jobTable([job], 1_000, width);
+    const [head, row, ...rest] = formatJobTable([job], 1_000, width);
     assert.ok(row.length <= width && rest.length === 0, row);
     assert.match(head, /REASON$/);
     assert.match(row, /\\u\{1b\}\[2J\\u\{a\}long/);

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { runFor } from "../../../../cli/commands/records/consume_exec.ts";
+import { execForBatch } from "../../../../cli/commands/records/consume_exec.ts";
 import { Printer } from "../../../../cli/commands/records/record_printer.ts";
 import { offset } from "../../../../core/ids.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
@@ -10,7 +10,7 @@ import { captureWarnings } from "../../../support/warnings.ts";
 
 const utf8 = new TextEncoder();
 
-Deno.test("runFor() runs the command for each record, and warns of keys that a variable cannot hold", async () => {
+Deno.test("execForBatch() runs the command for each record, and warns of keys that a variable cannot hold", async () => {
   const directory = await Deno.makeTempDir({ prefix: "proglog_exec_" });
   const seen = join(directory, "seen");
   const keys = [
@@ -32,7 +32,7 @@ Deno.test("runFor() runs the command for each record, and warns of keys that a v
     ),
     nextOffset: offset(7 + keys.length),
   };
-  const runs = runFor(batch, {
+  const runs = execForBatch(batch, {
     command:
       `echo "$(cat) $PROGLOG_RECORD_OFFSET $PROGLOG_RECORD_COUNT $PROGLOG_RECORD_KEY" >> ${seen}; ` +
       // These variables would set options of a nested proglog command.

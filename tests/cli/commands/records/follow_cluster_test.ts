@@ -10,16 +10,16 @@ import { createClock, createScheduler } from "../../../../net/os/clock.ts";
 import { agentOptions, withAgent } from "../../../support/agent_in_process.ts";
 import {
   DEFAULT_FOLLOW_OPTIONS,
-  FollowScene,
-} from "../../support/follow_scene.ts";
+  FollowFixture,
+} from "../../support/follow_fixture.ts";
 import { proglog } from "../../support/proglog.ts";
 
 /**
  * Starts a single-node cluster, and calls `test` with helpers for following the
  * fixture's file.
  */
-function withCluster(scene: FollowScene, test, overrides = {}) {
-  const directory = join(scene.root, crypto.randomUUID());
+function withCluster(fixture: FollowFixture, test, overrides = {}) {
+  const directory = join(fixture.root, crypto.randomUUID());
   const options = agentOptions(directory, { kind: "insecure" });
   return withAgent({ ...options, ...overrides }, async (running) => {
     const client = running.client();
@@ -40,15 +40,15 @@ function withCluster(scene: FollowScene, test, overrides = {}) {
         const stop = new AbortController();
         const done = followFile(client, {
           ...DEFAULT_FOLLOW_OPTIONS,
-          file: scene.path(),
+          file: fixture.path(),
           log,
           signal: stop.signal,
           report: onReport,
         }, {
           clock: createClock(),
           scheduler: createScheduler(),
-          stateDirectory: scene.root,
-          warn: (text) => scene.warnings.push(text),
+          stateDirectory: fixture.root,
+          warn: (text) => fixture.warnings.push(text),
         });
         const deadlineMs = performance.now() + 60_000;
         try {
@@ -67,11 +67,11 @@ function withCluster(scene: FollowScene, test, overrides = {}) {
 }
 
 Deno.test("followFile() skips only the lines that exceed the limits of the agent", async () => {
-  await using scene = new FollowScene();
+  await using fixture = new FollowFixture();
   const short = Array.from({ length: 100 }, (_, n) => `${n}`.padEnd(1000));
   const long = [3_000, 100_000, 5_000_000].map((size) => "x".repeat(size));
-  scene.write(`${["first", ...long, ...short, "last"].join("\n")}\n`);
-  await withCluster(scene, async ({ follow }) => {
+  fixture.write(`${["first", ...long, ...short, "last"].join("\n")}\n`);
+  await withCluster(fixture, async ({ follow }) => {
     assert.deepEqual(await follow("default", "last"), [
       "first",
       ...short,
@@ -79,7 +79,7 @@ Deno.test("followFile() skips only the lines that exceed the limits of the agent
     ]);
   }, { recordBytesMax: 2_000, messageBytesMax: 65_536 });
   assert.deepEqual(
-    scene.warnings.map((text) =>
+    fixture.warnings.map((text) =>
       /^skipped a line of (\d+) bytes/.exec(text)?.[1]
     ),
     ["3000", "100000", "5000000"],
@@ -87,64 +87,69 @@ Deno.test("followFile() skips only the lines that exceed the limits of the agent
 });
 
 Deno.test("followFile() continues at the end of a restored log", async () => {
-  await using scene = new FollowScene();
-  const [older, newer] = ["older", "newer"].map((one) => join(scene.root, one));
-  await withCluster(scene, async ({ follow, run, client }) => {
+  await using fixture = new FollowFixture();
+  const [older, newer] = ["older", "newer"].map((name) =>
+    join(fixture.root, name)
+  );
+  await withCluster(fixture, async ({ follow, run, client }) => {
     await client.logs.create("app");
-    scene.write("1\n2\n");
+    fixture.write("1\n2\n");
     await follow("app", "2");
     await run("backup", older);
-    scene.write("3\n");
-    scene.rename("app.log.1");
-    scene.write("4\n");
+    fixture.write("3\n");
+    fixture.rename("app.log.1");
+    fixture.write("4\n");
     await follow("app", "4");
     await run("backup", newer);
   });
   const lines = ["1", "2", "3", "4"];
   for (const restore of [[newer, "--log", "app"], [older], [newer]]) {
     lines.push(`${lines.length + 1}`);
-    scene.write(`${lines.at(-1)}\n`);
-    await withCluster(scene, async ({ follow, run }) => {
+    fixture.write(`${lines.at(-1)}\n`);
+    await withCluster(fixture, async ({ follow, run }) => {
       await run("restore", ...restore);
       assert.deepEqual(await follow("app", lines.at(-1)), lines);
     });
     assert.match(
-      scene.warnings.splice(0).join(),
+      fixture.warnings.splice(0).join(),
       /^log "app" already has lines of [^,]*$/,
     );
   }
 });
 
 Deno.test("followFile() starts at the beginning in an unrelated cluster, with a warning", async () => {
-  await using scene = new FollowScene();
-  scene.write("1\n2\n");
+  await using fixture = new FollowFixture();
+  fixture.write("1\n2\n");
   for (const _ of ["first cluster", "second cluster"]) {
-    await withCluster(scene, async ({ follow }) => {
+    await withCluster(fixture, async ({ follow }) => {
       assert.deepEqual(await follow("default", "2"), ["1", "2"]);
     });
   }
-  assert.match(scene.warnings.join(), /^[^,]*belongs to another cluster[^,]*$/);
+  assert.match(
+    fixture.warnings.join(),
+    /^[^,]*belongs to another cluster[^,]*$/,
+  );
 });
 
 Deno.test("followFile() ends when its log is renamed or deleted, and a restart loses no line", async () => {
-  await using scene = new FollowScene();
-  await withCluster(scene, async ({ follow, client }) => {
+  await using fixture = new FollowFixture();
+  await withCluster(fixture, async ({ follow, client }) => {
     const interrupt = (log: string, change, line: string) => {
-      const onReport = () => change().then(() => scene.write(line));
+      const onReport = () => change().then(() => fixture.write(line));
       return assert.rejects(follow(log, "never", onReport), {
         code: "not_found",
       });
     };
     await client.logs.create("a");
-    scene.write("1\n");
+    fixture.write("1\n");
     await interrupt("a", () => client.logs.rename("a", "b"), "2\n");
     assert.deepEqual(await follow("b", "2"), ["1", "2"]);
 
     await client.logs.rename("b", "a");
-    scene.write("3\n");
+    fixture.write("3\n");
     assert.deepEqual(await follow("a", "3"), ["1", "2", "3"]);
 
-    scene.write("4\n");
+    fixture.write("4\n");
     await interrupt("a", () => client.logs.delete("a"), "5\n");
     await client.logs.create("a");
     assert.deepEqual(await follow("a", "5"), ["5"]);

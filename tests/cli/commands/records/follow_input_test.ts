@@ -12,7 +12,7 @@ import {
   NULS_WARNING,
   openInput,
 } from "../../../../cli/commands/records/text_input.ts";
-import { FollowScene } from "../../support/follow_scene.ts";
+import { FollowFixture } from "../../support/follow_fixture.ts";
 import { proglog } from "../../support/proglog.ts";
 
 /** Returns the records that `produce < FILE` makes of a Latin-1 string. */
@@ -44,115 +44,119 @@ Deno.test("followFile() makes the same records as produce < FILE", async () => {
   for (const [name, [text, records, end]] of Object.entries(rows)) {
     const delimiter = end === undefined ? undefined : Buffer.from(end);
     assert.deepEqual(await recordsOfStdin(text, delimiter), records, name);
-    await using scene = new FollowScene();
-    scene.write(text.slice(0, 1));
-    await scene.start({ delimiter, batchCountMax: 1 });
-    scene.write(text.slice(1));
-    scene.rename("app.log.1");
-    scene.write(text);
-    await scene.run();
-    assert.deepEqual(scene.records, [...records, ...records], name);
-    assert.deepEqual(scene.warnings, [], name);
+    await using fixture = new FollowFixture();
+    fixture.write(text.slice(0, 1));
+    await fixture.start({ delimiter, batchCountMax: 1 });
+    fixture.write(text.slice(1));
+    fixture.rename("app.log.1");
+    fixture.write(text);
+    await fixture.run();
+    assert.deepEqual(fixture.records, [...records, ...records], name);
+    assert.deepEqual(fixture.warnings, [], name);
   }
 });
 
 Deno.test("followFile() rejects UTF-16 and gzip as produce < FILE does, until the file is replaced", async () => {
   for (const text of ["\xff\xfea\0\n\0", gzipSync("a\n").toString("latin1")]) {
     const { message } = await recordsOfStdin(text).catch((error) => error);
-    await using scene = new FollowScene();
-    scene.write(text);
-    await assert.rejects(scene.runOnce(), { message });
-    scene.rename("app.log.1");
-    scene.write("text\n");
-    await scene.runOnce();
-    assert.deepEqual(scene.records, ["text"]);
+    await using fixture = new FollowFixture();
+    fixture.write(text);
+    await assert.rejects(fixture.runOnce(), { message });
+    fixture.rename("app.log.1");
+    fixture.write("text\n");
+    await fixture.runOnce();
+    assert.deepEqual(fixture.records, ["text"]);
   }
 });
 
 Deno.test("followFile() skips a rotated file that is not text", async () => {
-  await using scene = new FollowScene();
-  scene.write("");
-  await scene.start();
-  scene.write("\xff\xfea\0\n\0");
-  scene.rename("app.log.1");
-  scene.write("text\n");
-  await scene.run();
-  assert.deepEqual(scene.records, ["text"]);
-  assert.match(scene.warnings.join(), /^skipped app.log.1: .*UTF-16/);
+  await using fixture = new FollowFixture();
+  fixture.write("");
+  await fixture.start();
+  fixture.write("\xff\xfea\0\n\0");
+  fixture.rename("app.log.1");
+  fixture.write("text\n");
+  await fixture.run();
+  assert.deepEqual(fixture.records, ["text"]);
+  assert.match(fixture.warnings.join(), /^skipped app.log.1: .*UTF-16/);
 });
 
 Deno.test("followFile() reports CR line ends once", async () => {
-  await using scene = new FollowScene();
-  scene.write("a\rb\r");
-  await scene.start();
-  scene.write("c\r");
-  await scene.run();
-  assert.deepEqual(scene.warnings, [
+  await using fixture = new FollowFixture();
+  fixture.write("a\rb\r");
+  await fixture.start();
+  fixture.write("c\r");
+  await fixture.run();
+  assert.deepEqual(fixture.warnings, [
     "app.log has no newline: use --delimiter '\\r' to split it",
   ]);
 });
 
 Deno.test("followFile() skips the hole that a writer without O_APPEND leaves", async () => {
-  await using scene = new FollowScene();
-  scene.write("1\n");
-  await scene.start();
-  scene.copyAndTruncate("app.log.1");
-  fs.truncateSync(scene.path(), 1_000_000);
-  scene.write("2\n");
-  await scene.run();
-  assert.deepEqual(scene.records, ["1", "2"]);
-  assert.deepEqual(scene.warnings, [NULS_WARNING]);
+  await using fixture = new FollowFixture();
+  fixture.write("1\n");
+  await fixture.start();
+  fixture.copyAndTruncate("app.log.1");
+  fs.truncateSync(fixture.path(), 1_000_000);
+  fixture.write("2\n");
+  await fixture.run();
+  assert.deepEqual(fixture.records, ["1", "2"]);
+  assert.deepEqual(fixture.warnings, [NULS_WARNING]);
 });
 
 Deno.test("followFile() follows a preallocated file", async () => {
-  await using scene = new FollowScene();
-  scene.write("1\n");
-  fs.truncateSync(scene.path(), 1_000_000);
-  await scene.start();
-  await scene.run();
-  fs.writeFileSync(scene.path(), "1\n2\n", { flag: "r+" });
-  scene.touch();
-  await scene.run();
-  assert.deepEqual([scene.records, scene.warnings], [["1", "2"], []]);
+  await using fixture = new FollowFixture();
+  fixture.write("1\n");
+  fs.truncateSync(fixture.path(), 1_000_000);
+  await fixture.start();
+  await fixture.run();
+  fs.writeFileSync(fixture.path(), "1\n2\n", { flag: "r+" });
+  fixture.touch();
+  await fixture.run();
+  assert.deepEqual([fixture.records, fixture.warnings], [["1", "2"], []]);
 });
 
 Deno.test("followFile() skips a line that no agent accepts, also across a restart", async () => {
-  await using scene = new FollowScene();
-  scene.write("before\n");
-  scene.write(new Uint8Array(2 * LINE_BYTES_MAX + 10).fill(120));
-  await scene.runOnce();
-  scene.write("end\nafter\n");
-  await scene.runOnce();
-  assert.deepEqual(scene.records, ["before", "after"]);
-  assert.deepEqual(scene.warnings, [
+  await using fixture = new FollowFixture();
+  fixture.write("before\n");
+  fixture.write(new Uint8Array(2 * LINE_BYTES_MAX + 10).fill(120));
+  await fixture.runOnce();
+  fixture.write("end\nafter\n");
+  await fixture.runOnce();
+  assert.deepEqual(fixture.records, ["before", "after"]);
+  assert.deepEqual(fixture.warnings, [
     `skipped the line at byte 7 of app.log: it is longer than ${LINE_BYTES_MAX} bytes`,
   ]);
 });
 
 Deno.test("followFile() follows a file with a name of 255 bytes", async () => {
-  await using scene = new FollowScene(`${"ü".repeat(125)}x.log`);
+  await using fixture = new FollowFixture(`${"ü".repeat(125)}x.log`);
   for (const line of ["1\n", "2\n"]) {
-    scene.write(line);
-    await scene.runOnce();
+    fixture.write(line);
+    await fixture.runOnce();
   }
-  assert.deepEqual(scene.records, ["1", "2"]);
+  assert.deepEqual(fixture.records, ["1", "2"]);
 });
 
 Deno.test("produce reports why it cannot read a file", async () => {
-  await using scene = new FollowScene();
-  const [pipe, loop, large] = ["pipe", "loop", "large"].map((one) =>
-    scene.path(one)
+  await using fixture = new FollowFixture();
+  const [pipe, loop, large] = ["pipe", "loop", "large"].map((name) =>
+    fixture.path(name)
   );
   execFileSync("mkfifo", [pipe]);
   fs.symlinkSync("loop", loop);
-  scene.write("", "large");
+  fixture.write("", "large");
   fs.truncateSync(large, 3 * 1024 ** 3);
   const rows = [
-    ["--follow", scene.path("."), /it is a directory.*Specify a single file/s],
+    [
+      "--follow",
+      fixture.path("."),
+      /it is a directory.*Specify a single file/s,
+    ],
     ["--follow", pipe, /it is a pipe.*proglog produce < FILE/s],
     ["--follow", "/dev/null", /it is a pipe, socket or device/],
     ["--follow", loop, /symbolic links form a loop/],
-    ["--follow", scene.path("x".repeat(300)), /its name is too long/],
+    ["--follow", fixture.path("x".repeat(300)), /its name is too long/],
     ["--follow", `${large}/file`, /a part of its path is not a directory/],
     ["--file", large, /larger than 33554432 bytes.*Split the file/s],
     ["--file", "/dev/zero", /larger than 33554432 bytes/],
@@ -168,10 +172,10 @@ Deno.test("produce reports why it cannot read a file", async () => {
 });
 
 Deno.test("followFile() rejects a damaged or newer position file, and leaves it unchanged", async () => {
-  await using scene = new FollowScene();
-  scene.write("1\n");
-  await scene.runOnce();
-  const path = scene.positionFile();
+  await using fixture = new FollowFixture();
+  fixture.write("1\n");
+  await fixture.runOnce();
+  const path = fixture.positionFile();
   const good = fs.readFileSync(path, "utf8");
   const changed = (fields) =>
     JSON.stringify({ ...JSON.parse(good), ...fields });
@@ -186,50 +190,50 @@ Deno.test("followFile() rejects a damaged or newer position file, and leaves it 
   ] as const;
   for (const [text, message] of rows) {
     fs.writeFileSync(path, text);
-    await assert.rejects(scene.runOnce(), { message });
+    await assert.rejects(fixture.runOnce(), { message });
     assert.equal(fs.readFileSync(path, "utf8"), text);
   }
   const edited = JSON.stringify(JSON.parse(good), null, 2);
   fs.writeFileSync(path, `\ufeff${edited.replaceAll("\n", "\r\n")}`);
-  scene.write("2\n");
-  await scene.runOnce();
-  assert.deepEqual(scene.records, ["1", "2"]);
+  fixture.write("2\n");
+  await fixture.runOnce();
+  assert.deepEqual(fixture.records, ["1", "2"]);
 });
 
 Deno.test("followFile() keeps the fields of version 1 current, for a rollback", async () => {
-  await using scene = new FollowScene();
-  scene.write("1\n");
-  await scene.start();
-  scene.rename("app.log.1");
-  scene.write("2\n");
-  await scene.run();
-  scene.write("late", "app.log.1");
-  await scene.run();
-  await scene.stop();
-  const path = scene.positionFile();
+  await using fixture = new FollowFixture();
+  fixture.write("1\n");
+  await fixture.start();
+  fixture.rename("app.log.1");
+  fixture.write("2\n");
+  await fixture.run();
+  fixture.write("late", "app.log.1");
+  await fixture.run();
+  await fixture.stop();
+  const path = fixture.positionFile();
   const { version, producerId, epoch, place } = JSON.parse(
     fs.readFileSync(path, "utf8"),
   );
-  const { dev, ino, mtimeMs: modifiedMs } = fs.statSync(scene.path());
+  const { dev, ino, mtimeMs: modifiedMs } = fs.statSync(fixture.path());
   const file = `${dev}:${ino}`;
   assert.equal(version, 2);
   assert.deepEqual(place, { file, position: 2, before: "2\n", modifiedMs });
 
   fs.writeFileSync(path, JSON.stringify({ producerId, epoch, place }));
-  scene.write("3\n");
-  await scene.runOnce();
-  assert.deepEqual([scene.records, scene.warnings], [["1", "2", "3"], []]);
+  fixture.write("3\n");
+  await fixture.runOnce();
+  assert.deepEqual([fixture.records, fixture.warnings], [["1", "2", "3"], []]);
 });
 
 Deno.test("followFile() warns and continues if its position file is an old copy", async () => {
-  await using scene = new FollowScene();
-  scene.write("1\n");
-  await scene.runOnce();
-  const old = fs.readFileSync(scene.positionFile());
-  scene.write("2\n3\n");
-  await scene.runOnce();
-  fs.writeFileSync(scene.positionFile(), old);
-  await scene.runOnce({ batchCountMax: 1 });
-  assert.deepEqual(scene.records, ["1", "2", "3", "2", "3"]);
-  assert.match(scene.warnings.join(), /^lines may be repeated/);
+  await using fixture = new FollowFixture();
+  fixture.write("1\n");
+  await fixture.runOnce();
+  const old = fs.readFileSync(fixture.positionFile());
+  fixture.write("2\n3\n");
+  await fixture.runOnce();
+  fs.writeFileSync(fixture.positionFile(), old);
+  await fixture.runOnce({ batchCountMax: 1 });
+  assert.deepEqual(fixture.records, ["1", "2", "3", "2", "3"]);
+  assert.match(fixture.warnings.join(), /^lines may be repeated/);
 });

@@ -12,7 +12,7 @@
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
 import { fc } from "../../../support/property.ts";
-import { FollowScene } from "../../support/follow_scene.ts";
+import { FollowFixture } from "../../support/follow_fixture.ts";
 
 /**
  * Rotation naming schemes. Each returns the name of the n-th rotated file when
@@ -77,8 +77,8 @@ interface Generation {
  * The files, the follower and the model. Each public method is one step of a
  * run.
  */
-class World {
-  readonly scene = new FollowScene();
+class FollowModel {
+  readonly fixture = new FollowFixture();
   readonly #setup;
   readonly #generations: Generation[] = [];
   /** The rotated files, the newest first. */
@@ -96,9 +96,9 @@ class World {
 
   constructor(setup) {
     this.#setup = setup;
-    fs.mkdirSync(this.scene.path("old"));
-    this.scene.write("archived\n", SCHEMES[setup.scheme](0, 90));
-    this.scene.write("");
+    fs.mkdirSync(this.fixture.path("old"));
+    this.fixture.write("archived\n", SCHEMES[setup.scheme](0, 90));
+    this.fixture.write("");
   }
 
   #newGeneration(): Generation {
@@ -116,21 +116,21 @@ class World {
   }
 
   #endLine() {
-    if (this.#rest !== "") this.scene.write(this.#rest);
+    if (this.#rest !== "") this.fixture.write(this.#rest);
     this.#rest = "";
   }
 
   write(n: number) {
     this.#endLine();
     for (let i = 0; i <= n; i++) {
-      this.scene.write(this.#newLine(this.#current, i * 300));
+      this.fixture.write(this.#newLine(this.#current, i * 300));
     }
   }
 
   writeHalf() {
     this.#endLine();
     const line = this.#newLine(this.#current, 10);
-    this.scene.write(line.slice(0, -5));
+    this.fixture.write(line.slice(0, -5));
     this.#rest = line.slice(-5);
   }
 
@@ -139,28 +139,28 @@ class World {
     const [last] = this.#rotated;
     if (this.#setup.method !== "rename" || !last) return;
     if (last.name.endsWith(".gz")) return;
-    this.scene.write(this.#newLine(last, 0), last.name);
+    this.fixture.write(this.#newLine(last, 0), last.name);
   }
 
   rotate(n: number) {
-    const { scene } = this;
+    const { fixture } = this;
     const { scheme, method, compression } = this.#setup;
     this.#endLine();
-    if (!scene.exists("app.log")) scene.write("");
+    if (!fixture.exists("app.log")) fixture.write("");
     this.#rotated.unshift(this.#current);
     for (const [age, file] of [...this.#rotated.entries()].reverse()) {
       const suffix = file.name.endsWith(".gz") ? ".gz" : "";
       const name = SCHEMES[scheme](file.number, age) + suffix;
-      if (age === 0 && method === "copytruncate") scene.copyAndTruncate(name);
-      else scene.rename(name, file.name);
+      if (age === 0 && method === "copytruncate") fixture.copyAndTruncate(name);
+      else fixture.rename(name, file.name);
       file.name = name;
     }
     this.#current = this.#newGeneration();
     // Some programs create the new file only with its first line.
-    if (n > 0) scene.write("");
+    if (n > 0) fixture.write("");
     const old = this.#rotated[{ immediate: 0, delayed: 1 }[compression]];
     if (old === undefined) return;
-    scene.compress(old.name);
+    fixture.compress(old.name);
     old.name += ".gz";
   }
 
@@ -168,21 +168,23 @@ class World {
     // Unread rotated files are ordered by modification time, so touch only
     // files that were read.
     const file = this.#rotated[n];
-    const isRead = file?.lines.every((one) => this.scene.records.includes(one));
-    if (isRead) this.scene.touch(file.name);
+    const isRead = file?.lines.every((line) =>
+      this.fixture.records.includes(line)
+    );
+    if (isRead) this.fixture.touch(file.name);
   }
 
   neighbor(n: number) {
     const names = ["app-2.log", "app.3.log", "app-2.log.1", "app-error.log"];
-    this.scene.write("neighbor\n", names[n]);
+    this.fixture.write("neighbor\n", names[n]);
   }
 
   delete() {
-    this.#destroy(() => this.scene.remove());
+    this.#destroy(() => this.fixture.remove());
   }
 
   truncate() {
-    this.#destroy(() => this.scene.truncate());
+    this.#destroy(() => this.fixture.truncate());
   }
 
   /**
@@ -193,7 +195,7 @@ class World {
     if (!this.#current.isSeen) return;
     this.#endLine();
     action();
-    this.scene.write("");
+    this.fixture.write("");
     this.#destroyed.push(this.#current.lines);
     this.#current = this.#newGeneration();
   }
@@ -201,41 +203,45 @@ class World {
   /** An editor saves the same content under a new inode. */
   edit() {
     if (!this.#current.isSeen) return;
-    this.scene.copy("saved");
-    this.scene.rename("app.log", "saved");
+    this.fixture.copy("saved");
+    this.fixture.rename("app.log", "saved");
     this.#current.isSeen = false;
     this.#editCount += 1;
   }
 
   async toggleFollower() {
     const { batchCountMax } = this.#setup;
-    if (this.scene.isRunning) return await this.scene.stop();
-    await this.scene.start({ batchCountMax });
+    if (this.fixture.isRunning) return await this.fixture.stop();
+    await this.fixture.start({ batchCountMax });
     this.#notePoll();
   }
 
   toggleNetwork(n: number) {
-    const { scene } = this;
-    scene.network = scene.network !== "up" ? "up" : n < 2 ? "down" : "lossy";
+    const { fixture } = this;
+    fixture.network = fixture.network !== "up"
+      ? "up"
+      : n < 2
+      ? "down"
+      : "lossy";
   }
 
   async wait(n: number) {
-    await this.scene.run([300, 600, 6_000, 70_000][n]);
+    await this.fixture.run([300, 600, 6_000, 70_000][n]);
     this.#notePoll();
   }
 
   #notePoll() {
     const current = this.#current;
-    current.isSeen ||= this.scene.isRunning && current.lines.length > 0;
+    current.isSeen ||= this.fixture.isRunning && current.lines.length > 0;
   }
 
   async verify() {
-    const { scene } = this;
+    const { fixture } = this;
     this.#endLine();
-    scene.network = "up";
-    if (!scene.isRunning) await this.toggleFollower();
+    fixture.network = "up";
+    if (!fixture.isRunning) await this.toggleFollower();
     await this.wait(2);
-    const { records } = scene;
+    const { records } = fixture;
     const arrived = new Set(records);
     const inOrder = (lines: string[]) => {
       const own = new Set(lines);
@@ -254,7 +260,7 @@ class World {
   }
 
   #verifyWarnings(missing: string[]) {
-    const warnings = this.scene.warnings.splice(0)
+    const warnings = this.fixture.warnings.splice(0)
       .filter((text) => !text.includes("does not exist yet"));
     const count = (pattern: RegExp) =>
       warnings.filter((text) => pattern.test(text)).length;
@@ -268,7 +274,7 @@ class World {
     );
     const all = `warnings: ${warnings.join("; ")}`;
     assert.deepEqual(
-      missing.filter((one) => !damaged.flat().includes(one)),
+      missing.filter((line) => !damaged.flat().includes(line)),
       [],
       all,
     );
@@ -284,17 +290,17 @@ class World {
 Deno.test("followFile() appends every line once and in order, or warns about its loss", () =>
   fc.assert(
     fc.asyncProperty(setups, steps, async (setup, steps) => {
-      const world = new World(setup);
-      await using _ = world.scene;
-      await world.toggleFollower();
+      const model = new FollowModel(setup);
+      await using _ = model.fixture;
+      await model.toggleFollower();
       // The follower recognizes a rotation directory only after a file that it
       // has read moves there.
-      const lesson = [["write", 0], ["wait", 0], ["rotate", 1], ["wait", 0]];
-      if (setup.scheme === "olddir") steps = [...lesson, ...steps];
+      const warmUp = [["write", 0], ["wait", 0], ["rotate", 1], ["wait", 0]];
+      if (setup.scheme === "olddir") steps = [...warmUp, ...steps];
       for (const [step, n] of steps) {
-        await world[step](n);
+        await model[step](n);
       }
-      await world.verify();
+      await model.verify();
     }),
     { numRuns: 40 },
   ));

@@ -24,7 +24,7 @@ const OPTIONS = {
  * Returns the error message of a job whose last attempt was rejected. `outcome`
  * covers all attempts.
  */
-async function sayOf(outcome: Outcome): Promise<string> {
+async function failureMessage(outcome: Outcome): Promise<string> {
   const last = new ProglogError("not_leader", "Cannot find a leader", {
     outcome: "not_done",
   });
@@ -33,14 +33,14 @@ async function sayOf(outcome: Outcome): Promise<string> {
     waitForCapacity: () => Promise.resolve(),
     close: () => Promise.reject(last),
   }, OPTIONS);
-  await job.values([Uint8Array.of(1)]);
+  await job.addValues([Uint8Array.of(1)]);
   const error = await job.finish().catch((error) => error);
   return describeFailure(error, "produce").text;
 }
 
 Deno.test("ProduceJob.finish() does not suggest a retry if an earlier attempt may have appended the record", async () => {
-  assert.match(await sayOf("unknown"), /Before resending, check/);
-  assert.match(await sayOf("not_done"), /Try again/);
+  assert.match(await failureMessage("unknown"), /Before resending, check/);
+  assert.match(await failureMessage("not_done"), /Try again/);
 });
 
 Deno.test("ProduceJob sends a long line only after earlier lines are acknowledged", async () => {
@@ -62,6 +62,6 @@ Deno.test("ProduceJob sends a long line only after earlier lines are acknowledge
   }, OPTIONS);
   const text = `1\n2\n${"x".repeat(300_000)}\n4\n`;
   const input = ReadableStream.from([new TextEncoder().encode(text)]);
-  await job.allLines(input);
+  await job.appendLines(input);
   assert.deepEqual(events.slice(0, 3), ["2 sent", "acknowledged", "long sent"]);
 });

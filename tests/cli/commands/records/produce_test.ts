@@ -121,8 +121,8 @@ Deno.test("a command warns about an unreachable agent while it retries", async (
     ["produce", "x", "--insecure", "--addr", "127.0.0.1:1", "--timeout", "2s"],
   );
   assert.equal(code, 1);
-  const [remark, failure] = err.trim().split("\n");
-  assert.match(remark ?? "", /Cannot connect to 127\.0\.0\.1:1.*Retrying/);
+  const [warning, failure] = err.trim().split("\n");
+  assert.match(warning ?? "", /Cannot connect to 127\.0\.0\.1:1.*Retrying/);
   assert.match(failure ?? "", /Start an agent/);
 });
 
@@ -174,11 +174,11 @@ testWith(
   () =>
     withAddress(async (flags) => {
       const directory = Deno.makeTempDirSync({ prefix: "proglog_progress_" });
-      const typed = async (line: string) => {
+      const runOnTerminal = async (line: string) => {
         const program = `${Deno.execPath()} run -A --no-check ${MAIN}`;
-        const words = line.replace("proglog", program);
+        const command = line.replace("proglog", program);
         const child = new Deno.Command("script", {
-          args: ["-qec", words, "/dev/null"],
+          args: ["-qec", command, "/dev/null"],
           cwd: directory,
           stdin: "piped",
           stdout: "piped",
@@ -192,16 +192,18 @@ testWith(
         const lines = "a line of twenty chars\n".repeat(50_000);
         Deno.writeTextFileSync(join(directory, "in"), lines);
         const to = flags.join(" ");
-        const produced = await typed(`proglog produce ${to} < in`);
+        const produced = await runOnTerminal(`proglog produce ${to} < in`);
         assert.match(produced, /0 % of 1\.\d MB/);
         assert.match(
           produced,
           /Appended 50,000 records, .* starting at offset 0/,
         );
-        const consumed = await typed(`proglog consume ${to} > out`);
+        const consumed = await runOnTerminal(`proglog consume ${to} > out`);
         assert.match(consumed, /proglog: 50,000 records in .* s \(.*\/s\)/);
         assert.equal(Deno.readTextFileSync(join(directory, "out")), lines);
-        const part = await typed(`proglog consume --count 7 ${to} > out`);
+        const part = await runOnTerminal(
+          `proglog consume --count 7 ${to} > out`,
+        );
         assert.match(part, /proglog: 7 records in/);
       } finally {
         Deno.removeSync(directory, { recursive: true });

@@ -12,7 +12,7 @@ const utf8 = new TextEncoder();
  * Returns the records for an input that arrives in the given chunks. Strings
  * are Latin-1.
  */
-async function recordsOf(
+async function splitRecords(
   parts: readonly (string | Uint8Array)[],
   delimiter?: string,
 ): Promise<string[]> {
@@ -59,18 +59,24 @@ Deno.test("openInput() yields the same records for any line ending or byte order
     "nothing": [[], []],
   };
   for (const [name, [input, records]] of Object.entries(rows)) {
-    assert.deepEqual(await recordsOf(input), records, name);
+    assert.deepEqual(await splitRecords(input), records, name);
   }
 });
 
 Deno.test("openInput() preserves all bytes of binary or delimited input", async () => {
   const image = "\x89PNG\r\n\x1a\n\0\0\0\rIHDR\0\0\r\n";
-  assert.deepEqual(await recordsOf([image]), image.split("\n").slice(0, -1));
+  assert.deepEqual(await splitRecords([image]), image.split("\n").slice(0, -1));
   const text = "\xef\xbb\xbfa\r\n\0b\r\n";
-  assert.deepEqual(await recordsOf([text], "\n"), ["\xef\xbb\xbfa\r", "\0b\r"]);
-  assert.deepEqual(await recordsOf([text], "\r\n"), ["\xef\xbb\xbfa", "\0b"]);
+  assert.deepEqual(await splitRecords([text], "\n"), [
+    "\xef\xbb\xbfa\r",
+    "\0b\r",
+  ]);
+  assert.deepEqual(await splitRecords([text], "\r\n"), [
+    "\xef\xbb\xbfa",
+    "\0b",
+  ]);
   const compressed = gzipSync("a line\n");
-  assert.equal((await recordsOf([compressed], "\0\0\0\0")).length, 2);
+  assert.equal((await splitRecords([compressed], "\0\0\0\0")).length, 2);
 });
 
 Deno.test("openInput() rejects compressed files and UTF-16", async () => {
@@ -80,10 +86,10 @@ Deno.test("openInput() rejects compressed files and UTF-16", async () => {
     ["BZh91AY&SY\n", /bzcat/],
   ] as const;
   for (const [input, message] of rows) {
-    const refused = { code: "invalid_argument", message };
-    await assert.rejects(recordsOf([input]), refused);
+    const expected = { code: "invalid_argument", message };
+    await assert.rejects(splitRecords([input]), expected);
     const first = typeof input === "string" ? input[0]! : input.subarray(0, 1);
-    await assert.rejects(recordsOf([first, input.slice(1)]), refused);
+    await assert.rejects(splitRecords([first, input.slice(1)]), expected);
   }
 });
 
@@ -95,7 +101,7 @@ Deno.test("LineSplitter matches String.split() for any chunk boundaries", async 
   await fc.assert(fc.asyncProperty(parts, delimiter, async (parts, by) => {
     const expected = parts.join("").split(by);
     if (expected.at(-1) === "") expected.pop();
-    assert.deepEqual(await recordsOf(parts, by), expected);
+    assert.deepEqual(await splitRecords(parts, by), expected);
   }));
 });
 
@@ -103,7 +109,7 @@ Deno.test("LineSplitter handles a long line in linear time", async () => {
   const piece = new Uint8Array(16 * 1024).fill(97);
   const pieces = Array<Uint8Array>(4_000).fill(piece);
   const startedMs = threadCpuMs();
-  const [record] = await recordsOf([...pieces, "\n"], "\n");
+  const [record] = await splitRecords([...pieces, "\n"], "\n");
   assert.equal(record?.length, 4_000 * piece.length);
   // Copying the line for each chunk would take about a hundred times as long.
   assert.ok(threadCpuMs() - startedMs < 5_000);

@@ -12,7 +12,7 @@ function proglog(directory: string, ...args: string[]) {
   return runHere(args, { env: { CONFIG_DIR: directory } });
 }
 
-function endAt(path: string, end: Date): void {
+function writeExpiredCertificate(path: string, end: Date): void {
   const { certificatePem } = makeCertificate({
     commonName: "old",
     use: { kind: "leaf", server: false, client: true },
@@ -70,10 +70,10 @@ Deno.test("certs show reports expiring certificates, and certs issue requires th
     assert.equal(JSON.parse(shown.out).certificates.length, 5);
     assert.match(shown.err, /warning: server\.pem expires in 9 days/);
     const old = new Date(Date.now() - 400 * 86_400_000);
-    endAt(join(directory, "old.pem"), old);
-    const ended = await proglog(directory, "certs", "show");
-    assert.equal(ended.code, 1);
-    assert.match(ended.err, /Expired certificates: old\.pem/);
+    writeExpiredCertificate(join(directory, "old.pem"), old);
+    const expired = await proglog(directory, "certs", "show");
+    assert.equal(expired.code, 1);
+    assert.match(expired.err, /Expired certificates: old\.pem/);
     Deno.removeSync(join(directory, "old.pem"));
     Deno.removeSync(join(directory, "ca-key.pem"));
     const issued = await proglog(directory, "certs", "issue", "alice");

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { create } from "@bufbuild/protobuf";
 import {
   removeUnusedKeys,
-  useNewKey,
+  rotateGossipKey,
 } from "../../../../cli/commands/security/gossip_keys.ts";
 import { describeFailure } from "../../../../cli/terminal/output.ts";
 import { ProglogError } from "../../../../core/errors.ts";
@@ -19,7 +19,7 @@ import {
  * Returns a fake client. Each node is a list of keys, with the primary key
  * first.
  */
-function clientOf(nodes: string[][], { isStuck = false } = {}) {
+function createFakeClient(nodes: string[][], { isStuck = false } = {}) {
   return {
     gossipKey: (
       { operation, key }: { operation: KeyOperation; key: string },
@@ -38,32 +38,32 @@ function clientOf(nodes: string[][], { isStuck = false } = {}) {
         installedCount: nodes.filter((keys) => keys.includes(key)).length,
         primaryCount: nodes.filter(([first]) => first === key).length,
       }));
-      const answer = { nodeCount: nodes.length, keys: all, failures };
-      return Promise.resolve(create(GossipKeyResponseSchema, answer));
+      const response = { nodeCount: nodes.length, keys: all, failures };
+      return Promise.resolve(create(GossipKeyResponseSchema, response));
     },
   };
 }
 
-Deno.test("useNewKey() keeps the old keys, and removeUnusedKeys() removes them", async () => {
+Deno.test("rotateGossipKey() keeps the old keys, and removeUnusedKeys() removes them", async () => {
   const nodes = [["old"], ["old", "only here"]];
-  const client = clientOf(nodes);
-  const key = await useNewKey(client);
+  const client = createFakeClient(nodes);
+  const key = await rotateGossipKey(client);
   assert.deepEqual(nodes, [[key, "old"], [key, "old", "only here"]]);
   await removeUnusedKeys(client);
   assert.deepEqual(nodes, [[key], [key]]);
 });
 
 Deno.test("removeUnusedKeys() fails if a node still has an old key", async () => {
-  const client = clientOf([["new", "old"]], { isStuck: true });
+  const client = createFakeClient([["new", "old"]], { isStuck: true });
   await assert.rejects(removeUnusedKeys(client), (error) => {
     const { text } = describeFailure(error, "certs");
     return /still has an old gossip key\. Run this command again/.test(text);
   });
 });
 
-Deno.test("useNewKey() does nothing if gossip is not encrypted", async () => {
+Deno.test("rotateGossipKey() does nothing if gossip is not encrypted", async () => {
   const error = new ProglogError("invalid_argument", "not encrypted");
   const client = { gossipKey: () => Promise.reject(error) };
-  assert.equal(await useNewKey(client), undefined);
+  assert.equal(await rotateGossipKey(client), undefined);
   await removeUnusedKeys(client);
 });

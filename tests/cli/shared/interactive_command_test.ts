@@ -1,9 +1,9 @@
 /**
- * Tests of isTypedCommand() on process trees that tests/e2e/prompt_test.ts
+ * Tests of isInteractiveCommand() on process trees that tests/e2e/prompt_test.ts
  * cannot create with real processes.
  */
 import assert from "node:assert/strict";
-import { isTypedCommand } from "../../../cli/shared/typed_command.ts";
+import { isInteractiveCommand } from "../../../cli/shared/interactive_command.ts";
 
 const ARGS = ["trim", "--before", "2026-01-31 08:30"];
 const TRIM = `proglog ${ARGS.join(" ")}`;
@@ -50,12 +50,12 @@ const CASES: [name: string, isTyped: boolean, ancestry: Row[]][] = [
   ["no process table", true, []],
 ];
 
-Deno.test("isTypedCommand() looks through launchers to the process group", () => {
-  for (const [name, isTyped, rows] of CASES) {
+Deno.test("isInteractiveCommand() looks through launchers to the process group", () => {
+  for (const [name, isInteractive, rows] of CASES) {
     const ancestry = rows.map(([pid, groupId, terminal, commandLine]) => ({
       ...{ pid, groupId, terminal, commandLine },
       ...{ parentPid: 0, foregroundGroupId: 20 },
     }));
-    assert.equal(isTypedCommand(ancestry, ARGS), isTyped, name);
+    assert.equal(isInteractiveCommand(ancestry, ARGS), isInteractive, name);
   }
 });

@@ -10,14 +10,14 @@ export type CopyClient =
   };
 
 /** A log name and a client of its cluster. */
-export interface CopyEnd {
+export interface CopySide {
   readonly client: CopyClient;
   readonly log: string;
 }
 
 /** Describes a log, or returns undefined if it does not exist. */
 export async function findLog(
-  { client, log }: CopyEnd,
+  { client, log }: CopySide,
 ): Promise<LogInfo | undefined> {
   try {
     return await client.logs.describe(log);
@@ -32,15 +32,15 @@ export async function findLog(
  * or a deletion can give the name to another log. Throws `not_found`.
  */
 export async function describeSameLog(
-  end: CopyEnd,
+  side: CopySide,
   { role, id }: { readonly role: "source" | "target"; readonly id: number },
 ): Promise<LogInfo> {
-  const info = await findLog(end);
+  const info = await findLog(side);
   if (info?.id === id) return info;
   const replaced = info === undefined ? "" : ", and another log has its name";
   throw new ProglogError(
     "not_found",
-    `Cannot continue the copy: the ${role} log "${end.log}" was deleted or renamed${replaced}`,
-    { details: { kind: "copy_log_gone", log: end.log } },
+    `Cannot continue the copy: the ${role} log "${side.log}" was deleted or renamed${replaced}`,
+    { details: { kind: "copy_log_gone", log: side.log } },
   );
 }

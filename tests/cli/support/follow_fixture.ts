@@ -12,6 +12,7 @@ import {
 } from "../../../cli/commands/records/produce_follow.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { decodeRecords } from "../../../net/client/mod.ts";
+import type { ProglogClient } from "../../../net/client/mod.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
 /** The options of `produce --follow` without flags. */
@@ -30,7 +31,7 @@ export const DEFAULT_FOLLOW_OPTIONS = {
  * Manipulates the followed files, runs the follower, and collects its records
  * and warnings.
  */
-export class FollowScene {
+export class FollowFixture {
   readonly root = fs.realpathSync(
     Deno.makeTempDirSync({ prefix: "proglog_follow_" }),
   );
@@ -61,7 +62,9 @@ export class FollowScene {
   /** Returns the path of the only position file. */
   positionFile() {
     const directory = join(this.root, "proglog-follow");
-    const name = fs.readdirSync(directory).find((one) => one.endsWith(".json"));
+    const name = fs.readdirSync(directory).find((entry) =>
+      entry.endsWith(".json")
+    );
     return join(directory, name!);
   }
 
@@ -170,7 +173,7 @@ export class FollowScene {
         send: (batch) => Promise.try(() => this.#append(identity, batch)),
         close: () => Promise.resolve(),
       }),
-    };
+    } as unknown as ProglogClient;
   }
 
   #append({ id, epoch }, { records, count }) {

@@ -11,7 +11,7 @@ import type { ProcessInfo } from "../../net/os/process_table.ts";
  * by its ancestors, and `args` are its arguments. If nothing is known about the
  * process, the result is true, because a prompt is the safer mistake.
  */
-export function isTypedCommand(
+export function isInteractiveCommand(
   ancestry: Iterable<ProcessInfo>,
   args: readonly string[],
 ): boolean {

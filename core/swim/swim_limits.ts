@@ -50,6 +50,8 @@ export const USER_EVENT_BYTES_MAX = 512;
 export const USER_EVENT_RECEIVED_BYTES_MAX = 9 * 1024;
 /** User events that a node hands on when it exchanges its state with another. */
 export const RECENT_EVENTS_BYTES_MAX = 256 * 1024;
+/** Maximum number of queries waiting for the tag matcher to load. */
+export const DEFERRED_QUERIES_MAX = 64;
 /** An encoded query (serf QuerySizeLimit). */
 export const QUERY_BYTES_MAX = 1024;
 /** An encoded answer to a query (serf QueryResponseSizeLimit). */

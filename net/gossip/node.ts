@@ -5,6 +5,7 @@
  */
 import { deferred } from "../../core/deferred.ts";
 import { type Bytes, bytes, listOf, text } from "../../core/arguments.ts";
+import type { Clock } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { isPlainName, quoteName } from "../../core/names.ts";
 import { NAME_BYTES_MAX } from "../../core/swim/swim_limits.ts";
@@ -13,6 +14,7 @@ import type {
   MemberView,
   ReceivedQuery,
 } from "../../core/swim/serf/events.ts";
+import type { TagMatcher } from "../../core/swim/serf/context.ts";
 import type { QueryRequest } from "../../core/swim/serf/queries.ts";
 import { Serf } from "../../core/swim/serf/serf.ts";
 import type { SendOutcome } from "../../core/swim/serf/user_events.ts";
@@ -69,6 +71,7 @@ export class GossipNode {
   #cancelTimer: () => void = () => {};
   #timerAtMs = Number.NaN;
   #isPumping = false;
+  #isTagMatcherRequested = false;
   #leaving: { promise: Promise<void>; done: () => void } | undefined;
 
   /** Nothing is opened before `start`. Events must be handled at once. */
@@ -329,12 +332,21 @@ export class GossipNode {
     const serf = this.#serf;
     const transport = this.#transport;
     if (serf === undefined || transport === undefined) return false;
+    if (serf.needsTagMatcher) this.#requestTagMatcher();
     const { packets, streams } = serf.takeWork();
     for (const { to, bytes } of packets) transport.send(to, bytes);
     for (const work of streams) this.#streams.do(work, transport);
     const events = serf.takeEvents();
     for (const event of events) this.#tell(event);
     return packets.length + streams.length + events.length > 0;
+  }
+
+  #requestTagMatcher(): void {
+    if (this.#isTagMatcherRequested) return;
+    this.#isTagMatcherRequested = true;
+    void loadTagMatcher(this.#environment.clock).then((matcher) =>
+      this.#input((serf, nowMs) => serf.setTagMatcher(matcher, nowMs))
+    );
   }
 
   #tell(event: GossipEvent): void {
@@ -379,6 +391,20 @@ export class GossipNode {
       return { serf, transport };
     }
     throw new ProglogError("unavailable", "Gossip is not running");
+  }
+}
+
+/**
+ * Loads the regular expression engine, which would otherwise slow down every
+ * start. If that fails, the returned matcher reports the error for each filter.
+ */
+async function loadTagMatcher(clock: Clock): Promise<TagMatcher> {
+  try {
+    const { Re2TagMatcher } = await import("./tag_matcher.ts");
+    return new Re2TagMatcher(clock);
+  } catch (error) {
+    const reason = `cannot load the package re2js: ${error}`;
+    return { match: () => ({ ok: false, reason }) };
   }
 }
 

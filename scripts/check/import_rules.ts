@@ -78,6 +78,7 @@ const DOORS: Readonly<Record<string, string>> = {
   "node-forge": "certs/x509.ts",
   "pino": "net/telemetry/logger.ts",
   "preact": "cli/console/ui/",
+  "re2js": "net/gossip/tag_matcher.ts",
   "yaml": "net/settings/config_file.ts",
 };
 

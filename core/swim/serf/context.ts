@@ -7,6 +7,7 @@ import type { BroadcastQueue } from "../broadcast_queue.ts";
 import { lamportMax } from "../ceilings.ts";
 import type { Swim } from "../swim.ts";
 import type { Endpoint } from "../../address.ts";
+import type { Query } from "../wire/serf_messages.ts";
 import type { Tags } from "../wire/tags.ts";
 import type {
   GossipEvent,
@@ -72,6 +73,17 @@ export type LeavePhase =
   | { readonly kind: "propagating"; readonly deadlineMs: number }
   | { readonly kind: "done" };
 
+/** The regular expression engine for the tag filters of queries. */
+export interface TagMatcher {
+  /** Searches a tag's `value` for `expression`. It must not throw. */
+  match(filter: { expression: string; value: string }): TagMatch;
+}
+
+/** The result of a tag filter, or the reason why it was not evaluated. */
+export type TagMatch =
+  | { readonly ok: true; readonly isMatch: boolean }
+  | { readonly ok: false; readonly reason: string };
+
 export interface SerfContext {
   readonly name: string;
   readonly advertiseAddress: Uint8Array;
@@ -95,6 +107,9 @@ export interface SerfContext {
   readonly openQueries: Map<number, number>;
   /** Members to erase, and when, after a pruning leave intent. */
   readonly prunes: Map<string, number>;
+  /** Queries with a tag filter that arrived before `tagMatcher` was set. */
+  readonly deferredQueries: Omit<Query, "kind">[];
+  tagMatcher: TagMatcher | undefined;
   tags: Tags;
   events: GossipEvent[];
   /** Notices since a moment, for their limit. */

@@ -2,7 +2,11 @@
  * Queries: questions to all members, answered by packets to the asker. Those
  * of serf itself (`_serf_...`) are answered here, the rest by the user.
  */
-import { QUERY_BYTES_MAX, QUERY_RESPONSE_BYTES_MAX } from "../swim_limits.ts";
+import {
+  DEFERRED_QUERIES_MAX,
+  QUERY_BYTES_MAX,
+  QUERY_RESPONSE_BYTES_MAX,
+} from "../swim_limits.ts";
 import { endpointOf } from "../members.ts";
 import { pickSome } from "../random.ts";
 import { OUR_VERSIONS } from "../swim_timings.ts";
@@ -18,61 +22,11 @@ import {
   type QueryResponse,
 } from "../wire/serf_messages.ts";
 import { keyOperationOf } from "../wire/serf_keys.ts";
-import { isPossible, type SerfContext } from "./context.ts";
+import { isPossible, notice, type SerfContext } from "./context.ts";
 import type { ReceivedQuery } from "./events.ts";
 import type { Spread } from "./serf_members.ts";
 import type { SendOutcome } from "./user_events.ts";
-import { MsgpackReader } from "../wire/msgpack_reader.ts";
-import type { Tags } from "../wire/tags.ts";
-import { compileLinear } from "./linear_pattern.ts";
-
-const FILTER_NODE = 0;
-const FILTER_TAG = 1;
-const EXPRESSION_CHARS_MAX = 128;
-
-/**
- * Decides whether a query is meant for us. A filter names nodes (byte 0 and an
- * array) or asks for a tag that fits an expression (byte 1 and {Tag, Expr}).
- * Expressions come from peers, so an expression that needs more than
- * linear time matches no node.
- */
-function passesFilters(
-  filters: readonly Uint8Array[],
-  own: { name: string; tags: Tags },
-): boolean {
-  return filters.every((filter) => passesFilter(filter, own));
-}
-
-function passesFilter(
-  filter: Uint8Array,
-  own: { name: string; tags: Tags },
-): boolean {
-  const reader = new MsgpackReader(filter, 1);
-  if (filter[0] === FILTER_NODE) return namesUs(reader, own.name);
-  if (filter[0] === FILTER_TAG) return fitsTag(reader, own.tags);
-  return false;
-}
-
-function namesUs(reader: MsgpackReader, name: string): boolean {
-  for (let left = reader.array(); left > 0 && reader.ok; left--) {
-    if (reader.text() === name && reader.ok) return true;
-  }
-  return false;
-}
-
-function fitsTag(reader: MsgpackReader, tags: Tags): boolean {
-  let [tag, expression] = ["", ""];
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
-    const key = reader.text();
-    if (key === "Tag") tag = reader.text();
-    else if (key === "Expr") expression = reader.text();
-    else reader.skip();
-  }
-  if (!reader.ok) return false;
-  const value = Object.hasOwn(tags, tag) ? tags[tag]! : "";
-  if (expression.length > EXPRESSION_CHARS_MAX) return false;
-  return compileLinear(expression)?.test(value) ?? false;
-}
+import { hasTagFilter, passesFilters } from "./query_filters.ts";
 
 const INTERNAL_PREFIX = "_serf_";
 const CONFLICT_QUERY = "_serf_conflict";
@@ -133,8 +87,30 @@ export function applyQuery(
   if (!context.queryRing.isNew(`${query.id}`, lamportTime, nowTime)) {
     return "stop";
   }
-  if (passesFilters(query.filters, context)) answer(context, query);
+  filterQuery(context, query);
   return (query.flags & QUERY_FLAG.noBroadcast) === 0 ? "spread" : "stop";
+}
+
+/** Processes the queries that were waiting for the tag matcher. */
+export function resumeDeferredQueries(context: SerfContext): void {
+  for (const query of context.deferredQueries.splice(0)) {
+    filterQuery(context, query);
+  }
+}
+
+/**
+ * Delivers a query if the local node passes its filters. A query with a tag
+ * filter is deferred until the host has supplied a tag matcher.
+ */
+function filterQuery(context: SerfContext, query: Omit<Query, "kind">): void {
+  const { tagMatcher, deferredQueries } = context;
+  if (tagMatcher !== undefined || !hasTagFilter(query.filters)) {
+    if (passesFilters(context, query.filters)) answer(context, query);
+  } else if (deferredQueries.length < DEFERRED_QUERIES_MAX) {
+    deferredQueries.push(query);
+  } else {
+    notice(context, "Ignored a query: too many are waiting for tag filters");
+  }
 }
 
 export function applyQueryResponse(

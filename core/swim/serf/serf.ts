@@ -14,6 +14,7 @@ import {
   notice,
   type SerfContext,
   type SerfTimings,
+  type TagMatcher,
   viewOf,
 } from "./context.ts";
 import { EventRing, RecentUserEvents } from "./event_ring.ts";
@@ -30,6 +31,7 @@ import {
 import {
   type QueryRequest,
   respond,
+  resumeDeferredQueries,
   sendQuery,
   tickQueries,
 } from "./queries.ts";
@@ -161,6 +163,21 @@ export class Serf {
     return respond(this.#context, query, payload);
   }
 
+  /**
+   * Whether queries are waiting for `setTagMatcher`. Tag filters are rare, so
+   * the host can postpone loading a matcher until this is true.
+   */
+  get needsTagMatcher(): boolean {
+    return this.#context.deferredQueries.length > 0;
+  }
+
+  /** Sets the matcher for tag filters and processes the waiting queries. */
+  setTagMatcher(matcher: TagMatcher, nowMs: number): void {
+    this.#context.nowMs = nowMs;
+    this.#context.tagMatcher = matcher;
+    resumeDeferredQueries(this.#context);
+  }
+
   /** All members, sorted by name. */
   members(): MemberView[] {
     const views = [...this.#context.members.values()].map(viewOf);
@@ -255,6 +272,8 @@ function newContext(
     queryRing: new EventRing(),
     openQueries: new Map(),
     prunes: new Map(),
+    deferredQueries: [],
+    tagMatcher: undefined,
     tags: config.tags,
     events: [],
     notices: { sinceMs: nowMs, count: 0 },

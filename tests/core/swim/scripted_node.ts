@@ -20,6 +20,7 @@ import { PushPullDecoder } from "../../../core/swim/wire/push_pull_codec.ts";
 import { decodeSerfMessage } from "../../../core/swim/wire/serf_decoder.ts";
 import { encodeTags, type Tags } from "../../../core/swim/wire/tags.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
+import { Re2TagMatcher } from "../../../net/gossip/tag_matcher.ts";
 
 const SCRIPT_ENVELOPE = {
   label: new Uint8Array(0),
@@ -59,6 +60,8 @@ export class ScriptedNode {
       nowMs: 0,
       wallMs: SCRIPT_WALL_MS,
     });
+    const clock = { monotonicMs: () => this.nowMs };
+    this.serf.setTagMatcher(new Re2TagMatcher(clock), 0);
   }
 
   receiveClaim(

@@ -13,6 +13,7 @@ import {
   unusableKeys,
   writeKeyring,
 } from "../auth/gossip_key_file.ts";
+import { toUint8Array } from "./buffers.ts";
 
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
@@ -138,7 +139,7 @@ export class Keyring implements Cipher {
     const { bytes: key, algorithm } = this.#keys[0]!;
     const cipher = createCipheriv(algorithm, key, input.nonce);
     cipher.setAAD(input.associatedData);
-    return plainBytes(Buffer.concat([
+    return toUint8Array(Buffer.concat([
       cipher.update(input.bytes),
       cipher.final(),
       cipher.getAuthTag(),
@@ -213,10 +214,5 @@ function decrypt(key: Key, input: CipherInput): Uint8Array | undefined {
     if (error instanceof Error) return undefined;
     throw error;
   }
-  return plainBytes(plain);
-}
-
-/** A `Buffer` copies nothing on `slice`; the core counts on copies. */
-function plainBytes(bytes: Uint8Array): Uint8Array {
-  return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+  return toUint8Array(plain);
 }

@@ -18,6 +18,7 @@ import type {
   StreamHandler,
   TransportHandler,
 } from "./types.ts";
+import { toUint8Array } from "./buffers.ts";
 
 /** Packets handed to the system and not yet taken by it; more are dropped. */
 const PACKETS_IN_FLIGHT_MAX = 1024;
@@ -115,7 +116,7 @@ class SocketTransport implements GossipTransport {
       if (this.#isClosed) return;
       this.#onBytes?.(bytes.length);
       const source = { host: from.address, port: from.port };
-      this.#handler.packet(source, plainBytes(bytes));
+      this.#handler.packet(source, toUint8Array(bytes));
     });
     // A refused packet (ICMP) is an error of the peer and nothing to us.
     packets.on("error", ignoreLoss);
@@ -189,7 +190,7 @@ class SocketTransport implements GossipTransport {
     };
     socket.on("data", (bytes: Buffer) => {
       this.#onBytes?.(bytes.length);
-      if (!isOver && !this.#isClosed) handler.data(plainBytes(bytes));
+      if (!isOver && !this.#isClosed) handler.data(toUint8Array(bytes));
     });
     socket.on("error", (error) => over(error.message));
     socket.on("end", () => over("closed"));
@@ -233,11 +234,6 @@ function bindPackets(socket: dgram.Socket, bind: Endpoint): Promise<void> {
       resolve();
     });
   });
-}
-
-/** A `Buffer` copies nothing on `slice`; the core counts on copies. */
-function plainBytes(bytes: Uint8Array): Uint8Array {
-  return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 /**

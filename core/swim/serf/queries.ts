@@ -27,12 +27,12 @@ import type { ReceivedQuery } from "./events.ts";
 import type { Spread } from "./serf_members.ts";
 import type { SendOutcome } from "./user_events.ts";
 import { hasTagFilter, passesFilters } from "./query_filters.ts";
+import { EMPTY } from "../wire/msgpack_reader.ts";
 
 const INTERNAL_PREFIX = "_serf_";
 const CONFLICT_QUERY = "_serf_conflict";
 /** From this version on serf passes answers on for others. */
 const VERSION_RELAY = 5;
-const NO_PAYLOAD = new Uint8Array(0);
 
 export interface QueryRequest {
   readonly name: string;
@@ -160,7 +160,7 @@ function answer(context: SerfContext, query: Omit<Query, "kind">): void {
   };
   if ((query.flags & QUERY_FLAG.ack) !== 0) {
     const flags = QUERY_RESPONSE_FLAG.ack;
-    reply(context, received, { flags, payload: NO_PAYLOAD });
+    reply(context, received, { flags, payload: EMPTY });
   }
   if (name === CONFLICT_QUERY) answerConflict(context, received);
   const operation = keyOperationOf(name);

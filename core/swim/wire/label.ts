@@ -2,9 +2,9 @@
 import { assert } from "../../assert.ts";
 import { equalBytes } from "../../bytes.ts";
 import { MESSAGE_TYPE } from "./swim_messages.ts";
+import { EMPTY } from "./msgpack_reader.ts";
 
 const LABEL_BYTES_MAX = 255;
-const EMPTY = new Uint8Array(0);
 
 /** The label's header; no bytes at all for an empty label. */
 export function encodeLabel(label: Uint8Array): Uint8Array {

@@ -16,22 +16,23 @@ import {
   type Ping,
   type PingSource,
 } from "./swim_messages.ts";
-import { MsgpackReader } from "./msgpack_reader.ts";
+import {
+  decodeTypedMessage,
+  EMPTY,
+  type MsgpackReader,
+} from "./msgpack_reader.ts";
 
 export const U32_MAX = 0xffff_ffff;
 export const PORT_MAX = 0xffff;
 const ADDRESS_BYTES_MAX = 16;
 const VERSIONS_BYTES = 6;
-const EMPTY = new Uint8Array(0);
 
 /** The message whose type byte and body `bytes` are; undefined if damaged. */
 export function decodeMessage(bytes: Uint8Array): PacketMessage | undefined {
-  const reader = new MsgpackReader(bytes, 1);
-  const message = decodeBody(bytes, reader);
-  return reader.ok ? message : undefined;
+  return decodeTypedMessage(bytes, readBody);
 }
 
-function decodeBody(
+function readBody(
   bytes: Uint8Array,
   reader: MsgpackReader,
 ): PacketMessage | undefined {

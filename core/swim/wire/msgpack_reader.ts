@@ -8,11 +8,12 @@ import { MSGPACK_NESTING_MAX } from "../swim_limits.ts";
 
 export type MsgpackFailure = "none" | "incomplete" | "corrupt";
 
-const EMPTY = new Uint8Array(0);
+/** The shared value of an empty or missing byte field. */
+export const EMPTY = new Uint8Array(0);
 const textDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 export class MsgpackReader {
-  failure: MsgpackFailure = "none";
+  #failure: MsgpackFailure = "none";
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
   #position: number;
@@ -27,8 +28,13 @@ export class MsgpackReader {
     this.#position = position;
   }
 
+  /** The first failure, or "none". */
+  get failure(): MsgpackFailure {
+    return this.#failure;
+  }
+
   get ok(): boolean {
-    return this.failure === "none";
+    return this.#failure === "none";
   }
 
   get position(): number {
@@ -219,15 +225,29 @@ export class MsgpackReader {
   #has(count: number): boolean {
     if (!this.ok) return false;
     if (this.#position + count <= this.#bytes.length) return true;
-    this.failure = "incomplete";
+    this.#failure = "incomplete";
     return false;
   }
 
   /** A sticky fault; "incomplete" stays: more bytes may complete it. */
   #corrupt(): Uint8Array {
-    if (this.ok) this.failure = "corrupt";
+    if (this.ok) this.#failure = "corrupt";
     return EMPTY;
   }
+}
+
+/**
+ * Decodes a memberlist or Serf message, which is a type byte followed by
+ * msgpack. Returns undefined if the body is malformed or `readBody` does not
+ * know the type.
+ */
+export function decodeTypedMessage<T>(
+  bytes: Uint8Array,
+  readBody: (bytes: Uint8Array, reader: MsgpackReader) => T | undefined,
+): T | undefined {
+  const reader = new MsgpackReader(bytes, 1);
+  const message = readBody(bytes, reader);
+  return reader.ok ? message : undefined;
 }
 
 function isRaw(tag: number): boolean {

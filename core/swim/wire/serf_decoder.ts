@@ -5,10 +5,15 @@
  */
 import { NAME_BYTES_MAX } from "../swim_limits.ts";
 import { PORT_MAX, U32_MAX } from "./message_decoder.ts";
-import { MsgpackReader } from "./msgpack_reader.ts";
+import {
+  decodeTypedMessage,
+  EMPTY,
+  type MsgpackReader,
+} from "./msgpack_reader.ts";
 import {
   type JoinIntent,
   type LeaveIntent,
+  NANOSECONDS_PER_MS,
   type Query,
   type QueryResponse,
   type Relay,
@@ -19,17 +24,13 @@ import {
 
 /** What can be read exactly; what can have come by now is less (ceilings.ts). */
 export const LAMPORT_MAX = Number.MAX_SAFE_INTEGER - 1;
-const NANOSECONDS_PER_MS = 1_000_000;
 const FILTERS_MAX = 64;
-const EMPTY = new Uint8Array(0);
 
 export function decodeSerfMessage(bytes: Uint8Array): SerfMessage | undefined {
-  const reader = new MsgpackReader(bytes, 1);
-  const message = decodeBody(bytes, reader);
-  return reader.ok ? message : undefined;
+  return decodeTypedMessage(bytes, readBody);
 }
 
-function decodeBody(
+function readBody(
   bytes: Uint8Array,
   reader: MsgpackReader,
 ): SerfMessage | undefined {

@@ -106,7 +106,8 @@ export interface RecentEvents {
   }[];
 }
 
-const NANOSECONDS_PER_MS = 1_000_000;
+/** Converts query timeouts, which are nanoseconds on the wire. */
+export const NANOSECONDS_PER_MS = 1_000_000;
 
 export function encodeJoinIntent(intent: Omit<JoinIntent, "kind">): Uint8Array {
   return new MsgpackWriter().byte(SERF_TYPE.join).map(2)

@@ -7,7 +7,7 @@ import {
   NAME_BYTES_MAX,
   PUSH_PULL_NODES_MAX,
 } from "../swim_limits.ts";
-import { MsgpackReader } from "./msgpack_reader.ts";
+import { EMPTY, MsgpackReader } from "./msgpack_reader.ts";
 import { LAMPORT_MAX } from "./serf_decoder.ts";
 import {
   type RecentEvents,
@@ -18,7 +18,6 @@ import {
 const NAMES_MAX = PUSH_PULL_NODES_MAX;
 /** Go's ring has 512 slots; others may have more. */
 const SLOTS_MAX = 4096;
-const EMPTY = new Uint8Array(0);
 
 /** Serf's part of a push/pull; undefined if damaged or not serf's. */
 export function decodeSerfState(bytes: Uint8Array): SerfState | undefined {

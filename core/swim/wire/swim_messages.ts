@@ -160,11 +160,6 @@ export function encodeUserPacket(payload: Uint8Array): Uint8Array {
     .byte(MESSAGE_TYPE.user).bytes(payload).finish();
 }
 
-export function encodeUserStream(payload: Uint8Array): Uint8Array {
-  return new MsgpackWriter().byte(MESSAGE_TYPE.user).map(1)
-    .text("UserMsgLen").integer(payload.length).bytes(payload).finish();
-}
-
 export function encodeError(error: string): Uint8Array {
   return new MsgpackWriter().byte(MESSAGE_TYPE.error).map(1)
     .text("Error").text(error).finish();

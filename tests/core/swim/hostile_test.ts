@@ -16,7 +16,6 @@ import {
   encodeIndirectPing,
   encodePing,
   encodeUserPacket,
-  encodeUserStream,
 } from "../../../core/swim/wire/swim_messages.ts";
 import { encodePushPull } from "../../../core/swim/wire/push_pull_codec.ts";
 import {
@@ -34,6 +33,7 @@ import { SeededRandom } from "../../sim/world/random.ts";
 import { SEED } from "../../support/seed.ts";
 import { threadCpuMs } from "../../support/thread_cpu.ts";
 import { addressOf, ScriptedNode } from "./scripted_node.ts";
+import { encodeUserStream } from "./wire/user_stream.ts";
 
 const isFull = Deno.env.get("SWIM_FUZZ") === "full";
 const PACKETS = isFull ? 1_000_000 : 20_000;

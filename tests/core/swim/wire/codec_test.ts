@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import {
   encodeIndirectPing,
-  encodeUserStream,
 } from "../../../../core/swim/wire/swim_messages.ts";
 import { decodeMessage } from "../../../../core/swim/wire/message_decoder.ts";
 import { formatIp, parseIp } from "../../../../core/swim/wire/ip.ts";
@@ -18,6 +17,7 @@ import {
 } from "../../../../core/swim/wire/push_pull_codec.ts";
 import { StreamReader } from "../../../../core/swim/wire/stream_reader.ts";
 import { fc } from "../../../support/property.ts";
+import { encodeUserStream } from "./user_stream.ts";
 
 const PLAIN = {
   label: new Uint8Array(0),

@@ -1,6 +1,7 @@
 /**
- * The figures of the protocol, by kind of network, as HashiCorp's tools set
- * them: nodes of one cluster must agree roughly on them. (memberlist-wire 9)
+ * Defines the timing parameters and version numbers of the gossip protocol. The
+ * presets follow `DefaultLANConfig` and `DefaultLocalConfig` in HashiCorp's
+ * memberlist. All nodes of a cluster should use similar values.
  */
 
 export interface SwimTimings {

@@ -1,7 +1,7 @@
 /**
- * LZW as Go's compress/lzw writes it: least significant bit first, 8-bit
- * literals, codes of 9 to 12 bits, 256 = clear, 257 = end, no leading clear.
- * (memberlist-wire section 4; vectors in the tests.)
+ * Implements LZW compression compatible with Go's compress/lzw, as memberlist
+ * uses it: least significant bit first, 8-bit literals, codes of 9 to 12 bits,
+ * 256 = clear, 257 = end, and no leading clear code.
  */
 
 const CLEAR = 256;

@@ -1,6 +1,8 @@
 /**
- * Serf's messages: the payload of memberlist's user messages. First byte the
- * type, then a msgpack map with keys sorted by name. (memberlist-wire 10)
+ * Defines and encodes Serf's messages, which are the payload of memberlist's
+ * user messages. Each is a type byte followed by a msgpack map with sorted
+ * keys. The type numbers and key names are those of serf/messages.go in
+ * HashiCorp's Serf.
  */
 import { MsgpackWriter } from "./msgpack_writer.ts";
 

@@ -1,7 +1,8 @@
 /**
- * The messages of memberlist as values, and their encoding. Keys are written
- * sorted by name, as go-msgpack 0.5.3 does, so that our bytes equal Go's.
- * (memberlist-wire sections 2 and 4)
+ * Defines and encodes the memberlist messages. Each is a type byte followed by
+ * a msgpack map, with the type numbers and key names of net.go in HashiCorp's
+ * memberlist. Keys are sorted by name, as go-msgpack 0.5.3 does, so the output
+ * is byte-identical to Go's.
  */
 import { MsgpackWriter } from "./msgpack_writer.ts";
 

@@ -1,6 +1,6 @@
 /**
- * The byte vectors of the wire description, section 11: what go-msgpack 0.5.3
- * and compress/lzw write. Each is read back as well.
+ * Checks the encoders and decoders against test vectors in the formats of
+ * go-msgpack 0.5.3 and Go's compress/lzw.
  */
 import assert from "node:assert/strict";
 import { addChecksum } from "../../../../core/swim/wire/packet.ts";

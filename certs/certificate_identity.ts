@@ -1,21 +1,24 @@
 /**
- * Reads common names and URIs out of a DER certificate, field by field, as the text
- * forms that runtimes make of them can be ambiguous, and the length of path, which
- * they don't tell. Checks nothing else; TLS has verified the certificate before.
- * Pure.
+ * Reads names and the path length constraint directly from a DER certificate.
+ * The text forms that runtimes provide can be ambiguous, and omit the path
+ * length. This file does not verify certificates; TLS has already done that.
  */
 import { Buffer } from "node:buffer";
 
+/** The names that identify the holder of a certificate. */
 export interface CertificateNames {
   readonly commonNames: readonly string[];
-  /** URIs of the subject alternative names. */
+  /** The URIs among the subject alternative names. */
   readonly uris: readonly string[];
 }
 
-/** What a certificate says of the machine that shows it. */
+/**
+ * The DNS names and IP addresses among a certificate's subject alternative
+ * names.
+ */
 export interface CertificateHosts {
   readonly names: readonly string[];
-  /** 4 or 16 bytes each. */
+  /** The IP addresses, each of 4 or 16 bytes. */
   readonly addresses: readonly Uint8Array[];
 }
 
@@ -36,15 +39,21 @@ const TAG = {
   ipAddress: 0x87,
 } as const;
 
-/** Contents of the object identifiers 2.5.4.3, 2.5.29.17 and 2.5.29.19, in hex. */
+/** The encoded object identifiers 2.5.4.3, 2.5.29.17 and 2.5.29.19, in hex. */
 const COMMON_NAME = "550403";
 const SUBJECT_ALTERNATIVE_NAME = "551d11";
 const BASIC_CONSTRAINTS = "551d13";
 
-/** TBSCertificate of version 3: version, serial, algorithm, issuer, validity, subject. */
+/**
+ * The index of the subject in a version 3 TBSCertificate, whose fields are
+ * version, serial, algorithm, issuer, validity and subject.
+ */
 const SUBJECT_POSITION = 5;
 
-/** Undefined when the bytes are no version 3 certificate. */
+/**
+ * Returns the common names and URIs of a certificate; undefined if it is not a
+ * valid version 3 certificate.
+ */
 export function readNames(der: Uint8Array): CertificateNames | undefined {
   const body = bodyOf(der);
   const subject = body?.[SUBJECT_POSITION];
@@ -57,7 +66,9 @@ export function readNames(der: Uint8Array): CertificateNames | undefined {
   return uris === undefined ? undefined : { commonNames, uris };
 }
 
-/** Of the subject alternative names; none where the bytes are no certificate. */
+/**
+ * Returns the hosts of a certificate. The lists are empty if it is malformed.
+ */
 export function readHosts(der: Uint8Array): CertificateHosts {
   const values = valuesOf(SUBJECT_ALTERNATIVE_NAME, bodyOf(der) ?? []) ?? [];
   const of = (wanted: number) => values.filter(({ tag }) => tag === wanted);
@@ -68,8 +79,9 @@ export function readHosts(der: Uint8Array): CertificateHosts {
 }
 
 /**
- * How many authorities may be between this one and a leaf (RFC 5280 section 4.2.1.9);
- * Infinity where it says nothing, 0 where it can't be read.
+ * Returns the maximum number of intermediate CAs between this CA and a leaf
+ * (RFC 5280 section 4.2.1.9). It is Infinity if there is no constraint, and 0
+ * if the extension is malformed.
  */
 export function pathLengthOf(der: Uint8Array): number {
   const values = valuesOf(BASIC_CONSTRAINTS, bodyOf(der) ?? []);
@@ -79,13 +91,16 @@ export function pathLengthOf(der: Uint8Array): number {
   return length.content.reduce((sum, byte) => sum * 256 + byte, 0);
 }
 
-/** TBSCertificate. */
+/** Returns the fields of the TBSCertificate. */
 function bodyOf(der: Uint8Array): DerValue[] | undefined {
   const certificate = only(readDer(der), TAG.sequence);
   return only(certificate?.slice(0, 1), TAG.sequence);
 }
 
-/** What is inside, when there is exactly one value and it has this tag. */
+/**
+ * Returns the children of the only value in `values`; undefined unless there is
+ * exactly one value and it has the given tag.
+ */
 function only(
   values: readonly DerValue[] | undefined,
   tag: number,
@@ -95,7 +110,10 @@ function only(
   return readDer(value.content);
 }
 
-/** SEQUENCE OF SET OF SEQUENCE { type, value }. */
+/**
+ * Returns the common names in a Name, which is a SEQUENCE OF SET OF SEQUENCE {
+ * type, value }.
+ */
 function commonNamesIn(subject: DerValue): string[] | undefined {
   const attributes = inside(inside([subject]));
   if (attributes === undefined) return undefined;
@@ -112,8 +130,9 @@ function commonNamesIn(subject: DerValue): string[] | undefined {
 }
 
 /**
- * What is in the extensions of one type, each a sequence:
- * [3] { SEQUENCE OF SEQUENCE { type, critical?, OCTET STRING of DER } }.
+ * Returns the elements of all extensions with the given OID, whose values must
+ * be sequences; undefined if they are malformed. The layout is [3] { SEQUENCE
+ * OF SEQUENCE { type, critical?, OCTET STRING of DER } }.
  */
 function valuesOf(
   id: string,
@@ -137,7 +156,7 @@ function valuesOf(
   return values;
 }
 
-/** The values one level below, all together. */
+/** Returns the children of all `values`; undefined if any is malformed. */
 function inside(
   values: readonly DerValue[] | undefined,
 ): DerValue[] | undefined {
@@ -182,18 +201,25 @@ function latin1Of({ content }: DerValue): string {
  *     +-----+---------------------------+---------+
  */
 export interface DerValue {
-  /** The identifier octet: class, constructed or not, number. */
+  /** The identifier octet: class, constructed flag and tag number. */
   readonly tag: number;
   readonly content: Uint8Array;
 }
 
-/** A certificate is some kilobytes; three bytes of length are 16 MiB. */
+/**
+ * Maximum size of a length field. Three bytes allow 16 MiB, far more than any
+ * certificate.
+ */
 const LENGTH_BYTES_MAX = 3;
 const LONG_FORM = 0x80;
-/** Numbers from 31 on take more octets; X.509 uses none. */
+/**
+ * The tag number that introduces a multi-octet tag, which X.509 does not use.
+ */
 const MULTIPLE_OCTETS = 0x1f;
 
-/** The values that follow each other in `bytes`; undefined when it is no DER. */
+/**
+ * Parses consecutive DER values. Returns undefined if `bytes` is not valid DER.
+ */
 export function readDer(bytes: Uint8Array): DerValue[] | undefined {
   const values: DerValue[] = [];
   let at = 0;
@@ -211,7 +237,7 @@ export function readDer(bytes: Uint8Array): DerValue[] | undefined {
 
 interface Head {
   readonly tag: number;
-  /** Where the content starts and ends. */
+  /** The position at which the content starts. */
   readonly start: number;
   readonly end: number;
 }

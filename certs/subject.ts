@@ -1,29 +1,39 @@
 /**
- * From a certificate that TLS has verified to an identity: the subject that the
- * ACL knows, and whether it may speak Raft. Reads the DER itself, because text
- * forms of names can be made to say what is not there.
+ * Derives a caller's identity from a verified certificate: its ACL subject, and
+ * whether it is a cluster peer. It reads the DER directly, because the text
+ * forms of names can be spoofed.
  */
 import { isPlainName, normalizeName, quoteName } from "../core/names.ts";
 import { type CertificateNames, readNames } from "./certificate_identity.ts";
 
-/** The URI name that only peer certificates carry. */
+/** The subject alternative name that marks a peer certificate. */
 export const PEER_URI = "proglog://peer";
 
+/**
+ * The subject and role in a certificate, or the reason why it has no valid
+ * identity.
+ */
 export type Identity =
   | {
     readonly ok: true;
-    /** As the policy compares it. */
+    /** The normalized common name. */
     readonly subject: string;
     readonly role: "peer" | "client";
   }
   | { readonly ok: false; readonly message: string };
 
-/** What `TLSSocket.getPeerCertificate()` gives; without a certificate it is empty. */
+/**
+ * The result of `TLSSocket.getPeerCertificate()`, which is empty if no
+ * certificate was presented.
+ */
 export interface PeerCertificate {
   readonly raw?: Uint8Array;
 }
 
-/** The identity in a verified certificate: exactly one common name that is a name. */
+/**
+ * Returns the identity in a verified certificate, which must have exactly one
+ * valid common name.
+ */
 export function identityOf(certificate: PeerCertificate): Identity {
   if (certificate.raw === undefined) {
     return { ok: false, message: "No certificate was presented" };
@@ -37,7 +47,7 @@ export function identityOf(certificate: PeerCertificate): Identity {
     return {
       ok: false,
       message:
-        `A certificate must have one common name, this one has ${names.commonNames.length}`,
+        `A certificate must have one common name, but this one has ${names.commonNames.length}`,
     };
   }
   if (!isPlainName(subject)) {
@@ -45,7 +55,7 @@ export function identityOf(certificate: PeerCertificate): Identity {
       ok: false,
       message: `The common name ${
         quoteName(subject)
-      } is empty, too long, or has characters that are not seen`,
+      } is empty, too long, or contains invisible characters`,
     };
   }
   return { ok: true, subject: normalizeName(subject), role: roleOf(names) };

@@ -1,8 +1,10 @@
 /**
- * Makes X.509 certificates with ECDSA P-256 keys. forge writes the ASN.1; keys
- * and signatures come from node:crypto, because forge knows RSA only and makes
- * its keys in slow JavaScript. A P-256 key takes 0.24 ms, an RSA key 153 ms. This
- * folder is the one door to node-forge.
+ * Creates X.509 certificates with ECDSA P-256 keys. node-forge encodes the
+ * ASN.1, and node:crypto generates keys and signatures: forge supports only
+ * RSA, and takes 153 ms for a key, compared with 0.24 ms for P-256.
+ *
+ * This is the only file that imports node-forge. Commands load it on demand, to
+ * keep startup fast.
  */
 import { Buffer } from "node:buffer";
 import {
@@ -17,22 +19,26 @@ import {
 import { isIP } from "node:net";
 import forge from "node-forge";
 
-/** RFC 5758 section 3.2. */
+/** The OID of the signature algorithm (RFC 5758 section 3.2). */
 const ECDSA_WITH_SHA256 = "1.2.840.10045.4.3.2";
 
-/** RFC 5280 section 4.2: OIDs of the extensions that forge gets by value. */
+/**
+ * The OIDs of the extensions whose values are encoded here instead of by forge
+ * (RFC 5280 section 4.2).
+ */
 const OID = {
   subjectKeyIdentifier: "2.5.29.14",
   authorityKeyIdentifier: "2.5.29.35",
 } as const;
 
-/** Serial numbers are positive and at most 20 bytes (RFC 5280 section 4.1.2.2). */
+/** Size of a serial number. RFC 5280 section 4.1.2.2 allows up to 20 bytes. */
 const SERIAL_BYTES = 16;
 
+/** What a certificate may be used for. */
 export type CertificateUse =
   | {
-    readonly kind: "authority";
-    /** Authorities that may be between it and a leaf; default: none. */
+    readonly kind: "ca";
+    /** Maximum number of intermediate CAs below this one. Defaults to 0. */
     readonly intermediates?: number;
   }
   | {
@@ -41,29 +47,34 @@ export type CertificateUse =
     readonly client: boolean;
   };
 
+/** The contents of a certificate to create. */
 export interface CertificateRequest {
   readonly commonName: string;
   readonly organizationalUnit?: string;
   readonly use: CertificateUse;
-  /** DNS names and IP addresses, told apart by their form. */
+  /** The DNS names and IP addresses for the subject alternative names. */
   readonly hosts: readonly string[];
   readonly uris: readonly string[];
   readonly notBeforeMs: number;
   readonly notAfterMs: number;
 }
 
+/** A certificate and its private key, both in PEM. */
 export interface KeyedCertificate {
   readonly certificatePem: string;
   readonly keyPem: string;
 }
 
-/** The signer: its name as encoded in its certificate, and its key. */
+/** The certificate and private key of a signing CA, both in PEM. */
 export interface Issuer {
   readonly certificatePem: string;
   readonly keyPem: string;
 }
 
-/** Makes a key pair and a certificate for it, signed by `issuer` or by itself. */
+/**
+ * Generates a key pair and a certificate for it. Without `issuer`, the
+ * certificate is self-signed.
+ */
 export function makeCertificate(
   request: CertificateRequest,
   issuer?: Issuer,
@@ -94,7 +105,7 @@ interface Signer {
   readonly key: KeyObject;
 }
 
-/** TBSCertificate, RFC 5280 section 4.1. */
+/** Builds the TBSCertificate (RFC 5280 section 4.1). */
 function toBeSigned(
   request: CertificateRequest,
   publicKey: KeyObject,
@@ -137,14 +148,14 @@ function extensionsOf(
   return explicit(3, sequence(filled.map(extensionOf)));
 }
 
-/** What forge makes of an extension that it gets by name. */
+/** An extension after forge has resolved its name and encoded its value. */
 interface FilledExtension {
   readonly id: string;
   readonly critical?: boolean;
   readonly value: Asn1 | string;
 }
 
-/** RFC 5280 section 4.1: Extension. */
+/** Encodes an Extension (RFC 5280 section 4.1). */
 function extensionOf({ id, critical, value }: FilledExtension): Asn1 {
   const bytes = typeof value === "string"
     ? value
@@ -157,7 +168,7 @@ function extensionOf({ id, critical, value }: FilledExtension): Asn1 {
 }
 
 function usageExtensions(use: CertificateUse): object[] {
-  if (use.kind === "authority") {
+  if (use.kind === "ca") {
     return [
       {
         name: "basicConstraints",
@@ -175,7 +186,10 @@ function usageExtensions(use: CertificateUse): object[] {
   ];
 }
 
-/** RFC 5280 section 4.2.1.6: type 2 is a DNS name, 6 a URI, 7 an IP address. */
+/**
+ * Returns the subjectAltName extension, if needed. Type 2 is a DNS name, 6 a
+ * URI and 7 an IP address (RFC 5280 section 4.2.1.6).
+ */
 function alternativeNames(request: CertificateRequest): object[] {
   const altNames = [
     ...request.hosts.map((host) =>
@@ -194,7 +208,7 @@ function nameOf(request: CertificateRequest): Asn1 {
       shortName: "OU",
       value: request.organizationalUnit,
     }]),
-    // Class UTF8String (12): names need not be ASCII.
+    // Use UTF8String (tag 12), because names need not be ASCII.
     {
       name: "commonName",
       value: request.commonName,
@@ -204,7 +218,10 @@ function nameOf(request: CertificateRequest): Asn1 {
   return forge.pki.distinguishedNameToAsn1(certificate.subject);
 }
 
-/** The subject field of a certificate, byte for byte (RFC 5280 section 4.1.2.4). */
+/**
+ * Returns the subject of a certificate unchanged, because an issuer name must
+ * match it exactly (RFC 5280 section 4.1.2.4).
+ */
 function subjectNameOf(certificatePem: string): Asn1 {
   const body = forge.pem.decode(certificatePem)[0]?.body ?? "";
   const certificate = fromDer(body).value as Asn1[];
@@ -220,7 +237,10 @@ function spkiOf(publicKey: KeyObject): Buffer {
   return publicKey.export({ type: "spki", format: "der" });
 }
 
-/** SHA-1 of the public key point (RFC 5280 section 4.2.1.2, method 1). */
+/**
+ * Returns the SHA-1 hash of the public key (RFC 5280 section 4.2.1.2, method
+ * 1).
+ */
 function keyIdentifier(publicKey: KeyObject): string {
   // The last 65 bytes of a P-256 SPKI are the uncompressed point.
   const point = spkiOf(publicKey).subarray(-65);
@@ -229,7 +249,7 @@ function keyIdentifier(publicKey: KeyObject): string {
 
 function randomSerial(): string {
   const bytes = randomBytes(SERIAL_BYTES);
-  // Positive and without a leading zero byte, as DER wants it.
+  // DER requires a positive integer without a leading zero byte.
   bytes[0] = ((bytes[0] ?? 0) & 0x3f) | 0x40;
   return bytes.toString("latin1");
 }
@@ -240,8 +260,8 @@ const { asn1 } = forge;
 const { Class, Type } = asn1;
 
 /**
- * The few ASN.1 values that a certificate is made of, as forge writes and reads
- * them. forge keeps bytes in latin-1 strings; so do these.
+ * Creates a SEQUENCE. In this and the following ASN.1 helpers, bytes are
+ * Latin-1 strings, as in forge.
  */
 function sequence(value: Asn1[]): Asn1 {
   return asn1.create(Class.UNIVERSAL, Type.SEQUENCE, true, value);
@@ -251,7 +271,7 @@ function integer(bytes: string): Asn1 {
   return asn1.create(Class.UNIVERSAL, Type.INTEGER, false, bytes);
 }
 
-/** DER writes true as FF and leaves a default of false out. */
+/** Creates the BOOLEAN true, which DER encodes as 0xFF. */
 function booleanTrue(): Asn1 {
   return asn1.create(Class.UNIVERSAL, Type.BOOLEAN, false, "\xff");
 }
@@ -275,7 +295,10 @@ function toPem(label: string, der: Buffer): string {
   }\n-----END ${label}-----\n`;
 }
 
-/** UTCTime to 2049, GeneralizedTime after (RFC 5280 section 4.1.2.5). */
+/**
+ * Encodes a time as UTCTime through 2049, and as GeneralizedTime after that
+ * (RFC 5280 section 4.1.2.5).
+ */
 function time(atMs: number): Asn1 {
   const at = new Date(atMs);
   return at.getUTCFullYear() < 2050
@@ -288,12 +311,12 @@ function time(atMs: number): Asn1 {
     );
 }
 
-/** [number] in context, around other values. */
+/** Wraps a value in an explicit context-specific tag. */
 function explicit(number: number, value: Asn1): Asn1 {
   return asn1.create(Class.CONTEXT_SPECIFIC, number, true, [value]);
 }
 
-/** [number] in context, instead of the type that the bytes have. */
+/** Creates a primitive value with an implicit context-specific tag. */
 function implicit(number: number, bytes: string): Asn1 {
   return asn1.create(Class.CONTEXT_SPECIFIC, number, false, bytes);
 }
@@ -303,7 +326,7 @@ function objectId(dotted: string): Asn1 {
   return asn1.create(Class.UNIVERSAL, Type.OID, false, bytes);
 }
 
-/** Throws a plain Error when the bytes are not DER. */
+/** Parses DER. Throws a plain `Error` if it is malformed. */
 function fromDer(bytes: string): Asn1 {
   return asn1.fromDer(bytes);
 }

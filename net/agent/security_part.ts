@@ -143,9 +143,9 @@ export class SecurityPart implements Part {
   #logTokenChange(file: string, change: TokenChange): void {
     const { logger } = this.#host;
     switch (change.kind) {
-      case "taken":
+      case "loaded":
         return logger.info("reloaded the tokens");
-      case "partly_taken":
+      case "partly_loaded":
         return logger.error(
           "reloaded the tokens; tokens on invalid lines are rejected",
           { file, error: change.error },

@@ -1,27 +1,36 @@
 /**
- * An Authorizer that follows its two files: a good change is in force within
- * seconds, a broken one is reported and changes nothing.
+ * Loads an `Authorizer` from the ACL files, and reloads it when they change. A
+ * valid change takes effect within seconds. An invalid one is reported and
+ * ignored.
  */
 import { readText } from "../os/files.ts";
 import type { Scheduler } from "../../core/env.ts";
 import { type AclText, Authorizer } from "./authorizer.ts";
 import { type Watch, watchFiles } from "./file_watch.ts";
 
+/** The paths of the Casbin model and policy. */
 export interface AclFiles {
   readonly modelFile: string;
   readonly policyFile: string;
 }
 
+/** The outcome of reloading the ACL files. */
 export type ReloadResult =
   | { readonly ok: true; readonly generation: number }
   | { readonly ok: false; readonly error: Error };
 
-/** Reads both files; throws `not_found` or `invalid_argument`. */
+/**
+ * Creates an authorizer from the ACL files. Throws `not_found` or
+ * `invalid_argument`.
+ */
 export function openAuthorizer(files: AclFiles): Promise<Authorizer> {
   return Authorizer.create(readAcl(files));
 }
 
-/** Applies changes of the files to `authorizer` until stopped. */
+/**
+ * Watches the ACL files, applies changes to `authorizer`, and reports each
+ * reload.
+ */
 export function watchAcl(options: {
   readonly files: AclFiles;
   readonly authorizer: Authorizer;

@@ -1,6 +1,7 @@
 /**
- * What one machine may have of the security files: its own certificates, the
- * authority's without its key, policy and gossip key.
+ * Writes the security files for one machine: its own server and peer
+ * certificates, the CA certificate without its key, the ACL files and the
+ * gossip key.
  */
 import { join } from "node:path";
 import {
@@ -25,20 +26,25 @@ import {
   type WrittenFile,
 } from "./security_files.ts";
 
+/** The options of {@link writeBundle}. */
 export interface BundleOptions {
-  /** With the authority and its key. */
+  /** The directory that holds the CA certificate and its key. */
   readonly directory: string;
-  /** Made for the machine; to be copied there as its config directory. */
+  /**
+   * The output directory, to be copied to the machine as its config directory.
+   */
   readonly out: string;
-  /** By which others reach it. */
+  /** The host names and IP addresses at which the machine is reached. */
   readonly hosts: readonly string[];
   readonly validityDays?: number;
-  readonly existing?: "refuse" | "replace";
+  /** What to do if an output file exists. By default the call fails. */
+  readonly existing?: "fail" | "replace";
   readonly nowMs?: number;
 }
 
 const readPemText: typeof readText = (path, words) => readPem(path, words).text;
 
+/** The files that are copied unchanged, each with its mode and its reader. */
 const COPIED = [
   [SECURITY_FILES.authority.certificate, PUBLIC_MODE, readPemText],
   [SECURITY_FILES.aclModel, PUBLIC_MODE, readText],
@@ -46,7 +52,11 @@ const COPIED = [
   [SECURITY_FILES.gossipKey, PRIVATE_MODE, readText],
 ] as const;
 
-/** Throws as `initSecurityFiles`, and `not_found` without an authority's key. */
+/**
+ * Writes a bundle, and returns its files. Throws `not_found` if the CA key is
+ * missing, `already_exists` if an output file exists, and `invalid_argument`
+ * for an invalid host or validity.
+ */
 export function writeBundle(options: BundleOptions): WrittenFile[] {
   const { directory, out } = options;
   const nowMs = options.nowMs ?? Date.now();

@@ -1,6 +1,6 @@
 /**
- * A certificate, its key and the authority that the other side is checked
- * against, from files or given as texts, as a whole that fits together.
+ * Loads a certificate, its private key and the trusted CAs from files or from
+ * PEM text.
  */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { ProglogError } from "../../core/errors.ts";
@@ -14,46 +14,55 @@ import {
 } from "./pem.ts";
 import { identityOf, PEER_URI } from "../../certs/subject.ts";
 
-/** What the owner of a certificate is to the other side. */
+/** The role in which a certificate is presented. */
 export type CertificateUse = "server" | "peer" | "client";
 
-/** Paths of PEM files. */
+/** The paths of the PEM files for mutual TLS. */
 export interface CertificateFiles {
-  /** The certificate that is shown to the other side. */
+  /**
+   * The path of the certificate to present, optionally with its intermediate
+   * CAs.
+   */
   readonly certFile: string;
-  /** Its private key. */
+  /** The path of the certificate's private key, which must not be encrypted. */
   readonly keyFile: string;
-  /** The authority that the other side's certificate must come from. */
+  /**
+   * The path of the CA certificates against which the other side is verified.
+   */
   readonly caFile: string;
 }
 
-/** The same as PEM texts, for programs that keep them elsewhere. */
+/** The PEM text for mutual TLS, for programs that do not keep it in files. */
 export interface CertificateTexts {
-  /** The certificate that is shown to the other side. */
+  /** The certificate to present, optionally with its intermediate CAs. */
   readonly cert: string;
-  /** Its private key. */
+  /** The certificate's private key, which must not be encrypted. */
   readonly key: string;
-  /** The authority that the other side's certificate must come from. */
+  /** The CA certificates against which the other side is verified. */
   readonly ca: string;
 }
 
-/** As `tls.createServer`, `tls.connect` and `setSecureContext` take them. */
+/**
+ * Validated TLS material, in the form that `tls.createServer`, `tls.connect`
+ * and `setSecureContext` accept.
+ */
 export interface CertificateMaterial {
   readonly cert: string;
   readonly key: string;
   readonly ca: string;
-  /** The end of the certificate itself. */
+  /** The expiry time of the leaf certificate. */
   readonly notAfterMs: number;
   /**
-   * The certificate of the chain that ends first, which may be an intermediate
-   * authority's: from then on others refuse the whole chain.
+   * The certificate in the chain that expires first, which may be an
+   * intermediate CA. The whole chain is invalid from then on.
    */
   readonly endsFirst: { readonly subject: string; readonly atMs: number };
 }
 
 /**
- * Throws `not_found` or `permission_denied` for a file that cannot be read,
- * `invalid_argument` for a file that is no PEM, or a key of another certificate.
+ * Loads and validates TLS material. Throws `not_found` or `permission_denied`
+ * for an unreadable file, and `invalid_argument` for invalid PEM or a key that
+ * does not match.
  */
 export function readCertificateFiles(
   from: CertificateFiles | CertificateTexts,
@@ -72,8 +81,8 @@ export function readCertificateFiles(
 }
 
 /**
- * A certificate of `cert` with its private key from `key`, wherever they are in their
- * files. Throws `invalid_argument` where none fits.
+ * Finds a certificate in `cert` whose private key is in `key`, at any position.
+ * Throws `invalid_argument` if there is no such pair.
  */
 export function pairIn(
   { cert, key }: { readonly cert: PemText; readonly key: PemText },
@@ -95,11 +104,14 @@ function parseKey({ path }: PemText, text: string) {
   try {
     return createPrivateKey(text);
   } catch (cause) {
-    throw invalid(path, "has a private key that is damaged", cause);
+    throw invalid(path, "has a malformed private key", cause);
   }
 }
 
-/** As TLS sends them: each is signed by the next. What is not on the way up stays last. */
+/**
+ * Orders a chain as TLS requires: the leaf first, and each certificate followed
+ * by its issuer. Unrelated certificates come last.
+ */
 function fromBelow(
   own: X509Certificate,
   found: readonly X509Certificate[],
@@ -116,6 +128,10 @@ function fromBelow(
   }
 }
 
+/**
+ * Returns the subject and the expiry time of the certificate that expires
+ * first.
+ */
 export function endsFirstOf(
   chain: readonly X509Certificate[],
 ): CertificateMaterial["endsFirst"] {
@@ -130,7 +146,7 @@ function endOf({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
-/** "O=proglog, CN=alice" */
+/** Formats a distinguished name on one line, as in "O=proglog, CN=alice". */
 export function oneLine(name: string): string {
   return name.split("\n").join(", ");
 }
@@ -150,8 +166,9 @@ function given({ cert, key, ca }: CertificateTexts) {
 }
 
 /**
- * As readCertificateFiles, and throws `invalid_argument` as well for what the
- * other side would refuse: it says so to nobody but its own log.
+ * Loads TLS material like {@link readCertificateFiles}, and also throws
+ * `invalid_argument` if the other side would reject the certificate. The other
+ * side would report the reason only in its own log.
  */
 export function readOwnCertificate(
   from: CertificateFiles | CertificateTexts,
@@ -169,6 +186,10 @@ export function readOwnCertificate(
   );
 }
 
+/**
+ * Returns the reason why the other side would reject a certificate, as a phrase
+ * that follows "it". Returns undefined if the certificate is usable.
+ */
 function whyRefused(
   certificate: X509Certificate,
   { use, nowMs }: { use: CertificateUse; nowMs: number },
@@ -179,9 +200,9 @@ function whyRefused(
   if (nowMs < fromMs) return `is not valid before ${isoTime(fromMs)}`;
   if (use === "server") return undefined;
   const identity = identityOf(certificate);
-  if (!identity.ok) return `names nobody: ${identity.message}`;
+  if (!identity.ok) return `has no valid identity: ${identity.message}`;
   return use === "peer" && identity.role !== "peer"
-    ? `is not that of a peer: it has no URI ${PEER_URI}, and other agents refuse it`
+    ? `is not a peer certificate: it has no URI ${PEER_URI}, so other agents reject it`
     : undefined;
 }
 

@@ -1,21 +1,31 @@
 /**
- * What may stand in our certificates: host names, client names, days of
- * validity. Checked before anything is written.
+ * Validates the host names, client names and validity periods of certificates
+ * before they are issued.
  */
 import { hostName } from "../os/process.ts";
 import { isIP } from "node:net";
 import { ProglogError } from "../../core/errors.ts";
 
+/** Default validity period of a certificate. */
 export const VALIDITY_DAYS_DEFAULT = 365;
+/** Maximum validity period of a certificate: about 100 years. */
 export const VALIDITY_DAYS_MAX = 36_500;
 
+/**
+ * Returns the hosts for a server or peer certificate: loopback, this machine's
+ * name if it is valid, and `extra`. Throws `invalid_argument` for an invalid
+ * host in `extra`.
+ */
 export function allHosts(extra: readonly string[]): string[] {
   checkHosts(extra);
   const own = ["localhost", "127.0.0.1", "::1", hostName()];
   return [...new Set([...own, ...extra])].filter(isHost);
 }
 
-/** Throws `invalid_argument` for the first that is no name and no address. */
+/**
+ * Throws `invalid_argument` unless every host is a valid host name or IP
+ * address.
+ */
 export function checkHosts(hosts: readonly string[]): void {
   for (const host of hosts) checkHost(host);
 }
@@ -29,15 +39,23 @@ function checkHost(host: string): void {
   );
 }
 
-/** RFC 1123 names, with a wildcard as the whole first label at most. */
+/**
+ * Reports whether `host` is an IP address or an RFC 1123 name. The first label
+ * may be a wildcard.
+ */
 function isHost(host: string): boolean {
   const label = "[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9])?";
   const name = new RegExp(`^(\\*\\.)?${label}(\\.${label})*$`, "i");
   return isIP(host) !== 0 || (host.length <= 253 && name.test(host));
 }
 
+/**
+ * Throws `invalid_argument` unless `name` is a valid name for a client
+ * certificate.
+ */
 export function checkClientName(name: string): void {
-  // The name is also a file name, and "*" means everybody in a policy.
+  // The name becomes part of a file name, and "*" would be a wildcard in the
+  // policy.
   if (/^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$/.test(name)) return;
   throw new ProglogError(
     "invalid_argument",
@@ -46,6 +64,10 @@ export function checkClientName(name: string): void {
   );
 }
 
+/**
+ * Returns `days` if it is a valid validity period. Throws `invalid_argument`
+ * otherwise.
+ */
 export function checkDays(days: number): number {
   if (Number.isInteger(days) && days >= 1 && days <= VALIDITY_DAYS_MAX) {
     return days;

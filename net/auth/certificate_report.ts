@@ -1,5 +1,6 @@
 /**
- * What the certificates in a directory say: subject, issuer and end.
+ * Lists the certificates in a directory, with their subjects, issuers and
+ * expiry times.
  */
 import { namesIn } from "../os/files.ts";
 import type { X509Certificate } from "node:crypto";
@@ -11,9 +12,13 @@ import { certificatesIn, hasNoCertificate, readPem } from "./pem.ts";
 import { identityOf } from "../../certs/subject.ts";
 
 const DAY_MS = 86_400_000;
-/** Below this a certificate should be exchanged. */
+/** Number of remaining days below which a certificate should be renewed. */
 export const DAYS_LEFT_WARNING = 30;
 
+/**
+ * A summary of one certificate file. Its keys appear in the JSON output of the
+ * command line.
+ */
 export interface CertificateDescription {
   readonly file: string;
   readonly subject: string;
@@ -21,16 +26,24 @@ export interface CertificateDescription {
   readonly role: "authority" | "peer" | "client" | "server";
   readonly hosts: readonly string[];
   readonly notBefore: string;
-  /** Of the certificate in the file that ends first, see `endsFirst`. */
+  /**
+   * The earliest expiry time in the certificate's chain, in ISO 8601 format.
+   */
   readonly notAfter: string;
-  /** Whole days; negative when the certificate has ended. */
+  /** Whole days until `notAfter`; negative if the certificate has expired. */
   readonly daysLeft: number;
   readonly serial: string;
-  /** The subject of an intermediate authority that ends before the certificate. */
+  /**
+   * The subject of an intermediate CA that expires before the certificate does,
+   * if any.
+   */
   readonly endsFirst?: string;
 }
 
-/** All `*.pem` certificates of a directory, by name. Throws `not_found`. */
+/**
+ * Describes the `*.pem` certificates in a directory, ordered by file name.
+ * Throws `not_found` if there are none.
+ */
 export function describeCertificates(
   directory: string,
   nowMs: number,
@@ -52,7 +65,10 @@ function notFound(directory: string): ProglogError {
   );
 }
 
-/** Nothing for a key under another name. */
+/**
+ * Describes one file. Returns an empty list if it holds only other PEM blocks,
+ * such as a key.
+ */
 function describe(
   directory: string,
   file: string,
@@ -63,7 +79,7 @@ function describe(
   if (hasNoCertificate(pem)) return [];
   const found = certificatesIn(pem);
   const certificate = found.find(({ ca }) => !ca) ?? found[0]!;
-  // Authorities in one file stand beside each other: each is trusted until its end.
+  // The CAs in one file are independent: each is trusted until its own expiry.
   const chain = certificate.ca ? [certificate] : [certificate, ...found];
   const { subject, atMs } = endsFirstOf(chain);
   const own = oneLine(certificate.subject);
@@ -88,7 +104,10 @@ function roleOf(certificate: X509Certificate): CertificateDescription["role"] {
   return certificate.subjectAltName === undefined ? "client" : "server";
 }
 
-/** "DNS:localhost, IP Address:127.0.0.1" without the kinds and without URIs. */
+/**
+ * Extracts the hosts from a list such as "DNS:localhost, IP Address:127.0.0.1".
+ * URIs are omitted.
+ */
 function hostsOf(alternativeNames: string | undefined): string[] {
   return (alternativeNames ?? "").split(", ")
     .filter((name) => name.startsWith("DNS:") || name.startsWith("IP Address:"))

@@ -1,7 +1,7 @@
 /**
- * Tells when a certificate was exchanged on disk, once certificate, key and
- * authority fit together again, so that servers can take it over without a
- * restart (`tls.Server.setSecureContext`).
+ * Watches certificate files, so that servers can load a renewed certificate
+ * without a restart. A change is applied only once the certificate and the key
+ * match again.
  */
 import type { Clock, Scheduler } from "../../core/env.ts";
 import {
@@ -12,17 +12,23 @@ import {
 } from "./certificate_files.ts";
 import { type Watch, watchFiles } from "./file_watch.ts";
 
+/** The options of {@link watchCertificate}. */
 export interface CertificateWatchOptions {
   readonly files: CertificateFiles;
   readonly use: CertificateUse;
   readonly clock: Pick<Clock, "wallMs">;
   readonly scheduler: Scheduler;
+  /** Called with the new material after a valid change. */
   readonly onChange: (material: CertificateMaterial) => void;
-  /** Told when the new files cannot be used; the old ones stay in use. */
+  /**
+   * Called if the changed files are unusable. The previous material stays in
+   * use.
+   */
   readonly onBroken: (error: Error) => void;
   readonly pollMs?: number;
 }
 
+/** Watches a certificate, its key and the CA file until it is stopped. */
 export function watchCertificate(options: CertificateWatchOptions): Watch {
   const { files, scheduler } = options;
   return watchFiles({

@@ -1,29 +1,39 @@
 /**
- * Lines of fields, as people write them and as spreadsheets save them: fields in
- * quotes, empty columns at the end, semicolons or tabs between. Policies and tokens are
- * such files. Pure.
+ * A lenient CSV parser for the policy and token files, which people edit by
+ * hand or in spreadsheets. It accepts quoted fields, trailing empty columns,
+ * and semicolons or tabs as delimiters.
  */
 
+/** A line that is neither empty nor a comment. */
 export interface CsvLine {
-  /** From 1, as editors count. */
+  /** The line number, starting at 1. */
   readonly number: number;
-  /** Without blanks around them; undefined where the quotes do not fit. */
+  /**
+   * The trimmed fields; undefined if the line has a misplaced or unclosed
+   * quote.
+   */
   readonly fields: readonly string[] | undefined;
 }
 
 const DELIMITER = /[,;\t]/;
 const QUOTED = /"(?:[^"]|"")*"/g;
-/** A field in quotes or without, and what ends it; by the delimiter. */
+/**
+ * For each delimiter, a pattern that matches a quoted or bare field and its
+ * terminator.
+ */
 const FIELD: Readonly<Record<string, RegExp>> = {
   ",": /\s*(?:"((?:[^"]|"")*)"|([^",]*))\s*(,|$)/y,
   ";": /\s*(?:"((?:[^"]|"")*)"|([^";]*))\s*(;|$)/y,
   "\t": / *(?:"((?:[^"]|"")*)"|([^"\t]*)) *(\t|$)/y,
 };
 
-/** "#" begins a remark; the other line tells spreadsheets what is between fields. */
+/**
+ * Matches a comment, or the "sep=" line with which spreadsheets declare the
+ * delimiter.
+ */
 const REMARK = /^(#|sep=.$)/i;
 
-/** Without empty lines and remarks. */
+/** Parses CSV text, skipping empty lines and comments. */
 export function csvLinesIn(text: string): CsvLine[] {
   return text.split("\n").flatMap((line, index) => {
     const content = line.trim();
@@ -33,9 +43,12 @@ export function csvLinesIn(text: string): CsvLine[] {
   });
 }
 
-/** Without the empty ones at the end: tables are filled up to their widest row. */
+/**
+ * Splits a line into fields. It drops trailing empty fields, which spreadsheets
+ * add to pad rows to equal width.
+ */
 function fieldsIn(line: string): readonly string[] | undefined {
-  // Policies may have a line for each device: most have no quotes.
+  // Fast path for lines without quotes: a policy can have a line per device.
   const hasQuotes = line.includes('"');
   const outside = hasQuotes ? line.replace(QUOTED, "") : line;
   const delimiter = DELIMITER.exec(outside)?.[0] ?? ",";
@@ -46,7 +59,8 @@ function fieldsIn(line: string): readonly string[] | undefined {
   const last = all.findLastIndex((field) => field !== "");
   const fields = all.slice(0, last + 1);
   const [first = ""] = fields;
-  // A spreadsheet that expects another delimiter takes the line for one field.
+  // A spreadsheet that expects another delimiter saves the whole line as one
+  // quoted field.
   const isWholeLine = fields.length === 1 && DELIMITER.test(first);
   return isWholeLine ? fieldsIn(first) : fields;
 }
@@ -63,7 +77,7 @@ function quotedFieldsIn(line: string, pattern: RegExp): string[] | undefined {
   }
 }
 
-/** One line of a file; fields that need quotes get them. */
+/** Formats fields as a line, quoting them where necessary. */
 export function csvLineOf(fields: readonly string[]): string {
   return fields.map((field) =>
     DELIMITER.test(field) || field.includes('"')

@@ -1,31 +1,39 @@
 /**
- * Tells when files have changed and then come to rest, by looking at them every
- * two seconds. Looking survives what events do not: atomic renames, the symbolic
- * links of Kubernetes volumes, network file systems.
+ * Watches files by polling, and reports a change once they have stopped
+ * changing. Unlike file system events, polling works with atomic renames, the
+ * symbolic links of Kubernetes volumes, and network file systems.
  */
 import { fileSignature } from "../os/files.ts";
 import type { Scheduler } from "../../core/env.ts";
 
 const POLL_MS_DEFAULT = 2_000;
-/** Five minutes: what nobody corrects is said again. */
+/**
+ * Number of polls between retries for unusable files: five minutes at the
+ * default interval.
+ */
 const REPEAT_POLLS = 150;
 
+/** The options of {@link watchFiles}. */
 export interface FileWatchOptions {
   readonly paths: readonly string[];
   readonly scheduler: Scheduler;
+  /** The polling interval. Defaults to 2 seconds. */
   readonly pollMs?: number;
   /**
-   * Called when the files differ from what they were at the last call (or at
-   * the start) and have looked the same twice in a row. Must not reject. "repeat":
-   * the files cannot be used, and it is called again every few minutes until they can.
+   * Called when the files have changed and were then identical in two
+   * consecutive polls. It must not reject. It returns "repeat" if the files are
+   * unusable, and is then called again every few minutes.
    */
   readonly onSettled: () => Promise<"done" | "repeat">;
 }
 
+/** A running file watch. */
 export interface Watch {
+  /** Stops polling. */
   stop(): void;
 }
 
+/** Polls files for changes until it is stopped. */
 export function watchFiles(options: FileWatchOptions): Watch {
   const { scheduler, pollMs = POLL_MS_DEFAULT } = options;
   let handled = signatureOf(options.paths);

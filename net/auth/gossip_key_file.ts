@@ -1,30 +1,38 @@
 /**
- * Files of gossip keys: one key as `serf keygen` prints it, or Serf's keyring, which is
- * a JSON array. What the keys are worth is decided where they are used.
+ * Reads and writes gossip key files: either keys as `serf keygen` prints them,
+ * or a Serf keyring, which is a JSON array. The caller validates the keys
+ * themselves.
  */
 import { ProglogError } from "../../core/errors.ts";
 import { isThere, readText, writeAtomically } from "../os/files.ts";
 
+/** The contents of a gossip key file. */
 export interface KeyFile {
   readonly path: string;
-  /** In base64; the first one encrypts. */
+  /** The base64-encoded keys. The first is the primary key, which encrypts. */
   readonly keys: readonly string[];
 }
 
-/** Undefined where there is no such file. Throws `corrupt`, and as `readText`. */
+/**
+ * Reads a key file, or returns undefined if it does not exist. Throws `corrupt`
+ * for invalid JSON, and the errors of `readText`.
+ */
 export function readGossipKeys(path: string): KeyFile | undefined {
   if (!isThere(path)) return undefined;
   const text = readText(path, { what: "gossip key file", kind: "gossip_key" });
   return { path, keys: keysIn(text, path) };
 }
 
-/** Replaces a keyring file durably. */
+/** Replaces a keyring file atomically and durably. */
 export function writeKeyring(path: string, keys: readonly string[]): void {
   const text = `${JSON.stringify(keys, null, 2)}\n`;
   writeAtomically({ path, text, mode: 0o600 });
 }
 
-/** A JSON array, or a key a line with or without quotes; remarks begin with "#". */
+/**
+ * Parses a JSON array, or one optionally quoted key per line. Lines that start
+ * with "#" are comments.
+ */
 function keysIn(text: string, path: string): string[] {
   if (text.trimStart().startsWith("[")) return keysInJson(text, path);
   return text.split("\n").map((line) => line.replace(/["'\s]/g, ""))
@@ -36,7 +44,7 @@ function keysInJson(json: string, path: string): string[] {
   const isList = Array.isArray(keys) &&
     keys.every((key) => typeof key === "string");
   if (isList) return keys;
-  throw unusableKeys(path, "it is no list of keys");
+  throw unusableKeys(path, "it is not a list of keys");
 }
 
 function parseJson(json: string, path: string): unknown {
@@ -47,6 +55,7 @@ function parseJson(json: string, path: string): unknown {
   }
 }
 
+/** Returns the `corrupt` error for an invalid key file. */
 export function unusableKeys(
   path: string,
   reason: string,

@@ -1,10 +1,10 @@
-/**
- * Where an agent may run without TLS: nowhere that another machine can reach.
- * Pure.
- */
+/** Recognizes loopback addresses, on which an agent may run without TLS. */
 import { isIP } from "node:net";
 
-/** Whether `host` can only be this machine: 127.0.0.0/8, ::1, localhost. */
+/**
+ * Reports whether `host` is a loopback address: 127.0.0.0/8, ::1 or
+ * "localhost".
+ */
 export function isLoopback(host: string): boolean {
   const bare = host.replace(/^\[(.*)\]$/, "$1").toLowerCase();
   switch (isIP(bare)) {

@@ -1,6 +1,7 @@
 /**
- * PEM files as other programs write them: several blocks, remarks around them, a key
- * beside its certificate, lines of any length (RFC 7468).
+ * Parses and formats PEM (RFC 7468). The parser is lenient: it accepts several
+ * blocks, text around them, a key next to its certificate, and lines of any
+ * length.
  */
 import { X509Certificate } from "node:crypto";
 import { toBase64 } from "../../core/base64.ts";
@@ -8,26 +9,27 @@ import { ProglogError } from "../../core/errors.ts";
 import { normalizeLines, readUtf8 } from "../../core/text_format.ts";
 import { readBytes, readText, type TextFileWords } from "../os/files.ts";
 
+/** PEM text and its origin. */
 export interface PemText {
-  /** For messages: a path, or the option that has the text. */
+  /** The file path or option name, for use in error messages. */
   readonly path: string;
   readonly text: string;
 }
 
 interface Block {
-  /** "CERTIFICATE", "EC PRIVATE KEY" */
+  /** The block's label, such as "CERTIFICATE" or "EC PRIVATE KEY". */
   readonly label: string;
   readonly text: string;
 }
 
 const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([\s\S]*?)-----END \1-----/g;
 const LINE_CHARS = 64;
-/** The start of DER: a sequence whose length has two bytes. */
+/** The first bytes of a DER certificate: a SEQUENCE with a two-byte length. */
 const DER_START = [0x30, 0x82];
 
 /**
- * The text of a PEM file. Its blocks are ASCII: remarks may have any encoding. Throws
- * as `readText`.
+ * Reads a PEM file. Text outside the blocks may be in any encoding. Throws
+ * `invalid_argument` for a DER file, and the errors of `readText`.
  */
 export function readPem(path: string, words: TextFileWords): PemText {
   const bytes = readBytes(path, words);
@@ -48,7 +50,10 @@ function notText(path: string): ProglogError {
   );
 }
 
-/** Throws `invalid_argument` where there is none, or a damaged one. */
+/**
+ * Parses all certificates. Throws `invalid_argument` if there is none or one is
+ * malformed.
+ */
 export function certificatesIn(pem: PemText): X509Certificate[] {
   const blocks = blocksIn(pem).filter(({ label }) => isCertificate(label));
   if (blocks.length === 0) throw lacks(pem, "certificate");
@@ -56,13 +61,16 @@ export function certificatesIn(pem: PemText): X509Certificate[] {
     try {
       return new X509Certificate(text);
     } catch (cause) {
-      const which = `certificate ${at + 1} of ${blocks.length}`;
-      throw invalid(pem.path, `has damage in ${which}`, cause);
+      const which = `${at + 1} of ${blocks.length}`;
+      throw invalid(pem.path, `has a malformed certificate (${which})`, cause);
     }
   });
 }
 
-/** Each as a PEM text of its own. Throws as `certificatesIn`. */
+/**
+ * Returns each private key as a separate PEM block. Throws `invalid_argument`
+ * if there is none or one is encrypted.
+ */
 export function privateKeysIn(pem: PemText): string[] {
   const keys = blocksIn(pem).filter(({ label }) => isPrivateKey(label));
   if (keys.length === 0) throw lacks(pem, "private key");
@@ -76,7 +84,10 @@ export function privateKeysIn(pem: PemText): string[] {
   );
 }
 
-/** A private key, a request for a certificate, parameters: no certificate is missing. */
+/**
+ * Reports whether the text holds only other kinds of blocks, such as keys or
+ * certificate requests.
+ */
 export function hasNoCertificate(pem: PemText): boolean {
   const blocks = blocksIn(pem);
   return blocks.length > 0 && !blocks.some(({ label }) => isCertificate(label));
@@ -90,23 +101,24 @@ function isPrivateKey(label: string): boolean {
   return label.endsWith("PRIVATE KEY");
 }
 
-/** One after the other, without what else their files had. */
+/** Formats certificates as consecutive PEM blocks. */
 export function pemOf(certificates: readonly X509Certificate[]): string {
   return certificates.map(({ raw }) => blockOf("CERTIFICATE", toBase64(raw)))
     .join("");
 }
 
 function blocksIn({ text }: PemText): Block[] {
-  // Variables of an environment often have "\n" as two characters.
+  // Environment variables often contain "\n" as two literal characters.
   return [...text.replaceAll("\\n", "\n").matchAll(BLOCK)]
     .map(([whole, label = "", body = ""]) => ({
       label,
       text: body.includes(":")
-        ? `${whole.replace(/^[ \t]+/gm, "")}\n` // Headers end with an empty line.
+        ? `${whole.replace(/^[ \t]+/gm, "")}\n` // Keep the line structure of a block with headers.
         : blockOf(label, body.replace(/\s+/g, "")),
     }));
 }
 
+/** Formats base64 data as a PEM block. */
 function blockOf(label: string, base64: string): string {
   const lines = base64.match(new RegExp(`.{1,${LINE_CHARS}}`, "g")) ?? [];
   return [`-----BEGIN ${label}-----`, ...lines, `-----END ${label}-----\n`]
@@ -123,6 +135,10 @@ function lacks(pem: PemText, what: string): ProglogError {
   );
 }
 
+/**
+ * Returns the `invalid_argument` error for a PEM file or option. `reason` is a
+ * phrase that follows its name.
+ */
 export function invalid(
   path: string,
   reason: string,

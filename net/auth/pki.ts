@@ -1,7 +1,7 @@
 /**
- * The security files of a cluster: one authority, the certificates it signs,
- * the gossip key and the ACL files, all in one directory. Says what is there,
- * never overwrites unasked.
+ * Creates the security files of a cluster in one directory: a CA, the
+ * certificates that it signs, the gossip key and the ACL files. Existing files
+ * are overwritten only on request.
  */
 import { makePrivateDirectory, writeAtomically } from "../os/files.ts";
 import { randomBytes } from "node:crypto";
@@ -32,25 +32,37 @@ import {
   makeCertificate,
 } from "../../certs/x509.ts";
 
-/** memberlist takes 16, 24 or 32 bytes; 32 is AES-256. */
+/**
+ * Size of the gossip key. memberlist accepts 16, 24 or 32 bytes; 32 selects
+ * AES-256.
+ */
 const GOSSIP_KEY_BYTES = 32;
-/** Machines whose clock is behind ours accept a new certificate at once. */
+/**
+ * How far certificates are backdated, so that machines with a slow clock accept
+ * them immediately.
+ */
 const CLOCK_SKEW_MS = 5 * 60_000;
 export const DAY_MS = 86_400_000;
 const AUTHORITY_DAYS_MIN = 3650;
 
+/** The options of {@link initSecurityFiles}. */
 export interface InitOptions {
   readonly directory: string;
-  /** Names and addresses besides localhost, 127.0.0.1, ::1 and this machine's. */
+  /**
+   * Host names and IP addresses in addition to loopback and this machine's
+   * name.
+   */
   readonly hosts?: readonly string[];
   readonly validityDays?: number;
-  readonly existing?: "refuse" | "replace";
+  /** What to do if a file exists. By default the call fails. */
+  readonly existing?: "fail" | "replace";
   readonly nowMs?: number;
 }
 
 /**
- * Writes all security files. Throws `already_exists` naming the files that are
- * there unless `existing` is "replace", and `invalid_argument` for a bad host.
+ * Creates all security files, and returns them. Throws `already_exists` if any
+ * exists, unless `existing` is "replace", and `invalid_argument` for an invalid
+ * host or validity.
  */
 export function initSecurityFiles(options: InitOptions): WrittenFile[] {
   const { directory } = options;
@@ -88,14 +100,17 @@ function planFiles(options: InitOptions): PlannedFile[] {
   ];
 }
 
-/** At least as long as what it signs. */
+/**
+ * Creates a self-signed CA that is valid for `days`, but for at least ten
+ * years.
+ */
 export function makeAuthority(
   { nowMs, days }: { readonly nowMs: number; readonly days: number },
 ): KeyedCertificate & { readonly notAfterMs: number } {
   const notAfterMs = nowMs + Math.max(days, AUTHORITY_DAYS_MIN) * DAY_MS;
   const pair = makeCertificate({
     commonName: "proglog CA",
-    use: { kind: "authority" },
+    use: { kind: "ca" },
     hosts: [],
     uris: [],
     notBeforeMs: nowMs - CLOCK_SKEW_MS,
@@ -104,7 +119,9 @@ export function makeAuthority(
   return { ...pair, notAfterMs };
 }
 
+/** Describes a leaf certificate to issue. */
 export interface LeafRequest {
+  /** The common name. */
   readonly name: string;
   readonly role: "server" | "peer" | "client";
   readonly hosts?: readonly string[];
@@ -112,7 +129,7 @@ export interface LeafRequest {
   readonly notAfterMs: number;
 }
 
-/** A certificate for a server, a peer or a client, and its key. */
+/** Issues a server, peer or client certificate with a new key. */
 export function makeLeaf(
   request: LeafRequest,
   issuer: Issuer,
@@ -133,7 +150,7 @@ export function makeLeaf(
   }, issuer);
 }
 
-/** A certificate and its key as files to write. */
+/** Returns the files to write for a certificate and its key. */
 export function pairFiles(
   directory: string,
   names: { certificate: string; key: string },
@@ -154,6 +171,7 @@ export function pairFiles(
   ];
 }
 
+/** Returns the ACL files and a new gossip key. */
 function plainFiles(directory: string): PlannedFile[] {
   const key = randomBytes(GOSSIP_KEY_BYTES).toString("base64");
   const files = [
@@ -172,18 +190,24 @@ function plainFiles(directory: string): PlannedFile[] {
   }));
 }
 
+/** The options of {@link issueClientCertificate}. */
 export interface IssueOptions {
   readonly directory: string;
-  /** Becomes the common name, the subject of the ACL, and the file name. */
+  /**
+   * The client's name, which becomes the common name, the ACL subject and part
+   * of the file names.
+   */
   readonly name: string;
   readonly validityDays?: number;
-  readonly existing?: "refuse" | "replace";
+  /** What to do if a file exists. By default the call fails. */
+  readonly existing?: "fail" | "replace";
   readonly nowMs?: number;
 }
 
 /**
- * Makes `NAME-client.pem` and its key, signed by the authority in the directory.
- * Throws `not_found` when there is no authority key, else as initSecurityFiles.
+ * Writes `NAME-client.pem` and its key, signed by the CA in the directory.
+ * Throws `not_found` if the CA key is missing, and the errors of
+ * {@link initSecurityFiles}.
  */
 export function issueClientCertificate(options: IssueOptions): WrittenFile[] {
   const { directory, name } = options;
@@ -206,8 +230,8 @@ export function issueClientCertificate(options: IssueOptions): WrittenFile[] {
 }
 
 /**
- * The authority that signs: the one of `ca.pem` whose key is there. Throws
- * `not_found` or `permission_denied`, naming the file.
+ * Reads the signing CA: the certificate in `ca.pem` that matches `ca-key.pem`.
+ * Throws `not_found` or `permission_denied` if a file is unreadable.
  */
 export function readAuthority(directory: string): Issuer {
   const { certificate, key } = SECURITY_FILES.authority;
@@ -226,16 +250,12 @@ function readRequired(path: string): PemText {
   });
 }
 
-/**
- * The ACL files that `proglog certs init` writes, as text, so that the compiled
- * executable carries them. Equal to certs/model.conf and certs/policy.csv; a
- * test compares them.
- */
+/** The default Casbin model. */
 export const MODEL_TEMPLATE =
   `# Casbin model: who (sub) may do what (act) to which log (obj).
 # Actions are produce, consume, admin and create. In a policy "*" stands for everybody,
 # every log or every action, and a log name may end in "*": "orders-*".
-# A line "g, alice, writers" gives alice all that writers may do.
+# A line "g, alice, writers" gives alice the permissions of the role "writers".
 
 [request_definition]
 r = sub, obj, act
@@ -253,8 +273,9 @@ e = some(where (p.eft == allow))
 m = (p.sub == "*" || g(r.sub, p.sub)) && keyMatch(r.obj, p.obj) && (p.act == "*" || r.act == p.act)
 `;
 
+/** The default policy, which allows only the subject "root". */
 export const POLICY_TEMPLATE =
   `# p, subject (common name of the client certificate), log, action
-# What no line permits is denied. Agents read changes within a few seconds.
+# Anything that no rule allows is denied. Agents reload this file within a few seconds.
 p, root, *, *
 `;

@@ -1,6 +1,6 @@
 /**
- * New certificates in the place of those that end, by the same authority, for
- * the same names. Agents take them over while they run (certificate_watch.ts).
+ * Renews the certificates in a directory with the same CA and the same names.
+ * Running agents load them automatically; see certificate_watch.ts.
  */
 import { writeAtomically } from "../os/files.ts";
 import {
@@ -19,9 +19,12 @@ import {
   type WrittenFile,
 } from "./security_files.ts";
 
+/** The options of {@link renewCertificates}. */
 export interface RenewOptions {
   readonly directory: string;
-  /** Names and addresses besides those in the certificates. */
+  /**
+   * Host names and IP addresses to add to those already in the certificates.
+   */
   readonly hosts?: readonly string[];
   readonly validityDays?: number;
   readonly nowMs?: number;
@@ -30,8 +33,8 @@ export interface RenewOptions {
 const CLIENT_FILE = /^(.+)-client\.pem$/;
 
 /**
- * Makes server.pem, peer.pem and all clients' certificates again, with new keys.
- * Throws `not_found` without certificates or authority key.
+ * Reissues server.pem, peer.pem and all client certificates with new keys.
+ * Throws `not_found` if there are no certificates or the CA key is missing.
  */
 export function renewCertificates(options: RenewOptions): WrittenFile[] {
   const nowMs = options.nowMs ?? Date.now();
@@ -54,7 +57,11 @@ export function renewCertificates(options: RenewOptions): WrittenFile[] {
   return files.map(withoutText);
 }
 
-/** Undefined for the authority and for files that are not ours. */
+/**
+ * Returns the name, role and hosts with which to renew a certificate. Returns
+ * undefined for the CA and for files that do not follow proglog's naming
+ * scheme.
+ */
 function namesOf(old: CertificateDescription, more: readonly string[]) {
   const hosts = [...new Set([...old.hosts, ...more])];
   const { role } = old;

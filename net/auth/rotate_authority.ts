@@ -1,11 +1,11 @@
 /**
- * A new authority in the place of the old one while a cluster runs: first both are
- * trusted, then the new one signs, then the old one goes. Between the steps all
- * nodes have to follow, which the caller checks.
+ * Rotates the CA of a running cluster in three steps. Between the steps, the
+ * caller must verify that every node has loaded the new files.
  *
- *    begin    ca.pem is old + new; the new key waits in next-ca-key.pem
- *    sign     ca.pem is new + old; all certificates are made again
- *    finish   ca.pem is new
+ * 1. begin: ca.pem trusts both CAs, and the new key is stored in
+ *    next-ca-key.pem.
+ * 2. sign: the new CA becomes the signer, and all certificates are reissued.
+ * 3. finish: the old CA is removed from ca.pem.
  */
 import { join } from "node:path";
 import { isThere, removeFile, writeAtomically } from "../os/files.ts";
@@ -23,20 +23,28 @@ import {
 const NEXT = { certificate: "next-ca.pem", key: "next-ca-key.pem" };
 const FORMER = "former-ca.pem";
 
+/** A step of a CA rotation. */
 export type RotationStep = "begin" | "sign" | "finish";
 
-/** A client's certificate and the authorities that it trusts. */
+/**
+ * The TLS material of a client that checks whether a node has completed a step.
+ */
 export interface ProofMaterial {
   readonly cert: string;
   readonly key: string;
   readonly ca: string;
 }
 
+/**
+ * Returns the next step, based on the files in the directory. An interrupted
+ * step is repeated.
+ */
 export function nextStep(directory: string): RotationStep {
   if (isThere(join(directory, NEXT.key))) return "sign";
   return isThere(join(directory, FORMER)) ? "finish" : "begin";
 }
 
+/** Creates the new CA, and adds it to the trusted CAs. */
 export function beginRotation(directory: string): void {
   const { certificate } = SECURITY_FILES.authority;
   const nowMs = Date.now();
@@ -46,12 +54,15 @@ export function beginRotation(directory: string): void {
     pair: next,
     notAfterMs: next.notAfterMs,
   });
-  // The key is last: it is what says that the rest is done.
+  // Write the key last, because its presence marks this step as complete.
   write(directory, certificate, both(old, next.certificatePem));
   for (const file of files) writeAtomically(file);
 }
 
-/** A node that takes this client trusts the new authority. */
+/**
+ * Returns a client certificate from the new CA. A node that accepts it trusts
+ * that CA.
+ */
 export function proofOfTrust(directory: string): ProofMaterial {
   const nowMs = Date.now();
   const issuer = {
@@ -67,6 +78,10 @@ export function proofOfTrust(directory: string): ProofMaterial {
   return { cert: certificatePem, key: keyPem, ca };
 }
 
+/**
+ * Makes the new CA the signer, reissues all certificates, and returns their
+ * files.
+ */
 export function signByNext(directory: string): WrittenFile[] {
   const { certificate, key } = SECURITY_FILES.authority;
   const next = read(directory, NEXT.certificate);
@@ -75,18 +90,24 @@ export function signByNext(directory: string): WrittenFile[] {
   write(directory, certificate, both(next, old));
   write(directory, key, read(directory, NEXT.key), PRIVATE_MODE);
   const files = renewCertificates({ directory });
-  // The key is first: without it this step is done, whatever else is left.
+  // Remove the key first, because its absence marks this step as complete.
   removeFile(join(directory, NEXT.key));
   removeFile(join(directory, NEXT.certificate));
   return files;
 }
 
-/** For machines that join later: those that run have it. */
+/**
+ * Saves the new gossip key for machines that join later. Running nodes already
+ * have it.
+ */
 export function writeGossipKey(directory: string, key: string): void {
   write(directory, SECURITY_FILES.gossipKey, `${key}\n`, PRIVATE_MODE);
 }
 
-/** A node that this client takes has a certificate of the new authority. */
+/**
+ * Returns client material that trusts only the new CA. A node that it can
+ * connect to has been reissued its certificate.
+ */
 export function proofOfSigning(directory: string): ProofMaterial {
   const { rootClient, authority } = SECURITY_FILES;
   return {
@@ -99,16 +120,19 @@ export function proofOfSigning(directory: string): ProofMaterial {
   };
 }
 
+/** Removes the old CA from the trusted CAs. */
 export function finishRotation(directory: string): void {
   const { ca } = proofOfSigning(directory);
   write(directory, SECURITY_FILES.authority.certificate, ca);
   removeFile(join(directory, FORMER));
 }
 
+/** Concatenates two PEM texts. */
 function both(first: string, second: string): string {
   return `${first.trimEnd()}\n${second.trimEnd()}\n`;
 }
 
+/** Removes a PEM text from a bundle. */
 function without(bundle: string, one: string): string {
   return `${bundle.replace(one.trimEnd(), "").trim()}\n`;
 }

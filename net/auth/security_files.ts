@@ -1,13 +1,13 @@
 /**
- * The files in the configuration directory: their names, where they are and how
- * they are written (whole or not at all, private keys for the owner only).
+ * The location of the config directory, and the names and modes of the security
+ * files in it.
  */
 import { isThere } from "../os/files.ts";
 import { basename, join } from "node:path";
 import { ProglogError } from "../../core/errors.ts";
 import { findShellSyntax } from "../../core/shell_syntax.ts";
 
-/** Names as in the book; `peer*`, `ca-key.pem` and `gossip.key` are ours. */
+/** The names of the security files in the config directory. */
 export const SECURITY_FILES = {
   authority: { certificate: "ca.pem", key: "ca-key.pem" },
   server: { certificate: "server.pem", key: "server-key.pem" },
@@ -22,29 +22,34 @@ export const SECURITY_FILES = {
   gossipKey: "gossip.key",
 } as const;
 
-/** Of `proglog certs issue NAME`. */
+/** Returns the file names of a client's certificate and key. */
 export function clientFiles(name: string) {
   return { certificate: `${name}-client.pem`, key: `${name}-client-key.pem` };
 }
 
+/** The file mode for keys: readable only by the owner. */
 export const PRIVATE_MODE = 0o600;
+/** The file mode for certificates and ACL files. */
 export const PUBLIC_MODE = 0o644;
 
+/** A security file that has been written. */
 export interface WrittenFile {
   readonly path: string;
-  /** When the certificate ends; undefined for keys and other files. */
+  /** The certificate's expiry time; undefined for other files. */
   readonly validUntilMs?: number;
 }
 
+/** A security file that is about to be written. */
 export interface PlannedFile extends WrittenFile {
   readonly text: string;
   readonly mode: number;
 }
 
 /**
- * `$CONFIG_DIR`, else `~/.proglog`, as in the book. Without a home it is "/": the
- * working directory may belong to anybody. Throws `invalid_argument` for a directory that
- * has the quotes of an env file in its name, or "~".
+ * Returns `$PROGLOG_CONFIG_DIR`, `$CONFIG_DIR` or `~/.proglog`. Without a home
+ * directory it uses "/.proglog", because the working directory may be
+ * untrusted. Throws `invalid_argument` if a variable contains unexpanded shell
+ * syntax, such as quotes or "~".
  */
 export function configDirectory(
   env: (name: string) => string | undefined,
@@ -66,6 +71,7 @@ export function configDirectory(
   return join(env("HOME") || "/", ".proglog");
 }
 
+/** Throws `already_exists` if any of the planned files exists. */
 export function refuseExisting(
   directory: string,
   plan: readonly PlannedFile[],
@@ -75,13 +81,14 @@ export function refuseExisting(
   if (existing.length === 0) return;
   throw new ProglogError(
     "already_exists",
-    `Cannot write to ${directory}: these files are there: ${
+    `Cannot write to ${directory}: these files already exist: ${
       existing.join(", ")
     }`,
     { details: { directory, kind: "certificate" } },
   );
 }
 
+/** Returns the description of a planned file, without its contents. */
 export function withoutText({ path, validUntilMs }: PlannedFile): WrittenFile {
   return validUntilMs === undefined ? { path } : { path, validUntilMs };
 }

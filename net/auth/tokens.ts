@@ -1,7 +1,7 @@
 /**
- * Tokens for callers without a certificate: a browser, a job. A file has a line
- * for each, "SHA-256 of the token, subject, last moment"; the token itself is
- * seen once, when it is issued.
+ * Bearer tokens for callers without a client certificate, such as browsers. The
+ * token file has one line per token: its SHA-256 hash, its subject and its
+ * expiry time. The token itself is shown once and never stored.
  */
 import { Buffer } from "node:buffer";
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
@@ -18,35 +18,44 @@ const TOKEN_BYTES = 32;
 const HASH = /^[0-9a-f]{64}$/i;
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d[\d:.]*(Z|[+-]\d\d:\d\d)$/;
 /**
- * How long tokens stay in force when their file cannot be read: somebody may have
- * revoked one in it, and a mistake in saving it should not shut out everybody.
+ * How long tokens stay valid after their file becomes unreadable. The period is
+ * limited because the file may contain a revocation, and is not zero so that a
+ * brief editing mistake does not lock everyone out.
  */
 const UNREADABLE_GRACE_MS = 5 * 60_000;
 
+/** A line of the token file. */
 export interface TokenEntry {
-  /** SHA-256 in hexadecimal digits; its beginning names the token. */
+  /**
+   * The token's SHA-256 hash in hex. A prefix of it serves as the token's ID.
+   */
   readonly hash: string;
-  /** As in the policy. */
+  /** The ACL subject that the token authenticates. */
   readonly subject: string;
+  /** The expiry time, in milliseconds since the Unix epoch. */
   readonly untilMs: number;
 }
 
 interface TokenLines {
-  /** By the number of their line. */
+  /** The valid entries, by line number. */
   readonly entries: ReadonlyMap<number, TokenEntry>;
-  /** What is wrong with other lines. */
+  /** An error that lists the invalid lines, if there are any. */
   readonly problem: ProglogError | undefined;
 }
 
-/** Throws `not_found`, and `invalid_argument` with the line that is wrong. */
+/**
+ * Reads a token file. Throws `not_found`, or `invalid_argument` if a line is
+ * invalid.
+ */
 export function readTokens(path: string): TokenEntry[] {
   return [...wholeLines(path, readFile(path)).values()];
 }
 
 function readFile(path: string): string {
-  return readText(path, { what: "file of tokens", kind: "tokens" });
+  return readText(path, { what: "token file", kind: "tokens" });
 }
 
+/** Parses a token file, and throws if any line is invalid. */
 function wholeLines(path: string, text: string): TokenLines["entries"] {
   const { entries, problem } = parseTokens(path, text);
   if (problem !== undefined) throw problem;
@@ -76,13 +85,16 @@ function parseTokens(path: string, text: string): TokenLines {
   };
 }
 
-/** Returns the entry of a line, or the reason why the line is invalid. */
+/** Returns the entry on a line, or the reason why the line is invalid. */
 function parseEntry({ fields = [] }: CsvLine): TokenEntry | string {
   const [hash = "", subject = "", until = ""] = fields;
-  const form = 'the form is "hash, subject, time"';
+  const form = 'expected the format "hash, subject, time"';
   if (fields.length !== 3) return form;
-  // The field is not quoted in the message: it may be a token that was pasted here.
-  if (!HASH.test(hash)) return `${form}, and a hash has 64 hexadecimal digits`;
+  // Do not include the field in the message: it may be a token that was pasted
+  // by mistake.
+  if (!HASH.test(hash)) {
+    return `${form}, where the hash has 64 hexadecimal digits`;
+  }
   if (!isPlainName(subject)) {
     return `${quoteName(subject)} is not a valid subject`;
   }
@@ -94,7 +106,10 @@ function parseEntry({ fields = [] }: CsvLine): TokenEntry | string {
     { hash: hash.toLowerCase(), subject: normalizeName(subject), untilMs };
 }
 
-/** Adds a token to the file, which is made where it is missing; returns it. */
+/**
+ * Creates a token, appends its hash to the file, and returns the token. The
+ * file is created if necessary.
+ */
 export function issueToken(
   path: string,
   { subject, untilMs }: { subject: string; untilMs: number },
@@ -102,7 +117,7 @@ export function issueToken(
   if (!isPlainName(subject)) {
     throw new ProglogError(
       "invalid_argument",
-      `Cannot issue a token to ${quoteName(subject)}: it is not a name`,
+      `Cannot issue a token to ${quoteName(subject)}: it is not a valid name`,
     );
   }
   const token = createToken();
@@ -116,18 +131,22 @@ export function issueToken(
   return token;
 }
 
-/** For a secret that no file keeps, such as the link to a console. */
+/** Returns a new random token without storing it. */
 export function createToken(): string {
   return PREFIX + randomBytes(TOKEN_BYTES).toString("base64url");
 }
 
-/** Takes as long for any wrong token. */
+/** Compares two tokens in constant time. */
 export function isSameToken(given: string, token: string): boolean {
   const [a, b] = [given, token].map((text) => Buffer.from(hashOf(text)));
   return timingSafeEqual(a!, b!);
 }
 
-/** Takes away all tokens of a subject, or the one whose hash begins so. */
+/**
+ * Removes all tokens of the subject `name`, or those whose hash starts with
+ * `name` if it has at least 8 characters. Returns the removed entries. Comments
+ * and other lines are kept.
+ */
 export function revokeTokens(path: string, name: string): TokenEntry[] {
   const text = readFile(path);
   const isMeant = ({ hash, subject }: TokenEntry) =>
@@ -142,7 +161,6 @@ export function revokeTokens(path: string, name: string): TokenEntry[] {
   return [...gone.values()];
 }
 
-/** Remarks stay where they are. */
 function write(path: string, lines: readonly string[]): void {
   const text = lines.map((line) => `${line}\n`).join("");
   writeAtomically({ path, text, mode: 0o600 });
@@ -152,20 +170,20 @@ function hashOf(token: string): string {
   return createHash("sha256").update(token).digest("hex");
 }
 
-/** What became of a file that has changed. */
+/** The outcome of reloading the token file. */
 export type TokenChange =
-  | { readonly kind: "taken" }
-  /** Tokens of lines that cannot be read are refused. */
-  | { readonly kind: "partly_taken"; readonly error: Error }
-  /** The old tokens are in force for some minutes more. */
+  | { readonly kind: "loaded" }
+  /** The valid lines were loaded. Tokens on invalid lines are rejected. */
+  | { readonly kind: "partly_loaded"; readonly error: Error }
+  /** The previous tokens stay valid for a grace period. */
   | { readonly kind: "unreadable"; readonly error: Error };
 
-/** The tokens of a file, as they are now. */
+/** Authenticates tokens against a token file. */
 export class TokenBook {
   readonly #clock: Pick<Clock, "wallMs">;
   #byHash: ReadonlyMap<string, TokenEntry>;
   #generation = 0;
-  /** When the next token ends. */
+  /** The time at which the next token expires. */
   #endsMs = 0;
 
   constructor(path: string, clock: Pick<Clock, "wallMs">) {
@@ -173,7 +191,10 @@ export class TokenBook {
     this.#byHash = byHash(readTokens(path));
   }
 
-  /** Grows whenever a token may have ended. */
+  /**
+   * A counter that increases whenever a token may have expired or been revoked,
+   * so that cached results can be invalidated.
+   */
   get generation(): number {
     const nowMs = this.#clock.wallMs();
     if (nowMs >= this.#endsMs) {
@@ -185,7 +206,10 @@ export class TokenBook {
     return this.#generation;
   }
 
-  /** Undefined for a token that is none, or none any more. */
+  /**
+   * Returns the subject of a token; undefined if it is unknown, revoked or
+   * expired.
+   */
   subjectOf(token: string): string | undefined {
     const entry = this.#byHash.get(hashOf(token));
     if (entry === undefined) return undefined;
@@ -193,8 +217,8 @@ export class TokenBook {
   }
 
   /**
-   * Takes changes of the file over: what has no line in it any more is revoked, also
-   * where other lines are broken.
+   * Reloads the file whenever it changes. A token without a valid line is
+   * revoked, even if other lines are invalid.
    */
   watch(options: {
     readonly path: string;
@@ -208,7 +232,7 @@ export class TokenBook {
       onSettled: () => {
         const change = this.#take(path);
         report(change);
-        return Promise.resolve(change.kind === "taken" ? "done" : "repeat");
+        return Promise.resolve(change.kind === "loaded" ? "done" : "repeat");
       },
     });
   }
@@ -219,8 +243,8 @@ export class TokenBook {
       const { entries, problem } = parseTokens(path, readFile(path));
       this.#byHash = byHash(entries.values());
       return problem === undefined
-        ? { kind: "taken" }
-        : { kind: "partly_taken", error: problem };
+        ? { kind: "loaded" }
+        : { kind: "partly_loaded", error: problem };
     } catch (error) {
       if (!isProglogError(error)) throw error;
       const endMs = this.#clock.wallMs() + UNREADABLE_GRACE_MS;

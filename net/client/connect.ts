@@ -198,7 +198,7 @@ async function discover(
   { tls, token }: { tls: CheckedTls | undefined; token: string | undefined },
   nowMs: number,
 ): Promise<Awaited<ReturnType<Locate>> & { credentials?: Credentials }> {
-  const needs = token === undefined ? "certificate" : "authority";
+  const needs = token === undefined ? "certificate" : "ca";
   try {
     const found = await discoverCluster({ needs: tls ? "none" : needs });
     const cluster = { addresses: found.addrs, clusterId: found.clusterId };

@@ -42,7 +42,7 @@ export interface DiscoveredCluster {
 /** The arguments of {@link discoverCluster}. */
 export interface DiscoverOptions {
   /** Which TLS files the caller needs. */
-  readonly needs: "certificate" | "authority" | "none";
+  readonly needs: "certificate" | "ca" | "none";
   readonly env?: Environment;
   readonly defaultAddress?: Endpoint;
 }
@@ -162,7 +162,7 @@ function findFiles(
     keyFile: keyFile ?? defaults.keyFile,
     caFile: caFile ?? defaults.caFile,
   };
-  if (needs === "authority") return { caFile: files.caFile };
+  if (needs === "ca") return { caFile: files.caFile };
   const isDefault = certFile === undefined && !local?.isComplete;
   return selectCertificate({
     files,

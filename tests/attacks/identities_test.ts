@@ -65,7 +65,7 @@ const REFUSED: Record<string, (target: Target) => TlsMaterial> = {
     return { ...made, cert: `${made.cert}${cert}` };
   },
   "signed by an intermediate that the CA does not allow": ({ sign }) => {
-    const own = { commonName: "between", use: { kind: "authority" } } as const;
+    const own = { commonName: "between", use: { kind: "ca" } } as const;
     const { cert, key } = sign(own);
     const made = sign({}, {
       certificatePem: String(cert),
@@ -73,13 +73,13 @@ const REFUSED: Record<string, (target: Target) => TlsMaterial> = {
     });
     return { ...made, cert: `${made.cert}${cert}` };
   },
-  "that belongs to a CA": ({ sign }) => sign({ use: { kind: "authority" } }),
+  "that belongs to a CA": ({ sign }) => sign({ use: { kind: "ca" } }),
 };
 
 function authority(commonName: string) {
   return makeCertificate({
     commonName,
-    use: { kind: "authority" },
+    use: { kind: "ca" },
     hosts: [],
     uris: [],
     notBeforeMs: Date.now() - DAY_MS,

@@ -1,3 +1,5 @@
+// Tests the DER parser and the extraction of names from certificates.
+
 import assert from "node:assert/strict";
 import { readDer, readNames } from "../../certs/certificate_identity.ts";
 import { fc } from "../support/property.ts";
@@ -9,37 +11,39 @@ function summary(hex: string): string | undefined {
     );
 }
 
-Deno.test("readDer() reads values one after another and refuses what does not fit", () => {
+Deno.test("readDer() parses consecutive values and rejects malformed input", () => {
   const rows: [string, string, string | undefined][] = [
     ["nothing", "", ""],
     ["two values", "020101040161", "2:01 4:61"],
     ["empty content", "0500", "5:"],
-    ["length in one more byte", "048101ff", "4:ff"],
+    ["long-form length", "048101ff", "4:ff"],
     ["no length", "04", undefined],
-    ["longer than what holds it", "040261", undefined],
+    ["length beyond the end", "040261", undefined],
     ["indefinite length", "0480610000", undefined],
-    ["length of four bytes", "048400000001ff", undefined],
-    ["length cut off", "0482ff", undefined],
-    ["tag of many octets", "1f810101", undefined],
+    ["four-byte length", "048400000001ff", undefined],
+    ["truncated length", "0482ff", undefined],
+    ["multi-octet tag", "1f810101", undefined],
   ];
   for (const [name, hex, expected] of rows) {
     assert.equal(summary(hex), expected, name);
   }
 });
 
-/** A value with what is inside it. */
+/** Encodes a DER value with the given contents. */
 function der(tag: number, ...contents: (Uint8Array | string)[]): Uint8Array {
   const parts = contents.map((part) =>
     typeof part === "string" ? new TextEncoder().encode(part) : part
   );
   const length = parts.reduce((sum, part) => sum + part.length, 0);
-  assert.ok(length < 128, "the short form is enough here");
+  assert.ok(length < 128, "only short-form lengths are supported");
   return Uint8Array.from([tag, length, ...parts.flatMap((part) => [...part])]);
 }
 
 const COMMON_NAME = Uint8Array.fromHex("0603550403");
 
-/** As much of a certificate as readNames() looks at. */
+/**
+ * Returns a minimal certificate with only the fields that `readNames` reads.
+ */
 function certificateNamed(...names: Uint8Array[]): Uint8Array {
   const filler = der(0x05);
   const subject = der(
@@ -49,7 +53,7 @@ function certificateNamed(...names: Uint8Array[]): Uint8Array {
   return der(0x30, der(0x30, filler, filler, filler, filler, filler, subject));
 }
 
-Deno.test("readNames() finds every common name, in any of its string types", () => {
+Deno.test("readNames() returns every common name, in each supported string type", () => {
   const utf8 = der(0x0c, "zoë");
   const printable = der(0x13, "root");
   assert.deepEqual(readNames(certificateNamed(utf8))?.commonNames, ["zoë"]);
@@ -60,7 +64,7 @@ Deno.test("readNames() finds every common name, in any of its string types", () 
   assert.deepEqual(readNames(certificateNamed())?.commonNames, []);
 });
 
-Deno.test("readNames() refuses names that it cannot read for sure", () => {
+Deno.test("readNames() rejects invalid UTF-8 and unsupported string types", () => {
   const broken = der(0x0c, Uint8Array.of(0xff));
   const twoByte = der(0x1e, "\0r\0o\0o\0t");
   for (const name of [broken, twoByte]) {
@@ -68,7 +72,7 @@ Deno.test("readNames() refuses names that it cannot read for sure", () => {
   }
 });
 
-Deno.test("readNames() answers any bytes without throwing", () => {
+Deno.test("readNames() does not throw on arbitrary bytes", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
     readNames(bytes);
   }));

@@ -1,3 +1,5 @@
+// Tests deriving a subject and a role from a certificate.
+
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { identityOf, PEER_URI } from "../../certs/subject.ts";
@@ -17,7 +19,7 @@ function rawOf(request: Partial<CertificateRequest>): Uint8Array {
   return new X509Certificate(made.certificatePem).raw;
 }
 
-Deno.test("identityOf() is the common name, and a client without the peer URI", () => {
+Deno.test("readIdentity() returns the common name, and the client role by default", () => {
   assert.deepEqual(identityOf({ raw: rawOf({}) }), {
     ok: true,
     subject: "root",
@@ -25,7 +27,7 @@ Deno.test("identityOf() is the common name, and a client without the peer URI", 
   });
 });
 
-Deno.test("identityOf() is a peer with exactly the peer URI", () => {
+Deno.test("readIdentity() returns the peer role only for the exact peer URI", () => {
   const roleWith = (uris: string[], hosts: string[] = []) => {
     const identity = identityOf({ raw: rawOf({ uris, hosts }) });
     return identity.ok && identity.role;
@@ -38,25 +40,25 @@ Deno.test("identityOf() is a peer with exactly the peer URI", () => {
   assert.equal(roleWith([], [PEER_URI]), "client");
 });
 
-Deno.test("identityOf() does not take a unit or a name for the peer identity", () => {
+Deno.test("readIdentity() ignores the peer URI in the common name and the peer unit", () => {
   const raw = rawOf({ commonName: PEER_URI, organizationalUnit: "peer" });
   const identity = identityOf({ raw });
   assert.equal(identity.ok && identity.role, "client");
 });
 
-Deno.test("identityOf() keeps names that are not ASCII", () => {
+Deno.test("readIdentity() keeps non-ASCII names", () => {
   const identity = identityOf({ raw: rawOf({ commonName: "zoë" }) });
   assert.equal(identity.ok && identity.subject, "zoë");
 });
 
-Deno.test("identityOf() is one subject for all ways to write a name", () => {
+Deno.test("readIdentity() normalizes equivalent spellings of a name", () => {
   for (const commonName of ["Zo\u00eb Smith", "Zoe\u0308\u00a0Smith"]) {
     const identity = identityOf({ raw: rawOf({ commonName }) });
     assert.equal(identity.ok && identity.subject, "Zo\u00eb Smith");
   }
 });
 
-Deno.test("identityOf() refuses names with characters that cannot be seen", () => {
+Deno.test("readIdentity() rejects names with invisible characters", () => {
   for (
     const commonName of [
       "\ufeffroot",
@@ -73,12 +75,12 @@ Deno.test("identityOf() refuses names with characters that cannot be seen", () =
   }
 });
 
-Deno.test("identityOf() refuses a missing certificate and an empty name", () => {
+Deno.test("readIdentity() rejects a missing certificate and an empty name", () => {
   assert.equal(identityOf({}).ok, false);
   assert.equal(identityOf({ raw: rawOf({ commonName: "" }) }).ok, false);
 });
 
-Deno.test("identityOf() never throws and never makes a peer of damaged bytes", () => {
+Deno.test("readIdentity() neither throws nor returns the peer role for corrupted bytes", () => {
   const raw = rawOf({});
   fc.assert(fc.property(
     fc.nat(raw.length - 1),

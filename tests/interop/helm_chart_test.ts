@@ -314,7 +314,7 @@ function secretsOf(
   const authority = makeCertificate({
     ...span,
     commonName: "issuer",
-    use: { kind: "authority" },
+    use: { kind: "ca" },
   });
   for (const { kind, metadata, data, spec } of objects) {
     if (kind === "Secret") {

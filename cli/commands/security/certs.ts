@@ -78,7 +78,7 @@ function bundleCommand(): AnyCommand {
           out,
           hosts: options.host,
           validityDays: options.validityDays,
-          existing: options.force ? "replace" : "refuse",
+          existing: options.force ? "replace" : "fail",
         });
         printWritten(files, options);
       })
@@ -108,7 +108,7 @@ function initCommand(): AnyCommand {
           directory: directory(),
           hosts: options.host,
           validityDays: options.validityDays,
-          existing: options.force ? "replace" : "refuse",
+          existing: options.force ? "replace" : "fail",
         });
         printWritten(files, options);
       })
@@ -152,7 +152,7 @@ function issueCommand(): AnyCommand {
           directory: directory(),
           name,
           validityDays: options.validityDays,
-          existing: options.force ? "replace" : "refuse",
+          existing: options.force ? "replace" : "fail",
         });
         printWritten(files, options);
       })

@@ -128,7 +128,7 @@ Deno.test("checkAdvertisedHost() also checks certificates from an external CA", 
       const authority = makeCertificate({
         ...common,
         commonName: "Company CA",
-        use: { kind: "authority" },
+        use: { kind: "ca" },
       });
       const { certificatePem } = makeCertificate({
         ...common,

@@ -79,7 +79,7 @@ Deno.test("SecurityPart warns about an expired CA in a certificate file", async 
     const expiredMs = Date.now() - 86_400_000;
     const { certificatePem } = makeCertificate({
       commonName: "Issuing CA",
-      use: { kind: "authority" },
+      use: { kind: "ca" },
       hosts: [],
       uris: [],
       notBeforeMs: expiredMs - 86_400_000,

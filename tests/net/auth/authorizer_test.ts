@@ -1,3 +1,5 @@
+// Tests the parsing, validation and evaluation of ACL models and policies.
+
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { MODEL_TEMPLATE, POLICY_TEMPLATE } from "../../../net/auth/pki.ts";
@@ -9,7 +11,7 @@ function withPolicy(policy: string): Promise<Authorizer> {
   return Authorizer.create({ model: MODEL_TEMPLATE, policy });
 }
 
-Deno.test("authorize() lets root do everything by the policy that is shipped", async () => {
+Deno.test("authorize() allows root everything under the default policy", async () => {
   const authorizer = await withPolicy(POLICY_TEMPLATE);
   for (const action of ["produce", "consume", "admin"] as const) {
     for (const object of ["default", "orders", "*"]) {
@@ -21,7 +23,7 @@ Deno.test("authorize() lets root do everything by the policy that is shipped", a
   }
 });
 
-Deno.test("authorize() denies nobody in the words of the book", async () => {
+Deno.test("authorize() denies the subject nobody with the reference implementation's message", async () => {
   const authorizer = await withPolicy(POLICY_TEMPLATE);
   assert.deepEqual(
     authorizer.authorize({
@@ -59,15 +61,15 @@ Deno.test("authorize() matches subjects, logs and actions", async () => {
     ["role", "bob", "default", "produce", true],
     ["role, other log", "bob", "other", "produce", false],
     ["every action", "carol", "default", "admin", true],
-    ["a star in a request is no wildcard", "carol", "*", "produce", false],
+    ["a star in a request is not a wildcard", "carol", "*", "produce", false],
     [
-      "a subject called star is not everybody",
+      "a subject named star does not match other subjects' rules",
       "*",
       "default",
       "produce",
       false,
     ],
-    ["an empty subject is nobody", "", "default", "produce", false],
+    ["an empty subject matches no rule", "", "default", "produce", false],
   ];
   for (const [name, subject, object, action, ok] of rows) {
     assert.equal(
@@ -78,7 +80,7 @@ Deno.test("authorize() matches subjects, logs and actions", async () => {
   }
 });
 
-Deno.test("authorize() denies everything by an empty policy", async () => {
+Deno.test("authorize() denies everything under an empty policy", async () => {
   const authorizer = await withPolicy("");
   const request = {
     subject: "root",
@@ -88,7 +90,7 @@ Deno.test("authorize() denies everything by an empty policy", async () => {
   assert.equal(authorizer.authorize(request).ok, false);
 });
 
-Deno.test("replace() forgets decisions and raises the generation", async () => {
+Deno.test("replace() applies the new policy and increments the generation", async () => {
   const authorizer = await withPolicy("p, root, *, *");
   const request = {
     subject: "root",
@@ -102,7 +104,7 @@ Deno.test("replace() forgets decisions and raises the generation", async () => {
   assert.ok(authorizer.generation > before);
 });
 
-Deno.test("replace() keeps the old policy when the new one is wrong", async () => {
+Deno.test("replace() keeps the old policy if the new one is invalid", async () => {
   const authorizer = await withPolicy("p, root, *, *");
   const before = authorizer.generation;
   const request = {
@@ -118,7 +120,7 @@ Deno.test("replace() keeps the old policy when the new one is wrong", async () =
   assert.equal(authorizer.generation, before);
 });
 
-Deno.test("create() names the wrong line of a policy", async () => {
+Deno.test("create() reports the invalid line of a policy", async () => {
   const rows: [string, string, RegExp][] = [
     [
       "kind",
@@ -128,28 +130,56 @@ Deno.test("create() names the wrong line of a policy", async () => {
     [
       "too few fields",
       "p, root, *",
-      /line 1 .* the form is "p, subject, log, action"/,
+      /line 1 .* expected the format "p, subject, log, action"/,
     ],
     [
       "unknown action",
       "p, root, *, read",
       /line 1 .* "read" is not one of produce, consume/,
     ],
-    ["empty field", "p, , *, produce", /line 1 .* "" is not a name/],
+    ["empty field", "p, , *, produce", /line 1 .* "" is not a valid name/],
     [
-      "a quote inside",
+      "a quote inside a field",
       'p, ro"ot, *, produce',
-      /a quote that begins or ends no/,
+      /a misplaced or unclosed quote/,
     ],
-    ["an open quote", 'p, "root, *, produce', /a quote that begins or ends no/],
-    ["a blank in a log", "p, root, my log, produce", /"my log" is not a name/],
-    ["a deny rule", "p, eve, *, *, deny", /"deny", which is not supported/],
-    ["five fields", "p, eve, *, *, x", /the form is "p, subject, log, action"/],
-    ["a star inside", "p, alice, def*xyz, produce", /"def\*xyz" has a "\*"/],
-    ["a subject with a star", "p, al*, default, produce", /"al\*" has a "\*"/],
-    ["a role for all", "g, *, writers", /"\*" has a "\*"/],
-    ["an invisible name", "p, r\u202eoot, *, *", /"r\\u\{202e\}oot" is not/],
-    ["inherited name", "constructor, a, b", /begins with "constructor"/],
+    [
+      "an unclosed quote",
+      'p, "root, *, produce',
+      /a misplaced or unclosed quote/,
+    ],
+    [
+      "a space in a log name",
+      "p, root, my log, produce",
+      /"my log" is not a valid name/,
+    ],
+    ["a deny rule", "p, eve, *, *, deny", /"deny" is not supported/],
+    [
+      "five fields",
+      "p, eve, *, *, x",
+      /expected the format "p, subject, log, action"/,
+    ],
+    [
+      "a star inside a log name",
+      "p, alice, def*xyz, produce",
+      /"def\*xyz" has a misplaced "\*"/,
+    ],
+    [
+      "a subject with a star",
+      "p, al*, default, produce",
+      /"al\*" has a misplaced "\*"/,
+    ],
+    ["a wildcard role member", "g, *, writers", /"\*" has a misplaced "\*"/],
+    [
+      "an invisible character",
+      "p, r\u202eoot, *, *",
+      /"r\\u\{202e\}oot" is not/,
+    ],
+    [
+      "an Object.prototype property as the kind",
+      "constructor, a, b",
+      /begins with "constructor"/,
+    ],
   ];
   for (const [name, policy, message] of rows) {
     await assert.rejects(
@@ -162,19 +192,20 @@ Deno.test("create() names the wrong line of a policy", async () => {
   }
 });
 
-Deno.test("create() reads a policy as spreadsheets and editors save it", async () => {
+Deno.test("create() accepts the formats in which spreadsheets and editors save a policy", async () => {
   const clean = "p, analysts, orders, consume\ng, alice, analysts\n";
   const rows = {
     clean,
-    "filled up to the widest row":
+    "trailing empty columns":
       "p,analysts,orders,consume\ng,alice,analysts,\n,,,\n",
     "all fields in quotes":
       '"p","analysts","orders","consume"\n"g","alice","analysts",""\n',
     "semicolons": "sep=;\nP;analysts;orders;consume\nG;alice;analysts;\n",
     "tabs": "p\tanalysts\torders\tconsume\ng\talice\tanalysts\t\n",
-    "lines as fields": '"p, analysts, orders, consume"\n"g, alice, analysts"\n',
-    "remarks in quotes": `"# who reads, and what",,,\n${clean}`,
-    "with the effect":
+    "each line as one quoted field":
+      '"p, analysts, orders, consume"\n"g, alice, analysts"\n',
+    "a quoted comment": `"# who reads, and what",,,\n${clean}`,
+    "an explicit allow effect":
       "p, analysts, orders, consume, allow\ng, alice, analysts",
   };
   for (const [name, policy] of Object.entries(rows)) {
@@ -187,7 +218,7 @@ Deno.test("create() reads a policy as spreadsheets and editors save it", async (
   }
 });
 
-Deno.test("authorize() knows names of people, however they were typed", async () => {
+Deno.test("authorize() matches personal names with spaces, punctuation and any Unicode normalization", async () => {
   const names = ["Alice Smith", "Conor O'Brien", "Smith, Alice", "Team (ops"];
   const policy = names.map((name) => `p, "${name}", default, produce`);
   const authorizer = await withPolicy(
@@ -205,7 +236,7 @@ Deno.test("authorize() knows names of people, however they were typed", async ()
   assert.equal(may("Alice"), false);
 });
 
-Deno.test("create() refuses a model that would permit everything or nothing", async () => {
+Deno.test("create() rejects a model that would permit everything or nothing", async () => {
   const rows: [RegExp, string, RegExp][] = [
     [
       /^e = .*$/m,
@@ -222,7 +253,7 @@ Deno.test("create() refuses a model that would permit everything or nothing", as
   await Authorizer.create({ model, policy: POLICY_TEMPLATE });
 });
 
-Deno.test("create() refuses a model that cannot be evaluated", async () => {
+Deno.test("create() rejects a model that cannot be evaluated", async () => {
   const models = [
     "",
     MODEL_TEMPLATE.replace("keyMatch(r.obj", "noMatch(r.obj"),
@@ -235,7 +266,7 @@ Deno.test("create() refuses a model that cannot be evaluated", async () => {
   }
 });
 
-Deno.test("authorize() stays right when more logs are asked for than it remembers", async () => {
+Deno.test("authorize() stays correct across more than 10,000 distinct logs", async () => {
   const authorizer = await withPolicy("p, alice, a*, produce");
   for (let i = 0; i < 10_050; i++) {
     const object = `${i % 2 === 0 ? "a" : "b"}${i}`;
@@ -248,7 +279,7 @@ Deno.test("authorize() stays right when more logs are asked for than it remember
   }
 });
 
-Deno.test("authorize() gives nothing to a certificate with the name of a role", async () => {
+Deno.test("authorize() denies a subject that has the name of a role", async () => {
   const authorizer = await withPolicy(`
     p, writers, default, produce
     p, *, public, consume
@@ -264,7 +295,7 @@ Deno.test("authorize() gives nothing to a certificate with the name of a role", 
   }
 });
 
-Deno.test("literalPatterns names what a model compares literally", async () => {
+Deno.test("literalPatterns lists the wildcards that a model compares literally", async () => {
   const model = MODEL_TEMPLATE.replace(
     /^m = .*$/m,
     "m = r.sub == p.sub && r.obj == p.obj && r.act == p.act",
@@ -281,10 +312,13 @@ Deno.test("literalPatterns names what a model compares literally", async () => {
   assert.deepEqual(inside.literalPatterns, ["* as action"]);
 });
 
-/** The same policy with a matcher that is not known: casbin looks at all rules. */
+/**
+ * An equivalent model whose matcher is not recognized, so that Casbin evaluates
+ * all rules.
+ */
 const ALL_RULES = MODEL_TEMPLATE.replace("m = (", "m = true && (");
 
-Deno.test("authorize() answers by the rules of a subject as by all of them", async () => {
+Deno.test("authorize() decides the same with the subject index as with all rules", async () => {
   const random = new SeededRandom(7);
   const pick = <T>(from: readonly T[]) => from[random.nextU32() % from.length]!;
   const subjects = ["ann", "bob", "eve", "readers", "writers", "staff"];
@@ -318,7 +352,7 @@ Deno.test("authorize() answers by the rules of a subject as by all of them", asy
   assert.ok(permitted > 100, `${permitted}`);
 });
 
-Deno.test("asksSubjectFirst() knows the models that leave no rule of others a say", () => {
+Deno.test("matchesSubjectFirst() recognizes the models in which other subjects' rules cannot match", () => {
   const effect = "some(where (p_eft == allow))";
   const rows: [string, boolean][] = [
     ["r_sub == p_sub && r_obj == p_obj && r_act == p_act", true],

@@ -1,7 +1,9 @@
+// Tests the recognition of loopback addresses.
+
 import assert from "node:assert/strict";
 import { isLoopback } from "../../../net/auth/insecure.ts";
 
-Deno.test("isLoopback() knows the addresses that stay on this machine", () => {
+Deno.test("isLoopback() accepts every form of loopback address", () => {
   for (
     const host of [
       "127.0.0.1",
@@ -16,7 +18,7 @@ Deno.test("isLoopback() knows the addresses that stay on this machine", () => {
   ) assert.equal(isLoopback(host), true, host);
 });
 
-Deno.test("isLoopback() trusts nothing else", () => {
+Deno.test("isLoopback() rejects all other hosts", () => {
   for (
     const host of [
       "0.0.0.0",

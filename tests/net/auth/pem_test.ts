@@ -1,4 +1,6 @@
-/** Certificates and keys as other programs save them. */
+/**
+ * Tests loading certificates and keys in the formats that other programs write.
+ */
 import assert from "node:assert/strict";
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { join } from "node:path";
@@ -16,7 +18,7 @@ function made(
   return makeCertificate({
     commonName,
     use: commonName.endsWith("CA")
-      ? { kind: "authority", intermediates: 1 }
+      ? { kind: "ca", intermediates: 1 }
       : { kind: "leaf", server: true, client: true },
     hosts: [],
     uris: [],
@@ -52,7 +54,10 @@ function withFiles<T>(
   }
 }
 
-/** What TLS gets of these files; a name that is missing is that of the certificate. */
+/**
+ * Writes the files and loads them. Without `key`, the certificate file is also
+ * the key file.
+ */
 function materialOf(files: {
   cert: string | Uint8Array;
   key?: string | Uint8Array;
@@ -71,7 +76,7 @@ function materialOf(files: {
 const latin1 = (text: string) =>
   Uint8Array.from(text, (one) => one.charCodeAt(0));
 
-Deno.test("readCertificateFiles() gives the same for all ways to save a certificate", () => {
+Deno.test("readCertificateFiles() returns the same material for every PEM variant", () => {
   const clean = materialOf({ cert, key });
   assert.equal(clean.cert, cert);
   assert.equal(clean.key, key);
@@ -80,15 +85,15 @@ Deno.test("readCertificateFiles() gives the same for all ways to save a certific
     "key and certificate in one file": { cert: cert + key },
     "the key first": { cert: key + cert },
     "byte order marks": { cert: `\ufeff${cert}`, key: `\ufeff${key}` },
-    "line ends of Windows": { cert: cert.replaceAll("\n", "\r\n"), key },
-    "line ends of old Macs": { cert: cert.replaceAll("\n", "\r"), key },
-    "blanks around lines": { cert: cert.replaceAll("\n", "  \n  "), key },
-    "\\n in place of line ends": { cert: cert.replaceAll("\n", "\\n"), key },
+    "CRLF line endings": { cert: cert.replaceAll("\n", "\r\n"), key },
+    "CR line endings": { cert: cert.replaceAll("\n", "\r"), key },
+    "spaces around lines": { cert: cert.replaceAll("\n", "  \n  "), key },
+    "literal \\n as line endings": { cert: cert.replaceAll("\n", "\\n"), key },
     "one long line": {
       cert: `-----BEGIN CERTIFICATE-----\n${base64}\n-----END CERTIFICATE-----`,
       key,
     },
-    "remarks in Latin-1": {
+    "comments in Latin-1": {
       cert: latin1(`Subject: CN=M\xfcller\n${cert}end\n`),
       key: latin1(`friendlyName: M\xfcller\n${key}`),
     },
@@ -103,7 +108,7 @@ Deno.test("readCertificateFiles() gives the same for all ways to save a certific
   }
 });
 
-Deno.test("readCertificateFiles() puts a chain into the order of TLS", () => {
+Deno.test("readCertificateFiles() orders a chain from the leaf to the root", () => {
   const { certificatePem: above } = issuing;
   const orders = [
     [cert, above, ca],
@@ -118,7 +123,7 @@ Deno.test("readCertificateFiles() puts a chain into the order of TLS", () => {
   }
 });
 
-Deno.test("the end of an intermediate authority is the end of its chain", () => {
+Deno.test("a chain expires when its intermediate CA does", () => {
   const material = materialOf({ cert: chain, key });
   assert.equal(material.notAfterMs, NOW_MS + 90 * DAY_MS);
   assert.deepEqual(material.endsFirst, {
@@ -154,7 +159,7 @@ Deno.test("the end of an intermediate authority is the end of its chain", () => 
   });
 });
 
-Deno.test("readCertificateFiles() says what a file has in place of what it needs", () => {
+Deno.test("readCertificateFiles() explains what is wrong with an unusable file", () => {
   const locked = createPrivateKey(key).export({
     type: "pkcs8",
     format: "pem",
@@ -171,7 +176,10 @@ Deno.test("readCertificateFiles() says what a file has in place of what it needs
     [{ cert: key, key: cert }, /cert.pem has no certificate, only PRIVATE KEY/],
     [{ cert, key: cert }, /key has no private key, only CERTIFICATE/],
     [{ cert: "", key }, /cert.pem is not in PEM form/],
-    [{ cert: cert.replace("MII", "MIX"), key }, /damage in certificate 1 of 1/],
+    [
+      { cert: cert.replace("MII", "MIX"), key },
+      /malformed certificate \(1 of 1\)/,
+    ],
     [
       { cert, key: root.keyPem },
       /key is not the key of .*cert.pem, which has the certificate of O=proglog, CN=server/,

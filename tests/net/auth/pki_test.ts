@@ -1,3 +1,5 @@
+// Tests creating, issuing, renewing and describing the security files.
+
 import assert from "node:assert/strict";
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { join } from "node:path";
@@ -29,7 +31,7 @@ function certificate(directory: string, file: string): X509Certificate {
   return new X509Certificate(Deno.readTextFileSync(join(directory, file)));
 }
 
-Deno.test("initSecurityFiles() writes the files of the book and ours", () =>
+Deno.test("initSecurityFiles() writes all security files", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory });
     const names = [...Deno.readDirSync(directory)].map(({ name }) => name);
@@ -52,7 +54,7 @@ Deno.test("initSecurityFiles() writes the files of the book and ours", () =>
     assert.equal(atob(key.trim()).length, 32);
   }));
 
-Deno.test("writeBundle() gives a machine certificates of its own, and no key of the authority", () =>
+Deno.test("writeBundle() writes a machine's own certificates, without the CA key", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory });
     const out = join(directory, "log4");
@@ -73,10 +75,13 @@ Deno.test("writeBundle() gives a machine certificates of its own, and no key of 
     const server = certificate(out, "server.pem");
     assert.match(server.subjectAltName ?? "", /DNS:log4.example.net/);
     assert.ok(server.verify(certificate(directory, "ca.pem").publicKey));
-    assert.throws(() => writeBundle({ directory, out, hosts: [] }), /there/);
+    assert.throws(
+      () => writeBundle({ directory, out, hosts: [] }),
+      /already exist/,
+    );
   }));
 
-Deno.test("initSecurityFiles() lets only the owner read keys", () =>
+Deno.test("initSecurityFiles() makes keys readable only by the owner", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory });
     const mode = (path: string) => (Deno.statSync(path).mode ?? 0) & 0o777;
@@ -87,7 +92,7 @@ Deno.test("initSecurityFiles() lets only the owner read keys", () =>
     }
   }));
 
-Deno.test("initSecurityFiles() signs each certificate with the authority and matches its key", () =>
+Deno.test("initSecurityFiles() signs each certificate with the CA and writes its matching key", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory });
     const authority = certificate(directory, "ca.pem");
@@ -103,7 +108,7 @@ Deno.test("initSecurityFiles() signs each certificate with the authority and mat
     }
   }));
 
-Deno.test("initSecurityFiles() names this machine and the hosts given", () =>
+Deno.test("initSecurityFiles() includes loopback and the given hosts", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory, hosts: ["log.example.net", "10.1.2.3"] });
     for (const file of ["server.pem", "peer.pem"]) {
@@ -121,7 +126,7 @@ Deno.test("initSecurityFiles() names this machine and the hosts given", () =>
     );
   }));
 
-Deno.test("initSecurityFiles() dates from five minutes ago to the day asked for", () =>
+Deno.test("initSecurityFiles() backdates by five minutes and applies the requested validity", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory, validityDays: 10, nowMs: NOW_MS });
     const server = certificate(directory, "server.pem");
@@ -131,14 +136,14 @@ Deno.test("initSecurityFiles() dates from five minutes ago to the day asked for"
     assert.equal(Date.parse(authority.validTo), NOW_MS + 3650 * DAY_MS);
   }));
 
-Deno.test("initSecurityFiles() dates beyond 2049 as RFC 5280 wants it", () =>
+Deno.test("initSecurityFiles() encodes expiry times after 2049", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory, validityDays: 36_500, nowMs: NOW_MS });
     const server = certificate(directory, "server.pem");
     assert.equal(Date.parse(server.validTo), NOW_MS + 36_500 * DAY_MS);
   }));
 
-Deno.test("initSecurityFiles() overwrites nothing and names what is there", () =>
+Deno.test("initSecurityFiles() lists existing files instead of overwriting them", () =>
   withDirectory((directory) => {
     Deno.mkdirSync(directory);
     Deno.writeTextFileSync(join(directory, "policy.csv"), "mine");
@@ -146,7 +151,7 @@ Deno.test("initSecurityFiles() overwrites nothing and names what is there", () =
       () => initSecurityFiles({ directory }),
       (error) =>
         isProglogError(error, "already_exists") &&
-        error.message.endsWith("these files are there: policy.csv"),
+        error.message.endsWith("these files already exist: policy.csv"),
     );
     assert.deepEqual([...Deno.readDirSync(directory)].length, 1);
     initSecurityFiles({ directory, existing: "replace" });
@@ -156,15 +161,15 @@ Deno.test("initSecurityFiles() overwrites nothing and names what is there", () =
     );
   }));
 
-Deno.test("initSecurityFiles() refuses what is no host and no number of days", () =>
+Deno.test("initSecurityFiles() rejects invalid hosts and validity periods", () =>
   withDirectory((directory) => {
     const cases: [string, object][] = [
-      ["a comma, which could smuggle a second name in", {
+      ["a comma, which could inject a second name", {
         hosts: ["a,URI:proglog://peer"],
       }],
       ["an empty host", { hosts: [""] }],
       ["a host with a port", { hosts: ["localhost:8400"] }],
-      ["no days", { validityDays: 0 }],
+      ["zero days", { validityDays: 0 }],
       ["half a day", { validityDays: 0.5 }],
       ["a day count that overflows dates", { validityDays: 1e9 }],
     ];
@@ -177,7 +182,7 @@ Deno.test("initSecurityFiles() refuses what is no host and no number of days", (
     }
   }));
 
-Deno.test("issueClientCertificate() makes a client of the same authority", () =>
+Deno.test("issueClientCertificate() signs with the existing CA", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory });
     const files = issueClientCertificate({ directory, name: "alice" });
@@ -194,7 +199,7 @@ Deno.test("issueClientCertificate() makes a client of the same authority", () =>
     );
   }));
 
-Deno.test("issueClientCertificate() says that the authority's key is missing", () =>
+Deno.test("issueClientCertificate() reports a missing CA key", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory });
     Deno.removeSync(join(directory, "ca-key.pem"));
@@ -205,7 +210,7 @@ Deno.test("issueClientCertificate() says that the authority's key is missing", (
     );
   }));
 
-Deno.test("issueClientCertificate() refuses names that are paths or patterns", () =>
+Deno.test("issueClientCertificate() rejects names that are paths or patterns", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory });
     for (
@@ -219,7 +224,7 @@ Deno.test("issueClientCertificate() refuses names that are paths or patterns", (
     }
   }));
 
-Deno.test("renewCertificates() keeps authority, names and roles, and takes new keys", () =>
+Deno.test("renewCertificates() keeps the CA, names and roles, and generates new keys", () =>
   withDirectory((directory) => {
     initSecurityFiles({
       directory,
@@ -254,7 +259,7 @@ Deno.test("renewCertificates() keeps authority, names and roles, and takes new k
     );
   }));
 
-Deno.test("describeCertificates() tells roles and days left", () =>
+Deno.test("describeCertificates() reports roles and remaining days", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory, validityDays: 40, nowMs: NOW_MS });
     const list = describeCertificates(directory, NOW_MS + 15.5 * DAY_MS);
@@ -280,12 +285,12 @@ Deno.test("describeCertificates() reports a directory without certificates", () 
     );
   }));
 
-Deno.test("configDirectory() is $CONFIG_DIR or ~/.proglog", () => {
+Deno.test("configDirectory() returns $CONFIG_DIR or ~/.proglog", () => {
   const of = (env: Record<string, string>) =>
     configDirectory((name) => env[name]);
   assert.equal(of({ CONFIG_DIR: "/etc/x", HOME: "/home/u" }), "/etc/x");
   assert.equal(of({ CONFIG_DIR: "", HOME: "/home/u" }), "/home/u/.proglog");
-  assert.equal(of({}), "/.proglog", "not where one happens to be");
+  assert.equal(of({}), "/.proglog", "the working directory is never used");
   assert.throws(
     () => of({ PROGLOG_CONFIG_DIR: '"/etc/x"' }),
     /PROGLOG_CONFIG_DIR has quotes around it: write PROGLOG_CONFIG_DIR=\/etc\/x$/,

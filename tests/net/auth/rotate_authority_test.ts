@@ -1,4 +1,6 @@
-/** A new authority, where the program is killed in the middle of a step. */
+/**
+ * Tests that a CA rotation can resume after a crash in the middle of a step.
+ */
 import assert from "node:assert/strict";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import {
@@ -12,7 +14,11 @@ import {
 
 const KILLED = new Error("killed");
 
-/** Each written file removes one, too; says whether `run` came to its end. */
+/**
+ * Runs `run`, and simulates a crash at its `turn`th file removal. Every atomic
+ * write also removes a file, so this covers writes too. Reports whether it
+ * crashed.
+ */
 function killedAtRemoval(turn: number, run: () => void): boolean {
   const { removeSync } = Deno;
   let count = 0;
@@ -32,7 +38,10 @@ function killedAtRemoval(turn: number, run: () => void): boolean {
   }
 }
 
-/** Answers whether it was killed before the step was over. */
+/**
+ * Completes a rotation whose signing step crashes at the given point. Reports
+ * whether the crash happened.
+ */
 function rotateKilledAt(turn: number): boolean {
   const directory = Deno.makeTempDirSync();
   try {
@@ -53,8 +62,8 @@ function rotateKilledAt(turn: number): boolean {
   }
 }
 
-Deno.test("signByNext() can be gone on with, wherever it was killed", () => {
+Deno.test("signWithNextCa() can be repeated after a crash at any point", () => {
   let turn = 1;
   while (rotateKilledAt(turn)) turn += 1;
-  assert.ok(turn > 5, `it was killed at ${turn - 1} places only`);
+  assert.ok(turn > 5, `only ${turn - 1} crash points were tested`);
 });

@@ -1,4 +1,4 @@
-/** The certificates at work in real handshakes on loopback. */
+/** Tests the generated certificates in real TLS handshakes on loopback. */
 import assert from "node:assert/strict";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -18,7 +18,10 @@ function material(directory: string, name: string): CertificateMaterial {
   });
 }
 
-/** What the server thinks of a client, or the error that the client sees. */
+/**
+ * Performs a handshake. Returns the identity that the server sees, or an error
+ * message.
+ */
 async function handshake(
   directory: string,
   client: { name: string; server?: string; host?: string },
@@ -61,7 +64,7 @@ async function withFiles(run: (directory: string) => Promise<void>) {
   }
 }
 
-Deno.test("mutual TLS tells root, nobody and a peer apart", () =>
+Deno.test("mutual TLS distinguishes root, nobody and a peer", () =>
   withFiles(async (directory) => {
     assert.deepEqual(await handshake(directory, { name: "root-client" }), {
       ok: true,
@@ -79,7 +82,7 @@ Deno.test("mutual TLS tells root, nobody and a peer apart", () =>
     );
   }));
 
-Deno.test("a client certificate cannot pose as a server, nor a server's as a client", () =>
+Deno.test("client and server certificates are not interchangeable", () =>
   withFiles(async (directory) => {
     const asServer = await handshake(directory, {
       name: "peer",
@@ -90,7 +93,7 @@ Deno.test("a client certificate cannot pose as a server, nor a server's as a cli
     assert.equal(typeof asClient, "string", JSON.stringify(asClient));
   }));
 
-Deno.test("a client of another authority is refused", () =>
+Deno.test("a client certificate from another CA is rejected", () =>
   withFiles((directory) =>
     withFiles(async (other) => {
       for (const file of ["root-client.pem", "root-client-key.pem"]) {

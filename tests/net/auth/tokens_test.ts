@@ -1,4 +1,4 @@
-/** The file of tokens: as programs and people save it, and while an agent runs. */
+/** Tests parsing, editing and reloading the token file. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import {
@@ -22,7 +22,7 @@ async function withFile(run: (path: string) => Promise<void> | void) {
   }
 }
 
-Deno.test("readTokens() reads a file as spreadsheets and editors save it", () =>
+Deno.test("readTokens() accepts the formats in which spreadsheets and editors save a file", () =>
   withFile((path) => {
     const hashes = ["a", "b"].map((digit) => digit.repeat(64));
     const clean = `${hashes[0]}, alice, 2030-01-15T00:00:00.000Z\n` +
@@ -30,13 +30,16 @@ Deno.test("readTokens() reads a file as spreadsheets and editors save it", () =>
     const rows = {
       clean,
       "a byte order mark": `\ufeff${clean}`,
-      "line ends of Windows": clean.replaceAll("\n", "\r\n"),
-      "blanks at the ends": clean.replaceAll("\n", " \u00a0\n"),
+      "CRLF line endings": clean.replaceAll("\n", "\r\n"),
+      "trailing whitespace": clean.replaceAll("\n", " \u00a0\n"),
       "quotes and empty columns": clean.replace(/[^,\n]+/g, '"$&"')
         .replaceAll("\n", ",,\n"),
       "semicolons": clean.replaceAll(", ", ";"),
-      "capital digits": clean.replaceAll(/[ab]{64}/g, (it) => it.toUpperCase()),
-      "another zone": clean.replaceAll("00:00:00.000Z", "01:00:00+01:00"),
+      "uppercase hex digits": clean.replaceAll(
+        /[ab]{64}/g,
+        (it) => it.toUpperCase(),
+      ),
+      "another time zone": clean.replaceAll("00:00:00.000Z", "01:00:00+01:00"),
       "decomposed letters": clean.normalize("NFD"),
     };
     for (const [name, text] of Object.entries(rows)) {
@@ -53,21 +56,21 @@ Deno.test("readTokens() reads a file as spreadsheets and editors save it", () =>
     );
   }));
 
-Deno.test("issueToken() and revokeTokens() leave remarks and other lines alone", () =>
+Deno.test("issueToken() and revokeTokens() preserve comments and other lines", () =>
   withFile((path) => {
-    Deno.writeTextFileSync(path, "# jobs of the night\n");
+    Deno.writeTextFileSync(path, "# nightly jobs\n");
     for (const subject of ["jobs", "Smith, Alice", "bob"]) {
       issueToken(path, { subject, untilMs: UNTIL_MS });
     }
     const lines = () => Deno.readTextFileSync(path).split("\n");
     const [remark, jobs, , bob] = lines();
-    assert.equal(remark, "# jobs of the night");
+    assert.equal(remark, "# nightly jobs");
     const gone = revokeTokens(path, "Smith, Alice");
     assert.deepEqual(gone.map(({ subject }) => subject), ["Smith, Alice"]);
     assert.deepEqual(lines(), [remark, jobs, bob, ""]);
   }));
 
-/** A book that follows its file, on a clock that the test moves. */
+/** Returns a store that watches its file, with a manual clock and scheduler. */
 function watchedBook(path: string) {
   const scheduler = new ManualScheduler();
   const clock = { nowMs: UNTIL_MS - 60 * MINUTE_MS };
@@ -84,7 +87,7 @@ function watchedBook(path: string) {
   return { book, clock, changes, poll, stop };
 }
 
-Deno.test("TokenBook refuses a revoked token also where another line is broken", () =>
+Deno.test("TokenStore rejects a revoked token even if another line is invalid", () =>
   withFile(async (path) => {
     const [alice = "", bob = "", eve = ""] = ["alice", "bob", "eve"].map(
       (subject) => issueToken(path, { subject, untilMs: UNTIL_MS }),
@@ -99,18 +102,22 @@ Deno.test("TokenBook refuses a revoked token also where another line is broken",
       ["alice", undefined, undefined],
     );
     assert.ok(book.generation > generation);
-    assert.deepEqual(changes, ["partly_taken"]);
+    assert.deepEqual(changes, ["partly_loaded"]);
     await poll(150);
-    assert.deepEqual(changes, ["partly_taken", "partly_taken"], "said again");
+    assert.deepEqual(
+      changes,
+      ["partly_loaded", "partly_loaded"],
+      "the error is reported again",
+    );
     Deno.writeTextFileSync(path, lines.join("\n"));
     await poll();
     assert.equal(book.subjectOf(bob), "bob");
     await poll(400);
-    assert.equal(changes.at(-1), "taken");
+    assert.equal(changes.at(-1), "loaded");
     assert.equal(changes.length, 3);
   }));
 
-Deno.test("TokenBook refuses all tokens when their file cannot be read for five minutes", () =>
+Deno.test("TokenStore rejects all tokens once the file has been unreadable for five minutes", () =>
   withFile(async (path) => {
     const token = issueToken(path, { subject: "alice", untilMs: UNTIL_MS });
     const { book, clock, changes, poll } = watchedBook(path);
@@ -130,7 +137,7 @@ Deno.test("TokenBook refuses all tokens when their file cannot be read for five 
       await poll();
       assert.equal(book.subjectOf(token), "alice");
     }
-    const expected = ["unreadable", "unreadable", "taken"] as const;
+    const expected = ["unreadable", "unreadable", "loaded"] as const;
     assert.deepEqual(changes, [...expected, ...expected]);
   }));
 
@@ -147,7 +154,7 @@ Deno.test("readTokens() names the field that is invalid", () =>
   withFile((path) => {
     const [hash, time] = ["a".repeat(64), "2030-01-15T00:00:00Z"];
     const rows = [
-      [`1.2E+63, alice, ${time}`, /a hash has 64 hexadecimal digits$/],
+      [`1.2E+63, alice, ${time}`, /the hash has 64 hexadecimal digits$/],
       [`${hash}, , ${time}`, /"" is not a valid subject$/],
       [
         `${hash}, alice, 1/15/2030 0:00`,

@@ -1,3 +1,5 @@
+// Tests loading and reloading the ACL and certificate files.
+
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { isProglogError } from "../../../core/errors.ts";
@@ -61,13 +63,17 @@ Deno.test("watchAcl() applies a policy that was replaced by a rename", () =>
     assert.equal(reports.length, 0);
     replaceAtomically(policyFile, "p, alice, *, *\n");
     await scheduler.fire();
-    assert.equal(canRoot(), true, "not before the file has come to rest");
+    assert.equal(
+      canRoot(),
+      true,
+      "the change is not applied until the file is stable",
+    );
     await scheduler.fire();
     assert.equal(canRoot(), false);
     assert.deepEqual(reports, [{ ok: true, generation: 2 }]);
   }));
 
-Deno.test("watchAcl() keeps the old policy while the new one is broken or gone", () =>
+Deno.test("watchAcl() keeps the old policy while the file is invalid or missing", () =>
   withFiles(async (directory) => {
     const { scheduler, policyFile, reports, canRoot } = await watchedAcl(
       directory,
@@ -85,7 +91,7 @@ Deno.test("watchAcl() keeps the old policy while the new one is broken or gone",
     assert.deepEqual(reports.map(({ ok }) => ok), [false, false, true]);
   }));
 
-Deno.test("watchAcl() leaves no timer behind when stopped", () =>
+Deno.test("watchAcl() cancels its timer when stopped", () =>
   withFiles(async (directory) => {
     const { scheduler, watch } = await watchedAcl(directory);
     await scheduler.fire();
@@ -101,7 +107,7 @@ function serverFiles(directory: string) {
   };
 }
 
-Deno.test("watchCertificate() waits until certificate and key fit together", () =>
+Deno.test("watchCertificate() waits until the certificate and the key match", () =>
   withFiles(async (directory) => {
     const other = Deno.makeTempDirSync();
     initSecurityFiles({ directory: other });
@@ -135,7 +141,7 @@ Deno.test("watchCertificate() waits until certificate and key fit together", () 
     Deno.removeSync(other, { recursive: true });
   }));
 
-Deno.test("readCertificateFiles() gives what TLS takes, and the end date", () =>
+Deno.test("readCertificateFiles() returns PEM text and the expiry time", () =>
   withFiles((directory) => {
     const material = readCertificateFiles(serverFiles(directory));
     assert.match(material.cert, /BEGIN CERTIFICATE/);
@@ -143,7 +149,7 @@ Deno.test("readCertificateFiles() gives what TLS takes, and the end date", () =>
     assert.ok(material.notAfterMs > Date.now());
   }));
 
-Deno.test("readCertificateFiles() names the file that is missing, damaged or not its key", () =>
+Deno.test("readCertificateFiles() names a missing, malformed or mismatched file", () =>
   withFiles((directory) => {
     const files = serverFiles(directory);
     const rows: [string, Partial<typeof files>, string, RegExp][] = [
@@ -160,7 +166,7 @@ Deno.test("readCertificateFiles() names the file that is missing, damaged or not
         /policy\.csv/,
       ],
       [
-        "other key",
+        "mismatched key",
         { keyFile: join(directory, "peer-key.pem") },
         "invalid_argument",
         /peer-key/,
@@ -181,17 +187,47 @@ const DAY_MS = 86_400_000;
 
 for (
   const [name, file, use, days, reason] of [
-    ["a server", "server", "server", 0, undefined],
-    ["a peer", "peer", "peer", 0, undefined],
-    ["a client", "root-client", "client", 0, undefined],
-    ["one that has ended", "server", "server", 400, /has expired on \d{4}-/],
-    ["one that has not begun", "peer", "peer", -1, /not valid before \d{4}-/],
-    ["a client that has ended", "root-client", "client", 400, /has expired on/],
-    ["a client as a peer", "root-client", "peer", 0, /no URI proglog:\/\/peer/],
-    ["a server as a peer", "server", "peer", 0, /other agents refuse it/],
+    ["accepts a server certificate", "server", "server", 0, undefined],
+    ["accepts a peer certificate", "peer", "peer", 0, undefined],
+    ["accepts a client certificate", "root-client", "client", 0, undefined],
+    [
+      "rejects an expired server certificate",
+      "server",
+      "server",
+      400,
+      /has expired on \d{4}-/,
+    ],
+    [
+      "rejects a certificate that is not valid yet",
+      "peer",
+      "peer",
+      -1,
+      /not valid before \d{4}-/,
+    ],
+    [
+      "rejects an expired client certificate",
+      "root-client",
+      "client",
+      400,
+      /has expired on/,
+    ],
+    [
+      "rejects a client certificate for a peer",
+      "root-client",
+      "peer",
+      0,
+      /no URI proglog:\/\/peer/,
+    ],
+    [
+      "rejects a server certificate for a peer",
+      "server",
+      "peer",
+      0,
+      /other agents reject it/,
+    ],
   ] as const
 ) {
-  Deno.test(`readOwnCertificate() of ${name}`, () =>
+  Deno.test(`readOwnCertificate() ${name}`, () =>
     withFiles((directory) => {
       const files = {
         certFile: join(directory, `${file}.pem`),

@@ -13,7 +13,7 @@ function make(name: string, issuer?: Issuer, days = 10): Issuer {
   return makeCertificate({
     commonName: name,
     use: name.startsWith("ca")
-      ? { kind: "authority", intermediates: name.startsWith("ca+1") ? 1 : 0 }
+      ? { kind: "ca", intermediates: name.startsWith("ca+1") ? 1 : 0 }
       : { kind: "leaf", server: true, client: true },
     hosts: [],
     uris: [],

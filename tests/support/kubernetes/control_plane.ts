@@ -136,7 +136,7 @@ async function writeFiles(
     ...span,
     commonName: "authority",
     hosts: [],
-    use: { kind: "authority" },
+    use: { kind: "ca" },
   });
   const server = makeCertificate({
     ...span,

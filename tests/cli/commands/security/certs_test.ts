@@ -46,7 +46,7 @@ Deno.test("certs init creates the files, and overwrites them only with --force",
     assert.equal(second.out, "");
     assert.match(
       second.err,
-      /^proglog: .*these files are there: ca\.pem, .* Use --force/,
+      /^proglog: .*these files already exist: ca\.pem, .* Use --force/,
     );
     const third = await proglog(
       directory,

@@ -449,7 +449,10 @@ Deno.test("the store accepts valid input and rejects invalid input", (t) =>
         /chunk: expected a string or bytes, got an object/,
       );
       await assert.rejects(store.acquire("ttl", { ttlMs: -1 }), /ttlMs/);
-      await assert.rejects(reader(store, "typed", "7").next(), /cursor: "7"/);
+      await assert.rejects(
+        reader(store, "typed", "7").next(),
+        /Invalid cursor: .*, got "7"/,
+      );
       await assert.rejects(
         createStore({ prefix: "a b" }).status("x"),
         /400 Invalid name/,

@@ -55,14 +55,14 @@ const SUBJECT_POSITION = 5;
  * valid version 3 certificate.
  */
 export function readNames(der: Uint8Array): CertificateNames | undefined {
-  const body = bodyOf(der);
+  const body = readTbsFields(der);
   const subject = body?.[SUBJECT_POSITION];
   const commonNames = subject === undefined
     ? undefined
-    : commonNamesIn(subject);
+    : readCommonNames(subject);
   if (body === undefined || commonNames === undefined) return undefined;
-  const uris = valuesOf(SUBJECT_ALTERNATIVE_NAME, body)
-    ?.filter(({ tag }) => tag === TAG.uri).map(latin1Of);
+  const uris = readExtension(SUBJECT_ALTERNATIVE_NAME, body)
+    ?.filter(({ tag }) => tag === TAG.uri).map(decodeLatin1);
   return uris === undefined ? undefined : { commonNames, uris };
 }
 
@@ -70,11 +70,13 @@ export function readNames(der: Uint8Array): CertificateNames | undefined {
  * Returns the hosts of a certificate. The lists are empty if it is malformed.
  */
 export function readHosts(der: Uint8Array): CertificateHosts {
-  const values = valuesOf(SUBJECT_ALTERNATIVE_NAME, bodyOf(der) ?? []) ?? [];
-  const of = (wanted: number) => values.filter(({ tag }) => tag === wanted);
+  const values =
+    readExtension(SUBJECT_ALTERNATIVE_NAME, readTbsFields(der) ?? []) ?? [];
+  const withTag = (wanted: number) =>
+    values.filter(({ tag }) => tag === wanted);
   return {
-    names: of(TAG.dnsName).map(latin1Of),
-    addresses: of(TAG.ipAddress).map(({ content }) => content),
+    names: withTag(TAG.dnsName).map(decodeLatin1),
+    addresses: withTag(TAG.ipAddress).map(({ content }) => content),
   };
 }
 
@@ -83,8 +85,8 @@ export function readHosts(der: Uint8Array): CertificateHosts {
  * (RFC 5280 section 4.2.1.9). It is Infinity if there is no constraint, and 0
  * if the extension is malformed.
  */
-export function pathLengthOf(der: Uint8Array): number {
-  const values = valuesOf(BASIC_CONSTRAINTS, bodyOf(der) ?? []);
+export function readPathLength(der: Uint8Array): number {
+  const values = readExtension(BASIC_CONSTRAINTS, readTbsFields(der) ?? []);
   if (values === undefined) return 0;
   const length = values.find(({ tag }) => tag === TAG.integer);
   if (length === undefined) return Infinity;
@@ -92,16 +94,16 @@ export function pathLengthOf(der: Uint8Array): number {
 }
 
 /** Returns the fields of the TBSCertificate. */
-function bodyOf(der: Uint8Array): DerValue[] | undefined {
-  const certificate = only(readDer(der), TAG.sequence);
-  return only(certificate?.slice(0, 1), TAG.sequence);
+function readTbsFields(der: Uint8Array): DerValue[] | undefined {
+  const certificate = unwrapSingle(readDer(der), TAG.sequence);
+  return unwrapSingle(certificate?.slice(0, 1), TAG.sequence);
 }
 
 /**
  * Returns the children of the only value in `values`; undefined unless there is
  * exactly one value and it has the given tag.
  */
-function only(
+function unwrapSingle(
   values: readonly DerValue[] | undefined,
   tag: number,
 ): DerValue[] | undefined {
@@ -114,15 +116,15 @@ function only(
  * Returns the common names in a Name, which is a SEQUENCE OF SET OF SEQUENCE {
  * type, value }.
  */
-function commonNamesIn(subject: DerValue): string[] | undefined {
-  const attributes = inside(inside([subject]));
+function readCommonNames(subject: DerValue): string[] | undefined {
+  const attributes = readChildren(readChildren([subject]));
   if (attributes === undefined) return undefined;
   const names: string[] = [];
   for (const attribute of attributes) {
     const [type, value] = readDer(attribute.content) ?? [];
     if (type === undefined || value === undefined) return undefined;
-    if (hexOf(type) !== COMMON_NAME) continue;
-    const text = textOf(value);
+    if (decodeOid(type) !== COMMON_NAME) continue;
+    const text = decodeString(value);
     if (text === undefined) return undefined;
     names.push(text);
   }
@@ -134,13 +136,13 @@ function commonNamesIn(subject: DerValue): string[] | undefined {
  * be sequences; undefined if they are malformed. The layout is [3] { SEQUENCE
  * OF SEQUENCE { type, critical?, OCTET STRING of DER } }.
  */
-function valuesOf(
+function readExtension(
   id: string,
   body: readonly DerValue[],
 ): DerValue[] | undefined {
   const extensions = body.find(({ tag }) => tag === TAG.extensions);
   if (extensions === undefined) return [];
-  const list = inside(inside([extensions]));
+  const list = readChildren(readChildren([extensions]));
   if (list === undefined) return undefined;
   const values: DerValue[] = [];
   for (const extension of list) {
@@ -148,8 +150,8 @@ function valuesOf(
     const type = fields?.[0];
     const value = fields?.at(-1);
     if (type === undefined || value?.tag !== TAG.octetString) return undefined;
-    if (hexOf(type) !== id) continue;
-    const found = only(readDer(value.content), TAG.sequence);
+    if (decodeOid(type) !== id) continue;
+    const found = unwrapSingle(readDer(value.content), TAG.sequence);
     if (found === undefined) return undefined;
     values.push(...found);
   }
@@ -157,37 +159,37 @@ function valuesOf(
 }
 
 /** Returns the children of all `values`; undefined if any is malformed. */
-function inside(
+function readChildren(
   values: readonly DerValue[] | undefined,
 ): DerValue[] | undefined {
-  const below = values?.map(({ content }) => readDer(content));
-  if (below === undefined || below.includes(undefined)) return undefined;
-  return below.flatMap((list) => list ?? []);
+  const children = values?.map(({ content }) => readDer(content));
+  if (children === undefined || children.includes(undefined)) return undefined;
+  return children.flatMap((list) => list ?? []);
 }
 
-function hexOf({ tag, content }: DerValue): string {
+function decodeOid({ tag, content }: DerValue): string {
   return tag === TAG.objectId ? Buffer.from(content).toString("hex") : "";
 }
 
-function textOf({ tag, content }: DerValue): string | undefined {
+function decodeString({ tag, content }: DerValue): string | undefined {
   switch (tag) {
     case TAG.utf8String:
-      return utf8Of(content);
+      return decodeUtf8(content);
     case TAG.printableString:
     case TAG.ia5String:
-      return latin1Of({ tag, content });
+      return decodeLatin1({ tag, content });
     default:
       return undefined;
   }
 }
 
-function utf8Of(content: Uint8Array): string | undefined {
+function decodeUtf8(content: Uint8Array): string | undefined {
   const text = new TextDecoder("utf-8", { ignoreBOM: true })
     .decode(content);
   return text.includes("\ufffd") ? undefined : text;
 }
 
-function latin1Of({ content }: DerValue): string {
+function decodeLatin1({ content }: DerValue): string {
   return String.fromCharCode(...content);
 }
 
@@ -215,7 +217,7 @@ const LONG_FORM = 0x80;
 /**
  * The tag number that introduces a multi-octet tag, which X.509 does not use.
  */
-const MULTIPLE_OCTETS = 0x1f;
+const MULTI_OCTET_TAG = 0x1f;
 
 /**
  * Parses consecutive DER values. Returns undefined if `bytes` is not valid DER.
@@ -224,29 +226,29 @@ export function readDer(bytes: Uint8Array): DerValue[] | undefined {
   const values: DerValue[] = [];
   let at = 0;
   while (at < bytes.length) {
-    const head = readHead(bytes, at);
-    if (head === undefined || head.end > bytes.length) return undefined;
+    const header = readHeader(bytes, at);
+    if (header === undefined || header.end > bytes.length) return undefined;
     values.push({
-      tag: head.tag,
-      content: bytes.subarray(head.start, head.end),
+      tag: header.tag,
+      content: bytes.subarray(header.start, header.end),
     });
-    at = head.end;
+    at = header.end;
   }
   return values;
 }
 
-interface Head {
+interface Header {
   readonly tag: number;
   /** The position at which the content starts. */
   readonly start: number;
   readonly end: number;
 }
 
-function readHead(bytes: Uint8Array, at: number): Head | undefined {
+function readHeader(bytes: Uint8Array, at: number): Header | undefined {
   const tag = bytes[at];
   const first = bytes[at + 1];
   if (tag === undefined || first === undefined) return undefined;
-  if ((tag & MULTIPLE_OCTETS) === MULTIPLE_OCTETS) return undefined;
+  if ((tag & MULTI_OCTET_TAG) === MULTI_OCTET_TAG) return undefined;
   if (first < LONG_FORM) return { tag, start: at + 2, end: at + 2 + first };
   const count = first - LONG_FORM;
   if (count === 0 || count > LENGTH_BYTES_MAX) return undefined;

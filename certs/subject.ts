@@ -34,7 +34,7 @@ export interface PeerCertificate {
  * Returns the identity in a verified certificate, which must have exactly one
  * valid common name.
  */
-export function identityOf(certificate: PeerCertificate): Identity {
+export function readIdentity(certificate: PeerCertificate): Identity {
   if (certificate.raw === undefined) {
     return { ok: false, message: "No certificate was presented" };
   }
@@ -58,9 +58,9 @@ export function identityOf(certificate: PeerCertificate): Identity {
       } is empty, too long, or contains invisible characters`,
     };
   }
-  return { ok: true, subject: normalizeName(subject), role: roleOf(names) };
+  return { ok: true, subject: normalizeName(subject), role: inferRole(names) };
 }
 
-function roleOf(names: CertificateNames): "peer" | "client" {
+function inferRole(names: CertificateNames): "peer" | "client" {
   return names.uris.includes(PEER_URI) ? "peer" : "client";
 }

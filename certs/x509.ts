@@ -75,16 +75,16 @@ export interface Issuer {
  * Generates a key pair and a certificate for it. Without `issuer`, the
  * certificate is self-signed.
  */
-export function makeCertificate(
+export function createCertificate(
   request: CertificateRequest,
   issuer?: Issuer,
 ): KeyedCertificate {
   const pair = generateKeyPairSync("ec", { namedCurve: "P-256" });
   const keyPem = pair.privateKey.export({ type: "pkcs8", format: "pem" });
   const signer = issuer === undefined
-    ? { name: nameOf(request), key: pair.privateKey }
+    ? { name: encodeName(request), key: pair.privateKey }
     : {
-      name: subjectNameOf(issuer.certificatePem),
+      name: readSubject(issuer.certificatePem),
       key: createPrivateKey(issuer.keyPem),
     };
   const body = toBeSigned(request, pair.publicKey, signer);
@@ -118,13 +118,13 @@ function toBeSigned(
     sequence([objectId(ECDSA_WITH_SHA256)]),
     signer.name,
     sequence([time(request.notBeforeMs), time(request.notAfterMs)]),
-    nameOf(request),
-    fromDer(spkiOf(publicKey).toString("latin1")),
-    extensionsOf(request, publicKey, createPublicKey(signer.key)),
+    encodeName(request),
+    fromDer(exportSpki(publicKey).toString("latin1")),
+    encodeExtensions(request, publicKey, createPublicKey(signer.key)),
   ]);
 }
 
-function extensionsOf(
+function encodeExtensions(
   request: CertificateRequest,
   publicKey: KeyObject,
   signerKey: KeyObject,
@@ -145,7 +145,7 @@ function extensionsOf(
     },
   ]);
   const filled: FilledExtension[] = certificate.extensions;
-  return explicit(3, sequence(filled.map(extensionOf)));
+  return explicit(3, sequence(filled.map(encodeExtension)));
 }
 
 /** An extension after forge has resolved its name and encoded its value. */
@@ -156,7 +156,7 @@ interface FilledExtension {
 }
 
 /** Encodes an Extension (RFC 5280 section 4.1). */
-function extensionOf({ id, critical, value }: FilledExtension): Asn1 {
+function encodeExtension({ id, critical, value }: FilledExtension): Asn1 {
   const bytes = typeof value === "string"
     ? value
     : toDer(value).toString("latin1");
@@ -200,7 +200,7 @@ function alternativeNames(request: CertificateRequest): object[] {
   return altNames.length === 0 ? [] : [{ name: "subjectAltName", altNames }];
 }
 
-function nameOf(request: CertificateRequest): Asn1 {
+function encodeName(request: CertificateRequest): Asn1 {
   const certificate = forge.pki.createCertificate();
   certificate.setSubject([
     { name: "organizationName", value: "proglog" },
@@ -222,7 +222,7 @@ function nameOf(request: CertificateRequest): Asn1 {
  * Returns the subject of a certificate unchanged, because an issuer name must
  * match it exactly (RFC 5280 section 4.1.2.4).
  */
-function subjectNameOf(certificatePem: string): Asn1 {
+function readSubject(certificatePem: string): Asn1 {
   const body = forge.pem.decode(certificatePem)[0]?.body ?? "";
   const certificate = fromDer(body).value as Asn1[];
   const fields = certificate[0]?.value as Asn1[] | undefined;
@@ -233,7 +233,7 @@ function subjectNameOf(certificatePem: string): Asn1 {
   return subject;
 }
 
-function spkiOf(publicKey: KeyObject): Buffer {
+function exportSpki(publicKey: KeyObject): Buffer {
   return publicKey.export({ type: "spki", format: "der" });
 }
 
@@ -243,7 +243,7 @@ function spkiOf(publicKey: KeyObject): Buffer {
  */
 function keyIdentifier(publicKey: KeyObject): string {
   // The last 65 bytes of a P-256 SPKI are the uncompressed point.
-  const point = spkiOf(publicKey).subarray(-65);
+  const point = exportSpki(publicKey).subarray(-65);
   return createHash("sha1").update(point).digest().toString("latin1");
 }
 

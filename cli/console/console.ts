@@ -6,7 +6,7 @@ import { Buffer } from "node:buffer";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import { ProglogError } from "../../core/errors.ts";
-import { isLoopback } from "../../net/auth/insecure.ts";
+import { isLoopback } from "../../net/auth/loopback.ts";
 import { type ConnectOptions, createClient } from "../../net/client/connect.ts";
 import type { ProglogClient } from "../../net/client/client.ts";
 import { connectRouter } from "../../net/gateway/connect/connect_router.ts";

@@ -4,7 +4,7 @@
  * read-only one is good until the console ends, because several people may use it.
  */
 import { formatEndpoint } from "../../core/address.ts";
-import { isLoopback } from "../../net/auth/insecure.ts";
+import { isLoopback } from "../../net/auth/loopback.ts";
 import { createToken, isSameToken } from "../../net/auth/tokens.ts";
 import { headerOf } from "../../net/protocol/http/answer.ts";
 import type { HttpHead } from "../../net/protocol/http/types.ts";

@@ -13,8 +13,8 @@ import {
   readOwnCertificate,
 } from "../auth/certificate_files.ts";
 import { watchCertificate } from "../auth/certificate_watch.ts";
-import { isLoopback } from "../auth/insecure.ts";
-import { TokenBook, type TokenChange } from "../auth/tokens.ts";
+import { isLoopback } from "../auth/loopback.ts";
+import { type TokenChange, TokenStore } from "../auth/tokens.ts";
 import { addressOf, type TlsMaterial } from "../transport/types.ts";
 import {
   certificateHosts,
@@ -55,7 +55,7 @@ export class SecurityPart implements Part {
   readonly #leafExpiries = new Map<CertificateUse, number>();
   readonly #rotationListeners: ((material: TlsMaterial) => void)[] = [];
   #guard: Guard = openGuard();
-  #tokens: TokenBook | undefined;
+  #tokens: TokenStore | undefined;
   #tls: TlsMaterial | undefined;
   #peerTls: DialMaterial | undefined;
 
@@ -90,7 +90,7 @@ export class SecurityPart implements Part {
    * The tokens of callers without a certificate, or undefined if such callers
    * are rejected.
    */
-  get tokens(): TokenBook | undefined {
+  get tokens(): TokenStore | undefined {
     return this.#tokens;
   }
 
@@ -131,7 +131,7 @@ export class SecurityPart implements Part {
 
   #readTokens(path: string): void {
     const { clock } = this.#host;
-    const tokens = new TokenBook(path, clock);
+    const tokens = new TokenStore(path, clock);
     this.#tokens = tokens;
     this.#watches.push(tokens.watch({
       path,
@@ -215,7 +215,7 @@ export class SecurityPart implements Part {
       readonly material: CertificateMaterial;
     },
   ): void {
-    const { notAfterMs, endsFirst: { subject, atMs } } = material;
+    const { notAfterMs, firstToExpire: { subject, atMs } } = material;
     this.#leafExpiries.set(use, notAfterMs);
     this.chainExpiries.set(use, atMs);
     const daysLeft = Math.floor((atMs - this.#host.clock.wallMs()) / DAY_MS);
@@ -247,7 +247,7 @@ export class SecurityPart implements Part {
           valid_until: new Date(material.notAfterMs).toISOString(),
         });
       },
-      onBroken: (error) =>
+      onError: (error) =>
         logger.error(
           "kept the old certificates because the new ones are invalid",
           {
@@ -345,9 +345,9 @@ export function checkAdvertisedHost(
 function renewalAdvice(directory: string, host: string): string {
   const isDefault = directory === join(environment("HOME") || "/", ".proglog");
   const envPrefix = isDefault ? "" : `CONFIG_DIR=${directory} `;
-  if (isThere(join(directory, SECURITY_FILES.authority.key))) {
+  if (isThere(join(directory, SECURITY_FILES.ca.key))) {
     return `run \`${envPrefix}proglog certs renew --host ${host}\``;
   }
   const { certificate, key } = SECURITY_FILES.server;
-  return `run \`proglog certs renew --host ${host}\` on the machine that has ${SECURITY_FILES.authority.key}, and copy ${certificate} and ${key} from there to ${directory}`;
+  return `run \`proglog certs renew --host ${host}\` on the machine that has ${SECURITY_FILES.ca.key}, and copy ${certificate} and ${key} from there to ${directory}`;
 }

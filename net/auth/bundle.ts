@@ -15,14 +15,14 @@ import {
   VALIDITY_DAYS_DEFAULT,
 } from "./certificate_names.ts";
 import { readPem } from "./pem.ts";
-import { DAY_MS, makeLeaf, pairFiles, readAuthority } from "./pki.ts";
+import { DAY_MS, issueLeaf, planKeyPairFiles, readCa } from "./pki.ts";
 import {
+  checkNoneExist,
   type PlannedFile,
   PRIVATE_MODE,
   PUBLIC_MODE,
-  refuseExisting,
   SECURITY_FILES,
-  withoutText,
+  toWrittenFile,
   type WrittenFile,
 } from "./security_files.ts";
 
@@ -42,11 +42,12 @@ export interface BundleOptions {
   readonly nowMs?: number;
 }
 
-const readPemText: typeof readText = (path, words) => readPem(path, words).text;
+const readPemText: typeof readText = (path, description) =>
+  readPem(path, description).text;
 
 /** The files that are copied unchanged, each with its mode and its reader. */
-const COPIED = [
-  [SECURITY_FILES.authority.certificate, PUBLIC_MODE, readPemText],
+const COPIED_FILES = [
+  [SECURITY_FILES.ca.certificate, PUBLIC_MODE, readPemText],
   [SECURITY_FILES.aclModel, PUBLIC_MODE, readText],
   [SECURITY_FILES.aclPolicy, PUBLIC_MODE, readText],
   [SECURITY_FILES.gossipKey, PRIVATE_MODE, readText],
@@ -63,21 +64,23 @@ export function writeBundle(options: BundleOptions): WrittenFile[] {
   const days = checkDays(options.validityDays ?? VALIDITY_DAYS_DEFAULT);
   const notAfterMs = nowMs + days * DAY_MS;
   const hosts = allHosts(options.hosts);
-  const issuer = readAuthority(directory);
-  const files: PlannedFile[] = COPIED.map(([name, mode, read]) => ({
+  const issuer = readCa(directory);
+  const files: PlannedFile[] = COPIED_FILES.map(([name, mode, read]) => ({
     path: join(out, name),
     text: read(join(directory, name), { what: "file", kind: "certificate" }),
     mode,
   }));
   for (const role of ["server", "peer"] as const) {
-    const pair = makeLeaf(
+    const pair = issueLeaf(
       { name: role, role, hosts, nowMs, notAfterMs },
       issuer,
     );
-    files.push(...pairFiles(out, SECURITY_FILES[role], { pair, notAfterMs }));
+    files.push(
+      ...planKeyPairFiles(out, SECURITY_FILES[role], { pair, notAfterMs }),
+    );
   }
-  if (options.existing !== "replace") refuseExisting(out, files);
+  if (options.existing !== "replace") checkNoneExist(out, files);
   makePrivateDirectory(out);
   writeAtomically(...files);
-  return files.map(withoutText);
+  return files.map(toWrittenFile);
 }

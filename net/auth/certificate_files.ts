@@ -5,14 +5,14 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { ProglogError } from "../../core/errors.ts";
 import {
-  certificatesIn,
-  invalid,
-  pemOf,
+  formatCertificates,
+  parseCertificates,
+  parsePrivateKeys,
+  pemError,
   type PemText,
-  privateKeysIn,
   readPem,
 } from "./pem.ts";
-import { identityOf, PEER_URI } from "../../certs/subject.ts";
+import { PEER_URI, readIdentity } from "../../certs/subject.ts";
 
 /** The role in which a certificate is presented. */
 export type CertificateUse = "server" | "peer" | "client";
@@ -56,7 +56,7 @@ export interface CertificateMaterial {
    * The certificate in the chain that expires first, which may be an
    * intermediate CA. The whole chain is invalid from then on.
    */
-  readonly endsFirst: { readonly subject: string; readonly atMs: number };
+  readonly firstToExpire: { readonly subject: string; readonly atMs: number };
 }
 
 /**
@@ -67,16 +67,16 @@ export interface CertificateMaterial {
 export function readCertificateFiles(
   from: CertificateFiles | CertificateTexts,
 ): CertificateMaterial {
-  const { cert, key, ca } = "cert" in from ? given(from) : readAll(from);
-  const own = pairIn({ cert, key });
-  const chain = fromBelow(own.certificate, certificatesIn(cert));
-  const authorities = certificatesIn(ca);
+  const { cert, key, ca } = "cert" in from ? labelTexts(from) : readAll(from);
+  const own = findKeyPair({ cert, key });
+  const chain = orderChain(own.certificate, parseCertificates(cert));
+  const cas = parseCertificates(ca);
   return {
-    cert: pemOf(chain),
+    cert: formatCertificates(chain),
     key: own.key,
-    ca: pemOf(authorities),
-    notAfterMs: endOf(own.certificate),
-    endsFirst: endsFirstOf(chain),
+    ca: formatCertificates(cas),
+    notAfterMs: expiryMs(own.certificate),
+    firstToExpire: findFirstToExpire(chain),
   };
 }
 
@@ -84,17 +84,19 @@ export function readCertificateFiles(
  * Finds a certificate in `cert` whose private key is in `key`, at any position.
  * Throws `invalid_argument` if there is no such pair.
  */
-export function pairIn(
+export function findKeyPair(
   { cert, key }: { readonly cert: PemText; readonly key: PemText },
 ): { readonly certificate: X509Certificate; readonly key: string } {
-  const found = certificatesIn(cert);
-  for (const text of privateKeysIn(key)) {
+  const found = parseCertificates(cert);
+  for (const text of parsePrivateKeys(key)) {
     const privateKey = parseKey(key, text);
-    const certificate = found.find((one) => one.checkPrivateKey(privateKey));
+    const certificate = found.find((candidate) =>
+      candidate.checkPrivateKey(privateKey)
+    );
     if (certificate !== undefined) return { certificate, key: text };
   }
-  const subjects = found.map(({ subject }) => oneLine(subject)).join("; ");
-  throw invalid(
+  const subjects = found.map(({ subject }) => formatName(subject)).join("; ");
+  throw pemError(
     key.path,
     `is not the key of ${cert.path}, which has the certificate of ${subjects}`,
   );
@@ -104,7 +106,7 @@ function parseKey({ path }: PemText, text: string) {
   try {
     return createPrivateKey(text);
   } catch (cause) {
-    throw invalid(path, "has a malformed private key", cause);
+    throw pemError(path, "has a malformed private key", cause);
   }
 }
 
@@ -112,19 +114,19 @@ function parseKey({ path }: PemText, text: string) {
  * Orders a chain as TLS requires: the leaf first, and each certificate followed
  * by its issuer. Unrelated certificates come last.
  */
-function fromBelow(
+function orderChain(
   own: X509Certificate,
   found: readonly X509Certificate[],
 ): X509Certificate[] {
   const chain = [own];
-  let others = found.filter((one) => !one.raw.equals(own.raw));
+  let others = found.filter((candidate) => !candidate.raw.equals(own.raw));
   for (;;) {
     const issuer = others.find(({ subject }) =>
       subject === chain.at(-1)?.issuer
     );
     if (issuer === undefined) return [...chain, ...others];
     chain.push(issuer);
-    others = others.filter((one) => one !== issuer);
+    others = others.filter((candidate) => candidate !== issuer);
   }
 }
 
@@ -132,22 +134,24 @@ function fromBelow(
  * Returns the subject and the expiry time of the certificate that expires
  * first.
  */
-export function endsFirstOf(
+export function findFirstToExpire(
   chain: readonly X509Certificate[],
-): CertificateMaterial["endsFirst"] {
-  const ends = chain.map((one) => ({
-    subject: oneLine(one.subject),
-    atMs: endOf(one),
+): CertificateMaterial["firstToExpire"] {
+  const expiries = chain.map((candidate) => ({
+    subject: formatName(candidate.subject),
+    atMs: expiryMs(candidate),
   }));
-  return ends.reduce((first, one) => one.atMs < first.atMs ? one : first);
+  return expiries.reduce((first, candidate) =>
+    candidate.atMs < first.atMs ? candidate : first
+  );
 }
 
-function endOf({ validTo }: X509Certificate): number {
+function expiryMs({ validTo }: X509Certificate): number {
   return Date.parse(validTo);
 }
 
 /** Formats a distinguished name on one line, as in "O=proglog, CN=alice". */
-export function oneLine(name: string): string {
+export function formatName(name: string): string {
   return name.split("\n").join(", ");
 }
 
@@ -157,7 +161,7 @@ function readAll({ certFile, keyFile, caFile }: CertificateFiles) {
   return { cert: read(certFile), key: read(keyFile), ca: read(caFile) };
 }
 
-function given({ cert, key, ca }: CertificateTexts) {
+function labelTexts({ cert, key, ca }: CertificateTexts) {
   return {
     cert: { path: "tls.cert", text: cert },
     key: { path: "tls.key", text: key },
@@ -176,7 +180,7 @@ export function readOwnCertificate(
 ): CertificateMaterial {
   const material = readCertificateFiles(from);
   const certificate = new X509Certificate(material.cert);
-  const reason = whyRefused(certificate, { use, nowMs });
+  const reason = findRejectionReason(certificate, { use, nowMs });
   if (reason === undefined) return material;
   const path = "cert" in from ? "tls.cert" : from.certFile;
   throw new ProglogError(
@@ -190,7 +194,7 @@ export function readOwnCertificate(
  * Returns the reason why the other side would reject a certificate, as a phrase
  * that follows "it". Returns undefined if the certificate is usable.
  */
-function whyRefused(
+function findRejectionReason(
   certificate: X509Certificate,
   { use, nowMs }: { use: CertificateUse; nowMs: number },
 ): string | undefined {
@@ -199,7 +203,7 @@ function whyRefused(
   if (nowMs >= untilMs) return `has expired on ${isoTime(untilMs)}`;
   if (nowMs < fromMs) return `is not valid before ${isoTime(fromMs)}`;
   if (use === "server") return undefined;
-  const identity = identityOf(certificate);
+  const identity = readIdentity(certificate);
   if (!identity.ok) return `has no valid identity: ${identity.message}`;
   return use === "peer" && identity.role !== "peer"
     ? `is not a peer certificate: it has no URI ${PEER_URI}, so other agents reject it`

@@ -7,9 +7,9 @@ import type { X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { ProglogError } from "../../core/errors.ts";
 import { isSystemName } from "../../core/system_files.ts";
-import { endsFirstOf, oneLine } from "./certificate_files.ts";
-import { certificatesIn, hasNoCertificate, readPem } from "./pem.ts";
-import { identityOf } from "../../certs/subject.ts";
+import { findFirstToExpire, formatName } from "./certificate_files.ts";
+import { hasOnlyOtherBlocks, parseCertificates, readPem } from "./pem.ts";
+import { readIdentity } from "../../certs/subject.ts";
 
 const DAY_MS = 86_400_000;
 /** Number of remaining days below which a certificate should be renewed. */
@@ -54,10 +54,10 @@ export function describeCertificates(
     )
     .flatMap((name) => describe(directory, name, nowMs));
   if (descriptions.length > 0) return descriptions;
-  throw notFound(directory);
+  throw noCertificatesError(directory);
 }
 
-function notFound(directory: string): ProglogError {
+function noCertificatesError(directory: string): ProglogError {
   return new ProglogError(
     "not_found",
     `There are no certificates in ${directory}`,
@@ -76,19 +76,19 @@ function describe(
 ): CertificateDescription[] {
   const path = join(directory, file);
   const pem = readPem(path, { what: "certificate file", kind: "certificate" });
-  if (hasNoCertificate(pem)) return [];
-  const found = certificatesIn(pem);
+  if (hasOnlyOtherBlocks(pem)) return [];
+  const found = parseCertificates(pem);
   const certificate = found.find(({ ca }) => !ca) ?? found[0]!;
   // The CAs in one file are independent: each is trusted until its own expiry.
   const chain = certificate.ca ? [certificate] : [certificate, ...found];
-  const { subject, atMs } = endsFirstOf(chain);
-  const own = oneLine(certificate.subject);
+  const { subject, atMs } = findFirstToExpire(chain);
+  const own = formatName(certificate.subject);
   return [{
     file,
     subject: own,
-    issuer: oneLine(certificate.issuer),
-    role: roleOf(certificate),
-    hosts: hostsOf(certificate.subjectAltName),
+    issuer: formatName(certificate.issuer),
+    role: inferRole(certificate),
+    hosts: parseHosts(certificate.subjectAltName),
     notBefore: new Date(certificate.validFrom).toISOString(),
     notAfter: new Date(atMs).toISOString(),
     daysLeft: Math.floor((atMs - nowMs) / DAY_MS),
@@ -97,9 +97,11 @@ function describe(
   }];
 }
 
-function roleOf(certificate: X509Certificate): CertificateDescription["role"] {
+function inferRole(
+  certificate: X509Certificate,
+): CertificateDescription["role"] {
   if (certificate.ca) return "authority";
-  const identity = identityOf(certificate);
+  const identity = readIdentity(certificate);
   if (identity.ok && identity.role === "peer") return "peer";
   return certificate.subjectAltName === undefined ? "client" : "server";
 }
@@ -108,7 +110,7 @@ function roleOf(certificate: X509Certificate): CertificateDescription["role"] {
  * Extracts the hosts from a list such as "DNS:localhost, IP Address:127.0.0.1".
  * URIs are omitted.
  */
-function hostsOf(alternativeNames: string | undefined): string[] {
+function parseHosts(alternativeNames: string | undefined): string[] {
   return (alternativeNames ?? "").split(", ")
     .filter((name) => name.startsWith("DNS:") || name.startsWith("IP Address:"))
     .map((name) => name.slice(name.indexOf(":") + 1));

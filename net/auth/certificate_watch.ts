@@ -24,7 +24,7 @@ export interface CertificateWatchOptions {
    * Called if the changed files are unusable. The previous material stays in
    * use.
    */
-  readonly onBroken: (error: Error) => void;
+  readonly onError: (error: Error) => void;
   readonly pollMs?: number;
 }
 
@@ -35,17 +35,17 @@ export function watchCertificate(options: CertificateWatchOptions): Watch {
     paths: [files.certFile, files.keyFile, files.caFile],
     scheduler,
     ...(options.pollMs === undefined ? {} : { pollMs: options.pollMs }),
-    onSettled: () => Promise.resolve(takeOver(options)),
+    onSettled: () => Promise.resolve(reload(options)),
   });
 }
 
-function takeOver(options: CertificateWatchOptions): "done" | "repeat" {
+function reload(options: CertificateWatchOptions): "done" | "repeat" {
   try {
     const { files, use, clock } = options;
     options.onChange(readOwnCertificate(files, { use, nowMs: clock.wallMs() }));
     return "done";
   } catch (error) {
-    options.onBroken(error instanceof Error ? error : new Error(String(error)));
+    options.onError(error instanceof Error ? error : new Error(String(error)));
     return "repeat";
   }
 }

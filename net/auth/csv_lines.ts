@@ -31,15 +31,15 @@ const FIELD: Readonly<Record<string, RegExp>> = {
  * Matches a comment, or the "sep=" line with which spreadsheets declare the
  * delimiter.
  */
-const REMARK = /^(#|sep=.$)/i;
+const COMMENT = /^(#|sep=.$)/i;
 
 /** Parses CSV text, skipping empty lines and comments. */
-export function csvLinesIn(text: string): CsvLine[] {
+export function parseCsv(text: string): CsvLine[] {
   return text.split("\n").flatMap((line, index) => {
     const content = line.trim();
-    const fields = REMARK.test(content) ? [] : fieldsIn(content);
-    const isRemark = fields?.length === 0 || fields?.[0]?.startsWith("#");
-    return isRemark ? [] : [{ number: index + 1, fields }];
+    const fields = COMMENT.test(content) ? [] : splitFields(content);
+    const isComment = fields?.length === 0 || fields?.[0]?.startsWith("#");
+    return isComment ? [] : [{ number: index + 1, fields }];
   });
 }
 
@@ -47,13 +47,13 @@ export function csvLinesIn(text: string): CsvLine[] {
  * Splits a line into fields. It drops trailing empty fields, which spreadsheets
  * add to pad rows to equal width.
  */
-function fieldsIn(line: string): readonly string[] | undefined {
+function splitFields(line: string): readonly string[] | undefined {
   // Fast path for lines without quotes: a policy can have a line per device.
   const hasQuotes = line.includes('"');
   const outside = hasQuotes ? line.replace(QUOTED, "") : line;
   const delimiter = DELIMITER.exec(outside)?.[0] ?? ",";
   const all = hasQuotes
-    ? quotedFieldsIn(line, FIELD[delimiter]!)
+    ? splitQuotedFields(line, FIELD[delimiter]!)
     : line.split(delimiter).map((field) => field.trim());
   if (all === undefined) return undefined;
   const last = all.findLastIndex((field) => field !== "");
@@ -61,11 +61,14 @@ function fieldsIn(line: string): readonly string[] | undefined {
   const [first = ""] = fields;
   // A spreadsheet that expects another delimiter saves the whole line as one
   // quoted field.
-  const isWholeLine = fields.length === 1 && DELIMITER.test(first);
-  return isWholeLine ? fieldsIn(first) : fields;
+  const isNestedLine = fields.length === 1 && DELIMITER.test(first);
+  return isNestedLine ? splitFields(first) : fields;
 }
 
-function quotedFieldsIn(line: string, pattern: RegExp): string[] | undefined {
+function splitQuotedFields(
+  line: string,
+  pattern: RegExp,
+): string[] | undefined {
   const fields: string[] = [];
   pattern.lastIndex = 0;
   for (;;) {
@@ -78,7 +81,7 @@ function quotedFieldsIn(line: string, pattern: RegExp): string[] | undefined {
 }
 
 /** Formats fields as a line, quoting them where necessary. */
-export function csvLineOf(fields: readonly string[]): string {
+export function formatCsvLine(fields: readonly string[]): string {
   return fields.map((field) =>
     DELIMITER.test(field) || field.includes('"')
       ? `"${field.replaceAll('"', '""')}"`

@@ -36,19 +36,19 @@ export interface Watch {
 /** Polls files for changes until it is stopped. */
 export function watchFiles(options: FileWatchOptions): Watch {
   const { scheduler, pollMs = POLL_MS_DEFAULT } = options;
-  let handled = signatureOf(options.paths);
+  let handled = combinedSignature(options.paths);
   let previous = handled;
   let stopped = false;
   let pollsToRepeat = Infinity;
   let cancel = scheduler.after(pollMs, poll);
 
   async function poll(): Promise<void> {
-    const seen = signatureOf(options.paths);
-    const atRest = seen === previous;
-    previous = seen;
+    const current = combinedSignature(options.paths);
+    const isStable = current === previous;
+    previous = current;
     pollsToRepeat -= 1;
-    if (atRest && (seen !== handled || pollsToRepeat <= 0)) {
-      handled = seen;
+    if (isStable && (current !== handled || pollsToRepeat <= 0)) {
+      handled = current;
       const outcome = await options.onSettled();
       pollsToRepeat = outcome === "repeat" ? REPEAT_POLLS : Infinity;
     }
@@ -63,6 +63,6 @@ export function watchFiles(options: FileWatchOptions): Watch {
   };
 }
 
-function signatureOf(paths: readonly string[]): string {
+function combinedSignature(paths: readonly string[]): string {
   return paths.map(fileSignature).join("|");
 }

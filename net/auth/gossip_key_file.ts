@@ -20,7 +20,7 @@ export interface KeyFile {
 export function readGossipKeys(path: string): KeyFile | undefined {
   if (!isThere(path)) return undefined;
   const text = readText(path, { what: "gossip key file", kind: "gossip_key" });
-  return { path, keys: keysIn(text, path) };
+  return { path, keys: parseKeys(text, path) };
 }
 
 /** Replaces a keyring file atomically and durably. */
@@ -33,30 +33,30 @@ export function writeKeyring(path: string, keys: readonly string[]): void {
  * Parses a JSON array, or one optionally quoted key per line. Lines that start
  * with "#" are comments.
  */
-function keysIn(text: string, path: string): string[] {
-  if (text.trimStart().startsWith("[")) return keysInJson(text, path);
+function parseKeys(text: string, path: string): string[] {
+  if (text.trimStart().startsWith("[")) return parseKeyring(text, path);
   return text.split("\n").map((line) => line.replace(/["'\s]/g, ""))
     .filter((line) => line !== "" && !line.startsWith("#"));
 }
 
-function keysInJson(json: string, path: string): string[] {
+function parseKeyring(json: string, path: string): string[] {
   const keys = parseJson(json, path);
   const isList = Array.isArray(keys) &&
     keys.every((key) => typeof key === "string");
   if (isList) return keys;
-  throw unusableKeys(path, "it is not a list of keys");
+  throw invalidKeysError(path, "it is not a list of keys");
 }
 
 function parseJson(json: string, path: string): unknown {
   try {
     return JSON.parse(json);
   } catch (cause) {
-    throw unusableKeys(path, "it is not JSON", cause);
+    throw invalidKeysError(path, "it is not JSON", cause);
   }
 }
 
 /** Returns the `corrupt` error for an invalid key file. */
-export function unusableKeys(
+export function invalidKeysError(
   path: string,
   reason: string,
   cause?: unknown,

@@ -31,20 +31,22 @@ const DER_START = [0x30, 0x82];
  * Reads a PEM file. Text outside the blocks may be in any encoding. Throws
  * `invalid_argument` for a DER file, and the errors of `readText`.
  */
-export function readPem(path: string, words: TextFileWords): PemText {
-  const bytes = readBytes(path, words);
+export function readPem(path: string, description: TextFileWords): PemText {
+  const bytes = readBytes(path, description);
   const reading = readUtf8(bytes);
   if (reading.ok) return { path, text: normalizeLines(reading.text) };
-  if (DER_START.every((byte, at) => bytes[at] === byte)) throw notText(path);
+  if (DER_START.every((byte, at) => bytes[at] === byte)) {
+    throw binaryFileError(path);
+  }
   const ascii = new TextDecoder("latin1").decode(bytes);
   if (ascii.includes("-----BEGIN ")) {
     return { path, text: normalizeLines(ascii) };
   }
-  return { path, text: readText(path, words) };
+  return { path, text: readText(path, description) };
 }
 
-function notText(path: string): ProglogError {
-  return invalid(
+function binaryFileError(path: string): ProglogError {
+  return pemError(
     path,
     `is in binary form, not in PEM form: write it as PEM with \`openssl x509 -inform DER -in ${path}\`, or with \`openssl pkcs12 -nodes -in ${path}\` for a .p12 or .pfx file`,
   );
@@ -54,15 +56,15 @@ function notText(path: string): ProglogError {
  * Parses all certificates. Throws `invalid_argument` if there is none or one is
  * malformed.
  */
-export function certificatesIn(pem: PemText): X509Certificate[] {
-  const blocks = blocksIn(pem).filter(({ label }) => isCertificate(label));
-  if (blocks.length === 0) throw lacks(pem, "certificate");
+export function parseCertificates(pem: PemText): X509Certificate[] {
+  const blocks = parseBlocks(pem).filter(({ label }) => isCertificate(label));
+  if (blocks.length === 0) throw missingBlockError(pem, "certificate");
   return blocks.map(({ text }, at) => {
     try {
       return new X509Certificate(text);
     } catch (cause) {
       const which = `${at + 1} of ${blocks.length}`;
-      throw invalid(pem.path, `has a malformed certificate (${which})`, cause);
+      throw pemError(pem.path, `has a malformed certificate (${which})`, cause);
     }
   });
 }
@@ -71,14 +73,14 @@ export function certificatesIn(pem: PemText): X509Certificate[] {
  * Returns each private key as a separate PEM block. Throws `invalid_argument`
  * if there is none or one is encrypted.
  */
-export function privateKeysIn(pem: PemText): string[] {
-  const keys = blocksIn(pem).filter(({ label }) => isPrivateKey(label));
-  if (keys.length === 0) throw lacks(pem, "private key");
-  const isLocked = keys.some(({ label, text }) =>
+export function parsePrivateKeys(pem: PemText): string[] {
+  const keys = parseBlocks(pem).filter(({ label }) => isPrivateKey(label));
+  if (keys.length === 0) throw missingBlockError(pem, "private key");
+  const isEncrypted = keys.some(({ label, text }) =>
     label.startsWith("ENCRYPTED") || text.includes("Proc-Type:")
   );
-  if (!isLocked) return keys.map(({ text }) => text);
-  throw invalid(
+  if (!isEncrypted) return keys.map(({ text }) => text);
+  throw pemError(
     pem.path,
     `has a key with a passphrase: write it without one, with \`openssl pkey -in ${pem.path}\``,
   );
@@ -88,8 +90,8 @@ export function privateKeysIn(pem: PemText): string[] {
  * Reports whether the text holds only other kinds of blocks, such as keys or
  * certificate requests.
  */
-export function hasNoCertificate(pem: PemText): boolean {
-  const blocks = blocksIn(pem);
+export function hasOnlyOtherBlocks(pem: PemText): boolean {
+  const blocks = parseBlocks(pem);
   return blocks.length > 0 && !blocks.some(({ label }) => isCertificate(label));
 }
 
@@ -102,32 +104,36 @@ function isPrivateKey(label: string): boolean {
 }
 
 /** Formats certificates as consecutive PEM blocks. */
-export function pemOf(certificates: readonly X509Certificate[]): string {
-  return certificates.map(({ raw }) => blockOf("CERTIFICATE", toBase64(raw)))
+export function formatCertificates(
+  certificates: readonly X509Certificate[],
+): string {
+  return certificates.map(({ raw }) =>
+    formatBlock("CERTIFICATE", toBase64(raw))
+  )
     .join("");
 }
 
-function blocksIn({ text }: PemText): Block[] {
+function parseBlocks({ text }: PemText): Block[] {
   // Environment variables often contain "\n" as two literal characters.
   return [...text.replaceAll("\\n", "\n").matchAll(BLOCK)]
-    .map(([whole, label = "", body = ""]) => ({
+    .map(([match, label = "", body = ""]) => ({
       label,
       text: body.includes(":")
-        ? `${whole.replace(/^[ \t]+/gm, "")}\n` // Keep the line structure of a block with headers.
-        : blockOf(label, body.replace(/\s+/g, "")),
+        ? `${match.replace(/^[ \t]+/gm, "")}\n` // Keep the line structure of a block with headers.
+        : formatBlock(label, body.replace(/\s+/g, "")),
     }));
 }
 
 /** Formats base64 data as a PEM block. */
-function blockOf(label: string, base64: string): string {
+function formatBlock(label: string, base64: string): string {
   const lines = base64.match(new RegExp(`.{1,${LINE_CHARS}}`, "g")) ?? [];
   return [`-----BEGIN ${label}-----`, ...lines, `-----END ${label}-----\n`]
     .join("\n");
 }
 
-function lacks(pem: PemText, what: string): ProglogError {
-  const labels = [...new Set(blocksIn(pem).map(({ label }) => label))];
-  return invalid(
+function missingBlockError(pem: PemText, what: string): ProglogError {
+  const labels = [...new Set(parseBlocks(pem).map(({ label }) => label))];
+  return pemError(
     pem.path,
     labels.length === 0
       ? "is not in PEM form"
@@ -139,7 +145,7 @@ function lacks(pem: PemText, what: string): ProglogError {
  * Returns the `invalid_argument` error for a PEM file or option. `reason` is a
  * phrase that follows its name.
  */
-export function invalid(
+export function pemError(
   path: string,
   reason: string,
   cause?: unknown,

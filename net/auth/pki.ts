@@ -12,24 +12,24 @@ import {
   checkDays,
   VALIDITY_DAYS_DEFAULT,
 } from "./certificate_names.ts";
-import { pairIn } from "./certificate_files.ts";
-import { pemOf, type PemText, readPem } from "./pem.ts";
+import { findKeyPair } from "./certificate_files.ts";
+import { formatCertificates, type PemText, readPem } from "./pem.ts";
 import {
+  checkNoneExist,
   clientFiles,
   type PlannedFile,
   PRIVATE_MODE,
   PUBLIC_MODE,
-  refuseExisting,
   SECURITY_FILES,
-  withoutText,
+  toWrittenFile,
   type WrittenFile,
 } from "./security_files.ts";
 import { PEER_URI } from "../../certs/subject.ts";
 import {
   type CertificateUse,
+  createCertificate,
   type Issuer,
   type KeyedCertificate,
-  makeCertificate,
 } from "../../certs/x509.ts";
 
 /**
@@ -43,7 +43,7 @@ const GOSSIP_KEY_BYTES = 32;
  */
 const CLOCK_SKEW_MS = 5 * 60_000;
 export const DAY_MS = 86_400_000;
-const AUTHORITY_DAYS_MIN = 3650;
+const CA_VALIDITY_DAYS_MIN = 3650;
 
 /** The options of {@link initSecurityFiles}. */
 export interface InitOptions {
@@ -67,36 +67,36 @@ export interface InitOptions {
 export function initSecurityFiles(options: InitOptions): WrittenFile[] {
   const { directory } = options;
   const plan = planFiles(options);
-  if (options.existing !== "replace") refuseExisting(directory, plan);
+  if (options.existing !== "replace") checkNoneExist(directory, plan);
   makePrivateDirectory(directory);
   writeAtomically(...plan);
-  return plan.map(withoutText);
+  return plan.map(toWrittenFile);
 }
 
 function planFiles(options: InitOptions): PlannedFile[] {
   const nowMs = options.nowMs ?? Date.now();
   const days = checkDays(options.validityDays ?? VALIDITY_DAYS_DEFAULT);
-  const until = nowMs + days * DAY_MS;
+  const notAfterMs = nowMs + days * DAY_MS;
   const hosts = allHosts(options.hosts ?? []);
-  const authority = makeAuthority({ nowMs, days });
+  const ca = createCa({ nowMs, days });
   const leaf = (
     names: { certificate: string; key: string },
     request: Omit<LeafRequest, "nowMs" | "notAfterMs">,
   ) =>
-    pairFiles(options.directory, names, {
-      pair: makeLeaf({ ...request, nowMs, notAfterMs: until }, authority),
-      notAfterMs: until,
+    planKeyPairFiles(options.directory, names, {
+      pair: issueLeaf({ ...request, nowMs, notAfterMs: notAfterMs }, ca),
+      notAfterMs: notAfterMs,
     });
   return [
-    ...pairFiles(options.directory, SECURITY_FILES.authority, {
-      pair: authority,
-      notAfterMs: authority.notAfterMs,
+    ...planKeyPairFiles(options.directory, SECURITY_FILES.ca, {
+      pair: ca,
+      notAfterMs: ca.notAfterMs,
     }),
     ...leaf(SECURITY_FILES.server, { name: "server", role: "server", hosts }),
     ...leaf(SECURITY_FILES.peer, { name: "peer", role: "peer", hosts }),
     ...leaf(SECURITY_FILES.rootClient, { name: "root", role: "client" }),
     ...leaf(SECURITY_FILES.nobodyClient, { name: "nobody", role: "client" }),
-    ...plainFiles(options.directory),
+    ...planAclAndGossipFiles(options.directory),
   ];
 }
 
@@ -104,11 +104,11 @@ function planFiles(options: InitOptions): PlannedFile[] {
  * Creates a self-signed CA that is valid for `days`, but for at least ten
  * years.
  */
-export function makeAuthority(
+export function createCa(
   { nowMs, days }: { readonly nowMs: number; readonly days: number },
 ): KeyedCertificate & { readonly notAfterMs: number } {
-  const notAfterMs = nowMs + Math.max(days, AUTHORITY_DAYS_MIN) * DAY_MS;
-  const pair = makeCertificate({
+  const notAfterMs = nowMs + Math.max(days, CA_VALIDITY_DAYS_MIN) * DAY_MS;
+  const pair = createCertificate({
     commonName: "proglog CA",
     use: { kind: "ca" },
     hosts: [],
@@ -130,7 +130,7 @@ export interface LeafRequest {
 }
 
 /** Issues a server, peer or client certificate with a new key. */
-export function makeLeaf(
+export function issueLeaf(
   request: LeafRequest,
   issuer: Issuer,
 ): KeyedCertificate {
@@ -139,7 +139,7 @@ export function makeLeaf(
     server: request.role !== "client",
     client: request.role !== "server",
   };
-  return makeCertificate({
+  return createCertificate({
     commonName: request.name,
     organizationalUnit: request.role,
     use,
@@ -151,28 +151,28 @@ export function makeLeaf(
 }
 
 /** Returns the files to write for a certificate and its key. */
-export function pairFiles(
+export function planKeyPairFiles(
   directory: string,
   names: { certificate: string; key: string },
-  made: { pair: KeyedCertificate; notAfterMs: number },
+  issued: { pair: KeyedCertificate; notAfterMs: number },
 ): PlannedFile[] {
   return [
     {
       path: join(directory, names.certificate),
-      text: made.pair.certificatePem,
+      text: issued.pair.certificatePem,
       mode: PUBLIC_MODE,
-      validUntilMs: made.notAfterMs,
+      validUntilMs: issued.notAfterMs,
     },
     {
       path: join(directory, names.key),
-      text: made.pair.keyPem,
+      text: issued.pair.keyPem,
       mode: PRIVATE_MODE,
     },
   ];
 }
 
 /** Returns the ACL files and a new gossip key. */
-function plainFiles(directory: string): PlannedFile[] {
+function planAclAndGossipFiles(directory: string): PlannedFile[] {
   const key = randomBytes(GOSSIP_KEY_BYTES).toString("base64");
   const files = [
     { name: SECURITY_FILES.aclModel, text: MODEL_TEMPLATE, mode: PUBLIC_MODE },
@@ -215,34 +215,37 @@ export function issueClientCertificate(options: IssueOptions): WrittenFile[] {
   const nowMs = options.nowMs ?? Date.now();
   const days = checkDays(options.validityDays ?? VALIDITY_DAYS_DEFAULT);
   const notAfterMs = nowMs + days * DAY_MS;
-  const issuer = readAuthority(directory);
-  const files = pairFiles(
+  const issuer = readCa(directory);
+  const files = planKeyPairFiles(
     directory,
     clientFiles(name),
     {
-      pair: makeLeaf({ name, role: "client", nowMs, notAfterMs }, issuer),
+      pair: issueLeaf({ name, role: "client", nowMs, notAfterMs }, issuer),
       notAfterMs,
     },
   );
-  if (options.existing !== "replace") refuseExisting(directory, files);
+  if (options.existing !== "replace") checkNoneExist(directory, files);
   writeAtomically(...files);
-  return files.map(withoutText);
+  return files.map(toWrittenFile);
 }
 
 /**
  * Reads the signing CA: the certificate in `ca.pem` that matches `ca-key.pem`.
  * Throws `not_found` or `permission_denied` if a file is unreadable.
  */
-export function readAuthority(directory: string): Issuer {
-  const { certificate, key } = SECURITY_FILES.authority;
-  const pair = pairIn({
-    cert: readRequired(join(directory, certificate)),
-    key: readRequired(join(directory, key)),
+export function readCa(directory: string): Issuer {
+  const { certificate, key } = SECURITY_FILES.ca;
+  const pair = findKeyPair({
+    cert: readCaFile(join(directory, certificate)),
+    key: readCaFile(join(directory, key)),
   });
-  return { certificatePem: pemOf([pair.certificate]), keyPem: pair.key };
+  return {
+    certificatePem: formatCertificates([pair.certificate]),
+    keyPem: pair.key,
+  };
 }
 
-function readRequired(path: string): PemText {
+function readCaFile(path: string): PemText {
   return readPem(path, {
     what: "file",
     kind: "certificate",

@@ -12,10 +12,10 @@ import {
   type CertificateDescription,
   describeCertificates,
 } from "./certificate_report.ts";
-import { DAY_MS, makeLeaf, pairFiles, readAuthority } from "./pki.ts";
+import { DAY_MS, issueLeaf, planKeyPairFiles, readCa } from "./pki.ts";
 import {
   type PlannedFile,
-  withoutText,
+  toWrittenFile,
   type WrittenFile,
 } from "./security_files.ts";
 
@@ -40,21 +40,25 @@ export function renewCertificates(options: RenewOptions): WrittenFile[] {
   const nowMs = options.nowMs ?? Date.now();
   const days = checkDays(options.validityDays ?? VALIDITY_DAYS_DEFAULT);
   checkHosts(options.hosts ?? []);
-  const issuer = readAuthority(options.directory);
+  const issuer = readCa(options.directory);
   const notAfterMs = nowMs + days * DAY_MS;
   const files = describeCertificates(options.directory, nowMs)
     .flatMap((old): PlannedFile[] => {
-      const names = namesOf(old, options.hosts ?? []);
+      const names = toRenewalRequest(old, options.hosts ?? []);
       if (names === undefined) return [];
-      const pair = makeLeaf({ ...names, nowMs, notAfterMs }, issuer);
+      const pair = issueLeaf({ ...names, nowMs, notAfterMs }, issuer);
       const key = old.file.replace(/\.pem$/, "-key.pem");
-      return pairFiles(options.directory, { certificate: old.file, key }, {
-        pair,
-        notAfterMs,
-      });
+      return planKeyPairFiles(
+        options.directory,
+        { certificate: old.file, key },
+        {
+          pair,
+          notAfterMs,
+        },
+      );
     });
   writeAtomically(...files);
-  return files.map(withoutText);
+  return files.map(toWrittenFile);
 }
 
 /**
@@ -62,13 +66,16 @@ export function renewCertificates(options: RenewOptions): WrittenFile[] {
  * undefined for the CA and for files that do not follow proglog's naming
  * scheme.
  */
-function namesOf(old: CertificateDescription, more: readonly string[]) {
-  const hosts = [...new Set([...old.hosts, ...more])];
+function toRenewalRequest(
+  old: CertificateDescription,
+  extraHosts: readonly string[],
+) {
+  const hosts = [...new Set([...old.hosts, ...extraHosts])];
   const { role } = old;
   const client = CLIENT_FILE.exec(old.file)?.[1];
   if (role === "client" && client !== undefined) return { name: client, role };
-  const ours = old.file === `${role}.pem`;
-  return ours && (role === "server" || role === "peer")
+  const hasStandardName = old.file === `${role}.pem`;
+  return hasStandardName && (role === "server" || role === "peer")
     ? { name: role, role, hosts }
     : undefined;
 }

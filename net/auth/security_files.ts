@@ -9,7 +9,7 @@ import { findShellSyntax } from "../../core/shell_syntax.ts";
 
 /** The names of the security files in the config directory. */
 export const SECURITY_FILES = {
-  authority: { certificate: "ca.pem", key: "ca-key.pem" },
+  ca: { certificate: "ca.pem", key: "ca-key.pem" },
   server: { certificate: "server.pem", key: "server-key.pem" },
   peer: { certificate: "peer.pem", key: "peer-key.pem" },
   rootClient: { certificate: "root-client.pem", key: "root-client-key.pem" },
@@ -59,11 +59,11 @@ export function configDirectory(
     if (directory === "") continue;
     const found = findShellSyntax(directory, { env, comments: "possible" });
     if (found === undefined) return directory;
-    const { problem, intended: meant } = found;
+    const { problem, intended } = found;
     throw new ProglogError(
       "invalid_argument",
       `The environment variable ${name} ${problem}${
-        meant === undefined ? "" : `: write ${name}=${meant}`
+        intended === undefined ? "" : `: write ${name}=${intended}`
       }`,
       { details: { kind: "environment" } },
     );
@@ -72,7 +72,7 @@ export function configDirectory(
 }
 
 /** Throws `already_exists` if any of the planned files exists. */
-export function refuseExisting(
+export function checkNoneExist(
   directory: string,
   plan: readonly PlannedFile[],
 ): void {
@@ -89,6 +89,8 @@ export function refuseExisting(
 }
 
 /** Returns the description of a planned file, without its contents. */
-export function withoutText({ path, validUntilMs }: PlannedFile): WrittenFile {
+export function toWrittenFile(
+  { path, validUntilMs }: PlannedFile,
+): WrittenFile {
   return validUntilMs === undefined ? { path } : { path, validUntilMs };
 }

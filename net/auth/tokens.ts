@@ -10,7 +10,7 @@ import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { isPlainName, normalizeName, quoteName } from "../../core/names.ts";
 import { isThere, readText, writeAtomically } from "../os/files.ts";
-import { type CsvLine, csvLineOf, csvLinesIn } from "./csv_lines.ts";
+import { type CsvLine, formatCsvLine, parseCsv } from "./csv_lines.ts";
 import { type Watch, watchFiles } from "./file_watch.ts";
 
 const PREFIX = "proglog_";
@@ -48,7 +48,7 @@ interface TokenLines {
  * invalid.
  */
 export function readTokens(path: string): TokenEntry[] {
-  return [...wholeLines(path, readFile(path)).values()];
+  return [...parseTokensStrictly(path, readFile(path)).values()];
 }
 
 function readFile(path: string): string {
@@ -56,7 +56,10 @@ function readFile(path: string): string {
 }
 
 /** Parses a token file, and throws if any line is invalid. */
-function wholeLines(path: string, text: string): TokenLines["entries"] {
+function parseTokensStrictly(
+  path: string,
+  text: string,
+): TokenLines["entries"] {
   const { entries, problem } = parseTokens(path, text);
   if (problem !== undefined) throw problem;
   return entries;
@@ -64,17 +67,19 @@ function wholeLines(path: string, text: string): TokenLines["entries"] {
 
 function parseTokens(path: string, text: string): TokenLines {
   const entries = new Map<number, TokenEntry>();
-  const wrong: number[] = [];
+  const invalidLines: number[] = [];
   let firstReason: string | undefined;
-  for (const line of csvLinesIn(text)) {
+  for (const line of parseCsv(text)) {
     const entry = parseEntry(line);
     if (typeof entry === "string") {
-      wrong.push(line.number);
+      invalidLines.push(line.number);
       firstReason ??= entry;
     } else entries.set(line.number, entry);
   }
-  if (wrong.length === 0) return { entries, problem: undefined };
-  const lines = `${wrong.length === 1 ? "line" : "lines"} ${wrong.join(", ")}`;
+  if (invalidLines.length === 0) return { entries, problem: undefined };
+  const lines = `${invalidLines.length === 1 ? "line" : "lines"} ${
+    invalidLines.join(", ")
+  }`;
   return {
     entries,
     problem: new ProglogError(
@@ -122,11 +127,11 @@ export function issueToken(
   }
   const token = createToken();
   const text = isThere(path) ? readFile(path).trimEnd() : "";
-  wholeLines(path, text);
+  parseTokensStrictly(path, text);
   const until = new Date(untilMs).toISOString();
   write(path, [
     ...text === "" ? [] : [text],
-    csvLineOf([hashOf(token), normalizeName(subject), until]),
+    formatCsvLine([hashToken(token), normalizeName(subject), until]),
   ]);
   return token;
 }
@@ -138,7 +143,7 @@ export function createToken(): string {
 
 /** Compares two tokens in constant time. */
 export function isSameToken(given: string, token: string): boolean {
-  const [a, b] = [given, token].map((text) => Buffer.from(hashOf(text)));
+  const [a, b] = [given, token].map((text) => Buffer.from(hashToken(text)));
   return timingSafeEqual(a!, b!);
 }
 
@@ -149,16 +154,18 @@ export function isSameToken(given: string, token: string): boolean {
  */
 export function revokeTokens(path: string, name: string): TokenEntry[] {
   const text = readFile(path);
-  const isMeant = ({ hash, subject }: TokenEntry) =>
+  const isSelected = ({ hash, subject }: TokenEntry) =>
     subject === normalizeName(name) ||
     (name.length >= 8 && hash.startsWith(name));
-  const gone = new Map(
-    [...wholeLines(path, text)].filter(([, entry]) => isMeant(entry)),
+  const revoked = new Map(
+    [...parseTokensStrictly(path, text)].filter(([, entry]) =>
+      isSelected(entry)
+    ),
   );
-  const left = text.trimEnd().split("\n")
-    .filter((_, index) => !gone.has(index + 1));
-  if (gone.size > 0) write(path, left);
-  return [...gone.values()];
+  const kept = text.trimEnd().split("\n")
+    .filter((_, index) => !revoked.has(index + 1));
+  if (revoked.size > 0) write(path, kept);
+  return [...revoked.values()];
 }
 
 function write(path: string, lines: readonly string[]): void {
@@ -166,7 +173,7 @@ function write(path: string, lines: readonly string[]): void {
   writeAtomically({ path, text, mode: 0o600 });
 }
 
-function hashOf(token: string): string {
+function hashToken(token: string): string {
   return createHash("sha256").update(token).digest("hex");
 }
 
@@ -179,12 +186,12 @@ export type TokenChange =
   | { readonly kind: "unreadable"; readonly error: Error };
 
 /** Authenticates tokens against a token file. */
-export class TokenBook {
+export class TokenStore {
   readonly #clock: Pick<Clock, "wallMs">;
   #byHash: ReadonlyMap<string, TokenEntry>;
   #generation = 0;
   /** The time at which the next token expires. */
-  #endsMs = 0;
+  #nextExpiryMs = 0;
 
   constructor(path: string, clock: Pick<Clock, "wallMs">) {
     this.#clock = clock;
@@ -197,10 +204,10 @@ export class TokenBook {
    */
   get generation(): number {
     const nowMs = this.#clock.wallMs();
-    if (nowMs >= this.#endsMs) {
+    if (nowMs >= this.#nextExpiryMs) {
       this.#generation += 1;
-      const ends = [...this.#byHash.values()].map(({ untilMs }) => untilMs);
-      this.#endsMs = ends.filter((endMs) => endMs > nowMs)
+      const expiries = [...this.#byHash.values()].map(({ untilMs }) => untilMs);
+      this.#nextExpiryMs = expiries.filter((endMs) => endMs > nowMs)
         .reduce((first, endMs) => Math.min(first, endMs), Infinity);
     }
     return this.#generation;
@@ -211,7 +218,7 @@ export class TokenBook {
    * expired.
    */
   subjectOf(token: string): string | undefined {
-    const entry = this.#byHash.get(hashOf(token));
+    const entry = this.#byHash.get(hashToken(token));
     if (entry === undefined) return undefined;
     return entry.untilMs > this.#clock.wallMs() ? entry.subject : undefined;
   }
@@ -230,15 +237,15 @@ export class TokenBook {
       paths: [path],
       scheduler,
       onSettled: () => {
-        const change = this.#take(path);
+        const change = this.#reload(path);
         report(change);
         return Promise.resolve(change.kind === "loaded" ? "done" : "repeat");
       },
     });
   }
 
-  #take(path: string): TokenChange {
-    this.#endsMs = 0;
+  #reload(path: string): TokenChange {
+    this.#nextExpiryMs = 0;
     try {
       const { entries, problem } = parseTokens(path, readFile(path));
       this.#byHash = byHash(entries.values());

@@ -14,7 +14,7 @@ import {
   type CertificateTexts,
   readOwnCertificate,
 } from "../auth/certificate_files.ts";
-import { certificatesIn, pemOf, readPem } from "../auth/pem.ts";
+import { formatCertificates, parseCertificates, readPem } from "../auth/pem.ts";
 import { readOptions, warnOnce } from "../os/options.ts";
 import type { DialMaterial } from "../transport/connector.ts";
 
@@ -96,7 +96,7 @@ export function loadCredentials(
       ? { path: "tls.ca", text: tls.ca }
       : readPem(tls.caFile, { what: "certificate file", kind: "certificate" });
     return {
-      tls: { ca: pemOf(certificatesIn(caPem)) },
+      tls: { ca: formatCertificates(parseCertificates(caPem)) },
       token: token === undefined ? undefined : checkToken(token),
     };
   }

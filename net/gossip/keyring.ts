@@ -8,9 +8,9 @@ import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { Cipher, CipherInput } from "../../core/swim/wire/seal.ts";
 import {
+  invalidKeysError,
   type KeyFile,
   readGossipKeys,
-  unusableKeys,
   writeKeyring,
 } from "../auth/gossip_key_file.ts";
 import { toUint8Array } from "./buffers.ts";
@@ -67,7 +67,7 @@ function keyringOf({ keys, path }: KeyFile, keyringFile: string): Keyring {
     return new Keyring(keys, keyringFile);
   } catch (cause) {
     if (!isProglogError(cause, "invalid_argument")) throw cause;
-    throw unusableKeys(path, cause.message);
+    throw invalidKeysError(path, cause.message);
   }
 }
 

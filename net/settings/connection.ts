@@ -6,7 +6,7 @@ import { dirname, join } from "node:path";
 import { type Endpoint, parseEndpoint } from "../../core/address.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
-import { isLoopback } from "../auth/insecure.ts";
+import { isLoopback } from "../auth/loopback.ts";
 import { clientFiles, SECURITY_FILES } from "../auth/security_files.ts";
 import { isThere, readText } from "../os/files.ts";
 
@@ -41,7 +41,7 @@ export function certificateFilesIn(
   return {
     certFile: join(directory, certificate),
     keyFile: join(directory, key),
-    caFile: join(directory, SECURITY_FILES.authority.certificate),
+    caFile: join(directory, SECURITY_FILES.ca.certificate),
   };
 }
 

@@ -13,7 +13,7 @@ import {
 import { crc32 } from "../../core/crc32.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
-import { isLoopback } from "../auth/insecure.ts";
+import { isLoopback } from "../auth/loopback.ts";
 import { configDirectory } from "../auth/security_files.ts";
 import {
   makeDirectory,

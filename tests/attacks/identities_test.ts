@@ -12,7 +12,7 @@ import {
 } from "../../net/protocol/grpc/status.ts";
 import { Metadata } from "../../net/protocol/grpc/metadata.ts";
 import type { GrpcLink } from "../../net/protocol/grpc/dial.ts";
-import { makeCertificate } from "../../certs/x509.ts";
+import { createCertificate } from "../../certs/x509.ts";
 import type { TlsMaterial } from "../../net/transport/types.ts";
 import { bytesField, numberField } from "./support/raw_h2.ts";
 import { type Target, withTarget } from "./support/target.ts";
@@ -77,7 +77,7 @@ const REFUSED: Record<string, (target: Target) => TlsMaterial> = {
 };
 
 function authority(commonName: string) {
-  return makeCertificate({
+  return createCertificate({
     commonName,
     use: { kind: "ca" },
     hosts: [],
@@ -88,7 +88,7 @@ function authority(commonName: string) {
 }
 
 function selfSigned(commonName: string) {
-  const made = makeCertificate({
+  const made = createCertificate({
     commonName,
     use: { kind: "leaf", server: false, client: true },
     hosts: [],

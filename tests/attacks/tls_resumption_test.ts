@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { identityOf } from "../../certs/subject.ts";
+import { readIdentity } from "../../certs/subject.ts";
 import { createScheduler } from "../../net/os/clock.ts";
 import { listen, listenerLimits } from "../../net/transport/listener.ts";
 import {
@@ -93,7 +93,7 @@ async function resume(attack: Attack): Promise<string[]> {
     host: "127.0.0.1",
     port: 0,
     tls: certificates.server,
-    identify: identityOf,
+    identify: readIdentity,
     protocols,
     clock: { wallMs: () => Date.now() + ahead.ms },
     scheduler: createScheduler(),

@@ -4,7 +4,7 @@
  *
  *   deno run -A tests/bench/peer_links_bench.ts
  */
-import { identityOf } from "../../certs/subject.ts";
+import { readIdentity } from "../../certs/subject.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { createRandom } from "../../net/os/random.ts";
 import { listen, listenerLimits } from "../../net/transport/listener.ts";
@@ -43,7 +43,7 @@ async function open(
     host: "127.0.0.1",
     port: 0,
     tls: certificates?.server,
-    identify: identityOf,
+    identify: readIdentity,
     protocols: new Map([[PROTOCOL_RAFT, links.handler]]),
     clock: createClock(),
     scheduler,

@@ -2,12 +2,15 @@
 
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { identityOf, PEER_URI } from "../../certs/subject.ts";
-import { type CertificateRequest, makeCertificate } from "../../certs/x509.ts";
+import { PEER_URI, readIdentity } from "../../certs/subject.ts";
+import {
+  type CertificateRequest,
+  createCertificate,
+} from "../../certs/x509.ts";
 import { fc } from "../support/property.ts";
 
-function rawOf(request: Partial<CertificateRequest>): Uint8Array {
-  const made = makeCertificate({
+function createDer(request: Partial<CertificateRequest>): Uint8Array {
+  const created = createCertificate({
     commonName: "root",
     use: { kind: "leaf", server: false, client: true },
     hosts: [],
@@ -16,11 +19,11 @@ function rawOf(request: Partial<CertificateRequest>): Uint8Array {
     notAfterMs: 86_400_000,
     ...request,
   });
-  return new X509Certificate(made.certificatePem).raw;
+  return new X509Certificate(created.certificatePem).raw;
 }
 
 Deno.test("readIdentity() returns the common name, and the client role by default", () => {
-  assert.deepEqual(identityOf({ raw: rawOf({}) }), {
+  assert.deepEqual(readIdentity({ raw: createDer({}) }), {
     ok: true,
     subject: "root",
     role: "client",
@@ -29,7 +32,7 @@ Deno.test("readIdentity() returns the common name, and the client role by defaul
 
 Deno.test("readIdentity() returns the peer role only for the exact peer URI", () => {
   const roleWith = (uris: string[], hosts: string[] = []) => {
-    const identity = identityOf({ raw: rawOf({ uris, hosts }) });
+    const identity = readIdentity({ raw: createDer({ uris, hosts }) });
     return identity.ok && identity.role;
   };
   assert.equal(roleWith([PEER_URI]), "peer");
@@ -41,19 +44,19 @@ Deno.test("readIdentity() returns the peer role only for the exact peer URI", ()
 });
 
 Deno.test("readIdentity() ignores the peer URI in the common name and the peer unit", () => {
-  const raw = rawOf({ commonName: PEER_URI, organizationalUnit: "peer" });
-  const identity = identityOf({ raw });
+  const raw = createDer({ commonName: PEER_URI, organizationalUnit: "peer" });
+  const identity = readIdentity({ raw });
   assert.equal(identity.ok && identity.role, "client");
 });
 
 Deno.test("readIdentity() keeps non-ASCII names", () => {
-  const identity = identityOf({ raw: rawOf({ commonName: "zoë" }) });
+  const identity = readIdentity({ raw: createDer({ commonName: "zoë" }) });
   assert.equal(identity.ok && identity.subject, "zoë");
 });
 
 Deno.test("readIdentity() normalizes equivalent spellings of a name", () => {
   for (const commonName of ["Zo\u00eb Smith", "Zoe\u0308\u00a0Smith"]) {
-    const identity = identityOf({ raw: rawOf({ commonName }) });
+    const identity = readIdentity({ raw: createDer({ commonName }) });
     assert.equal(identity.ok && identity.subject, "Zo\u00eb Smith");
   }
 });
@@ -70,18 +73,18 @@ Deno.test("readIdentity() rejects names with invisible characters", () => {
       "root\0.evil",
     ]
   ) {
-    const identity = identityOf({ raw: rawOf({ commonName }) });
+    const identity = readIdentity({ raw: createDer({ commonName }) });
     assert.equal(identity.ok, false, JSON.stringify(commonName));
   }
 });
 
 Deno.test("readIdentity() rejects a missing certificate and an empty name", () => {
-  assert.equal(identityOf({}).ok, false);
-  assert.equal(identityOf({ raw: rawOf({ commonName: "" }) }).ok, false);
+  assert.equal(readIdentity({}).ok, false);
+  assert.equal(readIdentity({ raw: createDer({ commonName: "" }) }).ok, false);
 });
 
 Deno.test("readIdentity() neither throws nor returns the peer role for corrupted bytes", () => {
-  const raw = rawOf({});
+  const raw = createDer({});
   fc.assert(fc.property(
     fc.nat(raw.length - 1),
     fc.nat(255),
@@ -89,7 +92,7 @@ Deno.test("readIdentity() neither throws nor returns the peer role for corrupted
     (at, byte, length) => {
       const damaged = raw.slice(0, length);
       if (at < length) damaged[at] = byte;
-      const identity = identityOf({ raw: damaged });
+      const identity = readIdentity({ raw: damaged });
       return !identity.ok || identity.role === "client";
     },
   ));

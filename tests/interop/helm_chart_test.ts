@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { parse } from "yaml";
-import { makeCertificate } from "../../certs/x509.ts";
+import { createCertificate } from "../../certs/x509.ts";
 import { VERSION } from "../../net/version.ts";
 import { program, until, Workspace } from "../e2e/support/process.ts";
 import {
@@ -311,7 +311,7 @@ function secretsOf(
     uris: [],
     hosts: [],
   };
-  const authority = makeCertificate({
+  const authority = createCertificate({
     ...span,
     commonName: "issuer",
     use: { kind: "ca" },
@@ -324,7 +324,7 @@ function secretsOf(
       found.set(metadata.name, Object.fromEntries(texts));
     }
     if (kind !== "Certificate") continue;
-    const pair = makeCertificate({
+    const pair = createCertificate({
       ...span,
       commonName: spec.commonName,
       uris: spec.uris ?? [],

@@ -23,7 +23,7 @@ import type {
   AgentSecurity,
   HttpAddress,
 } from "../../../net/agent/agent_config.ts";
-import { isLoopback } from "../../../net/auth/insecure.ts";
+import { isLoopback } from "../../../net/auth/loopback.ts";
 import {
   configDirectory,
   SECURITY_FILES,
@@ -195,7 +195,7 @@ function membershipOptions() {
 function securityOptions(env: Environment) {
   const directory = configDirectory(env);
   const path = (name: string) => join(directory, name);
-  const { authority, server, peer, aclModel, aclPolicy, gossipKey } =
+  const { ca: authority, server, peer, aclModel, aclPolicy, gossipKey } =
     SECURITY_FILES;
   return new Command()
     .addOption(

@@ -76,7 +76,7 @@ export function devCommand(): AnyCommand {
 async function runDev(options: DevOptions): Promise<void> {
   checkDirectoryOwnership(options.directory);
   const config = join(options.directory, "config");
-  if (!existsSync(join(config, SECURITY_FILES.authority.certificate))) {
+  if (!existsSync(join(config, SECURITY_FILES.ca.certificate))) {
     initSecurityFiles({ directory: config });
   }
   const interrupted = waitForInterrupt();
@@ -230,7 +230,7 @@ function createDevClient(options: DevOptions): ProglogClient {
 
 function clientFiles({ directory }: DevOptions) {
   const path = (name: string) => join(directory, "config", name);
-  const { rootClient, authority } = SECURITY_FILES;
+  const { rootClient, ca: authority } = SECURITY_FILES;
   return {
     certFile: path(rootClient.certificate),
     keyFile: path(rootClient.key),

@@ -5,7 +5,7 @@
  */
 import type { AnyCommand } from "../../options/commander.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import type { ProofMaterial } from "../../../net/auth/rotate_authority.ts";
+import type { ProbeMaterial } from "../../../net/auth/rotate_ca.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";
 import { createClient, type ProglogClient } from "../../../net/client/mod.ts";
 import { environment } from "../../../net/os/process.ts";
@@ -30,7 +30,7 @@ export function rotateCommand(): AnyCommand {
     examples: ["proglog certs rotate-ca --addr log1:8400"],
   });
   return addClientOptions(command).action(async (_, cmd) => {
-    const rotation = await import("../../../net/auth/rotate_authority.ts");
+    const rotation = await import("../../../net/auth/rotate_ca.ts");
     const directory = configDirectory(environment);
     const servers = await listServerAddresses(cmd);
     switch (rotation.nextStep(directory)) {
@@ -40,13 +40,13 @@ export function rotateCommand(): AnyCommand {
           `Step 1 of 3: ca.pem now contains the old and the new CA. ${COPY_INSTRUCTION}`,
         );
       case "sign": {
-        await verifyServers(servers, rotation.proofOfTrust(directory), {
+        await verifyServers(servers, rotation.createTrustProbe(directory), {
           cmd,
           problem: "does not trust the new CA yet: copy ca.pem there",
         });
         const key = await withCommandClient(cmd, rotateGossipKey);
         if (key !== undefined) rotation.writeGossipKey(directory, key);
-        rotation.signByNext(directory);
+        rotation.signWithNextCa(directory);
         const gossip = key === undefined ? "" : ", and gossip has a new key";
         return printLine(
           `Step 2 of 3: the new CA has signed all local certificates${gossip}. ` +
@@ -55,7 +55,7 @@ export function rotateCommand(): AnyCommand {
         );
       }
       case "finish":
-        await verifyServers(servers, rotation.proofOfSigning(directory), {
+        await verifyServers(servers, rotation.createSigningProbe(directory), {
           cmd,
           problem:
             "still has a certificate from the old CA: copy the new one there",
@@ -91,7 +91,7 @@ async function listServerAddresses(command: ClientCommand): Promise<string[]> {
  */
 async function verifyServers(
   servers: readonly string[],
-  tls: ProofMaterial,
+  tls: ProbeMaterial,
   { cmd, problem }: { readonly cmd: ClientCommand; readonly problem: string },
 ): Promise<void> {
   const { timeoutMs } = readClientOptions(cmd);

@@ -9,7 +9,7 @@ import { formatEndpoint, parseEndpoint } from "../../../core/address.ts";
 import { type Backoff, backoffMs } from "../../../core/backoff.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { readCertificateFiles } from "../../auth/certificate_files.ts";
-import { isLoopback } from "../../auth/insecure.ts";
+import { isLoopback } from "../../auth/loopback.ts";
 import { certificateHosts, identityError } from "../../transport/connector.ts";
 import type { AgentOptions } from "../agent_config.ts";
 import { KnownPeers } from "../cluster/known_peers.ts";

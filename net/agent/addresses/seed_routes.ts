@@ -1,6 +1,6 @@
 /** Resolves seeds, and finds the local address from which each one is reached. */
 import type { Endpoint } from "../../../core/address.ts";
-import { isLoopback } from "../../auth/insecure.ts";
+import { isLoopback } from "../../auth/loopback.ts";
 import { resolveSeed } from "../../gossip/join.ts";
 import type { Resolver } from "../../gossip/types.ts";
 

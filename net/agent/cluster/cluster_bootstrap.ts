@@ -6,7 +6,7 @@
 import { toNodeViews } from "../../../core/cluster/node_view.ts";
 import type { PeerConnections } from "../../../core/cluster/reconcile_types.ts";
 import type { Tags } from "../../../core/swim/wire/tags.ts";
-import { isLoopback } from "../../auth/insecure.ts";
+import { isLoopback } from "../../auth/loopback.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { AgentOptions } from "../agent_config.ts";
 import type { GossipPart } from "../gossip_part.ts";

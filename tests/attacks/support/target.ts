@@ -8,8 +8,8 @@ import { fromBinary } from "@bufbuild/protobuf";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import {
   type CertificateRequest,
+  createCertificate,
   type Issuer,
-  makeCertificate,
 } from "../../../certs/x509.ts";
 import { dialGrpc, type GrpcLink } from "../../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
@@ -94,7 +94,7 @@ function targetOf(
     lines,
     dial,
     sign: (request, issuer = authority) => {
-      const made = makeCertificate({
+      const made = createCertificate({
         commonName: "root",
         use: { kind: "leaf", server: false, client: true },
         hosts: [],

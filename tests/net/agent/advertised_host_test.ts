@@ -8,7 +8,7 @@ import { checkAdvertisedHost } from "../../../net/agent/security_part.ts";
 import type { AgentOptions } from "../../../net/agent/agent_config.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { renewCertificates } from "../../../net/auth/renew.ts";
-import { makeCertificate } from "../../../certs/x509.ts";
+import { createCertificate } from "../../../certs/x509.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
 import { agentOptions, tlsSecurity } from "../../support/agent_in_process.ts";
 
@@ -125,12 +125,12 @@ Deno.test("checkAdvertisedHost() also checks certificates from an external CA", 
     const issue = (...hosts: readonly string[]) => {
       const times = { notBeforeMs: 0, notAfterMs: 4e12 };
       const common = { hosts: [], uris: [], ...times };
-      const authority = makeCertificate({
+      const authority = createCertificate({
         ...common,
         commonName: "Company CA",
         use: { kind: "ca" },
       });
-      const { certificatePem } = makeCertificate({
+      const { certificatePem } = createCertificate({
         ...common,
         commonName: "log1",
         use: { kind: "leaf", server: true, client: false },

@@ -4,7 +4,7 @@ import { SecurityPart } from "../../../net/agent/security_part.ts";
 import { createHost } from "../../../net/agent/host.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { renewCertificates } from "../../../net/auth/renew.ts";
-import { makeCertificate } from "../../../certs/x509.ts";
+import { createCertificate } from "../../../certs/x509.ts";
 import { createLogger } from "../../../net/telemetry/logger.ts";
 import { agentOptions, tlsSecurity } from "../../support/agent_in_process.ts";
 import { ManualScheduler } from "../../support/manual_scheduler.ts";
@@ -77,7 +77,7 @@ Deno.test("SecurityPart warns about an expired CA in a certificate file", async 
   await withSecurity({ validityDays: 90 }, async (running) => {
     const { part, directory, lines, poll } = running;
     const expiredMs = Date.now() - 86_400_000;
-    const { certificatePem } = makeCertificate({
+    const { certificatePem } = createCertificate({
       commonName: "Issuing CA",
       use: { kind: "ca" },
       hosts: [],

@@ -4,7 +4,10 @@ import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { MODEL_TEMPLATE, POLICY_TEMPLATE } from "../../../net/auth/pki.ts";
 import type { Action } from "../../../core/actions.ts";
-import { asksSubjectFirst, Authorizer } from "../../../net/auth/authorizer.ts";
+import {
+  Authorizer,
+  matchesSubjectFirst,
+} from "../../../net/auth/authorizer.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
 function withPolicy(policy: string): Promise<Authorizer> {
@@ -285,11 +288,11 @@ Deno.test("authorize() denies a subject that has the name of a role", async () =
     p, *, public, consume
     g, bob, writers
   `);
-  const ask = (subject: string, object: string, action: Action) =>
+  const authorize = (subject: string, object: string, action: Action) =>
     authorizer.authorize({ subject, object, action });
-  assert.equal(ask("bob", "default", "produce").ok, true);
+  assert.equal(authorize("bob", "default", "produce").ok, true);
   for (const object of ["default", "public"]) {
-    const decision = ask("writers", object, "consume");
+    const decision = authorize("writers", object, "consume");
     assert.ok(!decision.ok);
     assert.match(decision.message, /writers is the name of a role/);
   }
@@ -336,13 +339,13 @@ Deno.test("authorize() decides the same with the subject index as with all rules
           }`,
     );
     const policy = lines.join("\n");
-    const few = await Authorizer.create({ model: MODEL_TEMPLATE, policy });
+    const indexed = await Authorizer.create({ model: MODEL_TEMPLATE, policy });
     const all = await Authorizer.create({ model: ALL_RULES, policy });
     for (const subject of subjects) {
       for (const object of ["a", "a/b", "c"]) {
         for (const action of actions) {
           const request = { subject, object, action };
-          const decision = few.authorize(request);
+          const decision = indexed.authorize(request);
           assert.deepEqual(decision, all.authorize(request), policy);
           if (decision.ok) permitted += 1;
         }
@@ -361,9 +364,9 @@ Deno.test("matchesSubjectFirst() recognizes the models in which other subjects' 
     ["r_obj == p_obj && r_sub == p_sub", false],
   ];
   for (const [matcher, expected] of rows) {
-    assert.equal(asksSubjectFirst({ matcher, effect }), expected, matcher);
+    assert.equal(matchesSubjectFirst({ matcher, effect }), expected, matcher);
   }
   const denying = "!some(where (p_eft == deny))";
   const matcher = rows[0]![0];
-  assert.equal(asksSubjectFirst({ matcher, effect: denying }), false);
+  assert.equal(matchesSubjectFirst({ matcher, effect: denying }), false);
 });

@@ -6,16 +6,16 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { readCertificateFiles } from "../../../net/auth/certificate_files.ts";
 import { describeCertificates } from "../../../net/auth/certificate_report.ts";
-import { type Issuer, makeCertificate } from "../../../certs/x509.ts";
+import { createCertificate, type Issuer } from "../../../certs/x509.ts";
 
 const NOW_MS = Date.UTC(2030, 0, 15);
 const DAY_MS = 86_400_000;
 
-function made(
+function issue(
   commonName: string,
   { days, issuer }: { days: number; issuer?: Issuer },
 ) {
-  return makeCertificate({
+  return createCertificate({
     commonName,
     use: commonName.endsWith("CA")
       ? { kind: "ca", intermediates: 1 }
@@ -27,9 +27,9 @@ function made(
   }, issuer);
 }
 
-const root = made("Root CA", { days: 3_000 });
-const issuing = made("Issuing CA", { days: -10, issuer: root });
-const server = made("server", { days: 90, issuer: issuing });
+const root = issue("Root CA", { days: 3_000 });
+const issuing = issue("Issuing CA", { days: -10, issuer: root });
+const server = issue("server", { days: 90, issuer: issuing });
 const [cert, key, ca] = [
   server.certificatePem,
   server.keyPem,
@@ -58,7 +58,7 @@ function withFiles<T>(
  * Writes the files and loads them. Without `key`, the certificate file is also
  * the key file.
  */
-function materialOf(files: {
+function loadFiles(files: {
   cert: string | Uint8Array;
   key?: string | Uint8Array;
   ca?: string;
@@ -74,10 +74,10 @@ function materialOf(files: {
 }
 
 const latin1 = (text: string) =>
-  Uint8Array.from(text, (one) => one.charCodeAt(0));
+  Uint8Array.from(text, (char) => char.charCodeAt(0));
 
 Deno.test("readCertificateFiles() returns the same material for every PEM variant", () => {
-  const clean = materialOf({ cert, key });
+  const clean = loadFiles({ cert, key });
   assert.equal(clean.cert, cert);
   assert.equal(clean.key, key);
   const base64 = cert.split("\n").slice(1, -2).join("");
@@ -104,42 +104,42 @@ Deno.test("readCertificateFiles() returns the same material for every PEM varian
     },
   };
   for (const [name, files] of Object.entries(rows)) {
-    assert.deepEqual(materialOf(files), clean, name);
+    assert.deepEqual(loadFiles(files), clean, name);
   }
 });
 
 Deno.test("readCertificateFiles() orders a chain from the leaf to the root", () => {
-  const { certificatePem: above } = issuing;
+  const { certificatePem: intermediate } = issuing;
   const orders = [
-    [cert, above, ca],
-    [above, cert, ca],
-    [ca, above, cert],
-    [above, ca, cert, cert],
+    [cert, intermediate, ca],
+    [intermediate, cert, ca],
+    [ca, intermediate, cert],
+    [intermediate, ca, cert, cert],
   ];
   for (const order of orders) {
-    const material = materialOf({ cert: order.join(""), key });
-    assert.equal(material.cert, cert + above + ca);
+    const material = loadFiles({ cert: order.join(""), key });
+    assert.equal(material.cert, cert + intermediate + ca);
     assert.equal(new Date(material.notAfterMs).getUTCFullYear(), 2030);
   }
 });
 
 Deno.test("a chain expires when its intermediate CA does", () => {
-  const material = materialOf({ cert: chain, key });
+  const material = loadFiles({ cert: chain, key });
   assert.equal(material.notAfterMs, NOW_MS + 90 * DAY_MS);
-  assert.deepEqual(material.endsFirst, {
+  assert.deepEqual(material.firstToExpire, {
     subject: "O=proglog, CN=Issuing CA",
     atMs: NOW_MS - 10 * DAY_MS,
   });
   withFiles({
     "server.pem": issuing.certificatePem + cert,
-    "haproxy.pem": key + made("Other CA", { days: 90 }).certificatePem + cert,
+    "haproxy.pem": key + issue("Other CA", { days: 90 }).certificatePem + cert,
     "privkey.pem": key,
     "ca.pem": ca + issuing.certificatePem,
     "._server.pem": "Mac OS X",
   }, (directory) => {
-    const shown = describeCertificates(directory, NOW_MS);
+    const descriptions = describeCertificates(directory, NOW_MS);
     assert.deepEqual(
-      shown.map(({ file, subject, daysLeft, endsFirst }) => [
+      descriptions.map(({ file, subject, daysLeft, endsFirst }) => [
         file,
         subject,
         daysLeft,
@@ -160,16 +160,16 @@ Deno.test("a chain expires when its intermediate CA does", () => {
 });
 
 Deno.test("readCertificateFiles() explains what is wrong with an unusable file", () => {
-  const locked = createPrivateKey(key).export({
+  const encrypted = createPrivateKey(key).export({
     type: "pkcs8",
     format: "pem",
     cipher: "aes-256-cbc",
     passphrase: "secret",
   });
   const der = new Uint8Array(new X509Certificate(chain + cert).raw);
-  const rows: [Parameters<typeof materialOf>[0], RegExp][] = [
+  const rows: [Parameters<typeof loadFiles>[0], RegExp][] = [
     [
-      { cert, key: `${locked}` },
+      { cert, key: `${encrypted}` },
       /key has a key with a passphrase: .*`openssl pkey/,
     ],
     [{ cert: der, key }, /cert.pem is in binary form, not .* -inform DER/],
@@ -186,6 +186,6 @@ Deno.test("readCertificateFiles() explains what is wrong with an unusable file",
     ],
   ];
   for (const [files, message] of rows) {
-    assert.throws(() => materialOf(files), message);
+    assert.throws(() => loadFiles(files), message);
   }
 });

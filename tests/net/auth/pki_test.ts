@@ -95,16 +95,16 @@ Deno.test("initSecurityFiles() makes keys readable only by the owner", () =>
 Deno.test("initSecurityFiles() signs each certificate with the CA and writes its matching key", () =>
   withDirectory((directory) => {
     initSecurityFiles({ directory });
-    const authority = certificate(directory, "ca.pem");
-    assert.equal(authority.ca, true);
+    const ca = certificate(directory, "ca.pem");
+    assert.equal(ca.ca, true);
     for (
       const name of ["ca", "server", "peer", "root-client", "nobody-client"]
     ) {
-      const one = certificate(directory, `${name}.pem`);
+      const issued = certificate(directory, `${name}.pem`);
       const key = Deno.readTextFileSync(join(directory, `${name}-key.pem`));
-      assert.equal(one.verify(authority.publicKey), true, name);
-      assert.equal(one.checkIssued(authority), true, name);
-      assert.equal(one.checkPrivateKey(createPrivateKey(key)), true, name);
+      assert.equal(issued.verify(ca.publicKey), true, name);
+      assert.equal(issued.checkIssued(ca), true, name);
+      assert.equal(issued.checkPrivateKey(createPrivateKey(key)), true, name);
     }
   }));
 
@@ -132,8 +132,8 @@ Deno.test("initSecurityFiles() backdates by five minutes and applies the request
     const server = certificate(directory, "server.pem");
     assert.equal(Date.parse(server.validFrom), NOW_MS - 5 * 60_000);
     assert.equal(Date.parse(server.validTo), NOW_MS + 10 * DAY_MS);
-    const authority = certificate(directory, "ca.pem");
-    assert.equal(Date.parse(authority.validTo), NOW_MS + 3650 * DAY_MS);
+    const ca = certificate(directory, "ca.pem");
+    assert.equal(Date.parse(ca.validTo), NOW_MS + 3650 * DAY_MS);
   }));
 
 Deno.test("initSecurityFiles() encodes expiry times after 2049", () =>
@@ -234,7 +234,7 @@ Deno.test("renewCertificates() keeps the CA, names and roles, and generates new 
     });
     issueClientCertificate({ directory, name: "alice", nowMs: NOW_MS });
     const read = (file: string) => Deno.readTextFileSync(join(directory, file));
-    const [authority, key] = [read("ca.pem"), read("server-key.pem")];
+    const [ca, key] = [read("ca.pem"), read("server-key.pem")];
     const before = describeCertificates(directory, NOW_MS);
     const files = renewCertificates({
       directory,
@@ -242,12 +242,12 @@ Deno.test("renewCertificates() keeps the CA, names and roles, and generates new 
       nowMs: NOW_MS,
     });
     assert.equal(files.length, 10);
-    assert.equal(read("ca.pem"), authority);
+    assert.equal(read("ca.pem"), ca);
     assert.notEqual(read("server-key.pem"), key);
     const after = describeCertificates(directory, NOW_MS);
-    const shown = (list: typeof before) =>
+    const summarize = (list: typeof before) =>
       list.map(({ file, subject, role }) => ({ file, subject, role }));
-    assert.deepEqual(shown(after), shown(before));
+    assert.deepEqual(summarize(after), summarize(before));
     const server = after.find(({ file }) => file === "server.pem");
     assert.ok(server?.hosts.includes("a.example.net"));
     assert.ok(server?.hosts.includes("b.example.net"));
@@ -286,13 +286,23 @@ Deno.test("describeCertificates() reports a directory without certificates", () 
   }));
 
 Deno.test("configDirectory() returns $CONFIG_DIR or ~/.proglog", () => {
-  const of = (env: Record<string, string>) =>
+  const directoryFor = (env: Record<string, string>) =>
     configDirectory((name) => env[name]);
-  assert.equal(of({ CONFIG_DIR: "/etc/x", HOME: "/home/u" }), "/etc/x");
-  assert.equal(of({ CONFIG_DIR: "", HOME: "/home/u" }), "/home/u/.proglog");
-  assert.equal(of({}), "/.proglog", "the working directory is never used");
+  assert.equal(
+    directoryFor({ CONFIG_DIR: "/etc/x", HOME: "/home/u" }),
+    "/etc/x",
+  );
+  assert.equal(
+    directoryFor({ CONFIG_DIR: "", HOME: "/home/u" }),
+    "/home/u/.proglog",
+  );
+  assert.equal(
+    directoryFor({}),
+    "/.proglog",
+    "the working directory is never used",
+  );
   assert.throws(
-    () => of({ PROGLOG_CONFIG_DIR: '"/etc/x"' }),
+    () => directoryFor({ PROGLOG_CONFIG_DIR: '"/etc/x"' }),
     /PROGLOG_CONFIG_DIR has quotes around it: write PROGLOG_CONFIG_DIR=\/etc\/x$/,
   );
 });

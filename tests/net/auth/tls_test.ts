@@ -8,7 +8,7 @@ import {
   readCertificateFiles,
 } from "../../../net/auth/certificate_files.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
-import { type Identity, identityOf } from "../../../certs/subject.ts";
+import { type Identity, readIdentity } from "../../../certs/subject.ts";
 
 function material(directory: string, name: string): CertificateMaterial {
   return readCertificateFiles({
@@ -32,7 +32,7 @@ async function handshake(
     requestCert: true,
     rejectUnauthorized: true,
   }, (socket) => {
-    seen.resolve(identityOf(socket.getPeerCertificate()));
+    seen.resolve(readIdentity(socket.getPeerCertificate()));
     socket.on("error", () => seen.resolve("server error"));
     socket.end();
   });

@@ -5,8 +5,8 @@ import {
   issueToken,
   readTokens,
   revokeTokens,
-  TokenBook,
   type TokenChange,
+  TokenStore,
 } from "../../../net/auth/tokens.ts";
 import { ManualScheduler } from "../../support/manual_scheduler.ts";
 
@@ -63,20 +63,20 @@ Deno.test("issueToken() and revokeTokens() preserve comments and other lines", (
       issueToken(path, { subject, untilMs: UNTIL_MS });
     }
     const lines = () => Deno.readTextFileSync(path).split("\n");
-    const [remark, jobs, , bob] = lines();
-    assert.equal(remark, "# nightly jobs");
-    const gone = revokeTokens(path, "Smith, Alice");
-    assert.deepEqual(gone.map(({ subject }) => subject), ["Smith, Alice"]);
-    assert.deepEqual(lines(), [remark, jobs, bob, ""]);
+    const [comment, jobs, , bob] = lines();
+    assert.equal(comment, "# nightly jobs");
+    const revoked = revokeTokens(path, "Smith, Alice");
+    assert.deepEqual(revoked.map(({ subject }) => subject), ["Smith, Alice"]);
+    assert.deepEqual(lines(), [comment, jobs, bob, ""]);
   }));
 
 /** Returns a store that watches its file, with a manual clock and scheduler. */
-function watchedBook(path: string) {
+function watchedStore(path: string) {
   const scheduler = new ManualScheduler();
   const clock = { nowMs: UNTIL_MS - 60 * MINUTE_MS };
-  const book = new TokenBook(path, { wallMs: () => clock.nowMs });
+  const store = new TokenStore(path, { wallMs: () => clock.nowMs });
   const changes: TokenChange["kind"][] = [];
-  const { stop } = book.watch({
+  const { stop } = store.watch({
     path,
     scheduler,
     report: ({ kind }) => changes.push(kind),
@@ -84,7 +84,7 @@ function watchedBook(path: string) {
   const poll = async (times = 3) => {
     for (let n = 0; n < times; n++) await scheduler.fire();
   };
-  return { book, clock, changes, poll, stop };
+  return { book: store, clock, changes, poll, stop };
 }
 
 Deno.test("TokenStore rejects a revoked token even if another line is invalid", () =>
@@ -92,16 +92,16 @@ Deno.test("TokenStore rejects a revoked token even if another line is invalid", 
     const [alice = "", bob = "", eve = ""] = ["alice", "bob", "eve"].map(
       (subject) => issueToken(path, { subject, untilMs: UNTIL_MS }),
     );
-    const { book, changes, poll } = watchedBook(path);
+    const { book: store, changes, poll } = watchedStore(path);
     const lines = Deno.readTextFileSync(path).split("\n");
-    const generation = book.generation;
+    const generation = store.generation;
     Deno.writeTextFileSync(path, `${lines[0]}\n${lines[1]?.slice(1)}\n`);
     await poll();
     assert.deepEqual(
-      [alice, bob, eve].map((token) => book.subjectOf(token)),
+      [alice, bob, eve].map((token) => store.subjectOf(token)),
       ["alice", undefined, undefined],
     );
-    assert.ok(book.generation > generation);
+    assert.ok(store.generation > generation);
     assert.deepEqual(changes, ["partly_loaded"]);
     await poll(150);
     assert.deepEqual(
@@ -111,7 +111,7 @@ Deno.test("TokenStore rejects a revoked token even if another line is invalid", 
     );
     Deno.writeTextFileSync(path, lines.join("\n"));
     await poll();
-    assert.equal(book.subjectOf(bob), "bob");
+    assert.equal(store.subjectOf(bob), "bob");
     await poll(400);
     assert.equal(changes.at(-1), "loaded");
     assert.equal(changes.length, 3);
@@ -120,22 +120,22 @@ Deno.test("TokenStore rejects a revoked token even if another line is invalid", 
 Deno.test("TokenStore rejects all tokens once the file has been unreadable for five minutes", () =>
   withFile(async (path) => {
     const token = issueToken(path, { subject: "alice", untilMs: UNTIL_MS });
-    const { book, clock, changes, poll } = watchedBook(path);
+    const { book: store, clock, changes, poll } = watchedStore(path);
     const text = Deno.readTextFileSync(path);
     for (const other of [undefined, "\0\0"]) {
       if (other === undefined) Deno.removeSync(path);
       else Deno.writeTextFileSync(path, other);
       await poll();
-      const generation = book.generation;
+      const generation = store.generation;
       clock.nowMs += 4 * MINUTE_MS;
       await poll(150);
-      assert.equal(book.subjectOf(token), "alice");
+      assert.equal(store.subjectOf(token), "alice");
       clock.nowMs += 2 * MINUTE_MS;
-      assert.equal(book.subjectOf(token), undefined);
-      assert.ok(book.generation > generation);
+      assert.equal(store.subjectOf(token), undefined);
+      assert.ok(store.generation > generation);
       Deno.writeTextFileSync(path, text);
       await poll();
-      assert.equal(book.subjectOf(token), "alice");
+      assert.equal(store.subjectOf(token), "alice");
     }
     const expected = ["unreadable", "unreadable", "loaded"] as const;
     assert.deepEqual(changes, [...expected, ...expected]);

@@ -120,7 +120,7 @@ Deno.test("watchCertificate() waits until the certificate and the key match", ()
       clock: { wallMs: Date.now },
       scheduler,
       onChange: ({ cert }) => changes.push(cert),
-      onBroken: (error) => broken.push(error.message),
+      onError: (error) => broken.push(error.message),
     });
     const copy = (name: string) =>
       replaceAtomically(

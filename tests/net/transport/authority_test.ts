@@ -1,16 +1,16 @@
 /** Which chains are trusted, by whom and when. */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { makeCertificate } from "../../../certs/x509.ts";
+import { createCertificate } from "../../../certs/x509.ts";
 import { Authority } from "../../../net/transport/trusted_connections.ts";
 
 const NOW = Date.parse("2026-01-01T00:00:00Z");
 const DAY = 86_400_000;
-type Issuer = ReturnType<typeof makeCertificate>;
+type Issuer = ReturnType<typeof createCertificate>;
 
 /** "ca+1 x" may have an intermediate below it. */
 function make(name: string, issuer?: Issuer, days = 10): Issuer {
-  return makeCertificate({
+  return createCertificate({
     commonName: name,
     use: name.startsWith("ca")
       ? { kind: "ca", intermediates: name.startsWith("ca+1") ? 1 : 0 }

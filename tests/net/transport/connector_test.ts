@@ -4,7 +4,7 @@ import type { TLSSocket } from "node:tls";
 import net, { type AddressInfo } from "node:net";
 import { ProglogError } from "../../../core/errors.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
-import { makeCertificate } from "../../../certs/x509.ts";
+import { createCertificate } from "../../../certs/x509.ts";
 import { dialGrpc } from "../../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import {
@@ -147,7 +147,7 @@ Deno.test("connect() takes a name with a comma for one name", async () => {
   const certificates = makeTestCertificates();
   const read = (name: string) =>
     Deno.readTextFileSync(join(certificates.directory, name));
-  const made = makeCertificate({
+  const made = createCertificate({
     commonName: "localhost",
     use: { kind: "leaf", server: true, client: false },
     hosts: ["evil, IP Address:127.0.0.1", "evil, DNS:localhost"],

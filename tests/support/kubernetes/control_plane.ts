@@ -4,7 +4,7 @@
  * pending until somebody runs it (tests/e2e/support/kubernetes/kubelet.ts).
  */
 import { join } from "node:path";
-import { makeCertificate } from "../../../certs/x509.ts";
+import { createCertificate } from "../../../certs/x509.ts";
 import { until } from "../../e2e/support/process.ts";
 import { freePort } from "../free_port.ts";
 import { KubernetesApi } from "./api.ts";
@@ -132,13 +132,13 @@ async function writeFiles(
     notAfterMs: Date.now() + DAY_MS,
     uris: [],
   };
-  const authority = makeCertificate({
+  const authority = createCertificate({
     ...span,
     commonName: "authority",
     hosts: [],
     use: { kind: "ca" },
   });
-  const server = makeCertificate({
+  const server = createCertificate({
     ...span,
     commonName: "kube-apiserver",
     hosts: [HOST],

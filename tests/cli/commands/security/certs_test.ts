@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { makeCertificate } from "../../../../certs/x509.ts";
+import { createCertificate } from "../../../../certs/x509.ts";
 import { proglog as runHere } from "../../support/proglog.ts";
 
 const MAIN = new URL("../../../../cli/main.ts", import.meta.url).pathname;
@@ -13,7 +13,7 @@ function proglog(directory: string, ...args: string[]) {
 }
 
 function writeExpiredCertificate(path: string, end: Date): void {
-  const { certificatePem } = makeCertificate({
+  const { certificatePem } = createCertificate({
     commonName: "old",
     use: { kind: "leaf", server: false, client: true },
     hosts: [],

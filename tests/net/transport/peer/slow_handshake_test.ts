@@ -1,6 +1,6 @@
 /** A peer that is short of time: its handshake may take longer than a connect. */
 import assert from "node:assert/strict";
-import { identityOf } from "../../../../certs/subject.ts";
+import { readIdentity } from "../../../../certs/subject.ts";
 import { createClock, createScheduler } from "../../../../net/os/clock.ts";
 import { listen, listenerLimits } from "../../../../net/transport/listener.ts";
 import {
@@ -45,7 +45,7 @@ Deno.test("a handshake that takes longer than a connect is waited for, and not b
     host: "127.0.0.1",
     port: 0,
     tls: material.server,
-    identify: identityOf,
+    identify: readIdentity,
     protocols: new Map([[PROTOCOL_RAFT, b.handler]]),
     limits: listenerLimits(10_000),
   });

@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { isThere, removeFile, writeAtomically } from "../os/files.ts";
 import { VALIDITY_DAYS_DEFAULT } from "./certificate_names.ts";
 import { readPem } from "./pem.ts";
-import { DAY_MS, makeAuthority, makeLeaf, pairFiles } from "./pki.ts";
+import { createCa, DAY_MS, issueLeaf, planKeyPairFiles } from "./pki.ts";
 import { renewCertificates } from "./renew.ts";
 import {
   PRIVATE_MODE,
@@ -29,7 +29,7 @@ export type RotationStep = "begin" | "sign" | "finish";
 /**
  * The TLS material of a client that checks whether a node has completed a step.
  */
-export interface ProofMaterial {
+export interface ProbeMaterial {
   readonly cert: string;
   readonly key: string;
   readonly ca: string;
@@ -46,16 +46,16 @@ export function nextStep(directory: string): RotationStep {
 
 /** Creates the new CA, and adds it to the trusted CAs. */
 export function beginRotation(directory: string): void {
-  const { certificate } = SECURITY_FILES.authority;
+  const { certificate } = SECURITY_FILES.ca;
   const nowMs = Date.now();
-  const next = makeAuthority({ nowMs, days: VALIDITY_DAYS_DEFAULT });
+  const next = createCa({ nowMs, days: VALIDITY_DAYS_DEFAULT });
   const old = read(directory, certificate);
-  const files = pairFiles(directory, NEXT, {
+  const files = planKeyPairFiles(directory, NEXT, {
     pair: next,
     notAfterMs: next.notAfterMs,
   });
   // Write the key last, because its presence marks this step as complete.
-  write(directory, certificate, both(old, next.certificatePem));
+  write(directory, certificate, concatPem(old, next.certificatePem));
   for (const file of files) writeAtomically(file);
 }
 
@@ -63,18 +63,18 @@ export function beginRotation(directory: string): void {
  * Returns a client certificate from the new CA. A node that accepts it trusts
  * that CA.
  */
-export function proofOfTrust(directory: string): ProofMaterial {
+export function createTrustProbe(directory: string): ProbeMaterial {
   const nowMs = Date.now();
   const issuer = {
     certificatePem: read(directory, NEXT.certificate),
     keyPem: read(directory, NEXT.key),
   };
   const request = { name: "root", role: "client", nowMs } as const;
-  const { certificatePem, keyPem } = makeLeaf(
+  const { certificatePem, keyPem } = issueLeaf(
     { ...request, notAfterMs: nowMs + DAY_MS },
     issuer,
   );
-  const ca = read(directory, SECURITY_FILES.authority.certificate);
+  const ca = read(directory, SECURITY_FILES.ca.certificate);
   return { cert: certificatePem, key: keyPem, ca };
 }
 
@@ -82,12 +82,12 @@ export function proofOfTrust(directory: string): ProofMaterial {
  * Makes the new CA the signer, reissues all certificates, and returns their
  * files.
  */
-export function signByNext(directory: string): WrittenFile[] {
-  const { certificate, key } = SECURITY_FILES.authority;
+export function signWithNextCa(directory: string): WrittenFile[] {
+  const { certificate, key } = SECURITY_FILES.ca;
   const next = read(directory, NEXT.certificate);
-  const old = without(read(directory, certificate), next);
+  const old = removePem(read(directory, certificate), next);
   write(directory, FORMER, old);
-  write(directory, certificate, both(next, old));
+  write(directory, certificate, concatPem(next, old));
   write(directory, key, read(directory, NEXT.key), PRIVATE_MODE);
   const files = renewCertificates({ directory });
   // Remove the key first, because its absence marks this step as complete.
@@ -108,12 +108,12 @@ export function writeGossipKey(directory: string, key: string): void {
  * Returns client material that trusts only the new CA. A node that it can
  * connect to has been reissued its certificate.
  */
-export function proofOfSigning(directory: string): ProofMaterial {
-  const { rootClient, authority } = SECURITY_FILES;
+export function createSigningProbe(directory: string): ProbeMaterial {
+  const { rootClient, ca: authority } = SECURITY_FILES;
   return {
     cert: read(directory, rootClient.certificate),
     key: read(directory, rootClient.key),
-    ca: without(
+    ca: removePem(
       read(directory, authority.certificate),
       read(directory, FORMER),
     ),
@@ -122,24 +122,24 @@ export function proofOfSigning(directory: string): ProofMaterial {
 
 /** Removes the old CA from the trusted CAs. */
 export function finishRotation(directory: string): void {
-  const { ca } = proofOfSigning(directory);
-  write(directory, SECURITY_FILES.authority.certificate, ca);
+  const { ca } = createSigningProbe(directory);
+  write(directory, SECURITY_FILES.ca.certificate, ca);
   removeFile(join(directory, FORMER));
 }
 
 /** Concatenates two PEM texts. */
-function both(first: string, second: string): string {
+function concatPem(first: string, second: string): string {
   return `${first.trimEnd()}\n${second.trimEnd()}\n`;
 }
 
 /** Removes a PEM text from a bundle. */
-function without(bundle: string, one: string): string {
-  return `${bundle.replace(one.trimEnd(), "").trim()}\n`;
+function removePem(bundle: string, pem: string): string {
+  return `${bundle.replace(pem.trimEnd(), "").trim()}\n`;
 }
 
 function read(directory: string, name: string): string {
-  const words = { what: "file", kind: "certificate" };
-  return readPem(join(directory, name), words).text;
+  const description = { what: "file", kind: "certificate" };
+  return readPem(join(directory, name), description).text;
 }
 
 function write(

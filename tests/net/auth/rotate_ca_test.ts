@@ -5,12 +5,12 @@ import assert from "node:assert/strict";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import {
   beginRotation,
+  createSigningProbe,
+  createTrustProbe,
   finishRotation,
   nextStep,
-  proofOfSigning,
-  proofOfTrust,
-  signByNext,
-} from "../../../net/auth/rotate_authority.ts";
+  signWithNextCa,
+} from "../../../net/auth/rotate_ca.ts";
 
 const KILLED = new Error("killed");
 
@@ -19,7 +19,7 @@ const KILLED = new Error("killed");
  * write also removes a file, so this covers writes too. Reports whether it
  * crashed.
  */
-function killedAtRemoval(turn: number, run: () => void): boolean {
+function crashAtRemoval(turn: number, run: () => void): boolean {
   const { removeSync } = Deno;
   let count = 0;
   Deno.removeSync = (path, options) => {
@@ -42,18 +42,18 @@ function killedAtRemoval(turn: number, run: () => void): boolean {
  * Completes a rotation whose signing step crashes at the given point. Reports
  * whether the crash happened.
  */
-function rotateKilledAt(turn: number): boolean {
+function rotateWithCrashAt(turn: number): boolean {
   const directory = Deno.makeTempDirSync();
   try {
     initSecurityFiles({ directory });
     beginRotation(directory);
-    const wasKilled = killedAtRemoval(turn, () => signByNext(directory));
+    const wasKilled = crashAtRemoval(turn, () => signWithNextCa(directory));
     if (nextStep(directory) === "sign") {
-      proofOfTrust(directory);
-      signByNext(directory);
+      createTrustProbe(directory);
+      signWithNextCa(directory);
     }
     assert.equal(nextStep(directory), "finish", `killed at ${turn}`);
-    proofOfSigning(directory);
+    createSigningProbe(directory);
     finishRotation(directory);
     assert.equal(nextStep(directory), "begin");
     return wasKilled;
@@ -64,6 +64,6 @@ function rotateKilledAt(turn: number): boolean {
 
 Deno.test("signWithNextCa() can be repeated after a crash at any point", () => {
   let turn = 1;
-  while (rotateKilledAt(turn)) turn += 1;
+  while (rotateWithCrashAt(turn)) turn += 1;
   assert.ok(turn > 5, `only ${turn - 1} crash points were tested`);
 });

@@ -1,7 +1,7 @@
 // Tests the recognition of loopback addresses.
 
 import assert from "node:assert/strict";
-import { isLoopback } from "../../../net/auth/insecure.ts";
+import { isLoopback } from "../../../net/auth/loopback.ts";
 
 Deno.test("isLoopback() accepts every form of loopback address", () => {
   for (

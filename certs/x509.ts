@@ -18,6 +18,7 @@ import {
 } from "node:crypto";
 import { isIP } from "node:net";
 import forge from "node-forge";
+import { formatBlock } from "./pem.ts";
 
 /** The OID of the signature algorithm (RFC 5758 section 3.2). */
 const ECDSA_WITH_SHA256 = "1.2.840.10045.4.3.2";
@@ -95,7 +96,10 @@ export function createCertificate(
     bitString(signature.toString("latin1")),
   ]);
   return {
-    certificatePem: toPem("CERTIFICATE", toDer(certificate)),
+    certificatePem: formatBlock(
+      "CERTIFICATE",
+      toDer(certificate).toString("base64"),
+    ),
     keyPem: keyPem.toString(),
   };
 }
@@ -286,13 +290,6 @@ function bitString(bytes: string): Asn1 {
 
 function toDer(value: Asn1): Buffer {
   return Buffer.from(asn1.toDer(value).getBytes(), "latin1");
-}
-
-function toPem(label: string, der: Buffer): string {
-  const lines = der.toString("base64").match(/.{1,64}/g) ?? [];
-  return `-----BEGIN ${label}-----\n${
-    lines.join("\n")
-  }\n-----END ${label}-----\n`;
 }
 
 /**

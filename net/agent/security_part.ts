@@ -6,10 +6,12 @@ import { ProglogError } from "../../core/errors.ts";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { DAYS_LEFT_WARNING } from "../auth/certificate_report.ts";
 import { openAuthorizer, watchAcl } from "../auth/authorizer_reload.ts";
+import type {
+  CertificateMaterial,
+  CertificateUse,
+} from "../../certs/material.ts";
 import {
   type CertificateFiles,
-  type CertificateMaterial,
-  type CertificateUse,
   readOwnCertificate,
 } from "../auth/certificate_files.ts";
 import { watchCertificate } from "../auth/certificate_watch.ts";

@@ -4,18 +4,19 @@
  * gossip key.
  */
 import { join } from "node:path";
+import { issueLeaf } from "../../certs/issue.ts";
+import {
+  checkDays,
+  DAY_MS,
+  VALIDITY_DAYS_DEFAULT,
+} from "../../certs/validation.ts";
 import {
   makePrivateDirectory,
   readText,
   writeAtomically,
 } from "../os/files.ts";
-import {
-  allHosts,
-  checkDays,
-  VALIDITY_DAYS_DEFAULT,
-} from "./certificate_names.ts";
-import { readPem } from "./pem.ts";
-import { DAY_MS, issueLeaf, planKeyPairFiles, readCa } from "./pki.ts";
+import { readPem } from "./pem_file.ts";
+import { allHosts, planKeyPairFiles, readCa } from "./pki.ts";
 import {
   checkNoneExist,
   type PlannedFile,

@@ -2,20 +2,15 @@
  * Loads a certificate, its private key and the trusted CAs from files or from
  * PEM text.
  */
-import { createPrivateKey, X509Certificate } from "node:crypto";
-import { ProglogError } from "../../core/errors.ts";
+import { X509Certificate } from "node:crypto";
 import {
-  formatCertificates,
-  parseCertificates,
-  parsePrivateKeys,
-  pemError,
-  type PemText,
-  readPem,
-} from "./pem.ts";
-import { PEER_URI, readIdentity } from "../../certs/subject.ts";
-
-/** The role in which a certificate is presented. */
-export type CertificateUse = "server" | "peer" | "client";
+  type CertificateMaterial,
+  type CertificateUse,
+  findRejectionReason,
+  parseMaterial,
+} from "../../certs/material.ts";
+import { ProglogError } from "../../core/errors.ts";
+import { readPem } from "./pem_file.ts";
 
 /** The paths of the PEM files for mutual TLS. */
 export interface CertificateFiles {
@@ -43,23 +38,6 @@ export interface CertificateTexts {
 }
 
 /**
- * Validated TLS material, in the form that `tls.createServer`, `tls.connect`
- * and `setSecureContext` accept.
- */
-export interface CertificateMaterial {
-  readonly cert: string;
-  readonly key: string;
-  readonly ca: string;
-  /** The expiry time of the leaf certificate. */
-  readonly notAfterMs: number;
-  /**
-   * The certificate in the chain that expires first, which may be an
-   * intermediate CA. The whole chain is invalid from then on.
-   */
-  readonly firstToExpire: { readonly subject: string; readonly atMs: number };
-}
-
-/**
  * Loads and validates TLS material. Throws `not_found` or `permission_denied`
  * for an unreadable file, and `invalid_argument` for invalid PEM or a key that
  * does not match.
@@ -67,92 +45,7 @@ export interface CertificateMaterial {
 export function readCertificateFiles(
   from: CertificateFiles | CertificateTexts,
 ): CertificateMaterial {
-  const { cert, key, ca } = "cert" in from ? labelTexts(from) : readAll(from);
-  const own = findKeyPair({ cert, key });
-  const chain = orderChain(own.certificate, parseCertificates(cert));
-  const cas = parseCertificates(ca);
-  return {
-    cert: formatCertificates(chain),
-    key: own.key,
-    ca: formatCertificates(cas),
-    notAfterMs: expiryMs(own.certificate),
-    firstToExpire: findFirstToExpire(chain),
-  };
-}
-
-/**
- * Finds a certificate in `cert` whose private key is in `key`, at any position.
- * Throws `invalid_argument` if there is no such pair.
- */
-export function findKeyPair(
-  { cert, key }: { readonly cert: PemText; readonly key: PemText },
-): { readonly certificate: X509Certificate; readonly key: string } {
-  const found = parseCertificates(cert);
-  for (const text of parsePrivateKeys(key)) {
-    const privateKey = parseKey(key, text);
-    const certificate = found.find((candidate) =>
-      candidate.checkPrivateKey(privateKey)
-    );
-    if (certificate !== undefined) return { certificate, key: text };
-  }
-  const subjects = found.map(({ subject }) => formatName(subject)).join("; ");
-  throw pemError(
-    key.path,
-    `is not the key of ${cert.path}, which has the certificate of ${subjects}`,
-  );
-}
-
-function parseKey({ path }: PemText, text: string) {
-  try {
-    return createPrivateKey(text);
-  } catch (cause) {
-    throw pemError(path, "has a malformed private key", cause);
-  }
-}
-
-/**
- * Orders a chain as TLS requires: the leaf first, and each certificate followed
- * by its issuer. Unrelated certificates come last.
- */
-function orderChain(
-  own: X509Certificate,
-  found: readonly X509Certificate[],
-): X509Certificate[] {
-  const chain = [own];
-  let others = found.filter((candidate) => !candidate.raw.equals(own.raw));
-  for (;;) {
-    const issuer = others.find(({ subject }) =>
-      subject === chain.at(-1)?.issuer
-    );
-    if (issuer === undefined) return [...chain, ...others];
-    chain.push(issuer);
-    others = others.filter((candidate) => candidate !== issuer);
-  }
-}
-
-/**
- * Returns the subject and the expiry time of the certificate that expires
- * first.
- */
-export function findFirstToExpire(
-  chain: readonly X509Certificate[],
-): CertificateMaterial["firstToExpire"] {
-  const expiries = chain.map((candidate) => ({
-    subject: formatName(candidate.subject),
-    atMs: expiryMs(candidate),
-  }));
-  return expiries.reduce((first, candidate) =>
-    candidate.atMs < first.atMs ? candidate : first
-  );
-}
-
-function expiryMs({ validTo }: X509Certificate): number {
-  return Date.parse(validTo);
-}
-
-/** Formats a distinguished name on one line, as in "O=proglog, CN=alice". */
-export function formatName(name: string): string {
-  return name.split("\n").join(", ");
+  return parseMaterial("cert" in from ? labelTexts(from) : readAll(from));
 }
 
 function readAll({ certFile, keyFile, caFile }: CertificateFiles) {
@@ -188,28 +81,4 @@ export function readOwnCertificate(
     `Cannot use the certificate ${path}: it ${reason}`,
     { details: { path, kind: "own_certificate" } },
   );
-}
-
-/**
- * Returns the reason why the other side would reject a certificate, as a phrase
- * that follows "it". Returns undefined if the certificate is usable.
- */
-function findRejectionReason(
-  certificate: X509Certificate,
-  { use, nowMs }: { use: CertificateUse; nowMs: number },
-): string | undefined {
-  const fromMs = Date.parse(certificate.validFrom);
-  const untilMs = Date.parse(certificate.validTo);
-  if (nowMs >= untilMs) return `has expired on ${isoTime(untilMs)}`;
-  if (nowMs < fromMs) return `is not valid before ${isoTime(fromMs)}`;
-  if (use === "server") return undefined;
-  const identity = readIdentity(certificate);
-  if (!identity.ok) return `has no valid identity: ${identity.message}`;
-  return use === "peer" && identity.role !== "peer"
-    ? `is not a peer certificate: it has no URI ${PEER_URI}, so other agents reject it`
-    : undefined;
-}
-
-function isoTime(atMs: number): string {
-  return new Date(atMs).toISOString().replace(/\.\d+Z$/, "Z");
 }

@@ -3,11 +3,13 @@
  * without a restart. A change is applied only once the certificate and the key
  * match again.
  */
+import type {
+  CertificateMaterial,
+  CertificateUse,
+} from "../../certs/material.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import {
   type CertificateFiles,
-  type CertificateMaterial,
-  type CertificateUse,
   readOwnCertificate,
 } from "./certificate_files.ts";
 import { type Watch, watchFiles } from "./file_watch.ts";

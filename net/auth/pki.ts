@@ -3,17 +3,24 @@
  * certificates that it signs, the gossip key and the ACL files. Existing files
  * are overwritten only on request.
  */
-import { makePrivateDirectory, writeAtomically } from "../os/files.ts";
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
+import { MODEL_TEMPLATE, POLICY_TEMPLATE } from "../../certs/acl_templates.ts";
+import { createCa, issueLeaf, type LeafRequest } from "../../certs/issue.ts";
+import { findKeyPair } from "../../certs/material.ts";
+import { formatCertificates, type PemText } from "../../certs/pem.ts";
 import {
-  allHosts,
   checkClientName,
   checkDays,
+  checkHosts,
+  DAY_MS,
+  isHost,
   VALIDITY_DAYS_DEFAULT,
-} from "./certificate_names.ts";
-import { findKeyPair } from "./certificate_files.ts";
-import { formatCertificates, type PemText, readPem } from "./pem.ts";
+} from "../../certs/validation.ts";
+import type { Issuer, KeyedCertificate } from "../../certs/x509.ts";
+import { makePrivateDirectory, writeAtomically } from "../os/files.ts";
+import { hostName } from "../os/process.ts";
+import { readPem } from "./pem_file.ts";
 import {
   checkNoneExist,
   clientFiles,
@@ -24,26 +31,12 @@ import {
   toWrittenFile,
   type WrittenFile,
 } from "./security_files.ts";
-import { PEER_URI } from "../../certs/subject.ts";
-import {
-  type CertificateUse,
-  createCertificate,
-  type Issuer,
-  type KeyedCertificate,
-} from "../../certs/x509.ts";
 
 /**
  * Size of the gossip key. memberlist accepts 16, 24 or 32 bytes; 32 selects
  * AES-256.
  */
 const GOSSIP_KEY_BYTES = 32;
-/**
- * How far certificates are backdated, so that machines with a slow clock accept
- * them immediately.
- */
-const CLOCK_SKEW_MS = 5 * 60_000;
-export const DAY_MS = 86_400_000;
-const CA_VALIDITY_DAYS_MIN = 3650;
 
 /** The options of {@link initSecurityFiles}. */
 export interface InitOptions {
@@ -98,56 +91,6 @@ function planFiles(options: InitOptions): PlannedFile[] {
     ...leaf(SECURITY_FILES.nobodyClient, { name: "nobody", role: "client" }),
     ...planAclAndGossipFiles(options.directory),
   ];
-}
-
-/**
- * Creates a self-signed CA that is valid for `days`, but for at least ten
- * years.
- */
-export function createCa(
-  { nowMs, days }: { readonly nowMs: number; readonly days: number },
-): KeyedCertificate & { readonly notAfterMs: number } {
-  const notAfterMs = nowMs + Math.max(days, CA_VALIDITY_DAYS_MIN) * DAY_MS;
-  const pair = createCertificate({
-    commonName: "proglog CA",
-    use: { kind: "ca" },
-    hosts: [],
-    uris: [],
-    notBeforeMs: nowMs - CLOCK_SKEW_MS,
-    notAfterMs,
-  });
-  return { ...pair, notAfterMs };
-}
-
-/** Describes a leaf certificate to issue. */
-export interface LeafRequest {
-  /** The common name. */
-  readonly name: string;
-  readonly role: "server" | "peer" | "client";
-  readonly hosts?: readonly string[];
-  readonly nowMs: number;
-  readonly notAfterMs: number;
-}
-
-/** Issues a server, peer or client certificate with a new key. */
-export function issueLeaf(
-  request: LeafRequest,
-  issuer: Issuer,
-): KeyedCertificate {
-  const use: CertificateUse = {
-    kind: "leaf",
-    server: request.role !== "client",
-    client: request.role !== "server",
-  };
-  return createCertificate({
-    commonName: request.name,
-    organizationalUnit: request.role,
-    use,
-    hosts: request.hosts ?? [],
-    uris: request.role === "peer" ? [PEER_URI] : [],
-    notBeforeMs: request.nowMs - CLOCK_SKEW_MS,
-    notAfterMs: request.notAfterMs,
-  }, issuer);
 }
 
 /** Returns the files to write for a certificate and its key. */
@@ -253,32 +196,13 @@ function readCaFile(path: string): PemText {
   });
 }
 
-/** The default Casbin model. */
-export const MODEL_TEMPLATE =
-  `# Casbin model: who (sub) may do what (act) to which log (obj).
-# Actions are produce, consume, admin and create. In a policy "*" stands for everybody,
-# every log or every action, and a log name may end in "*": "orders-*".
-# A line "g, alice, writers" gives alice the permissions of the role "writers".
-
-[request_definition]
-r = sub, obj, act
-
-[policy_definition]
-p = sub, obj, act
-
-[role_definition]
-g = _, _
-
-[policy_effect]
-e = some(where (p.eft == allow))
-
-[matchers]
-m = (p.sub == "*" || g(r.sub, p.sub)) && keyMatch(r.obj, p.obj) && (p.act == "*" || r.act == p.act)
-`;
-
-/** The default policy, which allows only the subject "root". */
-export const POLICY_TEMPLATE =
-  `# p, subject (common name of the client certificate), log, action
-# Anything that no rule allows is denied. Agents reload this file within a few seconds.
-p, root, *, *
-`;
+/**
+ * Returns the hosts for a server or peer certificate: loopback, this machine's
+ * name if it is valid, and `extra`. Throws `invalid_argument` for an invalid
+ * host in `extra`.
+ */
+export function allHosts(extra: readonly string[]): string[] {
+  checkHosts(extra);
+  const own = ["localhost", "127.0.0.1", "::1", hostName()];
+  return [...new Set([...own, ...extra])].filter(isHost);
+}

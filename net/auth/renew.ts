@@ -2,17 +2,17 @@
  * Renews the certificates in a directory with the same CA and the same names.
  * Running agents load them automatically; see certificate_watch.ts.
  */
-import { writeAtomically } from "../os/files.ts";
+import type { CertificateDescription } from "../../certs/description.ts";
+import { issueLeaf } from "../../certs/issue.ts";
 import {
   checkDays,
   checkHosts,
+  DAY_MS,
   VALIDITY_DAYS_DEFAULT,
-} from "./certificate_names.ts";
-import {
-  type CertificateDescription,
-  describeCertificates,
-} from "./certificate_report.ts";
-import { DAY_MS, issueLeaf, planKeyPairFiles, readCa } from "./pki.ts";
+} from "../../certs/validation.ts";
+import { writeAtomically } from "../os/files.ts";
+import { describeCertificates } from "./certificate_report.ts";
+import { planKeyPairFiles, readCa } from "./pki.ts";
 import {
   type PlannedFile,
   toWrittenFile,

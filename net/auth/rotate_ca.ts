@@ -8,10 +8,12 @@
  * 3. finish: the old CA is removed from ca.pem.
  */
 import { join } from "node:path";
+import { createCa, issueLeaf } from "../../certs/issue.ts";
+import { concatPem, removePem } from "../../certs/pem.ts";
+import { DAY_MS, VALIDITY_DAYS_DEFAULT } from "../../certs/validation.ts";
 import { isThere, removeFile, writeAtomically } from "../os/files.ts";
-import { VALIDITY_DAYS_DEFAULT } from "./certificate_names.ts";
-import { readPem } from "./pem.ts";
-import { createCa, DAY_MS, issueLeaf, planKeyPairFiles } from "./pki.ts";
+import { readPem } from "./pem_file.ts";
+import { planKeyPairFiles } from "./pki.ts";
 import { renewCertificates } from "./renew.ts";
 import {
   PRIVATE_MODE,
@@ -125,16 +127,6 @@ export function finishRotation(directory: string): void {
   const { ca } = createSigningProbe(directory);
   write(directory, SECURITY_FILES.ca.certificate, ca);
   removeFile(join(directory, FORMER));
-}
-
-/** Concatenates two PEM texts. */
-function concatPem(first: string, second: string): string {
-  return `${first.trimEnd()}\n${second.trimEnd()}\n`;
-}
-
-/** Removes a PEM text from a bundle. */
-function removePem(bundle: string, pem: string): string {
-  return `${bundle.replace(pem.trimEnd(), "").trim()}\n`;
 }
 
 function read(directory: string, name: string): string {

@@ -14,7 +14,8 @@ import {
   type CertificateTexts,
   readOwnCertificate,
 } from "../auth/certificate_files.ts";
-import { formatCertificates, parseCertificates, readPem } from "../auth/pem.ts";
+import { formatCertificates, parseCertificates } from "../../certs/pem.ts";
+import { readPem } from "../auth/pem_file.ts";
 import { readOptions, warnOnce } from "../os/options.ts";
 import type { DialMaterial } from "../transport/connector.ts";
 

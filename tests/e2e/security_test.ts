@@ -2,7 +2,8 @@
 // certificates, reloading the policy and certificates, and `--insecure`.
 
 import assert from "node:assert/strict";
-import { DAY_MS, issueClientCertificate } from "../../net/auth/pki.ts";
+import { DAY_MS } from "../../certs/validation.ts";
+import { issueClientCertificate } from "../../net/auth/pki.ts";
 import { until, Workspace } from "./support/process.ts";
 
 Deno.test("a client with no certificate, a foreign one or an expired one is rejected", async () => {

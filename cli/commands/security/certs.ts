@@ -5,15 +5,15 @@
 import { environment } from "../../../net/os/process.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import type { CertificateDescription } from "../../../certs/description.ts";
 import {
-  type CertificateDescription,
   DAYS_LEFT_WARNING,
   describeCertificates,
 } from "../../../net/auth/certificate_report.ts";
 import {
   VALIDITY_DAYS_DEFAULT,
   VALIDITY_DAYS_MAX,
-} from "../../../net/auth/certificate_names.ts";
+} from "../../../certs/validation.ts";
 import {
   configDirectory,
   type WrittenFile,

@@ -2,7 +2,10 @@
 
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
-import { MODEL_TEMPLATE, POLICY_TEMPLATE } from "../../../net/auth/pki.ts";
+import {
+  MODEL_TEMPLATE,
+  POLICY_TEMPLATE,
+} from "../../../certs/acl_templates.ts";
 import type { Action } from "../../../core/actions.ts";
 import {
   Authorizer,

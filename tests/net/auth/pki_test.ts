@@ -7,10 +7,12 @@ import { isProglogError } from "../../../core/errors.ts";
 import { writeBundle } from "../../../net/auth/bundle.ts";
 import { describeCertificates } from "../../../net/auth/certificate_report.ts";
 import {
-  initSecurityFiles,
-  issueClientCertificate,
   MODEL_TEMPLATE,
   POLICY_TEMPLATE,
+} from "../../../certs/acl_templates.ts";
+import {
+  initSecurityFiles,
+  issueClientCertificate,
 } from "../../../net/auth/pki.ts";
 import { renewCertificates } from "../../../net/auth/renew.ts";
 import { configDirectory } from "../../../net/auth/security_files.ts";

@@ -3,10 +3,8 @@ import assert from "node:assert/strict";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import tls from "node:tls";
-import {
-  type CertificateMaterial,
-  readCertificateFiles,
-} from "../../../net/auth/certificate_files.ts";
+import type { CertificateMaterial } from "../../../certs/material.ts";
+import { readCertificateFiles } from "../../../net/auth/certificate_files.ts";
 import { initSecurityFiles } from "../../../net/auth/pki.ts";
 import { type Identity, readIdentity } from "../../../certs/subject.ts";
 

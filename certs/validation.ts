@@ -2,25 +2,16 @@
  * Validates the host names, client names and validity periods of certificates
  * before they are issued.
  */
-import { hostName } from "../os/process.ts";
 import { isIP } from "node:net";
-import { ProglogError } from "../../core/errors.ts";
+import { ProglogError } from "../core/errors.ts";
+
+/** The length of a day, in which validity periods are counted. */
+export const DAY_MS = 86_400_000;
 
 /** Default validity period of a certificate. */
 export const VALIDITY_DAYS_DEFAULT = 365;
 /** Maximum validity period of a certificate: about 100 years. */
 export const VALIDITY_DAYS_MAX = 36_500;
-
-/**
- * Returns the hosts for a server or peer certificate: loopback, this machine's
- * name if it is valid, and `extra`. Throws `invalid_argument` for an invalid
- * host in `extra`.
- */
-export function allHosts(extra: readonly string[]): string[] {
-  checkHosts(extra);
-  const own = ["localhost", "127.0.0.1", "::1", hostName()];
-  return [...new Set([...own, ...extra])].filter(isHost);
-}
 
 /**
  * Throws `invalid_argument` unless every host is a valid host name or IP
@@ -43,7 +34,7 @@ function checkHost(host: string): void {
  * Reports whether `host` is an IP address or an RFC 1123 name. The first label
  * may be a wildcard.
  */
-function isHost(host: string): boolean {
+export function isHost(host: string): boolean {
   const label = "[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9])?";
   const name = new RegExp(`^(\\*\\.)?${label}(\\.${label})*$`, "i");
   return isIP(host) !== 0 || (host.length <= 253 && name.test(host));

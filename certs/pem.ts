@@ -4,10 +4,9 @@
  * length.
  */
 import { X509Certificate } from "node:crypto";
-import { toBase64 } from "../../core/base64.ts";
-import { ProglogError } from "../../core/errors.ts";
-import { normalizeLines, readUtf8 } from "../../core/text_format.ts";
-import { readBytes, readText, type TextFileWords } from "../os/files.ts";
+import { toBase64 } from "../core/base64.ts";
+import { ProglogError } from "../core/errors.ts";
+import { normalizeLines, readUtf8 } from "../core/text_format.ts";
 
 /** PEM text and its origin. */
 export interface PemText {
@@ -28,21 +27,23 @@ const LINE_CHARS = 64;
 const DER_START = [0x30, 0x82];
 
 /**
- * Reads a PEM file. Text outside the blocks may be in any encoding. Throws
- * `invalid_argument` for a DER file, and the errors of `readText`.
+ * Decodes the bytes of a PEM file. Text outside the blocks may be in any
+ * encoding. Returns undefined if the bytes are not UTF-8 and contain no PEM
+ * block. Throws `invalid_argument` for a DER file.
  */
-export function readPem(path: string, description: TextFileWords): PemText {
-  const bytes = readBytes(path, description);
-  const reading = readUtf8(bytes);
-  if (reading.ok) return { path, text: normalizeLines(reading.text) };
+export function decodePem(
+  path: string,
+  bytes: Uint8Array,
+): PemText | undefined {
+  const utf8 = readUtf8(bytes);
+  if (utf8.ok) return { path, text: normalizeLines(utf8.text) };
   if (DER_START.every((byte, at) => bytes[at] === byte)) {
     throw binaryFileError(path);
   }
-  const ascii = new TextDecoder("latin1").decode(bytes);
-  if (ascii.includes("-----BEGIN ")) {
-    return { path, text: normalizeLines(ascii) };
-  }
-  return { path, text: readText(path, description) };
+  const latin1 = new TextDecoder("latin1").decode(bytes);
+  return latin1.includes("-----BEGIN ")
+    ? { path, text: normalizeLines(latin1) }
+    : undefined;
 }
 
 function binaryFileError(path: string): ProglogError {
@@ -125,7 +126,7 @@ function parseBlocks({ text }: PemText): Block[] {
 }
 
 /** Formats base64 data as a PEM block. */
-function formatBlock(label: string, base64: string): string {
+export function formatBlock(label: string, base64: string): string {
   const lines = base64.match(new RegExp(`.{1,${LINE_CHARS}}`, "g")) ?? [];
   return [`-----BEGIN ${label}-----`, ...lines, `-----END ${label}-----\n`]
     .join("\n");
@@ -155,4 +156,14 @@ export function pemError(
     details: { path, kind: "certificate" },
     cause,
   });
+}
+
+/** Concatenates two PEM texts. */
+export function concatPem(first: string, second: string): string {
+  return `${first.trimEnd()}\n${second.trimEnd()}\n`;
+}
+
+/** Removes a PEM text from a bundle. */
+export function removePem(bundle: string, pem: string): string {
+  return `${bundle.replace(pem.trimEnd(), "").trim()}\n`;
 }

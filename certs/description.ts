@@ -1,0 +1,79 @@
+/** Summarizes a certificate for display: its subject, issuer, role and expiry. */
+import type { X509Certificate } from "node:crypto";
+import { findFirstToExpire, formatName } from "./material.ts";
+import { hasOnlyOtherBlocks, parseCertificates, type PemText } from "./pem.ts";
+import { readIdentity } from "./subject.ts";
+import { DAY_MS } from "./validation.ts";
+
+/**
+ * A summary of one certificate file. Its keys appear in the JSON output of the
+ * command line.
+ */
+export interface CertificateDescription {
+  readonly file: string;
+  readonly subject: string;
+  readonly issuer: string;
+  readonly role: "authority" | "peer" | "client" | "server";
+  readonly hosts: readonly string[];
+  readonly notBefore: string;
+  /**
+   * The earliest expiry time in the certificate's chain, in ISO 8601 format.
+   */
+  readonly notAfter: string;
+  /** Whole days until `notAfter`; negative if the certificate has expired. */
+  readonly daysLeft: number;
+  readonly serial: string;
+  /**
+   * The subject of an intermediate CA that expires before the certificate does,
+   * if any.
+   */
+  readonly endsFirst?: string;
+}
+
+/**
+ * Describes the leaf certificate in a PEM file, or its first CA if it has no
+ * leaf. Returns undefined if the file holds only other blocks, such as a key.
+ */
+export function describeCertificate(
+  pem: PemText,
+  { file, nowMs }: { readonly file: string; readonly nowMs: number },
+): CertificateDescription | undefined {
+  if (hasOnlyOtherBlocks(pem)) return undefined;
+  const found = parseCertificates(pem);
+  const certificate = found.find(({ ca }) => !ca) ?? found[0]!;
+  // The CAs in one file are independent: each is trusted until its own expiry.
+  const chain = certificate.ca ? [certificate] : [certificate, ...found];
+  const { subject, atMs } = findFirstToExpire(chain);
+  const own = formatName(certificate.subject);
+  return {
+    file,
+    subject: own,
+    issuer: formatName(certificate.issuer),
+    role: inferRole(certificate),
+    hosts: parseHosts(certificate.subjectAltName),
+    notBefore: new Date(certificate.validFrom).toISOString(),
+    notAfter: new Date(atMs).toISOString(),
+    daysLeft: Math.floor((atMs - nowMs) / DAY_MS),
+    serial: certificate.serialNumber.toLowerCase(),
+    ...(subject === own ? {} : { endsFirst: subject }),
+  };
+}
+
+function inferRole(
+  certificate: X509Certificate,
+): CertificateDescription["role"] {
+  if (certificate.ca) return "authority";
+  const identity = readIdentity(certificate);
+  if (identity.ok && identity.role === "peer") return "peer";
+  return certificate.subjectAltName === undefined ? "client" : "server";
+}
+
+/**
+ * Extracts the hosts from a list such as "DNS:localhost, IP Address:127.0.0.1".
+ * URIs are omitted.
+ */
+function parseHosts(alternativeNames: string | undefined): string[] {
+  return (alternativeNames ?? "").split(", ")
+    .filter((name) => name.startsWith("DNS:") || name.startsWith("IP Address:"))
+    .map((name) => name.slice(name.indexOf(":") + 1));
+}

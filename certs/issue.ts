@@ -1,0 +1,70 @@
+/**
+ * Issues the certificates of a cluster: a CA, and the server, peer and client
+ * certificates that it signs. Importing this file loads node-forge.
+ */
+import { PEER_URI } from "./subject.ts";
+import { DAY_MS } from "./validation.ts";
+import {
+  type CertificateUse,
+  createCertificate,
+  type Issuer,
+  type KeyedCertificate,
+} from "./x509.ts";
+
+/**
+ * How far certificates are backdated, so that machines with a slow clock accept
+ * them immediately.
+ */
+const CLOCK_SKEW_MS = 5 * 60_000;
+
+const CA_VALIDITY_DAYS_MIN = 3650;
+
+/**
+ * Creates a self-signed CA that is valid for `days`, but for at least ten
+ * years.
+ */
+export function createCa(
+  { nowMs, days }: { readonly nowMs: number; readonly days: number },
+): KeyedCertificate & { readonly notAfterMs: number } {
+  const notAfterMs = nowMs + Math.max(days, CA_VALIDITY_DAYS_MIN) * DAY_MS;
+  const pair = createCertificate({
+    commonName: "proglog CA",
+    use: { kind: "ca" },
+    hosts: [],
+    uris: [],
+    notBeforeMs: nowMs - CLOCK_SKEW_MS,
+    notAfterMs,
+  });
+  return { ...pair, notAfterMs };
+}
+
+/** Describes a leaf certificate to issue. */
+export interface LeafRequest {
+  /** The common name. */
+  readonly name: string;
+  readonly role: "server" | "peer" | "client";
+  readonly hosts?: readonly string[];
+  readonly nowMs: number;
+  readonly notAfterMs: number;
+}
+
+/** Issues a server, peer or client certificate with a new key. */
+export function issueLeaf(
+  request: LeafRequest,
+  issuer: Issuer,
+): KeyedCertificate {
+  const use: CertificateUse = {
+    kind: "leaf",
+    server: request.role !== "client",
+    client: request.role !== "server",
+  };
+  return createCertificate({
+    commonName: request.name,
+    organizationalUnit: request.role,
+    use,
+    hosts: request.hosts ?? [],
+    uris: request.role === "peer" ? [PEER_URI] : [],
+    notBeforeMs: request.nowMs - CLOCK_SKEW_MS,
+    notAfterMs: request.notAfterMs,
+  }, issuer);
+}

@@ -52,7 +52,7 @@ testWithEachRelease(
  * elsewhere, and checking them again would be slow.
  */
 async function copyUnchecked(sources: string, target: string): Promise<void> {
-  for (const part of ["core", "net"]) {
+  for (const part of ["certs", "core", "net"]) {
     const [from, to] = [join(sources, part), join(target, part)];
     await copy({ from, to, head: "// @ts-nocheck\n" });
   }

@@ -459,7 +459,7 @@ Deno.test("the store accepts valid input and rejects invalid input", (t) =>
       );
       assert.throws(
         () => createResumableStore({ url: [] }),
-        /url: an empty array/,
+        /Invalid url: .*, got an empty array/,
       );
       assert.throws(
         () => createResumableStore({ url: [url, "log2:8400"] }),

@@ -1,7 +1,8 @@
 /**
- * Bootstrap, how a group begins: each of its first members writes the same first
- * entry, the configuration of them all. A node that is to join an existing group
- * writes nothing and waits until a leader finds it.
+ * Creates the initial state of a new Raft group. Every initial member writes
+ * the same first entry, a configuration that lists all of them. A node that
+ * joins an existing group writes nothing and waits for the leader to contact
+ * it.
  */
 import { type LogIndex, logIndex, type Term, term } from "../ids.ts";
 import {
@@ -11,12 +12,14 @@ import {
 } from "./configuration.ts";
 import type { HardState } from "./ready.ts";
 
-/** The first entry's term, in which nobody campaigns or leads. */
+/** The term of the first entry. No election takes place in this term. */
 export const BOOTSTRAP_TERM: Term = term(1);
-/** Of the entry that names the first members. */
+/** The index of the entry that lists the initial members. */
 export const BOOTSTRAP_INDEX: LogIndex = logIndex(1);
 
-/** What a first member must write and sync before its Raft is created. */
+/**
+ * The state that an initial member must persist before it creates its `Raft`.
+ */
 export interface Bootstrap {
   readonly hardState: HardState;
   readonly entry: {
@@ -27,7 +30,10 @@ export interface Bootstrap {
   };
 }
 
-/** The same on each of them, in whatever order they are given. */
+/**
+ * Returns the hard state and first entry of a new group with the given voters.
+ * The result does not depend on the order of `members`.
+ */
 export function makeBootstrap(
   members: readonly Omit<Member, "role">[],
 ): Bootstrap {

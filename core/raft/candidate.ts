@@ -1,13 +1,14 @@
 /**
- * What a node does while it campaigns: counts answers, and follows a
- * leader of its term. Its time is in election.ts.
+ * Message handling for candidates and pre-candidates: counts votes, and reverts
+ * to follower when a leader of the current term appears. Election timeouts are
+ * handled in election.ts.
  */
 import { tally } from "./election.ts";
 import { stepFollower } from "./follower.ts";
 import { isFromLeader, type Message, type VoteResponse } from "./messages.ts";
 import { becomeFollower, type CandidateRole, type RaftState } from "./state.ts";
 
-/** A message of the own term. */
+/** Handles a message of the current term on a candidate or pre-candidate. */
 export function stepCandidate(
   state: RaftState,
   role: CandidateRole,
@@ -31,7 +32,10 @@ export function stepCandidate(
   }
 }
 
-/** A granted pre-vote names the term that the candidate asked for. */
+/**
+ * Counts a granted pre-vote. Such a response carries the term that the
+ * pre-candidate asked about, which is one more than its current term.
+ */
 export function stepPreVoteGranted(
   state: RaftState,
   response: VoteResponse,

@@ -1,31 +1,36 @@
 /**
- * Bytes of Raft messages between nodes. Entries travel as the raw bytes of the
- * log: encoding appends them, decoding hands them to a parser that the owner of
- * the log format provides. Permanent; numbers are big-endian.
+ * Wire format of Raft messages. Entries are sent as raw log bytes: the encoder
+ * appends them unchanged, and the decoder passes them to a parser supplied by
+ * the owner of the log format. The format is permanent. Numbers are big-endian.
  *
  *   +------------+---------+------------+-----------+---------+----------+------+
  *   | version u8 | kind u8 | group text | from text | to text | term u64 | body |
  *   +------------+---------+------------+-----------+---------+----------+------+
  *
- *   text      length u8, UTF-8        vote u8   0 refused, 1 granted, 2 doubtful
- *   start     index u64 | term u64   news      u8, 1 for "later" (Answer.commitNews)
- *   storage   space u8 (0 ok, 1 low, 2 full) | missing records u8 | baseIndex u64
- *   Trailing news and storage may be absent.
+ *   text      length u8, UTF-8
+ *   vote      u8: 0 refused, 1 granted, 2 doubtful (see `Vote`)
+ *   start     index u64 | term u64
+ *   notify    u8: 1 if commit notifications may be deferred (`commitNews`)
+ *   storage   space u8 (0 ok, 1 low, 2 full) | missing records u8 |
+ *             baseIndex u64
+ *   The trailing notify and storage fields are optional.
  *   Terms, indexes, rounds and positions are at most 2^48.
  *
  *    1 pre_vote_request    lastIndex u64 | lastTerm u64
  *    2 pre_vote_response   vote
- *    3 vote_request        lastIndex u64 | lastTerm u64 | cause u8 (0 timeout, 1 transfer)
+ *    3 vote_request        lastIndex u64 | lastTerm u64 |
+ *                          cause u8 (0 timeout, 1 transfer)
  *    4 vote_response       vote
- *    5 append              prevIndex u64 | prevTerm u64 | commitIndex u64 | raw entries
- *    6 append_accepted     matchIndex u64 | news
+ *    5 append              prevIndex u64 | prevTerm u64 | commitIndex u64 |
+ *                          raw entries
+ *    6 append_accepted     matchIndex u64 | notify
  *    7 append_rejected     prevIndex u64 | hintIndex u64 | hintTerm u64
  *    8 heartbeat           commitIndex u64 | matchIndex u64 | matchTerm u64 |
- *                         lastIndex u64 | round u64 | storage
- *    9 heartbeat_response  round u64 | lastIndex u64 | acknowledged u8 (0 kept, 1 lost) |
- *                         news | storage
- *   10 snapshot            start | configuration | position u64 | stateSize u64 |
- *                         stateCrc u32 | chunk
+ *                          lastIndex u64 | round u64 | storage
+ *    9 heartbeat_response  round u64 | lastIndex u64 |
+ *                          acknowledged u8 (0 kept, 1 lost) | notify | storage
+ *   10 snapshot            start | configuration | position u64 |
+ *                          stateSize u64 | stateCrc u32 | chunk
  *   11 snapshot_response   startIndex u64 | position u64
  *   12 timeout_now
  *   13 read_request        context u64
@@ -72,7 +77,10 @@ const KINDS = [
   "read_response",
 ] as const satisfies readonly (Message["kind"] | undefined)[];
 
-/** What the runtime read for an order: raw entries, or a chunk of the state. */
+/**
+ * The payload that the runtime attaches to an outgoing message: raw entries or
+ * a snapshot chunk.
+ */
 export type Attachment =
   | { readonly kind: "entries"; readonly raw: readonly Uint8Array[] }
   | {
@@ -82,7 +90,10 @@ export type Attachment =
     readonly chunk: Uint8Array;
   };
 
-/** The message in parts that go out one after the other; attachments are not copied. */
+/**
+ * Encodes a message as a list of buffers to be sent in order. The attachment is
+ * not copied.
+ */
 export function encodeMessage(
   message: Outgoing,
   attachment?: Attachment,
@@ -96,7 +107,7 @@ export function encodeMessage(
   writer.u64(message.term);
   writeBody(writer, message);
   if (attachment === undefined) {
-    assert(message.kind !== "snapshot", "A snapshot message has a chunk");
+    assert(message.kind !== "snapshot", "A snapshot message must have a chunk");
     return [writer.finish()];
   }
   if (attachment.kind === "entries") {
@@ -108,9 +119,9 @@ export function encodeMessage(
 }
 
 /**
- * Undefined for a kind that is not known, and without what follows the last field:
- * a node of a later version sent it, and must do without an answer. Throws
- * `corrupt` on anything else that `encodeMessage` cannot have made.
+ * Decodes a message. For compatibility with later versions, it returns
+ * undefined for an unknown kind and ignores bytes after the last known field.
+ * Throws `corrupt` if the message is otherwise malformed.
  */
 export function decodeMessage(
   bytes: Uint8Array,
@@ -121,7 +132,7 @@ export function decodeMessage(
   if (version !== VERSION) reader.fail(`version ${version} is unknown`);
   const number = reader.u8();
   if (number >= KINDS.length) return undefined;
-  const kind = KINDS[number] ?? reader.fail("it has no kind");
+  const kind = KINDS[number] ?? reader.fail("the message kind is missing");
   const envelope = {
     group: reader.text(),
     from: reader.text(),
@@ -131,7 +142,7 @@ export function decodeMessage(
   return readBody(reader, { kind, envelope, parseEntries });
 }
 
-/** By their byte. Permanent. */
+/** Votes, indexed by their wire value. Permanent. */
 const VOTES = [
   "refused",
   "granted",
@@ -194,7 +205,10 @@ function writeBody(writer: ByteWriter, message: Outgoing): void {
   }
 }
 
-/** Version 0.1.0 does not read what follows the last field that it knows. */
+/**
+ * Writes the optional `commitNews` flag. Version 0.1.0 ignores this trailing
+ * byte.
+ */
 function writeNews(
   writer: ByteWriter,
   { commitNews }: AppendAccepted | HeartbeatResponse,
@@ -202,7 +216,7 @@ function writeNews(
   if (commitNews === "later") writer.u8(1);
 }
 
-/** By their byte. Permanent. */
+/** Disk space states, indexed by their wire value. Permanent. */
 const SPACES = [
   "ok",
   "low",
@@ -210,7 +224,9 @@ const SPACES = [
 ] as const satisfies readonly StorageReport["space"][];
 const STORAGE_BYTES = 10;
 
-/** Versions before 0.3.0 ignore these bytes. */
+/**
+ * Writes the optional storage report. Versions before 0.3.0 ignore these bytes.
+ */
 function writeStorage(
   writer: ByteWriter,
   { storage }: Heartbeat | HeartbeatResponse,
@@ -222,15 +238,18 @@ function writeStorage(
 }
 
 /**
- * The highest term, index, round or position that is believed: at a million a
- * second they take nine years. What comes after is left for sums.
+ * Maximum valid term, index, round or position. Reaching it takes nine years at
+ * a million increments per second, and sums of such values are still safe
+ * integers.
  */
 export const COUNT_MAX = 2 ** 48;
 
-/** State that a follower collects before its log starts over. */
+/** Maximum size of a snapshot, which a follower buffers in memory. */
 const STATE_BYTES_MAX = 1024 * 1024 * 1024;
 
-/** Splits raw log bytes into entries; throws `corrupt`. */
+/**
+ * Splits raw log bytes into entries. Throws `corrupt` if they are malformed.
+ */
 export type EntryParser = (raw: Uint8Array) => readonly ReceivedEntry[];
 
 interface Parts {
@@ -307,7 +326,7 @@ function readHeartbeat(reader: ByteReader, envelope: Envelope): Heartbeat {
   const matchTerm = readTerm(reader);
   const lastIndex = readIndex(reader);
   if (commitIndex > matchIndex) {
-    reader.fail("more is committed than is acknowledged");
+    reader.fail("the commit index exceeds the match index");
   }
   const round = readCount(reader);
   const facts = { commitIndex, matchIndex, matchTerm, lastIndex, round };
@@ -315,7 +334,10 @@ function readHeartbeat(reader: ByteReader, envelope: Envelope): Heartbeat {
   return { kind: "heartbeat", ...envelope, ...facts, ...storage };
 }
 
-/** Entries must follow prevIndex without gaps, with terms that fit. */
+/**
+ * Reads an append. Its entries must follow `prevIndex` without gaps, and their
+ * terms must neither decrease nor exceed the term of the message.
+ */
 function readAppend(reader: ByteReader, parts: Parts): Append {
   const prevIndex = readIndex(reader);
   const prevTerm = readTerm(reader);
@@ -327,11 +349,11 @@ function readAppend(reader: ByteReader, parts: Parts): Append {
     if (entry.index !== last.index + 1) {
       reader.fail("entries are not contiguous");
     }
-    if (entry.term < last.term) reader.fail("terms of entries fall");
+    if (entry.term < last.term) reader.fail("entry terms decrease");
     last = entry;
   }
   if (last.term > parts.envelope.term) {
-    reader.fail("an entry is of a later term than the message");
+    reader.fail("an entry has a higher term than the message");
   }
   const head = { prevIndex, prevTerm, commitIndex };
   return { kind: "append", ...parts.envelope, ...head, entries };
@@ -347,21 +369,25 @@ function readSnapshot(reader: ByteReader, envelope: Envelope): Snapshot {
   const stateSizeBytes = readCount(reader);
   if (stateSizeBytes > STATE_BYTES_MAX) {
     reader.fail(
-      `a state of ${stateSizeBytes} bytes is over ${STATE_BYTES_MAX}`,
+      `the snapshot size of ${stateSizeBytes} bytes exceeds ${STATE_BYTES_MAX}`,
     );
   }
   const stateChecksum = reader.u32();
   const chunk = reader.rest();
   if (position + chunk.length > stateSizeBytes) {
-    reader.fail("the chunk ends after the state");
+    reader.fail("the chunk extends past the end of the snapshot");
   }
-  if (start.term > envelope.term) reader.fail("the start is of a later term");
+  if (start.term > envelope.term) {
+    reader.fail("the snapshot has a higher term than the message");
+  }
   const state = { stateSizeBytes, stateChecksum, chunk };
   const body = { start, configuration, position, ...state };
   return { kind: "snapshot", ...envelope, ...body };
 }
 
-/** Reads the optional news from the bytes after a message's fixed fields. */
+/**
+ * Reads the optional `commitNews` flag that follows a message's fixed fields.
+ */
 function readNews(bytes: Uint8Array): Pick<AppendAccepted, "commitNews"> {
   return bytes[0] === 1 ? { commitNews: "later" } : {};
 }
@@ -390,17 +416,20 @@ function readTerm(reader: ByteReader): Term {
   return term(readCount(reader));
 }
 
-/** What grows by one at a time is never near the end of the numbers. */
+/**
+ * Reads a counter, such as a term or an index, and rejects a value above
+ * `COUNT_MAX`.
+ */
 function readCount(reader: ByteReader): number {
   const value = reader.u64();
-  if (value > COUNT_MAX) reader.fail(`${value} is over ${COUNT_MAX}`);
+  if (value > COUNT_MAX) reader.fail(`${value} exceeds ${COUNT_MAX}`);
   return value;
 }
 
-/** One byte, the position in `choices`. */
+/** Reads one byte and returns the element of `choices` at that index. */
 function readChoice<T extends string>(
   reader: ByteReader,
   choices: readonly T[],
 ): T {
-  return choices[reader.u8()] ?? reader.fail("a choice is unknown");
+  return choices[reader.u8()] ?? reader.fail("an enum value is unknown");
 }

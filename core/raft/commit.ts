@@ -1,10 +1,10 @@
 /**
- * Moves the commit index, for all roles, and answers reads.
+ * Advances the commit index in every role, and serves linearizable reads.
  *
- * Linearizable reads without writing to the log (Raft dissertation, section
- * 6.4): a round of heartbeats proves that this node still led after the read
- * began. All reads that wait share one round. No clock is trusted. A follower
- * asks its leader.
+ * Reads use the ReadIndex protocol (Raft dissertation, section 6.4) and write
+ * nothing to the log: a round of heartbeats proves that this node was still the
+ * leader after the read began. All waiting reads share one round, and no clock
+ * is trusted. A follower forwards its reads to the leader.
  */
 import { broken } from "../assert.ts";
 import type { LogIndex } from "../ids.ts";
@@ -21,6 +21,10 @@ import {
   voters,
 } from "./state.ts";
 
+/**
+ * Advances the commit index to `index`, which must be in the log. Does nothing
+ * if `index` is already committed.
+ */
 export function commitTo(state: RaftState, index: LogIndex): void {
   if (index <= state.commitIndex) return;
   const { lastIndex } = state.entries;
@@ -36,12 +40,18 @@ export function commitTo(state: RaftState, index: LogIndex): void {
   configurations.prune(state.entries.start.index);
 }
 
-/** Whether the leader knows what is committed: an entry of its own term is. */
+/**
+ * Reports whether the leader has committed an entry of its own term. Until then
+ * its commit index may be stale.
+ */
 export function isTermCommitted(state: RaftState, role: LeaderRole): boolean {
   return state.commitIndex >= role.termStartIndex;
 }
 
-/** Takes a read in; `false` when too many are waiting. */
+/**
+ * Queues a read for the next heartbeat round. Returns false if too many reads
+ * are pending.
+ */
 export function addRead(
   state: RaftState,
   role: LeaderRole,
@@ -52,7 +62,10 @@ export function addRead(
   return true;
 }
 
-/** Answers the reads whose round a majority of the voters has echoed. */
+/**
+ * Completes the reads whose heartbeat round a majority of voters has
+ * acknowledged.
+ */
 export function confirmReads(state: RaftState, role: LeaderRole): void {
   if (role.reads.pendingCount === 0) return;
   const roundOf = (id: NodeId): number =>
@@ -61,7 +74,9 @@ export function confirmReads(state: RaftState, role: LeaderRole): void {
   for (const read of role.reads.confirm(round)) answer(state, read);
 }
 
-/** Hands out reads that are confirmed and whose index has been applied. */
+/**
+ * Moves the confirmed reads whose index has been applied to the next `Ready`.
+ */
 export function releaseReads(state: RaftState): void {
   const { readsToApply } = state;
   const ready = readsToApply.filter((read) => read.index <= state.appliedIndex);
@@ -73,7 +88,10 @@ export function releaseReads(state: RaftState): void {
   for (const read of ready) state.output.readStates.push({ ok: true, ...read });
 }
 
-/** Adds a confirmed read of this node. */
+/**
+ * Records the read index of a local read, which completes once that index is
+ * applied.
+ */
 export function confirmOwnRead(
   state: RaftState,
   read: Pick<ConfirmedRead, "context" | "index">,

@@ -1,30 +1,38 @@
 /**
- * How soon a follower hears that an entry is committed: at once while somebody on
- * that node waits for a commit, else with the next entry or heartbeat, because a
- * message of its own would wake the node for nothing. Each answer of a follower
- * says which; the leader keeps it in `Progress.awaitsCommits`.
+ * Controls how soon a follower learns that an entry is committed. If a caller
+ * on the follower is waiting for a commit, the leader notifies it immediately.
+ * Otherwise the commit index is piggybacked on the next append or heartbeat,
+ * which avoids a needless wake-up. The follower states its preference in each
+ * response, and the leader stores it in `Progress.awaitsCommits`.
  */
 import { envelope, type RaftState, sendAfterPersist } from "./state.ts";
 
-/** For the answers to a leader. */
+/** Returns the `commitNews` field for a response to the leader. */
 export function commitNews(
   state: RaftState,
 ): { readonly commitNews?: "later" } {
   return isAwaited(state) ? {} : { commitNews: "later" };
 }
 
-/** The leader knows already that it must send news at once, or there is none. */
+/**
+ * Reports whether the leader already sends commit notifications immediately, or
+ * there is no leader to tell.
+ */
 export function areCommitsAwaited(state: RaftState): boolean {
   return state.role.kind !== "follower" || state.leaderId === undefined ||
     isAwaited(state);
 }
 
-/** Somebody waits now: a leader that does not know it hears of it at once. */
+/**
+ * Records that a caller is waiting for a commit, and tells the leader unless it
+ * already knows.
+ */
 export function awaitCommits(state: RaftState): void {
   const isKnown = areCommitsAwaited(state);
   state.commitsAwaitedMs = state.nowMs;
   if (isKnown || state.leaderId === undefined) return;
-  // Behind acknowledgements that wait for a sync and say the opposite.
+  // Queue this behind any acknowledgements that are waiting for a sync, because
+  // they carry the opposite preference.
   sendAfterPersist(state, {
     ...envelope(state, state.leaderId),
     kind: "heartbeat_response",

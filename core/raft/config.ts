@@ -1,53 +1,77 @@
-/**
- * The numbers that tune Raft, with their defaults. Every bound is here; there is
- * no other place where Raft decides how much is too much.
- */
+/** Raft's tunable timeouts and limits, and their defaults. */
 
+/** Timeouts and limits of a Raft node. */
 export interface RaftConfig {
   /**
-   * A node waits between one and two of these, drawn again each time, before it
-   * campaigns. It is also how long a leader that was heard is not voted against,
-   * and how long without a quorum's answers a leader goes on.
+   * The base election timeout. A node campaigns after a random delay of one to
+   * two timeouts without a leader. For one timeout after hearing from a leader,
+   * a node grants no votes. A leader steps down after one timeout without
+   * contact with a quorum.
    */
   readonly electionTimeoutMs: number;
+  /** Interval between the leader's heartbeats. */
   readonly heartbeatIntervalMs: number;
   /**
-   * How long after `awaitCommits` a follower is one where somebody waits for
-   * commits (commit_news.ts). Infinity: always, for a runtime that does not say.
+   * How long after a call of `awaitCommits` a follower keeps requesting
+   * immediate commit notifications. Use Infinity if the runtime never calls
+   * `awaitCommits`.
    */
   readonly commitsAwaitedForMs: number;
   /**
-   * In place of the election timeout while the process of the leader is known to
-   * have ended: longer than an election takes on a busy machine.
+   * The election timeout that applies when the leader's process is known to
+   * have exited. It should exceed the duration of an election on a busy
+   * machine.
    */
   readonly takeOverTimeoutMs: number;
-  /** A leader whose own write is not durable after this long steps down. */
+  /**
+   * Maximum time that a leader waits for its own write to become durable before
+   * it steps down.
+   */
   readonly diskStallMaxMs: number;
-  /** Bytes of entries in one append; one larger entry still goes out. */
+  /**
+   * Maximum total size of the entries in one append. A larger entry is sent
+   * alone.
+   */
   readonly appendBytesMax: number;
+  /** Maximum number of entries in one append. */
   readonly appendEntriesMax: number;
-  /** Bytes and appends on the way to one follower. */
+  /** Maximum size of the unacknowledged appends to one follower. */
   readonly inflightBytesMax: number;
+  /** Maximum number of unacknowledged appends to one follower. */
   readonly inflightAppendsMax: number;
-  /** Bytes of entries that are sent again beside appends that may be stuck. */
+  /**
+   * Maximum size of the entries that are retransmitted out of band when the
+   * appends to a follower have stalled.
+   */
   readonly besideBytesMax: number;
-  /** Bytes proposed and not yet committed; more is refused as overloaded. */
+  /**
+   * Maximum size of uncommitted proposals. Further proposals are rejected as
+   * "overloaded".
+   */
   readonly uncommittedBytesMax: number;
+  /** Maximum size of one snapshot chunk. */
   readonly snapshotChunkBytesMax: number;
+  /** Maximum number of reads that wait for confirmation at the leader. */
   readonly readsPendingMax: number;
-  /** A learner this close to the end of the log becomes a voter. */
+  /**
+   * Maximum number of entries by which a learner may lag when it is promoted to
+   * voter.
+   */
   readonly promoteLagEntriesMax: number;
-  /** With this many voters, further learners stay learners. */
+  /**
+   * Number of voters at which learners are no longer promoted automatically.
+   */
   readonly votersMax: number;
   /**
-   * A node that may have forgotten what it acknowledged votes like any other when
-   * nobody has led for this long.
+   * Time without a leader after which a node that may have lost acknowledged
+   * entries votes normally again.
    */
   readonly doubtMaxMs: number;
 }
 
 const MIB = 1024 * 1024;
 
+/** The default timeouts and limits. */
 export const RAFT_CONFIG_DEFAULT: RaftConfig = {
   electionTimeoutMs: 500,
   heartbeatIntervalMs: 200,

@@ -1,33 +1,41 @@
 /**
- * The members of the cluster, and how one change turns one configuration into
- * the next. Pure values; when a change may be proposed is the leader's business
- * (membership.ts). A configuration is effective as soon as it is in the log.
+ * Cluster configurations: the set of members, single-member changes to it, and
+ * its history in the log. A configuration takes effect as soon as it is
+ * appended. membership.ts decides when the leader may propose a change.
  */
 import type { LogIndex } from "../ids.ts";
 import { assert, unreachable } from "../assert.ts";
 
 /**
- * Identity of one data directory: drawn at random when the directory is first
- * used and stored in it. A node that lost its data draws a new one, so that it
- * cannot vote under an identity that has already voted or acknowledged.
+ * The identity of a data directory, generated randomly on first use and stored
+ * there. A node that loses its data gets a new ID, so it cannot vote under an
+ * identity that has already voted or acknowledged entries.
  */
 export type NodeId = string;
 
+/** A member of a Raft group. */
 export interface Member {
   readonly id: NodeId;
-  /** The operator's name of the node; two identities may have had the same. */
+  /**
+   * The name assigned by the operator. Different IDs may have had the same
+   * name.
+   */
   readonly name: string;
-  /** Where peers reach it: "host:port". A hint; gossip knows better. */
+  /**
+   * The peer address as "host:port". It is only a hint; gossip takes
+   * precedence.
+   */
   readonly address: string;
-  /** A learner gets the log and has no vote until it has caught up. */
+  /** The member's role. A learner receives the log but does not vote. */
   readonly role: "voter" | "learner";
 }
 
-/** Members sorted by id, without duplicates. */
+/** The members of a group, sorted by ID and without duplicates. */
 export interface Configuration {
   readonly members: readonly Member[];
 }
 
+/** A change that affects a single member. */
 export type ConfigurationChange =
   | { readonly kind: "add_learner"; readonly member: Omit<Member, "role"> }
   | { readonly kind: "promote"; readonly id: NodeId }
@@ -36,10 +44,13 @@ export type ConfigurationChange =
     readonly kind: "readdress";
     readonly id: NodeId;
     readonly address: string;
-    /** The member's new name; by default it keeps its name. */
+    /** The member's new name. If omitted, the name is unchanged. */
     readonly name?: string;
   };
 
+/**
+ * The configuration after a change, or the reason why the change is invalid.
+ */
 export type ChangeResult =
   | { readonly ok: true; readonly configuration: Configuration }
   | {
@@ -51,16 +62,19 @@ export type ChangeResult =
       | "no_change";
   };
 
+/** Returns a configuration of the given members, sorted by ID. */
 export function makeConfiguration(members: readonly Member[]): Configuration {
   const sorted = members.toSorted((left, right) => left.id < right.id ? -1 : 1);
   return { members: sorted };
 }
 
+/** Returns the IDs of the voters in a configuration. */
 export function votersOf(configuration: Configuration): readonly NodeId[] {
   return configuration.members.filter((member) => member.role === "voter")
     .map((member) => member.id);
 }
 
+/** Returns the member with the given ID, or undefined if there is none. */
 export function memberOf(
   configuration: Configuration,
   id: NodeId,
@@ -68,7 +82,10 @@ export function memberOf(
   return configuration.members.find((member) => member.id === id);
 }
 
-/** The configuration after `change`; each change moves at most one vote. */
+/**
+ * Returns the configuration that results from `change`. A change adds or
+ * removes at most one voter.
+ */
 export function applyChange(
   configuration: Configuration,
   change: ConfigurationChange,
@@ -112,14 +129,15 @@ function changed(members: readonly Member[]): ChangeResult {
   return { ok: true, configuration: makeConfiguration(members) };
 }
 
+/** A configuration and the index of the log entry that holds it. */
 export interface ConfigurationEntry {
   readonly index: LogIndex;
   readonly configuration: Configuration;
 }
 
 /**
- * The configurations of a log in index order. The last one is effective, also
- * before it is committed; truncating the log brings the one before it back.
+ * The configurations in a log, in index order. The latest one is in effect even
+ * before it is committed. Truncating it from the log restores the previous one.
  */
 export class ConfigurationHistory {
   #entries: readonly ConfigurationEntry[] = [];
@@ -127,34 +145,41 @@ export class ConfigurationHistory {
     index: 0 as LogIndex,
     configuration: { members: [] },
   };
-  /** In the latest one. */
+  /** The voters of the latest configuration. */
   voters: readonly NodeId[] = [];
 
-  /** `entries`: that of the start of the log, then those in the log. */
+  /**
+   * Creates a history from the configuration at the start of the log, followed
+   * by those in the log.
+   */
   constructor(entries: readonly ConfigurationEntry[]) {
     this.#set(entries.length === 0 ? [this.latest] : entries);
   }
 
   #set(entries: readonly ConfigurationEntry[]): void {
     const latest = entries.at(-1);
-    assert(latest !== undefined, "A configuration history is never empty");
+    assert(latest !== undefined, "A configuration history must not be empty");
     this.#entries = entries;
     this.latest = latest;
     this.voters = votersOf(latest.configuration);
   }
 
-  /** What was effective before the latest one, while it is remembered. */
+  /** The configuration before the latest one, unless it has been pruned. */
   get previous(): ConfigurationEntry | undefined {
     return this.#entries.at(-2);
   }
 
-  /** Whether `id` is in what was effective at `index`, or in anything later. */
+  /**
+   * Reports whether `id` is a member of the configuration in effect at `index`
+   * or of any later one.
+   */
   namesSince(index: LogIndex, id: NodeId): boolean {
     const from = this.#entries.findLastIndex((entry) => entry.index <= index);
     return this.#entries.slice(Math.max(0, from))
       .some(({ configuration }) => memberOf(configuration, id) !== undefined);
   }
 
+  /** Adds a configuration, which becomes the latest. */
   append(entry: ConfigurationEntry): void {
     assert(
       entry.index > this.latest.index || this.#entries.length === 1,
@@ -163,33 +188,46 @@ export class ConfigurationHistory {
     this.#set([...this.#entries, entry]);
   }
 
-  /** Drops those at `index` and above; returns whether there were any. */
+  /**
+   * Removes the configurations at or after `index`, and reports whether there
+   * were any.
+   */
   truncateFrom(index: LogIndex): boolean {
     const kept = this.#entries.filter((entry) => entry.index < index);
     const dropped = kept.length < this.#entries.length;
-    assert(kept.length > 0, "Cannot truncate the configuration of the start");
+    assert(
+      kept.length > 0,
+      "Cannot truncate the configuration at the start of the log",
+    );
     this.#set(kept);
     return dropped;
   }
 
-  /** `entries` in the place of those up to `index`, in index order. */
+  /**
+   * Replaces the configurations up to `index` with `entries`, which must be in
+   * index order.
+   */
   replaceUpTo(index: LogIndex, entries: readonly ConfigurationEntry[]): void {
     const newer = this.#entries.filter((entry) => entry.index > index);
     this.#set([...entries, ...newer]);
   }
 
-  /** Replaces everything: the log now starts after `entry.index`. */
+  /**
+   * Replaces the entire history with `entry`, after a snapshot was installed.
+   */
   reset(entry: ConfigurationEntry): void {
     this.#set([entry]);
   }
 
-  /** What was effective when the log ended at `index`. */
+  /** Returns the configuration in effect at `index`. */
   at(index: LogIndex): Configuration | undefined {
     return this.#entries.findLast((entry) => entry.index <= index)
       ?.configuration;
   }
 
-  /** Forgets those that no start of the log from `startIndex` on can need. */
+  /**
+   * Discards the configurations that were superseded at or before `startIndex`.
+   */
   prune(startIndex: LogIndex): void {
     if (this.#entries.length === 1) return;
     const keep = this.#entries.findLastIndex((entry) =>

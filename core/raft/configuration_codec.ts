@@ -1,11 +1,12 @@
 /**
- * Bytes of a configuration, as they are in the log and in snapshots. Permanent:
- * another layout needs another version. Numbers are big-endian.
+ * Binary format of a configuration, as stored in the log and in snapshots. The
+ * format is permanent: a different layout needs a new version. Numbers are
+ * big-endian.
  *
- *   +------------+----------+----------------------------------------+
- *   | version u8 | count u16|  count times, sorted by id:            |
- *   |    = 1     |          |  role u8 | id text | name text | address text
- *   +------------+----------+----------------------------------------+
+ *   +------------+-----------+----------------------------------------------+
+ *   | version u8 | count u16 | `count` members, sorted by ID:               |
+ *   |    = 1     |           | role u8 | id text | name text | address text |
+ *   +------------+-----------+----------------------------------------------+
  *   role: 1 voter, 2 learner; text: length u8, UTF-8
  */
 import { ByteReader, ByteWriter } from "../byte_codec.ts";
@@ -14,13 +15,14 @@ import type { Configuration, Member } from "./configuration.ts";
 const VERSION = 1;
 const ROLES = [undefined, "voter", "learner"] as const;
 
+/** Encodes a configuration. */
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
   const writer = new ByteWriter();
   writeConfiguration(writer, configuration);
   return writer.finish();
 }
 
-/** Throws `corrupt`. */
+/** Decodes a configuration. Throws `corrupt` if the bytes are malformed. */
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const reader = new ByteReader(bytes, "a configuration");
   const configuration = readConfiguration(reader);
@@ -28,6 +30,7 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
   return configuration;
 }
 
+/** Writes a configuration as part of a larger message. */
 export function writeConfiguration(
   writer: ByteWriter,
   configuration: Configuration,
@@ -42,6 +45,10 @@ export function writeConfiguration(
   }
 }
 
+/**
+ * Reads a configuration from a larger message. Throws `corrupt` if it is
+ * malformed.
+ */
 export function readConfiguration(reader: ByteReader): Configuration {
   const version = reader.u8();
   if (version !== VERSION) reader.fail(`version ${version} is unknown`);

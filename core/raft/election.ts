@@ -1,7 +1,7 @@
 /**
- * Elections (Raft paper, section 5.2; pre-vote and leader stickiness:
- * dissertation, sections 9.6 and 4.2.3): when to campaign, and how to answer
- * those who do. Counting the answers is in candidate.ts.
+ * Leader election (Raft paper, section 5.2), with pre-vote and leader
+ * stickiness (dissertation, sections 9.6 and 4.2.3). Decides when to campaign
+ * and how to respond to vote requests. candidate.ts handles the responses.
  */
 import { term } from "../ids.ts";
 import { type NodeId, votersOf } from "./configuration.ts";
@@ -24,23 +24,25 @@ import {
   voters,
 } from "./state.ts";
 
-/** Campaigns after the election timeout without a leader. */
+/** Starts a campaign if the election timeout has elapsed. */
 export function tickElection(state: RaftState): void {
   if (state.nowMs < state.electionDeadlineMs) return;
   if (mustListenFirst(state, state.electionDeadlineMs)) return;
   const isVoting = state.role.kind === "candidate" &&
     !state.role.votes.has(state.id);
   resetElectionTimer(state);
-  // Its disk is slow, and so may be others': another term would take as long.
+  // This node's own vote is not durable yet. Its disk is slow, and those of the
+  // others may be too, so an election in a new term would be no faster.
   if (isVoting) return;
   if (mayCampaign(state)) campaignForPreVotes(state);
 }
 
 /**
- * The link to a node broke and its address refuses connections: if that node
- * leads, its process has most likely ended. This node campaigns after a short
- * pause, and votes for others at once. It may be wrong, as of a firewall: a leader
- * that is heard again is followed as before, and who hears it refuses its vote.
+ * Handles the report that node `id` refuses connections. If it is the leader,
+ * its process has probably exited, so this node campaigns after a short random
+ * delay and grants votes immediately. A false report, caused by a firewall for
+ * example, is harmless: this node follows the leader again when it hears from
+ * it, and nodes that are still in contact with the leader withhold their votes.
  */
 export function leaderEnded(state: RaftState, id: NodeId): void {
   if (state.role.kind !== "follower" || state.leaderId !== id) return;
@@ -53,7 +55,11 @@ export function leaderEnded(state: RaftState, id: NodeId): void {
   );
 }
 
-/** A node without a vote, that stops, or whose disk does not keep up, must not lead. */
+/**
+ * Reports whether this node may start an election. It may not if it is a
+ * learner, is shutting down, abstains, defers to other nodes, or has a stalled
+ * or unwritable disk.
+ */
 export function mayCampaign(state: RaftState): boolean {
   const { waitingSinceMs } = state.entries;
   const isStalled = waitingSinceMs !== undefined &&
@@ -62,9 +68,16 @@ export function mayCampaign(state: RaftState): boolean {
     !state.isRetired && !abstains(state) && !defersToOthers(state);
 }
 
-/** Election timeouts without a leader after which a last resort campaigns. */
+/**
+ * Number of election timeouts without a leader after which a last-resort node
+ * campaigns.
+ */
 const LAST_RESORT_TIMEOUTS = 4;
 
+/**
+ * Reports whether this node is a last resort that is still waiting for other
+ * nodes to campaign.
+ */
 function defersToOthers(state: RaftState): boolean {
   if (!state.isLastResort || isOnlyVoter(state)) return false;
   const { startedMs, leaderContactMs, ledUntilMs, nowMs, config } = state;
@@ -83,7 +96,10 @@ function abstains(state: RaftState): boolean {
   }
 }
 
-/** Until `unretire`: does not campaign any more, votes and follows as before. */
+/**
+ * Stops this node from campaigning until `unretire`. It continues to vote and
+ * replicate.
+ */
 export function retire(state: RaftState): void {
   state.isRetired = true;
   const { kind } = state.role;
@@ -91,15 +107,16 @@ export function retire(state: RaftState): void {
   becomeFollower(state, { term: state.term, leaderId: undefined });
 }
 
-/** It may lead again, as before `retire`. */
+/** Reverses `retire`. */
 export function unretire(state: RaftState): void {
   state.isRetired = false;
 }
 
 /**
- * A voter whose own removal is not committed still campaigns: it may be the only
- * one that can be elected, because the others lack that entry (dissertation,
- * section 4.2.2). It does not count itself.
+ * Reports whether the configuration allows this node to campaign. A voter whose
+ * removal is not yet committed still does: the others may lack that entry,
+ * which can make it the only electable node (dissertation, section 4.2.2). Its
+ * own vote does not count.
  */
 function isNeeded(state: RaftState): boolean {
   if (isVoter(state)) return true;
@@ -108,7 +125,10 @@ function isNeeded(state: RaftState): boolean {
     votersOf(previous.configuration).includes(state.id);
 }
 
-/** Asks whether it would win, without disturbing a working leader by its term. */
+/**
+ * Starts the pre-vote phase, which tests whether this node could win without
+ * incrementing the term and disrupting a healthy leader.
+ */
 function campaignForPreVotes(state: RaftState): void {
   const role = becomeCandidate(state, "pre_candidate");
   role.votes.set(state.id, consent(state));
@@ -127,7 +147,10 @@ function campaignForPreVotes(state: RaftState): void {
   tally(state);
 }
 
-/** The real election; its own vote counts once it is durable (`persisted`). */
+/**
+ * Starts an election in the next term. The node's own vote counts only once it
+ * is durable; see `countOwnVote`.
+ */
 export function campaign(
   state: RaftState,
   cause: VoteRequest["cause"],
@@ -148,7 +171,9 @@ export function campaign(
   }
 }
 
-/** Counts the own vote when the hard state that holds it is durable. */
+/**
+ * Counts the candidate's own vote if the hard state that records it is durable.
+ */
 export function countOwnVote(state: RaftState): void {
   const { role } = state;
   if (role.kind !== "candidate" || role.votes.has(state.id)) return;
@@ -159,7 +184,10 @@ export function countOwnVote(state: RaftState): void {
   tally(state);
 }
 
-/** Goes on to the next stage when a majority has granted its votes. */
+/**
+ * Counts the votes. A majority turns a pre-candidate into a candidate and a
+ * candidate into the leader. A node that has lost reverts to follower.
+ */
 export function tally(state: RaftState): void {
   const { role } = state;
   if (role.kind !== "pre_candidate" && role.kind !== "candidate") return;
@@ -174,7 +202,10 @@ export function tally(state: RaftState): void {
   }
 }
 
-/** A pre-vote changes nothing here, so it may be granted to many. */
+/**
+ * Responds to a pre-vote request. A pre-vote changes no state, so it may be
+ * granted to several nodes.
+ */
 export function answerPreVote(
   state: RaftState,
   request: PreVoteRequest,
@@ -189,6 +220,10 @@ export function answerPreVote(
   });
 }
 
+/**
+ * Responds to a vote request. A node grants at most one vote per term, and
+ * persists it before responding.
+ */
 export function answerVote(state: RaftState, request: VoteRequest): void {
   if (request.cause === "timeout" && hasFreshLeader(state)) return;
   if (request.term > state.term) {
@@ -210,8 +245,9 @@ export function answerVote(state: RaftState, request: VoteRequest): void {
 }
 
 /**
- * Whether a leader may rely on this node not to vote: it leads itself, or has
- * heard of a leader within the shortest election timeout.
+ * Reports whether this node is the leader or has heard from one within the
+ * minimum election timeout. Such a node ignores vote requests (leader
+ * stickiness).
  */
 function hasFreshLeader(state: RaftState): boolean {
   if (state.role.kind === "leader") return true;
@@ -220,7 +256,10 @@ function hasFreshLeader(state: RaftState): boolean {
   return silentMs < state.config.electionTimeoutMs;
 }
 
-/** Section 5.4.1: the later last term wins, then the longer log. */
+/**
+ * Reports whether the candidate's log is at least as up to date as this node's
+ * (Raft paper, section 5.4.1): the higher last term wins, then the longer log.
+ */
 function isUpToDate(
   state: RaftState,
   candidate: PreVoteRequest | VoteRequest,

@@ -1,10 +1,11 @@
 /**
- * The log as Raft's rules see it: what the runtime's log shows, changed by what
- * Raft has decided since the last `Ready` and the runtime has not yet written.
- * Holds new entries only until they are taken, and knows what is durable: writes are
- * handed out in numbered Readies, and `persisted(number)` makes all up to that number
- * durable. An index is durable only as the entry that is there now: truncation takes
- * the claim back, also from writes that are still on their way.
+ * Raft's view of the log: the runtime's log plus the unstable changes made
+ * since the last `Ready`. New entries are held only until a `Ready` takes them.
+ *
+ * The class also tracks durability. Writes are handed out in numbered `Ready`
+ * batches, and `persisted(number)` marks all batches up to that number as
+ * durable. Durability belongs to an entry, not to its index: a truncation
+ * revokes it, even for writes that are still in flight.
  */
 import {
   type LogIndex,
@@ -17,57 +18,75 @@ import { assert, broken } from "../assert.ts";
 import type { LogView } from "./log_view.ts";
 import type { HardState, Persist, PersistEntry, Reset } from "./ready.ts";
 
-/** Entries without a payload count as this much against the bounds. */
+/** The size that an entry without a payload counts for in size limits. */
 const SMALL_ENTRY_SIZE_BYTES = 128;
 
-/** A leader's terms change rarely: this many runs reach far back. */
+/**
+ * Maximum number of cached term runs. Terms change rarely, so these cover a
+ * long suffix of the log.
+ */
 const TERM_RUNS_MAX = 64;
 
+/** A write that was handed to the runtime in the `Ready` with this number. */
 interface Write {
   readonly number: number;
   readonly sinceMs: number;
   lastIndex: LogIndex;
 }
 
+/** The Raft log, including changes that the runtime has not written yet. */
 export class EntryLog {
   readonly #view: LogView;
   #reset: Reset | undefined;
   #truncateFrom: LogIndex | undefined;
   #tail: PersistEntry[] = [];
   /**
-   * Terms of the newest entries, each from an index up to the next one, so that
-   * the questions of every append are answered without reading the log.
+   * A cache of the terms of the newest entries, so that appends need not read
+   * the log. Each run extends from its index to the start of the next run.
    */
   #terms: { readonly from: LogIndex; readonly term: Term }[] = [];
-  /** With what is not written yet. */
+  /**
+   * The index of the last entry, including entries that are not written yet.
+   */
   lastIndex: LogIndex;
+  /** The index of the last entry that is durable on this node. */
   durableIndex: LogIndex;
-  /** Those that are not durable yet. */
+  /** Writes that are not durable yet, oldest first. */
   #writes: Write[] = [];
   #hardStateNumber = 0;
   #persistedNumber = 0;
 
-  /** After a start all that the log shows is durable. */
+  /** Creates the log at startup, when everything in `view` is durable. */
   constructor(view: LogView) {
     this.#view = view;
     this.lastIndex = view.lastIndex;
     this.durableIndex = view.lastIndex;
   }
 
+  /**
+   * The index and term of the entry that precedes the first entry in the log.
+   */
   get start(): LogPoint {
     return this.#reset?.start ?? this.#view.start;
   }
 
+  /** The term of the last entry, or 0 if it is unknown. */
   get lastTerm(): Term {
     return this.termAt(this.lastIndex) ?? term(0);
   }
 
-  /** Whether the log has an entry, or begins after it; it may be damaged. */
+  /**
+   * Reports whether `index` is in the log or is its start point. The entry may
+   * be damaged.
+   */
   has(index: LogIndex): boolean {
     return index >= this.start.index && index <= this.lastIndex;
   }
 
-  /** Undefined outside of the log, and where nobody knows it: see LogView. */
+  /**
+   * Returns the term of the entry at `index`, or undefined if the index is
+   * outside the log or damage hides the term.
+   */
   termAt(index: LogIndex): Term | undefined {
     const start = this.start;
     if (index === start.index) return start.term;
@@ -80,7 +99,9 @@ export class EntryLog {
     return this.#view.termAt(index);
   }
 
-  /** Largest index up to `index` whose term is not above `termMax`. */
+  /**
+   * Returns the largest index up to `index` whose term is at most `termMax`.
+   */
   lastIndexOfTerm(index: LogIndex, termMax: Term): LogIndex {
     let low: number = this.start.index;
     let high: number = Math.max(low, Math.min(index, this.lastIndex));
@@ -92,6 +113,10 @@ export class EntryLog {
     return logIndex(low);
   }
 
+  /**
+   * Appends an entry. Its index must follow the last one, and its term must not
+   * be lower.
+   */
   append(entry: PersistEntry): void {
     const { index, term } = entry;
     const lastTerm = this.#terms.at(-1)?.term ?? this.lastTerm;
@@ -107,7 +132,10 @@ export class EntryLog {
     if (this.#terms.length > TERM_RUNS_MAX) this.#terms.shift();
   }
 
-  /** Whether the runtime can remove the entries from `index` on: see LogView. */
+  /**
+   * Reports whether the runtime can remove the entries at and after `index`.
+   * See `LogView.mayEndAt`.
+   */
   mayTruncateFrom(index: LogIndex): boolean {
     if (index > this.#writtenIndex) return true;
     const last = logIndex(index - 1);
@@ -116,6 +144,7 @@ export class EntryLog {
       this.#view.mayEndAt?.({ index: last, term: lastTerm }) !== false;
   }
 
+  /** Removes the entries at and after `index`. */
   truncateFrom(index: LogIndex): void {
     assert(
       index > this.start.index && index <= this.lastIndex,
@@ -141,7 +170,7 @@ export class EntryLog {
     }
   }
 
-  /** Starts the log over after `reset.start`. */
+  /** Discards the entire log and restarts it after `reset.start`. */
   resetTo(reset: Reset): void {
     this.#reset = reset;
     this.#truncateFrom = undefined;
@@ -150,12 +179,19 @@ export class EntryLog {
     this.lastIndex = reset.start.index;
   }
 
-  /** What was taken last could not be written: only the view is true. */
+  /**
+   * Discards the entries that the runtime failed to write, so that the log
+   * matches the view again.
+   */
   writeFailed(): void {
     this.#endBefore(logIndex(this.#view.lastIndex + 1));
   }
 
-  /** How far from `from` entries fit in the bounds; at least one is taken. */
+  /**
+   * Returns the last index and total size of the longest run of entries from
+   * `range.from` that fits the limits. The run has at least one entry, unless
+   * the first one is damaged.
+   */
   measure(
     range: {
       from: LogIndex;
@@ -186,8 +222,9 @@ export class EntryLog {
   }
 
   /**
-   * What must be written now, by the Ready of this number; from here on the view
-   * shows it. Undefined where there is nothing.
+   * Takes the pending changes for the `Ready` with this number, or returns
+   * undefined if there are none. The runtime must apply them to the view before
+   * it calls Raft again.
    */
   take({ number, sinceMs, hardState }: {
     readonly number: number;
@@ -207,7 +244,7 @@ export class EntryLog {
     return { hardState, reset, truncateFrom, entries };
   }
 
-  /** All that was taken by the Readies up to this number is durable. */
+  /** Marks the writes of every `Ready` up to `number` as durable. */
   persisted(number: number): void {
     if (number > this.#persistedNumber) this.#persistedNumber = number;
     while ((this.#writes[0]?.number ?? Infinity) <= number) {
@@ -216,22 +253,29 @@ export class EntryLog {
     }
   }
 
-  /** Whether the last hard state that was handed out is durable. */
+  /** Whether the last hard state handed to the runtime is durable. */
   get isHardStateDurable(): boolean {
     return this.#persistedNumber >= this.#hardStateNumber;
   }
 
-  /** When the oldest write that is not yet durable was handed out. */
+  /**
+   * The time at which the oldest write that is not yet durable was handed to
+   * the runtime.
+   */
   get waitingSinceMs(): number | undefined {
     return this.#writes[0]?.sinceMs;
   }
 
-  /** Last entry that the runtime has, after the pending reset or truncation. */
+  /**
+   * The index of the last entry that the runtime keeps after any pending reset
+   * or truncation.
+   */
   get #writtenIndex(): LogIndex {
     return logIndex(this.lastIndex - this.#tail.length);
   }
 }
 
+/** Returns the size in bytes that an entry counts for in size limits. */
 export function sizeOf(entry: PersistEntry): number {
   switch (entry.kind) {
     case "data":

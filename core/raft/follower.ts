@@ -1,7 +1,7 @@
 /**
- * What a follower (or learner) does: take the leader's entries where they fit,
- * drop its own where they conflict, and say what it has (Raft paper, section
- * 5.3). Every acknowledgement leaves after the entries are durable.
+ * Message handling for followers and learners: appends the leader's entries,
+ * truncates conflicting ones, and reports progress (Raft paper, section 5.3).
+ * Entries are acknowledged only after they are durable.
  */
 import { type LogIndex, logIndex, term } from "../ids.ts";
 import { assert } from "../assert.ts";
@@ -30,7 +30,7 @@ import {
   setMemory,
 } from "./state.ts";
 
-/** A message of the own term. */
+/** Handles a message of the current term on a follower. */
 export function stepFollower(
   state: RaftState,
   role: FollowerRole,
@@ -48,7 +48,7 @@ export function stepFollower(
       if (!hearLeader(state, message)) return;
       return receiveSnapshot(state, role, message);
     case "timeout_now":
-      // A node that just started may not have heard its leader yet.
+      // A node that has just started may not know its leader yet.
       if (message.from !== (state.leaderId ?? message.from)) return;
       if (mayCampaign(state)) campaign(state, "transfer");
       return;
@@ -56,12 +56,16 @@ export function stepFollower(
       if (message.from !== state.leaderId) return;
       return confirmOwnRead(state, message);
     default:
-      // Answers to what it asked in an earlier role.
+      // Ignore late responses to requests that this node sent in an earlier
+      // role.
       return;
   }
 }
 
-/** False where another node leads this term already: a term has one leader. */
+/**
+ * Records contact with the leader and resets the election timer. Returns false
+ * if another node is already the leader of this term.
+ */
 function hearLeader(state: RaftState, { from }: FromLeader): boolean {
   if (state.leaderId !== undefined && state.leaderId !== from) {
     emit(state, { kind: "message_ignored", from, reason: "two_leaders" });
@@ -75,8 +79,9 @@ function hearLeader(state: RaftState, { from }: FromLeader): boolean {
 }
 
 /**
- * Many only say what is committed, in a round that has its answer: another one
- * would cost the leader a wake-up for each entry and follower, and tell it nothing.
+ * Handles a heartbeat. Many heartbeats only carry a new commit index and repeat
+ * a round that was already acknowledged. They get no response, which would wake
+ * the leader once per entry and follower without telling it anything.
  */
 function receiveHeartbeat(
   state: RaftState,
@@ -108,11 +113,12 @@ function receiveAppend(state: RaftState, append: Append): void {
     if (index > state.commitIndex) break;
     checkCommitted(state, { index, term, from });
   }
-  // An old message, or a leader that does not know yet how far we are.
+  // The message is old, or the leader does not know this node's progress yet.
   const end = logIndex(prevIndex + entries.length);
   if (end <= state.commitIndex) return accept(state, append, end);
   const ours = state.entries.termAt(prevIndex);
-  // Damaged here: neither true nor false until it is repaired.
+  // The previous entry is damaged, so the consistency check must wait for its
+  // repair.
   if (ours === undefined && state.entries.has(prevIndex)) {
     if (discardDamage(state, prevIndex, entries)) reject(state, append);
     return;
@@ -121,7 +127,7 @@ function receiveAppend(state: RaftState, append: Append): void {
   if (!fits) return reject(state, append);
   const open = entries.filter(({ index }) => index > state.commitIndex);
   const takenCount = take(state, open);
-  // No answer: the leader would send the same again at once.
+  // Do not respond: the leader would immediately resend the same entries.
   if (takenCount === undefined) return;
   const last = logIndex(Math.max(prevIndex, state.commitIndex) + takenCount);
   commitTo(state, logIndex(Math.min(append.commitIndex, last)));
@@ -129,9 +135,9 @@ function receiveAppend(state: RaftState, append: Append): void {
 }
 
 /**
- * Appends the entries that are not here yet; only a conflict removes anything. Returns
- * how many of `received` are here then; undefined where others must be removed first,
- * and damage hides where they begin.
+ * Appends the entries that the log lacks, truncating it only on a conflict.
+ * Returns how many of `received` the log then contains, or undefined if damage
+ * prevents a required truncation.
  */
 function take(
   state: RaftState,
@@ -144,7 +150,7 @@ function take(
   const other = received[knownCount];
   if (other === undefined) return received.length;
   if (entries.has(other.index)) {
-    // Damaged here, of unknown term: it waits until it is repaired.
+    // The local entry is damaged and its term is unknown. Wait for its repair.
     if (entries.termAt(other.index) === undefined) {
       discardDamage(state, other.index, received.slice(knownCount));
       return knownCount;
@@ -157,10 +163,11 @@ function take(
 }
 
 /**
- * Removes the log from the damaged entries around `damaged` on, if `following` shows
- * that the leader has another history behind them: no peer can repair them then.
- * Returns whether it did. The first of them may be committed, so the node becomes
- * doubtful (memory.ts) before it removes anything.
+ * Truncates the log at the start of the damaged range around `damaged` if
+ * `following` proves that the leader's log diverges after it, in which case no
+ * peer can repair the range. Reports whether it truncated. The first damaged
+ * entries may have been committed, so the node first persists that it may have
+ * lost entries (see lost_entries.ts).
  */
 function discardDamage(
   state: RaftState,
@@ -214,7 +221,10 @@ function accept(state: RaftState, append: Append, matchIndex: LogIndex): void {
   });
 }
 
-/** Hints at the last entry that could still match, to skip whole terms. */
+/**
+ * Rejects an append, with a hint of the last entry that could match so that the
+ * leader can skip entire terms.
+ */
 function reject(state: RaftState, append: Append): void {
   const { prevIndex, prevTerm } = append;
   const hintIndex = state.entries.lastIndexOfTerm(prevIndex, prevTerm);

@@ -1,6 +1,6 @@
 /**
- * How a node begins and ends to lead, and how entries of its own come into the
- * log. Used by the election, the leader's handlers and membership changes.
+ * Leadership transitions and the entries that a leader appends for itself: the
+ * no-op that starts its term, and configuration changes.
  */
 import { type LogIndex, logIndex } from "../ids.ts";
 import type { Configuration, ConfigurationEntry } from "./configuration.ts";
@@ -18,21 +18,27 @@ import {
   voters,
 } from "./state.ts";
 
-/** The new term's first entry makes all entries before it committable. */
+/**
+ * Makes this node the leader and appends a no-op entry. Committing that entry
+ * also commits the entries of earlier terms.
+ */
 export function startLeading(state: RaftState): void {
   const role = becomeLeader(state);
-  // It has the longest log of those who can know.
+  // The election proved that no voter has a more complete log.
   setMemory(state, "whole");
   followMembers(state, role);
   appendOwn(state, role, { kind: "noop" });
 }
 
-/** What a leader writes for itself. */
+/** An entry that Raft itself creates, as opposed to a client's proposal. */
 export type OwnEntry =
   | { readonly kind: "noop" }
   | { readonly kind: "configuration"; readonly configuration: Configuration };
 
-/** Appends an entry of the own term; it goes out with the next `ready()`. */
+/**
+ * Appends an internal entry in the current term and returns its index. It is
+ * written and replicated with the next `ready()`.
+ */
 export function appendOwn(
   state: RaftState,
   role: LeaderRole,
@@ -48,7 +54,10 @@ export function appendOwn(
   return index;
 }
 
-/** A configuration is effective as soon as it is in the log. */
+/**
+ * Puts a configuration into effect. This happens when its entry is appended,
+ * not when it is committed.
+ */
 export function adoptConfiguration(
   state: RaftState,
   entry: { index: LogIndex; configuration: Configuration },
@@ -57,14 +66,20 @@ export function adoptConfiguration(
   emit(state, { kind: "configuration_changed", ...entry });
 }
 
-/** Truncating the log brings back the configuration before the dropped one. */
+/**
+ * Reverts to the previous configuration if the log was truncated at or before
+ * the latest one.
+ */
 export function rollBackConfiguration(state: RaftState, from: LogIndex): void {
   if (!state.configurations.truncateFrom(from)) return;
   const { index, configuration } = state.configurations.latest;
   emit(state, { kind: "configuration_changed", index, configuration });
 }
 
-/** What was damaged when the log was read, and hid members, is known now. */
+/**
+ * Replaces the configurations up to `upTo`, after the repair of damaged entries
+ * that may have hidden membership changes.
+ */
 export function restoreConfigurations(
   state: RaftState,
   entries: readonly ConfigurationEntry[],
@@ -79,8 +94,9 @@ export function restoreConfigurations(
 }
 
 /**
- * Keeps one Progress per member. A removed member gets entries until it
- * knows that its removal is committed, or for two election timeouts.
+ * Keeps one `Progress` per member of the latest configuration. A removed member
+ * receives entries until it learns that its removal is committed, for at most
+ * two election timeouts.
  */
 function followMembers(state: RaftState, role: LeaderRole): void {
   const { configuration, index } = state.configurations.latest;
@@ -101,6 +117,7 @@ function followMembers(state: RaftState, role: LeaderRole): void {
 
 type StepDownReason = ReturnType<typeof stepDownReason>;
 
+/** Reverts the leader to follower in the current term, and emits the reason. */
 export function stepDown(state: RaftState, reason: StepDownReason): void {
   emit(
     state,
@@ -111,7 +128,10 @@ export function stepDown(state: RaftState, reason: StepDownReason): void {
   becomeFollower(state, { term: state.term, leaderId: undefined });
 }
 
-/** Steps down, and spares the cluster the wait: the best voter may campaign. */
+/**
+ * Steps down and tells the most up-to-date voter to campaign immediately, so
+ * that the cluster need not wait for an election timeout.
+ */
 export function transferAndStepDown(
   state: RaftState,
   role: LeaderRole,

@@ -1,37 +1,44 @@
 /**
- * How Raft sees the log. The commit log is the Raft log, and its owner is the
- * runtime: Raft reads terms and sizes through this view, orders changes in
- * `Ready.persist`, and never holds the bytes of an entry longer than until the
- * `Ready` that hands them over.
+ * The interface through which Raft reads the log. The runtime owns the log.
+ * Raft reads terms and sizes through this view and requests changes in
+ * `Ready.persist`. It holds an entry's bytes only until it hands them over in a
+ * `Ready`.
  */
 import type { LogIndex, LogPoint, Term } from "../ids.ts";
 
 /**
- * What the log holds now, including writes that are not yet synced.
- * 1. Terms never fall from one index to the next.
- * 2. `start.index <= lastIndex`; equal when the log holds no entry.
- * 3. Everything that a `Ready` ordered is visible here before the next call of
- *    any method of Raft.
- * 4. `start` moves only over entries that are committed and applied.
+ * A read-only view of the log, including writes that are not yet synced.
+ * Implementations must maintain these invariants:
+ * 1. Terms never decrease from one index to the next.
+ * 2. `start.index <= lastIndex`, with equality if the log is empty.
+ * 3. The writes of a `Ready` are visible before Raft is called again.
+ * 4. `start` advances only over entries that are committed and applied.
  */
 export interface LogView {
-  /** Where the log begins: at index 0 when it has its first entry. */
+  /**
+   * The index and term of the entry before the first one. The index is 0 if the
+   * log was never compacted.
+   */
   readonly start: LogPoint;
+  /** The index of the last entry. */
   readonly lastIndex: LogIndex;
   /**
-   * Term of an entry; callers ask only for `start.index..lastIndex`. Undefined
-   * where the entry is damaged and what lies around it does not tell.
+   * Returns the term of the entry at `index`, which is within
+   * `start.index..lastIndex`. Returns undefined if the entry is damaged and its
+   * neighbors do not determine its term.
    */
   termAt(index: LogIndex): Term | undefined;
   /**
-   * Whether the entries behind `last`, which another leader replaces, can be
-   * removed now: not while damage hides where they begin. Absent: always.
+   * Reports whether the entries after `last` can be truncated now. They cannot
+   * while damage hides where they begin. If the method is absent, truncation is
+   * always allowed.
    */
   mayEndAt?(last: LogPoint): boolean;
   /**
-   * How far from `from` (up to `to`) the raw entries fit in `bytesMax`. At
-   * least one entry is taken, however large; none where `from` is damaged, so
-   * that `to` is before it.
+   * Returns the last index and total size of the longest run of entries within
+   * `from..to` that fits in `bytesMax`. The run has at least one entry, however
+   * large. If the entry at `from` is damaged, the run is empty and ends at
+   * `from - 1`.
    */
   measure(
     range: { from: LogIndex; to: LogIndex; bytesMax: number },

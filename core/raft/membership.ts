@@ -1,8 +1,8 @@
 /**
- * Changing who belongs to the cluster, one member at a time (Raft dissertation,
- * chapter 4). A change waits until the one before it is committed, and until the
- * leader has committed an entry of its own term: without that, two majorities
- * that share no voter are possible.
+ * Single-server membership changes (Raft dissertation, chapter 4). A change is
+ * allowed only after the previous one is committed and the leader has committed
+ * an entry of its own term. Without both conditions, two disjoint majorities
+ * could form.
  */
 import { type LogIndex, logIndex } from "../ids.ts";
 import { isTermCommitted } from "./commit.ts";
@@ -16,6 +16,7 @@ import { appendOwn } from "./leadership.ts";
 import type { Progress } from "./progress.ts";
 import type { LeaderRole, RaftState } from "./state.ts";
 
+/** The reason why a membership change is rejected. */
 export type ChangeRefusal =
   | Extract<ChangeResult, { ok: false }>["reason"]
   | "not_leader"
@@ -24,10 +25,17 @@ export type ChangeRefusal =
   | "not_caught_up"
   | "transferring";
 
+/**
+ * The index of the proposed configuration entry, or the reason for rejection.
+ */
 export type ProposeChangeResult =
   | { readonly ok: true; readonly index: LogIndex }
   | { readonly ok: false; readonly reason: ChangeRefusal };
 
+/**
+ * Appends a configuration entry for `change`, if the change is valid and
+ * allowed now.
+ */
 export function proposeChange(
   state: RaftState,
   role: LeaderRole,
@@ -49,8 +57,9 @@ export function proposeChange(
 }
 
 /**
- * Makes a learner that has the log a voter, when no other change is under way.
- * Voters more than `votersMax` would cost each entry time and save nobody.
+ * Promotes one learner that has caught up, unless another change is in
+ * progress. Promotion stops at `votersMax`, beyond which more voters add
+ * latency for little benefit.
  */
 export function promoteLearner(state: RaftState, role: LeaderRole): void {
   const { latest: { configuration: { members } }, voters } =
@@ -64,6 +73,10 @@ export function promoteLearner(state: RaftState, role: LeaderRole): void {
   proposeChange(state, role, { kind: "promote", id: learner.id });
 }
 
+/**
+ * Returns the reason why no change can be proposed now, or undefined if one
+ * can.
+ */
 function mayChange(
   state: RaftState,
   role: LeaderRole,
@@ -74,7 +87,10 @@ function mayChange(
   return latest.index > state.commitIndex ? "change_pending" : undefined;
 }
 
-/** Close to the end of the log, fed without pause, and alive. */
+/**
+ * Reports whether a member is responsive, is replicating normally, and is close
+ * to the end of the log.
+ */
 function isCaughtUp(state: RaftState, role: LeaderRole, id: string): boolean {
   const member = memberOf(state.configurations.latest.configuration, id);
   const progress = role.progress.get(id);
@@ -87,8 +103,9 @@ function isCaughtUp(state: RaftState, role: LeaderRole, id: string): boolean {
 }
 
 /**
- * All that it lacks was sent, and none of it is damaged here: as a voter that
- * cannot be fed it would stop everything.
+ * Reports whether all entries that the member lacks have been sent and none is
+ * damaged on this node. A voter that the leader cannot replicate to could block
+ * all commits.
  */
 function isFed(state: RaftState, progress: Progress): boolean {
   const { entries, config } = state;

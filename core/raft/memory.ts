@@ -1,26 +1,32 @@
 /**
- * What a node may have forgotten. The acknowledgements of followers commit entries,
- * so a follower that lost what it had acknowledged (a disk that was not synced or
- * that lied, a copy of the data directory from before) must not count as if it had it. A heartbeat names what the leader knows the follower to
- * have, the follower compares, and says so where it has it no more.
+ * Protects against followers that lose entries after acknowledging them,
+ * because of an unsynced or faulty disk or a data directory restored from an
+ * old copy. Acknowledgements commit entries, so such a follower must not count
+ * as having them. Each heartbeat carries the follower's match index and term,
+ * which the follower checks against its log.
  *
- * A node in doubt gives and gets votes only in elections in which all voters take
- * part, so that whatever is left anywhere is seen, until it has all that a leader
- * had when they first met again; or until nobody has led for `doubtMaxMs`.
+ * A node that may have lost entries is in the "doubtful" state. Its vote, even
+ * for itself, counts only in an election that all voters agree on, so that
+ * every surviving copy of an entry is considered. The state ends when the node
+ * has caught up with the log that the leader had at their first contact. Its
+ * votes also count normally after `doubtMaxMs` without a leader.
  */
 import { ProglogError } from "../errors.ts";
 import { type LogIndex, logIndex, type Term, term } from "../ids.ts";
 import type { Heartbeat, Vote } from "./messages.ts";
 import { emit, type RaftState, setMemory } from "./state.ts";
 
-/** Whether this node has what the leader knows it to have acknowledged. */
+/**
+ * Reports whether the log still contains the entries that the leader recorded
+ * as acknowledged. If not, marks this node as having possibly lost entries.
+ */
 export function recalls(state: RaftState, heartbeat: Heartbeat): boolean {
   const { matchIndex, matchTerm, from } = heartbeat;
   if (matchIndex < state.entries.start.index) return true;
   checkCommitted(state, { index: matchIndex, term: matchTerm, from });
   const ours = state.entries.termAt(matchIndex);
   if (ours === matchTerm) return true;
-  // Damaged, and not forgotten: it is repaired.
+  // The entry is damaged rather than lost, and will be repaired.
   if (ours === undefined && state.entries.has(matchIndex)) return true;
   state.catchUp = undefined;
   if (state.memory === "whole") {
@@ -32,9 +38,10 @@ export function recalls(state: RaftState, heartbeat: Heartbeat): boolean {
 }
 
 /**
- * A leader has all that is committed; a follower that has everything the leader
- * had when they met has it too. Connections do not outlive a process, so its first heartbeat is newer
- * than anything that this node acknowledged before it began.
+ * Clears the "doubtful" state once this node has every entry that the leader
+ * had at their first contact, which includes all committed entries. Connections
+ * do not outlive a process, so the first heartbeat is newer than anything that
+ * this node acknowledged before it restarted.
  */
 export function regain(state: RaftState, heartbeat: Heartbeat): void {
   if (state.memory === "whole") return;
@@ -46,7 +53,7 @@ export function regain(state: RaftState, heartbeat: Heartbeat): void {
   setMemory(state, "whole");
 }
 
-/** How this node votes where it agrees. */
+/** Returns the vote that this node casts when it supports a candidate. */
 export function consent(state: RaftState): Exclude<Vote, "refused"> {
   if (state.memory === "whole") return "granted";
   const quietMs = state.nowMs -
@@ -55,9 +62,10 @@ export function consent(state: RaftState): Exclude<Vote, "refused"> {
 }
 
 /**
- * What is committed here is committed everywhere, or replicas differ for good:
- * throws `corrupt`, which is the end of this node. Entries that are not
- * committed, or no more in the log, are not compared.
+ * Checks that the leader's entry matches the local entry, if that is committed.
+ * A mismatch means that the replicas have diverged permanently, so this throws
+ * `corrupt`, which stops the node. Uncommitted and compacted entries are not
+ * compared.
  */
 export function checkCommitted(
   state: RaftState,
@@ -72,7 +80,7 @@ export function checkCommitted(
   if (ours === undefined || ours === theirs.term) return;
   throw new ProglogError(
     "corrupt",
-    `Cannot follow ${theirs.from}: its log is another one; entry ${theirs.index} is of term ${theirs.term} there, and of term ${ours} here, where it is committed. ` +
+    `Cannot follow ${theirs.from}: the logs have diverged; entry ${theirs.index} has term ${theirs.term} on the leader, but is committed with term ${ours} on this node. ` +
       "Keep both data directories, decide whose records are right, and start the other nodes again with an empty directory",
     {
       details: {
@@ -85,7 +93,10 @@ export function checkCommitted(
   );
 }
 
-/** What a heartbeat claims of a follower: nothing of entries that are trimmed here. */
+/**
+ * Returns the match index and term to send in a heartbeat. Both are 0 if the
+ * leader no longer knows the term of that entry.
+ */
 export function claimOf(
   state: RaftState,
   known: LogIndex,

@@ -1,46 +1,57 @@
 /**
- * What nodes tell each other. Every message names its group, sender, receiver
- * and term. `Message` is what arrives; `Outgoing` is what
- * Raft asks the runtime to send, where entries and state are named and not held:
- * the runtime reads the bytes when it writes the message.
+ * The messages that Raft nodes exchange. `Message` is an incoming message.
+ * `Outgoing` is a message that Raft asks the runtime to send; it refers to
+ * entries and snapshot data by position, and the runtime attaches the bytes.
  */
 import type { LogIndex, LogPoint, Term } from "../ids.ts";
 import type { Configuration, NodeId } from "./configuration.ts";
 
+/** The fields common to all messages. */
 export interface Envelope {
-  /** A node has a replica of several. */
+  /** The name of the Raft group. A node may host replicas of several groups. */
   readonly group: string;
   readonly from: NodeId;
   readonly to: NodeId;
-  /** The sender's term; for a pre-vote the term it would campaign in. */
+  /**
+   * The sender's term or, in a pre-vote, the term in which it would campaign.
+   */
   readonly term: Term;
 }
 
-/** Where a candidate's log ends. */
+/** The index and term of a candidate's last entry. */
 interface Candidacy extends Envelope {
   readonly lastIndex: LogIndex;
   readonly lastTerm: Term;
 }
 
+/** Asks whether the receiver would vote for the sender in the next term. */
 export interface PreVoteRequest extends Candidacy {
   readonly kind: "pre_vote_request";
 }
 
+/** Requests a vote (RequestVote in the Raft paper). */
 export interface VoteRequest extends Candidacy {
   readonly kind: "vote_request";
-  /** "transfer": the old leader asked for it, so that it is heard does not count. */
+  /**
+   * Why the election started. With "transfer" the leader requested it, so
+   * recent contact with the leader does not prevent a vote.
+   */
   readonly cause: "timeout" | "transfer";
 }
 
-/** "doubtful": agreed to by a node that may have forgotten entries (memory.ts). */
+/**
+ * A response to a candidate. "doubtful" is a vote granted by a node that may
+ * have lost acknowledged entries (see lost_entries.ts).
+ */
 export type Vote = "granted" | "refused" | "doubtful";
 
+/** The response to a vote or pre-vote request. */
 export interface VoteResponse extends Envelope {
   readonly kind: "pre_vote_response" | "vote_response";
   readonly vote: Vote;
 }
 
-/** An entry as it arrived: what Raft must know of it, and its raw log bytes. */
+/** An entry received from the leader: its metadata and its raw log bytes. */
 export type ReceivedEntry =
   & { readonly index: LogIndex; readonly term: Term; readonly raw: Uint8Array }
   & (
@@ -50,47 +61,66 @@ export type ReceivedEntry =
 
 interface AppendHead extends Envelope {
   readonly kind: "append";
-  /** The entry before the first one sent; both 0 at the very beginning. */
+  /**
+   * The index of the entry that precedes the new ones. It and `prevTerm` are 0
+   * at the beginning of the log.
+   */
   readonly prevIndex: LogIndex;
   readonly prevTerm: Term;
   readonly commitIndex: LogIndex;
 }
 
-/** Entries `prevIndex + 1` and on, contiguous; none to probe. */
+/**
+ * Carries consecutive entries starting at `prevIndex + 1` (AppendEntries in the
+ * Raft paper). A probe may carry none.
+ */
 export interface Append extends AppendHead {
   readonly entries: readonly ReceivedEntry[];
 }
 
-/** The runtime attaches the raw bytes of the entries from..to (inclusive). */
+/**
+ * An outgoing append. The runtime attaches the raw bytes of the entries in
+ * `range`.
+ */
 export interface AppendOrder extends AppendHead {
-  /** Undefined: no entries. */
+  /** The inclusive range of entries to attach, or undefined for none. */
   readonly range:
     | { readonly from: LogIndex; readonly to: LogIndex }
     | undefined;
-  /** "beside": not behind what is on its way to that node and may be stuck. */
+  /**
+   * How to send the message. "beside" means out of band, bypassing earlier
+   * appends to that node that may be stalled.
+   */
   readonly way: "in_order" | "beside";
 }
 
-/** What a follower says of itself in its answers. */
+/** The fields common to a follower's responses. */
 interface Answer extends Envelope {
   /**
-   * "later": nobody waits there for a commit (commit_news.ts). Absent: somebody
-   * may; version 0.1.0 never says.
+   * Set to "later" if no caller on the follower is waiting for a commit, so
+   * that the leader may defer commit notifications. Version 0.1.0 never sets
+   * it.
    */
   readonly commitNews?: "later";
 }
 
-/** Everything up to `matchIndex` is the leader's log, and durable. */
+/**
+ * Acknowledges that the follower's log matches the leader's, and is durable, up
+ * to `matchIndex`.
+ */
 export interface AppendAccepted extends Answer {
   readonly kind: "append_accepted";
   readonly matchIndex: LogIndex;
 }
 
-/** The entry before the sent ones is missing or has another term. */
+/**
+ * Reports that the follower's entry at `prevIndex` is missing or has a
+ * different term.
+ */
 export interface AppendRejected extends Envelope {
   readonly kind: "append_rejected";
   readonly prevIndex: LogIndex;
-  /** The follower's last entry at or below prevIndex that could match. */
+  /** The follower's last index at or below `prevIndex` that could match. */
   readonly hintIndex: LogIndex;
   readonly hintTerm: Term;
 }
@@ -108,28 +138,41 @@ export interface StorageReport {
   readonly hasMissingRecords: boolean;
 }
 
+/**
+ * Asserts leadership, advances the follower's commit index, and confirms reads.
+ */
 export interface Heartbeat extends Envelope {
   readonly kind: "heartbeat";
   readonly storage?: StorageReport;
-  /** Never above `matchIndex`. */
+  /** The leader's commit index, capped at `matchIndex`. */
   readonly commitIndex: LogIndex;
-  /** What the receiver is known to have acknowledged; 0 where that is trimmed. */
+  /**
+   * The last index that the receiver has acknowledged, or 0 if the leader has
+   * compacted that entry.
+   */
   readonly matchIndex: LogIndex;
   readonly matchTerm: Term;
-  /** Where the leader's log ends. */
+  /** The index of the leader's last entry. */
   readonly lastIndex: LogIndex;
-  /** Counts the leader's rounds; the echo proves that it still led then. */
+  /**
+   * The heartbeat round. A response that echoes it proves that the sender was
+   * still the leader in that round.
+   */
   readonly round: number;
 }
 
+/** A follower's response to a heartbeat. */
 export interface HeartbeatResponse extends Answer {
   readonly kind: "heartbeat_response";
   readonly storage?: StorageReport;
-  /** The heartbeat's round; 0 when it answers none. */
+  /** The round of the heartbeat, or 0 if this message is unsolicited. */
   readonly round: number;
-  /** Where the sender's log ends. */
+  /** The index of the sender's last entry. */
   readonly lastIndex: LogIndex;
-  /** "lost": it has not what the heartbeat said that it had acknowledged. */
+  /**
+   * Whether the sender still has the entries up to the heartbeat's
+   * `matchIndex`.
+   */
   readonly acknowledged: "kept" | "lost";
 }
 
@@ -137,41 +180,54 @@ interface SnapshotHead extends Envelope {
   readonly kind: "snapshot";
   readonly start: LogPoint;
   readonly configuration: Configuration;
-  /** Position of the chunk in the state bytes. */
+  /** The byte position of the chunk within the snapshot data. */
   readonly position: number;
 }
 
-/** Begin your log here; the state up to there comes in chunks. */
+/**
+ * One chunk of a snapshot (InstallSnapshot in the Raft paper). The receiver
+ * restarts its log after `start`.
+ */
 export interface Snapshot extends SnapshotHead {
   readonly stateSizeBytes: number;
-  /** CRC-32 of all state bytes: chunks of another state do not fit. */
+  /**
+   * The CRC-32 of the entire snapshot data, which also distinguishes the chunks
+   * of different snapshots.
+   */
   readonly stateChecksum: number;
   readonly chunk: Uint8Array;
 }
 
-/** The runtime attaches up to `chunkBytesMax` of the state of its start. */
+/**
+ * An outgoing snapshot chunk. The runtime attaches up to `chunkBytesMax` bytes
+ * of the state as of `start`.
+ */
 export interface SnapshotOrder extends SnapshotHead {
   readonly chunkBytesMax: number;
 }
 
-/** The follower has the first `position` bytes of the state, not yet durable. */
+/**
+ * Reports that the follower has buffered the first `position` bytes of a
+ * snapshot. They are not durable yet.
+ */
 export interface SnapshotResponse extends Envelope {
   readonly kind: "snapshot_response";
   readonly startIndex: LogIndex;
   readonly position: number;
 }
 
-/** Campaign at once: leadership is handed over to you. */
+/** Tells the target of a leadership transfer to campaign immediately. */
 export interface TimeoutNow extends Envelope {
   readonly kind: "timeout_now";
 }
 
-/** A follower asks from which index on its reads are up to date. */
+/** Asks the leader for a read index on behalf of a follower. */
 export interface ReadRequest extends Envelope {
   readonly kind: "read_request";
   readonly context: number;
 }
 
+/** Returns the index that a follower must apply before it serves a read. */
 export interface ReadResponse extends Envelope {
   readonly kind: "read_response";
   readonly context: number;
@@ -191,12 +247,15 @@ type Common =
   | ReadRequest
   | ReadResponse;
 
+/** An incoming message. */
 export type Message = Common | Append | Snapshot;
+/** A message for the runtime to send. */
 export type Outgoing = Common | AppendOrder | SnapshotOrder;
 
-/** Only the leader of its term sends these. */
+/** A message that only the leader of its term sends. */
 export type FromLeader = Append | Heartbeat | Snapshot;
 
+/** Reports whether only a leader can have sent `message`. */
 export function isFromLeader(message: Message): message is FromLeader {
   return message.kind === "append" || message.kind === "heartbeat" ||
     message.kind === "snapshot";

@@ -1,12 +1,17 @@
 /**
- * A node that stood still, on a busy machine say, has heard nobody for a while,
- * and that says nothing of the others: what they sent waits in its sockets. So it
- * listens for one heartbeat before it draws conclusions, but not twice in a row:
- * where all are always late, somebody has to lead. Nobody speaks to an only voter.
+ * Guards timeouts against pauses of this process. After a pause, on an
+ * overloaded machine for example, silence from peers proves nothing because
+ * their messages may be waiting in socket buffers. The node therefore gets a
+ * grace period of one heartbeat interval before it acts on a timeout. It never
+ * gets two in a row, so that a leader is elected even if all nodes are always
+ * late. A sole voter needs none.
  */
 import { isOnlyVoter, type RaftState } from "./state.ts";
 
-/** Whether a conclusion that was due at `dueMs` has to wait. */
+/**
+ * Reports whether to defer a timeout that was due at `dueMs`. Starts the grace
+ * period if the timeout fired late.
+ */
 export function mustListenFirst(state: RaftState, dueMs: number): boolean {
   if (isOnlyVoter(state)) return false;
   const { heartbeatIntervalMs } = state.config;

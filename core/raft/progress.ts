@@ -1,45 +1,67 @@
 /**
- * What the leader knows of one follower, and how much it may send to it:
- * - probe: where the logs meet is not known; one append at a time.
- * - replicate: appends follow each other without waiting, within a window.
- * - snapshot: the follower needs entries that retention has dropped; it gets the
- *   state at the start of the leader's log, one chunk at a time.
- * Counts and states only; what to send is decided in replication.ts.
+ * The leader's record of one follower's replication progress. As in etcd/raft,
+ * a follower is in one of three states:
+ * - probe: the point where the logs match is unknown; one append at a time.
+ * - replicate: appends are pipelined, up to the limits on in-flight data.
+ * - snapshot: the follower needs compacted entries, so it receives a snapshot,
+ *   one chunk at a time.
+ *
+ * replication.ts decides what to send.
  */
 import { type LogIndex, logIndex, type LogPoint } from "../ids.ts";
 
+/** An append that was sent and is not yet acknowledged. */
 interface Inflight {
   readonly lastIndex: LogIndex;
   readonly sizeBytes: number;
 }
 
+/** The replication state of one follower, as seen by the leader. */
 export class Progress {
   state: "probe" | "replicate" | "snapshot" = "probe";
-  /** Durable at the follower and equal to the leader's log up to here. */
+  /**
+   * The highest index known to be durable on the follower and to match the
+   * leader's log.
+   */
   matchIndex: LogIndex = logIndex(0);
-  /** The next entry to send. */
+  /** The index of the next entry to send. */
   nextIndex: LogIndex;
-  /** The commit index that the follower was last told. */
+  /** The commit index last sent to the follower. */
   commitSent: LogIndex = logIndex(0);
-  /** Somebody may wait there for a commit: news of it does not wait. */
+  /** Whether the follower wants to be notified of commits immediately. */
   awaitsCommits = true;
-  /** When anything of this term was last heard from it. */
+  /**
+   * The time of the last message from the follower in this term, or the time at
+   * which tracking began.
+   */
   heardMs: number;
-  /** Whether anything was: at the beginning of a term `heardMs` is its start. */
+  /** Whether the follower has sent any message in this term. */
   isHeard = false;
-  /** Latest heartbeat round that it has answered. */
+  /** The latest heartbeat round that the follower has acknowledged. */
   round = 0;
-  /** Probe or chunk that waits for its answer: when it was sent. */
+  /**
+   * The time at which the outstanding probe or snapshot chunk was sent, if
+   * there is one.
+   */
   waitingSinceMs: number | undefined;
-  /** When entries were last sent beside appends that may be stuck. */
+  /** The time of the last out-of-band retransmission. */
   besideMs = -Infinity;
-  /** In state "snapshot": where that ends, and how much of it the follower has. */
+  /**
+   * The snapshot being sent and the number of bytes that the follower has. Set
+   * only in the snapshot state.
+   */
   snapshot: { readonly start: LogPoint; position: number } | undefined;
-  /** What it had acknowledged and lost, until it has that again. */
+  /**
+   * The highest index that the follower acknowledged and then lost. Cleared
+   * when it catches up.
+   */
   lostIndex: LogIndex | undefined;
-  /** The heartbeat round in which that was learned. */
+  /** The heartbeat round in which the loss was detected. */
   lostRound = 0;
-  /** Set once its removal is in the log: when to stop feeding it at the latest. */
+  /**
+   * The index of the entry that removes this member, and the deadline for
+   * replicating to it. Undefined unless it is being removed.
+   */
   leaving:
     | { readonly index: LogIndex; readonly deadlineMs: number }
     | undefined;
@@ -53,43 +75,54 @@ export class Progress {
     this.heardMs = options.nowMs;
   }
 
+  /** The total size of the unacknowledged appends. */
   get inflightBytes(): number {
     return this.#inflightBytes;
   }
 
+  /** The number of unacknowledged appends. */
   get inflightCount(): number {
     return this.#inflight.length;
   }
 
-  /** When the last append of the window was sent, while any is unanswered. */
+  /**
+   * The time at which the newest in-flight append was sent, or undefined if
+   * none is in flight.
+   */
   get inflightSentMs(): number | undefined {
     return this.#inflight.length > 0 ? this.#sentMs : undefined;
   }
 
-  /** Since when appends are unanswered, and none was answered. */
+  /**
+   * The time since which the in-flight appends have made no progress, or
+   * undefined if none is in flight.
+   */
   get stuckSinceMs(): number | undefined {
     return this.#inflight.length > 0 ? this.#movedMs : undefined;
   }
 
+  /** Enters the probe state and resumes after the match index. */
   becomeProbe(): void {
     this.state = "probe";
     this.nextIndex = logIndex(this.matchIndex + 1);
     this.#forgetSent();
   }
 
+  /** Enters the replicate state and resumes after the match index. */
   becomeReplicate(): void {
     this.state = "replicate";
     this.nextIndex = logIndex(this.matchIndex + 1);
     this.#forgetSent();
   }
 
+  /** Enters the snapshot state and starts sending the snapshot at `start`. */
   becomeSnapshot(start: LogPoint): void {
     this.state = "snapshot";
     this.#forgetSent();
     this.snapshot = { start, position: 0 };
   }
 
-  /** An append of entries up to `lastIndex` went out. */
+  /** Records that the entries up to `append.lastIndex` were sent. */
   sent(append: Inflight & { nowMs: number }): void {
     this.nextIndex = logIndex(append.lastIndex + 1);
     if (this.#inflight.length === 0) this.#movedMs = append.nowMs;
@@ -98,7 +131,9 @@ export class Progress {
     this.#sentMs = append.nowMs;
   }
 
-  /** Returns whether the follower is further than was known. */
+  /**
+   * Records an acknowledgement, and reports whether the match index advanced.
+   */
   accepted(matchIndex: LogIndex, nowMs: number): boolean {
     while ((this.#inflight[0]?.lastIndex ?? Infinity) <= matchIndex) {
       this.#inflightBytes -= this.#inflight.shift()?.sizeBytes ?? 0;
@@ -111,7 +146,10 @@ export class Progress {
     return true;
   }
 
-  /** It has lost what it had acknowledged, and has a log up to `lastIndex`. */
+  /**
+   * Records that the follower lost acknowledged entries, and probes again from
+   * the end of its log.
+   */
   lost(now: { lastIndex: LogIndex; round: number }): void {
     this.lostIndex = logIndex(Math.max(this.lostIndex ?? 0, this.matchIndex));
     this.lostRound = now.round;
@@ -122,7 +160,10 @@ export class Progress {
     this.nextIndex = logIndex(lastIndex + 1);
   }
 
-  /** Falls back to probing from `nextIndex`, never below what is matched. */
+  /**
+   * Records a rejected append and probes from `nextIndex`, but never at or
+   * below the match index.
+   */
   rejected(nextIndex: LogIndex): void {
     this.becomeProbe();
     if (nextIndex > this.nextIndex) this.nextIndex = nextIndex;

@@ -1,20 +1,23 @@
 /**
- * Majorities as arithmetic: what a set of voters agrees on. Knows nothing of
- * messages or roles. Called by the candidate (votes) and the leader (commit,
- * read rounds, check-quorum).
+ * Majority quorum arithmetic, independent of messages and roles. It decides
+ * elections, the commit index, read confirmation and the leader's quorum check.
  */
 import type { Vote } from "./messages.ts";
 
-/** Smallest number of voters that is more than half of `voterCount`. */
+/**
+ * Returns the smallest number of voters that is more than half of `voterCount`.
+ */
 export function majority(voterCount: number): number {
   return Math.floor(voterCount / 2) + 1;
 }
 
+/** The state of an election. */
 export type VoteResult = "won" | "lost" | "pending";
 
 /**
- * Outcome of an election; votes of nodes that are no voters do not count. Votes
- * in doubt count only together with those of all others.
+ * Returns the state of an election. Votes from non-voters are ignored. A
+ * "doubtful" vote, from a node that may have lost entries, counts only if every
+ * voter supports the candidate.
  */
 export function countVotes(
   voters: readonly string[],
@@ -33,9 +36,9 @@ export function countVotes(
 }
 
 /**
- * The largest value that a majority of the voters has reached: the commit index
- * of match indexes, the confirmed one of read rounds, the contact time of
- * contact times. 0 when there are no voters: nobody can agree.
+ * Returns the largest value that a majority of voters has reached, or 0 if
+ * there are no voters. For match indexes, for example, this is the commit
+ * index.
  */
 export function reachedByMajority(
   voters: readonly string[],
@@ -43,6 +46,5 @@ export function reachedByMajority(
 ): number {
   if (voters.length === 0) return 0;
   const values = voters.map(valueOf).sort((left, right) => right - left);
-  // With the larger ones before it, it is a majority.
   return values[Math.floor(voters.length / 2)] ?? 0;
 }

@@ -1,70 +1,94 @@
 /**
- * What Raft asks of its runtime. A `Ready` is taken, processed in the order
- * below, and answered by `persisted` and `applied`:
- * 1. Write `persist` to the log and the state file, so that the log view shows it.
- * 2. Send `sendNow` (append orders read the log that was just written).
- * 3. Sync. When this and every earlier `persist` is durable: call `persisted`
- *    with `number`, then send `sendAfterPersist`. One sync may serve many Readies.
- * 4. Apply entries up to `committedIndex`, call `applied`, answer `readStates`.
- *    State on disk names the index that it was applied to, which is durable in the
- *    log: a restart continues there (`appliedIndex`).
- * A Ready without `persist` still waits with `sendAfterPersist` for earlier ones.
+ * The work that Raft hands to its runtime. The runtime processes each `Ready`
+ * in this order:
+ *
+ * 1. Write `persist` to the log and the state file, so that the log view shows
+ *    it.
+ * 2. Send `sendNow`. Appends read the entries that were just written.
+ * 3. Sync. When this and every earlier `persist` is durable, call `persisted`
+ *    with `number` and send `sendAfterPersist`. One sync may cover several
+ *    batches.
+ * 4. Apply the entries up to `committedIndex`, call `applied`, and complete
+ *    `readStates`. Applied state that is saved to disk must record its index,
+ *    which must be durable in the log. A restart resumes there
+ *    (`appliedIndex`).
+ *
+ * Even without `persist`, `sendAfterPersist` must wait for earlier writes.
  */
 import type { LogIndex, LogPoint, Term } from "../ids.ts";
 import type { Configuration, NodeId } from "./configuration.ts";
 import type { Outgoing, ReceivedEntry } from "./messages.ts";
 
-/** "doubtful": entries that were acknowledged may be missing (memory.ts). */
+/**
+ * Whether the log holds every entry that this node has acknowledged ("whole"),
+ * or may have lost some ("doubtful").
+ */
 export type Memory = "whole" | "doubtful";
 
-/** Must be durable before any message that depends on it. */
+/**
+ * The state that must be durable before any message that depends on it is sent.
+ */
 export interface HardState {
+  /** The latest term that this node has seen. */
   readonly term: Term;
-  /** The candidate that has the vote of this node in `term`. */
+  /** The candidate that this node voted for in `term`, if any. */
   readonly votedFor: NodeId | undefined;
+  /** Whether this node may have lost acknowledged entries. */
   readonly memory: Memory;
 }
 
-/** What a client asked to append; Raft hands the very object back to be written. */
+/**
+ * The content of a proposed entry. Raft returns the same object in
+ * `Ready.persist`.
+ */
 export interface Proposal {
-  /** Size of the entry in the log, for the bounds on what is in flight. */
+  /** The size of the entry in the log, used for flow control. */
   readonly sizeBytes: number;
 }
 
-/** An entry to write after the last one. */
+/** An entry to append to the log. */
 export type PersistEntry<P extends Proposal = Proposal> =
   & { readonly index: LogIndex; readonly term: Term }
   & (
     | { readonly kind: "data"; readonly proposal: P }
     | { readonly kind: "noop" }
     | { readonly kind: "configuration"; readonly configuration: Configuration }
-    /** Bytes of the leader's log, to be written as they are. */
+    /** An entry from the leader's log, to be written unchanged. */
     | {
       readonly kind: "raw";
       readonly raw: Uint8Array;
-      /** The very object of the message. */
+      /** The entry object from the received message. */
       readonly received: ReceivedEntry;
     }
   );
 
-/** Drop the whole log and begin it after `start`, with this state. */
+/**
+ * An instruction to install a snapshot: discard the log and restart it after
+ * `start`.
+ */
 export interface Reset {
   readonly start: LogPoint;
   readonly configuration: Configuration;
-  /** The state bytes in order, as they came. */
+  /** The chunks of the snapshot data, in order. */
   readonly state: readonly Uint8Array[];
 }
 
-/** To be written in this order: hard state, reset, truncation, entries. */
+/**
+ * The changes to persist, in this order: hard state, reset, truncation,
+ * entries.
+ */
 export interface Persist<P extends Proposal = Proposal> {
   readonly hardState: HardState | undefined;
   readonly reset: Reset | undefined;
-  /** Drop this entry and all after it. */
+  /** The index of the first entry to remove, if the log must be truncated. */
   readonly truncateFrom: LogIndex | undefined;
   readonly entries: readonly PersistEntry<P>[];
 }
 
-/** The log up to `index` holds all that was acknowledged when the read began. */
+/**
+ * The result of `Raft.readIndex`. On success, the entries up to `index` include
+ * every write acknowledged before the read began.
+ */
 export type ReadState =
   | { readonly ok: true; readonly context: number; readonly index: LogIndex }
   | {
@@ -73,6 +97,7 @@ export type ReadState =
     readonly reason: "leader_lost";
   };
 
+/** A notable change of state, for the runtime and for logging. */
 export type RaftEvent =
   | {
     readonly kind: "role_changed";
@@ -88,7 +113,9 @@ export type RaftEvent =
       | "disk_stalled"
       | "write_failed"
       | "removed";
-    /** Of "quorum_lost": the majority was heard, but late several times. */
+    /**
+     * Set with "quorum_lost" if the quorum was reachable but repeatedly late.
+     */
     readonly isLate?: true;
   }
   | {
@@ -100,15 +127,18 @@ export type RaftEvent =
   | { readonly kind: "truncated"; readonly from: LogIndex }
   | { readonly kind: "reset"; readonly start: LogPoint }
   | { readonly kind: "transfer_failed"; readonly to: NodeId }
-  /** This node had acknowledged more than its log holds. */
+  /** This node lost entries that it had acknowledged. */
   | {
     readonly kind: "forgot";
     readonly acknowledged: LogIndex;
     readonly lastIndex: LogIndex;
   }
-  /** It has what a leader had: it votes like any other again. */
+  /** This node has recovered its lost entries and votes normally again. */
   | { readonly kind: "caught_up"; readonly index: LogIndex }
-  /** As the leader sees it: a follower is fed again from its end. */
+  /**
+   * A follower lost acknowledged entries, and this leader is replicating them
+   * again.
+   */
   | {
     readonly kind: "follower_forgot";
     readonly id: NodeId;
@@ -129,21 +159,34 @@ export type RaftEvent =
       | "beyond_log";
   };
 
+/** The role of a node. Learners are followers. */
 export type RoleName = "follower" | "pre_candidate" | "candidate" | "leader";
 
+/**
+ * A batch of work for the runtime: state to persist, messages to send and
+ * entries to apply.
+ */
 export interface Ready<P extends Proposal = Proposal> {
-  /** Counts the Readies of this Raft from 1 on. */
+  /** The sequence number of this batch, starting at 1. */
   readonly number: number;
+  /** The changes to write, if any. */
   readonly persist: Persist<P> | undefined;
+  /** Messages that may be sent before the writes are durable. */
   readonly sendNow: readonly Outgoing[];
+  /** Messages that must wait until all writes so far are durable. */
   readonly sendAfterPersist: readonly Outgoing[];
-  /** Entries up to here may be applied and shown to readers. */
+  /**
+   * The commit index. Entries up to it may be applied and served to readers.
+   */
   readonly committedIndex: LogIndex;
   readonly events: readonly RaftEvent[];
   readonly readStates: readonly ReadState[];
 }
 
-/** Why a leader stepped down, in one word. */
+/**
+ * Returns the reason why a leader stepped down, distinguishing a late quorum
+ * from a lost one.
+ */
 export function stepDownReason(
   { reason, isLate }: Extract<RaftEvent, { kind: "stepped_down" }>,
 ): typeof reason | "quorum_late" {

@@ -1,7 +1,7 @@
 /**
- * The follower's side of being reset to the leader's start of the log: collects
- * the chunks of the state, tells how far it is, so that an interrupted transfer
- * goes on where it stopped, and starts its log over when all are there.
+ * The follower's side of a snapshot transfer. It buffers the chunks, reports
+ * its position so that an interrupted transfer can resume, and replaces its log
+ * once the snapshot is complete.
  */
 import { crc32 } from "../crc32.ts";
 import type { LogIndex } from "../ids.ts";
@@ -17,6 +17,7 @@ import {
   sendAfterPersist,
 } from "./state.ts";
 
+/** Handles one snapshot chunk from the leader. */
 export function receiveSnapshot(
   state: RaftState,
   role: FollowerRole,
@@ -47,14 +48,20 @@ export function receiveSnapshot(
   acknowledge(state, snapshot, start.index);
 }
 
-/** Whether the log holds the entry at the start, or is committed beyond it. */
+/**
+ * Reports whether the snapshot is redundant because its last entry is already
+ * in the log or committed.
+ */
 function isCovered(state: RaftState, snapshot: Snapshot): boolean {
   const { start } = snapshot;
   return start.index <= state.commitIndex ||
     state.entries.termAt(start.index) === start.term;
 }
 
-/** Adds the chunk if it is the next one of this transfer. */
+/**
+ * Buffers the chunk if it is the next one expected. A chunk of a different
+ * snapshot starts a new transfer.
+ */
 function takeChunk(role: FollowerRole, snapshot: Snapshot): IncomingSnapshot {
   const { from, start, stateSizeBytes, stateChecksum } = snapshot;
   const known = role.incoming;
@@ -78,7 +85,10 @@ function takeChunk(role: FollowerRole, snapshot: Snapshot): IncomingSnapshot {
   return incoming;
 }
 
-/** Whether all chunks are there; what does not add up is begun again. */
+/**
+ * Reports whether all chunks have arrived. A checksum mismatch discards them,
+ * which restarts the transfer.
+ */
 function isComplete(role: FollowerRole, incoming: IncomingSnapshot): boolean {
   if (incoming.position < incoming.stateSizeBytes) return false;
   let checksum = 0;

@@ -1,7 +1,7 @@
 /**
- * The state that the roles share, and the few operations that all of them need:
- * sending by the durability rule, and changing role. Decisions are elsewhere:
- * election.ts, follower.ts, candidate.ts, leader.ts and the files they call.
+ * The state shared by all Raft roles, and the operations that they all need:
+ * queuing messages, resetting timers and changing role. The protocol logic is
+ * in election.ts, follower.ts, candidate.ts and leader.ts.
  */
 import type { Random } from "../env.ts";
 import { type LogIndex, logIndex, type LogPoint, type Term } from "../ids.ts";
@@ -16,64 +16,87 @@ import type { Envelope, Outgoing, Vote } from "./messages.ts";
 import type { Progress } from "./progress.ts";
 import type { Memory, RaftEvent, ReadState } from "./ready.ts";
 
+/** The state specific to a follower or learner. */
 export interface FollowerRole {
   readonly kind: "follower";
-  /** The start of the log that the leader is sending. */
+  /** The snapshot being received, if any. */
   incoming: IncomingSnapshot | undefined;
-  /** Of the leader's heartbeats, the last that was answered. */
+  /** The last heartbeat round that this node responded to. */
   answeredRound: number | undefined;
 }
 
+/** A partially received snapshot. */
 export interface IncomingSnapshot {
   readonly from: NodeId;
   readonly start: LogPoint;
   readonly stateSizeBytes: number;
   readonly stateChecksum: number;
   readonly chunks: Uint8Array[];
+  /** The number of bytes received so far. */
   position: number;
 }
 
+/** The state specific to a candidate or pre-candidate. */
 export interface CandidateRole {
   readonly kind: "pre_candidate" | "candidate";
   readonly votes: Map<NodeId, Vote>;
 }
 
+/** The state specific to a leader. */
 export interface LeaderRole {
   readonly kind: "leader";
-  /** The first entry of the own term; reads and changes wait for its commit. */
+  /**
+   * The index of the first entry of this term. Reads and membership changes
+   * wait until it is committed.
+   */
   readonly termStartIndex: LogIndex;
   readonly progress: Map<NodeId, Progress>;
   readonly reads: ReadQueue;
-  /** What clients wrote through this leader and no majority has yet, in order. */
+  /** The uncommitted proposals of this leader, in index order. */
   readonly uncommitted: ClientEntry[];
   uncommittedBytes: number;
   readonly feeding: Feeding;
   heartbeatDueMs: number;
-  /** The last times when a majority was heard late (leader.ts). */
+  /**
+   * The most recent times at which the quorum responded late. See `isLate` in
+   * leader.ts.
+   */
   lateMs: readonly number[];
-  /** When this process last went on after a pause. */
+  /** The time at which this process last resumed after a pause. */
   resumedMs: number;
+  /** The leadership transfer in progress, if any. */
   transfer: { readonly to: NodeId; readonly deadlineMs: number } | undefined;
 }
 
+/** The index, size and proposal time of an uncommitted entry. */
 export interface ClientEntry {
   readonly index: LogIndex;
   readonly sizeBytes: number;
   readonly sinceMs: number;
 }
 
-/** Of followers that lack much, while clients write (replication.ts: mayFeed). */
+/**
+ * The state of the throttle that limits catch-up traffic while clients are
+ * writing. See replication.ts.
+ */
 export interface Feeding {
-  /** When a client last wrote, and how much since a follower was last fed. */
+  /** The time of the last client write. */
   writtenMs: number;
+  /** The bytes written by clients since the last catch-up append. */
   writtenBytes: number;
+  /** The time of the last catch-up append. */
   fedMs: number;
-  /** When to look again, where a follower has to wait. */
+  /**
+   * The time at which a throttled append may be sent, or Infinity if none is
+   * waiting.
+   */
   dueMs: number;
 }
 
+/** The current role and its state. */
 export type Role = FollowerRole | CandidateRole | LeaderRole;
 
+/** The output accumulated for the next `Ready`. */
 export interface Output {
   sendNow: Outgoing[];
   sendAfterPersist: Outgoing[];
@@ -82,17 +105,19 @@ export interface Output {
 }
 
 /**
- * When a node does not campaign as it does not know all that a leader must:
- * damaged entries could not be replayed. "unless_alone": it may lead where
- * nobody else could know better.
+ * Whether a node refrains from campaigning because damaged entries left its
+ * state incomplete. With "unless_alone" it campaigns only if it is the sole
+ * voter.
  */
 export type Abstention = "none" | "unless_alone" | "always";
 
 /**
- * 1. `term` never falls; `votedFor` changes only with it, or from undefined.
- * 2. `commitIndex` is never above the end of the log, and never falls below what
- *    the log has shown to be there.
- * 3. In `leader` every entry at or above `termStartIndex` is of the own term.
+ * The complete state of a Raft node. Invariants:
+ * 1. `term` never decreases. `votedFor` changes only with it, or from
+ *    undefined.
+ * 2. `commitIndex` never exceeds the last index. It decreases only if the
+ *    entries that it covers could not be written.
+ * 3. On a leader, every entry from `termStartIndex` on has the current term.
  */
 export interface RaftState {
   readonly id: NodeId;
@@ -107,65 +132,94 @@ export interface RaftState {
   term: Term;
   votedFor: NodeId | undefined;
   memory: Memory;
-  /** In doubt: what a leader had when it was first met (memory.ts). */
+  /**
+   * The term and last index of the leader that this node must catch up with
+   * after losing entries. See lost_entries.ts.
+   */
   catchUp: { readonly term: Term; readonly index: LogIndex } | undefined;
+  /** Whether the hard state has changed since the last `Ready`. */
   isHardStateDirty: boolean;
-  /** The runtime cannot write: this node must not lead. */
+  /**
+   * Whether the runtime cannot write, in which case this node must not lead.
+   */
   isWriteBlocked: boolean;
-  /** It is about to stop: this node must not begin to lead. */
+  /** Whether this node is shutting down, in which case it must not campaign. */
   isRetired: boolean;
   abstention: Abstention;
   /** Whether this node campaigns only after the others have had time to. */
   isLastResort: boolean;
-  /** When this node last ceased to be the leader. */
+  /** The time at which this node last stopped being the leader. */
   ledUntilMs: number;
   leaderId: NodeId | undefined;
-  /** When a leader was last heard of; votes are refused for a while after it. */
+  /**
+   * The time of the last message from a leader. Vote requests are ignored for
+   * one election timeout after it.
+   */
   leaderContactMs: number;
-  /** When its process was found to have ended; until a leader is heard again. */
+  /**
+   * The time at which the leader's process was found to have exited. Cleared on
+   * the next message from a leader.
+   */
   leaderEndedMs: number | undefined;
   electionDeadlineMs: number;
-  /** Until then the others stand for election first (leader.ts). */
+  /**
+   * The time until which this node lets others campaign first, after it
+   * resigned because of network problems.
+   */
   reserveUntilMs: number;
-  /** After it stood still (process_pause.ts); until somebody was heard, or nobody. */
+  /**
+   * The end of the grace period after a process pause, if one has started. See
+   * process_pause.ts.
+   */
   listensUntilMs: number | undefined;
   commitIndex: LogIndex;
-  /** The commit index in the last Ready. */
+  /** The commit index reported in the last `Ready`. */
   reportedCommitIndex: LogIndex;
   appliedIndex: LogIndex;
-  /** When somebody on this node last waited for a commit. */
+  /** The last time at which a caller on this node was waiting for a commit. */
   commitsAwaitedMs: number;
   role: Role;
-  /** Reads that wait until the node has applied what they must see. */
+  /** Confirmed reads that are waiting for their index to be applied. */
   readonly readsToApply: { context: number; index: LogIndex }[];
   readonly isStateValid: StateCheck;
 }
 
-/** Asked of the whole state, in order, before a log starts over with it. */
+/**
+ * Reports whether a complete snapshot, given as ordered chunks, can be
+ * installed.
+ */
 export type StateCheck = (state: readonly Uint8Array[]) => boolean;
 
+/** Returns the voters of the latest configuration. */
 export function voters(state: RaftState): readonly NodeId[] {
   return state.configurations.voters;
 }
 
+/** Reports whether this node is a voter in the latest configuration. */
 export function isVoter(state: RaftState): boolean {
   return memberOf(state.configurations.latest.configuration, state.id)
     ?.role === "voter";
 }
 
+/** Reports whether this node is the sole voter in the latest configuration. */
 export function isOnlyVoter(state: RaftState): boolean {
   return isVoter(state) && voters(state).length === 1;
 }
 
+/** Adds an event to the next `Ready`. */
 export function emit(state: RaftState, event: RaftEvent): void {
   state.output.events.push(event);
 }
 
+/** Returns the common fields of a message to `to` in the current term. */
 export function envelope(state: RaftState, to: NodeId): Envelope {
   return { group: state.group, from: state.id, to, term: state.term };
 }
 
-/** For what promises nothing but the term: at once, if the term is durable. */
+/**
+ * Queues a message that depends only on the hard state. It is sent immediately
+ * if the hard state is durable.
+ */
 export function send(state: RaftState, message: Outgoing): void {
   const isTermDurable = !state.isHardStateDirty &&
     state.entries.isHardStateDurable;
@@ -173,11 +227,18 @@ export function send(state: RaftState, message: Outgoing): void {
   else state.output.sendAfterPersist.push(message);
 }
 
-/** For votes and acknowledgements: what they promise must be durable first. */
+/**
+ * Queues a message, such as a vote or an acknowledgement, that must wait until
+ * all writes are durable.
+ */
 export function sendAfterPersist(state: RaftState, message: Outgoing): void {
   state.output.sendAfterPersist.push(message);
 }
 
+/**
+ * Records in the hard state whether this node may have lost acknowledged
+ * entries.
+ */
 export function setMemory(state: RaftState, memory: Memory): void {
   if (state.memory === memory) return;
   state.memory = memory;
@@ -185,6 +246,7 @@ export function setMemory(state: RaftState, memory: Memory): void {
   state.isHardStateDirty = true;
 }
 
+/** Sets the term and vote, to be persisted with the next `Ready`. */
 export function setHardState(
   state: RaftState,
   hard: { term: Term; votedFor: NodeId | undefined },
@@ -195,34 +257,36 @@ export function setHardState(
   state.isHardStateDirty = true;
 }
 
+/** Sets the known leader, and emits an event if it changed. */
 export function setLeader(state: RaftState, leaderId: NodeId | undefined) {
   if (state.leaderId === leaderId) return;
   state.leaderId = leaderId;
   emit(state, { kind: "leader_changed", leaderId });
 }
 
-/** Draws again how long this node waits before it campaigns. */
+/** Restarts the election timer with a new random timeout. */
 export function resetElectionTimer(state: RaftState): void {
   const { electionTimeoutMs } = state.config;
   drawDeadline(state, electionTimeoutMs);
   if (isInReserve(state)) state.electionDeadlineMs += electionTimeoutMs;
 }
 
-/** Whether the others stand for election first (leader.ts). */
+/** Reports whether this node currently lets others campaign first. */
 export function isInReserve(state: RaftState): boolean {
   return state.nowMs < state.reserveUntilMs;
 }
 
 /**
- * How long a candidate waits for its election before it begins another one. The
- * first one may end without a winner, as two began at once, and is soon repeated;
- * later ones have time, as votes may be slow to reach a disk.
+ * Restarts the election timer of a candidate. The first election may end in a
+ * split vote, so it is retried quickly. Later ones get a full timeout, because
+ * votes may be slow to reach the disk.
  */
 function resetCandidacyTimer(state: RaftState): void {
   const { electionTimeoutMs, heartbeatIntervalMs, takeOverTimeoutMs } =
     state.config;
   const endedForMs = state.nowMs - (state.leaderEndedMs ?? -Infinity);
-  // Who is without a leader for longer lacks a majority: no hurry.
+  // A longer time without a leader suggests that no majority is available, so
+  // fast retries would not help.
   const isTakingOver = endedForMs < electionTimeoutMs;
   const silentMs = state.nowMs - state.leaderContactMs;
   const isFirst = state.role.kind === "candidate" &&
@@ -237,6 +301,10 @@ function drawDeadline(state: RaftState, timeoutMs: number): void {
     state.random.nextU32() % timeoutMs;
 }
 
+/**
+ * Makes this node a follower in the given term. A former leader fails its
+ * pending reads.
+ */
 export function becomeFollower(
   state: RaftState,
   to: { term: Term; leaderId: NodeId | undefined },
@@ -257,7 +325,7 @@ export function becomeFollower(
   }
   if (to.term > state.term) {
     setHardState(state, { term: to.term, votedFor: undefined });
-    // Rounds are counted from 0 in each term.
+    // Heartbeat rounds restart at 0 in each term.
     if (role.kind === "follower") role.answeredRound = undefined;
   }
   if (role.kind !== "follower") {
@@ -271,6 +339,7 @@ export function becomeFollower(
   setLeader(state, to.leaderId);
 }
 
+/** Makes this node a candidate or pre-candidate with no votes. */
 export function becomeCandidate(
   state: RaftState,
   kind: CandidateRole["kind"],
@@ -282,6 +351,7 @@ export function becomeCandidate(
   return role;
 }
 
+/** Makes this node the leader of the current term. */
 export function becomeLeader(state: RaftState): LeaderRole {
   const role: LeaderRole = {
     kind: "leader",
@@ -313,29 +383,33 @@ function changeRole(state: RaftState, role: Role): void {
   emit(state, { kind: "role_changed", role: role.kind, term: state.term });
 }
 
+/** A pending read index request. */
 export interface Read {
   readonly context: number;
-  /** This node itself, or the follower that waits for the answer. */
+  /** The node that requested the read: the leader itself or a follower. */
   readonly from: NodeId;
 }
 
+/** A read request with its read index. */
 export interface ConfirmedRead extends Read {
   readonly index: LogIndex;
 }
 
 /**
- * Reads that wait for proof that this node still leads (Raft dissertation,
- * section 6.4). A read joins the next heartbeat round; when a majority has
- * echoed that round or a later one, no other leader can have committed anything
- * before the read began.
+ * The reads that are waiting for proof that this node is still the leader (Raft
+ * dissertation, section 6.4). A read joins the next heartbeat round. Once a
+ * majority has acknowledged that round or a later one, no other leader can have
+ * committed an entry before the read began.
  */
 class ReadQueue {
+  /** The current heartbeat round. */
   round = 0;
-  /** Came in since the last round began. */
+  /** The reads that have not joined a round yet. */
   waiting: Read[] = [];
-  /** Those with reads, in order. */
+  /** The unconfirmed rounds that have reads, oldest first. */
   #rounds: { round: number; reads: ConfirmedRead[] }[] = [];
 
+  /** The number of unconfirmed reads. */
   get pendingCount(): number {
     return this.#rounds.reduce(
       (count, round) => count + round.reads.length,
@@ -343,11 +417,15 @@ class ReadQueue {
     );
   }
 
+  /** Queues a read for the next round. */
   add(read: Read): void {
     this.waiting.push(read);
   }
 
-  /** Starts a round; the waiting reads join it if the commit index is known. */
+  /**
+   * Starts a round. If the commit index is known, the queued reads join the
+   * round with `index` as their read index.
+   */
   begin(index: LogIndex | undefined): void {
     this.round++;
     if (index === undefined || this.waiting.length === 0) return;
@@ -356,7 +434,10 @@ class ReadQueue {
     this.#rounds.push({ round: this.round, reads });
   }
 
-  /** Takes the reads of all rounds up to `round`, which a majority has echoed. */
+  /**
+   * Removes and returns the reads of all rounds up to `round`, which a majority
+   * has acknowledged.
+   */
   confirm(round: number): ConfirmedRead[] {
     const confirmed: ConfirmedRead[] = [];
     while ((this.#rounds[0]?.round ?? Infinity) <= round) {
@@ -365,7 +446,10 @@ class ReadQueue {
     return confirmed;
   }
 
-  /** The contexts of the reads of `id`, which will never be confirmed. */
+  /**
+   * Discards all reads, and returns the contexts of those requested by node
+   * `id`.
+   */
   abandon(id: NodeId): number[] {
     const reads: Read[] = [
       ...this.#rounds.flatMap((round) => round.reads),

@@ -1,24 +1,33 @@
-/**
- * What a node tells operators about itself.
- */
+/** The status of a Raft node, for monitoring. */
 import type { LogIndex, Term } from "../ids.ts";
 import type { Configuration, NodeId } from "./configuration.ts";
 import type { Progress } from "./progress.ts";
 import type { Memory, RoleName } from "./ready.ts";
 import type { RaftState } from "./state.ts";
 
+/** The leader's view of one follower. */
 export interface PeerStatus {
   readonly id: NodeId;
   readonly state: Progress["state"];
   readonly matchIndex: LogIndex;
-  /** Milliseconds since it was last heard, or since this leader's term began. */
+  /**
+   * The time since the last message from the peer, or since this leader's term
+   * began.
+   */
   readonly silentMs: number;
-  /** False: this leader has not heard it, and knows nothing of its log. */
+  /**
+   * Whether the peer has contacted this leader. If not, the state of its log is
+   * unknown.
+   */
   readonly isHeard: boolean;
-  /** It had acknowledged up to here, lost that, and is fed again. */
+  /**
+   * The highest index that the peer acknowledged and then lost, until it
+   * catches up.
+   */
   readonly lostIndex?: LogIndex | undefined;
 }
 
+/** The state of a Raft node at one point in time. */
 export interface RaftStatus {
   readonly id: NodeId;
   readonly role: RoleName;
@@ -26,20 +35,21 @@ export interface RaftStatus {
   readonly leaderId: NodeId | undefined;
   readonly firstIndex: number;
   readonly lastIndex: LogIndex;
-  /** Durable on this node. */
+  /** The index of the last entry that is durable on this node. */
   readonly durableIndex: LogIndex;
   readonly commitIndex: LogIndex;
   readonly appliedIndex: LogIndex;
-  /** "doubtful": it may lack what it acknowledged, and votes with care. */
+  /** Whether this node may have lost acknowledged entries. */
   readonly memory: Memory;
   readonly configuration: Configuration;
   readonly configurationIndex: LogIndex;
-  /** The next leader, during a transfer of leadership. */
+  /** The target of the leadership transfer in progress, if any. */
   readonly transferTo: NodeId | undefined;
-  /** Empty unless this node leads. */
+  /** The progress of each follower. Empty unless this node is the leader. */
   readonly peers: readonly PeerStatus[];
 }
 
+/** Returns the current status of the node. */
 export function statusOf(state: RaftState): RaftStatus {
   const { latest } = state.configurations;
   return {

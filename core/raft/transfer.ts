@@ -1,7 +1,7 @@
 /**
- * Leadership transfer to a chosen voter (Raft dissertation, section 3.10): stop
- * taking proposals, wait until it has the whole log, tell it to campaign. Given
- * up after one election timeout.
+ * Leadership transfer (Raft dissertation, section 3.10). The leader stops
+ * accepting proposals, waits until the target has the entire log, and tells it
+ * to campaign. The transfer is aborted after one election timeout.
  */
 import { memberOf, type NodeId } from "./configuration.ts";
 import {
@@ -12,6 +12,7 @@ import {
   send,
 } from "./state.ts";
 
+/** Whether a leadership transfer was started, and if not, why. */
 export type TransferResult =
   | { readonly ok: true }
   | {
@@ -23,6 +24,7 @@ export type TransferResult =
       | "transferring";
   };
 
+/** Starts a leadership transfer to the voter `to`. */
 export function startTransfer(
   state: RaftState,
   role: LeaderRole,
@@ -38,7 +40,7 @@ export function startTransfer(
   return { ok: true };
 }
 
-/** Tells the successor to campaign once it has everything. */
+/** Tells the transfer target to campaign if it has the entire log. */
 export function continueTransfer(state: RaftState, role: LeaderRole): void {
   if (role.transfer === undefined) return;
   const { to } = role.transfer;
@@ -47,6 +49,7 @@ export function continueTransfer(state: RaftState, role: LeaderRole): void {
   send(state, { ...envelope(state, to), kind: "timeout_now" });
 }
 
+/** Aborts the transfer if its deadline has passed. */
 export function expireTransfer(state: RaftState, role: LeaderRole): void {
   if (role.transfer === undefined) return;
   if (state.nowMs < role.transfer.deadlineMs) return;

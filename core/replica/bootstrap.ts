@@ -1,6 +1,7 @@
 /**
- * Founds a group: every founder begins its log with the same first entry, the
- * configuration of them all, so that any of them may be elected.
+ * Bootstraps a new Raft group. Every initial member writes the same first
+ * entry, a configuration that lists all of them, so that any of them can be
+ * elected.
  */
 import { term } from "../ids.ts";
 import { type Bootstrap, makeBootstrap } from "../raft/bootstrap.ts";
@@ -14,9 +15,16 @@ import type {
   ReplicaOptions,
 } from "./types.ts";
 
-/** Of no moment, as the entry must be the same everywhere. */
+/**
+ * The append time of the first entry. It is fixed because the entry must be
+ * identical on all members.
+ */
 const FIRST_TIME_MS = 0;
 
+/**
+ * Writes and syncs the first entry, then restarts Raft from it. Changes nothing
+ * if the log is not empty.
+ */
 export async function bootstrap(
   options: ReplicaOptions,
   parts: {
@@ -36,11 +44,12 @@ export async function bootstrap(
   if (votedIn === undefined) return { ok: false, reason: "not_empty" };
   await recovered.log.sync();
   await loop.call(({ readyNumber }) => {
-    // The node may have voted for a candidate that was lost before it sent an entry, so
-    // it continues in a term without a vote. After a power loss the term is that of the
-    // entry or of the vote again.
+    // The node may have voted for a candidate that failed before sending an
+    // entry, so it continues in a new term in which it has not voted. After a
+    // power loss, the term reverts to that of the entry or the vote.
     const begun = { ...hardState, term: term(votedIn + 1) };
-    // The loop tracks durability by the numbers of Readies, so they must continue.
+    // The loop tracks durability by `Ready` number, so the numbering must
+    // continue.
     const raft = createRaft(options, { ...recovered, hardState: begun }, {
       readyNumber,
     });

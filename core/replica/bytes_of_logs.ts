@@ -1,16 +1,16 @@
-/**
- * Counts bytes by log, for as many logs as may have a series of their own, and
- * together for all others.
- */
+/** Per-log byte counters for metrics, with bounded cardinality. */
 import type { LogId } from "../ids.ts";
 
+/** Maximum number of logs that are counted individually. */
 const LOGS_MAX = 100;
 
+/** Counts bytes per log. Logs beyond `LOGS_MAX` share one counter. */
 export class BytesOfLogs {
   readonly #own = new Map<LogId, number>();
-  /** Of those that came when there was no room. */
+  /** The bytes of the logs that are not counted individually. */
   others = 0;
 
+  /** Adds `bytes` to the counter of a log. */
   add(logId: LogId, bytes: number): void {
     const known = this.#own.get(logId);
     if (known !== undefined) this.#own.set(logId, known + bytes);
@@ -18,19 +18,22 @@ export class BytesOfLogs {
     else this.others += bytes;
   }
 
+  /** Returns the count of a log, or 0 if it is not counted individually. */
   of(logId: LogId): number {
     return this.#own.get(logId) ?? 0;
   }
 
+  /** The logs that are counted individually. */
   get logs(): Iterable<LogId> {
     return this.#own.keys();
   }
 
+  /** The sum of all counters. */
   get total(): number {
     return this.#own.values().reduce((sum, one) => sum + one, this.others);
   }
 
-  /** It was deleted: its place is free. */
+  /** Frees the counter of a deleted log and adds its count to `others`. */
   forget(logId: LogId): void {
     this.others += this.of(logId);
     this.#own.delete(logId);

@@ -1,12 +1,13 @@
 /**
- * Moves live records out of the oldest segment, so that it can be dropped. The
- * leader appends them again, with their offsets and times, and then commits that
- * the segment is dead. It does so when the log is much larger than its live
- * records, when writes have stopped for lack of space, and when a follower lacks
- * records that the segment holds.
+ * Relocates ("carries forward") the live records of the oldest segment so that
+ * the segment can be dropped. The leader appends the records again with their
+ * original offsets and times, then commits a command that marks the segment as
+ * dead. It does so when the log is much larger than its live records, when
+ * writes have stopped for lack of space, and when a follower lacks records that
+ * the segment holds.
  *
  * Invariants:
- * 1. One batch is in flight at a time.
+ * 1. At most one batch is in flight.
  * 2. Each entry before `#from` is dead or has a committed copy.
  */
 import { assert } from "../assert.ts";
@@ -24,22 +25,35 @@ import type { RecordCopy } from "./proposals/waiting_entries.ts";
 import type { OpenEntries } from "./stored/open_entries.ts";
 import type { ReplicaOptions } from "./types.ts";
 
+/** Maximum size of a batch while relocation is throttled. */
 const BATCH_BYTES = 512 * 1024;
-/** The size of a batch when carrying is not throttled. */
+/** Maximum size of a batch while relocation is not throttled. */
 const UNTHROTTLED_BATCH_BYTES = 4 * 1024 * 1024;
-/** The pause after a batch, as a multiple of the time that the batch took. */
+/**
+ * Maximum pause after a batch, as a multiple of the time that the batch took.
+ */
 const PAUSE_FACTOR_MAX = 3;
-/** The pause shrinks to nothing as dead bytes exceed their allowance by this fraction. */
+/**
+ * The pause shrinks to zero as dead bytes exceed their allowance by this
+ * fraction.
+ */
 const EXCESS_MAX = 0.2;
-/** The allowance of dead bytes: the larger of a share of the live bytes and of segments. */
+/**
+ * The allowance of dead bytes: a fraction of the live bytes or a number of
+ * segments, whichever is larger.
+ */
 const DEAD_ALLOWANCE = { share: 0.4, segments: 2 };
 /** The allowance while writes have stopped for lack of space. */
 const SHORT_DEAD_ALLOWANCE = { share: 0.02, segments: 0 };
-/** Fewer dead bytes than this, or than a quarter of a segment, are never worth a rewrite. */
+/**
+ * Minimum allowance of dead bytes, capped at a quarter of a segment. Less is
+ * not worth a rewrite.
+ */
 const DEAD_BYTES_MIN = 1024 * 1024;
-/** Upper bound of the size of the entry that marks a segment as dead. */
+/** Upper bound on the size of the entry that marks a segment as dead. */
 const COMMAND_ENTRY_BYTES = ENTRY_HEADER_BYTES + 16;
 
+/** The dependencies of `CarryForward`. */
 export interface CarryForwardParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
@@ -47,11 +61,17 @@ export interface CarryForwardParts {
   readonly sections: Sections;
   readonly proposals: Pick<Proposals, "execute" | "carry">;
   readonly space: Pick<DiskSpace, "canCarry">;
-  /** Whether this node leads, knows which records are live, and has them all. */
+  /**
+   * Reports whether this node is the leader, knows which records are live, and
+   * has them all.
+   */
   readonly mayRun: () => boolean;
-  /** Whether writes have stopped for lack of space. */
+  /** Reports whether writes have stopped for lack of space. */
   readonly isSpaceShort: () => boolean;
-  /** A follower lacks the live records of the entries up to this index. */
+  /**
+   * Returns the index up to which a follower lacks live records, or 0 if none
+   * does.
+   */
   readonly requestedIndex: () => number;
   /** Starts a new segment. */
   readonly seal: () => Promise<unknown>;
@@ -60,14 +80,15 @@ export interface CarryForwardParts {
   readonly onFailure: (cause: unknown) => void;
 }
 
-/** One pass over all entries that the log had when the pass began. */
+/** One pass over all entries that were in the log when the pass began. */
 interface Pass {
   readonly lastIndex: LogIndex;
-  /** The estimated size of the live records at the beginning. */
+  /** The estimated size of the live records when the pass began. */
   readonly liveBytes: number;
   writtenBytes: number;
 }
 
+/** Empties old segments by copying their live records to the end of the log. */
 export class CarryForward {
   readonly #parts: CarryForwardParts;
   #running: Promise<void> | undefined;
@@ -81,8 +102,8 @@ export class CarryForward {
   }
 
   /**
-   * Carries records for as long as that is due. Stops at a rejected proposal and
-   * at damaged entries; the next call tries again.
+   * Starts relocating records in the background, if necessary. Relocation stops
+   * at a rejected proposal or a damaged entry, and the next call retries.
    */
   start(): void {
     this.#running ??= this.#run()
@@ -128,8 +149,9 @@ export class CarryForward {
   }
 
   /**
-   * Returns the bytes that look dead but cannot be freed, such as the trimmed
-   * part of a live entry. They are what the last pass wrote beyond the estimate.
+   * Returns the number of bytes that appear dead but cannot be freed, such as
+   * the trimmed part of a live entry. It is estimated from how much the last
+   * pass wrote beyond the live size.
    */
   #overheadBytes(liveBytes: number): number {
     const pass = this.#lastPass;
@@ -138,19 +160,24 @@ export class CarryForward {
     return (pass.writtenBytes - pass.liveBytes) * leftShare;
   }
 
-  /** Resolves to whether the first segment has become dead. */
+  /**
+   * Relocates the live records of the first segment. Resolves to whether the
+   * segment is now dead.
+   */
   async #emptyFirstSegment(): Promise<boolean> {
     const { log, proposals, openEntries, sections: { logs } } = this.#parts;
     if (log.segmentFacts().length === 1) await this.#parts.seal();
     const [first, next] = log.segmentFacts();
     if (first === undefined || next === undefined) return false;
-    // The segment is dead already, and its removal waits for space or a repair.
+    // The segment is already dead, and its removal is waiting for disk space or
+    // a repair.
     if (logs.firstLiveIndex() > first.lastIndex) return false;
     if (first.lastIndex > openEntries.applied.index) return false;
     const pass = this.#currentPass();
     this.#from = logIndex(Math.max(this.#from, first.firstIndex));
     while (this.#from <= first.lastIndex) {
-      // A trim may have made the segment dead meanwhile, and it may be gone.
+      // A concurrent trim may have made the segment dead, and it may have been
+      // dropped.
       if (logs.firstLiveIndex() > first.lastIndex) return true;
       if (!await this.#carryBatch(next.firstIndex, pass)) return false;
     }
@@ -190,7 +217,7 @@ export class CarryForward {
     });
     if (read === undefined) return false;
     const decoded = decodeEntries(read.bytes);
-    assert(decoded.ok, "The log returned entries that it did not check");
+    assert(decoded.ok, "The log returned entries that it did not validate");
     const live = decoded.entries.filter((entry) => sections.logs.isLive(entry));
     if (!space.canCarry(sizeOf(live))) return false;
     const copies = live.map((entry) => proposals.carry(copyOf(entry)));
@@ -207,7 +234,10 @@ export class CarryForward {
   }
 }
 
-/** Returns the size of the copies of these entries, which have no meta. */
+/**
+ * Returns the total size of the copies of these entries. Copies carry no
+ * metadata.
+ */
 function sizeOf(entries: readonly Entry[]): number {
   return entries.reduce(
     (sum, { records }) => sum + ENTRY_HEADER_BYTES + records.length,

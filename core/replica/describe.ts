@@ -1,4 +1,4 @@
-/** Looks at a replica for operators. */
+/** Computes a replica's status and statistics for operators and metrics. */
 import type {
   FollowerStatus,
   ReplicaStatus,
@@ -19,6 +19,7 @@ import type { ReplicaReader } from "./reader.ts";
 import type { Repair } from "./repair/repair.ts";
 import type { Recovered } from "./stored/recover.ts";
 
+/** Returns the Raft status of a replica, including the lag of each follower. */
 export function describe(
   { loop, worker, missing }: {
     readonly loop: ReplicaLoop;
@@ -43,12 +44,19 @@ export function describe(
   };
 }
 
+/**
+ * Describes the damaged range that blocks replication to a follower, if there
+ * is one.
+ */
 function blockOf(log: Log, { matchIndex }: PeerStatus): string | undefined {
   const range = log.damage.holding(matchIndex + 1);
   return range === undefined ? undefined : describeDamage(range);
 }
 
-/** What operators see of the log itself. */
+/**
+ * Returns the storage statistics and metrics of a replica. `appendError` is the
+ * reason why appends are rejected, if they are.
+ */
 export function factsOf(
   { reader, worker, repair, proposals, barriers, missing }: {
     readonly missing: MissingRecords;
@@ -71,9 +79,9 @@ export function factsOf(
     appendBlocked: refusal?.message ?? "",
     damage: log.damage.ranges,
     atRisk: repair.unread.atRisk,
-    /** The first live records that this node lacks. */
+    /** The first range of live records that this node lacks. */
     gap: missing.gap,
-    /** Since the start, for metrics. */
+    /** Metrics, accumulated since the replica was opened. */
     measures: {
       syncSeconds: worker.sync.seconds,
       batchRecords: proposals.batchRecords,
@@ -90,6 +98,9 @@ export function factsOf(
   };
 }
 
+/**
+ * Estimates how far a follower with the given match index lags behind the log.
+ */
 function lagOf(
   { log, openEntries }: Pick<Recovered, "log" | "openEntries">,
   at: { readonly matchIndex: LogIndex; readonly nowMs: number },
@@ -101,20 +112,24 @@ function lagOf(
   const lagBytes = bytesFrom(log, from);
   const missing = entryAt(log, from);
   if (missing === undefined) {
-    // Entries in place of the records that cannot be counted; of unknown age.
+    // The entry is unreadable, so count entries instead of records. Its age is
+    // unknown.
     return { lagRecords: log.lastIndex - from + 1, lagBytes, lagMs: 0 };
   }
   return {
     lagRecords: recordsFrom({ log, openEntries }, missing),
     lagBytes,
-    // Leaders' own entries have no time.
+    // The bootstrap entry has no append time.
     lagMs: missing.appendTimeMs === 0
       ? 0
       : Math.max(0, at.nowMs - missing.appendTimeMs),
   };
 }
 
-/** As if all entries of a segment were of one size. */
+/**
+ * Estimates the size of the log from `from` on, assuming equally sized entries
+ * within a segment.
+ */
 function bytesFrom(log: Log, from: LogIndex): number {
   return log.segmentFacts().reduce((sum, segment) => {
     const { firstIndex, lastIndex, sizeBytes } = segment;
@@ -124,7 +139,10 @@ function bytesFrom(log: Log, from: LogIndex): number {
   }, 0);
 }
 
-/** Entries that a leader writes for itself may lie before the first records. */
+/**
+ * Returns the number of records from the entry `missing` to the end of its log.
+ * Skips a few entries that hold no new records to find the first one that does.
+ */
 function recordsFrom(
   { log, openEntries }: Pick<Recovered, "log" | "openEntries">,
   missing: Entry,
@@ -140,7 +158,10 @@ function recordsFrom(
   return 0;
 }
 
-/** Undefined where it is damaged: who looks at a status must not fail for it. */
+/**
+ * Returns the entry at `index`, or undefined if it is unreadable. Damage must
+ * not make a status request fail.
+ */
 function entryAt(log: Log, index: LogIndex): Entry | undefined {
   try {
     const read = log.entriesFrom({ from: index, bytesMax: 1, countMax: 1 });

@@ -1,14 +1,15 @@
 /**
- * Tracks whether a replica's disk is full, and lends the reserve to the writes
- * that must succeed anyway.
+ * Tracks whether a replica's disk is full, and releases preallocated space (the
+ * reserve) to the writes that must succeed anyway.
  *
- * The disk counts as full from the first write that fails with `disk_full` until
- * the reserve is refilled and some space is free beside it. The reserve is spent
- * in this order, so that one use cannot starve the next:
+ * The disk counts as full from the first write that fails with `disk_full`
+ * until the reserve is refilled and some additional space is free. The reserve
+ * is divided into shares so that one kind of write cannot starve a more
+ * important one:
  *
- * 1. Records that are carried forward leave two shares of it.
- * 2. Other entries, such as trims, leave one share.
- * 3. The files that let segments be dropped may use all of it.
+ * 1. Records that are carried forward must leave two shares.
+ * 2. Other entries, such as trims, must leave one share.
+ * 3. The metadata needed to drop segments may use all of it.
  */
 import { type Backoff, backoffMs } from "../backoff.ts";
 import { isProglogError, type ProglogError } from "../errors.ts";
@@ -18,17 +19,29 @@ import { electionTimeoutOf } from "./election_timeout.ts";
 import type { ReplicaOptions } from "./types.ts";
 
 const MIB = 1024 * 1024;
-/** Size of the reserve of an empty log: uncommitted entries, commands and the base. */
+/**
+ * The size of the reserve for an empty log. It covers uncommitted entries,
+ * commands and the base snapshot.
+ */
 const RESERVE_BASE_BYTES = 32 * MIB;
-/** The reserve is divided into this many shares. */
+/** The number of shares into which the reserve is divided. */
 const SHARE_COUNT = 16;
-/** Released in addition to a write's size, for the file system's own needs. */
+/**
+ * Maximum space released in addition to a write's size, for file system
+ * overhead.
+ */
 const SLACK_BYTES_MAX = MIB;
-/** Free space beside the reserve at which the disk no longer counts as full. */
+/**
+ * Maximum free space required, in addition to the reserve, before writes
+ * resume.
+ */
 const RESUME_BYTES_MAX = MIB;
-/** Delay of the next attempt when writes fail although the system reports free space. */
+/**
+ * The backoff for resuming writes that fail although the file system reports
+ * free space.
+ */
 const BACKOFF: Backoff = { firstMs: 250, maxMs: 16_000, jitterFraction: 0 };
-/** A disk that is full again within this time continues the backoff. */
+/** The backoff restarts unless the disk fills up again within this time. */
 const BACKOFF_RESET_MS = 60_000;
 
 const NO_RESERVE: Omit<Reserve, "repay"> = {
@@ -39,7 +52,10 @@ const NO_RESERVE: Omit<Reserve, "repay"> = {
   resize: () => false,
 };
 
-/** The bounds that keep a full disk recoverable with a reserve of a given size. */
+/**
+ * Returns the limits under which a reserve of `bytesMax` suffices to recover
+ * from a full disk.
+ */
 export function boundsForReserve(bytesMax: number): {
   readonly segmentBytesMax: number;
   readonly uncommittedBytesMax: number;
@@ -51,13 +67,18 @@ export function boundsForReserve(bytesMax: number): {
   };
 }
 
+/** The dependencies of `DiskSpace`. */
 export interface DiskSpaceParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
-  /** Called when the disk becomes full, at each check while it is, and when that ends. */
+  /**
+   * Called when the disk becomes full, at each check while it is full, and when
+   * it recovers.
+   */
   readonly onChange: () => void;
 }
 
+/** Manages the disk-full state and the reserve of one replica. */
 export class DiskSpace {
   readonly #parts: DiskSpaceParts;
   readonly #reserve: Omit<Reserve, "repay">;
@@ -65,7 +86,10 @@ export class DiskSpace {
   #cancelCheck: (() => void) | undefined;
   #isStopped = false;
   #isFailureLogged = false;
-  /** Whether the system has confirmed the shortage. It cannot under a quota. */
+  /**
+   * Whether the file system has confirmed the lack of space. Under a quota it
+   * does not.
+   */
   #isConfirmed = false;
   #attemptCount = 0;
   #resumedMs = -Infinity;
@@ -76,23 +100,27 @@ export class DiskSpace {
     this.#reserve = parts.options.reserve ?? NO_RESERVE;
   }
 
-  /** The error of the write that found the disk full; undefined while it is not. */
+  /**
+   * The error of the write that found the disk full, or undefined if the disk
+   * is not full.
+   */
   get fullError(): ProglogError | undefined {
     return this.#fullError;
   }
 
-  /** Whether entries can be written, with the reserve if need be. */
+  /** Whether entries can be written, using the reserve if necessary. */
   get canWriteEntries(): boolean {
     return this.#fullError === undefined ||
       this.#reserve.sizeBytes > this.#shareBytes;
   }
 
-  /** Whether records of this size may be carried forward. */
+  /** Reports whether there is space to carry forward `bytes` of records. */
   canCarry(bytes: number): boolean {
     return this.#fullError === undefined ||
       this.#reserve.sizeBytes - bytes >= 2 * this.#shareBytes;
   }
 
+  /** Enters the disk-full state and starts polling for free space. */
   markFull(error: ProglogError): void {
     if (this.#fullError !== undefined) return;
     const { clock, random } = this.#parts.options;
@@ -108,7 +136,10 @@ export class DiskSpace {
     this.#parts.onChange();
   }
 
-  /** Runs a write of entries, and repeats it with the reserve if the disk is full. */
+  /**
+   * Runs a write of entries, and retries it with space from the reserve if the
+   * disk is full.
+   */
   writeEntries<T>(bytes: number, write: () => T): T {
     try {
       return write();
@@ -118,7 +149,10 @@ export class DiskSpace {
     }
   }
 
-  /** Runs a write that lets segments be dropped, with all of the reserve if need be. */
+  /**
+   * Runs a write that is needed to drop segments. It may use the entire
+   * reserve.
+   */
   async writeMetadata<T>(bytes: number, write: () => Promise<T>): Promise<T> {
     try {
       return await write();
@@ -128,7 +162,10 @@ export class DiskSpace {
     }
   }
 
-  /** Releases space for a write that failed, or throws its error. */
+  /**
+   * Releases space from the reserve for a failed write. Rethrows `error` if
+   * that cannot help.
+   */
   #borrow(
     error: unknown,
     { bytes, keptBytes }: { bytes: number; keptBytes: number },
@@ -139,7 +176,10 @@ export class DiskSpace {
     if (!this.#reserve.release(bytes + slackBytes, { keptBytes })) throw error;
   }
 
-  /** Fits the reserve to the log, and ends the full state if there is space. */
+  /**
+   * Resizes the reserve to suit the log, and leaves the disk-full state if
+   * space is available.
+   */
   check(): void {
     if (this.#isStopped) return;
     const wasFull = this.#fullError !== undefined;
@@ -158,6 +198,7 @@ export class DiskSpace {
     if (wasFull) this.#parts.onChange();
   }
 
+  /** Stops polling for free space. */
   stop(): void {
     this.#isStopped = true;
     this.#cancelCheck?.();
@@ -193,8 +234,9 @@ export class DiskSpace {
   }
 
   /**
-   * Emptying a segment needs space for its live records. A follower needs twice
-   * that, because its segments may end elsewhere than the leader's.
+   * The target size of the reserve. Emptying a segment needs space for its live
+   * records. A follower needs twice that, because its segment boundaries may
+   * differ from the leader's.
    */
   get #wantedBytes(): number {
     const { log, options: { config } } = this.#parts;

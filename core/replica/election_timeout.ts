@@ -1,6 +1,7 @@
-/** How long a voter waits for its leader, as configured or by default. */
+/** Resolves the election timeout from a replica's options. */
 import { RAFT_CONFIG_DEFAULT, type RaftConfig } from "../raft/config.ts";
 
+/** Returns the configured election timeout in milliseconds, or the default. */
 export function electionTimeoutOf(
   { raft }: { readonly raft?: Partial<RaftConfig> },
 ): number {

@@ -1,13 +1,16 @@
 /**
- * The refusals of a replica, in one place so that their wording is one. After
- * `unavailable` nobody knows whether the records were appended, unless its
- * outcome is "not_done"; after any other code they were not and will not be.
+ * The errors with which a replica rejects requests. After `unavailable`, the
+ * outcome of a write is unknown unless the error's outcome is "not_done". After
+ * any other code, the records were not appended and never will be.
  */
 import type { CommandResult } from "../cluster/replicated_state.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import type { NodeId } from "../raft/configuration.ts";
 
-/** `leader` is where to go instead, while it is known. */
+/**
+ * Returns the error for a request that needs the leader. It names the leader,
+ * if known.
+ */
 export function notLeader(
   leader: NodeId | undefined,
   action: "append" | "read" = "append",
@@ -21,26 +24,33 @@ export function notLeader(
   );
 }
 
-/** What is on the disk cannot be read, or is not to be believed. */
+/** Reports whether `error` means that stored data is corrupt or unreadable. */
 export function isDamage(error: unknown): error is ProglogError {
   return isProglogError(error, "corrupt") ||
     isProglogError(error, "disk_failed");
 }
 
-/** What is committed was refused by the state of all replicas. */
+/**
+ * Returns the error for an entry that was committed but rejected by the state
+ * machine.
+ */
 export function refused(
   { reason, message }: Extract<CommandResult, { ok: false }>,
 ): ProglogError {
   return new ProglogError(reason, message, { outcome: "not_done" });
 }
 
-/** For what was not begun: nothing was appended, and nothing will be. */
+/**
+ * Returns the error for a request that was not started because the replica is
+ * stopping.
+ */
 export function stopping(): ProglogError {
   return new ProglogError("unavailable", "The agent is stopping", {
     outcome: "not_done",
   });
 }
 
+/** Returns the error for requests to a replica that has failed with `cause`. */
 export function failed(cause: Error): ProglogError {
   return new ProglogError(
     "unavailable",

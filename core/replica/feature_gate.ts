@@ -28,6 +28,7 @@ import { notLeader, refused } from "./errors.ts";
 import type { Proposals, ProposalsParts } from "./proposals/proposals.ts";
 import type { ChangeOutcome, ReplicaOptions } from "./types.ts";
 
+/** The dependencies of `FeatureGate`. */
 export interface FeatureGateParts
   extends Pick<ProposalsParts, "fence" | "leadership" | "openEntries"> {
   readonly options: Pick<ReplicaOptions, "featureGate">;
@@ -39,18 +40,27 @@ export interface FeatureGateParts
   };
 }
 
+/**
+ * Serializes the operations that read or change the cluster's feature level.
+ */
 export class FeatureGate {
   readonly #parts: FeatureGateParts;
   /** Resolves when the last queued operation has ended. */
   #last: Promise<unknown> = Promise.resolve();
-  /** The term in which the label for level 2 is in flight or did not fit. */
+  /**
+   * The term in which the level 2 label was proposed, while it is in flight or
+   * after it was rejected.
+   */
   #labelTerm: Term | undefined;
 
   constructor(parts: FeatureGateParts) {
     this.#parts = parts;
   }
 
-  /** Executes a command, and first raises the level if the command needs that. */
+  /**
+   * Executes a command, first raising the feature level if the command requires
+   * it.
+   */
   execute(command: Command): Promise<CommandResult> {
     const { sections: { features }, proposals } = this.#parts;
     this.#addLevelLabel();
@@ -65,15 +75,18 @@ export class FeatureGate {
   }
 
   /**
-   * Resolves when the cluster is at the level of a feature, and raises the level
-   * if necessary. Rejects with the error of `checkRaise`, or like `Replica.execute`.
+   * Raises the cluster to the level of `feature`, if necessary. Rejects with
+   * the error from `checkRaise`, or like `Replica.execute`.
    */
   async require(feature: Feature): Promise<void> {
     if (feature.level <= this.#parts.sections.features.level) return;
     await this.#inOrder(() => this.#raise(feature));
   }
 
-  /** Pins the level, by default at the current one. Rejects with the error of `checkPin`. */
+  /**
+   * Pins the feature level, by default at its current value. Rejects with the
+   * error from `checkPin`.
+   */
   pin(level?: number): Promise<void> {
     const { sections: { features }, proposals } = this.#parts;
     return this.#inOrder(async () => {
@@ -94,7 +107,10 @@ export class FeatureGate {
     await this.#inOrder(() => proposals.execute(pinCommand(undefined)));
   }
 
-  /** Calls `add`, which adds a node to the members, unless the node is too old. */
+  /**
+   * Calls `add` to add a member, unless the node is too old for the current
+   * feature level.
+   */
   admit(id: NodeId, add: () => Promise<ChangeOutcome>): Promise<ChangeOutcome> {
     const { options, sections: { features } } = this.#parts;
     const level = options.featureGate?.announced(id)?.supportedLevel;
@@ -104,7 +120,10 @@ export class FeatureGate {
     );
   }
 
-  /** Executes a command of a restore. The backup's state may need a higher level. */
+  /**
+   * Executes a restore command. The state in the backup may require a higher
+   * level.
+   */
   async #restore(command: Command): Promise<CommandResult> {
     const { sections, proposals } = this.#parts;
     const preview = sections.restored.preview(command.bytes);
@@ -147,15 +166,16 @@ export class FeatureGate {
   }
 
   /**
-   * Proposes the label for level 2 if it is missing, as in data of version 0.2.0.
-   * It precedes the next command, which might delete the last queue.
+   * Proposes the label that records level 2 if it is missing, as in data
+   * written by version 0.2.0. It must precede the next command, which might
+   * delete the last queue.
    */
   #addLevelLabel(): void {
     const { sections, proposals, leadership: { term }, loop } = this.#parts;
     if (!sections.features.lacksLevelLabel || this.#labelTerm === term) return;
     if (!loop.isCurrentLeader) return;
     this.#labelTerm = term;
-    // After a failure to commit, the next command tries again.
+    // If the label fails to commit, the next command retries.
     const allowRetry = () => this.#labelTerm = undefined;
     proposals.execute(levelLabelCommand())
       .then(({ ok }) => ok && allowRetry(), allowRetry);
@@ -176,7 +196,7 @@ export class FeatureGate {
     return result;
   }
 
-  /** Throws unless this node leads and can execute commands. */
+  /** Throws unless this node is the leader and can execute commands. */
   #checkLeader(): { readonly term: Term } {
     const { fence, leadership, sections } = this.#parts;
     const error = fence.failure ?? fence.refusal ??
@@ -187,8 +207,9 @@ export class FeatureGate {
   }
 
   /**
-   * Waits until the whole log is applied. It may end with a pin or a raise of an
-   * earlier leader, or with one whose caller was told "outcome unknown".
+   * Waits until the entire log is applied. Its tail may contain a pin or a
+   * level change from an earlier leader, or one whose outcome was reported as
+   * unknown.
    */
   async #applyTail(): Promise<void> {
     const { openEntries, leadership: { term } } = this.#parts;
@@ -202,7 +223,10 @@ export class FeatureGate {
   }
 }
 
-/** Earlier clients send the state of a backup without the target's pin. */
+/**
+ * Returns the error for a restore that would remove the pin. Older clients send
+ * the backup's state without the target cluster's pin.
+ */
 function losesPin(pin: number): ProglogError {
   return new ProglogError(
     "invalid_argument",

@@ -1,30 +1,44 @@
 /**
- * Why a replica must not act: somebody else is who it believes to be. While it
- * is up nothing is acknowledged, read afresh or said to other replicas, so that
- * neither a vote nor an acknowledgement is given twice under one identity.
+ * Fencing of a replica whose identity is in use elsewhere. A fenced replica
+ * acknowledges no writes, serves no consistent reads and sends no messages, so
+ * that one identity never votes or acknowledges twice.
  */
 import { ProglogError } from "../errors.ts";
 import type { OpenRequests } from "./open_requests.ts";
 import type { ReplicaNetwork } from "./types.ts";
 
 /**
- * "copied": another process runs under this node id. "older_cluster": this node
- * has bootstrapped a cluster in a place that an older one counts as its own.
+ * The reason why a replica is fenced. With "copied", another process is running
+ * under this node ID. With "older_cluster", this node bootstrapped a new
+ * cluster although an older cluster counts it as a member.
  */
 export interface FenceReason {
   readonly kind: "copied" | "older_cluster";
-  /** A whole sentence without its end, which names both. */
+  /**
+   * A description that names both parties, as a sentence without a final
+   * period.
+   */
   readonly text: string;
 }
 
+/**
+ * Tracks whether a replica must reject requests, either while it is fenced or
+ * permanently.
+ */
 export class Fence {
   reason: FenceReason | undefined;
-  /** For what is asked of a fenced replica; undefined when it is not. */
+  /**
+   * The error for requests while the replica is fenced, or undefined if it is
+   * not.
+   */
   refusal: ProglogError | undefined;
-  /** Why everything is refused for good: the replica has failed, or stops. */
+  /** The error for all requests once the replica has failed or is stopping. */
   failure: ProglogError | undefined;
 
-  /** While there is a reason; all that waits now is refused with it. */
+  /**
+   * Fences the replica and rejects all pending requests, or lifts the fence if
+   * `reason` is undefined.
+   */
   set(reason: FenceReason | undefined, requests: OpenRequests): void {
     this.reason = reason;
     this.refusal = undefined;
@@ -37,7 +51,9 @@ export class Fence {
     requests.refuseAll(this.refusal, reason.text);
   }
 
-  /** What is sent through it goes nowhere while the fence is up. */
+  /**
+   * Wraps `network` so that it drops all messages while the replica is fenced.
+   */
   around(network: ReplicaNetwork): ReplicaNetwork {
     return {
       send: (message, attachment) => {

@@ -1,13 +1,21 @@
-/** What an acknowledgement promises (`--fsync`), in types and in words. */
+/** The durability policies that `--fsync` selects, and their descriptions. */
 
+/** When acknowledged records are synced to disk. */
 export type FsyncPolicy =
-  /** Every acknowledged record is on the device. The default. */
+  /** Records are synced before they are acknowledged. This is the default. */
   | { readonly kind: "always" }
-  /** Synced at most `intervalMs` after the write; one loss of power can cost that much. */
+  /**
+   * Records are synced within `intervalMs`. A power loss can lose the writes of
+   * that interval.
+   */
   | { readonly kind: "interval"; readonly intervalMs: number }
-  /** Left to the operating system; one loss of power can cost some 30 s of records. */
+  /**
+   * Syncing is left to the operating system. A power loss can lose about 30 s
+   * of writes.
+   */
   | { readonly kind: "never" };
 
+/** Formats a policy as a value of `--fsync`. */
 export function formatFsync(policy: FsyncPolicy): string {
   return policy.kind === "interval"
     ? `interval:${policy.intervalMs}`
@@ -15,18 +23,21 @@ export function formatFsync(policy: FsyncPolicy): string {
 }
 
 const WHERE =
-  "where it hits a single node, all nodes at once, or one while another is out of reach";
+  "if it affects a single-node cluster, all nodes at once, or one node while another is unreachable";
 
-/** What is lost, in words for the start of an agent; undefined when nothing is. */
+/**
+ * Returns the startup warning for a policy that can lose acknowledged records,
+ * or undefined for a safe policy.
+ */
 export function fsyncWarning(policy: FsyncPolicy): string | undefined {
   switch (policy.kind) {
     case "always":
       return undefined;
     case "interval":
       return `--fsync interval:${policy.intervalMs} acknowledges records before they are on disk: ` +
-        `one loss of power can cost those of the last ${policy.intervalMs} ms, ${WHERE}`;
+        `a power loss can lose the last ${policy.intervalMs} ms of records ${WHERE}`;
     case "never":
       return "--fsync never acknowledges records that are only in the memory of the operating system: " +
-        `one loss of power can cost those of the last half minute or more, ${WHERE}`;
+        `a power loss can lose the last 30 s of records or more ${WHERE}`;
   }
 }

@@ -1,8 +1,9 @@
 /**
- * Keeps leadership on the node with the best storage. A node that lacks live
- * records, or whose disk is full, campaigns only as a last resort and transfers
- * leadership as soon as a better voter can take it. If all nodes have the same
- * problem, one of them leads: that is how a trim gets committed.
+ * Keeps leadership on the node with the healthiest storage. A node that lacks
+ * live records or has a full disk campaigns only as a last resort, and
+ * transfers leadership as soon as a healthier voter can take it. If all nodes
+ * have the same problem, one of them still leads, so that a trim can be
+ * committed.
  */
 import { type NodeId, votersOf } from "../raft/configuration.ts";
 import type { StorageReport } from "../raft/messages.ts";
@@ -11,9 +12,13 @@ import type { ReplicaRaft } from "./loop/ready_worker.ts";
 import type { StorageReports } from "./storage_reports.ts";
 import type { ReplicaOptions } from "./types.ts";
 
-/** Election timeouts between two transfers. Proposals wait during each. */
+/**
+ * Minimum number of election timeouts between transfers, each of which blocks
+ * proposals.
+ */
 const TRANSFER_PAUSE_TIMEOUTS = 10;
 
+/** Steers leadership away from nodes with storage problems. */
 export class LeaderPreference {
   readonly #reports: StorageReports;
   readonly #pauseMs: number;
@@ -27,7 +32,9 @@ export class LeaderPreference {
     this.#pauseMs = TRANSFER_PAUSE_TIMEOUTS * electionTimeoutOf(parts.options);
   }
 
-  /** The followers that would be worse leaders than this node. */
+  /**
+   * Returns the followers whose storage is in a worse state than this node's.
+   */
   worseFollowers(): Map<NodeId, StorageReport> {
     const { own } = this.#reports;
     return new Map(
@@ -49,7 +56,10 @@ export class LeaderPreference {
     }
   }
 
-  /** Returns a better voter that has all committed entries. */
+  /**
+   * Returns a voter with healthier storage that has all committed entries, if
+   * there is one.
+   */
   #successor(raft: ReplicaRaft, own: StorageReport): NodeId | undefined {
     const better = new Set(
       this.#reports.followers()
@@ -65,7 +75,10 @@ export class LeaderPreference {
   }
 }
 
-/** Fewer missing records come first, then a disk that is not full. */
+/**
+ * Reports whether `report` describes healthier storage than `other`. Fewer
+ * missing records rank first, then a disk that is not full.
+ */
 function isBetter(one: StorageReport, other: StorageReport): boolean {
   const missingTo = ({ hasMissingRecords, baseIndex }: StorageReport) =>
     hasMissingRecords ? baseIndex : 0;

@@ -1,11 +1,11 @@
 /**
- * Detects live records that are not on this node: the replicated state places
- * them in entries up to the base, which the log no longer has.
+ * Detects live records that this node lacks: the replicated state locates them
+ * in entries at or before the base snapshot, which the log no longer holds.
  *
- * This is temporary on a node that received a snapshot and has not yet applied
- * the entries that deleted or moved the records. It lasts on a node where
- * version 0.1.0 or 0.2.0 dropped segments on its own, until the leader has
- * carried the records forward.
+ * The condition is transient on a node that has received a snapshot but not yet
+ * applied the entries that deleted or moved the records. On a node where
+ * version 0.1.0 or 0.2.0 dropped segments on its own, it persists until the
+ * leader has carried the records forward.
  */
 import type { Logs } from "../cluster/logs.ts";
 import type { Sections } from "../cluster/sections.ts";
@@ -18,7 +18,7 @@ import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
 import type { ReplicaLogView } from "./stored/log_view.ts";
 import type { ReplicaOptions } from "./types.ts";
 
-/** Consecutive live records of one log that are not on this node. */
+/** A range of live records of one log that this node lacks. */
 export interface RecordGap {
   readonly log: string;
   readonly fromOffset: number;
@@ -26,23 +26,28 @@ export interface RecordGap {
   readonly endOffset: number;
 }
 
+/** The dependencies of `MissingRecords`. */
 export interface MissingRecordsParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
   readonly view: ReplicaLogView;
   readonly sections: Sections;
   readonly installer: SnapshotInstaller;
-  /** Called when `exist` has changed. */
+  /** Called when `exist` changes. */
   readonly onChange: () => void;
   readonly onFailure: (cause: unknown) => void;
 }
 
+/** Searches in the background for live records that this node lacks. */
 export class MissingRecords {
   readonly #parts: MissingRecordsParts;
   readonly #shifts: TimeSlicer;
   #exist = false;
   #gap: RecordGap | undefined;
-  /** Counts searches; one that is no longer the latest is abandoned. */
+  /**
+   * The number of the current search. A search with an older number is
+   * abandoned.
+   */
   #searchNumber = 0;
   #cancelSearch: (() => void) | undefined;
 
@@ -51,7 +56,10 @@ export class MissingRecords {
     this.#shifts = new TimeSlicer(parts.options);
   }
 
-  /** Whether records are missing. True until a search has shown the opposite. */
+  /**
+   * Whether records may be missing. It stays true until a search proves
+   * otherwise.
+   */
   get exist(): boolean {
     return this.#exist;
   }
@@ -61,7 +69,10 @@ export class MissingRecords {
     return this.#gap;
   }
 
-  /** Must be called at the start and whenever the base has changed. */
+  /**
+   * Restarts the search. Must be called at startup and whenever the base
+   * snapshot changes.
+   */
   check(): void {
     this.#cancel();
     this.#gap = undefined;
@@ -70,16 +81,18 @@ export class MissingRecords {
     this.#set(isSuspect);
   }
 
+  /** Cancels the search. */
   stop(): void {
     this.#cancel();
   }
 
-  /** Whether the live record at an offset is missing. */
+  /** Reports whether the live record at offset `at` is missing. */
   includes(logId: LogId, at: number): boolean {
     const place = this.#logs.locate(logId, at);
     if (place === undefined || place.firstIndex > this.#baseIndex) return false;
     if (place.lastIndex <= this.#baseIndex) return true;
-    // A place begins at or before its first live entry, so only a read can tell.
+    // The index range may start before its first live entry, so only a read can
+    // tell.
     try {
       return !this.#parts.log.records.read({
         logId,
@@ -101,7 +114,10 @@ export class MissingRecords {
     });
   }
 
-  /** Repeats until no record is missing. */
+  /**
+   * Searches for the first gap, and reschedules itself until no record is
+   * missing.
+   */
   async #search(): Promise<void> {
     const { options, installer } = this.#parts;
     const number = this.#searchNumber;
@@ -112,13 +128,13 @@ export class MissingRecords {
     let gap: RecordGap | undefined;
     for (const id of suspects) {
       await this.#shifts.yieldIfDue();
-      // The end of a reset starts a new search.
+      // A snapshot installation starts a new search when it completes.
       if (number !== this.#searchNumber || installer.isResetting) return;
       gap = id === undefined ? undefined : this.#firstGapIn(id);
       if (gap !== undefined) break;
     }
     this.#gap = gap;
-    // The iteration may skip logs when others are deleted meanwhile.
+    // The iteration may skip logs if others are deleted concurrently.
     const isComplete = gap === undefined &&
       nameChangeCount === this.#logs.nameChangeCount;
     if (isComplete) this.#set(false);
@@ -132,7 +148,8 @@ export class MissingRecords {
       if (this.#gap?.log === name && this.#gap.fromOffset === offset) {
         return this.#gap;
       }
-      // The missing records of a place are its first ones.
+      // The missing records are a prefix of the range, so binary search finds
+      // their end.
       let [missing, present] = [offset, endOffset];
       while (present - missing > 1) {
         const middle = Math.floor((missing + present) / 2);

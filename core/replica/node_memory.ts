@@ -1,33 +1,43 @@
 /**
- * Memory for waiting work that all replicas of a node share, so that a node with many
- * groups has the bounds of a node with one.
+ * Memory budgets and buffer pools shared by all replicas of a node, so that its
+ * memory limits do not grow with the number of groups.
  */
 import { Batch } from "./proposals/waiting_entries.ts";
 
-/** The largest buffer of a small batch. */
+/** Maximum buffer size of a batch in the small pool. */
 const SMALL_BATCH_BYTES = 4 * 1024;
+/** Maximum number of batches in the small pool. */
 const SMALL_BATCHES_MAX = 1_024;
-/** For the buffers of spare large batches: one stream may have this much under way. */
+/**
+ * Maximum total buffer size of the large pool. One stream can have this much in
+ * flight.
+ */
 const LARGE_BYTES_MAX = 8 * 1024 * 1024;
 
+/** The memory accounting and batch pools of a node. */
 export class NodeMemory {
-  /** Proposals until they are answered; up to PENDING_BYTES_MAX. */
+  /** The memory used by pending proposals, limited to `PENDING_BYTES_MAX`. */
   readonly proposals = { usedBytes: 0 };
-  /** Messages of other replicas until their turn; up to MESSAGE_BYTES_MAX. */
+  /**
+   * The memory used by queued Raft messages, limited to `MESSAGE_BYTES_MAX`.
+   */
   readonly messages = { usedBytes: 0 };
-  /** Many logs have a small batch each, a busy one has large ones. */
+  /**
+   * Pools of unused batches. Many quiet logs need one small batch each, while a
+   * busy log needs large ones.
+   */
   readonly #small: Batch[] = [];
   readonly #large: Batch[] = [];
   #largeBytes = 0;
 
-  /** An empty batch. */
+  /** Returns an empty batch, from a pool if possible. */
   takeBatch(): Batch {
     const large = this.#large.pop();
     this.#largeBytes -= large?.bytes.length ?? 0;
     return large ?? this.#small.pop() ?? new Batch();
   }
 
-  /** Keeps the batch for the next entry, unless there are enough. */
+  /** Clears a batch and returns it to its pool, unless the pool is full. */
   giveBack(batch: Batch): void {
     batch.clear();
     const capacityBytes = batch.bytes.length;

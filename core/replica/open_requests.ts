@@ -1,6 +1,6 @@
 /**
- * All that callers of a replica wait for: proposals on their way into the log,
- * entries that are not decided yet, and fresh reads.
+ * Groups the requests that are pending on a replica: queued proposals,
+ * uncommitted entries and consistent reads.
  */
 import { outcomeUnknown, type ProglogError } from "../errors.ts";
 import { electionTimeoutOf } from "./election_timeout.ts";
@@ -9,13 +9,17 @@ import type { NodeMemory } from "./node_memory.ts";
 import { Proposals, type ProposalsParts } from "./proposals/proposals.ts";
 import type { ReplicaOptions } from "./types.ts";
 
-/** How long a stopping leader waits for its last entries to be committed. */
+/** Maximum time that a stopping leader waits for its last entries to commit. */
 const DRAIN_MAX_MS = 1_000;
 
+/** The dependencies of `OpenRequests`. */
 export interface OpenRequestsParts extends Omit<ProposalsParts, "barriers"> {
   readonly options: ReplicaOptions & { readonly memory: NodeMemory };
 }
 
+/**
+ * The pending requests of a replica, which can be drained or rejected together.
+ */
 export class OpenRequests {
   readonly proposals: Proposals;
   readonly barriers: ReadBarriers;
@@ -30,28 +34,28 @@ export class OpenRequests {
     this.proposals = new Proposals({ ...parts, barriers: this.barriers });
   }
 
-  /** Somebody waits until an entry is committed here. */
+  /** Whether any request is waiting for an entry to be committed. */
   get isCommitAwaited(): boolean {
     return !this.#isDecided || this.barriers.isAsked;
   }
 
-  /** `reason` for what was not begun, `why` for what is in the log. */
+  /**
+   * Rejects all pending requests. Those not yet in the log fail with `reason`.
+   * Those in the log fail with an unknown outcome, which `why` explains.
+   */
   refuseAll(reason: ProglogError, why: string): void {
     this.proposals.refuseAll(reason);
     this.#parts.openEntries.refuse(outcomeUnknown(why));
     this.barriers.refuseAll(reason);
   }
 
-  /** Refuses all, and the reads that come later. */
+  /** Rejects all pending requests and all future reads. */
   end(reason: ProglogError, why: string): void {
     this.refuseAll(reason, why);
     this.barriers.stop(reason);
   }
 
-  /**
-   * Resolves when all proposals are decided, after a second in any case. Those in
-   * `watchers` are called after each turn.
-   */
+  /** Resolves when all proposals have completed, or after `DRAIN_MAX_MS`. */
   drain(watchers: Set<() => void>): Promise<void> {
     if (this.#isDecided) return Promise.resolve();
     return new Promise((resolve) => {
@@ -66,7 +70,7 @@ export class OpenRequests {
     });
   }
 
-  /** Nothing more will be decided. */
+  /** Ends a drain early, because no more proposals can complete. */
   endDrain(): void {
     this.#drained?.();
   }

@@ -1,7 +1,7 @@
 /**
- * Reads committed records of a log, and waits for more. A log's bounds are those of
- * the replicated state. A record within them that this node does not have is
- * `unavailable`; it is never reported as deleted.
+ * Reads committed records and waits for new ones. The replicated state defines
+ * the bounds of each log. A record within those bounds that this node lacks is
+ * reported as `unavailable`, never as deleted.
  */
 import type { Sections } from "../cluster/sections.ts";
 import type { Logs } from "../cluster/logs.ts";
@@ -16,6 +16,7 @@ import { BytesOfLogs } from "./bytes_of_logs.ts";
 import type { MissingRecords } from "./missing_records.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
 
+/** The dependencies of `ReplicaReader`. */
 export interface ReaderParts {
   readonly log: Log;
   readonly missing: MissingRecords;
@@ -23,22 +24,25 @@ export interface ReaderParts {
   readonly installer: SnapshotInstaller;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** Hears when somebody begins to wait for more. */
+  /**
+   * The loop, which is notified when a reader starts waiting for new records.
+   */
   readonly loop: { awaitCommits(): void };
 }
 
-/** Entries at the end of a log. */
+/** A suffix of a log: its first offset and its size. */
 export interface NewestRecords {
   readonly offset: Offset;
-  /** On disk, with what entries have around their records. */
+  /** The size on disk, including entry headers. */
   readonly bytes: number;
 }
 
+/** Serves reads of committed records for all logs of a replica. */
 export class ReplicaReader {
   readonly #parts: ReaderParts;
-  /** Records that were read, so far. */
+  /** The total size of the records read, per log. */
   readonly readBytes = new BytesOfLogs();
-  /** Readers at the end of each log that has some; to read. */
+  /** The readers that are waiting for new records, by log. */
   readonly waiting = new Map<LogId, Waiters>();
   readonly #shifts: TimeSlicer;
   #ended: Error | undefined;
@@ -48,25 +52,30 @@ export class ReplicaReader {
     this.#shifts = new TimeSlicer(parts);
   }
 
-  /** The offset of the first live record, whether or not this node has it. */
+  /**
+   * Returns the offset of the first live record, whether or not this node has
+   * it.
+   */
   lowestOffset(logId: LogId): Offset {
     return offset(this.#parts.sections.logs.startOffset(logId) ?? 0);
   }
 
-  /** The offset after the last committed record. */
+  /** Returns the offset after the last committed record. */
   nextOffset(logId: LogId): Offset {
     return offset(this.#parts.sections.logs.nextOffset(logId) ?? 0);
   }
 
-  /** Nothing can be read now. */
+  /**
+   * Whether a snapshot is being installed, during which nothing can be read.
+   */
   get isResetting(): boolean {
     return this.#parts.installer.isResetting;
   }
 
   /**
-   * Returns committed records from an offset on; undefined outside of the log.
-   * Throws `unavailable` if this node lacks the record, and `corrupt` if it is
-   * damaged.
+   * Returns committed records starting at `request.offset`, or undefined if the
+   * offset is outside the log. Throws `unavailable` if this node lacks the
+   * record, and `corrupt` if it is damaged.
    */
   read(logId: LogId, request: RecordsRequest) {
     if (request.offset < this.lowestOffset(logId)) return undefined;
@@ -94,8 +103,9 @@ export class ReplicaReader {
     };
     const { isSuspended: isHeld } = sections;
     let result = log.records.read(isHeld ? wanted : inPlace);
-    // Behind damage the state does not know where everything is; but a search of all
-    // entries misses records that lie out of order.
+    // After damaged entries, the state may not locate every record, so all
+    // entries are searched first. That search misses records stored out of
+    // order, hence the fallback.
     if (!result.ok && isHeld) result = log.records.read(inPlace);
     if (!result.ok) throw this.#notFound(logId, request.offset);
     const { records, baseOffset, count, term, ...times } = result;
@@ -108,10 +118,13 @@ export class ReplicaReader {
     return { baseOffset, count, appendTimeMs, laterTimes, term, ...range };
   }
 
-  /** The error for a live record that is in none of the entries where it should be. */
+  /**
+   * Returns the error for a live record that is not in the entries that should
+   * hold it.
+   */
   #notFound(logId: LogId, at: Offset): ProglogError {
     const { sections, missing } = this.#parts;
-    // After damage, the state may place a record in the wrong entries.
+    // After damage, the state may point to the wrong entries.
     if (sections.isSuspended || missing.includes(logId, at)) {
       return this.#unavailable(logId, at);
     }
@@ -156,9 +169,10 @@ export class ReplicaReader {
   }
 
   /**
-   * The newest entries of a log with at least `bytesMin` bytes, or the whole log as of
-   * this call. Searches back from the end, and rests in between. Records that this
-   * node lacks count as empty, so the result is never too late.
+   * Returns the shortest suffix of a log that has at least `bytesMin` bytes, or
+   * the entire log if it is smaller. Scans backward and yields to other work
+   * periodically. Records that this node lacks count as empty, so the returned
+   * offset is never too high.
    */
   async newest(logId: LogId, bytesMin: number): Promise<NewestRecords> {
     const { log, sections } = this.#parts;
@@ -166,7 +180,7 @@ export class ReplicaReader {
     let bytes = 0;
     for (const place of places.reverse()) {
       for (const part of log.records.partsBack(place)) {
-        // Its files may have been closed in a pause.
+        // The files may have been closed while this function yielded.
         if (this.#ended !== undefined) throw this.#ended;
         if (bytes + part.bytes >= bytesMin) {
           return { offset: part.newest(bytesMin - bytes), bytes: bytesMin };
@@ -178,7 +192,7 @@ export class ReplicaReader {
     return { offset: this.lowestOffset(logId), bytes };
   }
 
-  /** As `Replica.whenReadable`. */
+  /** Implements `Replica.whenReadable` for any log. */
   async whenReadable(
     logId: LogId,
     from: Offset,
@@ -199,21 +213,23 @@ export class ReplicaReader {
     }
   }
 
-  /** There is more to read in these logs; in any, where a reset has ended. */
+  /** Wakes the readers waiting on `logs`, or on all logs if omitted. */
   wake(logs?: ReadonlySet<LogId>): void {
     for (const logId of logs ?? [...this.waiting.keys()]) {
       this.waiting.get(logId)?.wake();
     }
   }
 
-  /** Refuses all who wait, and those who come. */
+  /** Rejects all current and future waits with `reason`. */
   end(reason: Error): void {
     this.#ended ??= reason;
     for (const waiters of [...this.waiting.values()]) waiters.end(reason);
   }
 }
 
-/** Yields the places of a log's live records, in the order of their offsets. */
+/**
+ * Yields the offset and index ranges of a log's live records, in offset order.
+ */
 function* spansOf(logs: Logs, logId: LogId): Generator<RecordSpan> {
   for (const place of logs.locations(logId)) {
     yield {
@@ -227,19 +243,21 @@ function* spansOf(logs: Logs, logId: LogId): Generator<RecordSpan> {
 }
 
 /**
- * Readers that wait at the end of the log. One wake serves all; nobody polls.
+ * The readers that are waiting at the end of one log. They are all woken
+ * together.
  */
 export class Waiters {
   readonly #waiting = new Set<(reason?: Error) => void>();
   #ended: Error | undefined;
 
+  /** Whether no reader is waiting. */
   get isEmpty(): boolean {
     return this.#waiting.size === 0;
   }
 
   /**
-   * Resolves at the next `wake`, or when `signal` aborts; rejects with the reason
-   * of `end`.
+   * Resolves at the next `wake` or when `signal` aborts. Rejects with the
+   * reason passed to `end`.
    */
   wait(signal: AbortSignal): Promise<void> {
     if (this.#ended !== undefined) return Promise.reject(this.#ended);
@@ -256,12 +274,13 @@ export class Waiters {
     });
   }
 
+  /** Resolves all current waits. */
   wake(): void {
     if (this.#waiting.size === 0) return;
     for (const done of [...this.#waiting]) done();
   }
 
-  /** Nothing more will come: refuses all who wait, and those who come. */
+  /** Rejects all current and future waits with `reason`. */
   end(reason: Error): void {
     this.#ended ??= reason;
     for (const done of [...this.#waiting]) done(reason);

@@ -1,7 +1,7 @@
 /**
- * One log's Raft group on one node: the log engine, Raft, the replicated state
- * and the loops around them, opened and stopped together. What the rpc handlers
- * serve. A single node is a group of one.
+ * A replica is one Raft group on one node. It combines the storage engine,
+ * Raft, the replicated state and their background tasks, and opens and stops
+ * them together. A standalone node is a group with one member.
  */
 import type { Accepted, Proposal } from "../cluster/proposal.ts";
 import type { Command, CommandResult } from "../cluster/replicated_state.ts";
@@ -56,16 +56,25 @@ import { SegmentReclaimer } from "./segment_reclaimer.ts";
 import { StorageReports } from "./storage_reports.ts";
 import type { OpenEntries } from "./stored/open_entries.ts";
 
+/**
+ * The local member of a Raft group. Methods without a log ID act on the default
+ * log.
+ */
 export class Replica {
   readonly nodeId: NodeId;
+  /** The report of the log recovery at startup. */
   readonly recovery: RecoveryReport;
-  /** Resolves when all damage was tried to be repaired from other nodes. */
+  /**
+   * Runs a repair round. Resolves once every known damaged range has been
+   * attempted.
+   */
   readonly repaired = () => this.#repair.run();
-  /** Raises and pins the feature level, at the leader. */
+  /** Raises and pins the feature level on the leader. */
   readonly featureGate: FeatureGate;
   readonly #options: ReplicaOptions;
   readonly #recovered: Recovered;
   readonly #fence = new Fence();
+  /** The current role, leader and term. The object is updated in place. */
   readonly leadership: Readonly<Leadership>;
   readonly #requests: OpenRequests;
   readonly #space: DiskSpace;
@@ -84,16 +93,19 @@ export class Replica {
   readonly #settling: Settling;
   /** Whether the last call of `#storageChanged` found no space for client records. */
   #wasFull = false;
-  /** Whether it found that, or missing records. */
+  /**
+   * Whether the last call of `#storageChanged` found no space or missing
+   * records.
+   */
   #wasImpaired = false;
-  /** What broke while it stopped. */
+  /** The first failure that occurred during shutdown. */
   #lastCause: Error | undefined;
   #stopping: Promise<void> | undefined;
 
   /**
-   * Opens or creates the replica in its directory. The only voter of a group leads when
-   * this resolves. Throws `corrupt`,
-   * `locked`, `invalid_argument`, `disk_full`, `disk_failed`.
+   * Opens or creates the replica in its directory. If this node is the sole
+   * voter, it is the leader when the promise resolves. Rejects with `corrupt`,
+   * `locked`, `invalid_argument`, `disk_full` or `disk_failed`.
    */
   static async open(options: ReplicaOptions): Promise<Replica> {
     const replica = new Replica(options, await recover(options));
@@ -180,6 +192,7 @@ export class Replica {
     repair.start();
   }
 
+  /** The offset of the first live record. */
   get lowestOffset(): Offset {
     return this.#reader.lowestOffset(DEFAULT_LOG_ID);
   }
@@ -189,19 +202,24 @@ export class Replica {
     return this.#reader.nextOffset(DEFAULT_LOG_ID);
   }
 
-  /** One of its logs, there or not. */
+  /**
+   * Returns a handle to the log with the given ID, whether or not it exists.
+   */
   log(logId: LogId): ReplicaLog {
     return new ReplicaLog(this, this.#reader, logId);
   }
 
-  /** Undefined where there is none; the replica itself is the default log. */
+  /**
+   * Returns the log with the given name, or undefined if there is none. The
+   * replica itself serves as the default log.
+   */
   readonly logNamed = (name: string): Replica | ReplicaLog | undefined => {
     if (name === DEFAULT_LOG) return this;
     const id = this.sections.logs.findId(name);
     return id === undefined ? undefined : this.log(id);
   };
 
-  /** For `status`. */
+  /** Storage statistics and metrics. */
   get facts() {
     return factsOf(
       {
@@ -217,10 +235,12 @@ export class Replica {
     );
   }
 
+  /** Whether this node is the leader. */
   get isLeader(): boolean {
     return this.leadership.role === "leader";
   }
 
+  /** Returns the Raft status, including the lag of each follower. */
   status(): ReplicaStatus {
     const parts = {
       loop: this.#loop,
@@ -231,11 +251,13 @@ export class Replica {
   }
 
   /**
-   * Appends records; resolves when they are committed. Rejects with
-   * `unavailable` where nobody knows what became of them; after any other code
+   * Appends records and resolves when they are committed.
+   *
+   * Rejects with `unavailable` if the outcome is unknown. After any other code
    * (`not_leader` with `details.leader`, `overloaded`, `too_large`,
-   * `out_of_order`, `already_exists`, `disk_full`) they are not and will not be
-   * appended by this call. A repeat under the same producer and sequence is safe.
+   * `out_of_order`, `already_exists`, `disk_full`), this call has not appended
+   * the records and never will. A retry with the same producer and sequence
+   * number is safe.
    */
   propose(
     proposal: Proposal,
@@ -245,52 +267,61 @@ export class Replica {
   }
 
   /**
-   * Has a section of the replicated state execute a command; resolves to its
-   * result when the entry is applied here. Rejects as `propose`, and with
-   * `invalid_argument` for a section that is not known, or that needs a feature
-   * level to which the cluster cannot rise. No repetition is
-   * recognized: a section that needs that has it in its commands.
+   * Proposes a command for a section of the replicated state, and resolves to
+   * its result once it is applied on this node. Rejects like `propose`, and
+   * with `invalid_argument` if the section is unknown or needs a feature level
+   * that the cluster cannot reach. Commands are not deduplicated; a section
+   * that needs idempotence must implement it.
    */
   execute(command: Command): Promise<CommandResult> {
     return this.featureGate.execute(command);
   }
 
-  /** As of what is applied here; only to read. */
+  /**
+   * The replicated state as of the last applied entry. Callers must not modify
+   * it.
+   */
   get sections(): Sections {
     return this.#recovered.sections;
   }
 
-  /** As `ReplicaReader.read`, for the default log. */
+  /** Reads records from the default log. See `ReplicaReader.read`. */
   read(request: RecordsRequest) {
     return this.#reader.read(DEFAULT_LOG_ID, request);
   }
 
+  /** Returns the offset of the first record appended at or after `timeMs`. */
   offsetAtTime(timeMs: number): Offset {
     return this.#reader.offsetAtTime(DEFAULT_LOG_ID, timeMs);
   }
 
+  /**
+   * Returns the shortest suffix of the default log that has at least `bytes`
+   * bytes.
+   */
   newest(bytes: number): Promise<NewestRecords> {
     return this.#reader.newest(DEFAULT_LOG_ID, bytes);
   }
 
   /**
-   * Resolves as soon as `from` can be read, or when `signal` aborts; rejects with
-   * `unavailable` when the replica ends.
+   * Resolves when the record at `from` is readable or `signal` aborts. Rejects
+   * with `unavailable` if the replica stops.
    */
   whenReadable(from: Offset, signal: AbortSignal): Promise<void> {
     return this.#reader.whenReadable(DEFAULT_LOG_ID, from, signal);
   }
 
   /**
-   * Resolves when reads here see all that was acknowledged before the call.
-   * A majority is asked, through the leader; "leader" rejects with `not_leader`
-   * where that is another node. Rejects with `unavailable` when nobody answers for
-   * 5 s, `cancelled` when `signal` aborts.
+   * Resolves when local reads observe every write acknowledged before the call,
+   * as confirmed by the leader with a quorum. Rejects with `not_leader` if
+   * `freshness` is "leader" and this node is not the leader, with `unavailable`
+   * after 5 s without confirmation, and with `cancelled` if `signal` aborts.
    */
   readBarrier(freshness: FreshRead, signal?: AbortSignal): Promise<void> {
     const refusal = this.#fence.failure ?? this.#fence.refusal;
     if (refusal !== undefined) return Promise.reject(refusal);
-    // Nobody else could have acknowledged anything: what is committed is all.
+    // This node is the sole voter and has applied its entire log, so it is up
+    // to date.
     if (this.#settling.isBlockedAlone) return Promise.resolve();
     if (freshness === "leader" && !this.isLeader) {
       return Promise.reject(notLeader(this.leadership.leaderId, "read"));
@@ -298,7 +329,10 @@ export class Replica {
     return this.#requests.barriers.wait(signal, freshness);
   }
 
-  /** Messages of another replica, authenticated as from `message.from`. */
+  /**
+   * Handles a Raft message. The transport must have authenticated
+   * `message.from`.
+   */
   receive(message: Message): void {
     if (this.#fence.reason !== undefined) return;
     this.#loop.receive(message);
@@ -308,7 +342,9 @@ export class Replica {
     }
   }
 
-  /** Reacts to a change of this node's storage, or to a report of another's. */
+  /**
+   * Reacts to a change in this node's storage or to a peer's storage report.
+   */
   #storageChanged(): void {
     const { fullError } = this.#reports;
     const isFull = fullError !== undefined;
@@ -319,26 +355,31 @@ export class Replica {
     if (!isImpaired && !this.#wasImpaired) return;
     this.#wasImpaired = isImpaired;
     this.#loop.call((raft, nowMs) => {
-      // Records that are already queued would use the reserve up.
+      // Records that are already queued would exhaust the reserve.
       if (hasBecomeFull) this.#requests.proposals.refuseAll(fullError);
       if (this.#space.canWriteEntries) raft.writeRecovered(nowMs);
       this.#preference.apply(raft, nowMs);
     }).catch(() => undefined);
   }
 
+  /** Handles a repair message from a peer. */
   receiveBeside(message: EntryMessage): void {
     if (this.#fence.failure === undefined) this.#repair.receive(message);
   }
 
-  /** The link to a peer broke; "ended": and its address refuses connections. */
+  /**
+   * Reports that the connection to a peer was lost. "ended" means that the peer
+   * also refuses new connections.
+   */
   lost(id: NodeId, how: "unreachable" | "ended"): void {
     this.#call((raft, nowMs) => raft[how](id, nowMs)).catch(() => undefined);
   }
 
   /**
-   * Founds a group of these members, all of which must call it alike. A single
-   * founder leads when this resolves, unless it has others beside it by then.
-   * Rejects with `unavailable` when the replica ends before.
+   * Bootstraps a new group. Every initial member must call this with the same
+   * list. A sole member is the leader when the promise resolves, unless other
+   * voters have joined by then. Rejects with `unavailable` if the replica stops
+   * first.
    */
   async bootstrap(
     founders: readonly BootstrapMember[],
@@ -351,8 +392,9 @@ export class Replica {
   }
 
   /**
-   * Resolves when the change is committed, refused, or its outcome is open. A new
-   * member gets a vote by itself when it has caught up.
+   * Proposes a membership change. Resolves when it is committed or rejected, or
+   * when its outcome can no longer be determined. A new learner is promoted
+   * automatically once it has caught up.
    */
   changeMembership(change: ConfigurationChange): Promise<ChangeOutcome> {
     const { openEntries } = this.#recovered;
@@ -362,17 +404,26 @@ export class Replica {
       : propose();
   }
 
-  /** At the leader: the followers that lack live records or space, unlike this node. */
+  /**
+   * Returns the followers that, unlike this leader, lack live records or disk
+   * space.
+   */
   worseFollowers(): ReadonlyMap<NodeId, StorageReport> {
     return this.#preference.worseFollowers();
   }
 
-  /** Resolves when it has begun; `status` or the events tell how it ended. */
+  /**
+   * Starts a leadership transfer. Resolves when it has started; `status` and
+   * events report the outcome.
+   */
   transferLeadership(to: NodeId): Promise<TransferOutcome> {
     return this.#call((raft, nowMs) => raft.transferLeadership(to, nowMs));
   }
 
-  /** Before a stop: leads no more; another voter does, none of those to `avoid`. */
+  /**
+   * Prepares for shutdown: stops campaigning and transfers leadership to a
+   * voter that is not in `avoid`.
+   */
   async transferBeforeStop(
     avoid: ReadonlySet<NodeId> = new Set(),
   ): Promise<TransferBeforeStopOutcome> {
@@ -381,25 +432,35 @@ export class Replica {
     return await this.#transferBeforeStop.run(new Set([...avoid, ...worse]));
   }
 
-  /** It did not stop after `transferBeforeStop`. */
+  /**
+   * Allows this node to campaign again if it did not stop after
+   * `transferBeforeStop`.
+   */
   leadAgain(): Promise<void> {
     return this.#call((raft, nowMs) => raft.unretire(nowMs));
   }
 
-  /** Why everything is refused by a fence; undefined while there is none. */
+  /**
+   * The error for requests while the replica is fenced, or undefined if it is
+   * not.
+   */
   get fenced(): ProglogError | undefined {
     return this.#fence.refusal;
   }
 
   /**
-   * Nothing is acknowledged, read afresh, said to others or heard from them until
-   * it is undefined again; what has no answer yet gets `unavailable`, unknown.
+   * Fences the replica, or lifts the fence if `reason` is undefined. A fenced
+   * replica acknowledges no writes, serves no consistent reads and exchanges no
+   * Raft messages. Pending requests fail with `unavailable`.
    */
   fence(reason: FenceReason | undefined): void {
     this.#fence.set(reason, this.#requests);
   }
 
-  /** In a turn; refused once the replica has failed, stops, or is fenced. */
+  /**
+   * Runs `call` in the next turn of the loop. Rejects if the replica has
+   * failed, is stopping or is fenced.
+   */
   #call<T>(call: RaftCall<T>): Promise<T> {
     const refusal = this.#fence.failure ?? this.#fence.refusal;
     if (refusal !== undefined) return Promise.reject(refusal);
@@ -407,9 +468,9 @@ export class Replica {
   }
 
   /**
-   * Commits that the log starts at `before`, and resolves to the bytes that this
-   * freed on this node. Rejects like `execute`, and with `offset_out_of_range`
-   * beyond the end of the log.
+   * Deletes the records before offset `before` on all nodes, and resolves to
+   * the number of bytes freed on this node. Rejects like `execute`, and with
+   * `offset_out_of_range` if the offset is past the end of the log.
    */
   trim(before: Offset, logId: LogId = DEFAULT_LOG_ID): Promise<number> {
     if (this.#fence.failure !== undefined) {
@@ -418,10 +479,14 @@ export class Replica {
     return this.#retention.trim(logId, before);
   }
 
-  /** Frees the space of a trim that another node has committed, and resolves to the bytes. */
+  /**
+   * Frees the space of a trim committed through another node, and resolves to
+   * the number of bytes freed.
+   */
   async reclaim(): Promise<number> {
     if (this.#fence.failure !== undefined) throw this.#fence.failure;
-    // A full follower may be unable to catch up, and frees what it knows to be dead.
+    // A follower with a full disk may be unable to catch up, so it frees what
+    // it already knows to be dead.
     if (this.#space.fullError === undefined) {
       await this.#requests.barriers.wait().catch(ignoreUnavailable);
     }
@@ -429,9 +494,9 @@ export class Replica {
   }
 
   /**
-   * Takes no more work, settles the proposals it has for a second, refuses all
-   * that still waits with `unavailable`, and ends. Nothing hangs after it, and
-   * whatever comes then is refused.
+   * Stops the replica. It rejects new requests, waits up to a second for
+   * pending proposals, rejects the remaining requests with `unavailable`, and
+   * closes its files.
    */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
@@ -456,7 +521,10 @@ export class Replica {
     if (this.#lastCause !== undefined) throw this.#lastCause;
   }
 
-  /** `reason` for what was not begun, `why` for what is in the log. */
+  /**
+   * Rejects all requests and readers. `why` explains the unknown outcome of
+   * entries already in the log.
+   */
   #refuseAll(reason: ProglogError, why: string): void {
     this.#requests.end(reason, why);
     this.#reader.end(reason);
@@ -481,7 +549,10 @@ export class Replica {
     this.#options.watcher.failed(cause);
   }
 
-  /** A reset that gave up says only that we stop. */
+  /**
+   * Records a failure during shutdown. `unavailable` only means that a snapshot
+   * installation was interrupted by the shutdown.
+   */
   #failWhileStopping(cause: Error): void {
     if (isProglogError(cause, "unavailable")) return;
     this.#lastCause ??= cause;
@@ -489,7 +560,9 @@ export class Replica {
   }
 }
 
-/** A bug in a timer ends the replica as one in a turn does, with its cause. */
+/**
+ * Wraps `scheduler` so that an exception in a timer callback fails the replica.
+ */
 function guarded(
   scheduler: Scheduler,
   onFailure: (cause: unknown) => void,
@@ -506,7 +579,7 @@ function guarded(
   };
 }
 
-/** Ignores that the replica is stopping or has no leader. */
+/** Ignores the error that the replica is stopping or has no leader. */
 function ignoreUnavailable(error: unknown): void {
   if (!isProglogError(error, "unavailable")) throw error;
 }
@@ -516,9 +589,7 @@ function asError(cause: unknown): Error {
 }
 
 /**
- * One change of the members, from its proposal to what became of it.
- *
- * Resolves when the change is committed, refused, or its outcome is open.
+ * Returns a call that proposes a membership change and waits for its outcome.
  */
 function proposeChange(given: {
   readonly openEntries: OpenEntries;

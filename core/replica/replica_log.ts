@@ -1,14 +1,11 @@
-/**
- * One log of a replica, as the handlers see it. Knows its id only: the log may be
- * deleted at any time, and is empty then.
- */
+/** A handle to one log of a replica, used by request handlers. */
 import type { Accepted, Proposal } from "../cluster/proposal.ts";
 import type { LogId, Offset } from "../ids.ts";
 import type { RecordsRequest } from "../log/record_run.ts";
 import type { NewestRecords, ReplicaReader } from "./reader.ts";
 import type { FreshRead } from "./types.ts";
 
-/** What a log needs of the replica that has it. */
+/** The operations that a `ReplicaLog` delegates to its replica. */
 export interface LogOwner {
   readonly repaired: () => Promise<void>;
   propose(proposal: Proposal, logId: LogId): Promise<Accepted>;
@@ -17,6 +14,10 @@ export interface LogOwner {
   readBarrier(freshness: FreshRead, signal?: AbortSignal): Promise<void>;
 }
 
+/**
+ * One log of a replica. The handle holds only the log's ID. The log may be
+ * deleted at any time, after which it appears empty.
+ */
 export class ReplicaLog {
   readonly #replica: LogOwner;
   readonly #reader: ReplicaReader;
@@ -32,48 +33,57 @@ export class ReplicaLog {
     return this.#id;
   }
 
+  /** The offset of the first live record. */
   get lowestOffset(): Offset {
     return this.#reader.lowestOffset(this.#id);
   }
 
+  /** The offset after the last committed record. */
   get nextOffset(): Offset {
     return this.#reader.nextOffset(this.#id);
   }
 
+  /** Appends records. See `Replica.propose`. */
   propose(proposal: Proposal): Promise<Accepted> {
     return this.#replica.propose(proposal, this.#id);
   }
 
+  /** Reads committed records. See `ReplicaReader.read`. */
   read(request: RecordsRequest) {
     return this.#reader.read(this.#id, request);
   }
 
+  /** Returns the offset of the first record appended at or after `timeMs`. */
   offsetAtTime(timeMs: number): Offset {
     return this.#reader.offsetAtTime(this.#id, timeMs);
   }
 
+  /** Returns the shortest suffix of the log that has at least `bytes` bytes. */
   newest(bytes: number): Promise<NewestRecords> {
     return this.#reader.newest(this.#id, bytes);
   }
 
+  /** Resolves when the record at `from` is readable or `signal` aborts. */
   whenReadable(from: Offset, signal: AbortSignal): Promise<void> {
     return this.#reader.whenReadable(this.#id, from, signal);
   }
 
+  /** Waits until local reads are up to date. See `Replica.readBarrier`. */
   readBarrier(freshness: FreshRead, signal?: AbortSignal): Promise<void> {
     return this.#replica.readBarrier(freshness, signal);
   }
 
-  /** As `Replica.trim`. */
+  /** Deletes the records before an offset. See `Replica.trim`. */
   trim(before: Offset): Promise<number> {
     return this.#replica.trim(before, this.#id);
   }
 
-  /** As `Replica.reclaim`. */
+  /** Frees the space of trimmed records. See `Replica.reclaim`. */
   reclaim(): Promise<number> {
     return this.#replica.reclaim();
   }
 
+  /** Runs a repair round. See `Replica.repaired`. */
   repaired(): Promise<void> {
     return this.#replica.repaired();
   }

@@ -1,8 +1,9 @@
 /**
- * Decides where the logs of a group start. Only the leader does, and only by a
- * command, so that all nodes agree. A new start comes from an operator's request
- * or from the limits in force (core/cluster/retention.ts), never from what this
- * node has on its disk. The space is freed by segment_reclaimer.ts.
+ * Enforces retention by advancing the start offsets of a group's logs. Only the
+ * leader does so, through replicated commands, so that all nodes agree. A new
+ * start offset comes from an operator's trim or from the retention limits
+ * (core/cluster/retention.ts), never from the contents of the local disk.
+ * segment_reclaimer.ts frees the space.
  */
 import type { CursorState } from "../cluster/cursors.ts";
 import { encodeLogCommand, type LogCommand } from "../cluster/log_commands.ts";
@@ -31,14 +32,18 @@ import type { SegmentReclaimer } from "./segment_reclaimer.ts";
 import type { OpenEntries } from "./stored/open_entries.ts";
 import type { Forgotten, ReplicaOptions } from "./types.ts";
 
+/** The default interval between retention checks. */
 const INTERVAL_DEFAULT_MS = 5_000;
 /** Maximum number of trim commands in flight. */
 const TRIMS_IN_FLIGHT_MAX = 256;
-/** The age of a log's records is checked again after this fraction of its limit. */
+/**
+ * The interval between age checks of a log, as a fraction of its maximum age.
+ */
 const AGE_SHARE = 0.001;
-/** The estimated size of a log is corrected if it is off by more than this fraction. */
+/** Maximum relative error of a log's estimated size before it is corrected. */
 const SIZE_ERROR_MAX = 0.01;
 
+/** The dependencies of `Retention`. */
 export interface RetentionParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
@@ -52,20 +57,24 @@ export interface RetentionParts {
   readonly onFailure: (cause: unknown) => void;
 }
 
-/** A new start of a log, computed from its limits. */
+/** A new start offset for a log, computed from its limits. */
 interface Expiry {
   readonly id: LogId;
   readonly startOffset: Offset;
 }
 
+/** Periodically deletes expired records, and executes trims. */
 export class Retention {
   readonly #parts: RetentionParts;
   readonly #shifts: TimeSlicer;
   readonly #limits: RetentionLimits;
   #cancelCheck: (() => void) | undefined;
-  /** Measures ages since this node became leader, or since its first check. */
+  /**
+   * The clock for record ages, created when this node became leader or at its
+   * first check.
+   */
   #ageClock: AgeClock | undefined;
-  /** When the age of each log's records was last checked, by the monotonic clock. */
+  /** The monotonic time of the last age check of each log. */
   readonly #ageCheckedMs = new Map<LogId, number>();
   #checkStartedMs = 0;
   #isStopped = false;
@@ -78,6 +87,7 @@ export class Retention {
     this.#shifts = new TimeSlicer(options);
   }
 
+  /** Schedules the next periodic check. */
   start(): void {
     if (this.#isStopped) return;
     const { options, onFailure } = this.#parts;
@@ -92,6 +102,7 @@ export class Retention {
     this.#ageClock = this.#newAgeClock();
   }
 
+  /** Cancels the periodic checks. */
   stop(): void {
     this.#isStopped = true;
     this.#cancelCheck?.();
@@ -102,7 +113,8 @@ export class Retention {
     const { sections, loop: { leadership }, reclaimer } = this.#parts;
     if (this.#isStopped) throw stopping();
     const log = sections.logs.get(logId);
-    // Only the leader knows where the log ends. Others fail to propose.
+    // Only the leader knows the end of the log. On other nodes the proposal
+    // fails anyway.
     if (leadership.role === "leader" && log !== undefined) {
       checkTrim(log, before);
     }
@@ -113,8 +125,9 @@ export class Retention {
   }
 
   /**
-   * Whether the limits in this node's state are those in force: it leads, it has
-   * applied all earlier terms, and damage hides no change of them.
+   * Whether this node knows the current retention limits: it is the leader, it
+   * has applied all entries of earlier terms, and no damaged entry can hide a
+   * change.
    */
   get #knowsLimits(): boolean {
     const { loop, openEntries } = this.#parts;
@@ -132,14 +145,15 @@ export class Retention {
     const { proposals, sections, loop: { leadership } } = this.#parts;
     const { term } = leadership;
     const changes = proposals.limitChanges.watch();
-    // Limits may change, here or at another leader, while the starts are computed.
+    // Limits may change, on this or another leader, while the start offsets are
+    // computed.
     const isCurrent = (id: LogId) =>
       this.#knowsLimits && leadership.term === term && !changes.has(id);
     if (!sections.isSuspended) await this.#deleteEnded(isCurrent);
     await this.#expire(await this.#findExpiries(), isCurrent);
   }
 
-  /** Deletes the logs whose lifetime is over. */
+  /** Deletes the logs whose lifetime has expired. */
   async #deleteEnded(isCurrent: (id: LogId) => boolean): Promise<void> {
     const { logs } = this.#parts.sections;
     const nowMs = this.#nowFor(Infinity);
@@ -173,7 +187,10 @@ export class Retention {
     return expiries;
   }
 
-  /** A test that reads no record: most logs are within their limits. */
+  /**
+   * Reports whether a log may exceed its limits. This cheap test reads no
+   * records and rules out most logs.
+   */
   #mayBeOverLimit({ id, settings, sizeBytes }: LogSummary): boolean {
     const { bytesMax, ageMaxMs } = effectiveLimits(settings, this.#limits);
     if (sizeBytes > bytesMax) return true;
@@ -182,7 +199,10 @@ export class Retention {
     return this.#checkStartedMs - checkedMs >= AGE_SHARE * ageMaxMs;
   }
 
-  /** Returns where a log starts by its limits and the holds of its cursors. */
+  /**
+   * Returns the start offset that a log's limits and the holds of its cursors
+   * allow.
+   */
   async #startOf(
     log: LogState,
     cursors: readonly CursorState[],
@@ -240,15 +260,19 @@ export class Retention {
     }
   }
 
-  /** Proposes a trim at once, and resolves when it is applied here. */
+  /**
+   * Proposes a trim synchronously, and resolves when it is applied on this
+   * node.
+   */
   #moveStart({ id, startOffset }: Expiry): Promise<void> {
     const firstIndex = this.#firstLiveIndex(id, startOffset);
     return this.#execute({ kind: "trim", id, startOffset, firstIndex });
   }
 
   /**
-   * Returns an index before which no entry holds the record at `start`; 0 if
-   * this node cannot tell. All nodes drop segments by it.
+   * Returns a lower bound on the index of the entry that holds the record at
+   * `start`, or 0 if this node cannot tell. All nodes use it to decide which
+   * segments to drop.
    */
   #firstLiveIndex(logId: LogId, start: Offset): number {
     const { log, sections, missing, reader } = this.#parts;
@@ -290,7 +314,10 @@ export class Retention {
     if (!result.ok) throw new ProglogError(result.reason, result.message);
   }
 
-  /** Starts from the latest append time, because the clock may be wrong already. */
+  /**
+   * Creates an age clock anchored at the latest append time, because the system
+   * clock may already be wrong.
+   */
   #newAgeClock(): AgeClock {
     const { logs } = this.#parts.sections;
     return new AgeClock({
@@ -308,7 +335,7 @@ export class Retention {
     if (jumpedMs === undefined) return;
     this.#parts.options.watcher.noticed?.(
       "the clock jumped ahead: retention by age believes it after a day",
-      new Error(`The clock is ${jumpedMs} ms ahead of what was expected`),
+      new Error(`The clock is ${jumpedMs} ms ahead of the expected time`),
     );
   }
 
@@ -323,7 +350,7 @@ function ignoreDeleted(error: unknown): void {
   if (!isProglogError(error, "not_found")) throw error;
 }
 
-/** Ignores a failure that the next check retries. */
+/** Ignores an expected failure. The next check retries. */
 function ignoreRejection(error: unknown): void {
   if (!isProglogError(error)) throw error;
 }
@@ -332,7 +359,7 @@ function readClock(clock: Clock): ClockReading {
   return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() };
 }
 
-/** Whether the log has this record undamaged. */
+/** Reports whether the log holds an undamaged copy of the record. */
 function isReadable(
   log: Log,
   wanted: Pick<ReadRequest, "logId" | "offset" | "fromIndex" | "limitIndex">,

@@ -1,8 +1,9 @@
 /**
  * Frees disk space by dropping the oldest segments once committed entries show
- * that they hold no live record. The base moves first, durably; then the files
- * are removed. Live records that pin a segment are moved by carry_forward.ts.
- * Nothing here changes where a log starts.
+ * that they hold no live records. The base snapshot is advanced and synced
+ * first, and then the files are removed. carry_forward.ts relocates live
+ * records that pin a segment. This file never changes the start offset of a
+ * log.
  */
 import type { AppliedState } from "../cluster/applied_state.ts";
 import type { Sections } from "../cluster/sections.ts";
@@ -25,12 +26,19 @@ import type { OpenEntries } from "./stored/open_entries.ts";
 import type { SnapshotStore } from "./stored/snapshot_store.ts";
 import type { ReplicaOptions } from "./types.ts";
 
-/** A follower that was silent for longer does not delay carrying. */
+/**
+ * Time without contact after which a follower no longer delays carrying
+ * forward.
+ */
 const SILENT_MAX_MS = 2_000;
-/** When space is short, the active segment is sealed if it has this share of the log. */
+/**
+ * Minimum size of the active segment, as a fraction of the log, for it to be
+ * sealed when space is short.
+ */
 const SEAL_SHARE_MIN = 1 / 16;
 const SEAL_BYTES_MIN = 1024 * 1024;
 
+/** The dependencies of `SegmentReclaimer`. */
 export interface SegmentReclaimerParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
@@ -49,14 +57,17 @@ export interface SegmentReclaimerParts {
   readonly onFailure: (cause: unknown) => void;
 }
 
+/** Drops the segments that hold no live records. */
 export class SegmentReclaimer {
   readonly #parts: SegmentReclaimerParts;
   readonly #carrying: CarryForward;
-  /** The number of written bytes after which there may be a new segment. */
+  /**
+   * The count of written bytes at which another segment may have been started.
+   */
   #nextSegmentAtBytes = 0;
   #cancelPoll: (() => void) | undefined;
   #isStopped = false;
-  /** The last change of the segments; they run one at a time. */
+  /** The last queued segment operation. Operations run one at a time. */
   #running: Promise<unknown> = Promise.resolve();
 
   constructor(parts: SegmentReclaimerParts) {
@@ -74,7 +85,10 @@ export class SegmentReclaimer {
     };
   }
 
-  /** Called after each turn with the number of bytes written since the start. */
+  /**
+   * Checks space after each segment's worth of writes. Called after each turn
+   * with the total number of bytes written.
+   */
   written(bytes: number): void {
     if (bytes < this.#nextSegmentAtBytes) return;
     const { options: { config }, space } = this.#parts;
@@ -83,7 +97,10 @@ export class SegmentReclaimer {
     this.#carrying.start();
   }
 
-  /** Drops dead segments and starts carrying if that is due. Never rejects. */
+  /**
+   * Drops dead segments and starts carrying forward if necessary. Never
+   * rejects.
+   */
   async maintain(): Promise<void> {
     if (this.#isSpaceShort && this.#isActiveSegmentLarge) {
       await this.#serialize(() => this.#seal()).catch(ignoreReported);
@@ -93,7 +110,9 @@ export class SegmentReclaimer {
     this.#carrying.start();
   }
 
-  /** Runs `maintain` often while writes or a follower wait for it. */
+  /**
+   * Runs `maintain` frequently while blocked writes or a follower depend on it.
+   */
   pollIfUrgent(): void {
     if (this.#isStopped || this.#cancelPoll !== undefined) return;
     if (!this.#isSpaceShort && this.#requestedIndex === 0) return;
@@ -108,9 +127,10 @@ export class SegmentReclaimer {
   }
 
   /**
-   * Drops dead segments after an operator's trim, also with damaged entries that
-   * no node can repair. Resolves to the bytes freed. Rejects with `unavailable`
-   * if another node may have the damaged entries, and with `disk_full`.
+   * Drops dead segments after an operator's trim, including damaged entries
+   * that no node can repair. Resolves to the number of bytes freed. Rejects
+   * with `unavailable` if another node may have the damaged entries, or with
+   * `disk_full`.
    */
   async reclaimAfterTrim(): Promise<number> {
     const { sections, repair } = this.#parts;
@@ -122,6 +142,7 @@ export class SegmentReclaimer {
     return bytes;
   }
 
+  /** Stops polling and waits for the running operation. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#cancelPoll?.();
@@ -136,7 +157,10 @@ export class SegmentReclaimer {
     return space.fullError !== undefined || (leader?.space ?? "ok") !== "ok";
   }
 
-  /** The highest base of a follower that lacks live records; 0 if there is none. */
+  /**
+   * The highest base index among followers that lack live records, or 0 if
+   * there are none.
+   */
   get #requestedIndex(): number {
     let index = 0;
     for (const [, report] of this.#parts.reports.followers()) {
@@ -145,7 +169,11 @@ export class SegmentReclaimer {
     return index;
   }
 
-  /** A follower that is receiving the base would start over if the base moved. */
+  /**
+   * Whether records may be carried forward now. They are not while a follower
+   * is receiving a snapshot, because advancing the base would restart the
+   * transfer.
+   */
   get #mayCarry(): boolean {
     const { loop, sections, missing } = this.#parts;
     return loop.isCurrentLeader && !this.#isStopped && !sections.isSuspended &&
@@ -155,7 +183,10 @@ export class SegmentReclaimer {
       );
   }
 
-  /** The first entry to keep: the start of the first segment that may be live. */
+  /**
+   * The index of the first entry to keep: the start of the first segment that
+   * may be live.
+   */
   get #deadBefore(): LogIndex {
     const { sections, log } = this.#parts;
     if (sections.isSuspended) {
@@ -174,8 +205,9 @@ export class SegmentReclaimer {
   }
 
   /**
-   * A follower with a full disk may have no space for the entries that would
-   * tell it of a trim. It relies on the leader's base, as a snapshot does.
+   * The first live index according to the leader, or 0. A follower with a full
+   * disk may be unable to write the entries that announce a trim, so it trusts
+   * the leader's base as it would a snapshot.
    */
   get #leaderLiveFrom(): number {
     const { space, reports: { leader } } = this.#parts;
@@ -184,8 +216,9 @@ export class SegmentReclaimer {
   }
 
   /**
-   * The first entry to keep while damage hides commands. It need not start a
-   * segment: a base after the damage is enough to execute commands again.
+   * The index of the first entry to keep while damage hides commands. It need
+   * not be a segment boundary: any base after the damage allows commands to
+   * execute again.
    */
   get #deadBeforeDespiteDamage(): LogIndex {
     const { sections: { logs }, repair, log } = this.#parts;
@@ -200,7 +233,7 @@ export class SegmentReclaimer {
     );
   }
 
-  /** Whether the damaged entries are known to hold only records that are deleted. */
+  /** Whether the damaged entries are known to hold only deleted records. */
   get #isDamageDead(): boolean {
     const { sections: { logs }, repair } = this.#parts;
     return repair.unread.ranges.every(({ mayHoldCommand = true, ends = [] }) =>
@@ -226,7 +259,10 @@ export class SegmentReclaimer {
     return space.writeMetadata(SEGMENT_HEADER_BYTES, () => log.mender.seal());
   }
 
-  /** Drops the entries before the index that `plan` returns when its turn comes. */
+  /**
+   * Queues a drop of the entries before the index returned by `plan`, which is
+   * evaluated when the drop runs.
+   */
   #dropBefore(plan: () => LogIndex): Promise<number> {
     const { snapshots, openEntries, repair, log, space } = this.#parts;
     return this.#serialize(async () => {
@@ -236,7 +272,8 @@ export class SegmentReclaimer {
       // loss here, whatever the fsync policy.
       if (log.durableIndex < openEntries.applied.index) await log.sync();
       if (log.durableIndex < index) return;
-      // A restart must apply them at once, or the dropped records seem missing.
+      // A restart must apply them immediately, or the dropped records would
+      // appear to be missing.
       await this.#parts.checkpoints.syncHint();
       const state = await snapshots.moveTo(index, {
         configurations: () => openEntries.configurations,
@@ -247,10 +284,14 @@ export class SegmentReclaimer {
     });
   }
 
-  /** Takes the base of a peer that has dropped entries which are damaged here. */
+  /**
+   * Adopts the base snapshot of a peer that has dropped entries that are
+   * damaged on this node.
+   */
   async #adopt(base: AppliedState): Promise<void> {
     const { snapshots, options, log, space } = this.#parts;
-    // Two logs are equal up to an entry that both know to be committed.
+    // Two logs are identical up to an entry that both nodes know to be
+    // committed.
     const { index } = base.at;
     if (index >= this.#firstUnapplied || index > log.durableIndex) return;
     const state = await snapshots.adopt(base, space);
@@ -261,7 +302,10 @@ export class SegmentReclaimer {
     );
   }
 
-  /** Removes the segments before a base that is durable. */
+  /**
+   * Switches the log to a durable base snapshot and removes the segments before
+   * it.
+   */
   async #startWith(state: AppliedState): Promise<void> {
     const { snapshots, openEntries, view, loop, log, missing } = this.#parts;
     const { index } = state.at;
@@ -272,11 +316,14 @@ export class SegmentReclaimer {
       missing.check();
     });
     await log.dropBefore(logIndex(index + 1));
-    // The reserve takes the freed space before another program can.
+    // Let the reserve claim the freed space before another program can.
     this.#parts.space.check();
   }
 
-  /** Runs a change after those before it, and resolves to the bytes that it freed. */
+  /**
+   * Runs an operation after all earlier ones, and resolves to the number of
+   * bytes that it freed.
+   */
   #serialize(change: () => Promise<void>): Promise<number> {
     const { log, installer, onFailure } = this.#parts;
     const run = async (): Promise<number> => {
@@ -297,5 +344,7 @@ export class SegmentReclaimer {
   }
 }
 
-/** Ignores an error of `#serialize`, which has reported those that are fatal. */
+/**
+ * Ignores an error from `#serialize`, which has already reported fatal errors.
+ */
 function ignoreReported(): void {}

@@ -1,6 +1,7 @@
 /**
- * The only voter leads after a few syncs and waits for nobody: such a replica is
- * ready when it leads and all entries that it found are committed.
+ * Waits for a sole voter to become ready at startup. Such a replica needs only
+ * a few syncs to elect itself, and is ready once it is the leader and has
+ * committed all existing entries.
  */
 import type { Log } from "../log/log.ts";
 import { votersOf } from "../raft/configuration.ts";
@@ -9,20 +10,27 @@ import type { DiskSpace } from "./disk_space.ts";
 import type { Repair } from "./repair/repair.ts";
 import type { OpenEntries } from "./stored/open_entries.ts";
 
+/** The dependencies of `Settling`. */
 export interface SettlingParts {
   readonly log: Log;
   readonly openEntries: OpenEntries;
   readonly loop: ReplicaLoop;
   readonly space: DiskSpace;
   readonly repair: Repair;
-  /** The replica has failed, or stops. */
+  /** Reports whether the replica has failed or is stopping. */
   readonly isOver: () => boolean;
 }
 
+/**
+ * Tracks the self-election of a replica that is the only voter of its group.
+ */
 export class Settling {
   readonly #parts: SettlingParts;
   #waiting: (() => void)[] = [];
-  /** What must be committed: all that was there when this node came to lead. */
+  /**
+   * The last index when this node became leader. The replica is ready once it
+   * is committed.
+   */
   #settledAt: number | undefined;
 
   constructor(parts: SettlingParts) {
@@ -30,8 +38,9 @@ export class Settling {
   }
 
   /**
-   * The only voter cannot lead as its disk is full, and knows of all that is in
-   * its log that it is committed: not so after a power loss.
+   * Whether this node is the sole voter, cannot lead because its disk is full,
+   * and has applied its entire log. The last condition may not hold after a
+   * power loss.
    */
   get isBlockedAlone(): boolean {
     const { log, openEntries, space } = this.#parts;
@@ -39,6 +48,10 @@ export class Settling {
       openEntries.applied.index >= log.lastIndex && this.#isOnlyVoter;
   }
 
+  /**
+   * Resolves when the sole voter is ready or cannot become ready. Resolves
+   * immediately if this node is not the sole voter.
+   */
   async wait(): Promise<void> {
     if (!this.#isOnlyVoter) return;
     await new Promise<void>((resolve) => {
@@ -48,7 +61,10 @@ export class Settling {
     });
   }
 
-  /** The only voter may get others beside it before it leads. */
+  /**
+   * Resolves the waits if the replica is ready, is stuck, or is no longer the
+   * sole voter.
+   */
   readonly look = (): void => {
     if (this.#waiting.length === 0) return;
     const { loop, space, repair, isOver } = this.#parts;

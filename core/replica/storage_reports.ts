@@ -1,7 +1,7 @@
 /**
- * What the members of a group know about each other's storage. The leader and
- * its followers exchange a `StorageReport` with each heartbeat. Versions before
- * 0.3.0 send none and ignore those they receive.
+ * Tracks the storage health of a group's members. The leader and its followers
+ * exchange a `StorageReport` with each heartbeat. Versions before 0.3.0 send no
+ * reports and ignore those that they receive.
  */
 import { ProglogError } from "../errors.ts";
 import type { LogIndex } from "../ids.ts";
@@ -20,15 +20,16 @@ import type { MissingRecords } from "./missing_records.ts";
 import type { ReplicaLogView } from "./stored/log_view.ts";
 import type { Leadership, ReplicaOptions } from "./types.ts";
 
-/** A report is valid for this many election timeouts. */
+/** The number of election timeouts for which a report is valid. */
 const VALID_TIMEOUTS = 2;
 
 interface Received {
-  /** Undefined if the sender's version sends none. */
+  /** The report, or undefined if the sender's version sends none. */
   readonly report: StorageReport | undefined;
   readonly atMs: number;
 }
 
+/** The dependencies of `StorageReports`. */
 export interface StorageReportsParts {
   readonly options: ReplicaOptions;
   readonly log: Pick<Log, "damage">;
@@ -41,6 +42,7 @@ export interface StorageReportsParts {
   readonly missing: MissingRecords;
 }
 
+/** The latest storage reports of this node, its leader and its followers. */
 export class StorageReports {
   readonly #parts: StorageReportsParts;
   readonly #followers = new Map<NodeId, Received>();
@@ -64,9 +66,9 @@ export class StorageReports {
   }
 
   /**
-   * The end of a damaged range that begins before the logs of the peers and ends
-   * within them. A range is repaired only from its start, so its live records
-   * must be fetched like missing ones.
+   * The last index of a damaged range that starts before the peers' logs and
+   * ends within them. A range can be repaired only from its start, so its live
+   * records must be recovered like missing ones.
    */
   get #unrepairableIndex(): LogIndex | undefined {
     const { log: { damage }, view } = this.#parts;
@@ -84,7 +86,10 @@ export class StorageReports {
     )?.lastIndex;
   }
 
-  /** The report to send. A leader reports "full" also if its majority is. */
+  /**
+   * The report to send. A leader also reports "full" if it has no writable
+   * majority.
+   */
   get outgoing(): StorageReport {
     const { own } = this;
     return this.#majorityFullError === undefined
@@ -92,17 +97,26 @@ export class StorageReports {
       : { ...own, space: "full" };
   }
 
-  /** The last report of a leader; undefined if this node has led since. */
+  /**
+   * The last report from a leader, or undefined if this node has been leader
+   * since.
+   */
   get leader(): StorageReport | undefined {
     return this.#leader;
   }
 
-  /** Why this leader accepts only writes that free space; undefined if it accepts all. */
+  /**
+   * The error with which this leader rejects writes that free no space, or
+   * undefined if it accepts all writes.
+   */
   get fullError(): ProglogError | undefined {
     return this.#parts.space.fullError ?? this.#majorityFullError;
   }
 
-  /** The valid reports of followers; none unless this node leads. */
+  /**
+   * Yields the unexpired reports of followers. There are none unless this node
+   * is the leader.
+   */
   *followers(): Generator<[NodeId, StorageReport]> {
     for (const [id, received] of this.#followers) {
       const { report } = received;
@@ -110,7 +124,7 @@ export class StorageReports {
     }
   }
 
-  /** Stores the report in a message of the current term. */
+  /** Stores the report from a message of the current term. */
   receive(message: Heartbeat | HeartbeatResponse): void {
     const { options: { clock }, loop: { leadership, raft } } = this.#parts;
     const { from, term, storage: report } = message;
@@ -128,14 +142,20 @@ export class StorageReports {
     }
   }
 
-  /** Must be called when this node has begun or ceased to lead. */
+  /**
+   * Discards all reports. Must be called when this node gains or loses
+   * leadership.
+   */
   clear(): void {
     this.#followers.clear();
     this.#leader = undefined;
     this.#majorityFullError = undefined;
   }
 
-  /** Returns an error if no entry can be committed without a follower that is full. */
+  /**
+   * Returns an error if no entry can be committed without a follower whose disk
+   * is full.
+   */
   #checkMajority(): ProglogError | undefined {
     const { options, loop: { raft: { configuration } } } = this.#parts;
     const voters = votersOf(configuration);

@@ -1,8 +1,8 @@
 /**
- * A leader that is about to stop has another voter take its place first, so that
- * nobody has to wait for an election: the one with the longest log of those that
- * are heard, and the next one where that does not take over. Serving goes on
- * meanwhile: what comes in waits for the outcome.
+ * Transfers leadership before a leader shuts down, so that the cluster need not
+ * wait for an election timeout. The responsive voter with the longest log is
+ * tried first, then the next. The node keeps serving meanwhile, and incoming
+ * requests wait for the outcome.
  */
 import type { Clock, Scheduler } from "../env.ts";
 import type { RaftConfig } from "../raft/config.ts";
@@ -12,6 +12,7 @@ import { electionTimeoutOf } from "./election_timeout.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { TransferBeforeStopOutcome } from "./types.ts";
 
+/** The dependencies of `TransferBeforeStop`. */
 export interface TransferBeforeStopOptions {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
@@ -22,12 +23,16 @@ export interface TransferBeforeStopOptions {
   readonly raft?: Partial<RaftConfig>;
 }
 
-/** All tries together, in election timeouts. */
+/** Time limit for all attempts together, in election timeouts. */
 const TIMEOUTS_MAX = 2;
 
+/** Transfers leadership away from a node that is about to stop. */
 export class TransferBeforeStop {
   readonly #options: TransferBeforeStopOptions;
-  /** A voter that was not heard for this long is taken for dead. */
+  /**
+   * The election timeout. A voter that has been silent for this long is
+   * considered down.
+   */
   readonly #electionTimeoutMs: number;
 
   constructor(options: TransferBeforeStopOptions) {
@@ -36,9 +41,9 @@ export class TransferBeforeStop {
   }
 
   /**
-   * Resolves when another node leads, after two election timeouts at the latest;
-   * at once where this one does not lead or nobody could take over. Those to
-   * `avoid` are not asked.
+   * Transfers leadership to a voter that is not in `avoid`. Resolves when
+   * another node is the leader, or after two election timeouts. Resolves
+   * immediately if this node is not the leader or no voter can take over.
    */
   async run(avoid: ReadonlySet<NodeId>): Promise<TransferBeforeStopOutcome> {
     const { clock, loop } = this.#options;
@@ -53,7 +58,7 @@ export class TransferBeforeStop {
       const result = await loop.call((raft, nowMs) =>
         raft.transferLeadership(to, nowMs)
       );
-      // A transfer that an operator began may succeed: wait for it.
+      // If an operator's transfer is in progress, wait for it: it may succeed.
       if (result.ok || result.reason !== "transferring") failed.add(to);
       if (!await this.#until(() => !this.#isTransferring, endMs)) break;
     }
@@ -72,7 +77,10 @@ export class TransferBeforeStop {
     return role !== "leader" && leaderId !== undefined;
   }
 
-  /** The voter that lacks least, of those that the leader hears. */
+  /**
+   * Returns the responsive voter with the highest match index that is not in
+   * `failed`.
+   */
   #successor(failed: ReadonlySet<NodeId>): NodeId | undefined {
     const { loop } = this.#options;
     const { configuration, peers }: RaftStatus = loop.raft.status;
@@ -87,7 +95,10 @@ export class TransferBeforeStop {
       )[0]?.id;
   }
 
-  /** False when it is not so by `endMs`. */
+  /**
+   * Waits until `condition` holds. Resolves to false if it does not hold by
+   * `endMs`.
+   */
   #until(isSo: () => boolean, endMs: number): Promise<boolean> {
     const { clock, scheduler, loop: { watchers } } = this.#options;
     if (isSo()) return Promise.resolve(true);

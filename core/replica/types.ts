@@ -1,7 +1,4 @@
-/**
- * What a replica is given and what it shows: the world as interfaces, its
- * settings, and the values of its public operations. No behaviour.
- */
+/** The types of a replica's dependencies, options and results. */
 import type { Feature, MemberSupport } from "../cluster/feature_levels.ts";
 import type { SectionOptions } from "../cluster/sections.ts";
 import type { Clock, Disk, Random, Scheduler } from "../env.ts";
@@ -20,55 +17,70 @@ import type { FsyncPolicy } from "./fsync.ts";
 import type { NodeMemory } from "./node_memory.ts";
 import type { ScrubOptions } from "./repair/scrubber.ts";
 
-/** The way to the other replicas of the log. */
+/** The transport to the other replicas of the group. */
 export interface ReplicaNetwork {
   /**
-   * Sends `message` to `message.to`, or drops it: never blocks, never throws.
-   * `encodeMessage` makes bytes of the two; the attachment may not be changed.
+   * Sends `message` to `message.to`, or drops it. Must not block, throw or
+   * modify the attachment. Use `encodeMessage` to serialize the arguments.
    */
   send(message: Outgoing, attachment: Attachment | undefined): void;
-  /** As `send`, for a message beside Raft's (repair/entry_messages.ts). */
+  /**
+   * Sends an encoded repair message (see repair/entry_messages.ts), with the
+   * same rules as `send`.
+   */
   sendBeside(to: NodeId, pieces: readonly Uint8Array[]): void;
 }
 
-/** Events for the owner of a replica: for log lines, and to end with it. */
+/**
+ * Callbacks through which a replica reports events and failures to its owner.
+ */
 export interface ReplicaWatcher {
+  /** Called for each Raft event. */
   event(event: RaftEvent): void;
   /**
-   * Called once: the replica can go on no more, its node must end. A
-   * ProglogError of the disk, or a broken assertion.
+   * Called once if the replica fails, after which the node must stop. The cause
+   * is a disk error or a failed assertion.
    */
   failed(cause: Error): void;
-  /** Something is not as it should be, and the replica goes on: a log line. */
+  /** Called with a warning to log. The replica continues to run. */
   noticed?(
     text: string,
     cause?: Error,
     fields?: Readonly<Record<string, string>>,
   ): void;
-  /** Logs begin later, by their limits; told once a look, by who leads. */
+  /**
+   * Called on the leader after each retention check with the records that were
+   * deleted.
+   */
   forgot?(forgotten: readonly Forgotten[]): void;
 }
 
-/** What retention took of a log. */
+/** A range of records that retention deleted from one log. */
 export interface Forgotten {
   readonly log: string;
   readonly fromOffset: number;
-  /** Where it begins now. */
+  /** The new start offset of the log. */
   readonly toOffset: number;
-  /** Of the next record. */
+  /** The offset of the next record to be appended. */
   readonly nextOffset: number;
-  /** Whose limits it was by. */
+  /** Which limits applied: the log's own or the agent's defaults. */
   readonly by: "log" | "agent";
 }
 
 /** Connects the feature gate to the rest of the node. */
 export interface FeatureGateOptions {
-  /** Returns what gossip says about a node; undefined if it does not know the node. */
+  /**
+   * Returns what gossip reports about a node, or undefined if the node is
+   * unknown.
+   */
   announced(id: NodeId): Omit<MemberSupport, "name"> | undefined;
   /** Called after this leader has raised the level. */
   onRaised(feature: Feature): void;
 }
 
+/**
+ * The I/O, time and randomness that a replica uses. Simulators replace them.
+ */
 export interface ReplicaEnvironment {
   readonly disk: Disk;
   readonly clock: Clock;
@@ -76,89 +88,117 @@ export interface ReplicaEnvironment {
   readonly random: Random;
 }
 
+/** The options for `Replica.open`. */
 export interface ReplicaOptions extends ReplicaEnvironment, SectionOptions {
-  /** For this replica alone; made if it is not there. */
+  /** The replica's own directory. It is created if it does not exist. */
   readonly directory: string;
-  /** The name of its group, which is in every message. */
+  /** The name of the Raft group, which every message carries. */
   readonly group: string;
-  /** Identity of the data directory: the same for all its replicas, for good. */
+  /**
+   * The permanent identity of the data directory, shared by all replicas in it.
+   */
   readonly nodeId: NodeId;
   /**
-   * "kept": the directory belongs to a cluster, so that a log which is not there
-   * was lost, and with it the votes of this node. Default "any".
+   * Whether a log must already exist. "kept" means that the node belongs to a
+   * cluster, so a missing log was lost together with the node's votes, and
+   * opening fails. Defaults to "any".
    */
   readonly history?: "any" | "kept";
-  /** Shared by all replicas of the node; default is one for this replica alone. */
+  /**
+   * The memory budgets shared by all replicas of the node. By default the
+   * replica has its own.
+   */
   readonly memory?: NodeMemory;
   readonly config: LogWriterConfig;
-  /** For logs that have no limits of their own; undefined for no limit. */
+  /**
+   * The retention limits for logs that have none of their own. Undefined means
+   * unlimited.
+   */
   readonly retention: {
     readonly bytesMax: number | undefined;
     readonly ageMaxMs: number | undefined;
   };
-  /** Watches the space that is kept free of records; by default there is none. */
+  /**
+   * The monitor of the minimum free disk space. By default no minimum is
+   * enforced.
+   */
   readonly keptRoom?: {
-    /** Why records are rejected while commands are still accepted. */
+    /**
+     * The error for record appends while free space is below the minimum.
+     * Commands are still accepted.
+     */
     readonly refusal: ProglogError | undefined;
     /** Called with the size of entries that were written to the log. */
     readonly onWritten?: (bytes: number) => void;
   };
-  /** Space for the writes that free a full disk. Without it they fail like any other. */
+  /**
+   * Preallocated space for the writes that free a full disk. Without it they
+   * fail like any other write.
+   */
   readonly reserve?: Reserve;
   readonly fsync: FsyncPolicy;
   readonly network: ReplicaNetwork;
   readonly watcher: ReplicaWatcher;
-  /** Without it, the feature levels of the other members are unknown. */
+  /**
+   * The source of the other members' feature levels. Without it they are
+   * unknown.
+   */
   readonly featureGate?: FeatureGateOptions;
   readonly raft?: Partial<RaftConfig>;
-  /** The log is read again and again for damage; not where this is undefined. */
+  /**
+   * Options for the background scan for damage. If omitted, the log is not
+   * scrubbed.
+   */
   readonly scrub?: ScrubOptions;
-  /** Bytes of entries between two checkpoints; default 64 MiB. */
+  /** The number of entry bytes between checkpoints. Defaults to 64 MiB. */
   readonly checkpointBytes?: number;
-  /** How often it looks for room to give back; default 5 s. */
+  /** The interval between retention checks. Defaults to 5 s. */
   readonly retentionEveryMs?: number;
 }
 
-/** The leader of the group, as of the last Ready. */
+/** The leadership state of the group, as of the last `Ready`. */
 export interface Leadership {
-  /** Of this node. */
+  /** The role of this node. */
   role: RoleName;
   leaderId: NodeId | undefined;
   term: Term;
 }
 
-/** A founder of a cluster. */
+/** An initial member of a new cluster. */
 export interface BootstrapMember {
   readonly id: NodeId;
   readonly name: string;
-  /** "host:port" for peers. */
+  /** The peer address as "host:port". */
   readonly address: string;
 }
 
+/** The result of `Replica.bootstrap`. */
 export type BootstrapResult =
   | { readonly ok: true }
-  /** There is a log, or a term, already: nothing was changed. */
+  /** The log already has entries, so nothing was changed. */
   | { readonly ok: false; readonly reason: "not_empty" };
 
-/** Resolved when the change is committed, or is known not to be. */
+/** The outcome of a membership change. */
 export type ChangeOutcome =
   | { readonly ok: true }
   | {
     readonly ok: false;
     /**
-     * "lost": another leader's entry took its place, it did not happen.
-     * "unknown": leadership was lost before it was committed.
-     * "too_old": the new member does not support the feature level.
+     * The reason for the failure. In addition to Raft's reasons:
+     * - "lost": another leader's entry replaced it, so it did not take effect.
+     * - "unknown": leadership was lost before it was committed.
+     * - "too_old": the new member does not support the feature level.
      */
     readonly reason: ChangeRefusal | "lost" | "unknown" | "too_old";
   };
 
-/** Resolved when the transfer has begun, not when it has ended. */
+/** Whether a leadership transfer was started. It may still fail later. */
 export type TransferOutcome = TransferResult;
 
 /**
- * "nobody": no other voter is heard. "timed_out": those that are did not take
- * over in two election timeouts.
+ * The outcome of `Replica.transferBeforeStop`. "nobody" means that no other
+ * voter is responsive, and "timed_out" that none took over within two election
+ * timeouts.
  */
 export type TransferBeforeStopOutcome =
   | "transferred"
@@ -166,5 +206,7 @@ export type TransferBeforeStopOutcome =
   | "nobody"
   | "timed_out";
 
-/** How fresh a read is to be; "local" needs no barrier. */
+/**
+ * The read consistency levels that require a barrier. Local reads need none.
+ */
 export type FreshRead = "leader" | "linearizable";

@@ -1,13 +1,17 @@
-/** Raft as of what is on disk. */
+/** Creates the Raft state machine of a replica from its recovered state. */
 import { concatBytes } from "../../bytes.ts";
 import { Raft, type RaftOptions } from "../../raft/raft.ts";
 import type { ReplicaRaft } from "./ready_worker.ts";
 import type { Recovered } from "../stored/recover.ts";
 import type { ReplicaOptions } from "../types.ts";
 
-/** A reader that handles a record and waits again still counts as waiting. */
+/**
+ * How long a follower keeps requesting immediate commit notifications after a
+ * wait ends. This covers a reader that processes a record and then waits again.
+ */
 export const COMMITS_AWAITED_FOR_MS = 100;
 
+/** Returns a Raft node that resumes from the recovered hard state and log. */
 export function createRaft(
   options: ReplicaOptions,
   recovered: Recovered,

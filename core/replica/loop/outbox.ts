@@ -1,6 +1,6 @@
 /**
- * Messages on their way out: attaches the bytes that Raft's orders name, and
- * holds back what may leave only after a sync.
+ * Sends Raft's outgoing messages. Attaches the entries or snapshot data that
+ * they refer to, and holds back messages that must wait for a sync.
  */
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import { crc32 } from "../../crc32.ts";
@@ -11,22 +11,30 @@ import { isDamage } from "../errors.ts";
 import type { ReplicaLogView } from "../stored/log_view.ts";
 import type { ReplicaNetwork } from "../types.ts";
 
+/**
+ * Messages that are waiting for the `Ready` with this number to become durable.
+ */
 interface Held {
   readonly number: number;
   readonly messages: readonly Outgoing[];
 }
 
+/** The dependencies of `Outbox`. */
 export interface OutboxParts {
   readonly network: ReplicaNetwork;
   readonly view: ReplicaLogView;
-  /** Returns the state to which followers are reset; undefined if none may be. */
+  /**
+   * Returns the snapshot to send to followers, or undefined if none may be
+   * sent.
+   */
   readonly snapshot: () => AppliedState | undefined;
   readonly storage: () => StorageReport;
 }
 
+/** Completes outgoing Raft messages and passes them to the network. */
 export class Outbox {
   readonly #parts: OutboxParts;
-  /** In the order of their numbers; to read. */
+  /** The held messages, in order of `Ready` number. */
   held: readonly Held[] = [];
   #checked:
     | { readonly state: Uint8Array; readonly checksum: number }
@@ -36,11 +44,15 @@ export class Outbox {
     this.#parts = parts;
   }
 
-  /** `release` sends them when Ready `number` is durable. */
+  /** Holds `messages` until the `Ready` with this number is durable. */
   hold(number: number, messages: readonly Outgoing[]): void {
     this.held = [...this.held, { number, messages }];
   }
 
+  /**
+   * Sends the held messages of every `Ready` up to `durableNumber`. `term` is
+   * the current term.
+   */
   release(durableNumber: number, term: number): void {
     const due = this.held.filter(({ number }) => number <= durableNumber);
     this.held = this.held.filter(({ number }) => number > durableNumber);
@@ -50,8 +62,9 @@ export class Outbox {
   }
 
   /**
-   * `term` is the present one. An order of an earlier term is dropped: the log may have
-   * been truncated since, also in the same turn, and have other entries in that place.
+   * Sends a message. An append or snapshot from before the current `term` is
+   * dropped, because the log may have been truncated since, even in the same
+   * turn, and may hold different entries at those indexes.
    */
   send(message: Outgoing, term: number): void {
     const { network, storage } = this.#parts;
@@ -87,7 +100,10 @@ export class Outbox {
     };
   }
 
-  /** What turns out to be damaged is dropped, as what has no way to go is. */
+  /**
+   * Reads the entries to attach. If they are damaged, the message is dropped as
+   * if the network had lost it.
+   */
   #entries(range: { from: LogIndex; to: LogIndex }): Attachment | "gone" {
     try {
       return { kind: "entries", raw: this.#parts.view.raw(range) };
@@ -97,7 +113,10 @@ export class Outbox {
     }
   }
 
-  /** Asked for every chunk of one state. */
+  /**
+   * Returns the checksum of the snapshot data. It is cached because every chunk
+   * carries it.
+   */
   #checksumOf(state: Uint8Array): number {
     if (this.#checked?.state !== state) {
       this.#checked = { state, checksum: crc32(state) };

@@ -1,7 +1,8 @@
 /**
- * Reads that wait until this node has applied all that was acknowledged before
- * they came. All that come in one turn share one question to Raft; a question
- * without an answer is asked again under a new number.
+ * Read barriers for consistent reads. A barrier waits until this node has
+ * applied every write acknowledged before it was created. All barriers of one
+ * turn share a ReadIndex request, which is retried under a new context if it
+ * times out.
  */
 import type { Clock, Random, Scheduler } from "../../env.ts";
 import { ProglogError } from "../../errors.ts";
@@ -10,9 +11,13 @@ import type { ReadState } from "../../raft/ready.ts";
 import { notLeader } from "../errors.ts";
 import type { FreshRead } from "../types.ts";
 
-/** A reader gives up after this long without a leader that answers. */
+/** Maximum time that a barrier waits for confirmation from a leader. */
 const READ_BARRIER_TIMEOUT_MS = 5_000;
 
+/**
+ * The multiplier that shifts a random 32-bit prefix into the high bits of a
+ * context.
+ */
 const CONTEXT_BITS_LOW = 2 ** 21;
 
 interface Barrier {
@@ -23,29 +28,38 @@ interface Barrier {
   isOver: boolean;
 }
 
+/** A ReadIndex request in flight, and the barriers that share it. */
 interface Question {
   readonly barriers: readonly Barrier[];
   readonly askedMs: number;
 }
 
+/** The dependencies of `ReadBarriers`. */
 export interface ReadBarriersOptions {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly random: Random;
-  /** How long to wait for an answer before asking again. */
+  /** How long to wait for a response before retrying. */
   readonly retryMs: number;
-  /** Has a turn when it is woken, in which `ask` is called. */
+  /**
+   * The loop, which submits the queued barriers in its next turn after being
+   * woken.
+   */
   readonly loop: { wake(): void };
 }
 
+/** The pending read barriers of a replica. */
 export class ReadBarriers {
-  /** Reads that were never known to be fresh. */
+  /** The number of barriers that have failed. */
   failedCount = 0;
   readonly #options: ReadBarriersOptions;
-  /** Not put to Raft yet; to read. */
+  /** The barriers that have not been submitted to Raft yet. */
   waiting: Barrier[] = [];
   #questions = new Map<number, Question>();
-  /** Random above, so that numbers do not repeat after a restart. */
+  /**
+   * The next request context. Its high bits are random so that contexts do not
+   * repeat after a restart.
+   */
   #context: number;
   #cancelTimer: (() => void) | undefined;
   #stopped: ProglogError | undefined;
@@ -56,9 +70,9 @@ export class ReadBarriers {
   }
 
   /**
-   * Resolves when reads here are fresh; rejects with `unavailable` when that
-   * takes too long, with `cancelled` when `signal` aborts. For "leader" it rejects
-   * with `not_leader` once this node leads no more.
+   * Resolves when local reads are up to date. Rejects with `unavailable` on
+   * timeout and with `cancelled` if `signal` aborts. With "leader" freshness,
+   * it rejects with `not_leader` if this node loses leadership.
    */
   wait(
     signal?: AbortSignal,
@@ -70,7 +84,7 @@ export class ReadBarriers {
     return new Promise((resolve, reject) => {
       const abort = () => {
         barrier.isOver = true;
-        reject(new ProglogError("cancelled", "The reader gave up"));
+        reject(new ProglogError("cancelled", "The read was cancelled"));
       };
       const end = () => {
         barrier.isOver = true;
@@ -97,12 +111,15 @@ export class ReadBarriers {
     });
   }
 
-  /** Raft was asked, and reads wait for what it will say. */
+  /** Whether a ReadIndex request is in flight. */
   get isAsked(): boolean {
     return this.#questions.size > 0;
   }
 
-  /** Puts what waits to Raft; called in a turn. */
+  /**
+   * Submits the queued barriers to Raft as one ReadIndex request. Called in a
+   * turn.
+   */
   ask(raft: Pick<Raft, "readIndex">, nowMs: number): void {
     const barriers = this.waiting.filter((barrier) => !barrier.isOver);
     this.waiting = [];
@@ -115,6 +132,7 @@ export class ReadBarriers {
     this.#watch();
   }
 
+  /** Completes the barriers of a ReadIndex request with its result. */
   answered(state: ReadState): void {
     const question = this.#questions.get(state.context);
     if (question === undefined) return;
@@ -123,7 +141,10 @@ export class ReadBarriers {
     else this.#leaderLost(question.barriers);
   }
 
-  /** Any other leader will do, but for who asked for the word of this one. */
+  /**
+   * Requeues linearizable barriers for the next leader, and rejects those that
+   * require this node to lead.
+   */
   #leaderLost(barriers: readonly Barrier[]): void {
     for (const barrier of barriers) {
       if (barrier.isOver) continue;
@@ -132,14 +153,14 @@ export class ReadBarriers {
     }
   }
 
-  /** Refuses all who wait, and those who come. */
+  /** Rejects all current and future barriers with `reason`. */
   stop(reason: ProglogError): void {
     this.#stopped ??= reason;
     this.#cancelTimer?.();
     this.refuseAll(reason);
   }
 
-  /** Refuses all who wait now. */
+  /** Rejects all current barriers with `reason`. */
   refuseAll(reason: ProglogError): void {
     const all = [...this.#questions.values()].flatMap((it) => it.barriers);
     for (const barrier of [...all, ...this.waiting]) {
@@ -149,7 +170,7 @@ export class ReadBarriers {
     this.waiting = [];
   }
 
-  /** Looks again in a while, as long as any reader waits. */
+  /** Schedules a check for requests to retry and barriers that have expired. */
   #watch(): void {
     const { scheduler, retryMs } = this.#options;
     this.#cancelTimer ??= scheduler.after(retryMs, () => {
@@ -179,6 +200,6 @@ export class ReadBarriers {
 function noAnswer(): ProglogError {
   return new ProglogError(
     "unavailable",
-    "Cannot say whether a read here is fresh: no leader answers",
+    "Cannot confirm that the read is up to date: no leader responded",
   );
 }

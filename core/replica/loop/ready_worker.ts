@@ -1,7 +1,8 @@
 /**
- * Does what a Ready of Raft orders, in the order that core/raft/ready.ts asks for:
- * write, send, apply. Syncs run beside the turns, one at a time: the next sync serves
- * all that was written while one runs (group commit).
+ * Processes Raft's `Ready` batches in the order that core/raft/ready.ts
+ * requires: write, send, apply. Syncs run concurrently with the loop, one at a
+ * time, and each covers everything written during the previous one (group
+ * commit).
  */
 import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
@@ -43,19 +44,21 @@ import type { Leadership, ReplicaOptions } from "../types.ts";
 import { Outbox } from "./outbox.ts";
 import type { SnapshotInstaller } from "./snapshot_installer.ts";
 
-/** What Raft passes through from the proposals to the log. */
+/** The proposal type that Raft passes through to the log. */
 export type EntryProposal = OwnEntry & RaftProposal;
 
+/** The Raft node of a replica. */
 export type ReplicaRaft = Raft<EntryProposal>;
 
-/** Something to do with Raft in a turn, and the time of that. */
+/** A function that runs with access to Raft during a turn of the loop. */
 export type RaftCall<T> = (raft: ReplicaRaft, nowMs: number) => T | Promise<T>;
 
 type Entries = readonly PersistEntry<EntryProposal>[];
 
-/** More entries go into another write, so that no buffer gets large. */
+/** The size at which a write is split, to keep buffers small. */
 const WRITE_BYTES_TARGET = 512 * 1024;
 
+/** The dependencies of `ReadyWorker`. */
 export interface ReadyWorkerParts {
   readonly options: ReplicaOptions;
   readonly recovered: Recovered;
@@ -71,10 +74,11 @@ export interface ReadyWorkerParts {
   readonly onFailure: (cause: unknown) => void;
 }
 
+/** Performs the writes, sends and state machine updates that Raft requests. */
 export class ReadyWorker {
   readonly sync: SyncGroup;
   readonly outbox: Outbox;
-  /** Of entries, since the start. */
+  /** The total size of the entries written since the replica was opened. */
   writtenBytes = 0;
   readonly #parts: ReadyWorkerParts;
   #cancelUndecided: (() => void) | undefined;
@@ -92,8 +96,9 @@ export class ReadyWorker {
   }
 
   /**
-   * The base, unless this node certainly lacks live records: a follower discards
-   * its log for a snapshot, and may have their last copy.
+   * The snapshot to send to followers, or undefined if this node certainly
+   * lacks live records. A follower discards its log for a snapshot, and it may
+   * hold the last copy of those records.
    */
   get #snapshot(): AppliedState | undefined {
     const { recovered: { snapshots, openEntries }, missing } = this.#parts;
@@ -103,17 +108,21 @@ export class ReadyWorker {
     return isIncomplete ? undefined : snapshots.current;
   }
 
+  /** Cancels the worker's timer. */
   stop(): void {
     this.#cancelUndecided?.();
   }
 
-  /** Refuses all proposals that Raft has not taken. */
+  /** Rejects all proposals that have not been submitted to Raft. */
   refuseQueue(): void {
     const { requests, space, leadership: { leaderId } } = this.#parts;
     requests.proposals.refuseAll(space.fullError ?? notLeader(leaderId));
   }
 
-  /** Raft must not be called until it resolves, as for `truncateFrom`. */
+  /**
+   * Installs a snapshot from the leader. Raft must not be called until the
+   * promise resolves.
+   */
   async beginAnew(raft: ReplicaRaft, reset: Reset): Promise<void> {
     const { recovered: { openEntries }, installer, reader } = this.#parts;
     const { index } = reset.start;
@@ -125,6 +134,10 @@ export class ReadyWorker {
     reader.wake();
   }
 
+  /**
+   * Removes the entries at and after `index`. Raft must not be called until the
+   * promise resolves.
+   */
   async truncateFrom(index: LogIndex): Promise<void> {
     const { recovered: { log, view, openEntries } } = this.#parts;
     await log.truncateFrom(index);
@@ -132,7 +145,10 @@ export class ReadyWorker {
     openEntries.cutFrom(index);
   }
 
-  /** Everything in a Ready but `reset` and `truncateFrom`, which come first. */
+  /**
+   * Processes a `Ready`. The caller must already have handled its reset and
+   * truncation.
+   */
   workOff(raft: ReplicaRaft, ready: Ready<EntryProposal>): void {
     const { persist, committedIndex, sendNow, sendAfterPersist } = ready;
     const { recovered: { openEntries }, requests } = this.#parts;
@@ -144,7 +160,8 @@ export class ReadyWorker {
       if (sendAfterPersist.length > 0) this.#sendDurable(sendAfterPersist);
     }
     for (const event of ready.events) this.#handle(event);
-    // Raft repeats the commit index when the entries could be written.
+    // After a failed write, Raft reports the commit index again once the
+    // entries are written.
     if (isWritten && committedIndex > openEntries.applied.index) {
       this.#apply(raft, committedIndex);
     }
@@ -160,7 +177,10 @@ export class ReadyWorker {
     for (const message of messages) this.outbox.send(message, term);
   }
 
-  /** False when the disk is full, or entries of a leader do not fit. */
+  /**
+   * Writes the hard state and entries. Returns false if the disk is full or the
+   * leader's entries are invalid.
+   */
   #write(
     raft: ReplicaRaft,
     number: number,
@@ -190,7 +210,9 @@ export class ReadyWorker {
     return true;
   }
 
-  /** The entries before those that are missing are written. */
+  /**
+   * Handles a write that failed, possibly after appending some of its entries.
+   */
   #writeFailed(raft: ReplicaRaft, failure: ProglogError): false {
     const { options: { clock, watcher }, recovered, space } = this.#parts;
     recovered.openEntries.cutFrom(logIndex(recovered.log.lastIndex + 1));
@@ -200,23 +222,24 @@ export class ReadyWorker {
       space.markFull(failure);
       this.#refuseUnwritten(failure);
     } else {
-      // As if the message had never come: there is nothing wrong with the disk.
+      // The disk is fine, so proceed as if the message had been lost.
       raft.writeRecovered(nowMs);
-      watcher.noticed?.("refused entries of a leader", failure);
+      watcher.noticed?.("rejected entries from the leader", failure);
     }
     return false;
   }
 
   /**
-   * Writes the entries of another leader from `from` on; returns how many, or why some
-   * do not fit.
+   * Writes consecutive entries received from the leader, starting at position
+   * `from`. Returns their number, or an error if one is invalid.
    */
   #appendRaws(all: Entries, from: number): number | ProglogError {
     const { recovered: { log, openEntries }, reports, space } = this.#parts;
     const entries = parsedFrom(all, from);
     const write = () => this.#writeRaws(entries) ?? entries.length;
     try {
-      // Any other leader goes on without this node, and would use its reserve up.
+      // Use the reserve only if the leader is out of space too. Otherwise it
+      // keeps committing without this node and would exhaust the reserve.
       if (reports.leader?.space !== "full") return write();
       const bytes = entries.reduce((sum, { raw }) => sum + raw.length, 0);
       return space.writeEntries(bytes, write);
@@ -229,7 +252,9 @@ export class ReadyWorker {
     }
   }
 
-  /** Writes those of the entries that the log lacks; returns why some do not fit. */
+  /**
+   * Writes the entries that the log lacks. Returns an error if one is invalid.
+   */
   #writeRaws(entries: readonly ParsedEntry[]): ProglogError | undefined {
     const { log } = this.#parts.recovered;
     const unwritten = entries.filter(({ open }) => open.index > log.lastIndex);
@@ -241,7 +266,10 @@ export class ReadyWorker {
     return undefined;
   }
 
-  /** Writes this leader's own entries from `from` on, up to a bound; returns how many. */
+  /**
+   * Writes entries created on this node, starting at position `from`, up to
+   * `WRITE_BYTES_TARGET`. Returns their number.
+   */
   #appendOwn(entries: Entries, from: number): number {
     const { recovered: { log, openEntries }, options: { clock } } = this.#parts;
     const own: OpenEntry[] = [];
@@ -252,7 +280,7 @@ export class ReadyWorker {
       const open = entry.kind === "data"
         ? entry.proposal
         : leadersEntry({ ...entry, appendTimeMs: clock.wallMs() });
-      // Proposals are open entries since Raft took them.
+      // Proposals were already added when Raft accepted them.
       if (entry.kind !== "data") openEntries.append(open);
       own.push(open);
       sizeBytes += open.sizeBytes;
@@ -303,7 +331,11 @@ export class ReadyWorker {
     options.watcher.event(event);
   }
 
-  /** The next leader may still commit what is in the log: waits a while to learn it. */
+  /**
+   * Handles the loss of leadership. The next leader may still commit this
+   * node's entries, so their callers wait two election timeouts for the
+   * outcome.
+   */
   #leadershipLost(): void {
     const { options, leadership, recovered: { openEntries } } = this.#parts;
     this.refuseQueue();
@@ -329,7 +361,10 @@ export class ReadyWorker {
   }
 }
 
-/** The entries of another leader; `parseEntries` made them all. */
+/**
+ * Returns the consecutive received entries starting at position `from`. All of
+ * them come from `parseEntries`.
+ */
 function parsedFrom(entries: Entries, from: number): ParsedEntry[] {
   const parsed: ParsedEntry[] = [];
   for (let at = from; at < entries.length; at++) {
@@ -340,11 +375,14 @@ function parsedFrom(entries: Entries, from: number): ParsedEntry[] {
   return parsed;
 }
 
-/** Raft has looked at index and term only, and the sender may be wrong or lie. */
+/**
+ * Returns the error for received entries that the log rejects. Raft checks only
+ * indexes and terms, and the sender may be faulty.
+ */
 function misfit(lastIndex: LogIndex, reason: string): ProglogError {
   return new ProglogError(
     "corrupt",
-    `Cannot append what a leader sent after entry ${lastIndex}: it does not follow, ${reason}`,
+    `Cannot append the leader's entries after entry ${lastIndex}: they do not continue the log (${reason})`,
     { details: { lastIndex, reason } },
   );
 }
@@ -355,33 +393,33 @@ interface SyncGroupOptions {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly fsync: FsyncPolicy;
-  /** The sync wakes it at its end, when `durableNumber` may have grown. */
+  /** The loop, which is woken when `durableNumber` may have advanced. */
   readonly loop: Waker;
   readonly onFailure: (cause: unknown) => void;
 }
 
 /**
- * Makes the hard state and the log durable. Counts by the numbers of Readies.
+ * Syncs the hard state and the log, and tracks durability by `Ready` number.
  *
- * With `--fsync interval` or `never` the log counts as durable as soon as it is
- * written; one power loss may then take acknowledged records, if it hits all
- * nodes, or while nobody leads (core/raft/memory.ts). Terms and votes are synced
- * in any case.
+ * With `--fsync interval` or `never`, the log counts as durable as soon as it
+ * is written. A power loss can then lose acknowledged records if it affects all
+ * nodes or occurs while there is no leader (see core/raft/lost_entries.ts). The
+ * term and vote are always synced.
  */
 class SyncGroup {
-  /** How long syncs took. */
+  /** The distribution of sync durations. */
   readonly seconds = Histogram.ofSeconds();
-  /** How many have begun. */
+  /** The number of syncs started. */
   count = 0;
-  /** The last Ready that wrote something. */
+  /** The number of the last `Ready` that wrote anything. */
   writtenNumber = 0;
-  /** Everything that was written up to this Ready is durable. */
+  /** The number of the last `Ready` whose writes are durable. */
   durableNumber = 0;
-  /** How long the last sync took, and when it began. */
+  /** The duration of the last completed sync. */
   lastSyncMs = 0;
   lastStartedMs = -Infinity;
   readonly #options: SyncGroupOptions;
-  /** The next sync makes it durable. */
+  /** The hard state to save in the next sync. */
   hardState: HardState | undefined;
   isRunning = false;
   #running: Promise<void> = Promise.resolve();
@@ -391,7 +429,7 @@ class SyncGroup {
     this.#options = options;
   }
 
-  /** Starts a sync, if one is due and none runs. */
+  /** Starts a sync if there are unsynced writes and no sync is running. */
   start(): void {
     if (this.durableNumber >= this.writtenNumber) return;
     const { log, clock, fsync, loop, onFailure } = this.#options;
@@ -423,7 +461,7 @@ class SyncGroup {
     });
   }
 
-  /** Resolves when no sync runs; cancels a timed one. */
+  /** Waits for the running sync and cancels any scheduled one. */
   async stop(): Promise<void> {
     await this.#running;
     this.#cancelTimer?.();
@@ -440,7 +478,9 @@ class SyncGroup {
     }
   }
 
-  /** Also for the writes of elections. */
+  /**
+   * Schedules a background sync of the log, unless one is already scheduled.
+   */
   #syncLogLater(intervalMs: number): void {
     this.#cancelTimer ??= this.#options.scheduler.after(intervalMs, () => {
       this.#cancelTimer = undefined;

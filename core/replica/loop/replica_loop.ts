@@ -1,10 +1,14 @@
 /**
- * Hosts Raft for one group: takes inputs in turns, and has every Ready worked off.
+ * The event loop that drives Raft for one group. Each iteration, called a turn,
+ * passes the queued inputs to Raft and processes the resulting `Ready` batches.
  *
- * 1. One turn at a time; all inputs of a turn reach Raft before its Readies.
- * 2. A turn ends only when Raft has no Ready; only truncation, reset and a
- *    missing place on the disk make it wait, and Raft with it.
- * 3. Syncs run beside the turns and come back as the reason for another.
+ * 1. Turns never overlap. A turn's inputs reach Raft before its batches are
+ *    taken.
+ * 2. A turn ends only when Raft has no `Ready`. It blocks, and Raft with it,
+ *    only for a truncation or a snapshot installation, which may wait for disk
+ *    space.
+ * 3. Syncs run concurrently with turns, and their completion triggers a new
+ *    turn.
  */
 import { isProglogError } from "../../errors.ts";
 import type { Term } from "../../ids.ts";
@@ -21,8 +25,9 @@ import type { Leadership, ReplicaEnvironment } from "../types.ts";
 
 const TICK_MIN_MS = 1;
 /**
- * What one sync takes while several logs are written to: a request of a quiet one
- * waits for two syncs at most, and a loud one must not make them long.
+ * Maximum bytes proposed per sync while several logs are being written. A
+ * request to a quiet log waits for at most two syncs, and a busy log must not
+ * make them slow.
  */
 const SHARED_SYNC_BYTES_MAX = 1024 * 1024;
 
@@ -32,19 +37,23 @@ interface Call {
 }
 
 /**
- * While a majority has entries as quickly as this, one batch at a time is under way:
- * what comes meanwhile shares the next, which costs every node less. Where the way to
- * the others is long, nothing waits for it.
+ * The commit latency below which only one batch is kept in flight. Requests
+ * that arrive meanwhile share the next batch, which costs every node less. With
+ * a higher latency, batches are pipelined.
  */
 const QUICK_COMMIT_MS = 10;
 
+/** The options for constructing a `ReplicaLoop`. */
 export interface LoopOptions {
   readonly options: ReplicaEnvironment & { readonly memory: NodeMemory };
   readonly leadership: Leadership;
   readonly onFailure: (cause: Error) => void;
 }
 
-/** The parts that a turn uses. */
+/**
+ * The components that the loop drives. They depend on the loop, so they are
+ * supplied after its construction.
+ */
 export interface LoopParts {
   readonly raft: ReplicaRaft;
   readonly worker: ReadyWorker;
@@ -55,10 +64,11 @@ export interface LoopParts {
   readonly openEntries: OpenEntries;
 }
 
+/** Serializes all access to a replica's Raft node. */
 export class ReplicaLoop {
-  /** Called after each turn, for as long as they wait for something. */
+  /** The callbacks that run after each turn. */
   readonly watchers = new Set<() => void>();
-  /** As of the last turn. */
+  /** The leadership state as of the last turn. */
   readonly leadership: Readonly<Leadership>;
   readonly #given: LoopOptions;
   readonly #messages: MessageQueue;
@@ -66,44 +76,49 @@ export class ReplicaLoop {
   raft!: ReplicaRaft;
   #calls: Call[] = [];
   #isRunning = false;
-  /** There is work for another turn. */
+  /** Whether another turn has been requested. */
   #isWoken = false;
   #running: Promise<void> = Promise.resolve();
   #isStopped = false;
   #isPaused = false;
-  /** Proposed since the last sync began. */
+  /** The number of bytes proposed since the last sync started. */
   #proposedBytes = 0;
   #syncCount = 0;
-  /** Raft knows that the writes of this Ready are durable. */
+  /** The number of the last `Ready` reported to Raft as durable. */
   #toldNumber = 0;
   #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
 
-  /** There is no turn before `begin`. */
+  /** Creates the loop. No turn runs until it is started. */
   constructor(given: LoopOptions) {
     this.#given = given;
     this.leadership = given.leadership;
     this.#messages = new MessageQueue(given.options.memory.messages);
   }
 
+  /** Supplies the components and runs the first turn. */
   begin(parts: LoopParts): void {
     this.#parts = parts;
     this.raft = parts.raft;
     this.wake();
   }
 
-  /** Whether this node leads and has applied all entries of earlier terms. */
+  /**
+   * Whether this node is the leader and has applied all entries of earlier
+   * terms.
+   */
   get isCurrentLeader(): boolean {
     const { role, term } = this.leadership;
     return role === "leader" && this.#parts.openEntries.applied.term === term;
   }
 
+  /** Queues a Raft message for the next turn. */
   receive(message: Message): void {
     if (this.#isStopped) return;
     this.#messages.add(message);
     this.wake();
   }
 
-  /** Runs `call` in the next turn; the answer is what it returns. */
+  /** Runs `call` in the next turn and resolves to its result. */
   call<T>(call: RaftCall<T>): Promise<T> {
     if (this.#isStopped) return Promise.reject(stopping());
     return new Promise((resolve, reject) => {
@@ -112,7 +127,8 @@ export class ReplicaLoop {
           resolve(call(raft, nowMs));
         } catch (error) {
           reject(error);
-          // The disk's refusals are the caller's; a bug is the end of us.
+          // An expected error concerns only the caller. Any other is a bug and
+          // fails the replica.
           if (!isProglogError(error)) throw error;
         }
       };
@@ -122,20 +138,24 @@ export class ReplicaLoop {
   }
 
   /**
-   * From now to `replaceRaft` Raft hears of nothing: what it would promise, the
-   * Raft that replaces it would not know.
+   * Withholds messages and ticks from Raft until `replaceRaft`, because the
+   * replacement would not know of any promise made meanwhile.
    */
   pauseRaft(): void {
     this.#isPaused = true;
   }
 
-  /** Begins again with another state; only in a turn, before its Readies. */
+  /**
+   * Replaces the Raft node. Must be called in a turn, before any `Ready` is
+   * taken.
+   */
   replaceRaft(raft: ReplicaRaft, term: Term): void {
     this.#isPaused = false;
     this.raft = raft;
     this.#given.leadership.term = term;
   }
 
+  /** Requests a turn. */
   wake(): void {
     this.#isWoken = true;
     if (this.#isStopped || this.#isRunning) return;
@@ -146,12 +166,15 @@ export class ReplicaLoop {
     });
   }
 
-  /** Somebody begins to wait for a commit: the leader has to know. */
+  /**
+   * Reports that a caller has started waiting for a commit, so that the leader
+   * can be told.
+   */
   awaitCommits(): void {
     if (!this.raft.areCommitsAwaited) this.wake();
   }
 
-  /** Takes no more inputs. */
+  /** Stops the loop, drops queued messages and rejects queued calls. */
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
@@ -161,20 +184,21 @@ export class ReplicaLoop {
     this.#calls = [];
   }
 
-  /** Resolves when no turn runs. */
+  /** Resolves when no turn is running. */
   async idle(): Promise<void> {
     await this.#running;
   }
 
   async #run(): Promise<void> {
     const { worker } = this.#parts;
-    // Let all that arrives in this turn be its input.
+    // Yield, so that inputs from the same macrotask join this turn.
     await Promise.resolve();
     while (!this.#isStopped) {
       this.#isWoken = false;
       this.#takeInputs();
       await this.#workOffAll({ hasMoreToCome: true });
-      // Who was answered just now may have more for the next entry.
+      // Yield, so that callers that just got a response can add to the next
+      // entry.
       await Promise.resolve();
       if (this.#isStopped) return;
       this.#propose();
@@ -184,12 +208,13 @@ export class ReplicaLoop {
       this.#notify();
       if (!this.#isWoken) break;
     }
-    // At once: an input that comes right after this one must find it so.
+    // Clear the flag synchronously, so that the very next input starts a new
+    // run.
     this.#isRunning = false;
     this.#setTimer();
   }
 
-  /** Tells the parts that this turn concerns. */
+  /** Notifies the components and listeners that a turn has ended. */
   #notify(): void {
     const { worker, reclaimer, checkpoints, openEntries, requests } =
       this.#parts;
@@ -246,9 +271,10 @@ export class ReplicaLoop {
   }
 
   /**
-   * Proposes the waiting entries. While an entry is under way only full ones go: the
-   * others wait for its end, and gather more requests. While several logs are written
-   * to, what exceeds the bound of a sync waits for the next one.
+   * Submits queued entries to Raft. While an entry is in flight, only full
+   * batches are submitted; the others keep collecting requests. While several
+   * logs are being written, entries beyond `SHARED_SYNC_BYTES_MAX` wait for the
+   * next sync.
    */
   #propose(): void {
     const { requests: { proposals }, worker, openEntries } = this.#parts;
@@ -291,25 +317,30 @@ export class ReplicaLoop {
   }
 }
 
+/** Maximum number of queued messages. */
 const COUNT_MAX = 4_096;
 
 /**
- * Messages that wait for a turn. Bounded: while a truncation or a reset keeps
- * Raft waiting, more than that is dropped, as the network may do at any time.
+ * A bounded queue of incoming messages. If it overflows while a truncation or
+ * snapshot blocks the loop, messages are dropped, which Raft tolerates.
  */
 class MessageQueue {
   readonly #budget: { usedBytes: number };
   all: Message[] = [];
   #bytes = 0;
 
-  /** `budget`: for the payload of the messages of all replicas. */
+  /**
+   * Creates a queue that charges message payloads to `budget`, which all
+   * replicas of the node share.
+   */
   constructor(budget: { usedBytes: number }) {
     this.#budget = budget;
   }
 
   add(message: Message): void {
     const bytes = payloadBytesOf(message);
-    // What has none always fits: no group takes the heartbeats of another.
+    // Messages without a payload always fit, so one group cannot starve another
+    // of heartbeats.
     const hasRoom = bytes === 0 ||
       this.#budget.usedBytes + bytes <= MESSAGE_BYTES_MAX;
     if (this.all.length >= COUNT_MAX || !hasRoom) return;

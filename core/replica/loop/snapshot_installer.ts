@@ -1,7 +1,8 @@
 /**
- * Begins a log anew with the leader's snapshot: that is saved first, which
- * decides it, then the log is reset. A crash between the two is finished at the
- * next start (recover.ts). Waits for room on a full disk; nothing else can go on.
+ * Installs a snapshot from the leader. The snapshot is saved first, which is
+ * the commit point, and then the log is reset. Recovery completes an
+ * installation that a crash interrupted (see stored/recover.ts). On a full disk
+ * the installer waits for space, since the replica cannot proceed without it.
  */
 import { concatBytes } from "../../bytes.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
@@ -16,8 +17,10 @@ import type { DiskSpace } from "../disk_space.ts";
 import { stopping } from "../errors.ts";
 import type { ReplicaLogView } from "../stored/log_view.ts";
 
+/** The interval between attempts while the disk is full. */
 const RETRY_MS = 1_000;
 
+/** The dependencies of `SnapshotInstaller`. */
 export interface SnapshotInstallerParts {
   readonly log: Log;
   readonly view: ReplicaLogView;
@@ -27,9 +30,13 @@ export interface SnapshotInstallerParts {
   readonly space: DiskSpace;
 }
 
+/** Replaces a replica's log and state with a snapshot. */
 export class SnapshotInstaller {
   readonly #parts: SnapshotInstallerParts;
-  /** While a reset is under way, the log must not be read. */
+  /**
+   * Whether a snapshot is being installed, during which the log must not be
+   * read.
+   */
   isResetting = false;
   #isStopped = false;
   #endPause: (() => void) | undefined;
@@ -38,12 +45,19 @@ export class SnapshotInstaller {
     this.#parts = parts;
   }
 
-  /** Waits for room no more; a reset that was decided is finished on opening. */
+  /**
+   * Stops waiting for disk space. If the snapshot was already saved, the next
+   * startup completes the installation.
+   */
   stop(): void {
     this.#isStopped = true;
     this.#endPause?.();
   }
 
+  /**
+   * Installs a snapshot. Rejects with `unavailable` if stopped while waiting
+   * for space.
+   */
   async install(reset: Reset): Promise<void> {
     const { log, view, openEntries, snapshots, space } = this.#parts;
     const { index } = reset.start;

@@ -1,8 +1,8 @@
 /**
- * The way of entries that have records of traced requests: `entry` is a step of
- * the first of these and links the others, and has `fsync`, `replicate` for each
- * other member, and `apply` below it. Looks at Raft after each turn while there is
- * such an entry, and costs nothing while there is none.
+ * Traces the entries that contain records of traced requests. The `entry` span
+ * is a child of the first such request and links to the others. Its children
+ * are `fsync`, one `replicate` per follower, and `apply`. Raft's status is
+ * polled after each turn, but only while a traced entry is in flight.
  */
 import type { Clock } from "../../env.ts";
 import type { LogIndex } from "../../ids.ts";
@@ -10,38 +10,45 @@ import type { NodeId } from "../../raft/configuration.ts";
 import type { RaftStatus } from "../../raft/status.ts";
 import type { Trace } from "../../trace.ts";
 
-/** A traced request that waits for its entry. */
+/** The spans of a traced request that is waiting in a batch. */
 export interface TracedRequest {
   readonly request: Trace;
   readonly queue: Trace;
 }
 
-/** Entries beyond are not followed. */
+/** Maximum number of entries traced at once. */
 const OPEN_MAX = 256;
-/** A member that is down must not block the places of later entries. */
+/**
+ * Time after which an entry's spans are ended, so that an unreachable follower
+ * cannot block the tracing of later entries.
+ */
 const PATIENCE_MS = 10_000;
 
 interface OpenEntry {
   readonly index: LogIndex;
   readonly span: Trace;
-  /** When it was written, by the monotonic clock. */
+  /** The monotonic time at which the entry was written. */
   readonly writtenMs: number;
   isDurable: boolean;
   isApplied: boolean;
-  /** Members that lack it; undefined until the first look. */
+  /**
+   * The `replicate` spans of the followers that lack the entry. Undefined until
+   * the first poll.
+   */
   lacking: Map<NodeId, Trace> | undefined;
 }
 
+/** Records the spans of traced entries on the leader. */
 export class EntryTraces {
   readonly #clock: Clock;
-  /** Those that are followed; to read. */
+  /** The entries being traced. */
   open: readonly OpenEntry[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Raft has taken the batch as this entry, and writes it next. */
+  /** Starts tracing an entry that Raft has just accepted. */
   proposed({ index, proposedMs: nowMs, traced, recordCount }: {
     readonly index: LogIndex;
     readonly proposedMs: number;
@@ -67,7 +74,10 @@ export class EntryTraces {
     }];
   }
 
-  /** Runs `apply`, which applies all entries up to `index`. */
+  /**
+   * Runs `apply`, which applies the entries up to `index`, inside their `apply`
+   * spans.
+   */
   applying<T>(index: LogIndex, apply: () => T): T {
     const spans = this.open.filter((one) =>
       one.index <= index && !one.isApplied
@@ -83,7 +93,10 @@ export class EntryTraces {
     return result;
   }
 
-  /** `lastStartedMs` is of the last sync that has ended. */
+  /**
+   * Ends the spans that completed in the last turn. `lastStartedMs` is the
+   * start time of the last completed sync.
+   */
   turned(
     raft: { readonly status: RaftStatus },
     { lastStartedMs }: { readonly lastStartedMs: number },
@@ -93,7 +106,7 @@ export class EntryTraces {
     for (const entry of this.open) {
       if (!entry.isDurable && status.durableIndex >= entry.index) {
         entry.isDurable = true;
-        // None, where the log is not synced for each entry.
+        // There is no `fsync` span if the fsync policy skipped the sync.
         if (lastStartedMs >= entry.writtenMs) {
           entry.span.begin("fsync", { startMs: lastStartedMs }).end();
         }
@@ -105,14 +118,17 @@ export class EntryTraces {
       const { isDurable, isApplied, lacking, writtenMs } = entry;
       if (isDurable && isApplied && lacking?.size === 0) return false;
       if (writtenMs > longAgoMs) return true;
-      end(entry, `not done within ${PATIENCE_MS} ms`);
+      end(entry, `not completed within ${PATIENCE_MS} ms`);
       return false;
     });
   }
 
-  /** Another node leads: what becomes of them is not seen here. */
+  /**
+   * Ends all spans after a loss of leadership, since this node cannot observe
+   * their outcome.
+   */
   #giveUp(): void {
-    const why = "this node leads no more";
+    const why = "this node is no longer the leader";
     for (const entry of this.open) end(entry, why);
     this.open = [];
   }
@@ -136,7 +152,7 @@ function lookAtPeers(entry: OpenEntry, status: RaftStatus): void {
   for (const [id, step] of entry.lacking) {
     const peer = peers.find((one) => one.id === id);
     if (peer !== undefined && peer.matchIndex < entry.index) continue;
-    step.end(peer === undefined ? "it is no member any more" : undefined);
+    step.end(peer === undefined ? "the peer is no longer a member" : undefined);
     entry.lacking.delete(id);
   }
 }

@@ -1,18 +1,19 @@
 /**
- * Tracks the proposed commands that may make a log keep more records. Retention
- * must not propose a deletion after such a command if it computed the deletion
- * before.
+ * Tracks proposed commands that may extend a log's retention. Retention must
+ * not propose a deletion after such a command if it computed the deletion
+ * before it.
  */
 import type { Command } from "../../cluster/replicated_state.ts";
 import { findLogWithChangedLimits } from "../../cluster/retention.ts";
 import type { LogId } from "../../ids.ts";
 
+/** The set of logs whose retention limits are being changed. */
 export class LimitChanges {
-  /** The number of undecided commands of each log. */
+  /** The number of in-flight commands per log. */
   readonly #inFlight = new Map<LogId, number>();
   #watched = new Set<LogId>();
 
-  /** Notes a command that this leader has accepted, until `result` settles. */
+  /** Tracks a command that this leader has accepted, until `result` settles. */
   track(command: Command, result: Promise<unknown>): void {
     const id = findLogWithChangedLimits(command);
     if (id === undefined) return;

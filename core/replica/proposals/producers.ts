@@ -1,7 +1,8 @@
 /**
- * Which requests of producers this node knows: those that are committed are in the
- * replicated table, all others here, from when they wait to be written. A repeated
- * request is answered from what is known, and never appended again.
+ * Deduplicates the requests of idempotent producers. Committed requests are in
+ * the replicated producer table; this file tracks those that are queued or
+ * uncommitted. A retried request gets the result of the original and is never
+ * appended twice.
  */
 import type { Accepted, ProducerRequest } from "../../cluster/proposal.ts";
 import type { ProducerMark } from "../../cluster/replicated_state.ts";
@@ -14,8 +15,12 @@ import {
 import { ProglogError } from "../../errors.ts";
 import type { LogId, LogIndex, Term } from "../../ids.ts";
 
+/**
+ * An entry with the sequence numbers (marks) of the producer requests that it
+ * contains.
+ */
 export interface MarkedEntry {
-  /** 0 until the entry is in the log. */
+  /** The entry's index, or 0 while it is still queued. */
   readonly index: LogIndex;
   readonly term: Term;
   readonly logId: LogId;
@@ -23,11 +28,13 @@ export interface MarkedEntry {
   readonly marks: readonly ProducerMark[];
 }
 
-/** A request that is not committed yet. */
+/** A producer request that is not committed yet. */
 interface OpenRequest {
   readonly entry: MarkedEntry;
   readonly mark: ProducerMark;
-  /** Settles when it is decided; undefined where another node took the request. */
+  /**
+   * The request's result, or undefined if another node accepted the request.
+   */
   readonly answer?: Promise<Accepted>;
 }
 
@@ -36,6 +43,10 @@ interface AppendedRequest extends Accepted {
   readonly term: Term;
 }
 
+/**
+ * The result of a sequence check: the request is new, duplicates a queued,
+ * appended or committed request, or is rejected.
+ */
 export type ProducerAnswer =
   | { readonly kind: "new" }
   | { readonly kind: "queued"; readonly answer: Promise<Accepted> }
@@ -43,18 +54,23 @@ export type ProducerAnswer =
   | { readonly kind: "committed"; readonly accepted: Accepted }
   | { readonly kind: "refused"; readonly reason: ProglogError };
 
+/** The check result for a request that has not been seen before. */
 export const NEW: ProducerAnswer = { kind: "new" };
 
+/**
+ * Checks producer sequence numbers against committed and uncommitted requests.
+ */
 export class Producers {
-  /** As of the last applied entry. */
+  /** The committed requests, as of the last applied entry. */
   readonly #table: ProducerTable;
-  /** In the order of their entries. */
+  /** The uncommitted requests of each producer, in log order. */
   readonly #open = new Map<ProducerKey, OpenRequest[]>();
 
   constructor(table: ProducerTable) {
     this.#table = table;
   }
 
+  /** Classifies a request by its producer's epoch and sequence number. */
   check(producer: ProducerRequest, logId: LogId): ProducerAnswer {
     const { id, epoch = 0, sequence } = producer;
     const key = producerKey(logId, id);
@@ -76,12 +92,15 @@ export class Producers {
     return known.kind === "new" ? NEW : answerFrom(known, producer);
   }
 
-  /** An entry of another leader, or of before the start, is in the log now. */
+  /**
+   * Registers the requests of an entry that was received from a leader or
+   * recovered from disk.
+   */
   appended(entry: MarkedEntry): void {
     for (const mark of entry.marks) this.add({ entry, mark });
   }
 
-  /** The last request; one of this node waits to be written. */
+  /** Registers a producer's newest request. */
   add(request: OpenRequest): void {
     const { entry, mark } = request;
     const key = producerKey(entry.logId, mark.producerId);
@@ -90,7 +109,10 @@ export class Producers {
     else open.push(request);
   }
 
-  /** An entry that waited is refused, or one of the log was cut off again. */
+  /**
+   * Removes the requests of an entry that was rejected while queued or
+   * truncated from the log.
+   */
   dropped(entry: MarkedEntry): void {
     for (const { producerId } of entry.marks) {
       const key = producerKey(entry.logId, producerId);
@@ -101,7 +123,10 @@ export class Producers {
     }
   }
 
-  /** The first entry that was not yet committed is, and the table knows it. */
+  /**
+   * Removes the requests of the oldest uncommitted entry, which are now in the
+   * producer table.
+   */
   committed(entry: MarkedEntry): void {
     for (const { producerId } of entry.marks) {
       const key = producerKey(entry.logId, producerId);
@@ -111,7 +136,7 @@ export class Producers {
     }
   }
 
-  /** The log begins anew, with another table. */
+  /** Removes all requests, after a snapshot was installed. */
   reset(): void {
     this.#open.clear();
   }

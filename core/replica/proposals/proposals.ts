@@ -1,8 +1,8 @@
 /**
- * Proposals on their way into the log of a leader: refused at once, answered from
- * what is known of producers, or queued. Those of one log gather in batches while
- * the disk is busy; each batch and each command becomes one entry, and each proposal
- * is answered when its entry is decided.
+ * Admits and batches proposals on the leader. A proposal is rejected,
+ * recognized as a duplicate, or queued. Queued records of one log accumulate in
+ * batches while the disk is busy. Each batch or command becomes one entry, and
+ * its proposals complete when that entry's outcome is known.
  */
 import type { Sections } from "../../cluster/sections.ts";
 import { broken } from "../../assert.ts";
@@ -45,17 +45,24 @@ import {
   WaitingEntries,
 } from "./waiting_entries.ts";
 
-/** A log that proposed this much since any other log did has the group for itself. */
+/**
+ * The number of consecutive bytes after which a log counts as the only one
+ * being written.
+ */
 const ALONE_BYTES = 16 * 1024 * 1024;
-/** A leader that does not know yet that it was replaced must not refuse these for good. */
+/**
+ * The error codes that depend on the leader's state being current. A deposed
+ * leader could return them wrongly, so leadership is confirmed first.
+ */
 const DOUBTFUL: ReadonlySet<string> = new Set(["conflict", "out_of_order"]);
 
-/** The loop that takes proposals. */
+/** A loop that can be woken. */
 export interface Waker {
-  /** Asks for a turn. */
+  /** Requests a turn. */
   wake(): void;
 }
 
+/** The dependencies of `Proposals`. */
 export interface ProposalsParts {
   readonly options: Pick<ReplicaOptions, "clock" | "keptRoom"> & {
     readonly memory: NodeMemory;
@@ -63,7 +70,7 @@ export interface ProposalsParts {
   readonly openEntries: OpenEntries;
   readonly sections: Sections;
   readonly leadership: Readonly<Leadership>;
-  /** Why every request is refused, for good or for now. */
+  /** The source of the error with which all requests are rejected, if any. */
   readonly fence: {
     readonly failure: ProglogError | undefined;
     readonly refusal: ProglogError | undefined;
@@ -74,26 +81,32 @@ export interface ProposalsParts {
   readonly loop: Waker;
 }
 
+/** The proposal queue of a replica. */
 export class Proposals {
-  /** Number of records in each entry that was proposed here. */
+  /**
+   * The distribution of the number of records per entry proposed on this node.
+   */
   readonly batchRecords = Histogram.ofCounts();
   readonly traces: EntryTraces;
   readonly limitChanges = new LimitChanges();
-  /** From when an entry of records is proposed until a majority has it. */
+  /** The distribution of the time from proposing a batch to committing it. */
   readonly commitSeconds = Histogram.ofSeconds();
-  /** How long the last entry of records took until a majority had it. */
+  /** The commit latency of the last batch. */
   lastCommitMs = Infinity;
-  /** Bytes of records that became entries here. */
+  /** The total size of the records proposed on this node, per log. */
   readonly takenBytes = new BytesOfLogs();
-  /** Requests without an answer. */
+  /** The number of requests that have not completed. */
   pendingCount = 0;
-  /** Requests that failed, or whose outcome is unknown. */
+  /** The number of requests that failed or whose outcome is unknown. */
   failedCount = 0;
-  /** `proposed` takes the first of these, `refuseAll` takes all. */
+  /** The entries that have not been submitted to Raft yet. */
   readonly waiting = new WaitingEntries();
-  /** Bytes of all entries in `waiting`. */
+  /** The total payload size of the queued entries. */
   #waitingBytes = 0;
-  /** The log whose entry was proposed last, and its bytes since that of another log. */
+  /**
+   * The log of the last proposed batch, and the bytes proposed for it
+   * consecutively.
+   */
   #lastLog: LogId = NO_LOG;
   #lastLogBytes = 0;
   readonly #parts: ProposalsParts;
@@ -103,22 +116,22 @@ export class Proposals {
     this.traces = new EntryTraces(parts.options.clock);
   }
 
-  /** Bytes of undecided proposals, of all groups of the node. */
+  /** The memory used by the pending proposals of all groups on this node. */
   get pendingBytes(): number {
     return this.#parts.options.memory.proposals.usedBytes;
   }
 
-  /** Whether the waiting records fill an entry. */
+  /** Whether enough records are queued to fill an entry. */
   get isFull(): boolean {
     return this.#waitingBytes >= BATCH_BYTES_TARGET;
   }
 
-  /** Whether clients write to several logs at present. */
+  /** Whether several logs have been written recently. */
   get isShared(): boolean {
     return this.#lastLogBytes < ALONE_BYTES;
   }
 
-  /** As `Replica.propose`. */
+  /** Implements `Replica.propose`. */
   propose(proposal: Proposal, logId: LogId): Promise<Accepted> {
     const refusal = this.#refusal(proposal, logId);
     if (refusal !== undefined) return Promise.reject(refusal);
@@ -142,15 +155,16 @@ export class Proposals {
     if (refusal !== undefined) return refusal;
     const { role, leaderId, term } = leadership;
     if (role !== "leader") return notLeader(leaderId);
-    // A new leader may not have applied that a log was renamed: a name would lead to
-    // another log. It knows all once it has applied an entry of its own term.
+    // A new leader may not have applied a rename yet, so the name may have
+    // resolved to the wrong log. Its state is current once it has applied an
+    // entry of its own term.
     const isSure = logId === DEFAULT_LOG_ID ||
       openEntries.applied.term === term;
     if (!isSure) return notLeader(undefined);
     if (logs.nextOffset(logId) === undefined) {
       return new ProglogError("not_found", `There is no log ${logId}`);
     }
-    // While a backup is restored, the group takes only records of the backup.
+    // During a restore, the group accepts only records from the backup.
     const isRestoring = restored.isOpen;
     if (isRestoring !== (appendTimeMs !== undefined)) {
       return misplaced(isRestoring);
@@ -159,7 +173,10 @@ export class Proposals {
     return ends.unread === undefined ? undefined : ends.refusal(logId);
   }
 
-  /** Why there is no room for records of this size; undefined where there is. */
+  /**
+   * Returns an error if `size` bytes of records exceed a size or memory limit,
+   * or undefined if they fit.
+   */
   overload(logId: LogId, size: number): ProglogError | undefined {
     if (size > PROPOSAL_BYTES_MAX) {
       return new ProglogError(
@@ -172,7 +189,7 @@ export class Proposals {
       return overloaded(pendingBytes);
     }
     if (pendingBytes < PENDING_BYTES_MAX / 2) return undefined;
-    // A log that takes room from all others waits itself.
+    // Apply back-pressure to a log that takes an unfair share of the memory.
     const bytes = this.waiting.of(logId).reduce(
       (sum, one) => sum + one.size,
       0,
@@ -185,8 +202,8 @@ export class Proposals {
   }
 
   /**
-   * Whether this node knows the proposal already. Refuses a proposal that skips a
-   * sequence, or expects another end of the log.
+   * Checks a proposal for duplicates. Rejects it if it skips a sequence number
+   * or its expected offset is not the end of the log.
    */
   #check(proposal: Proposal, logId: LogId): ProducerAnswer {
     const { producer, expectedOffset } = proposal;
@@ -271,7 +288,10 @@ export class Proposals {
     return answer;
   }
 
-  /** As `Replica.execute`. */
+  /**
+   * Proposes a command without checking the feature level. See
+   * `Replica.execute`.
+   */
   execute(command: Command): Promise<CommandResult> {
     const { length } = command.bytes;
     const refusal = this.#ended ?? this.#spaceRefusal(command) ??
@@ -283,14 +303,19 @@ export class Proposals {
     return result;
   }
 
-  /** On a full disk, only commands that free space may use the reserve. */
+  /**
+   * Returns an error if the disk is full, unless the command frees space and
+   * can use the reserve.
+   */
   #spaceRefusal(command: Command): ProglogError | undefined {
     const { reports: { fullError }, space } = this.#parts;
     if (fullError === undefined) return undefined;
     return freesSpace(command) && space.canWriteEntries ? undefined : fullError;
   }
 
-  /** Records of an old entry become a new one; resolves when that is applied. */
+  /**
+   * Proposes a copy of an old entry's records, and resolves when it is applied.
+   */
   carry(copy: RecordCopy): Promise<void> {
     const refusal = this.#ended ?? this.#notLeading;
     if (refusal !== undefined) return Promise.reject(refusal);
@@ -319,7 +344,10 @@ export class Proposals {
     return entry.result;
   }
 
-  /** Raft took the first waiting entry at this point: its records get their offsets. */
+  /**
+   * Dequeues the next entry, which Raft has accepted at `point`, and assigns
+   * offsets to its records.
+   */
   proposed(point: LogPoint, nowMs: number): void {
     const { openEntries, options: { clock } } = this.#parts;
     const first = this.waiting.shift();
@@ -340,7 +368,10 @@ export class Proposals {
     this.#lastLogBytes += first.size;
   }
 
-  /** Refuses all waiting entries, so that none overtakes another. */
+  /**
+   * Rejects all queued entries. Rejecting only some would let later requests
+   * overtake earlier ones.
+   */
   refuseAll(reason: ProglogError): void {
     const refused = this.waiting.takeAll();
     this.#waitingBytes = 0;
@@ -351,8 +382,8 @@ export class Proposals {
   }
 
   /**
-   * All requests of an entry have their answer: gives back its memory. A batch that
-   * failed may still be in the log: its buffer is not used again.
+   * Releases the memory of an entry whose requests have all completed. A failed
+   * batch may still be in the log, so its buffer is not reused.
    */
   settled(entry: OwnEntry, outcome: "committed" | "failed"): void {
     const { options: { clock, memory } } = this.#parts;

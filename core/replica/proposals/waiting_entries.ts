@@ -1,7 +1,5 @@
 /**
- * Entries before Raft takes them: a queue for each log, one for commands, and one for
- * copies. The queues take turns, so that a busy log delays the others by one entry at
- * most.
+ * The entries proposed on this node, and the queue in which they wait for Raft.
  */
 import { assert } from "../../assert.ts";
 import { encodeCommand } from "../../cluster/command_codec.ts";
@@ -33,26 +31,33 @@ import { refused } from "../errors.ts";
 import type { EntryWaiter, OpenEntry } from "../stored/entries.ts";
 import type { TracedRequest } from "./entry_traces.ts";
 
+/**
+ * A fair queue of entries. Each log has its own queue, as do commands and
+ * relocated records. The queues are served round-robin, so a busy log delays
+ * another by at most one entry.
+ */
 export class WaitingEntries {
-  /** In the order of their turns; none is empty. */
+  /** The non-empty queues, in the order in which they are served. */
   readonly #queues = new Map<LogId, OwnEntry[]>();
-  /** The next entry; to read. */
+  /** The entry to submit next. */
   first: OwnEntry | undefined;
 
-  /** Those of a log, in order. */
+  /** Returns the queued entries of a log, in order. */
   of(logId: LogId): readonly OwnEntry[] {
     return this.#queues.get(logId) ?? [];
   }
 
+  /** Adds an entry to the end of its queue. */
   add(entry: OwnEntry): void {
     const queue = this.#queues.get(entry.queue);
-    // Most queues of many logs have one: a literal has no room for more.
+    // With many logs, most queues hold one entry. An array literal allocates no
+    // spare capacity.
     if (queue === undefined) this.#queues.set(entry.queue, [entry]);
     else queue.push(entry);
     this.first ??= entry;
   }
 
-  /** Takes the first one; its queue has its next turn after all others. */
+  /** Removes and returns the next entry, and moves its queue to the back. */
   shift(): OwnEntry | undefined {
     const { first } = this;
     if (first === undefined) return undefined;
@@ -64,6 +69,7 @@ export class WaitingEntries {
     return first;
   }
 
+  /** Removes and returns all entries. */
   takeAll(): OwnEntry[] {
     const all: OwnEntry[] = [];
     for (let one = this.shift(); one; one = this.shift()) all.push(one);
@@ -71,34 +77,40 @@ export class WaitingEntries {
   }
 }
 
-/** The owner of the accounts that an entry is in. */
+/** The object that accounts for an entry's memory and requests. */
 export interface EntryOwner {
-  /** All requests of the entry have their answer. */
+  /** Called when all requests of the entry have completed. */
   settled(entry: OwnEntry, outcome: "committed" | "failed"): void;
 }
 
 const NO_BYTES = new Uint8Array(0);
 const NOT_TRACED: readonly TracedRequest[] = [];
-/** Many logs may have a batch each. */
+/**
+ * The initial buffer size of a batch. It is small because many logs may have
+ * one each.
+ */
 const CAPACITY_MIN = 512;
-/** An entry is closed at its target: it has at most one request more. */
+/**
+ * The size beyond which a buffer grows only as needed: the batch target plus
+ * one typical request.
+ */
 const CAPACITY_ENOUGH = BATCH_BYTES_TARGET + 64 * 1024;
-/** About what one producer mark adds to an entry. */
+/** The approximate encoded size of one producer mark. */
 const MARK_BYTES = 16;
 
 /**
- * An entry of this node with the requests that wait for it: first until Raft takes it,
- * then until it is decided.
+ * An entry proposed on this node. It notifies its requests when it is committed
+ * or fails.
  */
 export abstract class OwnEntry implements OpenEntry, EntryWaiter {
-  /** The queue that it waits in: its log, or a number that no log has. */
+  /** The key of the entry's queue: its log ID, or a value that no log has. */
   queue: LogId = NO_LOG;
-  /** Bytes of its records, or of its command. */
+  /** The size in bytes of the entry's records or command. */
   size = 0;
   requestCount = 0;
   proposedMs = 0;
 
-  /** `seal` sets these two; 0 until then. */
+  /** The entry's index and term. Both are 0 until `seal`. */
   index: LogIndex = 0 as LogIndex;
   term: Term = 0 as Term;
   abstract readonly kind: "data" | "control";
@@ -108,7 +120,7 @@ export abstract class OwnEntry implements OpenEntry, EntryWaiter {
   isCarried = false;
   codec: Codec = "none";
   appendTimeMs = 0;
-  /** Estimated until `seal`. */
+  /** The size of the entry in the log. It is an estimate until `seal`. */
   sizeBytes = ENTRY_HEADER_BYTES;
   marks: ProducerMark[] = [];
   command: Command | undefined = undefined;
@@ -117,7 +129,10 @@ export abstract class OwnEntry implements OpenEntry, EntryWaiter {
   records: Uint8Array = NO_BYTES;
   waiter: EntryWaiter | undefined = this;
 
-  /** Raft took it at this point: nothing is added any more. */
+  /**
+   * Fixes the entry's index, term and time once Raft has accepted it. Nothing
+   * may be added afterwards.
+   */
   seal({ index, term }: LogPoint, nowMs: number): void {
     this.index = index;
     this.term = term;
@@ -135,18 +150,25 @@ interface Request {
   readonly reject: (reason: Error) => void;
 }
 
-/** The requests that become one entry of records (group commit). */
+/**
+ * Requests to one log that are combined into one entry (group commit). Batches
+ * are pooled and reused.
+ */
 export class Batch extends OwnEntry {
   readonly kind = "data";
   owner: EntryOwner | undefined;
-  /** When records of a backup were appended first; they keep that time. */
+  /** The original append time, if the records come from a backup. */
   restoredMs: number | undefined;
-  /** The first `size` bytes are its records; the buffer is used again. */
+  /** The reusable buffer that holds the records. */
   bytes: Uint8Array = new Uint8Array(CAPACITY_MIN);
-  /** In the order of their records. */
+  /** The requests, in the order of their records. */
   #requests: Request[] = [];
   traced = NOT_TRACED;
 
+  /**
+   * Copies a proposal's records into the batch. Resolves when they are
+   * committed.
+   */
   add(proposal: Proposal): Promise<Accepted> {
     const relativeOffset = this.recordCount;
     const { count, producer, trace, records } = proposal;
@@ -168,7 +190,8 @@ export class Batch extends OwnEntry {
     }
     return new Promise((resolve, reject) => {
       const request = { relativeOffset, count, resolve, reject };
-      // Most batches of many logs have one: a literal has no room for more.
+      // With many logs, most batches hold one request. An array literal
+      // allocates no spare capacity.
       if (this.#requests.length === 0) this.#requests = [request];
       else this.#requests.push(request);
     });
@@ -190,7 +213,10 @@ export class Batch extends OwnEntry {
     this.sizeBytes = ENTRY_HEADER_BYTES + this.meta.length + this.size;
   }
 
-  /** Answers all requests in the order of their records; `result` may refuse them. */
+  /**
+   * Completes all requests in order. They are rejected if the state machine
+   * rejected the entry.
+   */
   committed(result: CommandResult | undefined): void {
     if (result?.ok === false) this.#reject(refused(result));
     else {
@@ -201,6 +227,7 @@ export class Batch extends OwnEntry {
     this.owner?.settled(this, "committed");
   }
 
+  /** Rejects all requests. */
   failed(reason: ProglogError): void {
     this.#reject(reason);
     this.owner?.settled(this, "failed");
@@ -211,7 +238,7 @@ export class Batch extends OwnEntry {
     for (const request of this.#requests) request.reject(reason);
   }
 
-  /** Makes an applied batch ready for the next entry; keeps the buffer. */
+  /** Resets an applied batch for reuse, keeping its buffer. */
   clear(): void {
     this.index = 0 as LogIndex;
     this.size = 0;
@@ -225,7 +252,7 @@ export class Batch extends OwnEntry {
   }
 }
 
-/** One request that becomes an entry of its own. */
+/** An entry that holds exactly one request. */
 abstract class SingleEntry<T> extends OwnEntry {
   override readonly requestCount = 1;
   readonly result: Promise<T>;
@@ -253,11 +280,11 @@ abstract class SingleEntry<T> extends OwnEntry {
   }
 }
 
-/** A command for a section of the replicated state. */
+/** An entry that holds a command for a section of the replicated state. */
 export class CommandEntry extends SingleEntry<CommandResult> {
   readonly kind = "control";
 
-  /** Copies the bytes. */
+  /** Creates the entry with a copy of the command's bytes. */
   constructor({ section, bytes }: Command, owner: EntryOwner) {
     super(owner);
     this.command = { section, bytes: bytes.slice() };
@@ -272,6 +299,7 @@ export class CommandEntry extends SingleEntry<CommandResult> {
   }
 }
 
+/** The records and metadata of an entry that is carried forward. */
 export type RecordCopy = Required<
   Pick<
     NewEntry,
@@ -284,12 +312,12 @@ export type RecordCopy = Required<
   >
 >;
 
-/** The queue of all copies. */
+/** The queue key for entries that are carried forward. */
 const COPIES = -1 as LogId;
 
 /**
- * Records that are carried forward: an old entry becomes a new one, with the same
- * offsets and time.
+ * An entry that carries old records forward, preserving their offsets and
+ * append time.
  */
 export class CopiedEntry extends SingleEntry<void> {
   readonly kind = "data";
@@ -303,7 +331,9 @@ export class CopiedEntry extends SingleEntry<void> {
     this.sizeBytes = ENTRY_HEADER_BYTES + this.size;
   }
 
-  /** Also where its log was deleted meanwhile. */
+  /**
+   * Completes the request, even if the log has been deleted in the meantime.
+   */
   committed(): void {
     this.settle();
   }

@@ -1,22 +1,22 @@
 /**
- * Messages by which a replica asks another one for entries that are damaged on
- * its own disk. They travel beside Raft's, on the same links, and Raft knows
- * nothing of them. Permanent; numbers are big-endian.
+ * Wire format of the repair messages, with which a replica fetches intact
+ * copies of damaged entries from a peer. They share Raft's connections but
+ * bypass Raft. The format is permanent. Numbers are big-endian.
  *
- *   +-------------+---------+----------+-----------+---------+--------+------+
- *   | 0xe1, once  | kind u8 | group text | from text | to text | id u64 | body |
- *   +-------------+---------+----------+-----------+---------+--------+------+
+ *   +---------+---------+------------+-----------+---------+--------+------+
+ *   | 0xe1 u8 | kind u8 | group text | from text | to text | id u64 | body |
+ *   +---------+---------+------------+-----------+---------+--------+------+
  *
- *   0xe1  "entries, version 1"; Raft's messages begin with small numbers
+ *   0xe1  "entries, version 1"; Raft messages start with a small version number
  *   text  length u8, UTF-8
  *
  *   1 entry_request   first u64 | last u64 | anchor index u64 | anchor term u64
- *   2 entry_response  outcome u8 | raw entries, which begin with the first
+ *   2 entry_response  outcome u8 | raw entries, starting with `first`
  *
- *   outcome  0 entries, 1 damaged here too, 2 another history, 3 not here
+ *   outcome  0 entries, 1 also damaged, 2 logs diverge, 3 not available
  *
- * In the place of entries that are not here because no log needs them any more,
- * there is the state with which the log begins (core/cluster/applied_state.ts).
+ * If the entries were dropped because they hold no live records, the response
+ * carries the peer's base snapshot instead (core/cluster/applied_state.ts).
  */
 import { logIndex, term } from "../../ids.ts";
 import type { LogIndex } from "../../ids.ts";
@@ -32,32 +32,42 @@ interface Envelope {
   readonly group: string;
   readonly from: NodeId;
   readonly to: NodeId;
-  /** Of the request; the answer has the same. */
+  /** The request ID, which the response echoes. */
   readonly id: number;
 }
 
+/** A request for the entries from `first` to `last`, inclusive. */
 export interface EntryRequest extends Envelope {
   readonly kind: "entry_request";
   readonly first: LogIndex;
   readonly last: LogIndex;
-  /** Only who has this entry has the same entries before it. */
+  /**
+   * An entry that the peer must have. By the Log Matching property, its earlier
+   * entries are then identical to the requester's.
+   */
   readonly anchor: Pick<DamageAnchor, "index" | "term">;
 }
 
+/** The response to an `EntryRequest`. */
 export interface EntryResponse extends Envelope {
   readonly kind: "entry_response";
   readonly outcome: typeof OUTCOMES[number];
-  /** Not checked. With "not_here", a state or nothing. */
+  /**
+   * The unvalidated entries. With "not_here", an encoded base snapshot or
+   * empty.
+   */
   readonly raw: Uint8Array;
 }
 
+/** A repair request or response. */
 export type EntryMessage = EntryRequest | EntryResponse;
 
-/** Whether bytes of a peer are one of these messages; any other is Raft's. */
+/** Reports whether `bytes` is a repair message rather than a Raft message. */
 export function isEntryMessage(bytes: Uint8Array): boolean {
   return bytes[0] === VERSION_BYTE;
 }
 
+/** Encodes a message as a list of buffers to be sent in order. */
 export function encodeEntryMessage(message: EntryMessage): Uint8Array[] {
   const writer = new ByteWriter();
   writer.u8(VERSION_BYTE);
@@ -77,9 +87,9 @@ export function encodeEntryMessage(message: EntryMessage): Uint8Array[] {
   return [writer.finish(), message.raw];
 }
 
-/** Throws `corrupt` on anything that `encodeEntryMessage` cannot have made. */
+/** Decodes a repair message. Throws `corrupt` if it is malformed. */
 export function decodeEntryMessage(bytes: Uint8Array): EntryMessage {
-  const reader = new ByteReader(bytes, "a message about entries");
+  const reader = new ByteReader(bytes, "a repair message");
   const version = reader.u8();
   if (version !== VERSION_BYTE) reader.fail(`version ${version} is unknown`);
   const kind = KINDS[reader.u8()] ?? reader.fail("the kind is unknown");

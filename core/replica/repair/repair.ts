@@ -1,7 +1,7 @@
 /**
- * All that a replica does about damaged entries on its disk: finds them, asks
- * the others for them, gives others theirs, and knows what could not be replayed
- * because of them. Builds the parts and wires them.
+ * Coordinates a replica's handling of damaged entries: scrubbing for them,
+ * fetching intact copies from peers, serving peers' requests, and tracking the
+ * entries that could not be replayed.
  */
 import { type AppliedState, encodeState } from "../../cluster/applied_state.ts";
 import type { DamagedRange } from "../../log/damage.ts";
@@ -24,15 +24,17 @@ import { Unread } from "./unread.ts";
 import type { Clock } from "../../env.ts";
 import { isDamage } from "../errors.ts";
 
+/** The dependencies of `Repair`. */
 export interface RepairParts {
   readonly options: ReplicaOptions;
   readonly recovered: Recovered;
   readonly loop: ReplicaLoop;
-  /** While it is at work the log must not be read. */
+  /** The snapshot installer. The log must not be read while it is active. */
   readonly installer: { readonly isResetting: boolean };
   readonly onFailure: (cause: unknown) => void;
 }
 
+/** The repair subsystem of a replica. */
 export class Repair implements DamageRepair {
   readonly unread: Unread;
   onDead: (base: AppliedState) => void = () => {};
@@ -57,7 +59,8 @@ export class Repair implements DamageRepair {
       peers: () => {
         const { configuration, id, leaderId } = loop.raft.status;
         const members = configuration.members.map((member) => member.id);
-        // Who leads is one, also where damage hides the members.
+        // Include the leader, because damage may hide the configuration that
+        // lists it.
         const all = new Set(
           leaderId === undefined ? members : [leaderId, ...members],
         );
@@ -66,7 +69,7 @@ export class Repair implements DamageRepair {
       },
       onRound: () => {
         this.unread.look();
-        // Followers may wait for what was repaired.
+        // Followers may be waiting for the repaired entries.
         loop.wake();
       },
       onUnwritable: (peer) => {
@@ -96,34 +99,39 @@ export class Repair implements DamageRepair {
     });
   }
 
-  /** Something is missing from the applied state. */
+  /** Whether the applied state lacks the effects of damaged entries. */
   get isIncomplete(): boolean {
     return !this.unread.isEmpty;
   }
 
   /**
-   * No other voter has it whole, or knows better where logs end: what these
-   * entries did is lost.
+   * Reports whether a range is permanently lost: no other voter has an intact
+   * copy or better knowledge of where the logs end.
    */
   isLost(range: DamagedRange): boolean {
     const { loop, recovered } = this.#parts;
     const { configuration, id, leaderId } = loop.raft.status;
     const { ends } = recovered.openEntries;
-    // The damage may hide the other voters, so the configuration is no proof.
+    // The damage may hide other voters, so the configuration alone is no proof.
     const isAlone = leaderId === id &&
       votersOf(configuration).every((voter) => voter === id);
     return isAlone || (this.#repairer.isDenied(range) && ends.areAllKnown);
   }
 
-  /** The log begins behind these now, without what they did. */
+  /**
+   * Records that the base snapshot has moved past these ranges without their
+   * effects.
+   */
   dropped(ranges: readonly DamagedRange[]): void {
     this.unread.add(ranges);
   }
 
+  /** Whether damage prevents this node from campaigning. */
   get abstention(): Abstention {
     return this.unread.abstention();
   }
 
+  /** Starts scrubbing, and starts repairing known damage. */
   start(): void {
     const { damage } = this.#log;
     damage.onFound = (range) => this.#repairer.found(range);
@@ -132,17 +140,24 @@ export class Repair implements DamageRepair {
     this.unread.start();
   }
 
+  /** Stops scrubbing and waits for the current repair round. */
   async stop(): Promise<void> {
     this.#scrubber.stop();
     await this.#repairer.stop();
   }
 
-  /** Resolves when all damage that is known was tried to be repaired once. */
+  /**
+   * Runs a repair round. Resolves once every known damaged range has been
+   * attempted.
+   */
   run(): Promise<void> {
     return this.#repairer.run();
   }
 
-  /** A node that forgot for itself has another base: what is before that may live. */
+  /**
+   * The base snapshot, if no live record precedes it. That may not hold on a
+   * node where an older version dropped segments on its own.
+   */
   get #deadBase(): AppliedState | undefined {
     const { sections, snapshots } = this.#parts.recovered;
     const { current } = snapshots;
@@ -151,6 +166,7 @@ export class Repair implements DamageRepair {
     return isDead ? current : undefined;
   }
 
+  /** Handles a repair request or response from a peer. */
   receive(message: EntryMessage): void {
     if (this.#parts.installer.isResetting) return;
     if (message.kind === "entry_response") {
@@ -163,11 +179,11 @@ export class Repair implements DamageRepair {
   }
 }
 
-/** One entry is given in any case, however long. */
+/** Maximum size of the entries in a response. A larger entry is sent alone. */
 const ANSWER_BYTES_MAX = 4 * 1024 * 1024;
-/** A larger state is not given. */
+/** Maximum size of a base snapshot in a response. */
 const STATE_BYTES_MAX = 32 * 1024 * 1024;
-/** Answers in one second, to all peers together. */
+/** Maximum number of responses per window, across all peers. */
 const ANSWERS_MAX = 16;
 const WINDOW_MS = 1_000;
 
@@ -178,14 +194,14 @@ const NOTHING = new Uint8Array(0);
 interface EntryAnswersParts {
   readonly log: Log;
   readonly clock: Clock;
-  /** With which the log begins, where nothing before it lives in any log. */
+  /** Returns the base snapshot, if no live record precedes it. */
   readonly deadBase: () => AppliedState | undefined;
 }
 
 /**
- * Gives entries to a peer on whose disk they are damaged: off the log, without
- * Raft. Bounded, because a damaged node asks again: a request above the bound gets no
- * answer, and long reads delay the others.
+ * Serves peers' repair requests directly from the log. Responses are
+ * rate-limited because long reads delay other work. Excess requests are
+ * dropped, and the peer retries.
  */
 export class EntryAnswers {
   readonly #log: Log;
@@ -200,7 +216,10 @@ export class EntryAnswers {
     this.#deadBase = deadBase;
   }
 
-  /** Undefined where there were too many. */
+  /**
+   * Returns the response to a request, or undefined if the rate limit is
+   * exceeded.
+   */
   answer(request: EntryRequest): EntryResponse | undefined {
     if (!this.#hasRoom()) return undefined;
     const { group, from, to, id } = request;
@@ -230,7 +249,7 @@ export class EntryAnswers {
     if (first < log.firstIndex || last < first || last > log.lastIndex) {
       return { outcome: "not_here", raw: NOTHING };
     }
-    // Logs that have one entry in common are equal before it (Log Matching).
+    // Logs that share an entry are identical up to it (Log Matching property).
     if (anchor.index < last || log.termAt(anchor.index) !== anchor.term) {
       return { outcome: "another_history", raw: NOTHING };
     }

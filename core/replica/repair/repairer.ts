@@ -1,8 +1,9 @@
 /**
- * Repairs damaged entries with those of a peer: asks the other members in turn,
- * one request at a time, and puts fitting entries in the place of the damage. It asks
- * again, less and less often, for entries that no member has, and drops damage that no
- * log needs any more. Raft goes on meanwhile and does not take part.
+ * Repairs damaged entries with copies from peers. It queries the other members
+ * in turn, one request at a time, and overwrites the damage with matching
+ * entries. It retries with exponential backoff if no member has them, and drops
+ * damaged entries that hold no live records. Raft keeps running and is not
+ * involved.
  */
 import { type AppliedState, decodeState } from "../../cluster/applied_state.ts";
 import type { Scheduler } from "../../env.ts";
@@ -16,10 +17,11 @@ import type { ReplicaNetwork, ReplicaWatcher } from "../types.ts";
 import { encodeEntryMessage, type EntryResponse } from "./entry_messages.ts";
 
 const ANSWER_MAX_MS = 1_000;
-/** Waits between rounds double from the first to the last. */
+/** The initial delay between rounds. It doubles up to `RETRY_MAX_MS`. */
 const RETRY_FIRST_MS = 2_000;
 const RETRY_MAX_MS = 60_000;
 
+/** The dependencies of `Repairer`. */
 export interface RepairerParts {
   readonly nodeId: NodeId;
   readonly group: string;
@@ -27,17 +29,25 @@ export interface RepairerParts {
   readonly scheduler: Scheduler;
   readonly network: ReplicaNetwork;
   readonly watcher: ReplicaWatcher;
-  /** The other members. */
+  /** Returns the IDs of the other members. */
   readonly peers: () => readonly NodeId[];
-  /** Reads of the log are refused: it is about to be another one. */
+  /**
+   * Reports whether a snapshot is being installed, during which the log must
+   * not be read.
+   */
   readonly isResetting: () => boolean;
-  /** Entries up to here are not replayed any more. */
+  /**
+   * Returns the index of the base snapshot. Entries up to it need no repair.
+   */
   readonly startIndex: () => LogIndex;
-  /** A peer's log begins with this, and nothing before it lives. */
+  /**
+   * Called with a peer's base snapshot if it covers the damage and no live
+   * record precedes it.
+   */
   readonly onDead: (base: AppliedState) => void;
-  /** A round is over: some ranges may be whole, others nobody has. */
+  /** Called after each round, whether or not it repaired anything. */
   readonly onRound: () => void;
-  /** `peer` has what this node cannot write. */
+  /** Called if `peer` supplied entries that this node could not write. */
   readonly onUnwritable: (peer: NodeId) => void;
   readonly onFailure: (cause: unknown) => void;
 }
@@ -48,6 +58,7 @@ interface Asked {
   readonly settle: (response: EntryResponse | undefined) => void;
 }
 
+/** Fetches intact copies of damaged entries from peers. */
 export class Repairer {
   readonly #parts: RepairerParts;
   #running: Promise<void> | undefined;
@@ -56,18 +67,23 @@ export class Repairer {
   #retryMs = RETRY_FIRST_MS;
   #cancelRetry: (() => void) | undefined;
   #isStopped = false;
-  /** In this round: do not answer. */
+  /** The peers that have timed out in this round. */
   readonly #silent = new Set<NodeId>();
-  /** In this round: the last entry that no log needs any more, as far as is known. */
+  /**
+   * The index up to which entries are known, in this round, to hold no live
+   * records.
+   */
   #deadTo = 0;
-  /** First indexes of ranges that every peer was asked for, and none has. */
+  /**
+   * The first indexes of the ranges that every peer also reported as damaged.
+   */
   #denied = new Set<number>();
 
   constructor(parts: RepairerParts) {
     this.#parts = parts;
   }
 
-  /** Damage was found that was not known. */
+  /** Logs a newly found damaged range and starts a repair round. */
   found(range: DamagedRange): void {
     const { watcher } = this.#parts;
     watcher.noticed?.("found damaged entries", damagedRange(range), {
@@ -77,12 +93,14 @@ export class Repairer {
     this.run();
   }
 
-  /** Every other member has said that it has none of it. */
+  /**
+   * Reports whether every other member has reported the range as damaged too.
+   */
   isDenied(range: DamagedRange): boolean {
     return this.#denied.has(range.firstIndex);
   }
 
-  /** Resolves after one try to repair all damage. */
+  /** Starts a round unless one is running, and resolves when it ends. */
   run(): Promise<void> {
     if (this.#isStopped) return Promise.resolve();
     this.#cancelRetry?.();
@@ -93,12 +111,16 @@ export class Repairer {
     return this.#running;
   }
 
+  /**
+   * Handles a response. It is ignored unless it matches the request in flight.
+   */
   receive(response: EntryResponse): void {
     const asked = this.#asked;
     if (asked?.id !== response.id || asked.peer !== response.from) return;
     asked.settle(response);
   }
 
+  /** Cancels retries and waits for the current round. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#cancelRetry?.();
@@ -107,7 +129,7 @@ export class Repairer {
   }
 
   async #round(): Promise<void> {
-    // Damage is found in the middle of a read: that is to end first.
+    // Damage is found during a read. Let that read finish first.
     await Promise.resolve();
     const { log } = this.#parts;
     this.#silent.clear();
@@ -124,7 +146,10 @@ export class Repairer {
     this.#parts.onRound();
   }
 
-  /** Whether some of the range is whole now, or all of it dead. */
+  /**
+   * Tries each peer. Resolves to whether part of the range was repaired or all
+   * of it is obsolete.
+   */
   async #repair(range: DamagedRange): Promise<boolean> {
     const { log, peers } = this.#parts;
     if (!log.mender.isMendable(range)) await this.#seal();
@@ -147,7 +172,10 @@ export class Repairer {
     return false;
   }
 
-  /** Whether the peer's log begins behind the range because nobody needs that. */
+  /**
+   * Reports whether the response carries a base snapshot that makes the range
+   * obsolete, and if so, passes it on.
+   */
   #isDead(range: DamagedRange, response: EntryResponse): boolean {
     const base = this.#baseIn(response);
     if (base === undefined || base.at.index < range.lastIndex) return false;
@@ -162,12 +190,15 @@ export class Repairer {
       return decodeState(raw, `the state of node ${from}`);
     } catch (error) {
       if (!isProglogError(error, "corrupt")) throw error;
-      this.#parts.watcher.noticed?.("did not take a node's state", error);
+      this.#parts.watcher.noticed?.(
+        "rejected an invalid snapshot from a peer",
+        error,
+      );
       return undefined;
     }
   }
 
-  /** Only sealed segments can be repaired. */
+  /** Seals the active segment, because only sealed segments can be repaired. */
   async #seal(): Promise<void> {
     try {
       await this.#parts.log.mender.seal();
@@ -180,7 +211,8 @@ export class Repairer {
     const { log, watcher, onUnwritable } = this.#parts;
     const fields = { damage: describeDamage(range), from: response.from };
     try {
-      // The response may be kept by others: place fields are written into it.
+      // Copy the bytes: the repair rewrites header fields in place, and the
+      // response may be shared.
       const bytes = response.raw.slice();
       const outcome = await log.mender.mend(range, bytes, () => this.#pause());
       if (outcome.ok) {

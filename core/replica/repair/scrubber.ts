@@ -1,7 +1,7 @@
 /**
- * Reads the sealed part of the log slowly, over and over, so that damage is
- * found while another node still has what is damaged. Costs a read of some
- * hundred KiB now and then; what it finds is noted by the log.
+ * Scrubs the sealed segments: reads them slowly and repeatedly, so that damage
+ * is detected while a peer still has an intact copy. The log records any damage
+ * that the reads find.
  */
 import type { Scheduler } from "../../env.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
@@ -11,26 +11,32 @@ import { isDamage } from "../errors.ts";
 const STEPS_PER_SECOND = 4;
 const READS_PER_STEP = 64;
 
+/** The rate and frequency of scrubbing. */
 export interface ScrubOptions {
   readonly bytesPerSecond: number;
-  /** Between the end of the log and its next reading. */
+  /** The pause between two passes over the log. */
   readonly pauseMs: number;
 }
 
-/** 1 MiB/s: a TB takes twelve days; ten minutes of peace after each reading. */
+/**
+ * The default rate of 1 MiB/s, which covers a terabyte in twelve days, with ten
+ * minutes between passes.
+ */
 export const SCRUB_DEFAULT: ScrubOptions = {
   bytesPerSecond: 1024 * 1024,
   pauseMs: 10 * 60 * 1000,
 };
 
+/** The dependencies of `Scrubber`. */
 export interface ScrubberParts {
   readonly log: Log;
   readonly scheduler: Scheduler;
-  /** None: nothing is read. */
+  /** The scrub options, or undefined to disable scrubbing. */
   readonly scrub: ScrubOptions | undefined;
   readonly isResetting: () => boolean;
 }
 
+/** Scans the log for damage in the background. */
 export class Scrubber {
   readonly #parts: ScrubberParts;
   #next: LogIndex = logIndex(0);
@@ -41,10 +47,12 @@ export class Scrubber {
     this.#parts = parts;
   }
 
+  /** Starts scrubbing, if it is enabled. */
   start(): void {
     this.#schedule(1_000 / STEPS_PER_SECOND);
   }
 
+  /** Stops scrubbing. */
   stop(): void {
     this.#isStopped = true;
     this.#cancel?.();
@@ -59,13 +67,16 @@ export class Scrubber {
     });
   }
 
-  /** Whether the end is reached, or nothing can be read at all. */
+  /**
+   * Reads the next part of the log. Returns true if the pass is complete or the
+   * log is unreadable.
+   */
   #step({ bytesPerSecond }: ScrubOptions): boolean {
     const { log, isResetting } = this.#parts;
     if (isResetting()) return false;
     try {
       let leftBytes = Math.ceil(bytesPerSecond / STEPS_PER_SECOND);
-      // Segments may be small: a step is more than a part of one.
+      // Segments may be small, so one step can span several.
       for (let n = 0; n < READS_PER_STEP && leftBytes > 0; n++) {
         const read = log.mender.scrub({
           from: this.#next,

@@ -1,16 +1,18 @@
 /**
- * What a replica does not know because damaged entries could not be replayed when
- * it was opened: requests of producers, commands, and perhaps members. Until they
- * are whole it does not campaign where another could lead, executes no command,
- * and writes no checkpoint; then the state is made again. So it is when the log
- * begins behind them.
+ * Tracks the damaged entries that could not be replayed at startup. The applied
+ * state lacks their effects: producer sequence numbers, commands and possibly
+ * membership changes. Until they are repaired or dropped, the replica executes
+ * no commands, writes no checkpoints and restricts its campaigning. Afterwards
+ * the state is rebuilt by replaying the log.
  *
- * 1. The only voter may lead over one damaged entry: should that have been a
- *    change of members, every majority of the members after it holds this node.
- * 2. Over more, which may have been several changes, it may not, unless a later
- *    entry names all members.
- * 3. What every other member has damaged too, nobody can know better: then a
- *    node may lead, and requests in that range are no longer recognized.
+ * Rules for campaigning:
+ * 1. A sole voter may lead despite one damaged entry. Even if that entry was a
+ *    membership change, every majority of the new configuration includes this
+ *    node.
+ * 2. A longer range may hide several changes, so the node may not lead unless a
+ *    later entry holds a configuration.
+ * 3. If every other member has the same damage, no node knows more. This node
+ *    may then lead, but cannot deduplicate the requests in that range.
  */
 import type { Sections } from "../../cluster/sections.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
@@ -24,27 +26,29 @@ import type { OpenEntries } from "../stored/open_entries.ts";
 import { Replay } from "../stored/replay.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 
-/** Entries that are read in one go before others may run. */
+/** The number of entries replayed before yielding to other work. */
 const SLICE_ENTRIES = 256;
 
+/** The dependencies of `Unread`. */
 export interface UnreadParts {
   readonly log: Log;
   readonly openEntries: OpenEntries;
   readonly sections: Sections;
   readonly scheduler: Scheduler;
   readonly replayedFrom: AppliedState;
-  /** What the log begins with, now. */
+  /** Returns the current base snapshot. */
   readonly base: () => AppliedState;
   readonly loop: ReplicaLoop;
   readonly isDenied: (range: DamagedRange) => boolean;
   readonly onFailure: (cause: unknown) => void;
 }
 
+/** The damaged ranges that are missing from the applied state. */
 export class Unread {
   readonly #parts: UnreadParts;
   #ranges: readonly DamagedRange[];
   #isRestoring = false;
-  /** What Raft knows. */
+  /** The abstention last reported to Raft. */
   #told: Abstention;
 
   constructor(parts: UnreadParts, ranges: readonly DamagedRange[]) {
@@ -53,15 +57,20 @@ export class Unread {
     this.#told = this.abstention();
   }
 
+  /** Whether the applied state is complete. */
   get isEmpty(): boolean {
     return this.#ranges.length === 0;
   }
 
+  /** The ranges that were not replayed. */
   get ranges(): readonly DamagedRange[] {
     return this.#ranges;
   }
 
-  /** For operators; empty where nothing is missing. */
+  /**
+   * A description of the consequences for operators, or "" if the state is
+   * complete.
+   */
   get atRisk(): string {
     if (this.isEmpty) return "";
     const { configuration, id } = this.#parts.loop.raft.status;
@@ -84,6 +93,10 @@ export class Unread {
     return `this node may not lead until the damaged entries ${where}${why} are repaired`;
   }
 
+  /**
+   * Returns whether this node must refrain from campaigning, by the rules
+   * above.
+   */
   abstention(): Abstention {
     const { openEntries, isDenied } = this.#parts;
     const known = this.#ranges.filter((range) => !isDenied(range));
@@ -95,18 +108,24 @@ export class Unread {
     return known.length === 0 ? "none" : "unless_alone";
   }
 
-  /** The state is to be as the log tells it, which began behind these. */
+  /**
+   * Adds ranges that the base snapshot has skipped, so that the state is
+   * rebuilt without them.
+   */
   add(ranges: readonly DamagedRange[]): void {
     this.#ranges = [...ranges, ...this.#ranges];
     this.start();
   }
 
-  /** Checks at the end of each turn from now on, until nothing is missing. */
+  /** Starts checking after each turn, until the state is complete. */
   start(): void {
     this.#parts.loop.watchers.add(this.look);
   }
 
-  /** Something was repaired, denied, dropped or applied. */
+  /**
+   * Rebuilds the state if no damaged range remains. Otherwise updates Raft's
+   * abstention.
+   */
   readonly look = (): void => {
     if (this.isEmpty) this.#parts.loop.watchers.delete(this.look);
     if (this.isEmpty || this.#isRestoring) return;
@@ -135,7 +154,7 @@ export class Unread {
   async #restore(): Promise<void> {
     const { openEntries, loop } = this.#parts;
     let replay = this.#begin();
-    // Other damage, found since, ends it: `#finish` learns of that.
+    // Newly found damage ends the replay early, which `#finish` detects.
     while (
       !replay.hasEnded &&
       openEntries.applied.index - replay.at.index > SLICE_ENTRIES
@@ -153,7 +172,10 @@ export class Unread {
     }).catch(() => undefined);
   }
 
-  /** In a turn, so that nothing is applied meanwhile. */
+  /**
+   * Completes the replay and installs its state, and reports whether it
+   * succeeded. Must run in a turn so that no entry is applied concurrently.
+   */
   #finish(replay: Replay): boolean {
     const { openEntries, log } = this.#parts;
     const { index } = openEntries.applied;
@@ -163,7 +185,7 @@ export class Unread {
     );
     if (!isApplied || !this.#isThere(replay)) return false;
     replay.readTo(log, logIndex(index));
-    // Found since: without these too it would be another state.
+    // The replay found new damage, so its state is incomplete too.
     if (replay.missing.length > 0) this.#ranges = replay.missing;
     if (replay.missing.length > 0 || replay.at.index !== index) return false;
     openEntries.restored(replay);
@@ -178,7 +200,10 @@ export class Unread {
     return new Replay(from, sections.fresh());
   }
 
-  /** Retention may drop what is being read. */
+  /**
+   * Reports whether the replay's next entry is still in the log. Retention may
+   * have dropped it.
+   */
   #isThere({ at }: Replay): boolean {
     return at.index + 1 >= this.#parts.log.firstIndex;
   }

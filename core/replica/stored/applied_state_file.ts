@@ -1,6 +1,7 @@
 /**
- * The applied state as a file that is replaced as a whole: the base and the
- * checkpoint of a replica. Its layout is core/cluster/applied_state.ts.
+ * Reads and atomically replaces the files that hold a replica's applied state:
+ * the base snapshot and the checkpoint. core/cluster/applied_state.ts defines
+ * their format.
  */
 import {
   type AppliedState,
@@ -10,8 +11,15 @@ import {
 import { replaceFileDurably } from "../../directories.ts";
 import type { Disk } from "../../env.ts";
 
-/** The snapshot with which the log begins. */
+/**
+ * The file name of the base snapshot, which holds the state at the start of the
+ * log.
+ */
 export const BASE_NAME = "base";
+/**
+ * The file name of the checkpoint, a later state that shortens replay at
+ * startup.
+ */
 export const CHECKPOINT_NAME = "checkpoint";
 
 interface StateFileName {
@@ -19,7 +27,7 @@ interface StateFileName {
   readonly name: string;
 }
 
-/** Replaces the file durably. */
+/** Atomically and durably replaces a state file. */
 export function saveState(
   disk: Disk,
   { directory, name }: StateFileName,
@@ -28,7 +36,10 @@ export function saveState(
   return replaceFileDurably(disk, `${directory}/${name}`, encodeState(state));
 }
 
-/** Undefined where there is no file. Throws `corrupt`. */
+/**
+ * Reads a state file, or returns undefined if it does not exist. Throws
+ * `corrupt` if it is damaged.
+ */
 export function loadState(
   disk: Disk,
   file: StateFileName,

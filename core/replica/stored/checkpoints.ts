@@ -1,6 +1,7 @@
 /**
- * What shortens the next start and may be lost: a checkpoint of the applied
- * state now and then, and a hint of how far the log is committed.
+ * Periodically saves a checkpoint of the applied state and a hint of the commit
+ * index. Both speed up the next startup, and the log can be recovered without
+ * them.
  */
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
@@ -12,27 +13,32 @@ import type { StateFile } from "./state_file.ts";
 import type { ReplicaOptions } from "../types.ts";
 
 /**
- * The state is written again after this many bytes of entries, and when members
- * have changed: an entry that names them may be damaged one day.
+ * The default number of entry bytes between checkpoints. A membership change
+ * also triggers a checkpoint, in case its entry is damaged later.
  */
 const CHECKPOINT_BYTES_DEFAULT = 64 * 1024 * 1024;
 const LOOK_INTERVAL_MS = 1_000;
 
+/** The dependencies of `Checkpoints`. */
 export interface CheckpointsParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
   readonly openEntries: OpenEntries;
   readonly stateFile: StateFile;
   readonly replayedFrom: AppliedState;
-  /** Something is missing from the applied state. */
+  /** Tells whether the applied state lacks the effects of damaged entries. */
   readonly repair: { readonly isIncomplete: boolean };
   readonly onFailure: (cause: unknown) => void;
 }
 
+/** Writes the checkpoints and commit hints of a replica. */
 export class Checkpoints {
   readonly #parts: CheckpointsParts;
   #writtenAtBytes = 0;
-  /** Index of the last change of members in the last one; -1 before the first. */
+  /**
+   * The index of the latest configuration in the last checkpoint, or -1 if
+   * there is no checkpoint.
+   */
   membersAt: number;
   #writing: Promise<void> | undefined;
   #hinted: LogIndex = logIndex(0);
@@ -44,7 +50,10 @@ export class Checkpoints {
     this.#hinted = parts.openEntries.applied.index;
   }
 
-  /** Writes what is due, now and once a second until `stop`. */
+  /**
+   * Writes the hint and any checkpoint that is due, now and then every second
+   * until `stop`.
+   */
   look(): void {
     const { options: { scheduler } } = this.#parts;
     this.#tryHint();
@@ -53,7 +62,7 @@ export class Checkpoints {
     this.#cancelLook = scheduler.after(LOOK_INTERVAL_MS, () => this.look());
   }
 
-  /** Makes the hint of the commit index current and durable. */
+  /** Updates the commit hint and syncs it. */
   async syncHint(): Promise<void> {
     this.#tryHint();
     await this.#parts.stateFile.sync();
@@ -67,8 +76,8 @@ export class Checkpoints {
   }
 
   /**
-   * Without room the next start is longer, nothing else. A failed sync is a failed
-   * sync of the log: the node must end.
+   * Writes a checkpoint. A full disk only makes the next startup slower. Any
+   * other error may be a failed sync of the log, which is fatal.
    */
   async #tryWrite(): Promise<void> {
     try {
@@ -79,12 +88,16 @@ export class Checkpoints {
     this.#writing = undefined;
   }
 
+  /** Stops the timer and waits for the checkpoint being written. */
   async stop(): Promise<void> {
     this.#cancelLook?.();
     await this.#writing;
   }
 
-  /** At the orderly end. A full disk is no reason not to end. */
+  /**
+   * Writes a final checkpoint and hint during a clean shutdown. Ignores a full
+   * disk.
+   */
   async writeLast(): Promise<void> {
     try {
       await this.#write();
@@ -94,7 +107,10 @@ export class Checkpoints {
     }
   }
 
-  /** Only what is durable here: it would outlive the entries otherwise. */
+  /**
+   * Syncs the log and saves a checkpoint. A checkpoint must not cover entries
+   * that are not durable, or it could outlive them.
+   */
   async #write(): Promise<void> {
     const { options, log, openEntries, repair } = this.#parts;
     const { disk, directory } = options;
@@ -107,7 +123,10 @@ export class Checkpoints {
     await saveState(disk, { directory, name: CHECKPOINT_NAME }, state);
   }
 
-  /** Without room, which a copy-on-write file system needs here, it stays old. */
+  /**
+   * Updates the hint. On a full copy-on-write file system even this in-place
+   * write fails, and the old hint remains.
+   */
   #tryHint(): void {
     try {
       this.#hint();

@@ -1,7 +1,7 @@
 /**
- * What the replica knows of an entry, and how it becomes an entry of the log or of
- * Raft: configurations are the meta of entries of their kind, producer marks the meta
- * of data entries, commands the meta of control entries.
+ * The replica's in-memory representation of an entry, and its conversions from
+ * log entries and Raft messages. An entry's `meta` field holds a configuration,
+ * producer marks or a command, depending on its kind.
  */
 import { assert } from "../../assert.ts";
 import { decodeCommand } from "../../cluster/command_codec.ts";
@@ -35,12 +35,15 @@ import type { ReceivedEntry } from "../../raft/messages.ts";
 
 const NO_MARKS: readonly ProducerMark[] = [];
 
-/** An entry of a leader; Raft passes it through to be written. */
+/**
+ * An entry received from the leader, with its decoded form. Raft passes it
+ * through to be written.
+ */
 export type ParsedEntry = ReceivedEntry & { readonly open: OpenEntry };
 
 /**
- * Checks and splits the raw entries of an append; for `decodeMessage`. Throws
- * `corrupt`.
+ * Validates and splits the raw entries of an append, for `decodeMessage`.
+ * Throws `corrupt` if they are malformed.
  */
 export function parseEntries(raw: Uint8Array): ParsedEntry[] {
   const decoded = decodeEntries(raw);
@@ -58,7 +61,10 @@ export function parseEntries(raw: Uint8Array): ParsedEntry[] {
   });
 }
 
-/** Decodes marks and commands too: each start must be able to read them. */
+/**
+ * Decodes an entry including its metadata, so that nothing is stored that
+ * recovery could not read.
+ */
 function parsedEntry(entry: Entry, raw: Uint8Array): ParsedEntry {
   const open = openEntry(entry);
   const { index, term, kind, configuration } = open;
@@ -68,7 +74,7 @@ function parsedEntry(entry: Entry, raw: Uint8Array): ParsedEntry {
   return { kind: kind === "data" ? "data" : "noop", index, term, raw, open };
 }
 
-/** Groups of parts that lie behind each other in one buffer. */
+/** Groups consecutive parts that are adjacent in the same buffer. */
 export function groupNeighbours(
   parts: readonly Uint8Array[],
 ): (readonly Uint8Array[])[] {
@@ -83,41 +89,53 @@ export function groupNeighbours(
   return groups;
 }
 
-/** One view over a group of neighbours, so that they are written as one. */
+/**
+ * Returns a single view over a group of adjacent parts, so that they can be
+ * written at once.
+ */
 export function joinNeighbours(group: readonly Uint8Array[]): Uint8Array {
   const [first] = group;
-  assert(first !== undefined, "A group of neighbours is never empty");
+  assert(first !== undefined, "A group of adjacent parts must not be empty");
   const length = group.reduce((sum, part) => sum + part.length, 0);
   return new Uint8Array(first.buffer, first.byteOffset, length);
 }
 
-/** An entry that is not applied yet. This leader's own entries also have their content. */
+/**
+ * An entry that has not been applied yet. Entries proposed on this node also
+ * hold their content.
+ */
 export interface OpenEntry extends CommittedEntry, NewEntry {
   readonly logId: LogId;
   readonly baseOffset: Offset;
   readonly recordCount: number;
   readonly isCarried: boolean;
   readonly configuration: Configuration | undefined;
-  /** Learns the outcome, where the entry was proposed here. */
+  /**
+   * The waiter to notify of the outcome, if the entry was proposed on this
+   * node.
+   */
   waiter: EntryWaiter | undefined;
 }
 
 /**
- * Learns the outcome of an entry. Raft decides by index: if the entry that is committed
- * there has the same term, it is the proposed one; otherwise the proposed one is gone
- * for good. A lost leadership or a truncation decides nothing, because another node may
- * still have the entry.
+ * Waits for the outcome of a proposed entry. The entry has succeeded if the
+ * entry committed at its index has the same term, and has failed permanently
+ * otherwise. Losing leadership or truncating the entry decides nothing, because
+ * another node may still have it.
  */
 export interface EntryWaiter {
   readonly index: LogIndex;
   readonly term: Term;
-  /** The entry is committed and applied here; `result` is that of `Sections.apply`. */
+  /**
+   * Called when the entry is committed and applied, with the result of
+   * `Sections.apply`.
+   */
   committed(result: CommandResult | undefined): void;
-  /** The entry is gone for good, or this node will not learn its outcome. */
+  /** Called if the entry was replaced or this node cannot learn its outcome. */
   failed(reason: ProglogError): void;
 }
 
-/** What the replica needs of an entry of the log. */
+/** Converts a log entry to its in-memory form, decoding its metadata. */
 export function openEntry(entry: Entry): OpenEntry {
   const { index, term, kind, meta } = entry;
   return {
@@ -139,7 +157,7 @@ export function openEntry(entry: Entry): OpenEntry {
   };
 }
 
-/** An entry without effect, and what `given` adds to it. */
+/** Returns a no-op entry with the given fields overridden. */
 export function emptyEntry(
   given: Pick<OpenEntry, "index" | "term"> & Partial<OpenEntry>,
 ): OpenEntry {
@@ -159,7 +177,10 @@ export function emptyEntry(
   };
 }
 
-/** An entry that a leader writes for itself: its first one, or a change of members. */
+/**
+ * Returns an entry that Raft creates itself: a configuration entry, or the
+ * no-op that starts a term.
+ */
 export function leadersEntry(
   { index, term, configuration, appendTimeMs }: {
     readonly index: LogIndex;

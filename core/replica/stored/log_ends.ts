@@ -1,32 +1,39 @@
 /**
- * Where logs end that have their last records in entries that could not be read.
- * No offset is given twice: the index of their segment tells where its logs end;
- * without it, a log that has no records behind them takes no new ones until they are
- * whole, or dropped.
+ * Tracks the end offsets of logs whose last records may be in damaged entries,
+ * so that no offset is assigned twice. The segment's index normally supplies
+ * the end offsets. Without it, a log that has no records after the damage
+ * rejects appends until the entries are repaired or dropped.
  */
 import type { Logs } from "../../cluster/logs.ts";
 import { ProglogError } from "../../errors.ts";
 import type { LogId, LogPoint } from "../../ids.ts";
 import { type DamagedRange, describeDamage } from "../../log/damage.ts";
 
-/** Behind the last record of each log that has some in a segment. */
+/** The offset after the last record of each log in a segment. */
 export type KnownEnds = ReadonlyMap<LogId, number>;
 
+/** What is known about the end offsets that damaged entries hide. */
 export class LogEnds {
-  /** As of the last applied entry. */
+  /** The logs as of the last applied entry. */
   readonly #logs: Logs;
-  /** Of logs that may end in entries that could not be read. */
+  /**
+   * The end offsets, from segment indexes, of the logs that may end in damaged
+   * entries.
+   */
   readonly hidden = new Map<LogId, number>();
-  /** The last such entries in a segment whose ends are not known. */
+  /** The last damaged range for which no end offsets are known. */
   unread: DamagedRange | undefined;
-  /** Logs with records behind those. */
+  /** The logs whose end is known because they have records after that range. */
   readonly known = new Set<LogId>();
 
   constructor(logs: Logs) {
     this.#logs = logs;
   }
 
-  /** Why a log takes no records: nobody here knows where it ends. */
+  /**
+   * Returns the error for an append to a log whose end is unknown, or undefined
+   * if it is known.
+   */
   refusal(logId: LogId): ProglogError | undefined {
     if (this.unread === undefined || this.known.has(logId)) return undefined;
     const name = this.#logs.get(logId)?.name ?? logId;
@@ -38,12 +45,16 @@ export class LogEnds {
     );
   }
 
+  /** Whether the end of every log is known. */
   get areAllKnown(): boolean {
     return this.unread === undefined ||
       [...this.#logs.ids()].every((logId) => this.known.has(logId));
   }
 
-  /** Entries at the end of the log could not be read. */
+  /**
+   * Records that a range could not be replayed. `ends` holds the end offsets in
+   * its segment, if known.
+   */
   missed(range: DamagedRange, ends: KnownEnds | undefined): void {
     if (ends === undefined) {
       this.unread = range;
@@ -56,9 +67,9 @@ export class LogEnds {
   }
 
   /**
-   * Damaged entries are dropped with their segments, and `logs`, as of `at`, lack
-   * their records: logs are to end there as they did. Throws `unavailable` where
-   * that cannot be said yet.
+   * Advances the end offsets in `logs`, the state as of `at`, past the records
+   * of the `missing` ranges, which are about to be dropped. Throws
+   * `unavailable` if an end cannot be determined yet.
    */
   keepIn(logs: Logs, { at, missing, endsOf }: {
     readonly at: LogPoint;
@@ -74,8 +85,9 @@ export class LogEnds {
   }
 
   /**
-   * As this node knows them; else behind as many records as there was room for,
-   * unless more damage behind `at` has the next ones.
+   * Sets each log's end to the known value, or else to an upper bound derived
+   * from the size of the damage. Throws if more damage after `at` may hold the
+   * log's next records.
    */
   #guessIn(logs: Logs, at: LogPoint, unknown: readonly DamagedRange[]): void {
     const recordsMax = unknown.reduce(
@@ -96,7 +108,7 @@ export class LogEnds {
     }
   }
 
-  /** What could not be read is whole, or dropped. */
+  /** Clears the state after all damaged entries were repaired or dropped. */
   restored(): void {
     this.hidden.clear();
     this.unread = undefined;

@@ -1,7 +1,7 @@
 /**
- * The log engine as Raft sees it, and its raw entries for messages. The log
- * begins, for Raft, where the base says: the engine may still hold entries
- * before that, which are about to be dropped.
+ * Adapts the storage engine to Raft's `LogView`, and reads raw entries for
+ * outgoing messages. For Raft the log starts at the base snapshot, although the
+ * engine may still hold earlier entries that are about to be dropped.
  */
 import { assert } from "../../assert.ts";
 import {
@@ -16,7 +16,10 @@ import { isDamage } from "../errors.ts";
 import type { LogView } from "../../raft/log_view.ts";
 import type { OpenEntries } from "./open_entries.ts";
 
-/** Reads that were made once and serve every follower. */
+/**
+ * The number of recent reads that are cached, so that one read can serve all
+ * followers.
+ */
 const READS_KEPT = 4;
 
 interface RawRange {
@@ -26,6 +29,7 @@ interface RawRange {
   readonly sizeBytes: number;
 }
 
+/** The `LogView` of a replica. */
 export class ReplicaLogView implements LogView {
   readonly #log: Log;
   readonly #entries: OpenEntries;
@@ -72,7 +76,10 @@ export class ReplicaLogView implements LogView {
     return { to: run.to, sizeBytes: run.sizeBytes };
   }
 
-  /** The raw entries from..to. Throws `corrupt` where one is damaged. */
+  /**
+   * Returns the raw bytes of the entries in an inclusive range. Throws
+   * `corrupt` if one is damaged.
+   */
   raw(range: { from: LogIndex; to: LogIndex }): readonly Uint8Array[] {
     const { from, to } = range;
     const known = this.#reads.find((it) => it.from === from && it.to === to);
@@ -94,7 +101,10 @@ export class ReplicaLogView implements LogView {
     return this.#keep({ from, to, parts, sizeBytes }).parts;
   }
 
-  /** What a leader sends is mostly what it wrote last. */
+  /**
+   * Returns the range from the write buffer if it was just written, which is
+   * the common case on a leader.
+   */
   #justWritten(from: LogIndex, to: LogIndex): RawRange | undefined {
     if (to !== this.#log.lastIndex || !this.#entries.isSized(from)) {
       return undefined;
@@ -104,17 +114,17 @@ export class ReplicaLogView implements LogView {
     return bytes && { from, ...run, parts: [bytes] };
   }
 
-  /** Entries were cut off, others may come in their place. */
+  /** Clears the read cache. Must be called after a truncation or reset. */
   forgetReads(): void {
     this.#reads = [];
   }
 
-  /** The log begins with this state; what follows is as it was. */
+  /** Moves the start of the log to a new base snapshot. */
   startWith(base: AppliedState): void {
     this.start = base.at;
   }
 
-  /** What one read of the engine gives: it ends at the end of a segment. */
+  /** Performs one read from the engine, which stops at the end of a segment. */
   #readRun(
     range: { from: LogIndex; to: LogIndex; bytesMax: number },
   ): RawRange {
@@ -141,9 +151,13 @@ export class ReplicaLogView implements LogView {
   }
 }
 
+/** Maximum size of one read from the engine. */
 const RUN_BYTES_MAX = 8 * 1024 * 1024;
 
-/** Undefined where it is damaged, or the device cannot read it. */
+/**
+ * Returns the result of `read`, or undefined if the data is corrupt or
+ * unreadable.
+ */
 function readable<T>(read: () => T): T | undefined {
   try {
     return read();

@@ -1,14 +1,13 @@
 /**
- * All entries between their proposal and their application, one object for each: its
- * place, its content, its size and the requests that wait for it. Entries are appended
- * at the end, cut off there, and applied in order, each once. Applying them makes the
- * replicated state and the list of members. Knows no disk.
+ * Holds the entries that are in the log but not yet applied, with the requests
+ * that wait for them. Entries are appended and truncated at the end, and
+ * applied exactly once, in order, to the replicated state. This file performs
+ * no I/O.
  *
  * Invariants:
- * 1. `#tail` holds the entries above `applied.index` up to `lastIndex`. A leader's own
- *    entries are in it before they are written.
- * 2. `sections` are a function of the entries up to `applied.index`, and of
- *    nothing else.
+ * 1. `#tail` holds the entries after `applied.index` up to `lastIndex`. A
+ *    leader adds its own entries before they are written.
+ * 2. The replicated state depends only on the entries up to `applied.index`.
  */
 import { assert, broken } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
@@ -31,37 +30,43 @@ import { notLeader } from "../errors.ts";
 import { emptyEntry, type EntryWaiter, type OpenEntry } from "./entries.ts";
 import { type KnownEnds, LogEnds } from "./log_ends.ts";
 
-/** Replication asks for the sizes of the last entries again and again. */
+/** The number of recent entry sizes that are cached for replication. */
 const SIZES_MAX = 16_384;
 
+/** The unapplied suffix of a replica's log. */
 export class OpenEntries {
   readonly producers: Producers;
   readonly #sections: Sections;
   readonly ends: LogEnds;
-  /** The last entry that was applied. */
+  /** The index and term of the last applied entry. */
   applied: LogPoint;
-  /** Index of the last change of members that was applied. */
+  /** The index of the last applied configuration entry. */
   membersAt: LogIndex;
-  /** Index of the last entry, written or about to be. */
+  /** The index of the last entry, which may not be written yet. */
   lastIndex: LogIndex;
-  /** Bytes of all entries applied since the start. */
+  /** The total size of the entries applied since the replica was opened. */
   appliedBytes = 0;
-  /** Undefined before `#head`: those are applied. */
+  /** The unapplied entries, starting at `#head`. Earlier slots are cleared. */
   #tail: (OpenEntry | undefined)[] = [];
   #head = 0;
-  /** Behind the last record of each log that has some in the tail. */
+  /** The next offset of each log that has unapplied records. */
   readonly #nextOffsets = new Map<LogId, Offset>();
-  /** For entries that are not in the tail, or that another node proposed. */
+  /**
+   * Waiters, by index, for entries that are not in the tail or were proposed on
+   * another node.
+   */
   readonly #waiters = new Map<LogIndex, EntryWaiter[]>();
-  /** Sizes of the entries from `#sizedFrom` on, each at its index modulo SIZES_MAX. */
+  /** A ring buffer of the sizes of the entries from `#sizedFrom` on. */
   readonly #sizes = new Float64Array(SIZES_MAX);
   #sizedFrom: number;
   #configurations: ConfigurationEntry[];
-  /** The first damaged entry that the sections did not see. */
+  /** The index of the first damaged entry that could not be applied. */
   #missingFrom = Infinity;
   #mayHaveMissedLimits = false;
 
-  /** Resets `sections` to `state`, and follows the log with them. */
+  /**
+   * Resets `sections` to `state`. Committed entries are then applied to them.
+   */
   constructor(state: AppliedState, sections: Sections) {
     this.#sections = sections;
     sections.reset(state.sections);
@@ -74,24 +79,24 @@ export class OpenEntries {
     this.ends = new LogEnds(sections.logs);
   }
 
-  /** In index order, with those that are not committed. */
+  /** The configurations in index order, including uncommitted ones. */
   get configurations(): readonly ConfigurationEntry[] {
     return this.#configurations;
   }
 
-  /** Whether a command that was damaged, or skipped after damage, may have changed limits. */
+  /** Whether a damaged or skipped command may have changed retention limits. */
   get mayHaveMissedLimits(): boolean {
     return this.#mayHaveMissedLimits;
   }
 
-  /** Whether an entry that is not applied yet may delete or move records. */
+  /** Whether an unapplied entry may delete or move records. */
   get mayDeleteOrMove(): boolean {
     return this.#tail.some((entry) =>
       entry?.isCarried || entry?.command?.section === LOGS
     );
   }
 
-  /** The offset for the next record of a log. No offset is given twice. */
+  /** Returns the offset to assign to the next record of a log. */
   nextOffset(logId: LogId): Offset {
     const known = this.#nextOffsets.get(logId);
     if (known !== undefined) return known;
@@ -99,7 +104,7 @@ export class OpenEntries {
     return Math.max(applied, this.ends.hidden.get(logId) ?? 0) as Offset;
   }
 
-  /** Adds an entry behind the last one. */
+  /** Appends an entry, whose index must follow `lastIndex`. */
   append(entry: OpenEntry): void {
     const { index, logId, recordCount, sizeBytes } = entry;
     if (index !== this.lastIndex + 1) {
@@ -109,7 +114,8 @@ export class OpenEntries {
     this.lastIndex = index;
     this.#sizes[index % SIZES_MAX] = sizeBytes;
     this.#sizedFrom = Math.max(this.#sizedFrom, index - SIZES_MAX + 1);
-    // Of its own entries the node has known them since they waited.
+    // The requests of local entries were already registered when they were
+    // queued.
     const isNew = entry.marks.length > 0 && entry.waiter === undefined;
     if (isNew) this.producers.appended(entry);
     if (recordCount > 0 && !entry.isCarried) {
@@ -123,8 +129,8 @@ export class OpenEntries {
   }
 
   /**
-   * Adds damaged entries at the end. Only their number is known, and perhaps where logs
-   * end in their segment. The first ones may be here already.
+   * Appends no-op placeholders for a damaged range, skipping indexes that are
+   * already present. `ends` holds the end offsets in its segment, if known.
    */
   pass(range: DamagedRange, ends: KnownEnds | undefined): void {
     const { lastIndex, termMin } = range;
@@ -139,11 +145,14 @@ export class OpenEntries {
   }
 
   /**
-   * Removes the entries from `index` on: the log was truncated, or had no room for them.
-   * The requests go on waiting.
+   * Removes the entries at and after `index`, after a truncation or a failed
+   * write. Their requests keep waiting for the outcome.
    */
   cutFrom(index: LogIndex): void {
-    assert(index > this.applied.index, `Entry ${index} was applied`);
+    assert(
+      index > this.applied.index,
+      `Cannot truncate entry ${index}: it has been applied`,
+    );
     while (this.lastIndex >= index) {
       const last = this.#tail.pop()!;
       const { logId, baseOffset, recordCount, isCarried } = last;
@@ -158,13 +167,16 @@ export class OpenEntries {
     this.#sizedFrom = Math.min(this.#sizedFrom, index);
   }
 
-  /** Applies what is committed; returns the logs whose readers have news. */
+  /**
+   * Applies the entries up to the commit index `index` and completes their
+   * requests. Returns the logs whose readers must be woken.
+   */
   commitTo(index: LogIndex): ReadonlySet<LogId> {
     const changed = new Set<LogId>();
     while (this.applied.index < index) {
       const entry = this.#tail[this.#head];
       if (entry === undefined) {
-        return broken(`Entry ${index} is committed, not there`);
+        return broken(`Entry ${index} is committed but not in the log`);
       }
       this.#tail[this.#head] = undefined;
       this.#head += 1;
@@ -172,7 +184,8 @@ export class OpenEntries {
       const gone = entry.command && findDeletedOrRenamedLog(entry.command);
       if (gone !== undefined) changed.add(gone);
       const result = this.#apply(entry);
-      // From here on a batch may become another entry.
+      // The callback may recycle a batch, so `entry` must not be used
+      // afterwards.
       entry.waiter?.committed(result);
       if (this.#waiters.size > 0) this.#decide(this.applied, result);
     }
@@ -200,19 +213,21 @@ export class OpenEntries {
     return result;
   }
 
-  /** Adds a waiter for an entry, which may not be here yet, or not any more. */
+  /** Adds a waiter for an entry, which need not be in the log at present. */
   wait(waiter: EntryWaiter): void {
     const waiters = this.#waiters.get(waiter.index);
     if (waiters === undefined) this.#waiters.set(waiter.index, [waiter]);
     else waiters.push(waiter);
   }
 
-  /** Whether there are waiters besides those in the tail. */
+  /**
+   * Whether there are waiters other than those attached to entries in the tail.
+   */
   get hasWaiters(): boolean {
     return this.#waiters.size > 0;
   }
 
-  /** Fails the waiters of these entries; by default, of all. */
+  /** Fails the waiters that match the predicate, or all waiters by default. */
   refuse(
     reason: ProglogError,
     isMeant: (entry: Pick<EntryWaiter, "index" | "term">) => boolean = () =>
@@ -234,7 +249,10 @@ export class OpenEntries {
     entry.waiter = undefined;
   }
 
-  /** This entry was committed, and no other will be at its index. */
+  /**
+   * Completes the waiters at the index of a committed entry. Those for a
+   * different term fail.
+   */
   #decide({ index, term }: LogPoint, result: CommandResult | undefined): void {
     const waiters = this.#waiters.get(index) ?? [];
     this.#waiters.delete(index);
@@ -244,12 +262,12 @@ export class OpenEntries {
     }
   }
 
-  /** Whether `measure` knows the sizes from an entry on; for others ask the log. */
+  /** Reports whether the sizes of the entries from `index` on are cached. */
   isSized(index: LogIndex): boolean {
     return index >= this.#sizedFrom;
   }
 
-  /** As `LogView.measure`, from an entry that `isSized`. */
+  /** Implements `LogView.measure` for a range whose sizes are cached. */
   measure(
     range: { from: LogIndex; to: LogIndex; bytesMax: number },
   ): { to: LogIndex; sizeBytes: number } {
@@ -267,7 +285,7 @@ export class OpenEntries {
     return { to: logIndex(last), sizeBytes };
   }
 
-  /** The log begins anew with this state. */
+  /** Discards all entries and resets the replicated state to a snapshot. */
   reset(state: AppliedState): void {
     this.#tail.forEach((entry) => this.#waitByIndex(entry));
     this.applied = state.at;
@@ -285,7 +303,10 @@ export class OpenEntries {
     this.ends.restored();
   }
 
-  /** The state as of the last applied entry, made again. */
+  /**
+   * Replaces the replicated state with one that was rebuilt up to the last
+   * applied entry.
+   */
   restored({ sections, configurations }: {
     readonly sections: Sections;
     readonly configurations: readonly ConfigurationEntry[];
@@ -301,13 +322,19 @@ export class OpenEntries {
     this.ends.restored();
   }
 
-  /** The log begins at `index` now: forgets configurations before that one. */
+  /**
+   * Discards the configurations that were superseded at or before `index`, the
+   * new start of the log.
+   */
   startAfter(index: LogIndex): void {
     const keep = this.#configurations.findLastIndex((it) => it.index <= index);
     if (keep > 0) this.#configurations.splice(0, keep);
   }
 
-  /** As a checkpoint; only while the last applied entry is durable. */
+  /**
+   * Returns the applied state as a checkpoint. Save it only once the last
+   * applied entry is durable.
+   */
   checkpoint(): AppliedState {
     return {
       reason: "checkpoint",

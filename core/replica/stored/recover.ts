@@ -1,8 +1,8 @@
 /**
- * Opens and closes what a replica has on disk. Opening finishes what a crash
- * interrupted, and reads the log once from the last checkpoint on. Everything
- * afterwards is consistent: the log begins at or before the base, and ends at or
- * after what was known to be committed here.
+ * Opens and closes a replica's files. Opening completes any operation that a
+ * crash interrupted, and replays the log from the last checkpoint. Afterwards
+ * the log starts at or before the base snapshot and includes every entry that
+ * this node knew to be committed.
  */
 import { type AppliedState, emptyState } from "../../cluster/applied_state.ts";
 import { Sections } from "../../cluster/sections.ts";
@@ -24,25 +24,35 @@ import { readEntries } from "./replay.ts";
 import { SnapshotStore } from "./snapshot_store.ts";
 import { StateFile, type StoredState } from "./state_file.ts";
 
+/** The open files and the recovered state of a replica. */
 export interface Recovered {
   readonly nodeId: NodeId;
   readonly hardState: HardState;
   readonly log: Log;
   readonly stateFile: StateFile;
   readonly view: ReplicaLogView;
-  /** What the log begins with. */
+  /**
+   * The store of the base snapshot, which holds the state at the start of the
+   * log.
+   */
   readonly snapshots: SnapshotStore;
   readonly openEntries: OpenEntries;
   /** The replicated state, as of the last applied entry. */
   readonly sections: Sections;
   readonly report: RecoveryReport;
-  /** Damaged entries that could not be replayed: `sections` lack what they did. */
+  /**
+   * The damaged ranges that could not be replayed. `sections` lacks their
+   * effects.
+   */
   readonly unread: readonly DamagedRange[];
   /** The state from which the log was replayed. */
   readonly replayedFrom: AppliedState;
 }
 
-/** Throws `corrupt`, `locked`, `invalid_argument`, `disk_full`, `disk_failed`. */
+/**
+ * Opens or creates a replica's files and recovers its state. Rejects with
+ * `corrupt`, `locked`, `invalid_argument`, `disk_full` or `disk_failed`.
+ */
 export async function recover(options: ReplicaOptions): Promise<Recovered> {
   const { disk, directory, fsync } = options;
   await makeDirectoryDurably(disk, directory);
@@ -86,7 +96,10 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
   }
 }
 
-/** A log without the votes that were cast for it must not vote again. */
+/**
+ * Creates the state file of a new replica. Throws if a log exists, because a
+ * node that lost its vote could vote twice in a term.
+ */
 async function createState(
   options: ReplicaOptions,
   log: Log,
@@ -108,7 +121,10 @@ async function createState(
   return { nodeId, hardState, commitHint: logIndex(0) };
 }
 
-/** A node that lost its vote would vote again in the same term. */
+/**
+ * Throws if the node belongs to a cluster and its log should therefore exist. A
+ * node that lost its vote could vote twice in a term.
+ */
 function checkNotLost({ directory, nodeId, history }: ReplicaOptions): void {
   if (history !== "kept") return;
   throw new ProglogError(
@@ -127,7 +143,10 @@ function checkIdentity(options: ReplicaOptions, stored: StoredState): void {
   );
 }
 
-/** The base, after the reset or trim that it asks for was finished. */
+/**
+ * Loads the base snapshot, and completes any interrupted reset or drop of
+ * segments.
+ */
 async function openBase(
   { disk, directory }: ReplicaOptions,
   log: Log,
@@ -149,8 +168,8 @@ async function openBase(
 }
 
 /**
- * Reads the log behind the checkpoint, around what is damaged in it, and applies
- * what was committed.
+ * Replays the log after the checkpoint, skipping damaged ranges, and applies
+ * the entries known to be committed.
  */
 function openEntriesOf(
   options: ReplicaOptions,
@@ -166,7 +185,7 @@ function openEntriesOf(
   const openEntries = new OpenEntries(replayedFrom, sections);
   const from = logIndex(openEntries.applied.index + 1);
   const unread: DamagedRange[] = [];
-  // As it goes, so that a long log does not become a long tail.
+  // Apply during the scan, so that a long log is not held in memory.
   const commitTo = (index: LogIndex) => {
     if (index <= commitHint) openEntries.commitTo(index);
   };
@@ -184,7 +203,10 @@ function openEntriesOf(
   return { openEntries, sections, unread, replayedFrom };
 }
 
-/** Undefined where there is none that can be believed of this log. */
+/**
+ * Returns the checkpoint, or undefined if it is missing, damaged or outside the
+ * log. An unusable checkpoint is deleted.
+ */
 function loadCheckpoint(
   { disk, directory }: ReplicaOptions,
   log: Log,
@@ -199,21 +221,25 @@ function loadCheckpoint(
   } catch (error) {
     if (!isProglogError(error, "corrupt")) throw error;
   }
-  // It must not come to fit a log that grows past it with other entries.
+  // Otherwise it could appear valid once the log grows past it with different
+  // entries.
   disk.remove(`${directory}/${CHECKPOINT_NAME}`);
   return undefined;
 }
 
-/** Entries of a term may be durable where the term itself is not yet. */
+/**
+ * Returns the hard state, advanced to the log's last term if necessary. Entries
+ * can become durable before their term does.
+ */
 function hardStateFor(stored: HardState, log: Log): HardState {
   if (log.lastTerm <= stored.term) return stored;
   return { ...stored, term: log.lastTerm, votedFor: undefined };
 }
 
 /**
- * The end of the files. After an orderly one nothing that was acknowledged is
- * missing, also where syncs were left to the operating system. Without room there is
- * no mark of it: the next start is longer.
+ * Closes a replica's files. A clean shutdown syncs the log regardless of the
+ * fsync policy. On a full disk the clean shutdown may go unrecorded, which only
+ * makes the next startup slower.
  */
 export async function closeFiles(
   { log, stateFile }: Pick<Recovered, "log" | "stateFile">,

@@ -1,7 +1,6 @@
 /**
- * Reads entries of the log in order, around those that are damaged, and makes
- * the replicated state as of an entry again from an earlier one. What damaged
- * entries did to it is missing then, and said.
+ * Scans the log in order, reporting damaged ranges, and rebuilds the replicated
+ * state by replaying entries on top of an earlier state.
  */
 import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
@@ -17,13 +16,19 @@ import { isDamage } from "../errors.ts";
 
 const READ_BYTES = 4 * 1024 * 1024;
 
+/** The callbacks of `readEntries`. */
 export interface EntryVisitor {
+  /** Called for each intact entry. */
   entry(entry: Entry): void;
-  /** In the place of the damaged entries; the first may lie before `from`. */
+  /**
+   * Called for each damaged range, which may start before the scanned range.
+   */
   damaged(range: DamagedRange): void;
 }
 
-/** Visits every entry from `from` to the end, or to `to`. */
+/**
+ * Visits the entries from `range.from` to `range.to`, or to the end of the log.
+ */
 export function readEntries(
   log: Log,
   range: { readonly from: LogIndex; readonly to?: LogIndex },
@@ -34,7 +39,7 @@ export function readEntries(
     const read = readRun(log, { from: next, countMax: end - next + 1 });
     if ("firstIndex" in read && "bytes" in read) {
       const decoded = decodeEntries(read.bytes);
-      assert(decoded.ok, "The log returned entries that it did not check");
+      assert(decoded.ok, "The log returned entries that it did not validate");
       for (const entry of decoded.entries) visit.entry(entry);
     } else visit.damaged(read);
     next = logIndex(read.lastIndex + 1);
@@ -56,18 +61,26 @@ function readRun(
   }
 }
 
-/** The state that is not records, as of `at`. */
+/** A copy of the replicated state that is being rebuilt from the log. */
 export class Replay {
   readonly sections: Sections;
   readonly configurations: ConfigurationEntry[];
-  /** What was damaged, and is missing from the state. */
+  /**
+   * The damaged ranges encountered, whose effects are missing from the state.
+   */
   readonly missing: DamagedRange[] = [];
-  /** It goes no further than damage that is not left out: it would be another state. */
+  /**
+   * Whether the replay has stopped at damage that it may not skip. Continuing
+   * would produce a wrong state.
+   */
   hasEnded = false;
   readonly #isLeftOut: (range: DamagedRange) => boolean;
   #at: LogPoint;
 
-  /** Takes `sections` for its own. By default all damage ends it. */
+  /**
+   * Resets `sections` to `from` and takes ownership of them. By default no
+   * damaged range may be skipped.
+   */
   constructor(
     from: AppliedState,
     sections: Sections,
@@ -80,11 +93,15 @@ export class Replay {
     this.configurations = [...from.configurations];
   }
 
+  /** The index and term of the last entry replayed. */
   get at(): LogPoint {
     return this.#at;
   }
 
-  /** Takes in the entries up to `to`; up to the end of damage that holds it. */
+  /**
+   * Replays the entries up to `to`, or to the end of the damaged range that
+   * contains it.
+   */
   readTo(log: Log, to: LogIndex): void {
     readEntries(log, { from: logIndex(this.#at.index + 1), to }, {
       entry: (entry) => this.#take(entry),

@@ -1,8 +1,8 @@
 /**
- * The snapshot with which the log begins, in the file "base". It is made durable
- * before the log forgets anything, so that a crash leaves the old beginning or
- * the new.
- * Changes run one after the other; a trim that a reset overtook does nothing.
+ * Stores the base snapshot: the state at the start of the log, kept in the file
+ * "base". A new base is made durable before any entry is dropped, so a crash
+ * leaves either the old start or the new one. Changes run one at a time, and a
+ * change that a newer snapshot has overtaken does nothing.
  */
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
@@ -19,21 +19,28 @@ import { Replay } from "./replay.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { ReplicaWatcher } from "../types.ts";
 
-/** Entries that are read in one go before others may run. */
+/** The number of entries replayed before yielding to other work. */
 const SLICE_ENTRIES = 256;
 
-/** What repair.ts does before damaged entries are dropped. */
+/** The repair operations needed before damaged entries are dropped. */
 export interface DamageRepair {
-  /** Resolves when all damage was tried to be repaired. */
+  /**
+   * Runs a repair round. Resolves once every known damaged range has been
+   * attempted.
+   */
   run(): Promise<void>;
-  /** No other voter has these whole. */
+  /** Reports whether no other voter has an intact copy of the range. */
   isLost(range: DamagedRange): boolean;
-  /** The log begins behind these now, without what they did. */
+  /**
+   * Records that the base snapshot has moved past these ranges without their
+   * effects.
+   */
   dropped(ranges: readonly DamagedRange[]): void;
-  /** Called with what another log begins with, where nothing before it lives. */
+  /** Called with a peer's base snapshot if no live record precedes it. */
   onDead: (base: AppliedState) => void;
 }
 
+/** The dependencies of `SnapshotStore`. */
 export interface SnapshotStoreOptions {
   readonly disk: Disk;
   readonly directory: string;
@@ -42,10 +49,11 @@ export interface SnapshotStoreOptions {
   readonly base: AppliedState;
   readonly watcher: Pick<ReplicaWatcher, "noticed">;
   readonly ends: LogEnds;
-  /** As before the first entry. */
+  /** Returns an empty replicated state. */
   readonly newSections: () => Sections;
 }
 
+/** Reads and advances the base snapshot of a replica. */
 export class SnapshotStore {
   readonly #options: SnapshotStoreOptions;
   #base: AppliedState;
@@ -56,19 +64,19 @@ export class SnapshotStore {
     this.#base = options.base;
   }
 
-  /** The durable state. */
+  /** The current base snapshot, which is durable. */
   get current(): AppliedState {
     return this.#base;
   }
 
-  /** Decides a reset; the log is to be reset before anything else happens. */
+  /** Saves a snapshot from the leader. The caller must reset the log next. */
   reset(state: AppliedState, space: DiskSpace): Promise<void> {
     return this.#change(() => this.#save(state, space));
   }
 
   /**
-   * Takes the base of another node, as of an entry that is committed here; resolves
-   * as `moveTo`.
+   * Saves a peer's base snapshot, whose last entry must be committed on this
+   * node. Resolves like `moveTo`.
    */
   adopt(
     base: AppliedState,
@@ -83,9 +91,10 @@ export class SnapshotStore {
   }
 
   /**
-   * Moves the base up to `index`, which must be applied and durable; resolves to
-   * the new base, or to undefined where it is there or beyond already. Rejects
-   * with `unavailable` over damaged entries that another voter may have.
+   * Advances the base to `index`, which must be applied and durable. Resolves
+   * to the new base, or to undefined if the base is already at or past `index`.
+   * Rejects with `unavailable` if that would drop damaged entries that another
+   * voter may have.
    */
   moveTo(
     index: LogIndex,
@@ -125,7 +134,10 @@ export class SnapshotStore {
     });
   }
 
-  /** What is damaged is repaired first; without it this would be another state. */
+  /**
+   * Replays up to `index`, repairing damage first. Only permanently lost ranges
+   * are skipped.
+   */
   async #replayWhole(index: LogIndex, repair: DamageRepair): Promise<Replay> {
     const first = await this.#replayTo(index);
     if (!first.hasEnded) return first;
@@ -135,14 +147,14 @@ export class SnapshotStore {
     if (missing === undefined) return replay;
     throw new ProglogError(
       "unavailable",
-      `Cannot drop the damaged entries ${missing.firstIndex} to ${missing.lastIndex}: another node may have them whole`,
+      `Cannot drop the damaged entries ${missing.firstIndex} to ${missing.lastIndex}: another node may have an intact copy`,
       { outcome: "not_done" },
     );
   }
 
   /**
-   * The state as of `index`, from that of the base and the entries between.
-   * Around those that are damaged: the log must not keep them for ever.
+   * Rebuilds the state as of `index` from the base. Skips the damaged ranges
+   * that `canSkip` accepts, so that they do not stay in the log forever.
    */
   async #replayTo(
     index: LogIndex,

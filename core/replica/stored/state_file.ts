@@ -1,17 +1,19 @@
 /**
- * The term and vote of a replica, and its identity, on disk. Two slots in one
- * file of fixed size, written in place: a vote needs no free space. Beside them
- * lies a hint, which is synced only before segments are dropped.
+ * Stores a replica's identity, term and vote. The file has a fixed size and is
+ * written in place, so voting needs no free disk space. It holds two copies
+ * (slots) of the state, and a commit hint that is synced only before segments
+ * are dropped.
  *
- *        0   slot      4096   the same slot again      8192   hint
+ *        0   slot      4096   second copy of the slot      8192   hint
  *
- * core/cluster/state_slot.ts draws both. Permanent.
+ * core/cluster/state_slot.ts defines both layouts. The format is permanent.
  *
- * Invariants, for no vote to be given twice whatever one damage hits:
- * 1. Both slots have the state, durably, before anything is promised by it.
- * 2. They are never written at once: a crash tears one of them at most.
- * So one whole slot is as new as the last promise, and an older state is read
- * only where nobody was promised the newer one.
+ * These invariants prevent a double vote after any single fault:
+ * 1. Both slots are durable before any message depends on the state.
+ * 2. The slots are written one at a time, so a crash tears at most one.
+ *
+ * Any intact slot is therefore at least as new as the last state that a peer
+ * saw.
  */
 import { allocateWindow } from "../../bytes.ts";
 import { replaceFileDurably } from "../../directories.ts";
@@ -41,14 +43,17 @@ const SLOT_POSITIONS = [0, 4096] as const;
 const HINT_POSITION = 8192;
 const FILE_BYTES = 12_288;
 
-/** What a state file says, without opening it for writing. */
+/** The contents of a state file. */
 export interface StoredState {
   readonly nodeId: NodeId;
   readonly hardState: HardState;
-  /** Entries up to here were committed, and durable on this node; 0: unknown. */
+  /**
+   * An index known to be committed and durable on this node, or 0 if unknown.
+   */
   readonly commitHint: LogIndex;
 }
 
+/** A state file that is open for writing. */
 export class StateFile {
   /** Makes all earlier writes durable. Rejects with `disk_failed`. */
   readonly sync: () => Promise<void> = oneAtATime(() => this.#file.sync());
@@ -66,7 +71,10 @@ export class StateFile {
     this.#hardState = slot;
   }
 
-  /** Undefined where there is no file. Throws `corrupt`. */
+  /**
+   * Reads the state file, or returns undefined if it does not exist. Throws
+   * `corrupt` if both slots are damaged.
+   */
   static read(disk: Disk, directory: string): StoredState | undefined {
     const path = `${directory}/${FILE_NAME}`;
     if (!disk.exists(path)) return undefined;
@@ -83,7 +91,7 @@ export class StateFile {
     }
   }
 
-  /** Makes the file of a new replica, durably. */
+  /** Durably creates the state file of a new replica. */
   static async create(
     disk: Disk,
     options: { readonly directory: string; readonly nodeId: NodeId },
@@ -103,8 +111,8 @@ export class StateFile {
   }
 
   /**
-   * Opens for writing, and makes both slots equal, durably: from now on they say
-   * whether what is acknowledged will be synced.
+   * Opens the file for writing and durably rewrites both slots, recording
+   * whether this run syncs entries before acknowledging them.
    */
   static async open(
     disk: Disk,
@@ -117,7 +125,7 @@ export class StateFile {
       const memory = memoryOf(slot);
       const isUnsynced = options.fsync.kind !== "always";
       const state = new StateFile(file, { ...slot, isUnsynced });
-      // The slot that was read stays as it is until the other one is whole.
+      // Overwrite the slot that was read only after the other one is intact.
       const others = SLOT_POSITIONS.filter((other) => other !== position);
       await state.#write({ ...slot, memory }, [...others, position]);
       return state;
@@ -128,21 +136,24 @@ export class StateFile {
   }
 
   /**
-   * Resolves when the hard state is durable, twice. One call at a time. Rejects
-   * with `disk_failed`; nobody knows then what is on the device.
+   * Durably writes the hard state to both slots. Calls must not overlap.
+   * Rejects with `disk_failed`, after which the file's contents are unknown.
    */
   async save(hardState: HardState): Promise<void> {
     await this.#write(hardState, SLOT_POSITIONS);
   }
 
-  /** The log was synced and closed in order: nothing can be missing. */
+  /**
+   * Records a clean shutdown: the log is synced, so no acknowledged entry can
+   * be missing.
+   */
   async synced(): Promise<void> {
     if (!this.#isUnsynced) return;
     this.#isUnsynced = false;
     await this.#write(this.#hardState, SLOT_POSITIONS);
   }
 
-  /** One slot after the other, in this order. */
+  /** Writes and syncs the slots one at a time, in the given order. */
   async #write(
     { term, votedFor, memory }: HardState,
     positions: readonly number[],
@@ -163,21 +174,29 @@ export class StateFile {
     }
   }
 
-  /** Notes, without a sync, what is committed and durable on this node. */
+  /**
+   * Writes the commit hint without syncing. The entry must be committed and
+   * durable on this node.
+   */
   hint(commitIndex: LogIndex): void {
     this.#file.writeAt(encodeHint(commitIndex), HINT_POSITION);
   }
 
+  /** Closes the file without syncing. */
   close(): void {
     this.#file.close();
   }
 }
 
+/**
+ * Returns "doubtful" if the last run acknowledged unsynced entries and did not
+ * shut down cleanly.
+ */
 function memoryOf({ memory, isUnsynced }: Slot): HardState["memory"] {
   return isUnsynced ? "doubtful" : memory;
 }
 
-/** No count of elections leads there: what wrote it was no node of ours. */
+/** Throws if the term is higher than any sequence of elections can reach. */
 function checkTerm(path: string, term: Term): void {
   if (term <= COUNT_MAX) return;
   throw new ProglogError(
@@ -187,7 +206,7 @@ function checkTerm(path: string, term: Term): void {
   );
 }
 
-/** The newer of the slots, the first where they are equal; when one is damaged, the other. */
+/** Returns the newest intact slot, preferring the first on a tie. */
 function readSlots(
   file: DiskFile,
   path: string,

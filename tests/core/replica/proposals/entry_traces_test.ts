@@ -58,7 +58,7 @@ Deno.test("EntryTraces gives up a member that is down, and keeps room for later 
   assert.equal(traces.open.length > 0, true);
   clock.nowMs += 10_001;
   look();
-  assert.equal(ended.at(-1), "replicate: not done within 10000 ms");
+  assert.equal(ended.at(-1), "replicate: not completed within 10000 ms");
   assert.equal(traces.open.length, 0);
 });
 
@@ -66,7 +66,7 @@ Deno.test("EntryTraces ends all steps of a leader that was replaced", () => {
   const { ended, traces, look } = withEntry();
   look();
   look({ role: "follower" });
-  const why = "this node leads no more";
+  const why = "this node is no longer the leader";
   assert.deepEqual(ended.slice(-2), [`replicate: ${why}`, `entry: ${why}`]);
   assert.equal(traces.open.length, 0);
 });

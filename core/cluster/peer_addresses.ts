@@ -10,7 +10,7 @@
  * cluster, since one of them may be about to add it.
  */
 import type { Configuration, NodeId } from "../raft/configuration.ts";
-import { memberOf } from "../raft/configuration.ts";
+import { findMember } from "../raft/configuration.ts";
 import { type Claims, collectClaims } from "./identity_claims.ts";
 import type { NodeView } from "./node_view.ts";
 import type { PeerConnections } from "./reconcile_types.ts";
@@ -97,6 +97,6 @@ function shouldDial(input: PeerAddressesInput, node: NodeView): boolean {
   const isSameCluster = node.clusterId === "" || clusterId === "" ||
     node.clusterId === clusterId;
   const needsLeader = leaderId === undefined ||
-    memberOf(configuration, selfId) === undefined;
+    findMember(configuration, selfId) === undefined;
   return isSameCluster && (needsLeader || peers.isAuthenticated(node.id));
 }

@@ -6,7 +6,7 @@
 import {
   type ConfigurationChange,
   type NodeId,
-  votersOf,
+  voterIds,
 } from "../raft/configuration.ts";
 import type { ReconcileInput, ReconcileMemory } from "./reconcile_types.ts";
 
@@ -73,7 +73,7 @@ function trackMembership(
       ? status === "alive" || (status === "failed" && !isStable)
       : removed.has(id) && status === "alive" && isStable;
   });
-  const voterCount = votersOf(raft.configuration).length;
+  const voterCount = voterIds(raft.configuration).length;
   return {
     memberIds,
     expelled: new Set(expelled.map(({ id }) => id)).difference(memberIds),

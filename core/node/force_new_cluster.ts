@@ -127,7 +127,7 @@ function optionsFor(
     },
     retention: { bytesMax: undefined, ageMaxMs: undefined },
     fsync: { kind: "always" },
-    network: { send: () => undefined, sendBeside: () => undefined },
+    network: { send: () => undefined, sendRepair: () => undefined },
     watcher: {
       event: () => undefined,
       failed: (cause) => {

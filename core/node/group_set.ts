@@ -53,7 +53,7 @@ export class GroupSet {
   receive(from: NodeId, bytes: Uint8Array): void {
     if (isEntryMessage(bytes)) {
       const message = decodeEntryMessage(bytes);
-      this.#addressee(message, from)?.receiveBeside(message);
+      this.#addressee(message, from)?.receiveRepair(message);
     } else {
       const message = decodeMessage(bytes, parseEntries);
       if (message === undefined) {

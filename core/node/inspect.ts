@@ -11,7 +11,7 @@ import { isProglogError, ProglogError } from "../errors.ts";
 import { type LogIndex, logIndex, type LogPoint } from "../ids.ts";
 import type { Entry } from "../log/entry.ts";
 import { walkLog } from "../log/verify.ts";
-import { type Configuration, votersOf } from "../raft/configuration.ts";
+import { type Configuration, voterIds } from "../raft/configuration.ts";
 import { decodeConfiguration } from "../raft/configuration_codec.ts";
 import { GROUP_ZERO } from "./group_set.ts";
 import { readIdentity } from "./node_file.ts";
@@ -20,7 +20,7 @@ import {
   CHECKPOINT_NAME,
   loadState,
 } from "../replica/stored/applied_state_file.ts";
-import { openEntry } from "../replica/stored/entries.ts";
+import { toPendingEntry } from "../replica/stored/entries.ts";
 import { StateFile } from "../replica/stored/state_file.ts";
 
 export interface Survivor extends NodeIdentity {
@@ -98,7 +98,7 @@ function lookAtGroup(
     if (entry.index <= last.index) continue;
     if (entry.index !== last.index + 1) break;
     configuration = configurationIn(entry) ?? configuration;
-    sections.apply(openEntry(entry));
+    sections.apply(toPendingEntry(entry));
     last = { index: entry.index, term: entry.term };
   }
   return {
@@ -141,7 +141,7 @@ export function furthestOf(survivors: readonly Survivor[]): Survivor {
 
 /** Whether these nodes can go on as they are, by the newest configuration. */
 export function areMajority(survivors: readonly Survivor[]): boolean {
-  const voters = votersOf(furthestOf(survivors).configuration);
+  const voters = voterIds(furthestOf(survivors).configuration);
   const ids = new Set(survivors.map(({ nodeId }) => nodeId));
   const present = voters.filter((id) => ids.has(id));
   return 2 * present.length > voters.length;

@@ -166,7 +166,7 @@ function writeBody(writer: ByteWriter, message: Outgoing): void {
       return writer.u64(message.commitIndex);
     case "append_accepted":
       writer.u64(message.matchIndex);
-      return writeNews(writer, message);
+      return writeCommitPreference(writer, message);
     case "append_rejected":
       writer.u64(message.prevIndex);
       writer.u64(message.hintIndex);
@@ -182,7 +182,9 @@ function writeBody(writer: ByteWriter, message: Outgoing): void {
       writer.u64(message.round);
       writer.u64(message.lastIndex);
       writer.u8(message.acknowledged === "lost" ? 1 : 0);
-      if (message.storage === undefined) return writeNews(writer, message);
+      if (message.storage === undefined) {
+        return writeCommitPreference(writer, message);
+      }
       writer.u8(message.commitNews === "later" ? 1 : 0);
       return writeStorage(writer, message);
     case "snapshot":
@@ -209,7 +211,7 @@ function writeBody(writer: ByteWriter, message: Outgoing): void {
  * Writes the optional `commitNews` flag. Version 0.1.0 ignores this trailing
  * byte.
  */
-function writeNews(
+function writeCommitPreference(
   writer: ByteWriter,
   { commitNews }: AppendAccepted | HeartbeatResponse,
 ): void {
@@ -217,7 +219,7 @@ function writeNews(
 }
 
 /** Disk space states, indexed by their wire value. Permanent. */
-const SPACES = [
+const SPACE_STATES = [
   "ok",
   "low",
   "full",
@@ -232,7 +234,7 @@ function writeStorage(
   { storage }: Heartbeat | HeartbeatResponse,
 ): void {
   if (storage === undefined) return;
-  writer.u8(SPACES.indexOf(storage.space));
+  writer.u8(SPACE_STATES.indexOf(storage.space));
   writer.u8(storage.hasMissingRecords ? 1 : 0);
   writer.u64(storage.baseIndex);
 }
@@ -252,32 +254,37 @@ const STATE_BYTES_MAX = 1024 * 1024 * 1024;
  */
 export type EntryParser = (raw: Uint8Array) => readonly ReceivedEntry[];
 
-interface Parts {
+interface BodyContext {
   readonly kind: Message["kind"];
   readonly envelope: Envelope;
   readonly parseEntries: EntryParser;
 }
 
-function readBody(reader: ByteReader, parts: Parts): Message {
+function readBody(reader: ByteReader, parts: BodyContext): Message {
   const { kind, envelope } = parts;
   switch (kind) {
     case "pre_vote_request":
       return { kind, ...envelope, ...readLogEnd(reader) };
     case "vote_request": {
       const end = readLogEnd(reader);
-      const cause = readChoice(reader, ["timeout", "transfer"]);
+      const cause = readEnum(reader, ["timeout", "transfer"]);
       return { kind, ...envelope, ...end, cause };
     }
     case "pre_vote_response":
     case "vote_response": {
-      const vote = readChoice(reader, VOTES);
+      const vote = readEnum(reader, VOTES);
       return { kind, ...envelope, vote };
     }
     case "append":
       return readAppend(reader, parts);
     case "append_accepted": {
       const matchIndex = readIndex(reader);
-      return { kind, ...envelope, matchIndex, ...readNews(reader.rest()) };
+      return {
+        kind,
+        ...envelope,
+        matchIndex,
+        ...readCommitPreference(reader.rest()),
+      };
     }
     case "append_rejected": {
       const prevIndex = readIndex(reader);
@@ -295,10 +302,13 @@ function readBody(reader: ByteReader, parts: Parts): Message {
     case "heartbeat_response": {
       const round = readCount(reader);
       const lastIndex = readIndex(reader);
-      const acknowledged = readChoice(reader, ["kept", "lost"]);
+      const acknowledged = readEnum(reader, ["kept", "lost"]);
       const fields = { round, lastIndex, acknowledged };
       const rest = reader.rest();
-      const optional = { ...readNews(rest), ...readStorage(rest.subarray(1)) };
+      const optional = {
+        ...readCommitPreference(rest),
+        ...readStorage(rest.subarray(1)),
+      };
       return { kind, ...envelope, ...fields, ...optional };
     }
     case "snapshot":
@@ -329,16 +339,16 @@ function readHeartbeat(reader: ByteReader, envelope: Envelope): Heartbeat {
     reader.fail("the commit index exceeds the match index");
   }
   const round = readCount(reader);
-  const facts = { commitIndex, matchIndex, matchTerm, lastIndex, round };
+  const fields = { commitIndex, matchIndex, matchTerm, lastIndex, round };
   const storage = readStorage(reader.rest());
-  return { kind: "heartbeat", ...envelope, ...facts, ...storage };
+  return { kind: "heartbeat", ...envelope, ...fields, ...storage };
 }
 
 /**
  * Reads an append. Its entries must follow `prevIndex` without gaps, and their
  * terms must neither decrease nor exceed the term of the message.
  */
-function readAppend(reader: ByteReader, parts: Parts): Append {
+function readAppend(reader: ByteReader, parts: BodyContext): Append {
   const prevIndex = readIndex(reader);
   const prevTerm = readTerm(reader);
   const commitIndex = readIndex(reader);
@@ -388,7 +398,9 @@ function readSnapshot(reader: ByteReader, envelope: Envelope): Snapshot {
 /**
  * Reads the optional `commitNews` flag that follows a message's fixed fields.
  */
-function readNews(bytes: Uint8Array): Pick<AppendAccepted, "commitNews"> {
+function readCommitPreference(
+  bytes: Uint8Array,
+): Pick<AppendAccepted, "commitNews"> {
   return bytes[0] === 1 ? { commitNews: "later" } : {};
 }
 
@@ -396,7 +408,7 @@ function readNews(bytes: Uint8Array): Pick<AppendAccepted, "commitNews"> {
 function readStorage(bytes: Uint8Array): Pick<Heartbeat, "storage"> {
   if (bytes.length < STORAGE_BYTES) return {};
   const reader = new ByteReader(bytes, "a storage report");
-  const space = readChoice(reader, SPACES);
+  const space = readEnum(reader, SPACE_STATES);
   const hasMissingRecords = reader.u8() !== 0;
   const baseIndex = readIndex(reader);
   return { storage: { space, hasMissingRecords, baseIndex } };
@@ -427,7 +439,7 @@ function readCount(reader: ByteReader): number {
 }
 
 /** Reads one byte and returns the element of `choices` at that index. */
-function readChoice<T extends string>(
+function readEnum<T extends string>(
   reader: ByteReader,
   choices: readonly T[],
 ): T {

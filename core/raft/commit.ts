@@ -68,10 +68,10 @@ export function addRead(
  */
 export function confirmReads(state: RaftState, role: LeaderRole): void {
   if (role.reads.pendingCount === 0) return;
-  const roundOf = (id: NodeId): number =>
+  const acknowledgedRound = (id: NodeId): number =>
     id === state.id ? role.reads.round : role.progress.get(id)?.round ?? 0;
-  const round = reachedByMajority(voters(state), roundOf);
-  for (const read of role.reads.confirm(round)) answer(state, read);
+  const round = reachedByMajority(voters(state), acknowledgedRound);
+  for (const read of role.reads.confirm(round)) completeRead(state, read);
 }
 
 /**
@@ -100,7 +100,7 @@ export function confirmOwnRead(
   releaseReads(state);
 }
 
-function answer(state: RaftState, read: ConfirmedRead): void {
+function completeRead(state: RaftState, read: ConfirmedRead): void {
   if (read.from === state.id) return confirmOwnRead(state, read);
   send(state, {
     ...envelope(state, read.from),

@@ -69,13 +69,13 @@ export function makeConfiguration(members: readonly Member[]): Configuration {
 }
 
 /** Returns the IDs of the voters in a configuration. */
-export function votersOf(configuration: Configuration): readonly NodeId[] {
+export function voterIds(configuration: Configuration): readonly NodeId[] {
   return configuration.members.filter((member) => member.role === "voter")
     .map((member) => member.id);
 }
 
 /** Returns the member with the given ID, or undefined if there is none. */
-export function memberOf(
+export function findMember(
   configuration: Configuration,
   id: NodeId,
 ): Member | undefined {
@@ -91,7 +91,7 @@ export function applyChange(
   change: ConfigurationChange,
 ): ChangeResult {
   if (change.kind === "add_learner") return add(configuration, change.member);
-  const member = memberOf(configuration, change.id);
+  const member = findMember(configuration, change.id);
   if (member === undefined) return { ok: false, reason: "unknown_member" };
   const others = configuration.members.filter((other) => other !== member);
   switch (change.kind) {
@@ -119,7 +119,7 @@ function add(
   configuration: Configuration,
   member: Omit<Member, "role">,
 ): ChangeResult {
-  if (memberOf(configuration, member.id) !== undefined) {
+  if (findMember(configuration, member.id) !== undefined) {
     return { ok: false, reason: "already_member" };
   }
   return changed([...configuration.members, { ...member, role: "learner" }]);
@@ -161,7 +161,7 @@ export class ConfigurationHistory {
     assert(latest !== undefined, "A configuration history must not be empty");
     this.#entries = entries;
     this.latest = latest;
-    this.voters = votersOf(latest.configuration);
+    this.voters = voterIds(latest.configuration);
   }
 
   /** The configuration before the latest one, unless it has been pruned. */
@@ -173,10 +173,10 @@ export class ConfigurationHistory {
    * Reports whether `id` is a member of the configuration in effect at `index`
    * or of any later one.
    */
-  namesSince(index: LogIndex, id: NodeId): boolean {
+  hasMemberSince(index: LogIndex, id: NodeId): boolean {
     const from = this.#entries.findLastIndex((entry) => entry.index <= index);
     return this.#entries.slice(Math.max(0, from))
-      .some(({ configuration }) => memberOf(configuration, id) !== undefined);
+      .some(({ configuration }) => findMember(configuration, id) !== undefined);
   }
 
   /** Adds a configuration, which becomes the latest. */

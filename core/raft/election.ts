@@ -4,12 +4,12 @@
  * and how to respond to vote requests. candidate.ts handles the responses.
  */
 import { term } from "../ids.ts";
-import { type NodeId, votersOf } from "./configuration.ts";
+import { type NodeId, voterIds } from "./configuration.ts";
 import { startLeading } from "./leadership.ts";
-import { consent } from "./memory.ts";
+import { grantedVote } from "./lost_entries.ts";
 import type { PreVoteRequest, VoteRequest } from "./messages.ts";
 import { countVotes } from "./quorum.ts";
-import { mustListenFirst } from "./process_pause.ts";
+import { deferAfterPause } from "./process_pause.ts";
 import {
   becomeCandidate,
   becomeFollower,
@@ -27,13 +27,13 @@ import {
 /** Starts a campaign if the election timeout has elapsed. */
 export function tickElection(state: RaftState): void {
   if (state.nowMs < state.electionDeadlineMs) return;
-  if (mustListenFirst(state, state.electionDeadlineMs)) return;
-  const isVoting = state.role.kind === "candidate" &&
+  if (deferAfterPause(state, state.electionDeadlineMs)) return;
+  const isOwnVotePending = state.role.kind === "candidate" &&
     !state.role.votes.has(state.id);
   resetElectionTimer(state);
   // This node's own vote is not durable yet. Its disk is slow, and those of the
   // others may be too, so an election in a new term would be no faster.
-  if (isVoting) return;
+  if (isOwnVotePending) return;
   if (mayCampaign(state)) campaignForPreVotes(state);
 }
 
@@ -44,9 +44,9 @@ export function tickElection(state: RaftState): void {
  * example, is harmless: this node follows the leader again when it hears from
  * it, and nodes that are still in contact with the leader withhold their votes.
  */
-export function leaderEnded(state: RaftState, id: NodeId): void {
+export function handlePeerExit(state: RaftState, id: NodeId): void {
   if (state.role.kind !== "follower" || state.leaderId !== id) return;
-  state.leaderEndedMs = state.nowMs;
+  state.leaderExitedMs = state.nowMs;
   const pauseMaxMs = state.config.takeOverTimeoutMs / 2;
   const pauseMs = state.random.nextU32() % pauseMaxMs;
   state.electionDeadlineMs = Math.min(
@@ -64,7 +64,7 @@ export function mayCampaign(state: RaftState): boolean {
   const { waitingSinceMs } = state.entries;
   const isStalled = waitingSinceMs !== undefined &&
     state.nowMs - waitingSinceMs > state.config.diskStallMaxMs;
-  return isNeeded(state) && !isStalled && !state.isWriteBlocked &&
+  return isEligible(state) && !isStalled && !state.isWriteBlocked &&
     !state.isRetired && !abstains(state) && !defersToOthers(state);
 }
 
@@ -118,11 +118,11 @@ export function unretire(state: RaftState): void {
  * which can make it the only electable node (dissertation, section 4.2.2). Its
  * own vote does not count.
  */
-function isNeeded(state: RaftState): boolean {
+function isEligible(state: RaftState): boolean {
   if (isVoter(state)) return true;
   const { latest, previous } = state.configurations;
   return previous !== undefined && latest.index > state.commitIndex &&
-    votersOf(previous.configuration).includes(state.id);
+    voterIds(previous.configuration).includes(state.id);
 }
 
 /**
@@ -131,7 +131,7 @@ function isNeeded(state: RaftState): boolean {
  */
 function campaignForPreVotes(state: RaftState): void {
   const role = becomeCandidate(state, "pre_candidate");
-  role.votes.set(state.id, consent(state));
+  role.votes.set(state.id, grantedVote(state));
   const lastIndex = state.entries.lastIndex;
   const lastTerm = state.entries.lastTerm;
   for (const to of voters(state)) {
@@ -180,7 +180,7 @@ export function countOwnVote(state: RaftState): void {
   if (state.isHardStateDirty || !state.entries.isHardStateDurable) {
     return;
   }
-  role.votes.set(state.id, consent(state));
+  role.votes.set(state.id, grantedVote(state));
   tally(state);
 }
 
@@ -206,17 +206,17 @@ export function tally(state: RaftState): void {
  * Responds to a pre-vote request. A pre-vote changes no state, so it may be
  * granted to several nodes.
  */
-export function answerPreVote(
+export function handlePreVoteRequest(
   state: RaftState,
   request: PreVoteRequest,
 ): void {
-  if (hasFreshLeader(state)) return;
+  if (hasRecentLeaderContact(state)) return;
   const isGranted = request.term > state.term && isUpToDate(state, request);
   send(state, {
     ...envelope(state, request.from),
     kind: "pre_vote_response",
     term: isGranted ? request.term : state.term,
-    vote: isGranted ? consent(state) : "refused",
+    vote: isGranted ? grantedVote(state) : "refused",
   });
 }
 
@@ -224,14 +224,17 @@ export function answerPreVote(
  * Responds to a vote request. A node grants at most one vote per term, and
  * persists it before responding.
  */
-export function answerVote(state: RaftState, request: VoteRequest): void {
-  if (request.cause === "timeout" && hasFreshLeader(state)) return;
+export function handleVoteRequest(
+  state: RaftState,
+  request: VoteRequest,
+): void {
+  if (request.cause === "timeout" && hasRecentLeaderContact(state)) return;
   if (request.term > state.term) {
     becomeFollower(state, { term: request.term, leaderId: undefined });
   }
-  const isFree = state.votedFor === undefined ||
+  const canVote = state.votedFor === undefined ||
     state.votedFor === request.from;
-  const isGranted = request.term === state.term && isFree &&
+  const isGranted = request.term === state.term && canVote &&
     isUpToDate(state, request);
   if (isGranted) {
     setHardState(state, { term: state.term, votedFor: request.from });
@@ -240,7 +243,7 @@ export function answerVote(state: RaftState, request: VoteRequest): void {
   sendAfterPersist(state, {
     ...envelope(state, request.from),
     kind: "vote_response",
-    vote: isGranted ? consent(state) : "refused",
+    vote: isGranted ? grantedVote(state) : "refused",
   });
 }
 
@@ -249,9 +252,9 @@ export function answerVote(state: RaftState, request: VoteRequest): void {
  * minimum election timeout. Such a node ignores vote requests (leader
  * stickiness).
  */
-function hasFreshLeader(state: RaftState): boolean {
+function hasRecentLeaderContact(state: RaftState): boolean {
   if (state.role.kind === "leader") return true;
-  if (state.leaderEndedMs !== undefined) return false;
+  if (state.leaderExitedMs !== undefined) return false;
   const silentMs = state.nowMs - state.leaderContactMs;
   return silentMs < state.config.electionTimeoutMs;
 }

@@ -151,7 +151,7 @@ export class EntryLog {
       `Cannot truncate from ${index} in a log of ${this.start.index}..${this.lastIndex}`,
     );
     const written = this.#writtenIndex;
-    this.#endBefore(index);
+    this.#discardFrom(index);
     if (index > written) {
       this.#tail.length = index - written - 1;
       return;
@@ -160,7 +160,7 @@ export class EntryLog {
     this.#truncateFrom = index;
   }
 
-  #endBefore(index: LogIndex): void {
+  #discardFrom(index: LogIndex): void {
     const last = logIndex(index - 1);
     this.lastIndex = last;
     this.#terms = this.#terms.filter((run) => run.from < index);
@@ -175,7 +175,7 @@ export class EntryLog {
     this.#reset = reset;
     this.#truncateFrom = undefined;
     this.#tail = [];
-    this.#endBefore(logIndex(1));
+    this.#discardFrom(logIndex(1));
     this.lastIndex = reset.start.index;
   }
 
@@ -184,7 +184,7 @@ export class EntryLog {
    * matches the view again.
    */
   writeFailed(): void {
-    this.#endBefore(logIndex(this.#view.lastIndex + 1));
+    this.#discardFrom(logIndex(this.#view.lastIndex + 1));
   }
 
   /**
@@ -213,7 +213,7 @@ export class EntryLog {
     while (last < to) {
       const next = this.#tail[last - written];
       if (next === undefined) broken(`Entry ${last + 1} is not in the log`);
-      const nextSizeBytes = sizeOf(next);
+      const nextSizeBytes = entrySize(next);
       if (sizeBytes > 0 && sizeBytes + nextSizeBytes > range.bytesMax) break;
       sizeBytes += nextSizeBytes;
       last = next.index;
@@ -276,7 +276,7 @@ export class EntryLog {
 }
 
 /** Returns the size in bytes that an entry counts for in size limits. */
-export function sizeOf(entry: PersistEntry): number {
+export function entrySize(entry: PersistEntry): number {
   switch (entry.kind) {
     case "data":
       return entry.proposal.sizeBytes;

@@ -6,14 +6,18 @@
 import { type LogIndex, logIndex, term } from "../ids.ts";
 import { assert } from "../assert.ts";
 import { commitTo, confirmOwnRead } from "./commit.ts";
-import { commitNews } from "./commit_news.ts";
+import { commitPreference } from "./commit_notification.ts";
 import { campaign, mayCampaign } from "./election.ts";
 import { adoptConfiguration, rollBackConfiguration } from "./leadership.ts";
-import { checkCommitted, recalls, regain } from "./memory.ts";
+import {
+  checkCaughtUp,
+  checkCommitted,
+  verifyAcknowledged,
+} from "./lost_entries.ts";
 import type {
   Append,
-  FromLeader,
   Heartbeat,
+  LeaderMessage,
   Message,
   ReceivedEntry,
 } from "./messages.ts";
@@ -26,8 +30,8 @@ import {
   resetElectionTimer,
   send,
   sendAfterPersist,
+  setIntegrity,
   setLeader,
-  setMemory,
 } from "./state.ts";
 
 /** Handles a message of the current term on a follower. */
@@ -38,14 +42,14 @@ export function stepFollower(
 ): void {
   switch (message.kind) {
     case "append":
-      if (!hearLeader(state, message)) return;
+      if (!recordLeaderContact(state, message)) return;
       role.incoming = undefined;
       return receiveAppend(state, message);
     case "heartbeat":
-      if (!hearLeader(state, message)) return;
+      if (!recordLeaderContact(state, message)) return;
       return receiveHeartbeat(state, role, message);
     case "snapshot":
-      if (!hearLeader(state, message)) return;
+      if (!recordLeaderContact(state, message)) return;
       return receiveSnapshot(state, role, message);
     case "timeout_now":
       // A node that has just started may not know its leader yet.
@@ -66,14 +70,17 @@ export function stepFollower(
  * Records contact with the leader and resets the election timer. Returns false
  * if another node is already the leader of this term.
  */
-function hearLeader(state: RaftState, { from }: FromLeader): boolean {
+function recordLeaderContact(
+  state: RaftState,
+  { from }: LeaderMessage,
+): boolean {
   if (state.leaderId !== undefined && state.leaderId !== from) {
     emit(state, { kind: "message_ignored", from, reason: "two_leaders" });
     return false;
   }
   setLeader(state, from);
   state.leaderContactMs = state.nowMs;
-  state.leaderEndedMs = undefined;
+  state.leaderExitedMs = undefined;
   resetElectionTimer(state);
   return true;
 }
@@ -88,21 +95,21 @@ function receiveHeartbeat(
   role: FollowerRole,
   heartbeat: Heartbeat,
 ): void {
-  const isKept = recalls(state, heartbeat);
-  if (isKept) {
+  const hasEntries = verifyAcknowledged(state, heartbeat);
+  if (hasEntries) {
     const { commitIndex } = heartbeat;
     if (commitIndex <= state.entries.lastIndex) commitTo(state, commitIndex);
-    regain(state, heartbeat);
-    if (heartbeat.round === role.answeredRound) return;
-    role.answeredRound = heartbeat.round;
+    checkCaughtUp(state, heartbeat);
+    if (heartbeat.round === role.acknowledgedRound) return;
+    role.acknowledgedRound = heartbeat.round;
   }
   send(state, {
     ...envelope(state, heartbeat.from),
     kind: "heartbeat_response",
     round: heartbeat.round,
     lastIndex: state.entries.lastIndex,
-    acknowledged: isKept ? "kept" : "lost",
-    ...commitNews(state),
+    acknowledged: hasEntries ? "kept" : "lost",
+    ...commitPreference(state),
   });
 }
 
@@ -116,20 +123,20 @@ function receiveAppend(state: RaftState, append: Append): void {
   // The message is old, or the leader does not know this node's progress yet.
   const end = logIndex(prevIndex + entries.length);
   if (end <= state.commitIndex) return accept(state, append, end);
-  const ours = state.entries.termAt(prevIndex);
+  const localTerm = state.entries.termAt(prevIndex);
   // The previous entry is damaged, so the consistency check must wait for its
   // repair.
-  if (ours === undefined && state.entries.has(prevIndex)) {
+  if (localTerm === undefined && state.entries.has(prevIndex)) {
     if (discardDamage(state, prevIndex, entries)) reject(state, append);
     return;
   }
-  const fits = prevIndex < state.commitIndex || ours === prevTerm;
-  if (!fits) return reject(state, append);
-  const open = entries.filter(({ index }) => index > state.commitIndex);
-  const takenCount = take(state, open);
+  const matches = prevIndex < state.commitIndex || localTerm === prevTerm;
+  if (!matches) return reject(state, append);
+  const uncommitted = entries.filter(({ index }) => index > state.commitIndex);
+  const matchedCount = appendMissing(state, uncommitted);
   // Do not respond: the leader would immediately resend the same entries.
-  if (takenCount === undefined) return;
-  const last = logIndex(Math.max(prevIndex, state.commitIndex) + takenCount);
+  if (matchedCount === undefined) return;
+  const last = logIndex(Math.max(prevIndex, state.commitIndex) + matchedCount);
   commitTo(state, logIndex(Math.min(append.commitIndex, last)));
   accept(state, append, last);
 }
@@ -139,7 +146,7 @@ function receiveAppend(state: RaftState, append: Append): void {
  * Returns how many of `received` the log then contains, or undefined if damage
  * prevents a required truncation.
  */
-function take(
+function appendMissing(
   state: RaftState,
   received: readonly ReceivedEntry[],
 ): number | undefined {
@@ -147,16 +154,16 @@ function take(
   const knownCount = received.findIndex(({ index, term }) =>
     entries.termAt(index) !== term
   );
-  const other = received[knownCount];
-  if (other === undefined) return received.length;
-  if (entries.has(other.index)) {
+  const firstNew = received[knownCount];
+  if (firstNew === undefined) return received.length;
+  if (entries.has(firstNew.index)) {
     // The local entry is damaged and its term is unknown. Wait for its repair.
-    if (entries.termAt(other.index) === undefined) {
-      discardDamage(state, other.index, received.slice(knownCount));
+    if (entries.termAt(firstNew.index) === undefined) {
+      discardDamage(state, firstNew.index, received.slice(knownCount));
       return knownCount;
     }
-    if (!entries.mayTruncateFrom(other.index)) return undefined;
-    truncateFrom(state, other.index);
+    if (!entries.mayTruncateFrom(firstNew.index)) return undefined;
+    truncateFrom(state, firstNew.index);
   }
   for (const entry of received.slice(knownCount)) appendRaw(state, entry);
   return received.length;
@@ -188,7 +195,7 @@ function discardDamage(
     first = logIndex(first - 1);
   }
   if (first <= commitIndex || !entries.mayTruncateFrom(first)) return false;
-  setMemory(state, "doubtful");
+  setIntegrity(state, "doubtful");
   if (state.isHardStateDirty || !entries.isHardStateDurable) return false;
   truncateFrom(state, first);
   return true;
@@ -217,7 +224,7 @@ function accept(state: RaftState, append: Append, matchIndex: LogIndex): void {
     ...envelope(state, append.from),
     kind: "append_accepted",
     matchIndex,
-    ...commitNews(state),
+    ...commitPreference(state),
   });
 }
 

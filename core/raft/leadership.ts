@@ -14,7 +14,7 @@ import {
   type LeaderRole,
   type RaftState,
   send,
-  setMemory,
+  setIntegrity,
   voters,
 } from "./state.ts";
 
@@ -25,13 +25,13 @@ import {
 export function startLeading(state: RaftState): void {
   const role = becomeLeader(state);
   // The election proved that no voter has a more complete log.
-  setMemory(state, "whole");
-  followMembers(state, role);
-  appendOwn(state, role, { kind: "noop" });
+  setIntegrity(state, "whole");
+  syncProgress(state, role);
+  appendInternal(state, role, { kind: "noop" });
 }
 
 /** An entry that Raft itself creates, as opposed to a client's proposal. */
-export type OwnEntry =
+export type InternalEntry =
   | { readonly kind: "noop" }
   | { readonly kind: "configuration"; readonly configuration: Configuration };
 
@@ -39,17 +39,17 @@ export type OwnEntry =
  * Appends an internal entry in the current term and returns its index. It is
  * written and replicated with the next `ready()`.
  */
-export function appendOwn(
+export function appendInternal(
   state: RaftState,
   role: LeaderRole,
-  own: OwnEntry,
+  entry: InternalEntry,
 ): LogIndex {
   const index = logIndex(state.entries.lastIndex + 1);
   const { term } = state;
-  state.entries.append({ ...own, index, term });
-  if (own.kind === "configuration") {
-    adoptConfiguration(state, { index, configuration: own.configuration });
-    followMembers(state, role);
+  state.entries.append({ ...entry, index, term });
+  if (entry.kind === "configuration") {
+    adoptConfiguration(state, { index, configuration: entry.configuration });
+    syncProgress(state, role);
   }
   return index;
 }
@@ -90,7 +90,7 @@ export function restoreConfigurations(
   const { index, configuration } = state.configurations.latest;
   if (index === before) return;
   emit(state, { kind: "configuration_changed", index, configuration });
-  if (state.role.kind === "leader") followMembers(state, state.role);
+  if (state.role.kind === "leader") syncProgress(state, state.role);
 }
 
 /**
@@ -98,20 +98,20 @@ export function restoreConfigurations(
  * receives entries until it learns that its removal is committed, for at most
  * two election timeouts.
  */
-function followMembers(state: RaftState, role: LeaderRole): void {
+function syncProgress(state: RaftState, role: LeaderRole): void {
   const { configuration, index } = state.configurations.latest;
   const ids = new Set(configuration.members.map((member) => member.id));
   const nextIndex = logIndex(state.entries.lastIndex + 1);
   for (const id of ids) {
     if (id === state.id) continue;
     const known = role.progress.get(id);
-    if (known !== undefined && known.leaving === undefined) continue;
+    if (known !== undefined && known.removal === undefined) continue;
     const progress = new Progress({ nextIndex, nowMs: state.nowMs });
     role.progress.set(id, progress);
   }
   const deadlineMs = state.nowMs + 2 * state.config.electionTimeoutMs;
   for (const [id, progress] of role.progress) {
-    if (!ids.has(id)) progress.leaving ??= { index, deadlineMs };
+    if (!ids.has(id)) progress.removal ??= { index, deadlineMs };
   }
 }
 
@@ -139,13 +139,15 @@ export function transferAndStepDown(
 ): void {
   const successor = voters(state)
     .filter((id) => role.progress.get(id)?.state === "replicate")
-    .toSorted((left, right) => matchOf(role, right) - matchOf(role, left))[0];
+    .toSorted((left, right) =>
+      matchIndexOf(role, right) - matchIndexOf(role, left)
+    )[0];
   if (successor !== undefined) {
     send(state, { ...envelope(state, successor), kind: "timeout_now" });
   }
   stepDown(state, reason);
 }
 
-function matchOf(role: LeaderRole, id: string): number {
+function matchIndexOf(role: LeaderRole, id: string): number {
   return role.progress.get(id)?.matchIndex ?? 0;
 }

@@ -10,14 +10,14 @@ import {
   applyChange,
   type ChangeResult,
   type ConfigurationChange,
-  memberOf,
+  findMember,
 } from "./configuration.ts";
-import { appendOwn } from "./leadership.ts";
+import { appendInternal } from "./leadership.ts";
 import type { Progress } from "./progress.ts";
 import type { LeaderRole, RaftState } from "./state.ts";
 
 /** The reason why a membership change is rejected. */
-export type ChangeRefusal =
+export type ChangeRejection =
   | Extract<ChangeResult, { ok: false }>["reason"]
   | "not_leader"
   | "change_pending"
@@ -30,7 +30,7 @@ export type ChangeRefusal =
  */
 export type ProposeChangeResult =
   | { readonly ok: true; readonly index: LogIndex }
-  | { readonly ok: false; readonly reason: ChangeRefusal };
+  | { readonly ok: false; readonly reason: ChangeRejection };
 
 /**
  * Appends a configuration entry for `change`, if the change is valid and
@@ -41,15 +41,15 @@ export function proposeChange(
   role: LeaderRole,
   change: ConfigurationChange,
 ): ProposeChangeResult {
-  const refusal = mayChange(state, role);
-  if (refusal !== undefined) return { ok: false, reason: refusal };
+  const rejection = checkChangeAllowed(state, role);
+  if (rejection !== undefined) return { ok: false, reason: rejection };
   const next = applyChange(state.configurations.latest.configuration, change);
   if (!next.ok) return next;
   if (change.kind === "promote" && !isCaughtUp(state, role, change.id)) {
     return { ok: false, reason: "not_caught_up" };
   }
   const { configuration } = next;
-  const index = appendOwn(state, role, {
+  const index = appendInternal(state, role, {
     kind: "configuration",
     configuration,
   });
@@ -69,7 +69,9 @@ export function promoteLearner(state: RaftState, role: LeaderRole): void {
   const learner = members.find(
     (member) => member.role === "learner" && isCaughtUp(state, role, member.id),
   );
-  if (learner === undefined || mayChange(state, role) !== undefined) return;
+  if (learner === undefined || checkChangeAllowed(state, role) !== undefined) {
+    return;
+  }
   proposeChange(state, role, { kind: "promote", id: learner.id });
 }
 
@@ -77,10 +79,10 @@ export function promoteLearner(state: RaftState, role: LeaderRole): void {
  * Returns the reason why no change can be proposed now, or undefined if one
  * can.
  */
-function mayChange(
+function checkChangeAllowed(
   state: RaftState,
   role: LeaderRole,
-): ChangeRefusal | undefined {
+): ChangeRejection | undefined {
   if (role.transfer !== undefined) return "transferring";
   if (!isTermCommitted(state, role)) return "term_not_committed";
   const { latest } = state.configurations;
@@ -92,14 +94,15 @@ function mayChange(
  * to the end of the log.
  */
 function isCaughtUp(state: RaftState, role: LeaderRole, id: string): boolean {
-  const member = memberOf(state.configurations.latest.configuration, id);
+  const member = findMember(state.configurations.latest.configuration, id);
   const progress = role.progress.get(id);
   if (member === undefined || progress === undefined) return false;
   const lag = state.entries.lastIndex - progress.matchIndex;
-  const silentMs = state.nowMs - progress.heardMs;
+  const silentMs = state.nowMs - progress.lastContactMs;
   return progress.state === "replicate" && progress.matchIndex > 0 &&
     lag <= state.config.promoteLagEntriesMax &&
-    silentMs < state.config.electionTimeoutMs && isFed(state, progress);
+    silentMs < state.config.electionTimeoutMs &&
+    canReplicateTo(state, progress);
 }
 
 /**
@@ -107,7 +110,7 @@ function isCaughtUp(state: RaftState, role: LeaderRole, id: string): boolean {
  * damaged on this node. A voter that the leader cannot replicate to could block
  * all commits.
  */
-function isFed(state: RaftState, progress: Progress): boolean {
+function canReplicateTo(state: RaftState, progress: Progress): boolean {
   const { entries, config } = state;
   if (progress.matchIndex < entries.start.index) return false;
   if (progress.nextIndex <= entries.lastIndex) return false;

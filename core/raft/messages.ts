@@ -59,7 +59,7 @@ export type ReceivedEntry =
     | { readonly kind: "configuration"; readonly configuration: Configuration }
   );
 
-interface AppendHead extends Envelope {
+interface AppendHeader extends Envelope {
   readonly kind: "append";
   /**
    * The index of the entry that precedes the new ones. It and `prevTerm` are 0
@@ -74,7 +74,7 @@ interface AppendHead extends Envelope {
  * Carries consecutive entries starting at `prevIndex + 1` (AppendEntries in the
  * Raft paper). A probe may carry none.
  */
-export interface Append extends AppendHead {
+export interface Append extends AppendHeader {
   readonly entries: readonly ReceivedEntry[];
 }
 
@@ -82,7 +82,7 @@ export interface Append extends AppendHead {
  * An outgoing append. The runtime attaches the raw bytes of the entries in
  * `range`.
  */
-export interface AppendOrder extends AppendHead {
+export interface OutgoingAppend extends AppendHeader {
   /** The inclusive range of entries to attach, or undefined for none. */
   readonly range:
     | { readonly from: LogIndex; readonly to: LogIndex }
@@ -95,7 +95,7 @@ export interface AppendOrder extends AppendHead {
 }
 
 /** The fields common to a follower's responses. */
-interface Answer extends Envelope {
+interface FollowerResponse extends Envelope {
   /**
    * Set to "later" if no caller on the follower is waiting for a commit, so
    * that the leader may defer commit notifications. Version 0.1.0 never sets
@@ -108,7 +108,7 @@ interface Answer extends Envelope {
  * Acknowledges that the follower's log matches the leader's, and is durable, up
  * to `matchIndex`.
  */
-export interface AppendAccepted extends Answer {
+export interface AppendAccepted extends FollowerResponse {
   readonly kind: "append_accepted";
   readonly matchIndex: LogIndex;
 }
@@ -162,7 +162,7 @@ export interface Heartbeat extends Envelope {
 }
 
 /** A follower's response to a heartbeat. */
-export interface HeartbeatResponse extends Answer {
+export interface HeartbeatResponse extends FollowerResponse {
   readonly kind: "heartbeat_response";
   readonly storage?: StorageReport;
   /** The round of the heartbeat, or 0 if this message is unsolicited. */
@@ -176,7 +176,7 @@ export interface HeartbeatResponse extends Answer {
   readonly acknowledged: "kept" | "lost";
 }
 
-interface SnapshotHead extends Envelope {
+interface SnapshotHeader extends Envelope {
   readonly kind: "snapshot";
   readonly start: LogPoint;
   readonly configuration: Configuration;
@@ -188,7 +188,7 @@ interface SnapshotHead extends Envelope {
  * One chunk of a snapshot (InstallSnapshot in the Raft paper). The receiver
  * restarts its log after `start`.
  */
-export interface Snapshot extends SnapshotHead {
+export interface Snapshot extends SnapshotHeader {
   readonly stateSizeBytes: number;
   /**
    * The CRC-32 of the entire snapshot data, which also distinguishes the chunks
@@ -202,7 +202,7 @@ export interface Snapshot extends SnapshotHead {
  * An outgoing snapshot chunk. The runtime attaches up to `chunkBytesMax` bytes
  * of the state as of `start`.
  */
-export interface SnapshotOrder extends SnapshotHead {
+export interface OutgoingSnapshot extends SnapshotHeader {
   readonly chunkBytesMax: number;
 }
 
@@ -234,7 +234,7 @@ export interface ReadResponse extends Envelope {
   readonly index: LogIndex;
 }
 
-type Common =
+type MessageWithoutPayload =
   | PreVoteRequest
   | VoteRequest
   | VoteResponse
@@ -248,15 +248,18 @@ type Common =
   | ReadResponse;
 
 /** An incoming message. */
-export type Message = Common | Append | Snapshot;
+export type Message = MessageWithoutPayload | Append | Snapshot;
 /** A message for the runtime to send. */
-export type Outgoing = Common | AppendOrder | SnapshotOrder;
+export type Outgoing =
+  | MessageWithoutPayload
+  | OutgoingAppend
+  | OutgoingSnapshot;
 
 /** A message that only the leader of its term sends. */
-export type FromLeader = Append | Heartbeat | Snapshot;
+export type LeaderMessage = Append | Heartbeat | Snapshot;
 
 /** Reports whether only a leader can have sent `message`. */
-export function isFromLeader(message: Message): message is FromLeader {
+export function isFromLeader(message: Message): message is LeaderMessage {
   return message.kind === "append" || message.kind === "heartbeat" ||
     message.kind === "snapshot";
 }

@@ -12,10 +12,10 @@ import { isOnlyVoter, type RaftState } from "./state.ts";
  * Reports whether to defer a timeout that was due at `dueMs`. Starts the grace
  * period if the timeout fired late.
  */
-export function mustListenFirst(state: RaftState, dueMs: number): boolean {
+export function deferAfterPause(state: RaftState, dueMs: number): boolean {
   if (isOnlyVoter(state)) return false;
   const { heartbeatIntervalMs } = state.config;
   const isLate = state.nowMs - dueMs > heartbeatIntervalMs;
-  if (isLate) state.listensUntilMs ??= state.nowMs + heartbeatIntervalMs;
-  return state.nowMs < (state.listensUntilMs ?? -Infinity);
+  if (isLate) state.graceUntilMs ??= state.nowMs + heartbeatIntervalMs;
+  return state.nowMs < (state.graceUntilMs ?? -Infinity);
 }

@@ -34,9 +34,9 @@ export class Progress {
    * The time of the last message from the follower in this term, or the time at
    * which tracking began.
    */
-  heardMs: number;
+  lastContactMs: number;
   /** Whether the follower has sent any message in this term. */
-  isHeard = false;
+  hasResponded = false;
   /** The latest heartbeat round that the follower has acknowledged. */
   round = 0;
   /**
@@ -45,7 +45,7 @@ export class Progress {
    */
   waitingSinceMs: number | undefined;
   /** The time of the last out-of-band retransmission. */
-  besideMs = -Infinity;
+  retransmittedMs = -Infinity;
   /**
    * The snapshot being sent and the number of bytes that the follower has. Set
    * only in the snapshot state.
@@ -62,17 +62,17 @@ export class Progress {
    * The index of the entry that removes this member, and the deadline for
    * replicating to it. Undefined unless it is being removed.
    */
-  leaving:
+  removal:
     | { readonly index: LogIndex; readonly deadlineMs: number }
     | undefined;
   #inflight: Inflight[] = [];
   #inflightBytes = 0;
   #sentMs = 0;
-  #movedMs = 0;
+  #advancedMs = 0;
 
   constructor(options: { nextIndex: LogIndex; nowMs: number }) {
     this.nextIndex = options.nextIndex;
-    this.heardMs = options.nowMs;
+    this.lastContactMs = options.nowMs;
   }
 
   /** The total size of the unacknowledged appends. */
@@ -97,35 +97,35 @@ export class Progress {
    * The time since which the in-flight appends have made no progress, or
    * undefined if none is in flight.
    */
-  get stuckSinceMs(): number | undefined {
-    return this.#inflight.length > 0 ? this.#movedMs : undefined;
+  get stalledSinceMs(): number | undefined {
+    return this.#inflight.length > 0 ? this.#advancedMs : undefined;
   }
 
   /** Enters the probe state and resumes after the match index. */
   becomeProbe(): void {
     this.state = "probe";
     this.nextIndex = logIndex(this.matchIndex + 1);
-    this.#forgetSent();
+    this.#clearInflight();
   }
 
   /** Enters the replicate state and resumes after the match index. */
   becomeReplicate(): void {
     this.state = "replicate";
     this.nextIndex = logIndex(this.matchIndex + 1);
-    this.#forgetSent();
+    this.#clearInflight();
   }
 
   /** Enters the snapshot state and starts sending the snapshot at `start`. */
   becomeSnapshot(start: LogPoint): void {
     this.state = "snapshot";
-    this.#forgetSent();
+    this.#clearInflight();
     this.snapshot = { start, position: 0 };
   }
 
   /** Records that the entries up to `append.lastIndex` were sent. */
   sent(append: Inflight & { nowMs: number }): void {
     this.nextIndex = logIndex(append.lastIndex + 1);
-    if (this.#inflight.length === 0) this.#movedMs = append.nowMs;
+    if (this.#inflight.length === 0) this.#advancedMs = append.nowMs;
     this.#inflight.push(append);
     this.#inflightBytes += append.sizeBytes;
     this.#sentMs = append.nowMs;
@@ -141,7 +141,7 @@ export class Progress {
     if (this.nextIndex <= matchIndex) this.nextIndex = logIndex(matchIndex + 1);
     if (matchIndex <= this.matchIndex) return false;
     this.matchIndex = matchIndex;
-    this.#movedMs = nowMs;
+    this.#advancedMs = nowMs;
     if (matchIndex >= (this.lostIndex ?? Infinity)) this.lostIndex = undefined;
     return true;
   }
@@ -169,7 +169,7 @@ export class Progress {
     if (nextIndex > this.nextIndex) this.nextIndex = nextIndex;
   }
 
-  #forgetSent(): void {
+  #clearInflight(): void {
     this.#inflight = [];
     this.#inflightBytes = 0;
     this.waitingSinceMs = undefined;

@@ -23,7 +23,7 @@ import type { Outgoing, ReceivedEntry } from "./messages.ts";
  * Whether the log holds every entry that this node has acknowledged ("whole"),
  * or may have lost some ("doubtful").
  */
-export type Memory = "whole" | "doubtful";
+export type LogIntegrity = "whole" | "doubtful";
 
 /**
  * The state that must be durable before any message that depends on it is sent.
@@ -34,7 +34,7 @@ export interface HardState {
   /** The candidate that this node voted for in `term`, if any. */
   readonly votedFor: NodeId | undefined;
   /** Whether this node may have lost acknowledged entries. */
-  readonly memory: Memory;
+  readonly memory: LogIntegrity;
 }
 
 /**

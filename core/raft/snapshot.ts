@@ -6,7 +6,7 @@
 import { crc32 } from "../crc32.ts";
 import type { LogIndex } from "../ids.ts";
 import type { Snapshot } from "./messages.ts";
-import { checkCommitted } from "./memory.ts";
+import { checkCommitted } from "./lost_entries.ts";
 import {
   emit,
   envelope,
@@ -30,7 +30,7 @@ export function receiveSnapshot(
     const matchIndex = start.index;
     return acknowledge(state, snapshot, matchIndex);
   }
-  const incoming = takeChunk(role, snapshot);
+  const incoming = bufferChunk(role, snapshot);
   if (!isComplete(role, incoming)) {
     return send(state, {
       ...envelope(state, snapshot.from),
@@ -62,7 +62,7 @@ function isCovered(state: RaftState, snapshot: Snapshot): boolean {
  * Buffers the chunk if it is the next one expected. A chunk of a different
  * snapshot starts a new transfer.
  */
-function takeChunk(role: FollowerRole, snapshot: Snapshot): IncomingSnapshot {
+function bufferChunk(role: FollowerRole, snapshot: Snapshot): IncomingSnapshot {
   const { from, start, stateSizeBytes, stateChecksum } = snapshot;
   const known = role.incoming;
   const isSame = known !== undefined && known.from === from &&

@@ -8,13 +8,13 @@ import { type LogIndex, logIndex, type LogPoint, type Term } from "../ids.ts";
 import type { RaftConfig } from "./config.ts";
 import {
   type ConfigurationHistory,
-  memberOf,
+  findMember,
   type NodeId,
 } from "./configuration.ts";
 import type { EntryLog } from "./entry_log.ts";
 import type { Envelope, Outgoing, Vote } from "./messages.ts";
 import type { Progress } from "./progress.ts";
-import type { Memory, RaftEvent, ReadState } from "./ready.ts";
+import type { LogIntegrity, RaftEvent, ReadState } from "./ready.ts";
 
 /** The state specific to a follower or learner. */
 export interface FollowerRole {
@@ -22,7 +22,7 @@ export interface FollowerRole {
   /** The snapshot being received, if any. */
   incoming: IncomingSnapshot | undefined;
   /** The last heartbeat round that this node responded to. */
-  answeredRound: number | undefined;
+  acknowledgedRound: number | undefined;
 }
 
 /** A partially received snapshot. */
@@ -53,9 +53,9 @@ export interface LeaderRole {
   readonly progress: Map<NodeId, Progress>;
   readonly reads: ReadQueue;
   /** The uncommitted proposals of this leader, in index order. */
-  readonly uncommitted: ClientEntry[];
+  readonly uncommitted: UncommittedEntry[];
   uncommittedBytes: number;
-  readonly feeding: Feeding;
+  readonly throttle: CatchUpThrottle;
   heartbeatDueMs: number;
   /**
    * The most recent times at which the quorum responded late. See `isLate` in
@@ -69,7 +69,7 @@ export interface LeaderRole {
 }
 
 /** The index, size and proposal time of an uncommitted entry. */
-export interface ClientEntry {
+export interface UncommittedEntry {
   readonly index: LogIndex;
   readonly sizeBytes: number;
   readonly sinceMs: number;
@@ -79,13 +79,13 @@ export interface ClientEntry {
  * The state of the throttle that limits catch-up traffic while clients are
  * writing. See replication.ts.
  */
-export interface Feeding {
+export interface CatchUpThrottle {
   /** The time of the last client write. */
   writtenMs: number;
   /** The bytes written by clients since the last catch-up append. */
   writtenBytes: number;
   /** The time of the last catch-up append. */
-  fedMs: number;
+  sentMs: number;
   /**
    * The time at which a throttled append may be sent, or Infinity if none is
    * waiting.
@@ -131,7 +131,7 @@ export interface RaftState {
   nowMs: number;
   term: Term;
   votedFor: NodeId | undefined;
-  memory: Memory;
+  integrity: LogIntegrity;
   /**
    * The term and last index of the leader that this node must catch up with
    * after losing entries. See lost_entries.ts.
@@ -160,18 +160,18 @@ export interface RaftState {
    * The time at which the leader's process was found to have exited. Cleared on
    * the next message from a leader.
    */
-  leaderEndedMs: number | undefined;
+  leaderExitedMs: number | undefined;
   electionDeadlineMs: number;
   /**
    * The time until which this node lets others campaign first, after it
    * resigned because of network problems.
    */
-  reserveUntilMs: number;
+  backoffUntilMs: number;
   /**
    * The end of the grace period after a process pause, if one has started. See
    * process_pause.ts.
    */
-  listensUntilMs: number | undefined;
+  graceUntilMs: number | undefined;
   commitIndex: LogIndex;
   /** The commit index reported in the last `Ready`. */
   reportedCommitIndex: LogIndex;
@@ -197,7 +197,7 @@ export function voters(state: RaftState): readonly NodeId[] {
 
 /** Reports whether this node is a voter in the latest configuration. */
 export function isVoter(state: RaftState): boolean {
-  return memberOf(state.configurations.latest.configuration, state.id)
+  return findMember(state.configurations.latest.configuration, state.id)
     ?.role === "voter";
 }
 
@@ -239,9 +239,9 @@ export function sendAfterPersist(state: RaftState, message: Outgoing): void {
  * Records in the hard state whether this node may have lost acknowledged
  * entries.
  */
-export function setMemory(state: RaftState, memory: Memory): void {
-  if (state.memory === memory) return;
-  state.memory = memory;
+export function setIntegrity(state: RaftState, memory: LogIntegrity): void {
+  if (state.integrity === memory) return;
+  state.integrity = memory;
   state.catchUp = undefined;
   state.isHardStateDirty = true;
 }
@@ -267,13 +267,13 @@ export function setLeader(state: RaftState, leaderId: NodeId | undefined) {
 /** Restarts the election timer with a new random timeout. */
 export function resetElectionTimer(state: RaftState): void {
   const { electionTimeoutMs } = state.config;
-  drawDeadline(state, electionTimeoutMs);
-  if (isInReserve(state)) state.electionDeadlineMs += electionTimeoutMs;
+  randomizeDeadline(state, electionTimeoutMs);
+  if (isBackingOff(state)) state.electionDeadlineMs += electionTimeoutMs;
 }
 
 /** Reports whether this node currently lets others campaign first. */
-export function isInReserve(state: RaftState): boolean {
-  return state.nowMs < state.reserveUntilMs;
+export function isBackingOff(state: RaftState): boolean {
+  return state.nowMs < state.backoffUntilMs;
 }
 
 /**
@@ -284,7 +284,7 @@ export function isInReserve(state: RaftState): boolean {
 function resetCandidacyTimer(state: RaftState): void {
   const { electionTimeoutMs, heartbeatIntervalMs, takeOverTimeoutMs } =
     state.config;
-  const endedForMs = state.nowMs - (state.leaderEndedMs ?? -Infinity);
+  const endedForMs = state.nowMs - (state.leaderExitedMs ?? -Infinity);
   // A longer time without a leader suggests that no majority is available, so
   // fast retries would not help.
   const isTakingOver = endedForMs < electionTimeoutMs;
@@ -292,11 +292,11 @@ function resetCandidacyTimer(state: RaftState): void {
   const isFirst = state.role.kind === "candidate" &&
     silentMs < 2 * electionTimeoutMs;
   const waitMs = isFirst ? heartbeatIntervalMs : electionTimeoutMs;
-  drawDeadline(state, isTakingOver ? takeOverTimeoutMs : waitMs);
+  randomizeDeadline(state, isTakingOver ? takeOverTimeoutMs : waitMs);
 }
 
-function drawDeadline(state: RaftState, timeoutMs: number): void {
-  state.listensUntilMs = undefined;
+function randomizeDeadline(state: RaftState, timeoutMs: number): void {
+  state.graceUntilMs = undefined;
   state.electionDeadlineMs = state.nowMs + timeoutMs +
     state.random.nextU32() % timeoutMs;
 }
@@ -326,13 +326,13 @@ export function becomeFollower(
   if (to.term > state.term) {
     setHardState(state, { term: to.term, votedFor: undefined });
     // Heartbeat rounds restart at 0 in each term.
-    if (role.kind === "follower") role.answeredRound = undefined;
+    if (role.kind === "follower") role.acknowledgedRound = undefined;
   }
   if (role.kind !== "follower") {
     changeRole(state, {
       kind: "follower",
       incoming: undefined,
-      answeredRound: undefined,
+      acknowledgedRound: undefined,
     });
     resetElectionTimer(state);
   }
@@ -360,10 +360,10 @@ export function becomeLeader(state: RaftState): LeaderRole {
     reads: new ReadQueue(),
     uncommitted: [],
     uncommittedBytes: 0,
-    feeding: {
+    throttle: {
       writtenMs: -Infinity,
       writtenBytes: 0,
-      fedMs: -Infinity,
+      sentMs: -Infinity,
       dueMs: Infinity,
     },
     heartbeatDueMs: state.nowMs,

@@ -2,7 +2,7 @@
 import type { LogIndex, Term } from "../ids.ts";
 import type { Configuration, NodeId } from "./configuration.ts";
 import type { Progress } from "./progress.ts";
-import type { Memory, RoleName } from "./ready.ts";
+import type { LogIntegrity, RoleName } from "./ready.ts";
 import type { RaftState } from "./state.ts";
 
 /** The leader's view of one follower. */
@@ -40,7 +40,7 @@ export interface RaftStatus {
   readonly commitIndex: LogIndex;
   readonly appliedIndex: LogIndex;
   /** Whether this node may have lost acknowledged entries. */
-  readonly memory: Memory;
+  readonly memory: LogIntegrity;
   readonly configuration: Configuration;
   readonly configurationIndex: LogIndex;
   /** The target of the leadership transfer in progress, if any. */
@@ -50,7 +50,7 @@ export interface RaftStatus {
 }
 
 /** Returns the current status of the node. */
-export function statusOf(state: RaftState): RaftStatus {
+export function getStatus(state: RaftState): RaftStatus {
   const { latest } = state.configurations;
   return {
     id: state.id,
@@ -62,24 +62,24 @@ export function statusOf(state: RaftState): RaftStatus {
     durableIndex: state.entries.durableIndex,
     commitIndex: state.commitIndex,
     appliedIndex: state.appliedIndex,
-    memory: state.memory,
+    memory: state.integrity,
     configuration: latest.configuration,
     configurationIndex: latest.index,
     transferTo: state.role.kind === "leader"
       ? state.role.transfer?.to
       : undefined,
-    peers: peersOf(state),
+    peers: getPeerStatuses(state),
   };
 }
 
-function peersOf(state: RaftState): PeerStatus[] {
+function getPeerStatuses(state: RaftState): PeerStatus[] {
   if (state.role.kind !== "leader") return [];
   return [...state.role.progress].map(([id, progress]) => ({
     id,
     state: progress.state,
     matchIndex: progress.matchIndex,
-    silentMs: state.nowMs - progress.heardMs,
-    isHeard: progress.isHeard,
+    silentMs: state.nowMs - progress.lastContactMs,
+    isHeard: progress.hasResponded,
     lostIndex: progress.lostIndex,
   }));
 }

@@ -3,7 +3,7 @@
  * accepting proposals, waits until the target has the entire log, and tells it
  * to campaign. The transfer is aborted after one election timeout.
  */
-import { memberOf, type NodeId } from "./configuration.ts";
+import { findMember, type NodeId } from "./configuration.ts";
 import {
   emit,
   envelope,
@@ -32,7 +32,7 @@ export function startTransfer(
 ): TransferResult {
   if (to === state.id) return { ok: false, reason: "already_leader" };
   if (role.transfer !== undefined) return { ok: false, reason: "transferring" };
-  const member = memberOf(state.configurations.latest.configuration, to);
+  const member = findMember(state.configurations.latest.configuration, to);
   if (member?.role !== "voter") return { ok: false, reason: "not_a_voter" };
   const deadlineMs = state.nowMs + state.config.electionTimeoutMs;
   role.transfer = { to, deadlineMs };

@@ -7,7 +7,7 @@ import { term } from "../ids.ts";
 import { type Bootstrap, makeBootstrap } from "../raft/bootstrap.ts";
 import { createRaft } from "./loop/create_raft.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
-import { leadersEntry } from "./stored/entries.ts";
+import { createInternalEntry } from "./stored/entries.ts";
 import type { Recovered } from "./stored/recover.ts";
 import type {
   BootstrapMember,
@@ -35,34 +35,38 @@ export async function bootstrap(
 ): Promise<BootstrapResult> {
   const { recovered, loop } = parts;
   const { hardState, entry } = makeBootstrap(parts.founders);
-  const votedIn = await loop.call((raft) => {
+  const currentTerm = await loop.call((raft) => {
     if (recovered.log.lastIndex > 0) return undefined;
-    writeFirst(recovered, entry);
+    writeFirstEntry(recovered, entry);
     loop.pauseRaft();
     return raft.status.term;
   });
-  if (votedIn === undefined) return { ok: false, reason: "not_empty" };
+  if (currentTerm === undefined) return { ok: false, reason: "not_empty" };
   await recovered.log.sync();
   await loop.call(({ readyNumber }) => {
     // The node may have voted for a candidate that failed before sending an
     // entry, so it continues in a new term in which it has not voted. After a
     // power loss, the term reverts to that of the entry or the vote.
-    const begun = { ...hardState, term: term(votedIn + 1) };
+    const nextHardState = { ...hardState, term: term(currentTerm + 1) };
     // The loop tracks durability by `Ready` number, so the numbering must
     // continue.
-    const raft = createRaft(options, { ...recovered, hardState: begun }, {
-      readyNumber,
-    });
-    loop.replaceRaft(raft, begun.term);
+    const raft = createRaft(
+      options,
+      { ...recovered, hardState: nextHardState },
+      {
+        readyNumber,
+      },
+    );
+    loop.replaceRaft(raft, nextHardState.term);
   });
   return { ok: true };
 }
 
-function writeFirst(
-  { log, openEntries }: Recovered,
+function writeFirstEntry(
+  { log, pendingEntries }: Recovered,
   entry: Bootstrap["entry"],
 ): void {
-  const first = leadersEntry({ ...entry, appendTimeMs: FIRST_TIME_MS });
+  const first = createInternalEntry({ ...entry, appendTimeMs: FIRST_TIME_MS });
   log.append(first);
-  openEntries.append(first);
+  pendingEntries.append(first);
 }

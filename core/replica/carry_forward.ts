@@ -21,8 +21,8 @@ import type { Log } from "../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../log/segment_header.ts";
 import type { DiskSpace } from "./disk_space.ts";
 import type { Proposals } from "./proposals/proposals.ts";
-import type { RecordCopy } from "./proposals/waiting_entries.ts";
-import type { OpenEntries } from "./stored/open_entries.ts";
+import type { RecordCopy } from "./proposals/entry_queue.ts";
+import type { PendingEntries } from "./stored/pending_entries.ts";
 import type { ReplicaOptions } from "./types.ts";
 
 /** Maximum size of a batch while relocation is throttled. */
@@ -57,7 +57,7 @@ const COMMAND_ENTRY_BYTES = ENTRY_HEADER_BYTES + 16;
 export interface CarryForwardParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
-  readonly openEntries: OpenEntries;
+  readonly pendingEntries: PendingEntries;
   readonly sections: Sections;
   readonly proposals: Pick<Proposals, "execute" | "carry">;
   readonly space: Pick<DiskSpace, "canCarry">;
@@ -165,14 +165,14 @@ export class CarryForward {
    * segment is now dead.
    */
   async #emptyFirstSegment(): Promise<boolean> {
-    const { log, proposals, openEntries, sections: { logs } } = this.#parts;
+    const { log, proposals, pendingEntries, sections: { logs } } = this.#parts;
     if (log.segmentFacts().length === 1) await this.#parts.seal();
     const [first, next] = log.segmentFacts();
     if (first === undefined || next === undefined) return false;
     // The segment is already dead, and its removal is waiting for disk space or
     // a repair.
     if (logs.firstLiveIndex() > first.lastIndex) return false;
-    if (first.lastIndex > openEntries.applied.index) return false;
+    if (first.lastIndex > pendingEntries.applied.index) return false;
     const pass = this.#currentPass();
     this.#from = logIndex(Math.max(this.#from, first.firstIndex));
     while (this.#from <= first.lastIndex) {
@@ -219,12 +219,12 @@ export class CarryForward {
     const decoded = decodeEntries(read.bytes);
     assert(decoded.ok, "The log returned entries that it did not validate");
     const live = decoded.entries.filter((entry) => sections.logs.isLive(entry));
-    if (!space.canCarry(sizeOf(live))) return false;
-    const copies = live.map((entry) => proposals.carry(copyOf(entry)));
+    if (!space.canCarry(totalCopySize(live))) return false;
+    const copies = live.map((entry) => proposals.carry(toRecordCopy(entry)));
     const workMs = options.clock.monotonicMs() - startedMs;
     await Promise.all(copies);
     this.#from = logIndex(read.lastIndex + 1);
-    pass.writtenBytes += sizeOf(
+    pass.writtenBytes += totalCopySize(
       live.filter(({ index }) => index <= pass.lastIndex),
     );
     await new Promise<void>((resolve) =>
@@ -238,14 +238,14 @@ export class CarryForward {
  * Returns the total size of the copies of these entries. Copies carry no
  * metadata.
  */
-function sizeOf(entries: readonly Entry[]): number {
+function totalCopySize(entries: readonly Entry[]): number {
   return entries.reduce(
     (sum, { records }) => sum + ENTRY_HEADER_BYTES + records.length,
     0,
   );
 }
 
-function copyOf(entry: Entry): RecordCopy {
+function toRecordCopy(entry: Entry): RecordCopy {
   const { logId, baseOffset, recordCount, codec, appendTimeMs } = entry;
   const { records } = entry;
   return { logId, baseOffset, recordCount, codec, appendTimeMs, records };

@@ -15,7 +15,7 @@ import { type Backoff, backoffMs } from "../backoff.ts";
 import { isProglogError, type ProglogError } from "../errors.ts";
 import type { Log } from "../log/log.ts";
 import type { Reserve } from "../reserve.ts";
-import { electionTimeoutOf } from "./election_timeout.ts";
+import { getElectionTimeoutMs } from "./election_timeout.ts";
 import type { ReplicaOptions } from "./types.ts";
 
 const MIB = 1024 * 1024;
@@ -227,7 +227,7 @@ export class DiskSpace {
   #logFailure(error: ProglogError): void {
     if (this.#isFailureLogged) return;
     this.#isFailureLogged = true;
-    this.#parts.options.watcher.noticed?.(
+    this.#parts.options.watcher.warn?.(
       "cannot check or reserve disk space",
       error,
     );
@@ -255,7 +255,7 @@ export class DiskSpace {
   }
 
   get #pollMs(): number {
-    return electionTimeoutOf(this.#parts.options) / 2;
+    return getElectionTimeoutMs(this.#parts.options) / 2;
   }
 
   #checkAfter(delayMs: number): void {

@@ -2,7 +2,7 @@
 import { RAFT_CONFIG_DEFAULT, type RaftConfig } from "../raft/config.ts";
 
 /** Returns the configured election timeout in milliseconds, or the default. */
-export function electionTimeoutOf(
+export function getElectionTimeoutMs(
   { raft }: { readonly raft?: Partial<RaftConfig> },
 ): number {
   return { ...RAFT_CONFIG_DEFAULT, ...raft }.electionTimeoutMs;

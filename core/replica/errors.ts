@@ -11,7 +11,7 @@ import type { NodeId } from "../raft/configuration.ts";
  * Returns the error for a request that needs the leader. It names the leader,
  * if known.
  */
-export function notLeader(
+export function notLeaderError(
   leader: NodeId | undefined,
   action: "append" | "read" = "append",
 ): ProglogError {
@@ -34,7 +34,7 @@ export function isDamage(error: unknown): error is ProglogError {
  * Returns the error for an entry that was committed but rejected by the state
  * machine.
  */
-export function refused(
+export function rejectedError(
   { reason, message }: Extract<CommandResult, { ok: false }>,
 ): ProglogError {
   return new ProglogError(reason, message, { outcome: "not_done" });
@@ -44,14 +44,14 @@ export function refused(
  * Returns the error for a request that was not started because the replica is
  * stopping.
  */
-export function stopping(): ProglogError {
+export function stoppingError(): ProglogError {
   return new ProglogError("unavailable", "The agent is stopping", {
     outcome: "not_done",
   });
 }
 
 /** Returns the error for requests to a replica that has failed with `cause`. */
-export function failed(cause: Error): ProglogError {
+export function replicaFailedError(cause: Error): ProglogError {
   return new ProglogError(
     "unavailable",
     `The log on this node has failed: ${cause.message}`,

@@ -24,13 +24,13 @@ import { ProglogError, withOutcome } from "../errors.ts";
 import type { Term } from "../ids.ts";
 import type { NodeId } from "../raft/configuration.ts";
 import type { RaftStatus } from "../raft/status.ts";
-import { notLeader, refused } from "./errors.ts";
+import { notLeaderError, rejectedError } from "./errors.ts";
 import type { Proposals, ProposalsParts } from "./proposals/proposals.ts";
 import type { ChangeOutcome, ReplicaOptions } from "./types.ts";
 
 /** The dependencies of `FeatureGate`. */
 export interface FeatureGateParts
-  extends Pick<ProposalsParts, "fence" | "leadership" | "openEntries"> {
+  extends Pick<ProposalsParts, "fence" | "leadership" | "pendingEntries"> {
   readonly options: Pick<ReplicaOptions, "featureGate">;
   readonly sections: Sections;
   readonly proposals: Pick<Proposals, "execute">;
@@ -97,7 +97,7 @@ export class FeatureGate {
       if (result.ok) return;
       const message =
         `Cannot pin the feature level: the pin needs a label of the log "default". ${result.message}`;
-      throw refused({ ...result, message });
+      throw rejectedError({ ...result, message });
     });
   }
 
@@ -132,7 +132,9 @@ export class FeatureGate {
     const backup = sections.fresh();
     backup.reset(preview.state);
     const { pin } = sections.features;
-    if (pin !== undefined && backup.features.pin !== pin) throw losesPin(pin);
+    if (pin !== undefined && backup.features.pin !== pin) {
+      throw pinLossError(pin);
+    }
     return await this.#executeAt(backup.features.asBackup, command);
   }
 
@@ -154,12 +156,12 @@ export class FeatureGate {
   #checkRaise(feature: Feature): void {
     const { sections: { features }, options, loop } = this.#parts;
     const { status } = loop.raft;
-    const isHeard = createContactCheck(status);
+    const isResponsive = createContactCheck(status);
     const members = status.configuration.members.map(({ id, name }) => {
       const { supportedLevel, isUp = false } = id === status.id
         ? { supportedLevel: features.supportedLevel, isUp: true }
         : options.featureGate?.announced(id) ?? {};
-      return { name, supportedLevel, isUp: isUp && isHeard(id) };
+      return { name, supportedLevel, isUp: isUp && isResponsive(id) };
     });
     const error = checkRaise(feature, { pin: features.pin, members });
     if (error !== undefined) throw error;
@@ -188,7 +190,7 @@ export class FeatureGate {
       await this.#applyTail();
       const { loop, leadership } = this.#parts;
       if (this.#checkLeader().term !== term || !loop.isCurrentLeader) {
-        throw notLeader(leadership.leaderId);
+        throw notLeaderError(leadership.leaderId);
       }
       return await operation();
     });
@@ -202,7 +204,7 @@ export class FeatureGate {
     const error = fence.failure ?? fence.refusal ??
       sections.checkCommand(levelLabelCommand());
     if (error !== undefined) throw error;
-    if (leadership.role !== "leader") throw notLeader(leadership.leaderId);
+    if (leadership.role !== "leader") throw notLeaderError(leadership.leaderId);
     return { term: leadership.term };
   }
 
@@ -212,13 +214,13 @@ export class FeatureGate {
    * unknown.
    */
   async #applyTail(): Promise<void> {
-    const { openEntries, leadership: { term } } = this.#parts;
-    const index = openEntries.lastIndex;
-    if (index <= openEntries.applied.index) return;
+    const { pendingEntries, leadership: { term } } = this.#parts;
+    const index = pendingEntries.lastIndex;
+    if (index <= pendingEntries.applied.index) return;
     await new Promise((committed, reject) => {
       const failed = (error: ProglogError) =>
         reject(withOutcome(error, "not_done"));
-      openEntries.wait({ index, term, committed, failed });
+      pendingEntries.wait({ index, term, committed, failed });
     });
   }
 }
@@ -227,7 +229,7 @@ export class FeatureGate {
  * Returns the error for a restore that would remove the pin. Older clients send
  * the backup's state without the target cluster's pin.
  */
-function losesPin(pin: number): ProglogError {
+function pinLossError(pin: number): ProglogError {
   return new ProglogError(
     "invalid_argument",
     `Cannot restore the backup: that would remove the pin at feature level ${pin}; restore it with the CLI of version 0.3.0 or later`,

@@ -4,7 +4,7 @@
  * that one identity never votes or acknowledges twice.
  */
 import { ProglogError } from "../errors.ts";
-import type { OpenRequests } from "./open_requests.ts";
+import type { PendingRequests } from "./pending_requests.ts";
 import type { ReplicaNetwork } from "./types.ts";
 
 /**
@@ -39,7 +39,7 @@ export class Fence {
    * Fences the replica and rejects all pending requests, or lifts the fence if
    * `reason` is undefined.
    */
-  set(reason: FenceReason | undefined, requests: OpenRequests): void {
+  set(reason: FenceReason | undefined, requests: PendingRequests): void {
     this.reason = reason;
     this.refusal = undefined;
     if (reason === undefined) return;
@@ -48,19 +48,19 @@ export class Fence {
       `This node has stopped serving: ${reason.text}`,
       { details: { fenced: reason.kind }, outcome: "not_done" },
     );
-    requests.refuseAll(this.refusal, reason.text);
+    requests.rejectAll(this.refusal, reason.text);
   }
 
   /**
    * Wraps `network` so that it drops all messages while the replica is fenced.
    */
-  around(network: ReplicaNetwork): ReplicaNetwork {
+  wrap(network: ReplicaNetwork): ReplicaNetwork {
     return {
       send: (message, attachment) => {
         if (this.reason === undefined) network.send(message, attachment);
       },
-      sendBeside: (to, pieces) => {
-        if (this.reason === undefined) network.sendBeside(to, pieces);
+      sendRepair: (to, pieces) => {
+        if (this.reason === undefined) network.sendRepair(to, pieces);
       },
     };
   }

@@ -22,7 +22,7 @@ export function formatFsync(policy: FsyncPolicy): string {
     : policy.kind;
 }
 
-const WHERE =
+const LOSS_CONDITIONS =
   "if it affects a single-node cluster, all nodes at once, or one node while another is unreachable";
 
 /**
@@ -35,9 +35,9 @@ export function fsyncWarning(policy: FsyncPolicy): string | undefined {
       return undefined;
     case "interval":
       return `--fsync interval:${policy.intervalMs} acknowledges records before they are on disk: ` +
-        `a power loss can lose the last ${policy.intervalMs} ms of records ${WHERE}`;
+        `a power loss can lose the last ${policy.intervalMs} ms of records ${LOSS_CONDITIONS}`;
     case "never":
       return "--fsync never acknowledges records that are only in the memory of the operating system: " +
-        `a power loss can lose the last 30 s of records or more ${WHERE}`;
+        `a power loss can lose the last 30 s of records or more ${LOSS_CONDITIONS}`;
   }
 }

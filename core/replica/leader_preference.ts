@@ -5,9 +5,9 @@
  * have the same problem, one of them still leads, so that a trim can be
  * committed.
  */
-import { type NodeId, votersOf } from "../raft/configuration.ts";
+import { type NodeId, voterIds } from "../raft/configuration.ts";
 import type { StorageReport } from "../raft/messages.ts";
-import { electionTimeoutOf } from "./election_timeout.ts";
+import { getElectionTimeoutMs } from "./election_timeout.ts";
 import type { ReplicaRaft } from "./loop/ready_worker.ts";
 import type { StorageReports } from "./storage_reports.ts";
 import type { ReplicaOptions } from "./types.ts";
@@ -29,7 +29,8 @@ export class LeaderPreference {
     readonly reports: StorageReports;
   }) {
     this.#reports = parts.reports;
-    this.#pauseMs = TRANSFER_PAUSE_TIMEOUTS * electionTimeoutOf(parts.options);
+    this.#pauseMs = TRANSFER_PAUSE_TIMEOUTS *
+      getElectionTimeoutMs(parts.options);
   }
 
   /**
@@ -68,7 +69,7 @@ export class LeaderPreference {
     );
     if (better.size === 0) return undefined;
     const { configuration, peers, commitIndex } = raft.status;
-    const voters = votersOf(configuration);
+    const voters = voterIds(configuration);
     return peers.find(({ id, matchIndex }) =>
       better.has(id) && voters.includes(id) && matchIndex >= commitIndex
     )?.id;
@@ -79,11 +80,11 @@ export class LeaderPreference {
  * Reports whether `report` describes healthier storage than `other`. Fewer
  * missing records rank first, then a disk that is not full.
  */
-function isBetter(one: StorageReport, other: StorageReport): boolean {
+function isBetter(report: StorageReport, other: StorageReport): boolean {
   const missingTo = ({ hasMissingRecords, baseIndex }: StorageReport) =>
     hasMissingRecords ? baseIndex : 0;
-  if (missingTo(one) !== missingTo(other)) {
-    return missingTo(one) < missingTo(other);
+  if (missingTo(report) !== missingTo(other)) {
+    return missingTo(report) < missingTo(other);
   }
-  return one.space !== "full" && other.space === "full";
+  return report.space !== "full" && other.space === "full";
 }

@@ -12,7 +12,7 @@ import type { Sections } from "../cluster/sections.ts";
 import { type LogId, logIndex, offset } from "../ids.ts";
 import type { Log } from "../log/log.ts";
 import { TimeSlicer } from "../time_slicer.ts";
-import { electionTimeoutOf } from "./election_timeout.ts";
+import { getElectionTimeoutMs } from "./election_timeout.ts";
 import { isDamage } from "./errors.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
 import type { ReplicaLogView } from "./stored/log_view.ts";
@@ -41,7 +41,7 @@ export interface MissingRecordsParts {
 /** Searches in the background for live records that this node lacks. */
 export class MissingRecords {
   readonly #parts: MissingRecordsParts;
-  readonly #shifts: TimeSlicer;
+  readonly #slicer: TimeSlicer;
   #exist = false;
   #gap: RecordGap | undefined;
   /**
@@ -53,7 +53,7 @@ export class MissingRecords {
 
   constructor(parts: MissingRecordsParts) {
     this.#parts = parts;
-    this.#shifts = new TimeSlicer(parts.options);
+    this.#slicer = new TimeSlicer(parts.options);
   }
 
   /**
@@ -88,9 +88,9 @@ export class MissingRecords {
 
   /** Reports whether the live record at offset `at` is missing. */
   includes(logId: LogId, at: number): boolean {
-    const place = this.#logs.locate(logId, at);
-    if (place === undefined || place.firstIndex > this.#baseIndex) return false;
-    if (place.lastIndex <= this.#baseIndex) return true;
+    const range = this.#logs.locate(logId, at);
+    if (range === undefined || range.firstIndex > this.#baseIndex) return false;
+    if (range.lastIndex <= this.#baseIndex) return true;
     // The index range may start before its first live entry, so only a read can
     // tell.
     try {
@@ -98,7 +98,7 @@ export class MissingRecords {
         logId,
         offset: offset(at),
         fromIndex: logIndex(this.#baseIndex + 1),
-        limitIndex: logIndex(place.lastIndex + 1),
+        limitIndex: logIndex(range.lastIndex + 1),
         bytesMax: 1,
       }).ok;
     } catch (error) {
@@ -127,10 +127,10 @@ export class MissingRecords {
     );
     let gap: RecordGap | undefined;
     for (const id of suspects) {
-      await this.#shifts.yieldIfDue();
+      await this.#slicer.yieldIfDue();
       // A snapshot installation starts a new search when it completes.
       if (number !== this.#searchNumber || installer.isResetting) return;
-      gap = id === undefined ? undefined : this.#firstGapIn(id);
+      gap = id === undefined ? undefined : this.#findFirstGap(id);
       if (gap !== undefined) break;
     }
     this.#gap = gap;
@@ -138,10 +138,10 @@ export class MissingRecords {
     const isComplete = gap === undefined &&
       nameChangeCount === this.#logs.nameChangeCount;
     if (isComplete) this.#set(false);
-    else this.#searchAfter(electionTimeoutOf(options) / 2);
+    else this.#searchAfter(getElectionTimeoutMs(options) / 2);
   }
 
-  #firstGapIn(logId: LogId): RecordGap | undefined {
+  #findFirstGap(logId: LogId): RecordGap | undefined {
     const name = this.#logs.get(logId)?.name ?? "";
     for (const { offset, endOffset } of this.#logs.locations(logId)) {
       if (!this.includes(logId, offset)) continue;

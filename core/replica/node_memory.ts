@@ -2,7 +2,7 @@
  * Memory budgets and buffer pools shared by all replicas of a node, so that its
  * memory limits do not grow with the number of groups.
  */
-import { Batch } from "./proposals/waiting_entries.ts";
+import { Batch } from "./proposals/entry_queue.ts";
 
 /** Maximum buffer size of a batch in the small pool. */
 const SMALL_BATCH_BYTES = 4 * 1024;
@@ -31,14 +31,14 @@ export class NodeMemory {
   #largeBytes = 0;
 
   /** Returns an empty batch, from a pool if possible. */
-  takeBatch(): Batch {
+  acquireBatch(): Batch {
     const large = this.#large.pop();
     this.#largeBytes -= large?.bytes.length ?? 0;
     return large ?? this.#small.pop() ?? new Batch();
   }
 
   /** Clears a batch and returns it to its pool, unless the pool is full. */
-  giveBack(batch: Batch): void {
+  releaseBatch(batch: Batch): void {
     batch.clear();
     const capacityBytes = batch.bytes.length;
     if (capacityBytes <= SMALL_BATCH_BYTES) {

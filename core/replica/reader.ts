@@ -12,7 +12,7 @@ import type { Log } from "../log/log.ts";
 import type { RecordsRequest } from "../log/record_run.ts";
 import type { RecordSpan } from "../log/size_search.ts";
 import { TimeSlicer } from "../time_slicer.ts";
-import { BytesOfLogs } from "./bytes_of_logs.ts";
+import { BytesByLog } from "./bytes_by_log.ts";
 import type { MissingRecords } from "./missing_records.ts";
 import type { SnapshotInstaller } from "./loop/snapshot_installer.ts";
 
@@ -41,15 +41,15 @@ export interface NewestRecords {
 export class ReplicaReader {
   readonly #parts: ReaderParts;
   /** The total size of the records read, per log. */
-  readonly readBytes = new BytesOfLogs();
+  readonly readBytes = new BytesByLog();
   /** The readers that are waiting for new records, by log. */
   readonly waiting = new Map<LogId, Waiters>();
-  readonly #shifts: TimeSlicer;
+  readonly #slicer: TimeSlicer;
   #ended: Error | undefined;
 
   constructor(parts: ReaderParts) {
     this.#parts = parts;
-    this.#shifts = new TimeSlicer(parts);
+    this.#slicer = new TimeSlicer(parts);
   }
 
   /**
@@ -80,12 +80,14 @@ export class ReplicaReader {
   read(logId: LogId, request: RecordsRequest) {
     if (request.offset < this.lowestOffset(logId)) return undefined;
     const { log, sections } = this.#parts;
-    const place = sections.logs.locate(logId, request.offset);
+    const location = sections.logs.locate(logId, request.offset);
     const limitOffset = offset(
-      Math.min(request.offsetEnd, place?.endOffset ?? 0),
+      Math.min(request.offsetEnd, location?.endOffset ?? 0),
     );
-    if (place === undefined || request.offset >= limitOffset) return undefined;
-    if (this.isResetting) throw this.#unavailable(logId, request.offset);
+    if (location === undefined || request.offset >= limitOffset) {
+      return undefined;
+    }
+    if (this.isResetting) throw this.#unavailableError(logId, request.offset);
     const wanted = {
       logId,
       offset: request.offset,
@@ -96,18 +98,18 @@ export class ReplicaReader {
       appendTimes: request.appendTimes ?? "first",
       oversized: "split",
     } as const;
-    const inPlace = {
+    const inRange = {
       ...wanted,
-      fromIndex: logIndex(place.firstIndex),
-      limitIndex: logIndex(place.lastIndex + 1),
+      fromIndex: logIndex(location.firstIndex),
+      limitIndex: logIndex(location.lastIndex + 1),
     };
     const { isSuspended: isHeld } = sections;
-    let result = log.records.read(isHeld ? wanted : inPlace);
+    let result = log.records.read(isHeld ? wanted : inRange);
     // After damaged entries, the state may not locate every record, so all
     // entries are searched first. That search misses records stored out of
     // order, hence the fallback.
-    if (!result.ok && isHeld) result = log.records.read(inPlace);
-    if (!result.ok) throw this.#notFound(logId, request.offset);
+    if (!result.ok && isHeld) result = log.records.read(inRange);
+    if (!result.ok) throw this.#notFoundError(logId, request.offset);
     const { records, baseOffset, count, term, ...times } = result;
     const { appendTimeMs, laterTimes = [] } = times;
     const recordsStart = records.byteOffset;
@@ -122,22 +124,22 @@ export class ReplicaReader {
    * Returns the error for a live record that is not in the entries that should
    * hold it.
    */
-  #notFound(logId: LogId, at: Offset): ProglogError {
+  #notFoundError(logId: LogId, at: Offset): ProglogError {
     const { sections, missing } = this.#parts;
     // After damage, the state may point to the wrong entries.
     if (sections.isSuspended || missing.includes(logId, at)) {
-      return this.#unavailable(logId, at);
+      return this.#unavailableError(logId, at);
     }
     return new ProglogError(
       "corrupt",
       `Cannot read offset ${at} of log "${
-        this.#nameOf(logId)
+        this.#logName(logId)
       }": no entry holds it`,
     );
   }
 
-  #unavailable(logId: LogId, at: number): ProglogError {
-    const log = this.#nameOf(logId);
+  #unavailableError(logId: LogId, at: number): ProglogError {
+    const log = this.#logName(logId);
     return new ProglogError(
       "unavailable",
       `Cannot read offset ${at} of log "${log}": this node does not have the record now; another node may have it`,
@@ -145,7 +147,7 @@ export class ReplicaReader {
     );
   }
 
-  #nameOf(logId: LogId): string {
+  #logName(logId: LogId): string {
     return this.#parts.sections.logs.get(logId)?.name ?? String(logId);
   }
 
@@ -157,13 +159,13 @@ export class ReplicaReader {
     const { log, clock, sections, missing } = this.#parts;
     const [start, end] = [this.lowestOffset(logId), this.nextOffset(logId)];
     if (start === end) return end;
-    if (this.isResetting) throw this.#unavailable(logId, start);
-    const places = spansOf(sections.logs, logId);
+    if (this.isResetting) throw this.#unavailableError(logId, start);
+    const places = recordSpans(sections.logs, logId);
     const span = { logId, fromMs: timeMs, nowMs: clock.wallMs(), places };
     const found = Math.min(log.records.offsetAtTime(span) ?? end, end);
     if (found <= start) return start;
     if (missing.includes(logId, found - 1)) {
-      throw this.#unavailable(logId, found - 1);
+      throw this.#unavailableError(logId, found - 1);
     }
     return offset(found);
   }
@@ -176,17 +178,19 @@ export class ReplicaReader {
    */
   async newest(logId: LogId, bytesMin: number): Promise<NewestRecords> {
     const { log, sections } = this.#parts;
-    const places = this.isResetting ? [] : [...spansOf(sections.logs, logId)];
+    const places = this.isResetting
+      ? []
+      : [...recordSpans(sections.logs, logId)];
     let bytes = 0;
-    for (const place of places.reverse()) {
-      for (const part of log.records.partsBack(place)) {
+    for (const location of places.reverse()) {
+      for (const part of log.records.partsBack(location)) {
         // The files may have been closed while this function yielded.
         if (this.#ended !== undefined) throw this.#ended;
         if (bytes + part.bytes >= bytesMin) {
           return { offset: part.newest(bytesMin - bytes), bytes: bytesMin };
         }
         bytes += part.bytes;
-        await this.#shifts.yieldIfDue();
+        await this.#slicer.yieldIfDue();
       }
     }
     return { offset: this.lowestOffset(logId), bytes };
@@ -230,14 +234,14 @@ export class ReplicaReader {
 /**
  * Yields the offset and index ranges of a log's live records, in offset order.
  */
-function* spansOf(logs: Logs, logId: LogId): Generator<RecordSpan> {
-  for (const place of logs.locations(logId)) {
+function* recordSpans(logs: Logs, logId: LogId): Generator<RecordSpan> {
+  for (const location of logs.locations(logId)) {
     yield {
       logId,
-      fromOffset: offset(place.offset),
-      endOffset: offset(place.endOffset),
-      fromIndex: place.firstIndex,
-      limitIndex: place.lastIndex + 1,
+      fromOffset: offset(location.offset),
+      endOffset: offset(location.endOffset),
+      fromIndex: location.firstIndex,
+      limitIndex: location.lastIndex + 1,
     };
   }
 }

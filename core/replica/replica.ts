@@ -15,7 +15,7 @@ import type { RecoveryReport } from "../log/recovery.ts";
 import type { ConfigurationChange, NodeId } from "../raft/configuration.ts";
 import type { Message, StorageReport } from "../raft/messages.ts";
 import type { EntryMessage } from "./repair/entry_messages.ts";
-import { failed, notLeader, stopping } from "./errors.ts";
+import { notLeaderError, replicaFailedError, stoppingError } from "./errors.ts";
 import { bootstrap } from "./bootstrap.ts";
 import { FeatureGate } from "./feature_gate.ts";
 import { Fence, type FenceReason } from "./fence.ts";
@@ -23,7 +23,7 @@ import { TransferBeforeStop } from "./transfer_before_stop.ts";
 import { createRaft } from "./loop/create_raft.ts";
 import { ReplicaLoop } from "./loop/replica_loop.ts";
 import { NodeMemory } from "./node_memory.ts";
-import { OpenRequests } from "./open_requests.ts";
+import { PendingRequests } from "./pending_requests.ts";
 import { type NewestRecords, ReplicaReader } from "./reader.ts";
 import { Repair } from "./repair/repair.ts";
 import { Retention } from "./retention.ts";
@@ -35,8 +35,8 @@ import {
   type ReplicaRaft,
 } from "./loop/ready_worker.ts";
 import { closeFiles, recover, type Recovered } from "./stored/recover.ts";
-import { Settling } from "./settling.ts";
-import { describe, factsOf } from "./describe.ts";
+import { SoleVoterReadiness } from "./sole_voter_readiness.ts";
+import { getReplicaStats, getReplicaStatus } from "./status.ts";
 import type {
   BootstrapMember,
   BootstrapResult,
@@ -54,7 +54,7 @@ import { LeaderPreference } from "./leader_preference.ts";
 import { MissingRecords } from "./missing_records.ts";
 import { SegmentReclaimer } from "./segment_reclaimer.ts";
 import { StorageReports } from "./storage_reports.ts";
-import type { OpenEntries } from "./stored/open_entries.ts";
+import type { PendingEntries } from "./stored/pending_entries.ts";
 
 /**
  * The local member of a Raft group. Methods without a log ID act on the default
@@ -76,7 +76,7 @@ export class Replica {
   readonly #fence = new Fence();
   /** The current role, leader and term. The object is updated in place. */
   readonly leadership: Readonly<Leadership>;
-  readonly #requests: OpenRequests;
+  readonly #requests: PendingRequests;
   readonly #space: DiskSpace;
   readonly #missing: MissingRecords;
   readonly #reports: StorageReports;
@@ -90,7 +90,7 @@ export class Replica {
   readonly #retention: Retention;
   readonly #checkpoints: Checkpoints;
   readonly #transferBeforeStop: TransferBeforeStop;
-  readonly #settling: Settling;
+  readonly #readiness: SoleVoterReadiness;
   /** Whether the last call of `#storageChanged` found no space for client records. */
   #wasFull = false;
   /**
@@ -99,7 +99,7 @@ export class Replica {
    */
   #wasImpaired = false;
   /** The first failure that occurred during shutdown. */
-  #lastCause: Error | undefined;
+  #shutdownError: Error | undefined;
   #stopping: Promise<void> | undefined;
 
   /**
@@ -110,7 +110,7 @@ export class Replica {
   static async open(options: ReplicaOptions): Promise<Replica> {
     const replica = new Replica(options, await recover(options));
     try {
-      await replica.#whenSettled();
+      await replica.#whenReady();
       return replica;
     } catch (error) {
       await replica.stop().catch(() => undefined);
@@ -122,8 +122,8 @@ export class Replica {
     const onFailure = (cause: unknown) => this.#fail(asError(cause));
     const options = {
       ...given,
-      network: this.#fence.around(given.network),
-      scheduler: guarded(given.scheduler, onFailure),
+      network: this.#fence.wrap(given.network),
+      scheduler: guardScheduler(given.scheduler, onFailure),
       memory: given.memory ?? new NodeMemory(),
     };
     const leadership: Leadership = {
@@ -151,7 +151,7 @@ export class Replica {
     this.recovery = recovered.report;
     this.#options = options;
     this.#recovered = recovered;
-    const requests = new OpenRequests({ ...parts, fence });
+    const requests = new PendingRequests({ ...parts, fence });
     this.#requests = requests;
     const reader = this.#reader = new ReplicaReader({ ...options, ...parts });
     const repair = this.#repair = new Repair(parts);
@@ -171,24 +171,24 @@ export class Replica {
     this.#worker = worker;
     this.#transferBeforeStop = new TransferBeforeStop({ ...options, loop });
     const isOver = () => this.#fence.failure !== undefined;
-    this.#settling = new Settling({ ...work, isOver });
+    this.#readiness = new SoleVoterReadiness({ ...work, isOver });
     const raft = createRaft(options, recovered, {
       abstention: repair.abstention,
     });
-    const { openEntries } = recovered;
-    loop.begin({
+    const { pendingEntries } = recovered;
+    loop.start({
       raft,
       worker,
       requests,
       reader,
       reclaimer,
       checkpoints,
-      openEntries,
+      pendingEntries,
     });
     space.check();
     missing.check();
     retention.start();
-    checkpoints.look();
+    checkpoints.poll();
     repair.start();
   }
 
@@ -220,8 +220,8 @@ export class Replica {
   };
 
   /** Storage statistics and metrics. */
-  get facts() {
-    return factsOf(
+  get stats() {
+    return getReplicaStats(
       {
         reader: this.#reader,
         worker: this.#worker,
@@ -247,7 +247,7 @@ export class Replica {
       worker: this.#worker,
       missing: this.#missing,
     };
-    return describe(parts, this.#recovered, this.#options.clock);
+    return getReplicaStatus(parts, this.#recovered, this.#options.clock);
   }
 
   /**
@@ -318,13 +318,13 @@ export class Replica {
    * after 5 s without confirmation, and with `cancelled` if `signal` aborts.
    */
   readBarrier(freshness: FreshRead, signal?: AbortSignal): Promise<void> {
-    const refusal = this.#fence.failure ?? this.#fence.refusal;
-    if (refusal !== undefined) return Promise.reject(refusal);
+    const error = this.#fence.failure ?? this.#fence.refusal;
+    if (error !== undefined) return Promise.reject(error);
     // This node is the sole voter and has applied its entire log, so it is up
     // to date.
-    if (this.#settling.isBlockedAlone) return Promise.resolve();
+    if (this.#readiness.isBlockedAlone) return Promise.resolve();
     if (freshness === "leader" && !this.isLeader) {
-      return Promise.reject(notLeader(this.leadership.leaderId, "read"));
+      return Promise.reject(notLeaderError(this.leadership.leaderId, "read"));
     }
     return this.#requests.barriers.wait(signal, freshness);
   }
@@ -356,14 +356,14 @@ export class Replica {
     this.#wasImpaired = isImpaired;
     this.#loop.call((raft, nowMs) => {
       // Records that are already queued would exhaust the reserve.
-      if (hasBecomeFull) this.#requests.proposals.refuseAll(fullError);
+      if (hasBecomeFull) this.#requests.proposals.rejectAll(fullError);
       if (this.#space.canWriteEntries) raft.writeRecovered(nowMs);
       this.#preference.apply(raft, nowMs);
     }).catch(() => undefined);
   }
 
   /** Handles a repair message from a peer. */
-  receiveBeside(message: EntryMessage): void {
+  receiveRepair(message: EntryMessage): void {
     if (this.#fence.failure === undefined) this.#repair.receive(message);
   }
 
@@ -387,7 +387,7 @@ export class Replica {
     if (this.#fence.failure !== undefined) throw this.#fence.failure;
     const parts = { recovered: this.#recovered, loop: this.#loop, founders };
     const result = await bootstrap(this.#options, parts);
-    await this.#whenSettled();
+    await this.#whenReady();
     return result;
   }
 
@@ -397,8 +397,8 @@ export class Replica {
    * automatically once it has caught up.
    */
   changeMembership(change: ConfigurationChange): Promise<ChangeOutcome> {
-    const { openEntries } = this.#recovered;
-    const propose = () => this.#call(proposeChange({ openEntries, change }));
+    const { pendingEntries } = this.#recovered;
+    const propose = () => this.#call(proposeChange({ pendingEntries, change }));
     return change.kind === "add_learner"
       ? this.featureGate.admit(change.member.id, propose)
       : propose();
@@ -436,7 +436,7 @@ export class Replica {
    * Allows this node to campaign again if it did not stop after
    * `transferBeforeStop`.
    */
-  leadAgain(): Promise<void> {
+  resumeCampaigning(): Promise<void> {
     return this.#call((raft, nowMs) => raft.unretire(nowMs));
   }
 
@@ -462,8 +462,8 @@ export class Replica {
    * failed, is stopping or is fenced.
    */
   #call<T>(call: RaftCall<T>): Promise<T> {
-    const refusal = this.#fence.failure ?? this.#fence.refusal;
-    if (refusal !== undefined) return Promise.reject(refusal);
+    const error = this.#fence.failure ?? this.#fence.refusal;
+    if (error !== undefined) return Promise.reject(error);
     return this.#loop.call(call);
   }
 
@@ -505,34 +505,34 @@ export class Replica {
 
   async #stop(): Promise<void> {
     const hasFailed = this.#fence.failure !== undefined;
-    this.#fence.failure ??= stopping();
+    this.#fence.failure ??= stoppingError();
     this.#installer.stop();
     await this.#repair.stop();
     if (!hasFailed) await this.#requests.drain(this.#loop.watchers);
     this.#retention.stop();
     await this.#reclaimer.stop();
     this.#loop.stop();
-    this.#refuseAll(this.#fence.failure, "the agent stops");
+    this.#rejectAll(this.#fence.failure, "the agent stops");
     await this.#loop.idle();
     await this.#worker.sync.stop();
     this.#space.stop();
     this.#missing.stop();
     await closeFiles(this.#recovered, this.#checkpoints, { hasFailed });
-    if (this.#lastCause !== undefined) throw this.#lastCause;
+    if (this.#shutdownError !== undefined) throw this.#shutdownError;
   }
 
   /**
    * Rejects all requests and readers. `why` explains the unknown outcome of
    * entries already in the log.
    */
-  #refuseAll(reason: ProglogError, why: string): void {
+  #rejectAll(reason: ProglogError, why: string): void {
     this.#requests.end(reason, why);
     this.#reader.end(reason);
-    this.#settling.look();
+    this.#readiness.check();
   }
 
-  async #whenSettled(): Promise<void> {
-    await this.#settling.wait();
+  async #whenReady(): Promise<void> {
+    await this.#readiness.wait();
     if (this.#fence.failure !== undefined) throw this.#fence.failure;
   }
 
@@ -540,9 +540,9 @@ export class Replica {
     if (this.#fence.failure !== undefined) {
       return this.#failWhileStopping(cause);
     }
-    this.#fence.failure = failed(cause);
+    this.#fence.failure = replicaFailedError(cause);
     this.#loop.stop();
-    this.#refuseAll(
+    this.#rejectAll(
       this.#fence.failure,
       `the log has failed: ${cause.message}`,
     );
@@ -555,7 +555,7 @@ export class Replica {
    */
   #failWhileStopping(cause: Error): void {
     if (isProglogError(cause, "unavailable")) return;
-    this.#lastCause ??= cause;
+    this.#shutdownError ??= cause;
     this.#requests.endDrain();
   }
 }
@@ -563,7 +563,7 @@ export class Replica {
 /**
  * Wraps `scheduler` so that an exception in a timer callback fails the replica.
  */
-function guarded(
+function guardScheduler(
   scheduler: Scheduler,
   onFailure: (cause: unknown) => void,
 ): Scheduler {
@@ -592,7 +592,7 @@ function asError(cause: unknown): Error {
  * Returns a call that proposes a membership change and waits for its outcome.
  */
 function proposeChange(given: {
-  readonly openEntries: OpenEntries;
+  readonly pendingEntries: PendingEntries;
   readonly change: ConfigurationChange;
 }): RaftCall<ChangeOutcome> {
   return (raft, nowMs) => propose(raft, { ...given, nowMs });
@@ -600,7 +600,7 @@ function proposeChange(given: {
 
 function propose(
   raft: ReplicaRaft,
-  { openEntries, change, nowMs }: Parameters<typeof proposeChange>[0] & {
+  { pendingEntries, change, nowMs }: Parameters<typeof proposeChange>[0] & {
     readonly nowMs: number;
   },
 ): ChangeOutcome | Promise<ChangeOutcome> {
@@ -609,7 +609,7 @@ function propose(
   const { index } = result;
   const { term } = raft.status;
   return new Promise((resolve) =>
-    openEntries.wait({
+    pendingEntries.wait({
       index,
       term,
       committed: () => resolve({ ok: true }),

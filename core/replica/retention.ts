@@ -23,14 +23,14 @@ import { AgeClock, type ClockReading } from "../log/age_clock.ts";
 import type { Log } from "../log/log.ts";
 import type { ReadRequest } from "../log/record_run.ts";
 import { TimeSlicer } from "../time_slicer.ts";
-import { isDamage, notLeader, stopping } from "./errors.ts";
+import { isDamage, notLeaderError, stoppingError } from "./errors.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { MissingRecords } from "./missing_records.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { ReplicaReader } from "./reader.ts";
 import type { SegmentReclaimer } from "./segment_reclaimer.ts";
-import type { OpenEntries } from "./stored/open_entries.ts";
-import type { Forgotten, ReplicaOptions } from "./types.ts";
+import type { PendingEntries } from "./stored/pending_entries.ts";
+import type { ExpiredRecords, ReplicaOptions } from "./types.ts";
 
 /** The default interval between retention checks. */
 const INTERVAL_DEFAULT_MS = 5_000;
@@ -48,7 +48,7 @@ export interface RetentionParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
   readonly sections: Sections;
-  readonly openEntries: OpenEntries;
+  readonly pendingEntries: PendingEntries;
   readonly loop: ReplicaLoop;
   readonly proposals: Proposals;
   readonly reader: ReplicaReader;
@@ -66,7 +66,7 @@ interface Expiry {
 /** Periodically deletes expired records, and executes trims. */
 export class Retention {
   readonly #parts: RetentionParts;
-  readonly #shifts: TimeSlicer;
+  readonly #slicer: TimeSlicer;
   readonly #limits: RetentionLimits;
   #cancelCheck: (() => void) | undefined;
   /**
@@ -84,7 +84,7 @@ export class Retention {
     const { bytesMax = Infinity, ageMaxMs = Infinity } = options.retention;
     this.#parts = parts;
     this.#limits = { bytesMax, ageMaxMs };
-    this.#shifts = new TimeSlicer(options);
+    this.#slicer = new TimeSlicer(options);
   }
 
   /** Schedules the next periodic check. */
@@ -111,7 +111,7 @@ export class Retention {
   /** Implements `Replica.trim`. */
   async trim(logId: LogId, before: Offset): Promise<number> {
     const { sections, loop: { leadership }, reclaimer } = this.#parts;
-    if (this.#isStopped) throw stopping();
+    if (this.#isStopped) throw stoppingError();
     const log = sections.logs.get(logId);
     // Only the leader knows the end of the log. On other nodes the proposal
     // fails anyway.
@@ -130,8 +130,8 @@ export class Retention {
    * change.
    */
   get #knowsLimits(): boolean {
-    const { loop, openEntries } = this.#parts;
-    return loop.isCurrentLeader && !openEntries.mayHaveMissedLimits &&
+    const { loop, pendingEntries } = this.#parts;
+    return loop.isCurrentLeader && !pendingEntries.mayHaveMissedLimits &&
       !this.#isStopped;
   }
 
@@ -149,12 +149,12 @@ export class Retention {
     // computed.
     const isCurrent = (id: LogId) =>
       this.#knowsLimits && leadership.term === term && !changes.has(id);
-    if (!sections.isSuspended) await this.#deleteEnded(isCurrent);
+    if (!sections.isSuspended) await this.#deleteExpiredLogs(isCurrent);
     await this.#expire(await this.#findExpiries(), isCurrent);
   }
 
   /** Deletes the logs whose lifetime has expired. */
-  async #deleteEnded(isCurrent: (id: LogId) => boolean): Promise<void> {
+  async #deleteExpiredLogs(isCurrent: (id: LogId) => boolean): Promise<void> {
     const { logs } = this.#parts.sections;
     const nowMs = this.#nowFor(Infinity);
     const ended = [...logs.withLabels()].filter((log) => isExpired(log, nowMs));
@@ -173,11 +173,14 @@ export class Retention {
       ({ logId }) => logId,
     );
     for (const id of logs.withRecords((log) => this.#mayBeOverLimit(log))) {
-      await this.#shifts.yieldIfDue();
-      if (!this.#knowsLimits) throw notLeader(undefined);
+      await this.#slicer.yieldIfDue();
+      if (!this.#knowsLimits) throw notLeaderError(undefined);
       const log = id === undefined ? undefined : logs.get(id);
       if (log === undefined) continue;
-      const startOffset = await this.#startOf(log, holds.get(log.id) ?? []);
+      const startOffset = await this.#computeStartOffset(
+        log,
+        holds.get(log.id) ?? [],
+      );
       if (startOffset > log.startOffset) {
         expiries.push({ id: log.id, startOffset });
       } else if (log.sizeBytes > effectiveLimits(log, this.#limits).bytesMax) {
@@ -203,7 +206,7 @@ export class Retention {
    * Returns the start offset that a log's limits and the holds of its cursors
    * allow.
    */
-  async #startOf(
+  async #computeStartOffset(
     log: LogState,
     cursors: readonly CursorState[],
   ): Promise<Offset> {
@@ -236,7 +239,7 @@ export class Retention {
     isCurrent: (id: LogId) => boolean,
   ): Promise<void> {
     const { sections: { logs }, options } = this.#parts;
-    const forgotten: Forgotten[] = [];
+    const deleted: ExpiredRecords[] = [];
     const expire = async (expiry: Expiry): Promise<void> => {
       const { id, startOffset: toOffset } = expiry;
       const log = logs.get(id);
@@ -247,16 +250,18 @@ export class Retention {
       const hasOwnLimit = log.retentionBytes !== undefined ||
         log.retentionMs !== undefined;
       const by = hasOwnLimit ? "log" : "agent";
-      forgotten.push({ log: name, fromOffset, toOffset, nextOffset, by });
+      deleted.push({ log: name, fromOffset, toOffset, nextOffset, by });
       await this.#correctSize(id);
     };
     try {
       while (expiries.length > 0) {
         const batch = expiries.splice(0, TRIMS_IN_FLIGHT_MAX);
-        await Promise.all(batch.map((one) => expire(one).catch(ignoreDeleted)));
+        await Promise.all(
+          batch.map((expiry) => expire(expiry).catch(ignoreDeleted)),
+        );
       }
     } finally {
-      options.watcher.forgot?.(forgotten);
+      options.watcher.recordsExpired?.(deleted);
     }
   }
 
@@ -276,20 +281,20 @@ export class Retention {
    */
   #firstLiveIndex(logId: LogId, start: Offset): number {
     const { log, sections, missing, reader } = this.#parts;
-    const place = sections.logs.locate(logId, start);
-    if (place === undefined || start >= place.endOffset) return 0;
+    const range = sections.logs.locate(logId, start);
+    if (range === undefined || start >= range.endOffset) return 0;
     if (reader.isResetting || missing.includes(logId, start)) return 0;
     const wanted = {
       logId,
       offset: start,
-      fromIndex: logIndex(place.firstIndex),
-      limitIndex: logIndex(place.lastIndex + 1),
+      fromIndex: logIndex(range.firstIndex),
+      limitIndex: logIndex(range.lastIndex + 1),
     };
     const found = log.records.segmentOf(wanted);
     const damaged = log.damage.firstFrom(
-      sections.isSuspended ? 0 : place.firstIndex,
+      sections.isSuspended ? 0 : range.firstIndex,
     );
-    const mayBeDamaged = damaged < (found ?? place.lastIndex + 1);
+    const mayBeDamaged = damaged < (found ?? range.lastIndex + 1);
     return mayBeDamaged && !isReadable(log, wanted) ? damaged : found ?? 0;
   }
 
@@ -333,7 +338,7 @@ export class Retention {
     this.#ageClock ??= this.#newAgeClock();
     const jumpedMs = this.#ageClock.read(reading);
     if (jumpedMs === undefined) return;
-    this.#parts.options.watcher.noticed?.(
+    this.#parts.options.watcher.warn?.(
       "the clock jumped ahead: retention by age believes it after a day",
       new Error(`The clock is ${jumpedMs} ms ahead of the expected time`),
     );

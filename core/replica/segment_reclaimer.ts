@@ -13,8 +13,8 @@ import type { Log } from "../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../log/segment_header.ts";
 import { CarryForward } from "./carry_forward.ts";
 import type { DiskSpace } from "./disk_space.ts";
-import { electionTimeoutOf } from "./election_timeout.ts";
-import { stopping } from "./errors.ts";
+import { getElectionTimeoutMs } from "./election_timeout.ts";
+import { stoppingError } from "./errors.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { MissingRecords } from "./missing_records.ts";
 import type { Proposals } from "./proposals/proposals.ts";
@@ -22,7 +22,7 @@ import type { Repair } from "./repair/repair.ts";
 import type { StorageReports } from "./storage_reports.ts";
 import type { Checkpoints } from "./stored/checkpoints.ts";
 import type { ReplicaLogView } from "./stored/log_view.ts";
-import type { OpenEntries } from "./stored/open_entries.ts";
+import type { PendingEntries } from "./stored/pending_entries.ts";
 import type { SnapshotStore } from "./stored/snapshot_store.ts";
 import type { ReplicaOptions } from "./types.ts";
 
@@ -43,7 +43,7 @@ export interface SegmentReclaimerParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
   readonly snapshots: SnapshotStore;
-  readonly openEntries: OpenEntries;
+  readonly pendingEntries: PendingEntries;
   readonly sections: Sections;
   readonly view: ReplicaLogView;
   readonly loop: ReplicaLoop;
@@ -117,7 +117,7 @@ export class SegmentReclaimer {
     if (this.#isStopped || this.#cancelPoll !== undefined) return;
     if (!this.#isSpaceShort && this.#requestedIndex === 0) return;
     const { options, onFailure } = this.#parts;
-    const delayMs = electionTimeoutOf(options) / 2;
+    const delayMs = getElectionTimeoutMs(options) / 2;
     this.#cancelPoll = options.scheduler.after(delayMs, () => {
       this.maintain().then(() => {
         this.#cancelPoll = undefined;
@@ -243,7 +243,7 @@ export class SegmentReclaimer {
   }
 
   get #firstUnapplied(): number {
-    return this.#parts.openEntries.applied.index + 1;
+    return this.#parts.pendingEntries.applied.index + 1;
   }
 
   get #isActiveSegmentLarge(): boolean {
@@ -264,19 +264,19 @@ export class SegmentReclaimer {
    * evaluated when the drop runs.
    */
   #dropBefore(plan: () => LogIndex): Promise<number> {
-    const { snapshots, openEntries, repair, log, space } = this.#parts;
+    const { snapshots, pendingEntries, repair, log, space } = this.#parts;
     return this.#serialize(async () => {
       const index = logIndex(plan() - 1);
       if (index <= snapshots.current.at.index) return;
       // The trims and copies that make these entries dead must survive a power
       // loss here, whatever the fsync policy.
-      if (log.durableIndex < openEntries.applied.index) await log.sync();
+      if (log.durableIndex < pendingEntries.applied.index) await log.sync();
       if (log.durableIndex < index) return;
       // A restart must apply them immediately, or the dropped records would
       // appear to be missing.
       await this.#parts.checkpoints.syncHint();
       const state = await snapshots.moveTo(index, {
-        configurations: () => openEntries.configurations,
+        configurations: () => pendingEntries.configurations,
         repair,
         space,
       });
@@ -297,7 +297,7 @@ export class SegmentReclaimer {
     const state = await snapshots.adopt(base, space);
     if (state === undefined) return;
     await this.#startWith(state);
-    options.watcher.noticed?.(
+    options.watcher.warn?.(
       "dropped damaged entries that no log needs any more, as other nodes did",
     );
   }
@@ -307,12 +307,12 @@ export class SegmentReclaimer {
    * it.
    */
   async #startWith(state: AppliedState): Promise<void> {
-    const { snapshots, openEntries, view, loop, log, missing } = this.#parts;
+    const { snapshots, pendingEntries, view, loop, log, missing } = this.#parts;
     const { index } = state.at;
     await loop.call(() => {
       if (snapshots.current !== state) return;
       view.startWith(state);
-      openEntries.startAfter(index);
+      pendingEntries.startAfter(index);
       missing.check();
     });
     await log.dropBefore(logIndex(index + 1));
@@ -327,7 +327,7 @@ export class SegmentReclaimer {
   #serialize(change: () => Promise<void>): Promise<number> {
     const { log, installer, onFailure } = this.#parts;
     const run = async (): Promise<number> => {
-      if (this.#isStopped) throw stopping();
+      if (this.#isStopped) throw stoppingError();
       if (installer.isResetting) return 0;
       const { sizeBytes } = log;
       await change();

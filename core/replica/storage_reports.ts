@@ -6,7 +6,7 @@
 import { ProglogError } from "../errors.ts";
 import type { LogIndex } from "../ids.ts";
 import type { Log } from "../log/log.ts";
-import { memberOf, type NodeId, votersOf } from "../raft/configuration.ts";
+import { findMember, type NodeId, voterIds } from "../raft/configuration.ts";
 import type {
   Heartbeat,
   HeartbeatResponse,
@@ -15,7 +15,7 @@ import type {
 import { majority } from "../raft/quorum.ts";
 import type { Raft } from "../raft/raft.ts";
 import type { DiskSpace } from "./disk_space.ts";
-import { electionTimeoutOf } from "./election_timeout.ts";
+import { getElectionTimeoutMs } from "./election_timeout.ts";
 import type { MissingRecords } from "./missing_records.ts";
 import type { ReplicaLogView } from "./stored/log_view.ts";
 import type { Leadership, ReplicaOptions } from "./types.ts";
@@ -134,7 +134,7 @@ export class StorageReports {
       return;
     }
     const isFollower = leadership.role === "leader" &&
-      memberOf(raft.configuration, from) !== undefined;
+      findMember(raft.configuration, from) !== undefined;
     if (!isFollower) return;
     this.#followers.set(from, { report, atMs: clock.monotonicMs() });
     if (report?.space === "full" || this.#majorityFullError !== undefined) {
@@ -158,7 +158,7 @@ export class StorageReports {
    */
   #checkMajority(): ProglogError | undefined {
     const { options, loop: { raft: { configuration } } } = this.#parts;
-    const voters = votersOf(configuration);
+    const voters = voterIds(configuration);
     const full: string[] = [];
     let writableCount = 0;
     for (const id of voters) {
@@ -166,7 +166,7 @@ export class StorageReports {
       if (id === options.nodeId) writableCount += 1;
       else if (received === undefined || !this.#isValid(received)) continue;
       else if (received.report?.space !== "full") writableCount += 1;
-      else full.push(memberOf(configuration, id)?.name ?? id);
+      else full.push(findMember(configuration, id)?.name ?? id);
     }
     if (full.length === 0 || writableCount >= majority(voters.length)) {
       return undefined;
@@ -183,6 +183,6 @@ export class StorageReports {
   #isValid({ atMs }: Received): boolean {
     const { options } = this.#parts;
     const ageMs = options.clock.monotonicMs() - atMs;
-    return ageMs < VALID_TIMEOUTS * electionTimeoutOf(options);
+    return ageMs < VALID_TIMEOUTS * getElectionTimeoutMs(options);
   }
 }

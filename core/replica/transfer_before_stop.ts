@@ -6,9 +6,9 @@
  */
 import type { Clock, Scheduler } from "../env.ts";
 import type { RaftConfig } from "../raft/config.ts";
-import { type NodeId, votersOf } from "../raft/configuration.ts";
+import { type NodeId, voterIds } from "../raft/configuration.ts";
 import type { RaftStatus } from "../raft/status.ts";
-import { electionTimeoutOf } from "./election_timeout.ts";
+import { getElectionTimeoutMs } from "./election_timeout.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { TransferBeforeStopOutcome } from "./types.ts";
 
@@ -37,7 +37,7 @@ export class TransferBeforeStop {
 
   constructor(options: TransferBeforeStopOptions) {
     this.#options = options;
-    this.#electionTimeoutMs = electionTimeoutOf(options);
+    this.#electionTimeoutMs = getElectionTimeoutMs(options);
   }
 
   /**
@@ -84,14 +84,14 @@ export class TransferBeforeStop {
   #successor(failed: ReadonlySet<NodeId>): NodeId | undefined {
     const { loop } = this.#options;
     const { configuration, peers }: RaftStatus = loop.raft.status;
-    const voters = new Set(votersOf(configuration));
+    const voters = new Set(voterIds(configuration));
     return peers
       .filter(({ id, state, silentMs }) =>
         voters.has(id) && !failed.has(id) && state === "replicate" &&
         silentMs < this.#electionTimeoutMs
       )
-      .toSorted((one, other) =>
-        other.matchIndex - one.matchIndex || one.silentMs - other.silentMs
+      .toSorted((left, right) =>
+        right.matchIndex - left.matchIndex || left.silentMs - right.silentMs
       )[0]?.id;
   }
 
@@ -99,21 +99,21 @@ export class TransferBeforeStop {
    * Waits until `condition` holds. Resolves to false if it does not hold by
    * `endMs`.
    */
-  #until(isSo: () => boolean, endMs: number): Promise<boolean> {
+  #until(condition: () => boolean, endMs: number): Promise<boolean> {
     const { clock, scheduler, loop: { watchers } } = this.#options;
-    if (isSo()) return Promise.resolve(true);
+    if (condition()) return Promise.resolve(true);
     return new Promise((resolve) => {
-      const look = () => {
-        if (isSo()) end();
+      const check = () => {
+        if (condition()) end();
       };
       const end = () => {
         cancel();
-        watchers.delete(look);
-        resolve(isSo());
+        watchers.delete(check);
+        resolve(condition());
       };
       const delayMs = Math.max(0, endMs - clock.monotonicMs());
       const cancel = scheduler.after(delayMs, end);
-      watchers.add(look);
+      watchers.add(check);
     });
   }
 }

@@ -8,7 +8,7 @@ import type { LogWriterConfig } from "../log/log_writer.ts";
 import type { Attachment } from "../raft/codec.ts";
 import type { RaftConfig } from "../raft/config.ts";
 import type { NodeId } from "../raft/configuration.ts";
-import type { ChangeRefusal } from "../raft/membership.ts";
+import type { ChangeRejection } from "../raft/membership.ts";
 import type { Outgoing } from "../raft/messages.ts";
 import type { RaftEvent, RoleName } from "../raft/ready.ts";
 import type { TransferResult } from "../raft/transfer.ts";
@@ -28,7 +28,7 @@ export interface ReplicaNetwork {
    * Sends an encoded repair message (see repair/entry_messages.ts), with the
    * same rules as `send`.
    */
-  sendBeside(to: NodeId, pieces: readonly Uint8Array[]): void;
+  sendRepair(to: NodeId, pieces: readonly Uint8Array[]): void;
 }
 
 /**
@@ -43,7 +43,7 @@ export interface ReplicaWatcher {
    */
   failed(cause: Error): void;
   /** Called with a warning to log. The replica continues to run. */
-  noticed?(
+  warn?(
     text: string,
     cause?: Error,
     fields?: Readonly<Record<string, string>>,
@@ -52,11 +52,11 @@ export interface ReplicaWatcher {
    * Called on the leader after each retention check with the records that were
    * deleted.
    */
-  forgot?(forgotten: readonly Forgotten[]): void;
+  recordsExpired?(expired: readonly ExpiredRecords[]): void;
 }
 
 /** A range of records that retention deleted from one log. */
-export interface Forgotten {
+export interface ExpiredRecords {
   readonly log: string;
   readonly fromOffset: number;
   /** The new start offset of the log. */
@@ -189,7 +189,7 @@ export type ChangeOutcome =
      * - "unknown": leadership was lost before it was committed.
      * - "too_old": the new member does not support the feature level.
      */
-    readonly reason: ChangeRefusal | "lost" | "unknown" | "too_old";
+    readonly reason: ChangeRejection | "lost" | "unknown" | "too_old";
   };
 
 /** Whether a leadership transfer was started. It may still fail later. */

@@ -155,7 +155,7 @@ function createRaftNetwork(options: {
         links?.send(message.to, chunks, "spare");
       }
     },
-    sendBeside(to, chunks) {
+    sendRepair(to, chunks) {
       options.links()?.send(to, chunks, "bulk");
     },
   };

@@ -46,11 +46,11 @@ const PROBLEMS: readonly DiskProblem[] = ["slow", "low"];
 export type MonitoredReplica =
   & Pick<
     Replica,
-    "isLeader" | "nodeId" | "transferBeforeStop" | "leadAgain"
+    "isLeader" | "nodeId" | "transferBeforeStop" | "resumeCampaigning"
   >
   & {
     status(): Pick<ReplicaStatus, "configuration" | "lastSyncMs">;
-    readonly facts: {
+    readonly stats: {
       readonly measures: { readonly syncSeconds: Pick<Histogram, "counts"> };
     };
   };
@@ -166,7 +166,7 @@ export class DiskMonitor implements Part {
       (freeBytes - keptBytes) / 2,
       UNCHECKED_BYTES_MIN,
     );
-    const { counts } = replica.facts.measures.syncSeconds;
+    const { counts } = replica.stats.measures.syncSeconds;
     const problem = this.#health.update({
       nowMs: host.clock.monotonicMs(),
       freeBytes,
@@ -214,7 +214,7 @@ export class DiskMonitor implements Part {
       } else if (outcome === "timed_out") {
         this.#nextTransferMs = clock.monotonicMs() + TRANSFER_BACKOFF_MS;
       }
-      if (!isDraining()) await replica.leadAgain();
+      if (!isDraining()) await replica.resumeCampaigning();
     } catch (error) {
       // The replica is stopping or fenced, so there is nothing to transfer.
       if (!isProglogError(error)) throw error;

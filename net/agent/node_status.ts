@@ -44,7 +44,7 @@ export function nodeStatus(sources: StatusSources): NodeStatus {
     certificateEndsMs: sources.certificateExpiryMs ?? 0,
     logs: [...groups.set.all].map((replica) => ({
       name: DEFAULT_LOG,
-      ...replica.facts,
+      ...replica.stats,
       oldestRecordMs: oldestRecordMs(replica),
       ledForMs: groups.ledForMs,
     })),

@@ -47,7 +47,7 @@ export type CheckedReplica =
   & Pick<Replica, "fenced" | "readBarrier">
   & {
     readonly leadership: Pick<Replica["leadership"], "leaderId">;
-    readonly facts: Pick<Replica["facts"], "appendBlocked" | "gap">;
+    readonly stats: Pick<Replica["stats"], "appendBlocked" | "gap">;
   };
 
 /** The dependencies of `Readiness`. */
@@ -107,7 +107,7 @@ export class Readiness implements Part {
     if (replica === undefined) {
       return [requiredCheck("started", "the log is not open")];
     }
-    const { appendBlocked, gap } = replica.facts;
+    const { appendBlocked, gap } = replica.stats;
     return [
       requiredCheck(
         "started",

@@ -79,7 +79,7 @@ export class StallMonitor implements Part {
     let count = 0;
     let lastMs = 0;
     for (const replica of this.#replicas()) {
-      count += countAbove(replica.facts.measures.syncSeconds, SLOW_SYNC_S);
+      count += countAbove(replica.stats.measures.syncSeconds, SLOW_SYNC_S);
       lastMs = Math.max(lastMs, replica.status().lastSyncMs);
     }
     const newCount = count - this.#slowSyncs;

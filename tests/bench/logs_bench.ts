@@ -137,7 +137,7 @@ async function openReplica(
     directory: `${root}/${name}`,
     group: "0",
     nodeId: "a",
-    network: { send: () => {}, sendBeside: () => {} },
+    network: { send: () => {}, sendRepair: () => {} },
     watcher: { event: () => {}, failed: fail },
   });
   if (replica.status().lastIndex === 0) {
@@ -311,7 +311,7 @@ async function benchDisk(logCount: number): Promise<void> {
   const value = new Uint8Array(1_000).fill(0x61);
   const long = { records: encodeRecords([value, value].map(valued)), count: 2 };
   const short = { records: encodeRecords([{ value: VALUE }]), count: 1 };
-  const before = replica.facts.measures.writtenBytes;
+  const before = replica.stats.measures.writtenBytes;
   let [produced, turn, worst] = [0, 0, 0];
   const isOver = () => produced > gib * GIB;
   const produce = async (): Promise<void> => {
@@ -327,12 +327,12 @@ async function benchDisk(logCount: number): Promise<void> {
       await new Promise((resolve) => setTimeout(resolve, 100));
       const kept = 64 * MIB / value.length;
       await replica.trim(offset(Math.max(0, replica.nextOffset - kept)));
-      const share = replica.facts.sizeBytes / replica.sections.logs.sizeBytes;
+      const share = replica.stats.sizeBytes / replica.sections.logs.sizeBytes;
       if (produced > gib * GIB / 4) worst = Math.max(worst, share);
     }
   };
   await Promise.all([look(), ...Array.from({ length: IN_FLIGHT }, produce)]);
-  const { sizeBytes, measures } = replica.facts;
+  const { sizeBytes, measures } = replica.stats;
   console.log(
     `${logCount} short logs beside a long one: ${
       shown(sizeBytes / MIB)

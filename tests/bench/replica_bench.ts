@@ -86,7 +86,7 @@ async function openGroup(ids: readonly string[]): Promise<Replica[]> {
             if (received) group.get(message.to)?.receive(received);
           });
         },
-        sendBeside: () => {},
+        sendRepair: () => {},
       },
       watcher: { event: () => {}, failed: fail },
     });

@@ -76,7 +76,7 @@ async function openBackend() {
     config: { segmentBytesMax: 256 * 1024 * 1024, segmentAgeMaxMs: Infinity },
     retention: { bytesMax: undefined, ageMaxMs: undefined },
     fsync: { kind: "never" },
-    network: { send: () => undefined, sendBeside: () => undefined },
+    network: { send: () => undefined, sendRepair: () => undefined },
     watcher: {
       event: () => undefined,
       failed: (cause) => {

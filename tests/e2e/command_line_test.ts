@@ -275,7 +275,10 @@ Deno.test("common mistakes produce an actionable error and the right exit code",
 Deno.test("--fsync never logs a warning at startup and is shown by status", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent({ args: ["--fsync", "never"] });
-    assert.match(agent.log, /a power loss can lose .* a single-node cluster, all/);
+    assert.match(
+      agent.log,
+      /a power loss can lose .* a single-node cluster, all/,
+    );
     const { stdout } = await workspace.run([
       "status",
       "node1",

@@ -59,7 +59,7 @@ export async function makeLogService(
     config: { segmentBytesMax: 1024 * 1024, segmentAgeMaxMs: Infinity },
     retention: { bytesMax: undefined, ageMaxMs: undefined },
     fsync: { kind: "always" },
-    network: { send: () => undefined, sendBeside: () => undefined },
+    network: { send: () => undefined, sendRepair: () => undefined },
     watcher: { event: () => undefined, failed: () => undefined },
   });
   await log.bootstrap([{ id: log.nodeId, name: "one", address: "one:8400" }]);

@@ -17,7 +17,7 @@ export function createRaft(
   recovered: Recovered,
   start: Pick<RaftOptions, "abstention" | "readyNumber">,
 ): ReplicaRaft {
-  const { nodeId, hardState, openEntries, sections, view } = recovered;
+  const { nodeId, hardState, pendingEntries, sections, view } = recovered;
   return Raft.create({
     id: nodeId,
     group: options.group,
@@ -25,8 +25,8 @@ export function createRaft(
     random: options.random,
     nowMs: options.clock.monotonicMs(),
     hardState,
-    appliedIndex: openEntries.applied.index,
-    configurations: openEntries.configurations,
+    appliedIndex: pendingEntries.applied.index,
+    configurations: pendingEntries.configurations,
     ...start,
     isStateValid: (state) => sections.isReadable(concatBytes(state)),
     config: { commitsAwaitedForMs: COMMITS_AWAITED_FOR_MS, ...options.raft },

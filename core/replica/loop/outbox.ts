@@ -14,7 +14,7 @@ import type { ReplicaNetwork } from "../types.ts";
 /**
  * Messages that are waiting for the `Ready` with this number to become durable.
  */
-interface Held {
+interface HeldMessages {
   readonly number: number;
   readonly messages: readonly Outgoing[];
 }
@@ -35,8 +35,8 @@ export interface OutboxParts {
 export class Outbox {
   readonly #parts: OutboxParts;
   /** The held messages, in order of `Ready` number. */
-  held: readonly Held[] = [];
-  #checked:
+  held: readonly HeldMessages[] = [];
+  #cachedChecksum:
     | { readonly state: Uint8Array; readonly checksum: number }
     | undefined;
 
@@ -71,8 +71,8 @@ export class Outbox {
     if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
       return network.send({ ...message, storage: storage() }, undefined);
     }
-    const isOrder = message.kind === "append" || message.kind === "snapshot";
-    if (isOrder && message.term !== term) return;
+    const hasPayload = message.kind === "append" || message.kind === "snapshot";
+    if (hasPayload && message.term !== term) return;
     const attachment = this.#attach(message);
     if (attachment === "gone") return;
     network.send(message, attachment);
@@ -82,9 +82,9 @@ export class Outbox {
     if (message.kind === "append") {
       const { range } = message;
       if (range === undefined) return undefined;
-      const isThere = range.from > this.#parts.view.start.index &&
+      const isInLog = range.from > this.#parts.view.start.index &&
         range.to <= this.#parts.view.lastIndex;
-      if (!isThere) return "gone";
+      if (!isInLog) return "gone";
       return this.#entries(range);
     }
     if (message.kind !== "snapshot") return undefined;
@@ -95,7 +95,7 @@ export class Outbox {
     return {
       kind: "state",
       stateSizeBytes: sections.length,
-      stateChecksum: this.#checksumOf(sections),
+      stateChecksum: this.#checksum(sections),
       chunk: sections.subarray(message.position, end),
     };
   }
@@ -117,10 +117,10 @@ export class Outbox {
    * Returns the checksum of the snapshot data. It is cached because every chunk
    * carries it.
    */
-  #checksumOf(state: Uint8Array): number {
-    if (this.#checked?.state !== state) {
-      this.#checked = { state, checksum: crc32(state) };
+  #checksum(state: Uint8Array): number {
+    if (this.#cachedChecksum?.state !== state) {
+      this.#cachedChecksum = { state, checksum: crc32(state) };
     }
-    return this.#checked.checksum;
+    return this.#cachedChecksum.checksum;
   }
 }

@@ -8,7 +8,7 @@ import type { Clock, Random, Scheduler } from "../../env.ts";
 import { ProglogError } from "../../errors.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { ReadState } from "../../raft/ready.ts";
-import { notLeader } from "../errors.ts";
+import { notLeaderError } from "../errors.ts";
 import type { FreshRead } from "../types.ts";
 
 /** Maximum time that a barrier waits for confirmation from a leader. */
@@ -25,13 +25,13 @@ interface Barrier {
   readonly deadlineMs: number;
   readonly resolve: () => void;
   readonly reject: (reason: ProglogError) => void;
-  isOver: boolean;
+  isSettled: boolean;
 }
 
 /** A ReadIndex request in flight, and the barriers that share it. */
-interface Question {
+interface ReadIndexRequest {
   readonly barriers: readonly Barrier[];
-  readonly askedMs: number;
+  readonly sentMs: number;
 }
 
 /** The dependencies of `ReadBarriers`. */
@@ -55,7 +55,7 @@ export class ReadBarriers {
   readonly #options: ReadBarriersOptions;
   /** The barriers that have not been submitted to Raft yet. */
   waiting: Barrier[] = [];
-  #questions = new Map<number, Question>();
+  #requests = new Map<number, ReadIndexRequest>();
   /**
    * The next request context. Its high bits are random so that contexts do not
    * repeat after a restart.
@@ -83,17 +83,17 @@ export class ReadBarriers {
     if (this.#stopped !== undefined) return Promise.reject(this.#stopped);
     return new Promise((resolve, reject) => {
       const abort = () => {
-        barrier.isOver = true;
+        barrier.isSettled = true;
         reject(new ProglogError("cancelled", "The read was cancelled"));
       };
       const end = () => {
-        barrier.isOver = true;
+        barrier.isSettled = true;
         signal?.removeEventListener("abort", abort);
       };
       const barrier: Barrier = {
         freshness,
         deadlineMs,
-        isOver: false,
+        isSettled: false,
         resolve: () => {
           end();
           resolve();
@@ -112,33 +112,33 @@ export class ReadBarriers {
   }
 
   /** Whether a ReadIndex request is in flight. */
-  get isAsked(): boolean {
-    return this.#questions.size > 0;
+  get hasRequestInFlight(): boolean {
+    return this.#requests.size > 0;
   }
 
   /**
    * Submits the queued barriers to Raft as one ReadIndex request. Called in a
    * turn.
    */
-  ask(raft: Pick<Raft, "readIndex">, nowMs: number): void {
-    const barriers = this.waiting.filter((barrier) => !barrier.isOver);
+  submit(raft: Pick<Raft, "readIndex">, nowMs: number): void {
+    const barriers = this.waiting.filter((barrier) => !barrier.isSettled);
     this.waiting = [];
     if (barriers.length === 0) return;
     const context = this.#context++;
-    const asked = raft.readIndex(context, nowMs);
-    if (asked.ok) this.#questions.set(context, { barriers, askedMs: nowMs });
-    else if (asked.reason === "no_leader") this.#leaderLost(barriers);
+    const result = raft.readIndex(context, nowMs);
+    if (result.ok) this.#requests.set(context, { barriers, sentMs: nowMs });
+    else if (result.reason === "no_leader") this.#leaderLost(barriers);
     else this.waiting.push(...barriers);
-    this.#watch();
+    this.#scheduleRetry();
   }
 
   /** Completes the barriers of a ReadIndex request with its result. */
-  answered(state: ReadState): void {
-    const question = this.#questions.get(state.context);
-    if (question === undefined) return;
-    this.#questions.delete(state.context);
-    if (state.ok) { for (const one of question.barriers) one.resolve(); }
-    else this.#leaderLost(question.barriers);
+  complete(state: ReadState): void {
+    const request = this.#requests.get(state.context);
+    if (request === undefined) return;
+    this.#requests.delete(state.context);
+    if (state.ok) { for (const barrier of request.barriers) barrier.resolve(); }
+    else this.#leaderLost(request.barriers);
   }
 
   /**
@@ -147,9 +147,9 @@ export class ReadBarriers {
    */
   #leaderLost(barriers: readonly Barrier[]): void {
     for (const barrier of barriers) {
-      if (barrier.isOver) continue;
+      if (barrier.isSettled) continue;
       if (barrier.freshness === "linearizable") this.waiting.push(barrier);
-      else barrier.reject(notLeader(undefined, "read"));
+      else barrier.reject(notLeaderError(undefined, "read"));
     }
   }
 
@@ -157,21 +157,21 @@ export class ReadBarriers {
   stop(reason: ProglogError): void {
     this.#stopped ??= reason;
     this.#cancelTimer?.();
-    this.refuseAll(reason);
+    this.rejectAll(reason);
   }
 
   /** Rejects all current barriers with `reason`. */
-  refuseAll(reason: ProglogError): void {
-    const all = [...this.#questions.values()].flatMap((it) => it.barriers);
+  rejectAll(reason: ProglogError): void {
+    const all = [...this.#requests.values()].flatMap((it) => it.barriers);
     for (const barrier of [...all, ...this.waiting]) {
-      if (!barrier.isOver) barrier.reject(reason);
+      if (!barrier.isSettled) barrier.reject(reason);
     }
-    this.#questions.clear();
+    this.#requests.clear();
     this.waiting = [];
   }
 
   /** Schedules a check for requests to retry and barriers that have expired. */
-  #watch(): void {
+  #scheduleRetry(): void {
     const { scheduler, retryMs } = this.#options;
     this.#cancelTimer ??= scheduler.after(retryMs, () => {
       this.#cancelTimer = undefined;
@@ -181,23 +181,23 @@ export class ReadBarriers {
 
   #retry(): void {
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [context, { askedMs, barriers }] of this.#questions) {
+    for (const [context, { sentMs: askedMs, barriers }] of this.#requests) {
       if (nowMs - askedMs < this.#options.retryMs) continue;
-      this.#questions.delete(context);
+      this.#requests.delete(context);
       this.waiting.push(...barriers);
     }
     for (const barrier of this.waiting) {
-      if (!barrier.isOver && nowMs >= barrier.deadlineMs) {
-        barrier.reject(noAnswer());
+      if (!barrier.isSettled && nowMs >= barrier.deadlineMs) {
+        barrier.reject(timeoutError());
       }
     }
-    this.waiting = this.waiting.filter((barrier) => !barrier.isOver);
-    if (this.#questions.size > 0) this.#watch();
+    this.waiting = this.waiting.filter((barrier) => !barrier.isSettled);
+    if (this.#requests.size > 0) this.#scheduleRetry();
     if (this.waiting.length > 0) this.#options.loop.wake();
   }
 }
 
-function noAnswer(): ProglogError {
+function timeoutError(): ProglogError {
   return new ProglogError(
     "unavailable",
     "Cannot confirm that the read is up to date: no leader responded",

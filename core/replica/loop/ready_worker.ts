@@ -23,20 +23,20 @@ import type {
 } from "../../raft/ready.ts";
 import type { FsyncPolicy } from "../fsync.ts";
 import type { DiskSpace } from "../disk_space.ts";
-import { electionTimeoutOf } from "../election_timeout.ts";
-import { notLeader } from "../errors.ts";
+import { getElectionTimeoutMs } from "../election_timeout.ts";
+import { notLeaderError } from "../errors.ts";
 import type { MissingRecords } from "../missing_records.ts";
 import type { StorageReports } from "../storage_reports.ts";
 import type { ReplicaReader } from "../reader.ts";
-import type { OpenRequests } from "../open_requests.ts";
+import type { PendingRequests } from "../pending_requests.ts";
 import type { Waker } from "../proposals/proposals.ts";
-import type { OwnEntry } from "../proposals/waiting_entries.ts";
+import type { LocalEntry } from "../proposals/entry_queue.ts";
 import {
-  groupNeighbours,
-  joinNeighbours,
-  leadersEntry,
-  type OpenEntry,
+  createInternalEntry,
+  groupAdjacent,
+  joinAdjacent,
   type ParsedEntry,
+  type PendingEntry,
 } from "../stored/entries.ts";
 import type { Recovered } from "../stored/recover.ts";
 import type { StateFile } from "../stored/state_file.ts";
@@ -45,7 +45,7 @@ import { Outbox } from "./outbox.ts";
 import type { SnapshotInstaller } from "./snapshot_installer.ts";
 
 /** The proposal type that Raft passes through to the log. */
-export type EntryProposal = OwnEntry & RaftProposal;
+export type EntryProposal = LocalEntry & RaftProposal;
 
 /** The Raft node of a replica. */
 export type ReplicaRaft = Raft<EntryProposal>;
@@ -62,7 +62,7 @@ const WRITE_BYTES_TARGET = 512 * 1024;
 export interface ReadyWorkerParts {
   readonly options: ReplicaOptions;
   readonly recovered: Recovered;
-  readonly requests: OpenRequests;
+  readonly requests: PendingRequests;
   readonly leadership: Leadership;
   readonly space: DiskSpace;
   readonly missing: MissingRecords;
@@ -76,17 +76,17 @@ export interface ReadyWorkerParts {
 
 /** Performs the writes, sends and state machine updates that Raft requests. */
 export class ReadyWorker {
-  readonly sync: SyncGroup;
+  readonly sync: Syncer;
   readonly outbox: Outbox;
   /** The total size of the entries written since the replica was opened. */
   writtenBytes = 0;
   readonly #parts: ReadyWorkerParts;
-  #cancelUndecided: (() => void) | undefined;
+  #cancelOutcomeTimer: (() => void) | undefined;
 
   constructor(parts: ReadyWorkerParts) {
     const { options, recovered, loop, onFailure } = parts;
     this.#parts = parts;
-    this.sync = new SyncGroup({ ...options, ...recovered, loop, onFailure });
+    this.sync = new Syncer({ ...options, ...recovered, loop, onFailure });
     this.outbox = new Outbox({
       ...options,
       ...recovered,
@@ -101,36 +101,37 @@ export class ReadyWorker {
    * hold the last copy of those records.
    */
   get #snapshot(): AppliedState | undefined {
-    const { recovered: { snapshots, openEntries }, missing } = this.#parts;
-    const isCaughtUp = openEntries.applied.term === this.#parts.leadership.term;
+    const { recovered: { snapshots, pendingEntries }, missing } = this.#parts;
+    const isCaughtUp =
+      pendingEntries.applied.term === this.#parts.leadership.term;
     const isIncomplete = missing.exist &&
-      (isCaughtUp || !openEntries.mayDeleteOrMove);
+      (isCaughtUp || !pendingEntries.mayDeleteOrMove);
     return isIncomplete ? undefined : snapshots.current;
   }
 
   /** Cancels the worker's timer. */
   stop(): void {
-    this.#cancelUndecided?.();
+    this.#cancelOutcomeTimer?.();
   }
 
   /** Rejects all proposals that have not been submitted to Raft. */
-  refuseQueue(): void {
+  rejectQueued(): void {
     const { requests, space, leadership: { leaderId } } = this.#parts;
-    requests.proposals.refuseAll(space.fullError ?? notLeader(leaderId));
+    requests.proposals.rejectAll(space.fullError ?? notLeaderError(leaderId));
   }
 
   /**
    * Installs a snapshot from the leader. Raft must not be called until the
    * promise resolves.
    */
-  async beginAnew(raft: ReplicaRaft, reset: Reset): Promise<void> {
-    const { recovered: { openEntries }, installer, reader } = this.#parts;
+  async installSnapshot(raft: ReplicaRaft, reset: Reset): Promise<void> {
+    const { recovered: { pendingEntries }, installer, reader } = this.#parts;
     const { index } = reset.start;
     await installer.install(reset);
     this.#parts.missing.check();
     raft.applied(index);
     const why = outcomeUnknown("the log was reset");
-    openEntries.refuse(why, (entry) => entry.index <= index);
+    pendingEntries.failWaiters(why, (entry) => entry.index <= index);
     reader.wake();
   }
 
@@ -139,19 +140,19 @@ export class ReadyWorker {
    * promise resolves.
    */
   async truncateFrom(index: LogIndex): Promise<void> {
-    const { recovered: { log, view, openEntries } } = this.#parts;
+    const { recovered: { log, view, pendingEntries } } = this.#parts;
     await log.truncateFrom(index);
-    view.forgetReads();
-    openEntries.cutFrom(index);
+    view.clearCache();
+    pendingEntries.truncateFrom(index);
   }
 
   /**
    * Processes a `Ready`. The caller must already have handled its reset and
    * truncation.
    */
-  workOff(raft: ReplicaRaft, ready: Ready<EntryProposal>): void {
+  processReady(raft: ReplicaRaft, ready: Ready<EntryProposal>): void {
     const { persist, committedIndex, sendNow, sendAfterPersist } = ready;
-    const { recovered: { openEntries }, requests } = this.#parts;
+    const { recovered: { pendingEntries }, requests } = this.#parts;
     const isWritten = persist === undefined ||
       this.#write(raft, ready.number, persist);
     if (isWritten) {
@@ -162,10 +163,10 @@ export class ReadyWorker {
     for (const event of ready.events) this.#handle(event);
     // After a failed write, Raft reports the commit index again once the
     // entries are written.
-    if (isWritten && committedIndex > openEntries.applied.index) {
+    if (isWritten && committedIndex > pendingEntries.applied.index) {
       this.#apply(raft, committedIndex);
     }
-    for (const state of ready.readStates) requests.barriers.answered(state);
+    for (const state of ready.readStates) requests.barriers.complete(state);
   }
 
   #sendDurable(messages: Ready["sendAfterPersist"]): void {
@@ -196,8 +197,8 @@ export class ReadyWorker {
     try {
       for (let at = 0; at < entries.length;) {
         const written = entries[at]?.kind === "raw"
-          ? this.#appendRaws(entries, at)
-          : this.#appendOwn(entries, at);
+          ? this.#appendReceived(entries, at)
+          : this.#appendLocal(entries, at);
         if (typeof written !== "number") {
           return this.#writeFailed(raft, written);
         }
@@ -215,16 +216,18 @@ export class ReadyWorker {
    */
   #writeFailed(raft: ReplicaRaft, failure: ProglogError): false {
     const { options: { clock, watcher }, recovered, space } = this.#parts;
-    recovered.openEntries.cutFrom(logIndex(recovered.log.lastIndex + 1));
+    recovered.pendingEntries.truncateFrom(
+      logIndex(recovered.log.lastIndex + 1),
+    );
     const nowMs = clock.monotonicMs();
     raft.writeFailed(nowMs);
     if (failure.code === "disk_full") {
       space.markFull(failure);
-      this.#refuseUnwritten(failure);
+      this.#rejectUnwritten(failure);
     } else {
       // The disk is fine, so proceed as if the message had been lost.
       raft.writeRecovered(nowMs);
-      watcher.noticed?.("rejected entries from the leader", failure);
+      watcher.warn?.("rejected entries from the leader", failure);
     }
     return false;
   }
@@ -233,10 +236,10 @@ export class ReadyWorker {
    * Writes consecutive entries received from the leader, starting at position
    * `from`. Returns their number, or an error if one is invalid.
    */
-  #appendRaws(all: Entries, from: number): number | ProglogError {
-    const { recovered: { log, openEntries }, reports, space } = this.#parts;
-    const entries = parsedFrom(all, from);
-    const write = () => this.#writeRaws(entries) ?? entries.length;
+  #appendReceived(all: Entries, from: number): number | ProglogError {
+    const { recovered: { log, pendingEntries }, reports, space } = this.#parts;
+    const entries = collectReceived(all, from);
+    const write = () => this.#writeReceived(entries) ?? entries.length;
     try {
       // Use the reserve only if the leader is out of space too. Otherwise it
       // keeps committing without this node and would exhaust the reserve.
@@ -244,9 +247,9 @@ export class ReadyWorker {
       const bytes = entries.reduce((sum, { raw }) => sum + raw.length, 0);
       return space.writeEntries(bytes, write);
     } finally {
-      for (const { open } of entries) {
+      for (const { pending: open } of entries) {
         if (open.index > log.lastIndex) break;
-        openEntries.append(open);
+        pendingEntries.append(open);
         this.#countWritten(open.sizeBytes);
       }
     }
@@ -255,13 +258,15 @@ export class ReadyWorker {
   /**
    * Writes the entries that the log lacks. Returns an error if one is invalid.
    */
-  #writeRaws(entries: readonly ParsedEntry[]): ProglogError | undefined {
+  #writeReceived(entries: readonly ParsedEntry[]): ProglogError | undefined {
     const { log } = this.#parts.recovered;
-    const unwritten = entries.filter(({ open }) => open.index > log.lastIndex);
-    for (const group of groupNeighbours(unwritten.map(({ raw }) => raw))) {
+    const unwritten = entries.filter(({ pending: open }) =>
+      open.index > log.lastIndex
+    );
+    for (const group of groupAdjacent(unwritten.map(({ raw }) => raw))) {
       const { lastIndex } = log;
-      const result = log.appendRaw(joinNeighbours(group));
-      if (!result.ok) return misfit(lastIndex, result.reason);
+      const result = log.appendRaw(joinAdjacent(group));
+      if (!result.ok) return invalidEntriesError(lastIndex, result.reason);
     }
     return undefined;
   }
@@ -270,36 +275,37 @@ export class ReadyWorker {
    * Writes entries created on this node, starting at position `from`, up to
    * `WRITE_BYTES_TARGET`. Returns their number.
    */
-  #appendOwn(entries: Entries, from: number): number {
-    const { recovered: { log, openEntries }, options: { clock } } = this.#parts;
-    const own: OpenEntry[] = [];
+  #appendLocal(entries: Entries, from: number): number {
+    const { recovered: { log, pendingEntries }, options: { clock } } =
+      this.#parts;
+    const local: PendingEntry[] = [];
     let sizeBytes = 0;
     for (let at = from; at < entries.length; at++) {
       const entry = entries[at]!;
       if (entry.kind === "raw" || sizeBytes >= WRITE_BYTES_TARGET) break;
       const open = entry.kind === "data"
         ? entry.proposal
-        : leadersEntry({ ...entry, appendTimeMs: clock.wallMs() });
+        : createInternalEntry({ ...entry, appendTimeMs: clock.wallMs() });
       // Proposals were already added when Raft accepted them.
-      if (entry.kind !== "data") openEntries.append(open);
-      own.push(open);
+      if (entry.kind !== "data") pendingEntries.append(open);
+      local.push(open);
       sizeBytes += open.sizeBytes;
     }
     try {
-      log.append(...own);
+      log.append(...local);
     } catch (error) {
       if (!isProglogError(error, "disk_full")) throw error;
       // Raft has accepted these, so they may use the reserve. Later proposals are
       // rejected unless they free space.
       const { space } = this.#parts;
-      for (const entry of own) {
+      for (const entry of local) {
         space.writeEntries(entry.sizeBytes, () => {
           if (entry.index > log.lastIndex) log.append(entry);
         });
       }
     }
     this.#countWritten(sizeBytes);
-    return own.length;
+    return local.length;
   }
 
   #countWritten(bytes: number): void {
@@ -307,15 +313,15 @@ export class ReadyWorker {
     this.#parts.options.keptRoom?.onWritten?.(bytes);
   }
 
-  #refuseUnwritten(reason: ProglogError): void {
-    const { recovered: { log, openEntries }, requests, leadership } =
+  #rejectUnwritten(reason: ProglogError): void {
+    const { recovered: { log, pendingEntries }, requests, leadership } =
       this.#parts;
     const { lastIndex } = log;
-    openEntries.refuse(
+    pendingEntries.failWaiters(
       reason,
       ({ index, term }) => index > lastIndex && term === leadership.term,
     );
-    requests.proposals.refuseAll(reason);
+    requests.proposals.rejectAll(reason);
   }
 
   #handle(event: RaftEvent): void {
@@ -337,24 +343,24 @@ export class ReadyWorker {
    * outcome.
    */
   #leadershipLost(): void {
-    const { options, leadership, recovered: { openEntries } } = this.#parts;
-    this.refuseQueue();
-    this.#cancelUndecided?.();
-    const waitMs = 2 * electionTimeoutOf(options);
-    this.#cancelUndecided = options.scheduler.after(waitMs, () => {
+    const { options, leadership, recovered: { pendingEntries } } = this.#parts;
+    this.rejectQueued();
+    this.#cancelOutcomeTimer?.();
+    const waitMs = 2 * getElectionTimeoutMs(options);
+    this.#cancelOutcomeTimer = options.scheduler.after(waitMs, () => {
       if (leadership.role === "leader") return;
-      openEntries.refuse(outcomeUnknown("its leader was replaced"));
+      pendingEntries.failWaiters(outcomeUnknown("its leader was replaced"));
     });
   }
 
   #apply(raft: ReplicaRaft, committedIndex: LogIndex): void {
-    const { recovered: { openEntries }, reader, requests } = this.#parts;
+    const { recovered: { pendingEntries }, reader, requests } = this.#parts;
     const { traces } = requests.proposals;
     const grown = traces.open.length === 0
-      ? openEntries.commitTo(committedIndex)
+      ? pendingEntries.commitTo(committedIndex)
       : traces.applying(
         committedIndex,
-        () => openEntries.commitTo(committedIndex),
+        () => pendingEntries.commitTo(committedIndex),
       );
     if (reader.waiting.size > 0) reader.wake(grown);
     raft.applied(committedIndex);
@@ -365,7 +371,7 @@ export class ReadyWorker {
  * Returns the consecutive received entries starting at position `from`. All of
  * them come from `parseEntries`.
  */
-function parsedFrom(entries: Entries, from: number): ParsedEntry[] {
+function collectReceived(entries: Entries, from: number): ParsedEntry[] {
   const parsed: ParsedEntry[] = [];
   for (let at = from; at < entries.length; at++) {
     const entry = entries[at]!;
@@ -379,7 +385,10 @@ function parsedFrom(entries: Entries, from: number): ParsedEntry[] {
  * Returns the error for received entries that the log rejects. Raft checks only
  * indexes and terms, and the sender may be faulty.
  */
-function misfit(lastIndex: LogIndex, reason: string): ProglogError {
+function invalidEntriesError(
+  lastIndex: LogIndex,
+  reason: string,
+): ProglogError {
   return new ProglogError(
     "corrupt",
     `Cannot append the leader's entries after entry ${lastIndex}: they do not continue the log (${reason})`,
@@ -387,7 +396,7 @@ function misfit(lastIndex: LogIndex, reason: string): ProglogError {
   );
 }
 
-interface SyncGroupOptions {
+interface SyncerOptions {
   readonly log: Log;
   readonly stateFile: StateFile;
   readonly clock: Clock;
@@ -406,7 +415,7 @@ interface SyncGroupOptions {
  * nodes or occurs while there is no leader (see core/raft/lost_entries.ts). The
  * term and vote are always synced.
  */
-class SyncGroup {
+class Syncer {
   /** The distribution of sync durations. */
   readonly seconds = Histogram.ofSeconds();
   /** The number of syncs started. */
@@ -418,14 +427,14 @@ class SyncGroup {
   /** The duration of the last completed sync. */
   lastSyncMs = 0;
   lastStartedMs = -Infinity;
-  readonly #options: SyncGroupOptions;
+  readonly #options: SyncerOptions;
   /** The hard state to save in the next sync. */
   hardState: HardState | undefined;
   isRunning = false;
   #running: Promise<void> = Promise.resolve();
   #cancelTimer: (() => void) | undefined;
 
-  constructor(options: SyncGroupOptions) {
+  constructor(options: SyncerOptions) {
     this.#options = options;
   }
 

@@ -14,12 +14,12 @@ import { isProglogError } from "../../errors.ts";
 import type { Term } from "../../ids.ts";
 import { MESSAGE_BYTES_MAX } from "../../limits.ts";
 import type { Message } from "../../raft/messages.ts";
-import { stopping } from "../errors.ts";
+import { stoppingError } from "../errors.ts";
 import type { RaftCall, ReadyWorker, ReplicaRaft } from "./ready_worker.ts";
 import type { NodeMemory } from "../node_memory.ts";
-import type { OpenRequests } from "../open_requests.ts";
+import type { PendingRequests } from "../pending_requests.ts";
 import type { ReplicaReader } from "../reader.ts";
-import type { OpenEntries } from "../stored/open_entries.ts";
+import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { Checkpoints } from "../stored/checkpoints.ts";
 import type { Leadership, ReplicaEnvironment } from "../types.ts";
 
@@ -41,7 +41,7 @@ interface Call {
  * that arrive meanwhile share the next batch, which costs every node less. With
  * a higher latency, batches are pipelined.
  */
-const QUICK_COMMIT_MS = 10;
+const FAST_COMMIT_MS = 10;
 
 /** The options for constructing a `ReplicaLoop`. */
 export interface LoopOptions {
@@ -57,11 +57,11 @@ export interface LoopOptions {
 export interface LoopParts {
   readonly raft: ReplicaRaft;
   readonly worker: ReadyWorker;
-  readonly requests: OpenRequests;
+  readonly requests: PendingRequests;
   readonly reader: ReplicaReader;
   readonly reclaimer: { written(bytes: number): void };
   readonly checkpoints: Checkpoints;
-  readonly openEntries: OpenEntries;
+  readonly pendingEntries: PendingEntries;
 }
 
 /** Serializes all access to a replica's Raft node. */
@@ -70,7 +70,7 @@ export class ReplicaLoop {
   readonly watchers = new Set<() => void>();
   /** The leadership state as of the last turn. */
   readonly leadership: Readonly<Leadership>;
-  readonly #given: LoopOptions;
+  readonly #deps: LoopOptions;
   readonly #messages: MessageQueue;
   #parts!: LoopParts;
   raft!: ReplicaRaft;
@@ -85,18 +85,18 @@ export class ReplicaLoop {
   #proposedBytes = 0;
   #syncCount = 0;
   /** The number of the last `Ready` reported to Raft as durable. */
-  #toldNumber = 0;
+  #reportedNumber = 0;
   #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
 
   /** Creates the loop. No turn runs until it is started. */
-  constructor(given: LoopOptions) {
-    this.#given = given;
-    this.leadership = given.leadership;
-    this.#messages = new MessageQueue(given.options.memory.messages);
+  constructor(deps: LoopOptions) {
+    this.#deps = deps;
+    this.leadership = deps.leadership;
+    this.#messages = new MessageQueue(deps.options.memory.messages);
   }
 
   /** Supplies the components and runs the first turn. */
-  begin(parts: LoopParts): void {
+  start(parts: LoopParts): void {
     this.#parts = parts;
     this.raft = parts.raft;
     this.wake();
@@ -108,7 +108,8 @@ export class ReplicaLoop {
    */
   get isCurrentLeader(): boolean {
     const { role, term } = this.leadership;
-    return role === "leader" && this.#parts.openEntries.applied.term === term;
+    return role === "leader" &&
+      this.#parts.pendingEntries.applied.term === term;
   }
 
   /** Queues a Raft message for the next turn. */
@@ -120,7 +121,7 @@ export class ReplicaLoop {
 
   /** Runs `call` in the next turn and resolves to its result. */
   call<T>(call: RaftCall<T>): Promise<T> {
-    if (this.#isStopped) return Promise.reject(stopping());
+    if (this.#isStopped) return Promise.reject(stoppingError());
     return new Promise((resolve, reject) => {
       const run = (raft: ReplicaRaft, nowMs: number): void => {
         try {
@@ -152,7 +153,7 @@ export class ReplicaLoop {
   replaceRaft(raft: ReplicaRaft, term: Term): void {
     this.#isPaused = false;
     this.raft = raft;
-    this.#given.leadership.term = term;
+    this.#deps.leadership.term = term;
   }
 
   /** Requests a turn. */
@@ -162,7 +163,7 @@ export class ReplicaLoop {
     this.#isRunning = true;
     this.#running = this.#run().catch((error) => {
       this.stop();
-      this.#given.onFailure(error);
+      this.#deps.onFailure(error);
     });
   }
 
@@ -180,7 +181,7 @@ export class ReplicaLoop {
     this.#timer?.cancel();
     this.#parts.worker.stop();
     this.#messages.takeAll();
-    for (const call of this.#calls) call.reject(stopping());
+    for (const call of this.#calls) call.reject(stoppingError());
     this.#calls = [];
   }
 
@@ -196,13 +197,13 @@ export class ReplicaLoop {
     while (!this.#isStopped) {
       this.#isWoken = false;
       this.#takeInputs();
-      await this.#workOffAll({ hasMoreToCome: true });
+      await this.#processReadies({ hasMoreToCome: true });
       // Yield, so that callers that just got a response can add to the next
       // entry.
       await Promise.resolve();
       if (this.#isStopped) return;
       this.#propose();
-      await this.#workOffAll();
+      await this.#processReadies();
       if (this.#isStopped) return;
       worker.sync.start();
       this.#notify();
@@ -216,20 +217,22 @@ export class ReplicaLoop {
 
   /** Notifies the components and listeners that a turn has ended. */
   #notify(): void {
-    const { worker, reclaimer, checkpoints, openEntries, requests } =
+    const { worker, reclaimer, checkpoints, pendingEntries, requests } =
       this.#parts;
     reclaimer.written(worker.writtenBytes);
     // An entry that names members may be damaged one day.
-    if (openEntries.membersAt > checkpoints.membersAt) checkpoints.look();
+    if (pendingEntries.configurationIndex > checkpoints.configurationIndex) {
+      checkpoints.poll();
+    }
     const { traces } = requests.proposals;
-    if (traces.open.length > 0) traces.turned(this.raft, worker.sync);
+    if (traces.open.length > 0) traces.update(this.raft, worker.sync);
     for (const look of this.watchers) look();
   }
 
   #takeInputs(): void {
     const { requests, worker, reader } = this.#parts;
     const { barriers } = requests;
-    const { options } = this.#given;
+    const { options } = this.#deps;
     const nowMs = options.clock.monotonicMs();
     const isFollower = this.leadership.role !== "leader";
     if (isFollower && !this.#isPaused) {
@@ -243,8 +246,8 @@ export class ReplicaLoop {
       }
     }
     const { durableNumber } = worker.sync;
-    if (durableNumber > this.#toldNumber) {
-      this.#toldNumber = durableNumber;
+    if (durableNumber > this.#reportedNumber) {
+      this.#reportedNumber = durableNumber;
       this.raft.persisted(durableNumber, nowMs);
       if (worker.outbox.held.length > 0) {
         worker.outbox.release(durableNumber, this.leadership.term);
@@ -255,18 +258,18 @@ export class ReplicaLoop {
     }
     if (this.#isPaused) return;
     if (nowMs >= this.raft.nextDeadlineMs) this.raft.tick(nowMs);
-    if (barriers.waiting.length > 0) barriers.ask(this.raft, nowMs);
+    if (barriers.waiting.length > 0) barriers.submit(this.raft, nowMs);
   }
 
-  async #workOffAll({ hasMoreToCome = false } = {}): Promise<void> {
+  async #processReadies({ hasMoreToCome = false } = {}): Promise<void> {
     const { worker } = this.#parts;
     while (!this.#isStopped) {
       const ready = this.raft.ready({ hasMoreToCome });
       if (ready === undefined) return;
       const { reset, truncateFrom } = ready.persist ?? {};
-      if (reset !== undefined) await worker.beginAnew(this.raft, reset);
+      if (reset !== undefined) await worker.installSnapshot(this.raft, reset);
       if (truncateFrom !== undefined) await worker.truncateFrom(truncateFrom);
-      worker.workOff(this.raft, ready);
+      worker.processReady(this.raft, ready);
     }
   }
 
@@ -277,32 +280,32 @@ export class ReplicaLoop {
    * next sync.
    */
   #propose(): void {
-    const { requests: { proposals }, worker, openEntries } = this.#parts;
+    const { requests: { proposals }, worker, pendingEntries } = this.#parts;
     if (proposals.waiting.first === undefined) return;
-    const nowMs = this.#given.options.clock.monotonicMs();
+    const nowMs = this.#deps.options.clock.monotonicMs();
     if (worker.sync.count !== this.#syncCount) {
       this.#syncCount = worker.sync.count;
       this.#proposedBytes = 0;
     }
-    const isUnderWay = worker.sync.isRunning ||
-      (proposals.lastCommitMs < QUICK_COMMIT_MS &&
-        openEntries.lastIndex > openEntries.applied.index);
+    const isInFlight = worker.sync.isRunning ||
+      (proposals.lastCommitMs < FAST_COMMIT_MS &&
+        pendingEntries.lastIndex > pendingEntries.applied.index);
     while (true) {
       const next = proposals.waiting.first;
-      if (next === undefined || (isUnderWay && !proposals.isFull)) return;
+      if (next === undefined || (isInFlight && !proposals.isFull)) return;
       const isFull = this.#proposedBytes >= SHARED_SYNC_BYTES_MAX;
       if (isFull && proposals.isShared) return;
       const { sizeBytes } = next;
       const result = this.raft.propose(next, nowMs);
       if (result.ok) this.#proposedBytes += sizeBytes;
       if (result.ok) proposals.proposed(result, nowMs);
-      else if (result.reason === "not_leader") return worker.refuseQueue();
+      else if (result.reason === "not_leader") return worker.rejectQueued();
       else return;
     }
   }
 
   #setTimer(): void {
-    const { clock, scheduler } = this.#given.options;
+    const { clock, scheduler } = this.#deps.options;
     const atMs = this.raft.nextDeadlineMs;
     if (this.#isStopped || (this.#timer?.atMs ?? Infinity) <= atMs) return;
     this.#timer?.cancel();
@@ -318,7 +321,7 @@ export class ReplicaLoop {
 }
 
 /** Maximum number of queued messages. */
-const COUNT_MAX = 4_096;
+const QUEUED_MESSAGES_MAX = 4_096;
 
 /**
  * A bounded queue of incoming messages. If it overflows while a truncation or
@@ -338,12 +341,12 @@ class MessageQueue {
   }
 
   add(message: Message): void {
-    const bytes = payloadBytesOf(message);
+    const bytes = payloadSize(message);
     // Messages without a payload always fit, so one group cannot starve another
     // of heartbeats.
-    const hasRoom = bytes === 0 ||
+    const fits = bytes === 0 ||
       this.#budget.usedBytes + bytes <= MESSAGE_BYTES_MAX;
-    if (this.all.length >= COUNT_MAX || !hasRoom) return;
+    if (this.all.length >= QUEUED_MESSAGES_MAX || !fits) return;
     this.all.push(message);
     this.#bytes += bytes;
     this.#budget.usedBytes += bytes;
@@ -358,7 +361,7 @@ class MessageQueue {
   }
 }
 
-function payloadBytesOf(message: Message): number {
+function payloadSize(message: Message): number {
   if (message.kind === "snapshot") return message.chunk.length;
   if (message.kind !== "append") return 0;
   return message.entries.reduce((sum, { raw }) => sum + raw.length, 0);

@@ -11,10 +11,10 @@ import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../../log/segment_header.ts";
 import type { Reset } from "../../raft/ready.ts";
-import type { OpenEntries } from "../stored/open_entries.ts";
+import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { SnapshotStore } from "../stored/snapshot_store.ts";
 import type { DiskSpace } from "../disk_space.ts";
-import { stopping } from "../errors.ts";
+import { stoppingError } from "../errors.ts";
 import type { ReplicaLogView } from "../stored/log_view.ts";
 
 /** The interval between attempts while the disk is full. */
@@ -24,7 +24,7 @@ const RETRY_MS = 1_000;
 export interface SnapshotInstallerParts {
   readonly log: Log;
   readonly view: ReplicaLogView;
-  readonly openEntries: OpenEntries;
+  readonly pendingEntries: PendingEntries;
   readonly snapshots: SnapshotStore;
   readonly scheduler: Scheduler;
   readonly space: DiskSpace;
@@ -59,7 +59,7 @@ export class SnapshotInstaller {
    * for space.
    */
   async install(reset: Reset): Promise<void> {
-    const { log, view, openEntries, snapshots, space } = this.#parts;
+    const { log, view, pendingEntries, snapshots, space } = this.#parts;
     const { index } = reset.start;
     const state: AppliedState = {
       reason: "reset",
@@ -68,17 +68,17 @@ export class SnapshotInstaller {
       sections: concatBytes(reset.state),
     };
     this.isResetting = true;
-    await this.#whenThereIsRoom(() => snapshots.reset(state, space));
-    await this.#whenThereIsRoom(() =>
+    await this.#retryWhileFull(() => snapshots.reset(state, space));
+    await this.#retryWhileFull(() =>
       space.writeMetadata(SEGMENT_HEADER_BYTES, () => log.resetTo(reset.start))
     );
     view.startWith(state);
-    view.forgetReads();
-    openEntries.reset(state);
+    view.clearCache();
+    pendingEntries.reset(state);
     this.isResetting = false;
   }
 
-  async #whenThereIsRoom(run: () => Promise<void>): Promise<void> {
+  async #retryWhileFull(run: () => Promise<void>): Promise<void> {
     while (true) {
       try {
         return await run();
@@ -86,7 +86,7 @@ export class SnapshotInstaller {
         if (!isProglogError(error, "disk_full")) throw error;
       }
       if (!this.#isStopped) await this.#pause();
-      if (this.#isStopped) throw stopping();
+      if (this.#isStopped) throw stoppingError();
     }
   }
 

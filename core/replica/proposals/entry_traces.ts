@@ -17,14 +17,14 @@ export interface TracedRequest {
 }
 
 /** Maximum number of entries traced at once. */
-const OPEN_MAX = 256;
+const TRACED_ENTRIES_MAX = 256;
 /**
  * Time after which an entry's spans are ended, so that an unreachable follower
  * cannot block the tracing of later entries.
  */
-const PATIENCE_MS = 10_000;
+const TRACE_TIMEOUT_MS = 10_000;
 
-interface OpenEntry {
+interface TracedEntry {
   readonly index: LogIndex;
   readonly span: Trace;
   /** The monotonic time at which the entry was written. */
@@ -35,14 +35,14 @@ interface OpenEntry {
    * The `replicate` spans of the followers that lack the entry. Undefined until
    * the first poll.
    */
-  lacking: Map<NodeId, Trace> | undefined;
+  replicateSpans: Map<NodeId, Trace> | undefined;
 }
 
 /** Records the spans of traced entries on the leader. */
 export class EntryTraces {
   readonly #clock: Clock;
   /** The entries being traced. */
-  open: readonly OpenEntry[] = [];
+  open: readonly TracedEntry[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -56,7 +56,7 @@ export class EntryTraces {
     readonly recordCount: number;
   }): void {
     const [first, ...others] = traced;
-    if (first === undefined || this.open.length >= OPEN_MAX) return;
+    if (first === undefined || this.open.length >= TRACED_ENTRIES_MAX) return;
     const span = first.request.begin("entry", {
       startMs: nowMs,
       links: others.map(({ request }) => request.traceparent),
@@ -66,7 +66,7 @@ export class EntryTraces {
       queue.annotate({ links: [span.traceparent] });
       queue.end();
     }
-    const entry = { index, span, writtenMs: nowMs, lacking: undefined };
+    const entry = { index, span, writtenMs: nowMs, replicateSpans: undefined };
     this.open = [...this.open, {
       ...entry,
       isDurable: false,
@@ -79,11 +79,11 @@ export class EntryTraces {
    * spans.
    */
   applying<T>(index: LogIndex, apply: () => T): T {
-    const spans = this.open.filter((one) =>
-      one.index <= index && !one.isApplied
-    ).map((one) => {
-      one.isApplied = true;
-      return [one.span.begin("apply"), one.span] as const;
+    const spans = this.open.filter((traced) =>
+      traced.index <= index && !traced.isApplied
+    ).map((traced) => {
+      traced.isApplied = true;
+      return [traced.span.begin("apply"), traced.span] as const;
     });
     const result = apply();
     for (const [step, entry] of spans) {
@@ -97,12 +97,12 @@ export class EntryTraces {
    * Ends the spans that completed in the last turn. `lastStartedMs` is the
    * start time of the last completed sync.
    */
-  turned(
+  update(
     raft: { readonly status: RaftStatus },
     { lastStartedMs }: { readonly lastStartedMs: number },
   ): void {
     const { status } = raft;
-    if (status.role !== "leader") return this.#giveUp();
+    if (status.role !== "leader") return this.#abortAll();
     for (const entry of this.open) {
       if (!entry.isDurable && status.durableIndex >= entry.index) {
         entry.isDurable = true;
@@ -111,14 +111,14 @@ export class EntryTraces {
           entry.span.begin("fsync", { startMs: lastStartedMs }).end();
         }
       }
-      lookAtPeers(entry, status);
+      updateReplicateSpans(entry, status);
     }
-    const longAgoMs = this.#clock.monotonicMs() - PATIENCE_MS;
+    const cutoffMs = this.#clock.monotonicMs() - TRACE_TIMEOUT_MS;
     this.open = this.open.filter((entry) => {
-      const { isDurable, isApplied, lacking, writtenMs } = entry;
-      if (isDurable && isApplied && lacking?.size === 0) return false;
-      if (writtenMs > longAgoMs) return true;
-      end(entry, `not completed within ${PATIENCE_MS} ms`);
+      const { isDurable, isApplied, replicateSpans, writtenMs } = entry;
+      if (isDurable && isApplied && replicateSpans?.size === 0) return false;
+      if (writtenMs > cutoffMs) return true;
+      end(entry, `not completed within ${TRACE_TIMEOUT_MS} ms`);
       return false;
     });
   }
@@ -127,21 +127,24 @@ export class EntryTraces {
    * Ends all spans after a loss of leadership, since this node cannot observe
    * their outcome.
    */
-  #giveUp(): void {
-    const why = "this node is no longer the leader";
-    for (const entry of this.open) end(entry, why);
+  #abortAll(): void {
+    const reason = "this node is no longer the leader";
+    for (const entry of this.open) end(entry, reason);
     this.open = [];
   }
 }
 
-function end({ span, lacking }: OpenEntry, why: string): void {
-  for (const step of lacking?.values() ?? []) step.end(why);
-  span.end(why);
+function end(
+  { span, replicateSpans }: TracedEntry,
+  reason: string,
+): void {
+  for (const step of replicateSpans?.values() ?? []) step.end(reason);
+  span.end(reason);
 }
 
-function lookAtPeers(entry: OpenEntry, status: RaftStatus): void {
+function updateReplicateSpans(entry: TracedEntry, status: RaftStatus): void {
   const { configuration: { members }, peers } = status;
-  entry.lacking ??= new Map(peers.map(({ id }) => {
+  entry.replicateSpans ??= new Map(peers.map(({ id }) => {
     const name = members.find((member) => member.id === id)?.name ?? id;
     const options = {
       startMs: entry.writtenMs,
@@ -149,10 +152,10 @@ function lookAtPeers(entry: OpenEntry, status: RaftStatus): void {
     };
     return [id, entry.span.begin("replicate", options)];
   }));
-  for (const [id, step] of entry.lacking) {
-    const peer = peers.find((one) => one.id === id);
+  for (const [id, step] of entry.replicateSpans) {
+    const peer = peers.find((other) => other.id === id);
     if (peer !== undefined && peer.matchIndex < entry.index) continue;
     step.end(peer === undefined ? "the peer is no longer a member" : undefined);
-    entry.lacking.delete(id);
+    entry.replicateSpans.delete(id);
   }
 }

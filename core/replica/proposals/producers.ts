@@ -29,13 +29,13 @@ export interface MarkedEntry {
 }
 
 /** A producer request that is not committed yet. */
-interface OpenRequest {
+interface PendingRequest {
   readonly entry: MarkedEntry;
   readonly mark: ProducerMark;
   /**
    * The request's result, or undefined if another node accepted the request.
    */
-  readonly answer?: Promise<Accepted>;
+  readonly result?: Promise<Accepted>;
 }
 
 interface AppendedRequest extends Accepted {
@@ -47,7 +47,7 @@ interface AppendedRequest extends Accepted {
  * The result of a sequence check: the request is new, duplicates a queued,
  * appended or committed request, or is rejected.
  */
-export type ProducerAnswer =
+export type ProducerCheck =
   | { readonly kind: "new" }
   | { readonly kind: "queued"; readonly answer: Promise<Accepted> }
   | { readonly kind: "appended"; readonly request: AppendedRequest }
@@ -55,7 +55,7 @@ export type ProducerAnswer =
   | { readonly kind: "refused"; readonly reason: ProglogError };
 
 /** The check result for a request that has not been seen before. */
-export const NEW: ProducerAnswer = { kind: "new" };
+export const NEW: ProducerCheck = { kind: "new" };
 
 /**
  * Checks producer sequence numbers against committed and uncommitted requests.
@@ -64,18 +64,18 @@ export class Producers {
   /** The committed requests, as of the last applied entry. */
   readonly #table: ProducerTable;
   /** The uncommitted requests of each producer, in log order. */
-  readonly #open = new Map<ProducerKey, OpenRequest[]>();
+  readonly #pending = new Map<ProducerKey, PendingRequest[]>();
 
   constructor(table: ProducerTable) {
     this.#table = table;
   }
 
   /** Classifies a request by its producer's epoch and sequence number. */
-  check(producer: ProducerRequest, logId: LogId): ProducerAnswer {
+  check(producer: ProducerRequest, logId: LogId): ProducerCheck {
     const { id, epoch = 0, sequence } = producer;
     const key = producerKey(logId, id);
-    const open = this.#open.get(key);
-    const last = open?.at(-1)?.mark;
+    const pending = this.#pending.get(key);
+    const last = pending?.at(-1)?.mark;
     if (last !== undefined && epoch < last.epoch) {
       return fenced(producer, last.epoch);
     }
@@ -83,13 +83,13 @@ export class Producers {
       const next = last.sequence + 1;
       if (sequence === next) return NEW;
       if (sequence > next) return outOfOrder(producer, next);
-      const same = open?.find(({ mark }) =>
+      const same = pending?.find(({ mark }) =>
         mark.sequence === sequence && mark.epoch === epoch
       );
-      if (same !== undefined) return answerTo(same);
+      if (same !== undefined) return toDuplicateResult(same);
     }
     const known = this.#table.check({ key, epoch, sequence });
-    return known.kind === "new" ? NEW : answerFrom(known, producer);
+    return known.kind === "new" ? NEW : fromTableCheck(known, producer);
   }
 
   /**
@@ -101,12 +101,12 @@ export class Producers {
   }
 
   /** Registers a producer's newest request. */
-  add(request: OpenRequest): void {
+  add(request: PendingRequest): void {
     const { entry, mark } = request;
     const key = producerKey(entry.logId, mark.producerId);
-    const open = this.#open.get(key);
-    if (open === undefined) this.#open.set(key, [request]);
-    else open.push(request);
+    const pending = this.#pending.get(key);
+    if (pending === undefined) this.#pending.set(key, [request]);
+    else pending.push(request);
   }
 
   /**
@@ -116,10 +116,10 @@ export class Producers {
   dropped(entry: MarkedEntry): void {
     for (const { producerId } of entry.marks) {
       const key = producerKey(entry.logId, producerId);
-      const open = this.#open.get(key) ?? [];
-      const left = open.filter((request) => request.entry !== entry);
-      if (left.length === 0) this.#open.delete(key);
-      else this.#open.set(key, left);
+      const pending = this.#pending.get(key) ?? [];
+      const left = pending.filter((request) => request.entry !== entry);
+      if (left.length === 0) this.#pending.delete(key);
+      else this.#pending.set(key, left);
     }
   }
 
@@ -130,19 +130,21 @@ export class Producers {
   committed(entry: MarkedEntry): void {
     for (const { producerId } of entry.marks) {
       const key = producerKey(entry.logId, producerId);
-      const open = this.#open.get(key) ?? [];
-      while (open[0]?.entry === entry) open.shift();
-      if (open.length === 0) this.#open.delete(key);
+      const pending = this.#pending.get(key) ?? [];
+      while (pending[0]?.entry === entry) pending.shift();
+      if (pending.length === 0) this.#pending.delete(key);
     }
   }
 
   /** Removes all requests, after a snapshot was installed. */
   reset(): void {
-    this.#open.clear();
+    this.#pending.clear();
   }
 }
 
-function answerTo({ entry, mark, answer }: OpenRequest): ProducerAnswer {
+function toDuplicateResult(
+  { entry, mark, result: answer }: PendingRequest,
+): ProducerCheck {
   const { index, term, baseOffset } = entry;
   if (index === 0 && answer !== undefined) return { kind: "queued", answer };
   const offset = baseOffset + mark.relativeOffset;
@@ -150,10 +152,10 @@ function answerTo({ entry, mark, answer }: OpenRequest): ProducerAnswer {
   return { kind: "appended", request };
 }
 
-function answerFrom(
+function fromTableCheck(
   known: Exclude<SequenceCheck, { kind: "new" }>,
   producer: ProducerRequest,
-): ProducerAnswer {
+): ProducerCheck {
   switch (known.kind) {
     case "duplicate": {
       const { offset, count } = known;
@@ -177,7 +179,7 @@ function answerFrom(
 function outOfOrder(
   { id, sequence }: ProducerRequest,
   expectedSequence: number,
-): ProducerAnswer {
+): ProducerCheck {
   return {
     kind: "refused",
     reason: new ProglogError(
@@ -191,7 +193,7 @@ function outOfOrder(
 function fenced(
   { id, epoch = 0 }: ProducerRequest,
   latest: number,
-): ProducerAnswer {
+): ProducerCheck {
   return {
     kind: "refused",
     reason: new ProglogError(

@@ -25,36 +25,39 @@ import {
   PROPOSAL_BYTES_MAX,
   REQUEST_OVERHEAD_BYTES,
 } from "../../limits.ts";
-import { BytesOfLogs } from "../bytes_of_logs.ts";
-import { notLeader, refused } from "../errors.ts";
+import { BytesByLog } from "../bytes_by_log.ts";
+import { notLeaderError, rejectedError } from "../errors.ts";
 import type { ReadBarriers } from "../loop/read_barriers.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import type { StorageReports } from "../storage_reports.ts";
 import type { NodeMemory } from "../node_memory.ts";
-import type { OpenEntries } from "../stored/open_entries.ts";
+import type { PendingEntries } from "../stored/pending_entries.ts";
 import type { Leadership, ReplicaOptions } from "../types.ts";
 import { EntryTraces } from "./entry_traces.ts";
 import { LimitChanges } from "./limit_changes.ts";
-import { NEW, type ProducerAnswer } from "./producers.ts";
+import { NEW, type ProducerCheck } from "./producers.ts";
 import {
   Batch,
   CommandEntry,
   CopiedEntry,
-  type OwnEntry,
+  EntryQueue,
+  type LocalEntry,
   type RecordCopy,
-  WaitingEntries,
-} from "./waiting_entries.ts";
+} from "./entry_queue.ts";
 
 /**
  * The number of consecutive bytes after which a log counts as the only one
  * being written.
  */
-const ALONE_BYTES = 16 * 1024 * 1024;
+const EXCLUSIVE_BYTES = 16 * 1024 * 1024;
 /**
  * The error codes that depend on the leader's state being current. A deposed
  * leader could return them wrongly, so leadership is confirmed first.
  */
-const DOUBTFUL: ReadonlySet<string> = new Set(["conflict", "out_of_order"]);
+const LEADER_DEPENDENT_CODES: ReadonlySet<string> = new Set([
+  "conflict",
+  "out_of_order",
+]);
 
 /** A loop that can be woken. */
 export interface Waker {
@@ -67,7 +70,7 @@ export interface ProposalsParts {
   readonly options: Pick<ReplicaOptions, "clock" | "keptRoom"> & {
     readonly memory: NodeMemory;
   };
-  readonly openEntries: OpenEntries;
+  readonly pendingEntries: PendingEntries;
   readonly sections: Sections;
   readonly leadership: Readonly<Leadership>;
   /** The source of the error with which all requests are rejected, if any. */
@@ -94,13 +97,13 @@ export class Proposals {
   /** The commit latency of the last batch. */
   lastCommitMs = Infinity;
   /** The total size of the records proposed on this node, per log. */
-  readonly takenBytes = new BytesOfLogs();
+  readonly proposedBytes = new BytesByLog();
   /** The number of requests that have not completed. */
   pendingCount = 0;
   /** The number of requests that failed or whose outcome is unknown. */
   failedCount = 0;
   /** The entries that have not been submitted to Raft yet. */
-  readonly waiting = new WaitingEntries();
+  readonly waiting = new EntryQueue();
   /** The total payload size of the queued entries. */
   #waitingBytes = 0;
   /**
@@ -128,56 +131,56 @@ export class Proposals {
 
   /** Whether several logs have been written recently. */
   get isShared(): boolean {
-    return this.#lastLogBytes < ALONE_BYTES;
+    return this.#lastLogBytes < EXCLUSIVE_BYTES;
   }
 
   /** Implements `Replica.propose`. */
   propose(proposal: Proposal, logId: LogId): Promise<Accepted> {
-    const refusal = this.#refusal(proposal, logId);
+    const refusal = this.#checkAdmission(proposal, logId);
     if (refusal !== undefined) return Promise.reject(refusal);
     const { producer, expectedOffset } = proposal;
     const isPlain = producer === undefined && expectedOffset === undefined;
     const known = isPlain ? NEW : this.#check(proposal, logId);
     if (known.kind === "new") return this.#enqueue(proposal, logId);
-    const isDoubtful = known.kind === "refused" &&
-      DOUBTFUL.has(known.reason.code);
-    return isDoubtful
-      ? this.#proposeWhenSure(proposal, logId)
-      : this.#answer(known);
+    const needsConfirmation = known.kind === "refused" &&
+      LEADER_DEPENDENT_CODES.has(known.reason.code);
+    return needsConfirmation
+      ? this.#confirmAndPropose(proposal, logId)
+      : this.#toResult(known);
   }
 
-  #refusal(proposal: Proposal, logId: LogId): ProglogError | undefined {
-    const { options, fence, reports, leadership, openEntries } = this.#parts;
+  #checkAdmission(proposal: Proposal, logId: LogId): ProglogError | undefined {
+    const { options, fence, reports, leadership, pendingEntries } = this.#parts;
     const { logs, restored } = this.#parts.sections;
     const { appendTimeMs, records } = proposal;
     const refusal = fence.failure ?? fence.refusal ?? reports.fullError ??
-      options.keptRoom?.refusal ?? this.overload(logId, records.length);
+      options.keptRoom?.refusal ?? this.checkCapacity(logId, records.length);
     if (refusal !== undefined) return refusal;
     const { role, leaderId, term } = leadership;
-    if (role !== "leader") return notLeader(leaderId);
+    if (role !== "leader") return notLeaderError(leaderId);
     // A new leader may not have applied a rename yet, so the name may have
     // resolved to the wrong log. Its state is current once it has applied an
     // entry of its own term.
-    const isSure = logId === DEFAULT_LOG_ID ||
-      openEntries.applied.term === term;
-    if (!isSure) return notLeader(undefined);
+    const isCurrent = logId === DEFAULT_LOG_ID ||
+      pendingEntries.applied.term === term;
+    if (!isCurrent) return notLeaderError(undefined);
     if (logs.nextOffset(logId) === undefined) {
       return new ProglogError("not_found", `There is no log ${logId}`);
     }
     // During a restore, the group accepts only records from the backup.
     const isRestoring = restored.isOpen;
     if (isRestoring !== (appendTimeMs !== undefined)) {
-      return misplaced(isRestoring);
+      return restoreStateError(isRestoring);
     }
-    const { ends } = openEntries;
-    return ends.unread === undefined ? undefined : ends.refusal(logId);
+    const { ends } = pendingEntries;
+    return ends.unread === undefined ? undefined : ends.checkAppend(logId);
   }
 
   /**
    * Returns an error if `size` bytes of records exceed a size or memory limit,
    * or undefined if they fit.
    */
-  overload(logId: LogId, size: number): ProglogError | undefined {
+  checkCapacity(logId: LogId, size: number): ProglogError | undefined {
     if (size > PROPOSAL_BYTES_MAX) {
       return new ProglogError(
         "too_large",
@@ -186,12 +189,12 @@ export class Proposals {
     }
     const pendingBytes = this.#parts.options.memory.proposals.usedBytes;
     if (pendingBytes + size + REQUEST_OVERHEAD_BYTES > PENDING_BYTES_MAX) {
-      return overloaded(pendingBytes);
+      return overloadedError(pendingBytes);
     }
     if (pendingBytes < PENDING_BYTES_MAX / 2) return undefined;
     // Apply back-pressure to a log that takes an unfair share of the memory.
-    const bytes = this.waiting.of(logId).reduce(
-      (sum, one) => sum + one.size,
+    const bytes = this.waiting.forLog(logId).reduce(
+      (sum, entry) => sum + entry.size,
       0,
     );
     if (bytes < LOG_PENDING_BYTES_MAX) return undefined;
@@ -205,16 +208,16 @@ export class Proposals {
    * Checks a proposal for duplicates. Rejects it if it skips a sequence number
    * or its expected offset is not the end of the log.
    */
-  #check(proposal: Proposal, logId: LogId): ProducerAnswer {
+  #check(proposal: Proposal, logId: LogId): ProducerCheck {
     const { producer, expectedOffset } = proposal;
-    const { openEntries } = this.#parts;
+    const { pendingEntries } = this.#parts;
     const known = producer === undefined
       ? NEW
-      : openEntries.producers.check(producer, logId);
+      : pendingEntries.producers.check(producer, logId);
     if (expectedOffset === undefined || known.kind !== "new") return known;
-    const nextOffset = this.waiting.of(logId).reduce(
+    const nextOffset = this.waiting.forLog(logId).reduce(
       (next, { recordCount }) => next + recordCount,
-      openEntries.nextOffset(logId) as number,
+      pendingEntries.nextOffset(logId) as number,
     );
     if (expectedOffset === nextOffset) return known;
     const reason = new ProglogError(
@@ -225,8 +228,8 @@ export class Proposals {
     return { kind: "refused", reason };
   }
 
-  #answer(
-    known: Exclude<ProducerAnswer, { kind: "new" }>,
+  #toResult(
+    known: Exclude<ProducerCheck, { kind: "new" }>,
   ): Promise<Accepted> {
     switch (known.kind) {
       case "queued":
@@ -240,35 +243,38 @@ export class Proposals {
         return new Promise((resolve, reject) => {
           const committed = (result: CommandResult | undefined) =>
             result?.ok === false
-              ? reject(refused(result))
+              ? reject(rejectedError(result))
               : resolve({ offset, count });
           const waiter = { index, term, committed, failed: reject };
-          this.#parts.openEntries.wait(waiter);
+          this.#parts.pendingEntries.wait(waiter);
         });
       }
     }
   }
 
-  async #proposeWhenSure(proposal: Proposal, logId: LogId): Promise<Accepted> {
+  async #confirmAndPropose(
+    proposal: Proposal,
+    logId: LogId,
+  ): Promise<Accepted> {
     const { barriers, fence } = this.#parts;
     await barriers.wait().catch(() => {
-      throw fence.failure ?? notLeader(undefined);
+      throw fence.failure ?? notLeaderError(undefined);
     });
-    const refusal = this.#refusal(proposal, logId);
+    const refusal = this.#checkAdmission(proposal, logId);
     if (refusal !== undefined) throw refusal;
     const known = this.#check(proposal, logId);
     return await (known.kind === "new"
       ? this.#enqueue(proposal, logId)
-      : this.#answer(known));
+      : this.#toResult(known));
   }
 
   #enqueue(proposal: Proposal, logId: LogId): Promise<Accepted> {
     const { appendTimeMs, producer, records } = proposal;
-    const { options: { memory }, openEntries, loop } = this.#parts;
-    const last = this.waiting.of(logId).at(-1);
+    const { options: { memory }, pendingEntries, loop } = this.#parts;
+    const last = this.waiting.forLog(logId).at(-1);
     const fits = last instanceof Batch && last.restoredMs === appendTimeMs &&
       last.size + records.length <= BATCH_BYTES_TARGET;
-    const batch = fits ? last : memory.takeBatch();
+    const batch = fits ? last : memory.acquireBatch();
     if (!fits) {
       batch.owner = this;
       batch.logId = logId;
@@ -282,7 +288,7 @@ export class Proposals {
     const answer = batch.add(proposal);
     if (producer !== undefined) {
       const mark = batch.marks.at(-1)!;
-      openEntries.producers.add({ entry: batch, mark, answer });
+      pendingEntries.producers.add({ entry: batch, mark, result: answer });
     }
     loop.wake();
     return answer;
@@ -294,11 +300,11 @@ export class Proposals {
    */
   execute(command: Command): Promise<CommandResult> {
     const { length } = command.bytes;
-    const refusal = this.#ended ?? this.#spaceRefusal(command) ??
+    const refusal = this.#fenceError ?? this.#checkSpace(command) ??
       this.#parts.sections.checkCommand(command) ??
-      commandOverload(length, this.pendingBytes) ?? this.#notLeading;
+      checkCommandCapacity(length, this.pendingBytes) ?? this.#leadershipError;
     if (refusal !== undefined) return Promise.reject(refusal);
-    const result = this.#addAlone(new CommandEntry(command, this));
+    const result = this.#enqueueSingle(new CommandEntry(command, this));
     this.limitChanges.track(command, result);
     return result;
   }
@@ -307,7 +313,7 @@ export class Proposals {
    * Returns an error if the disk is full, unless the command frees space and
    * can use the reserve.
    */
-  #spaceRefusal(command: Command): ProglogError | undefined {
+  #checkSpace(command: Command): ProglogError | undefined {
     const { reports: { fullError }, space } = this.#parts;
     if (fullError === undefined) return undefined;
     return freesSpace(command) && space.canWriteEntries ? undefined : fullError;
@@ -317,23 +323,23 @@ export class Proposals {
    * Proposes a copy of an old entry's records, and resolves when it is applied.
    */
   carry(copy: RecordCopy): Promise<void> {
-    const refusal = this.#ended ?? this.#notLeading;
+    const refusal = this.#fenceError ?? this.#leadershipError;
     if (refusal !== undefined) return Promise.reject(refusal);
-    return this.#addAlone(new CopiedEntry(copy, this));
+    return this.#enqueueSingle(new CopiedEntry(copy, this));
   }
 
-  get #ended(): ProglogError | undefined {
+  get #fenceError(): ProglogError | undefined {
     const { fence } = this.#parts;
     return fence.failure ?? fence.refusal;
   }
 
-  get #notLeading(): ProglogError | undefined {
+  get #leadershipError(): ProglogError | undefined {
     const { role, leaderId } = this.#parts.leadership;
-    return role === "leader" ? undefined : notLeader(leaderId);
+    return role === "leader" ? undefined : notLeaderError(leaderId);
   }
 
-  #addAlone<T>(
-    entry: OwnEntry & { readonly result: Promise<T> },
+  #enqueueSingle<T>(
+    entry: LocalEntry & { readonly result: Promise<T> },
   ): Promise<T> {
     const { options: { memory }, loop } = this.#parts;
     memory.proposals.usedBytes += entry.size + REQUEST_OVERHEAD_BYTES;
@@ -349,7 +355,7 @@ export class Proposals {
    * offsets to its records.
    */
   proposed(point: LogPoint, nowMs: number): void {
-    const { openEntries, options: { clock } } = this.#parts;
+    const { pendingEntries, options: { clock } } = this.#parts;
     const first = this.waiting.shift();
     if (first === undefined) {
       broken("An entry was proposed that was not queued");
@@ -357,11 +363,11 @@ export class Proposals {
     this.#waitingBytes -= first.size;
     first.proposedMs = nowMs;
     first.seal(point, clock.wallMs());
-    if (!(first instanceof Batch)) return openEntries.append(first);
-    first.baseOffset = openEntries.nextOffset(first.logId);
-    openEntries.append(first);
+    if (!(first instanceof Batch)) return pendingEntries.append(first);
+    first.baseOffset = pendingEntries.nextOffset(first.logId);
+    pendingEntries.append(first);
     this.batchRecords.observe(first.recordCount);
-    this.takenBytes.add(first.logId, first.size);
+    this.proposedBytes.add(first.logId, first.size);
     if (first.traced.length > 0) this.traces.proposed(first);
     if (first.logId !== this.#lastLog) this.#lastLogBytes = 0;
     this.#lastLog = first.logId;
@@ -372,12 +378,12 @@ export class Proposals {
    * Rejects all queued entries. Rejecting only some would let later requests
    * overtake earlier ones.
    */
-  refuseAll(reason: ProglogError): void {
-    const refused = this.waiting.takeAll();
+  rejectAll(reason: ProglogError): void {
+    const rejected = this.waiting.takeAll();
     this.#waitingBytes = 0;
-    for (const one of refused) {
-      this.#parts.openEntries.producers.dropped(one);
-      one.failed(reason);
+    for (const entry of rejected) {
+      this.#parts.pendingEntries.producers.dropped(entry);
+      entry.failed(reason);
     }
   }
 
@@ -385,7 +391,7 @@ export class Proposals {
    * Releases the memory of an entry whose requests have all completed. A failed
    * batch may still be in the log, so its buffer is not reused.
    */
-  settled(entry: OwnEntry, outcome: "committed" | "failed"): void {
+  settled(entry: LocalEntry, outcome: "committed" | "failed"): void {
     const { options: { clock, memory } } = this.#parts;
     const { requestCount, size } = entry;
     if (outcome === "failed") this.failedCount += requestCount;
@@ -398,11 +404,11 @@ export class Proposals {
     if (outcome === "failed" || !(entry instanceof Batch)) return;
     this.lastCommitMs = clock.monotonicMs() - entry.proposedMs;
     this.commitSeconds.observe(this.lastCommitMs / 1_000);
-    memory.giveBack(entry);
+    memory.releaseBatch(entry);
   }
 }
 
-function commandOverload(
+function checkCommandCapacity(
   size: number,
   pendingBytes: number,
 ): ProglogError | undefined {
@@ -413,18 +419,18 @@ function commandOverload(
     );
   }
   return pendingBytes + size + REQUEST_OVERHEAD_BYTES > PENDING_BYTES_MAX
-    ? overloaded(pendingBytes)
+    ? overloadedError(pendingBytes)
     : undefined;
 }
 
-function overloaded(pendingBytes: number): ProglogError {
+function overloadedError(pendingBytes: number): ProglogError {
   return new ProglogError(
     "overloaded",
     `Cannot append now: ${pendingBytes} bytes wait for the disk already`,
   );
 }
 
-function misplaced(isRestoring: boolean): ProglogError {
+function restoreStateError(isRestoring: boolean): ProglogError {
   return isRestoring
     ? new ProglogError(
       "unavailable",

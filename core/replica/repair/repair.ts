@@ -6,7 +6,7 @@
 import { type AppliedState, encodeState } from "../../cluster/applied_state.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
-import { votersOf } from "../../raft/configuration.ts";
+import { voterIds } from "../../raft/configuration.ts";
 import type { Abstention } from "../../raft/state.ts";
 import type { DamageRepair } from "../stored/snapshot_store.ts";
 import type { Recovered } from "../stored/recover.ts";
@@ -20,7 +20,7 @@ import {
 } from "./entry_messages.ts";
 import { Repairer } from "./repairer.ts";
 import { Scrubber } from "./scrubber.ts";
-import { Unread } from "./unread.ts";
+import { UnreplayedRanges } from "./unreplayed_ranges.ts";
 import type { Clock } from "../../env.ts";
 import { isDamage } from "../errors.ts";
 
@@ -36,12 +36,12 @@ export interface RepairParts {
 
 /** The repair subsystem of a replica. */
 export class Repair implements DamageRepair {
-  readonly unread: Unread;
+  readonly unread: UnreplayedRanges;
   onDead: (base: AppliedState) => void = () => {};
   readonly #log: Log;
   readonly #parts: RepairParts;
   readonly #repairer: Repairer;
-  readonly #answers: EntryAnswers;
+  readonly #responder: RepairResponder;
   readonly #scrubber: Scrubber;
 
   constructor(parts: RepairParts) {
@@ -68,7 +68,7 @@ export class Repair implements DamageRepair {
         return [...all];
       },
       onRound: () => {
-        this.unread.look();
+        this.unread.check();
         // Followers may be waiting for the repaired entries.
         loop.wake();
       },
@@ -77,14 +77,14 @@ export class Repair implements DamageRepair {
           .catch(() => undefined);
       },
     });
-    this.unread = new Unread({
+    this.unread = new UnreplayedRanges({
       ...options,
       ...recovered,
       ...parts,
       base: () => recovered.snapshots.current,
       isDenied: (range) => this.#repairer.isDenied(range),
     }, recovered.unread);
-    this.#answers = new EntryAnswers({
+    this.#responder = new RepairResponder({
       ...options,
       log: recovered.log,
       deadBase: () => this.#deadBase,
@@ -111,10 +111,10 @@ export class Repair implements DamageRepair {
   isLost(range: DamagedRange): boolean {
     const { loop, recovered } = this.#parts;
     const { configuration, id, leaderId } = loop.raft.status;
-    const { ends } = recovered.openEntries;
+    const { ends } = recovered.pendingEntries;
     // The damage may hide other voters, so the configuration alone is no proof.
     const isAlone = leaderId === id &&
-      votersOf(configuration).every((voter) => voter === id);
+      voterIds(configuration).every((voter) => voter === id);
     return isAlone || (this.#repairer.isDenied(range) && ends.areAllKnown);
   }
 
@@ -172,26 +172,26 @@ export class Repair implements DamageRepair {
     if (message.kind === "entry_response") {
       return this.#repairer.receive(message);
     }
-    const answer = this.#answers.answer(message);
+    const answer = this.#responder.respond(message);
     if (answer === undefined) return;
     const { network } = this.#parts.options;
-    network.sendBeside(answer.to, encodeEntryMessage(answer));
+    network.sendRepair(answer.to, encodeEntryMessage(answer));
   }
 }
 
 /** Maximum size of the entries in a response. A larger entry is sent alone. */
-const ANSWER_BYTES_MAX = 4 * 1024 * 1024;
+const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
 /** Maximum size of a base snapshot in a response. */
 const STATE_BYTES_MAX = 32 * 1024 * 1024;
 /** Maximum number of responses per window, across all peers. */
-const ANSWERS_MAX = 16;
+const RESPONSES_MAX = 16;
 const WINDOW_MS = 1_000;
 
 type Content = Pick<EntryResponse, "outcome" | "raw">;
 
-const NOTHING = new Uint8Array(0);
+const NO_BYTES = new Uint8Array(0);
 
-interface EntryAnswersParts {
+interface RepairResponderParts {
   readonly log: Log;
   readonly clock: Clock;
   /** Returns the base snapshot, if no live record precedes it. */
@@ -203,14 +203,14 @@ interface EntryAnswersParts {
  * rate-limited because long reads delay other work. Excess requests are
  * dropped, and the peer retries.
  */
-export class EntryAnswers {
+export class RepairResponder {
   readonly #log: Log;
   readonly #clock: Clock;
-  readonly #deadBase: EntryAnswersParts["deadBase"];
+  readonly #deadBase: RepairResponderParts["deadBase"];
   #windowEndMs = 0;
-  #answersInWindow = 0;
+  #responsesInWindow = 0;
 
-  constructor({ log, clock, deadBase }: EntryAnswersParts) {
+  constructor({ log, clock, deadBase }: RepairResponderParts) {
     this.#log = log;
     this.#clock = clock;
     this.#deadBase = deadBase;
@@ -220,8 +220,8 @@ export class EntryAnswers {
    * Returns the response to a request, or undefined if the rate limit is
    * exceeded.
    */
-  answer(request: EntryRequest): EntryResponse | undefined {
-    if (!this.#hasRoom()) return undefined;
+  respond(request: EntryRequest): EntryResponse | undefined {
+    if (!this.#tryAcquire()) return undefined;
     const { group, from, to, id } = request;
     const envelope = { group, from: to, to: from, id };
     return {
@@ -236,7 +236,7 @@ export class EntryAnswers {
       return this.#read(request);
     } catch (error) {
       if (!isDamage(error)) throw error;
-      return { outcome: "damaged", raw: NOTHING };
+      return { outcome: "damaged", raw: NO_BYTES };
     }
   }
 
@@ -244,37 +244,37 @@ export class EntryAnswers {
     const log = this.#log;
     const base = this.#deadBase();
     if (base !== undefined && last <= base.at.index) {
-      return { outcome: "not_here", raw: stateOf(base) };
+      return { outcome: "not_here", raw: encodeBase(base) };
     }
     if (first < log.firstIndex || last < first || last > log.lastIndex) {
-      return { outcome: "not_here", raw: NOTHING };
+      return { outcome: "not_here", raw: NO_BYTES };
     }
     // Logs that share an entry are identical up to it (Log Matching property).
     if (anchor.index < last || log.termAt(anchor.index) !== anchor.term) {
-      return { outcome: "another_history", raw: NOTHING };
+      return { outcome: "another_history", raw: NO_BYTES };
     }
     const read = log.entriesFrom({
       from: first,
-      bytesMax: ANSWER_BYTES_MAX,
+      bytesMax: RESPONSE_BYTES_MAX,
       countMax: last - first + 1,
     });
     return read === undefined
-      ? { outcome: "not_here", raw: NOTHING }
+      ? { outcome: "not_here", raw: NO_BYTES }
       : { outcome: "entries", raw: read.bytes };
   }
 
-  #hasRoom(): boolean {
+  #tryAcquire(): boolean {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#windowEndMs) {
       this.#windowEndMs = nowMs + WINDOW_MS;
-      this.#answersInWindow = 0;
+      this.#responsesInWindow = 0;
     }
-    this.#answersInWindow += 1;
-    return this.#answersInWindow <= ANSWERS_MAX;
+    this.#responsesInWindow += 1;
+    return this.#responsesInWindow <= RESPONSES_MAX;
   }
 }
 
-function stateOf(base: AppliedState): Uint8Array {
+function encodeBase(base: AppliedState): Uint8Array {
   const bytes = encodeState(base);
-  return bytes.length > STATE_BYTES_MAX ? NOTHING : bytes;
+  return bytes.length > STATE_BYTES_MAX ? NO_BYTES : bytes;
 }

@@ -16,7 +16,7 @@ import type { NodeId } from "../../raft/configuration.ts";
 import type { ReplicaNetwork, ReplicaWatcher } from "../types.ts";
 import { encodeEntryMessage, type EntryResponse } from "./entry_messages.ts";
 
-const ANSWER_MAX_MS = 1_000;
+const RESPONSE_TIMEOUT_MS = 1_000;
 /** The initial delay between rounds. It doubles up to `RETRY_MAX_MS`. */
 const RETRY_FIRST_MS = 2_000;
 const RETRY_MAX_MS = 60_000;
@@ -52,7 +52,7 @@ export interface RepairerParts {
   readonly onFailure: (cause: unknown) => void;
 }
 
-interface Asked {
+interface InflightRequest {
   readonly id: number;
   readonly peer: NodeId;
   readonly settle: (response: EntryResponse | undefined) => void;
@@ -62,13 +62,13 @@ interface Asked {
 export class Repairer {
   readonly #parts: RepairerParts;
   #running: Promise<void> | undefined;
-  #asked: Asked | undefined;
+  #inflight: InflightRequest | undefined;
   #requestCount = 0;
   #retryMs = RETRY_FIRST_MS;
   #cancelRetry: (() => void) | undefined;
   #isStopped = false;
   /** The peers that have timed out in this round. */
-  readonly #silent = new Set<NodeId>();
+  readonly #unresponsive = new Set<NodeId>();
   /**
    * The index up to which entries are known, in this round, to hold no live
    * records.
@@ -77,7 +77,7 @@ export class Repairer {
   /**
    * The first indexes of the ranges that every peer also reported as damaged.
    */
-  #denied = new Set<number>();
+  #damagedEverywhere = new Set<number>();
 
   constructor(parts: RepairerParts) {
     this.#parts = parts;
@@ -86,7 +86,7 @@ export class Repairer {
   /** Logs a newly found damaged range and starts a repair round. */
   found(range: DamagedRange): void {
     const { watcher } = this.#parts;
-    watcher.noticed?.("found damaged entries", damagedRange(range), {
+    watcher.warn?.("found damaged entries", damagedRange(range), {
       damage: describeDamage(range),
     });
     this.#retryMs = RETRY_FIRST_MS;
@@ -97,7 +97,7 @@ export class Repairer {
    * Reports whether every other member has reported the range as damaged too.
    */
   isDenied(range: DamagedRange): boolean {
-    return this.#denied.has(range.firstIndex);
+    return this.#damagedEverywhere.has(range.firstIndex);
   }
 
   /** Starts a round unless one is running, and resolves when it ends. */
@@ -115,16 +115,16 @@ export class Repairer {
    * Handles a response. It is ignored unless it matches the request in flight.
    */
   receive(response: EntryResponse): void {
-    const asked = this.#asked;
-    if (asked?.id !== response.id || asked.peer !== response.from) return;
-    asked.settle(response);
+    const inflight = this.#inflight;
+    if (inflight?.id !== response.id || inflight.peer !== response.from) return;
+    inflight.settle(response);
   }
 
   /** Cancels retries and waits for the current round. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#cancelRetry?.();
-    this.#asked?.settle(undefined);
+    this.#inflight?.settle(undefined);
     await this.#running;
   }
 
@@ -132,8 +132,8 @@ export class Repairer {
     // Damage is found during a read. Let that read finish first.
     await Promise.resolve();
     const { log } = this.#parts;
-    this.#silent.clear();
-    this.#denied = new Set();
+    this.#unresponsive.clear();
+    this.#damagedEverywhere = new Set();
     this.#deadTo = this.#parts.startIndex();
     for (let from = 0; !this.#isStopped && !this.#parts.isResetting();) {
       const range = log.damage.ranges.find((it) =>
@@ -155,19 +155,19 @@ export class Repairer {
     if (!log.mender.isMendable(range)) await this.#seal();
     if (!log.mender.isMendable(range)) return false;
     const others = peers();
-    let denials = 0;
+    let damagedCount = 0;
     for (const peer of others) {
       if (this.#isStopped) return false;
-      if (this.#silent.has(peer)) continue;
-      const response = await this.#ask(peer, range);
-      if (response === undefined) this.#silent.add(peer);
-      else if (response.outcome === "damaged") denials += 1;
+      if (this.#unresponsive.has(peer)) continue;
+      const response = await this.#request(peer, range);
+      if (response === undefined) this.#unresponsive.add(peer);
+      else if (response.outcome === "damaged") damagedCount += 1;
       else if (response.outcome === "entries") {
-        if (await this.#put(range, response)) return true;
+        if (await this.#writeRepair(range, response)) return true;
       } else if (this.#isDead(range, response)) return true;
     }
-    if (others.length > 0 && denials === others.length) {
-      this.#denied.add(range.firstIndex);
+    if (others.length > 0 && damagedCount === others.length) {
+      this.#damagedEverywhere.add(range.firstIndex);
     }
     return false;
   }
@@ -177,20 +177,20 @@ export class Repairer {
    * obsolete, and if so, passes it on.
    */
   #isDead(range: DamagedRange, response: EntryResponse): boolean {
-    const base = this.#baseIn(response);
+    const base = this.#decodeBase(response);
     if (base === undefined || base.at.index < range.lastIndex) return false;
     this.#deadTo = base.at.index;
     this.#parts.onDead(base);
     return true;
   }
 
-  #baseIn({ from, raw }: EntryResponse): AppliedState | undefined {
+  #decodeBase({ from, raw }: EntryResponse): AppliedState | undefined {
     if (raw.length === 0) return undefined;
     try {
       return decodeState(raw, `the state of node ${from}`);
     } catch (error) {
       if (!isProglogError(error, "corrupt")) throw error;
-      this.#parts.watcher.noticed?.(
+      this.#parts.watcher.warn?.(
         "rejected an invalid snapshot from a peer",
         error,
       );
@@ -207,7 +207,10 @@ export class Repairer {
     }
   }
 
-  async #put(range: DamagedRange, response: EntryResponse): Promise<boolean> {
+  async #writeRepair(
+    range: DamagedRange,
+    response: EntryResponse,
+  ): Promise<boolean> {
     const { log, watcher, onUnwritable } = this.#parts;
     const fields = { damage: describeDamage(range), from: response.from };
     try {
@@ -216,34 +219,37 @@ export class Repairer {
       const bytes = response.raw.slice();
       const outcome = await log.mender.mend(range, bytes, () => this.#pause());
       if (outcome.ok) {
-        watcher.noticed?.("repaired damaged entries", undefined, fields);
+        watcher.warn?.("repaired damaged entries", undefined, fields);
         return true;
       }
-      const refusal = new ProglogError("corrupt", outcome.reason);
-      watcher.noticed?.("did not repair damaged entries", refusal, fields);
+      const cause = new ProglogError("corrupt", outcome.reason);
+      watcher.warn?.("did not repair damaged entries", cause, fields);
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      watcher.noticed?.("could not repair damaged entries", error, fields);
+      watcher.warn?.("could not repair damaged entries", error, fields);
       onUnwritable(response.from);
     }
     return false;
   }
 
-  #ask(
+  #request(
     peer: NodeId,
     range: DamagedRange,
   ): Promise<EntryResponse | undefined> {
     const { network, nodeId, group, scheduler } = this.#parts;
     const id = ++this.#requestCount;
     return new Promise((resolve) => {
-      const cancel = scheduler.after(ANSWER_MAX_MS, () => settle(undefined));
+      const cancel = scheduler.after(
+        RESPONSE_TIMEOUT_MS,
+        () => settle(undefined),
+      );
       const settle = (response: EntryResponse | undefined) => {
         cancel();
-        this.#asked = undefined;
+        this.#inflight = undefined;
         resolve(response);
       };
-      this.#asked = { id, peer, settle };
-      network.sendBeside(
+      this.#inflight = { id, peer, settle };
+      network.sendRepair(
         peer,
         encodeEntryMessage({
           kind: "entry_request",

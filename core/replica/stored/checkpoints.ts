@@ -8,7 +8,7 @@ import { type LogIndex, logIndex } from "../../ids.ts";
 import { isProglogError } from "../../errors.ts";
 import type { Log } from "../../log/log.ts";
 import { CHECKPOINT_NAME, saveState } from "./applied_state_file.ts";
-import type { OpenEntries } from "./open_entries.ts";
+import type { PendingEntries } from "./pending_entries.ts";
 import type { StateFile } from "./state_file.ts";
 import type { ReplicaOptions } from "../types.ts";
 
@@ -17,13 +17,13 @@ import type { ReplicaOptions } from "../types.ts";
  * also triggers a checkpoint, in case its entry is damaged later.
  */
 const CHECKPOINT_BYTES_DEFAULT = 64 * 1024 * 1024;
-const LOOK_INTERVAL_MS = 1_000;
+const POLL_INTERVAL_MS = 1_000;
 
 /** The dependencies of `Checkpoints`. */
 export interface CheckpointsParts {
   readonly options: ReplicaOptions;
   readonly log: Log;
-  readonly openEntries: OpenEntries;
+  readonly pendingEntries: PendingEntries;
   readonly stateFile: StateFile;
   readonly replayedFrom: AppliedState;
   /** Tells whether the applied state lacks the effects of damaged entries. */
@@ -39,27 +39,29 @@ export class Checkpoints {
    * The index of the latest configuration in the last checkpoint, or -1 if
    * there is no checkpoint.
    */
-  membersAt: number;
+  configurationIndex: number;
   #writing: Promise<void> | undefined;
   #hinted: LogIndex = logIndex(0);
-  #cancelLook: (() => void) | undefined;
+  #cancelPoll: (() => void) | undefined;
 
   constructor(parts: CheckpointsParts) {
     this.#parts = parts;
-    this.membersAt = membersIn(parts.replayedFrom);
-    this.#hinted = parts.openEntries.applied.index;
+    this.configurationIndex = checkpointedConfigurationIndex(
+      parts.replayedFrom,
+    );
+    this.#hinted = parts.pendingEntries.applied.index;
   }
 
   /**
    * Writes the hint and any checkpoint that is due, now and then every second
    * until `stop`.
    */
-  look(): void {
+  poll(): void {
     const { options: { scheduler } } = this.#parts;
     this.#tryHint();
     if (this.#isDue) this.#writing ??= this.#tryWrite();
-    this.#cancelLook?.();
-    this.#cancelLook = scheduler.after(LOOK_INTERVAL_MS, () => this.look());
+    this.#cancelPoll?.();
+    this.#cancelPoll = scheduler.after(POLL_INTERVAL_MS, () => this.poll());
   }
 
   /** Updates the commit hint and syncs it. */
@@ -69,10 +71,10 @@ export class Checkpoints {
   }
 
   get #isDue(): boolean {
-    const { openEntries, options } = this.#parts;
+    const { pendingEntries, options } = this.#parts;
     const dueBytes = options.checkpointBytes ?? CHECKPOINT_BYTES_DEFAULT;
-    return openEntries.appliedBytes - this.#writtenAtBytes >= dueBytes ||
-      openEntries.membersAt > this.membersAt;
+    return pendingEntries.appliedBytes - this.#writtenAtBytes >= dueBytes ||
+      pendingEntries.configurationIndex > this.configurationIndex;
   }
 
   /**
@@ -90,7 +92,7 @@ export class Checkpoints {
 
   /** Stops the timer and waits for the checkpoint being written. */
   async stop(): Promise<void> {
-    this.#cancelLook?.();
+    this.#cancelPoll?.();
     await this.#writing;
   }
 
@@ -112,12 +114,12 @@ export class Checkpoints {
    * that are not durable, or it could outlive them.
    */
   async #write(): Promise<void> {
-    const { options, log, openEntries, repair } = this.#parts;
+    const { options, log, pendingEntries, repair } = this.#parts;
     const { disk, directory } = options;
     if (repair.isIncomplete) return;
-    const state = openEntries.checkpoint();
-    this.#writtenAtBytes = openEntries.appliedBytes;
-    this.membersAt = openEntries.membersAt;
+    const state = pendingEntries.checkpoint();
+    this.#writtenAtBytes = pendingEntries.appliedBytes;
+    this.configurationIndex = pendingEntries.configurationIndex;
     await log.sync();
     if (log.durableIndex < state.at.index) return;
     await saveState(disk, { directory, name: CHECKPOINT_NAME }, state);
@@ -136,14 +138,16 @@ export class Checkpoints {
   }
 
   #hint(): void {
-    const { log, openEntries, stateFile } = this.#parts;
-    const index = Math.min(openEntries.applied.index, log.durableIndex);
+    const { log, pendingEntries, stateFile } = this.#parts;
+    const index = Math.min(pendingEntries.applied.index, log.durableIndex);
     if (index <= this.#hinted) return;
     stateFile.hint(logIndex(index));
     this.#hinted = logIndex(index);
   }
 }
 
-function membersIn({ reason, configurations }: AppliedState): number {
+function checkpointedConfigurationIndex(
+  { reason, configurations }: AppliedState,
+): number {
   return reason === "checkpoint" ? configurations.at(-1)?.index ?? 0 : -1;
 }

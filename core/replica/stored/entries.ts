@@ -39,7 +39,7 @@ const NO_MARKS: readonly ProducerMark[] = [];
  * An entry received from the leader, with its decoded form. Raft passes it
  * through to be written.
  */
-export type ParsedEntry = ReceivedEntry & { readonly open: OpenEntry };
+export type ParsedEntry = ReceivedEntry & { readonly pending: PendingEntry };
 
 /**
  * Validates and splits the raw entries of an append, for `decodeMessage`.
@@ -57,7 +57,7 @@ export function parseEntries(raw: Uint8Array): ParsedEntry[] {
   return decoded.entries.map((entry) => {
     const bytes = raw.subarray(at, at + entry.lengthBytes);
     at += entry.lengthBytes;
-    return parsedEntry(entry, bytes);
+    return parseEntry(entry, bytes);
   });
 }
 
@@ -65,25 +65,25 @@ export function parseEntries(raw: Uint8Array): ParsedEntry[] {
  * Decodes an entry including its metadata, so that nothing is stored that
  * recovery could not read.
  */
-function parsedEntry(entry: Entry, raw: Uint8Array): ParsedEntry {
-  const open = openEntry(entry);
-  const { index, term, kind, configuration } = open;
+function parseEntry(entry: Entry, raw: Uint8Array): ParsedEntry {
+  const pending = toPendingEntry(entry);
+  const { index, term, kind, configuration } = pending;
   if (configuration !== undefined) {
-    return { kind: "configuration", index, term, raw, configuration, open };
+    return { kind: "configuration", index, term, raw, configuration, pending };
   }
-  return { kind: kind === "data" ? "data" : "noop", index, term, raw, open };
+  return { kind: kind === "data" ? "data" : "noop", index, term, raw, pending };
 }
 
 /** Groups consecutive parts that are adjacent in the same buffer. */
-export function groupNeighbours(
+export function groupAdjacent(
   parts: readonly Uint8Array[],
 ): (readonly Uint8Array[])[] {
   const groups: Uint8Array[][] = [];
   for (const part of parts) {
     const last = groups.at(-1)?.at(-1);
-    const isNeighbour = last !== undefined && last.buffer === part.buffer &&
+    const isAdjacent = last !== undefined && last.buffer === part.buffer &&
       last.byteOffset + last.length === part.byteOffset;
-    if (isNeighbour) groups.at(-1)?.push(part);
+    if (isAdjacent) groups.at(-1)?.push(part);
     else groups.push([part]);
   }
   return groups;
@@ -93,7 +93,7 @@ export function groupNeighbours(
  * Returns a single view over a group of adjacent parts, so that they can be
  * written at once.
  */
-export function joinNeighbours(group: readonly Uint8Array[]): Uint8Array {
+export function joinAdjacent(group: readonly Uint8Array[]): Uint8Array {
   const [first] = group;
   assert(first !== undefined, "A group of adjacent parts must not be empty");
   const length = group.reduce((sum, part) => sum + part.length, 0);
@@ -104,7 +104,7 @@ export function joinNeighbours(group: readonly Uint8Array[]): Uint8Array {
  * An entry that has not been applied yet. Entries proposed on this node also
  * hold their content.
  */
-export interface OpenEntry extends CommittedEntry, NewEntry {
+export interface PendingEntry extends CommittedEntry, NewEntry {
   readonly logId: LogId;
   readonly baseOffset: Offset;
   readonly recordCount: number;
@@ -136,7 +136,7 @@ export interface EntryWaiter {
 }
 
 /** Converts a log entry to its in-memory form, decoding its metadata. */
-export function openEntry(entry: Entry): OpenEntry {
+export function toPendingEntry(entry: Entry): PendingEntry {
   const { index, term, kind, meta } = entry;
   return {
     index,
@@ -158,9 +158,9 @@ export function openEntry(entry: Entry): OpenEntry {
 }
 
 /** Returns a no-op entry with the given fields overridden. */
-export function emptyEntry(
-  given: Pick<OpenEntry, "index" | "term"> & Partial<OpenEntry>,
-): OpenEntry {
+export function createNoopEntry(
+  fields: Pick<PendingEntry, "index" | "term"> & Partial<PendingEntry>,
+): PendingEntry {
   return {
     kind: "noop",
     logId: NO_LOG,
@@ -173,7 +173,7 @@ export function emptyEntry(
     command: undefined,
     configuration: undefined,
     waiter: undefined,
-    ...given,
+    ...fields,
   };
 }
 
@@ -181,16 +181,16 @@ export function emptyEntry(
  * Returns an entry that Raft creates itself: a configuration entry, or the
  * no-op that starts a term.
  */
-export function leadersEntry(
+export function createInternalEntry(
   { index, term, configuration, appendTimeMs }: {
     readonly index: LogIndex;
     readonly term: Term;
     readonly configuration?: Configuration;
     readonly appendTimeMs: number;
   },
-): OpenEntry {
+): PendingEntry {
   const meta = configuration && encodeConfiguration(configuration);
-  return emptyEntry({
+  return createNoopEntry({
     index,
     term,
     appendTimeMs,

@@ -34,7 +34,7 @@ export class LogEnds {
    * Returns the error for an append to a log whose end is unknown, or undefined
    * if it is known.
    */
-  refusal(logId: LogId): ProglogError | undefined {
+  checkAppend(logId: LogId): ProglogError | undefined {
     if (this.unread === undefined || this.known.has(logId)) return undefined;
     const name = this.#logs.get(logId)?.name ?? logId;
     const damage = describeDamage(this.unread);
@@ -71,7 +71,7 @@ export class LogEnds {
    * of the `missing` ranges, which are about to be dropped. Throws
    * `unavailable` if an end cannot be determined yet.
    */
-  keepIn(logs: Logs, { at, missing, endsOf }: {
+  preserveEnds(logs: Logs, { at, missing, endsOf }: {
     readonly at: LogPoint;
     readonly missing: readonly DamagedRange[];
     readonly endsOf: (range: DamagedRange) => KnownEnds | undefined;
@@ -81,7 +81,7 @@ export class LogEnds {
       for (const [logId, end] of ends ?? []) logs.raiseNextOffset(logId, end);
       return ends === undefined;
     });
-    if (unknown.length > 0) this.#guessIn(logs, at, unknown);
+    if (unknown.length > 0) this.#estimateEnds(logs, at, unknown);
   }
 
   /**
@@ -89,7 +89,11 @@ export class LogEnds {
    * from the size of the damage. Throws if more damage after `at` may hold the
    * log's next records.
    */
-  #guessIn(logs: Logs, at: LogPoint, unknown: readonly DamagedRange[]): void {
+  #estimateEnds(
+    logs: Logs,
+    at: LogPoint,
+    unknown: readonly DamagedRange[],
+  ): void {
     const recordsMax = unknown.reduce(
       (sum, range) => sum + range.endPosition - range.position,
       0,
@@ -97,13 +101,13 @@ export class LogEnds {
     for (const logId of logs.ids()) {
       const log = this.#logs.get(logId);
       if (log === undefined || log.lastIndex > at.index) continue;
-      const refusal = this.refusal(logId);
+      const checkAppend = this.checkAppend(logId);
       const isLater = (this.unread?.lastIndex ?? 0) > at.index;
-      if (refusal !== undefined && isLater) throw refusal;
+      if (checkAppend !== undefined && isLater) throw checkAppend;
       const end = Math.max(log.nextOffset, logs.nextOffset(logId) ?? 0);
       logs.raiseNextOffset(
         logId,
-        refusal === undefined ? end : end + recordsMax,
+        checkAppend === undefined ? end : end + recordsMax,
       );
     }
   }

@@ -14,13 +14,13 @@ import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Log } from "../../log/log.ts";
 import { isDamage } from "../errors.ts";
 import type { LogView } from "../../raft/log_view.ts";
-import type { OpenEntries } from "./open_entries.ts";
+import type { PendingEntries } from "./pending_entries.ts";
 
 /**
  * The number of recent reads that are cached, so that one read can serve all
  * followers.
  */
-const READS_KEPT = 4;
+const CACHED_READS_MAX = 4;
 
 interface RawRange {
   readonly from: LogIndex;
@@ -32,11 +32,11 @@ interface RawRange {
 /** The `LogView` of a replica. */
 export class ReplicaLogView implements LogView {
   readonly #log: Log;
-  readonly #entries: OpenEntries;
+  readonly #entries: PendingEntries;
   start: LogPoint;
   #reads: RawRange[] = [];
 
-  constructor(log: Log, base: AppliedState, entries: OpenEntries) {
+  constructor(log: Log, base: AppliedState, entries: PendingEntries) {
     this.#log = log;
     this.#entries = entries;
     this.start = base.at;
@@ -48,7 +48,7 @@ export class ReplicaLogView implements LogView {
 
   termAt(index: LogIndex): Term | undefined {
     if (index === this.start.index) return this.start.term;
-    return readable(() => {
+    return tryRead(() => {
       const term = this.#log.termAt(index);
       assert(term !== undefined, `Entry ${index} is not in the log`);
       return term;
@@ -68,11 +68,11 @@ export class ReplicaLogView implements LogView {
       Math.min(range.to, this.#log.damage.firstFrom(from) - 1),
     );
     if (to < from) return nothing;
-    const whole = { ...range, to };
-    if (this.#entries.isSized(from)) return this.#entries.measure(whole);
-    const run = readable(() => this.#readRun(whole));
+    const intact = { ...range, to };
+    if (this.#entries.hasSize(from)) return this.#entries.measure(intact);
+    const run = tryRead(() => this.#readRun(intact));
     if (run === undefined) return nothing;
-    this.#keep(run);
+    this.#cache(run);
     return { to: run.to, sizeBytes: run.sizeBytes };
   }
 
@@ -85,11 +85,11 @@ export class ReplicaLogView implements LogView {
     const known = this.#reads.find((it) => it.from === from && it.to === to);
     if (known !== undefined) return known.parts;
     const written = this.#justWritten(from, to);
-    if (written !== undefined) return this.#keep(written).parts;
+    if (written !== undefined) return this.#cache(written).parts;
     const parts: Uint8Array[] = [];
     let sizeBytes = 0;
     for (let next = from; next <= to;) {
-      const bytesMax = this.#entries.isSized(next)
+      const bytesMax = this.#entries.hasSize(next)
         ? this.#entries.measure({ from: next, to, bytesMax: Infinity })
           .sizeBytes
         : Number.MAX_SAFE_INTEGER;
@@ -98,7 +98,7 @@ export class ReplicaLogView implements LogView {
       sizeBytes += run.sizeBytes;
       next = logIndex(run.to + 1);
     }
-    return this.#keep({ from, to, parts, sizeBytes }).parts;
+    return this.#cache({ from, to, parts, sizeBytes }).parts;
   }
 
   /**
@@ -106,7 +106,7 @@ export class ReplicaLogView implements LogView {
    * the common case on a leader.
    */
   #justWritten(from: LogIndex, to: LogIndex): RawRange | undefined {
-    if (to !== this.#log.lastIndex || !this.#entries.isSized(from)) {
+    if (to !== this.#log.lastIndex || !this.#entries.hasSize(from)) {
       return undefined;
     }
     const run = this.#entries.measure({ from, to, bytesMax: Infinity });
@@ -115,7 +115,7 @@ export class ReplicaLogView implements LogView {
   }
 
   /** Clears the read cache. Must be called after a truncation or reset. */
-  forgetReads(): void {
+  clearCache(): void {
     this.#reads = [];
   }
 
@@ -144,9 +144,9 @@ export class ReplicaLogView implements LogView {
     };
   }
 
-  #keep(read: RawRange): RawRange {
+  #cache(read: RawRange): RawRange {
     this.#reads.push(read);
-    if (this.#reads.length > READS_KEPT) this.#reads.shift();
+    if (this.#reads.length > CACHED_READS_MAX) this.#reads.shift();
     return read;
   }
 }
@@ -158,7 +158,7 @@ const RUN_BYTES_MAX = 8 * 1024 * 1024;
  * Returns the result of `read`, or undefined if the data is corrupt or
  * unreadable.
  */
-function readable<T>(read: () => T): T | undefined {
+function tryRead<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {

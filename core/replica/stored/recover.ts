@@ -16,9 +16,9 @@ import type { NodeId } from "../../raft/configuration.ts";
 import type { HardState } from "../../raft/ready.ts";
 import type { ReplicaOptions } from "../types.ts";
 import { BASE_NAME, CHECKPOINT_NAME, loadState } from "./applied_state_file.ts";
-import { OpenEntries } from "./open_entries.ts";
+import { PendingEntries } from "./pending_entries.ts";
 import type { Checkpoints } from "./checkpoints.ts";
-import { openEntry } from "./entries.ts";
+import { toPendingEntry } from "./entries.ts";
 import { ReplicaLogView } from "./log_view.ts";
 import { readEntries } from "./replay.ts";
 import { SnapshotStore } from "./snapshot_store.ts";
@@ -36,7 +36,7 @@ export interface Recovered {
    * log.
    */
   readonly snapshots: SnapshotStore;
-  readonly openEntries: OpenEntries;
+  readonly pendingEntries: PendingEntries;
   /** The replicated state, as of the last applied entry. */
   readonly sections: Sections;
   readonly report: RecoveryReport;
@@ -70,7 +70,7 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
     checkIdentity(options, stored);
     const base = await openBase(options, log);
     if (log.lastIndex === 0) checkNotLost(options);
-    const opened = openEntriesOf(options, { log, base, stored });
+    const opened = replayLog(options, { log, base, stored });
     const stateFile = await StateFile.open(disk, { directory, fsync });
     const { nodeId } = stored;
     const hardState = hardStateFor(stored.hardState, log);
@@ -79,12 +79,12 @@ export async function recover(options: ReplicaOptions): Promise<Recovered> {
       hardState,
       log,
       stateFile,
-      view: new ReplicaLogView(log, base, opened.openEntries),
+      view: new ReplicaLogView(log, base, opened.pendingEntries),
       snapshots: new SnapshotStore({
         ...options,
         log,
         base,
-        ends: opened.openEntries.ends,
+        ends: opened.pendingEntries.ends,
         newSections: () => opened.sections.fresh(),
       }),
       ...opened,
@@ -171,36 +171,36 @@ async function openBase(
  * Replays the log after the checkpoint, skipping damaged ranges, and applies
  * the entries known to be committed.
  */
-function openEntriesOf(
+function replayLog(
   options: ReplicaOptions,
   found: {
     readonly log: Log;
     readonly base: AppliedState;
     readonly stored: StoredState;
   },
-): Pick<Recovered, "openEntries" | "sections" | "unread" | "replayedFrom"> {
+): Pick<Recovered, "pendingEntries" | "sections" | "unread" | "replayedFrom"> {
   const { log, base, stored: { commitHint } } = found;
   const replayedFrom = loadCheckpoint(options, log, base) ?? base;
   const sections = new Sections(options);
-  const openEntries = new OpenEntries(replayedFrom, sections);
-  const from = logIndex(openEntries.applied.index + 1);
+  const pendingEntries = new PendingEntries(replayedFrom, sections);
+  const from = logIndex(pendingEntries.applied.index + 1);
   const unread: DamagedRange[] = [];
   // Apply during the scan, so that a long log is not held in memory.
   const commitTo = (index: LogIndex) => {
-    if (index <= commitHint) openEntries.commitTo(index);
+    if (index <= commitHint) pendingEntries.commitTo(index);
   };
   readEntries(log, { from }, {
     entry: (entry) => {
-      openEntries.append(openEntry(entry));
+      pendingEntries.append(toPendingEntry(entry));
       commitTo(entry.index);
     },
     damaged: (range) => {
       unread.push(range);
-      openEntries.pass(range, log.endsAround(range));
+      pendingEntries.appendDamaged(range, log.endsAround(range));
       commitTo(range.lastIndex);
     },
   });
-  return { openEntries, sections, unread, replayedFrom };
+  return { pendingEntries, sections, unread, replayedFrom };
 }
 
 /**
@@ -259,24 +259,24 @@ async function close(
   hasFailed: boolean,
 ): Promise<void> {
   try {
-    if (!hasFailed) await settle({ log, stateFile });
+    if (!hasFailed) await syncFiles({ log, stateFile });
   } finally {
     stateFile.close();
-    await log.close().catch(unlessFull);
+    await log.close().catch(ignoreDiskFull);
   }
 }
 
-async function settle(
+async function syncFiles(
   { log, stateFile }: Pick<Recovered, "log" | "stateFile">,
 ): Promise<void> {
   try {
     await log.sync();
-    await stateFile.synced();
+    await stateFile.markCleanShutdown();
   } catch (error) {
-    unlessFull(error);
+    ignoreDiskFull(error);
   }
 }
 
-function unlessFull(error: unknown): void {
+function ignoreDiskFull(error: unknown): void {
   if (!isProglogError(error, "disk_full")) throw error;
 }

@@ -11,7 +11,7 @@ import { decodeEntries, type Entry } from "../../log/entry.ts";
 import type { EntryRange } from "../../log/log_reader.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
-import { openEntry } from "./entries.ts";
+import { toPendingEntry } from "./entries.ts";
 import { isDamage } from "../errors.ts";
 
 const READ_BYTES = 4 * 1024 * 1024;
@@ -74,7 +74,7 @@ export class Replay {
    * would produce a wrong state.
    */
   hasEnded = false;
-  readonly #isLeftOut: (range: DamagedRange) => boolean;
+  readonly #canSkip: (range: DamagedRange) => boolean;
   #at: LogPoint;
 
   /**
@@ -84,9 +84,9 @@ export class Replay {
   constructor(
     from: AppliedState,
     sections: Sections,
-    isLeftOut: (range: DamagedRange) => boolean = () => false,
+    canSkip: (range: DamagedRange) => boolean = () => false,
   ) {
-    this.#isLeftOut = isLeftOut;
+    this.#canSkip = canSkip;
     this.#at = from.at;
     this.sections = sections;
     sections.reset(from.sections);
@@ -104,14 +104,14 @@ export class Replay {
    */
   readTo(log: Log, to: LogIndex): void {
     readEntries(log, { from: logIndex(this.#at.index + 1), to }, {
-      entry: (entry) => this.#take(entry),
-      damaged: (range) => this.#miss(range),
+      entry: (entry) => this.#applyEntry(entry),
+      damaged: (range) => this.#handleDamage(range),
     });
   }
 
-  #take(entry: Entry): void {
+  #applyEntry(entry: Entry): void {
     if (this.hasEnded) return;
-    const open = openEntry(entry);
+    const open = toPendingEntry(entry);
     const { index, term, configuration } = open;
     if (configuration !== undefined) {
       this.configurations.push({ index, configuration });
@@ -120,9 +120,9 @@ export class Replay {
     this.#at = { index, term };
   }
 
-  #miss(range: DamagedRange): void {
+  #handleDamage(range: DamagedRange): void {
     const { lastIndex, termMax } = range;
-    this.hasEnded ||= !this.#isLeftOut(range);
+    this.hasEnded ||= !this.#canSkip(range);
     this.missing.push(range);
     this.#at = { index: lastIndex, term: termMax };
   }

@@ -47,7 +47,7 @@ export interface SnapshotStoreOptions {
   readonly scheduler: Scheduler;
   readonly log: Log;
   readonly base: AppliedState;
-  readonly watcher: Pick<ReplicaWatcher, "noticed">;
+  readonly watcher: Pick<ReplicaWatcher, "warn">;
   readonly ends: LogEnds;
   /** Returns an empty replicated state. */
   readonly newSections: () => Sections;
@@ -106,9 +106,12 @@ export class SnapshotStore {
   ): Promise<AppliedState | undefined> {
     return this.#change(async () => {
       if (index <= this.#base.at.index) return undefined;
-      const { at, sections, missing } = await this.#replayWhole(index, repair);
+      const { at, sections, missing } = await this.#replayWithRepair(
+        index,
+        repair,
+      );
       const { ends, log } = this.#options;
-      ends.keepIn(sections.logs, {
+      ends.preserveEnds(sections.logs, {
         at,
         missing,
         endsOf: (range) => log.endsAround(range),
@@ -124,7 +127,7 @@ export class SnapshotStore {
       await this.#save(state, space);
       if (missing.length > 0) repair.dropped(missing);
       for (const range of missing) {
-        this.#options.watcher.noticed?.(
+        this.#options.watcher.warn?.(
           "dropped damaged entries: what they changed is lost, and repeated requests of producers in them can no longer be recognized",
           damagedRange(range),
           { damage: describeDamage(range) },
@@ -138,7 +141,10 @@ export class SnapshotStore {
    * Replays up to `index`, repairing damage first. Only permanently lost ranges
    * are skipped.
    */
-  async #replayWhole(index: LogIndex, repair: DamageRepair): Promise<Replay> {
+  async #replayWithRepair(
+    index: LogIndex,
+    repair: DamageRepair,
+  ): Promise<Replay> {
     const first = await this.#replayTo(index);
     if (!first.hasEnded) return first;
     await repair.run();
@@ -158,10 +164,10 @@ export class SnapshotStore {
    */
   async #replayTo(
     index: LogIndex,
-    isLeftOut?: (range: DamagedRange) => boolean,
+    canSkip?: (range: DamagedRange) => boolean,
   ): Promise<Replay> {
     const { newSections } = this.#options;
-    const replay = new Replay(this.#base, newSections(), isLeftOut);
+    const replay = new Replay(this.#base, newSections(), canSkip);
     while (replay.at.index < index && !replay.hasEnded) {
       const to = Math.min(index, replay.at.index + SLICE_ENTRIES);
       replay.readTo(this.#options.log, logIndex(to));

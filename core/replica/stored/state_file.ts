@@ -84,7 +84,7 @@ export class StateFile {
       const commitHint = logIndex(readHint(file));
       const { nodeId, term, votedFor } = slot;
       checkTerm(path, term);
-      const memory = memoryOf(slot);
+      const memory = slotIntegrity(slot);
       return { nodeId, hardState: { term, votedFor, memory }, commitHint };
     } finally {
       file.close();
@@ -122,7 +122,7 @@ export class StateFile {
     const file = disk.open(path, "existing");
     try {
       const { slot, position } = readSlots(file, path);
-      const memory = memoryOf(slot);
+      const memory = slotIntegrity(slot);
       const isUnsynced = options.fsync.kind !== "always";
       const state = new StateFile(file, { ...slot, isUnsynced });
       // Overwrite the slot that was read only after the other one is intact.
@@ -147,7 +147,7 @@ export class StateFile {
    * Records a clean shutdown: the log is synced, so no acknowledged entry can
    * be missing.
    */
-  async synced(): Promise<void> {
+  async markCleanShutdown(): Promise<void> {
     if (!this.#isUnsynced) return;
     this.#isUnsynced = false;
     await this.#write(this.#hardState, SLOT_POSITIONS);
@@ -192,7 +192,7 @@ export class StateFile {
  * Returns "doubtful" if the last run acknowledged unsynced entries and did not
  * shut down cleanly.
  */
-function memoryOf({ memory, isUnsynced }: Slot): HardState["memory"] {
+function slotIntegrity({ memory, isUnsynced }: Slot): HardState["memory"] {
   return isUnsynced ? "doubtful" : memory;
 }
 

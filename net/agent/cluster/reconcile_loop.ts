@@ -19,7 +19,7 @@ import { isProglogError } from "../../../core/errors.ts";
 import {
   type Configuration,
   type ConfigurationChange,
-  memberOf,
+  findMember,
   type NodeId,
 } from "../../../core/raft/configuration.ts";
 import { toNodeViews } from "../../../core/cluster/node_view.ts";
@@ -211,7 +211,7 @@ function removesAbsentMember(
   members: readonly MemberView[],
 ): boolean {
   if (change.kind !== "remove") return false;
-  const removed = memberOf(configuration, change.id);
+  const removed = findMember(configuration, change.id);
   return !members.some(({ name, status }) =>
     name === removed?.name && status === "alive"
   );

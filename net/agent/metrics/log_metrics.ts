@@ -4,7 +4,7 @@
  */
 import type { LogId } from "../../../core/ids.ts";
 import type { Logs, LogState } from "../../../core/cluster/logs.ts";
-import type { BytesOfLogs } from "../../../core/replica/bytes_of_logs.ts";
+import type { BytesByLog } from "../../../core/replica/bytes_by_log.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import type { Metric, Sample } from "../../telemetry/metrics.ts";
 
@@ -67,7 +67,7 @@ export function logMetrics(
       read: () => {
         const replica = zero();
         if (replica === undefined) return [];
-        const { takenOfLogs, readOfLogs } = replica.facts.measures;
+        const { takenOfLogs, readOfLogs } = replica.stats.measures;
         const { logs } = replica.sections;
         return [
           ...trafficSamples(logs, takenOfLogs, "in"),
@@ -109,7 +109,7 @@ function sizeSamples(logs: Logs | undefined): Sample[] {
  */
 function trafficSamples(
   logs: Logs,
-  bytes: BytesOfLogs,
+  bytes: BytesByLog,
   direction: "in" | "out",
 ): Sample[] {
   const [first] = logs.ids();
@@ -117,9 +117,9 @@ function trafficSamples(
   const perLog = [...ids].flatMap((id) => {
     const log = logs.get(id)?.name;
     if (log !== undefined) {
-      return [{ labels: { log, direction }, value: bytes.of(id) }];
+      return [{ labels: { log, direction }, value: bytes.get(id) }];
     }
-    bytes.forget(id);
+    bytes.remove(id);
     return [];
   });
   const labels = { log: OTHER, direction };

@@ -35,7 +35,7 @@ function node() {
         fsync: { kind: "always" },
         network: {
           send: (message) => answers.push(`${message.group} ${message.kind}`),
-          sendBeside: () => undefined,
+          sendRepair: () => undefined,
         },
         watcher: { event: () => undefined, failed: () => undefined },
       }),

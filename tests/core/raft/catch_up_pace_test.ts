@@ -1,31 +1,34 @@
 /** How fast a follower that lacks much is fed, while clients write. */
 import assert from "node:assert/strict";
 import { logIndex } from "../../../core/ids.ts";
-import { mayFeed } from "../../../core/raft/replication.ts";
-import type { ClientEntry, Feeding } from "../../../core/raft/state.ts";
+import { admitCatchUp } from "../../../core/raft/replication.ts";
+import type {
+  CatchUpThrottle,
+  UncommittedEntry,
+} from "../../../core/raft/state.ts";
 
 const MIB = 1024 * 1024;
 
 interface Leader {
-  readonly feeding: Feeding;
-  readonly uncommitted: ClientEntry[];
+  readonly throttle: CatchUpThrottle;
+  readonly uncommitted: UncommittedEntry[];
 }
 
 function newLeader(): Leader {
-  const feeding = {
+  const throttle = {
     writtenMs: -Infinity,
     writtenBytes: 0,
-    fedMs: -Infinity,
+    sentMs: -Infinity,
     dueMs: Infinity,
   };
-  return { feeding, uncommitted: [] };
+  return { throttle, uncommitted: [] };
 }
 
 /** A client writes; it waits until `uncommitted` is empty again. */
 function write(leader: Leader, sizeBytes: number, sinceMs: number): void {
   leader.uncommitted.push({ index: logIndex(1), sizeBytes, sinceMs });
-  leader.feeding.writtenMs = sinceMs;
-  leader.feeding.writtenBytes += sizeBytes;
+  leader.throttle.writtenMs = sinceMs;
+  leader.throttle.writtenBytes += sizeBytes;
 }
 
 /** Feeds all that the rule allows in a second, with a write in each millisecond. */
@@ -34,38 +37,38 @@ function fedInASecond(writtenBytes: number): number {
   let fed = 0;
   for (let nowMs = 0; nowMs < 1_000; nowMs++) {
     write(leader, writtenBytes, nowMs);
-    while (fed < 1_000 && mayFeed(leader, MIB, nowMs)) fed += 1;
+    while (fed < 1_000 && admitCatchUp(leader, MIB, nowMs)) fed += 1;
     leader.uncommitted.length = 0;
   }
   return fed;
 }
 
-Deno.test("mayFeed() is always true while nobody writes", () => {
+Deno.test("admitCatchUp() is always true while nobody writes", () => {
   const leader = newLeader();
-  for (let at = 0; at < 100; at++) assert.ok(mayFeed(leader, MIB, 0));
+  for (let at = 0; at < 100; at++) assert.ok(admitCatchUp(leader, MIB, 0));
   write(leader, 128, 0);
   leader.uncommitted.length = 0;
-  assert.equal(mayFeed(leader, MIB, 10), false);
-  assert.ok(mayFeed(leader, MIB, 101));
-  assert.ok(mayFeed(leader, MIB, 101));
+  assert.equal(admitCatchUp(leader, MIB, 10), false);
+  assert.ok(admitCatchUp(leader, MIB, 101));
+  assert.ok(admitCatchUp(leader, MIB, 101));
 });
 
-Deno.test("mayFeed() leaves a pause between two appends while clients write", () => {
+Deno.test("admitCatchUp() leaves a pause between two appends while clients write", () => {
   const fed = fedInASecond(128);
   assert.ok(fed >= 20 && fed <= 50, `${fed} MiB`);
 });
 
-Deno.test("mayFeed() gives a follower more than is written", () => {
+Deno.test("admitCatchUp() gives a follower more than is written", () => {
   const fed = fedInASecond(MIB / 4);
   assert.ok(fed >= 2 * 1_000 / 4, `${fed} MiB`);
 });
 
-Deno.test("mayFeed() is true where writes wait for that follower", () => {
+Deno.test("admitCatchUp() is true where writes wait for that follower", () => {
   const leader = newLeader();
   write(leader, 128, 1_000);
-  assert.ok(mayFeed(leader, MIB, 1_000));
-  assert.equal(mayFeed(leader, MIB, 1_010), false);
-  assert.equal(leader.feeding.dueMs, 1_020);
-  assert.ok(mayFeed(leader, MIB, 2_001));
-  assert.ok(mayFeed(leader, MIB, 2_001));
+  assert.ok(admitCatchUp(leader, MIB, 1_000));
+  assert.equal(admitCatchUp(leader, MIB, 1_010), false);
+  assert.equal(leader.throttle.dueMs, 1_020);
+  assert.ok(admitCatchUp(leader, MIB, 2_001));
+  assert.ok(admitCatchUp(leader, MIB, 2_001));
 });

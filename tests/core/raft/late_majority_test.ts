@@ -1,5 +1,9 @@
 import assert from "node:assert/strict";
-import { isLate, isOftenLate, withLate } from "../../../core/raft/leader.ts";
+import {
+  appendLateTime,
+  isLate,
+  isOftenLate,
+} from "../../../core/raft/leader.ts";
 
 Deno.test("isLate() counts silence, and not the time in which the process was paused", () => {
   const silence = {
@@ -15,7 +19,7 @@ Deno.test("isLate() counts silence, and not the time in which the process was pa
 
 Deno.test("isOftenLate() is true after three late answers in ten seconds", () => {
   const after = (...times: number[]) =>
-    isOftenLate(times.reduce<number[]>(withLate, []), times.at(-1) ?? 0);
+    isOftenLate(times.reduce<number[]>(appendLateTime, []), times.at(-1) ?? 0);
   assert.equal(after(1_000, 2_000), false);
   assert.equal(after(1_000, 2_000, 3_000), true);
   assert.equal(after(1_000, 12_000, 13_000), false);

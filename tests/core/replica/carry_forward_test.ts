@@ -77,11 +77,11 @@ Deno.test("live records of mostly dead segments are carried forward, and the roo
   await world.converge();
   const { nextOffset } = leader.up;
   await world.time.settled(leader.up.trim(offset(nextOffset - 2)));
-  assert.ok(leader.up.facts.sizeBytes > 60_000);
+  assert.ok(leader.up.stats.sizeBytes > 60_000);
   await world.time.run(30_000);
   for (const id of IDS) {
     const { up } = world.node(id);
-    const { sizeBytes } = up.facts;
+    const { sizeBytes } = up.stats;
     assert.ok(sizeBytes < 4 * SEGMENT_BYTES, `${id} has ${sizeBytes} bytes`);
     for (const log of logs) {
       assert.deepEqual(valuesOf(up.log(log)), expected(log));
@@ -118,7 +118,7 @@ Deno.test("records keep their time, and are found by it", async () => {
   const times = [0, 3, 6].map(timeOf);
   await world.time.settled(up.trim(up.nextOffset));
   await world.time.run(30_000);
-  assert.ok(up.facts.sizeBytes < 4 * SEGMENT_BYTES);
+  assert.ok(up.stats.sizeBytes < 4 * SEGMENT_BYTES);
   assert.deepEqual([0, 3, 6].map(timeOf), times);
   assert.equal(up.log(log).offsetAtTime(times[2] ?? 0), 6);
   assert.equal(up.log(log).offsetAtTime(0), 0);
@@ -145,7 +145,7 @@ Deno.test("a trim while a segment is being carried ends the carrying of that seg
   await world.time.settled(old.trim(old.nextOffset));
   await world.time.run(10_000);
   assert.equal(leader.failure, undefined);
-  assert.equal(up.facts.segmentCount, 1);
+  assert.equal(up.stats.segmentCount, 1);
   await world.stopAll();
 });
 
@@ -160,12 +160,12 @@ Deno.test("dead bytes stay within two fifths of the live ones and two segments",
       kept.propose({ records: recordsOf([value]), count: 1 }),
     );
   }
-  const allowedBytes = 1.4 * up.facts.sizeBytes + 2 * 10_000;
+  const allowedBytes = 1.4 * up.stats.sizeBytes + 2 * 10_000;
   for (let round = 0; round < 100; round++) {
     await world.produce(leader, Array(9).fill(value));
     await world.time.settled(up.trim(up.nextOffset));
     await world.time.run(100);
-    assert.ok(up.facts.sizeBytes <= allowedBytes, `in round ${round}`);
+    assert.ok(up.stats.sizeBytes <= allowedBytes, `in round ${round}`);
   }
   await world.stopAll();
 });
@@ -198,7 +198,7 @@ Deno.test("carried records survive a power loss with --fsync never", async () =>
   await world.stop("a");
   const up = await world.open("a");
   await world.time.settled(up.trim(up.nextOffset));
-  await world.time.until(() => up.facts.segmentCount < 3, 60_000);
+  await world.time.until(() => up.stats.segmentCount < 3, 60_000);
   world.crash("a", { nextU32: () => 0 });
   assert.deepEqual(valuesOf((await world.open("a")).log(id)), ["old"]);
   await world.stopAll();

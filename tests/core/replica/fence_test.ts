@@ -39,7 +39,7 @@ Deno.test("fence() refuses what comes, and calls open what waits, however far it
       up.changeMembership({ kind: "remove", id: "b" }),
       refused,
     );
-    assert.match(up.facts.appendBlocked, /node a is here and there/);
+    assert.match(up.stats.appendBlocked, /node a is here and there/);
     up.fence(undefined);
     await world.time.settled(up.propose(proposal("serves again")));
     await world.stopAll();

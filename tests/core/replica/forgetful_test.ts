@@ -126,7 +126,7 @@ Deno.test("a node that has committed another entry than its leader ends and name
   assert(isProglogError(leader.failure, "corrupt"));
   assert.match(
     leader.failure.message,
-    /entry \d+ is of term \d+ there, and of term \d+ here/,
+    /entry \d+ has term \d+ on the leader, but is committed with term \d+/,
   );
   assert.equal(next.failure, undefined);
   await world.stop(next.id);

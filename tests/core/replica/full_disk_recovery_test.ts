@@ -51,7 +51,7 @@ async function fill(world: ReplicaWorld, nodes: Iterable<WorldNode>) {
   for (const { disk } of nodes) disk.leaveRoom(0);
   for (let n = 0; n < 10; n++) {
     const leader = await world.leader();
-    if (leader.up.facts.appendBlocked === "") {
+    if (leader.up.stats.appendBlocked === "") {
       await world.produce(leader, ["x"]);
     }
     await world.time.run(1_000);
@@ -64,7 +64,7 @@ async function fill(world: ReplicaWorld, nodes: Iterable<WorldNode>) {
 async function untilWritable(world: ReplicaWorld) {
   const nodes = [...world.nodes.values()];
   await world.time.until(
-    () => nodes.every(({ up }) => up.facts.appendBlocked === ""),
+    () => nodes.every(({ up }) => up.stats.appendBlocked === ""),
     60_000,
   );
   await world.produce(await world.leader(), VALUES.slice(0, 5));
@@ -119,7 +119,7 @@ Deno.test("a trim frees a full disk whose records are all in the active segment"
   await world.time.settled(up.log(busy).trim(offset(COUNT)));
   await world.time.run(30_000);
   for (const node of world.nodes.values()) {
-    assert.ok(node.up.facts.sizeBytes < 110_000, node.id);
+    assert.ok(node.up.stats.sizeBytes < 110_000, node.id);
     assert.deepEqual(valuesOf(node.up.log(kept)), VALUES, node.id);
   }
   await world.stopAll();
@@ -151,7 +151,7 @@ Deno.test("a leader with space rejects records when its majority is full, and co
   );
   const results = await world.time.settled(burst);
   assert.ok(results.some(({ status }) => status === "rejected"));
-  assert.match(leader.up.facts.appendBlocked, /no majority has space/);
+  assert.match(leader.up.stats.appendBlocked, /no majority has space/);
   const log = leader.up.log(busy);
   await world.time.settled(log.trim(log.nextOffset));
   await untilWritable(world);
@@ -219,12 +219,12 @@ Deno.test("writes go on beside a kept log that takes four fifths of the disk", a
     createLog(up, "busy", { retentionMs: 1 }),
   );
   const value = "x".repeat(4_000);
-  while (up.facts.sizeBytes < 0.8 * disk.capacityBytes) {
+  while (up.stats.sizeBytes < 0.8 * disk.capacityBytes) {
     await append(world, kept, value);
   }
   const keptCount = up.log(kept).nextOffset;
   for (let n = 0; n < 100; n++) {
-    await world.time.until(() => up.facts.appendBlocked === "", 60_000);
+    await world.time.until(() => up.stats.appendBlocked === "", 60_000);
     await append(world, busy, value);
   }
   assert.equal(valuesOf(up.log(kept)).length, keptCount);

@@ -9,8 +9,8 @@ import { BATCH_BYTES_TARGET } from "../../../core/limits.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import {
   Batch,
-  WaitingEntries,
-} from "../../../core/replica/proposals/waiting_entries.ts";
+  EntryQueue,
+} from "../../../core/replica/proposals/entry_queue.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import {
   createLog,
@@ -108,11 +108,11 @@ Deno.test("trim() of one log keeps what another has in the same segments", async
   for (let n = 0; n < 12; n++) await world.produce(leader, [`v${n}`]);
   await world.time.settled(up.trim(offset(12)));
   assert.deepEqual(valuesOf(up.log(id)), ["old"]);
-  const segments = up.facts.segmentCount;
+  const segments = up.stats.segmentCount;
   await world.time.settled(up.log(id).trim(offset(1)));
   assert.deepEqual(valuesOf(up.log(id)), []);
   await world.time.settled(up.trim(offset(12)));
-  assert.ok(up.facts.segmentCount < segments);
+  assert.ok(up.stats.segmentCount < segments);
   await world.stopAll();
 });
 
@@ -170,8 +170,8 @@ Deno.test("a cursor holds back what a replica is configured to forget, up to its
   await world.stopAll();
 });
 
-Deno.test("WaitingEntries lets a log with much to say wait for the others", () => {
-  const waiting = new WaitingEntries();
+Deno.test("EntryQueue lets a log with much to say wait for the others", () => {
+  const waiting = new EntryQueue();
   const add = (logId: number) => {
     const batch = new Batch();
     batch.queue = logId as LogId;

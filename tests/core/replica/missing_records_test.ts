@@ -36,7 +36,7 @@ async function untilComplete(world: ReplicaWorld, values = VALUES) {
   const nodes = [...world.nodes.values()];
   await world.time.run(30_000);
   for (const { id, up } of nodes) {
-    assert.equal(up.facts.gap, undefined, id);
+    assert.equal(up.stats.gap, undefined, id);
     assert.deepEqual(valuesOf(up), values, id);
   }
   await world.stopAll();
@@ -47,7 +47,7 @@ Deno.test("a follower reports the records that it lacks as unavailable, and fetc
   world.cut(one.id);
   await world.dropOldSegments(one.id);
   await world.time.run(1_000);
-  const { log, fromOffset, endOffset } = one.up.facts.gap!;
+  const { log, fromOffset, endOffset } = one.up.stats.gap!;
   assert.deepEqual([log, fromOffset, one.up.lowestOffset], ["default", 0, 0]);
   assert.throws(() => readAt(one.up, endOffset - 1), UNAVAILABLE);
   assert.equal(readAt(one.up, endOffset)?.baseOffset, endOffset);
@@ -79,7 +79,7 @@ async function ledByIncomplete(options: WorldOptions = {}) {
   await world.leader([one.id]);
   const recover = async () => {
     await world.open(leader.id);
-    await world.time.settled(other.up.leadAgain());
+    await world.time.settled(other.up.resumeCampaigning());
   };
   return { world, incomplete: one, other, recover };
 }
@@ -109,7 +109,7 @@ Deno.test("a full follower does not adopt the base of a leader that lacks record
   other.disk.leaveRoom(0);
   const records = recordsOf(["x".repeat(20_000)]);
   const open = incomplete.up.propose({ records, count: 1 });
-  await world.time.until(() => other.up.facts.appendBlocked !== "");
+  await world.time.until(() => other.up.stats.appendBlocked !== "");
   other.disk.leaveRoom(10_000);
   await world.time.run(30_000);
   assert.deepEqual(valuesOf(other.up), VALUES);
@@ -143,7 +143,7 @@ for (const ids of [["a"], THREE]) {
     await world.time.run(30_000);
     const { up } = await world.leader();
     assert.throws(() => readAt(up, 0), UNAVAILABLE);
-    const { endOffset } = up.facts.gap!;
+    const { endOffset } = up.stats.gap!;
     await world.time.settled(up.trim(offset(endOffset)));
     await untilComplete(world, VALUES.slice(endOffset));
   });

@@ -10,7 +10,10 @@ import { LOGS } from "../../../core/cluster/logs.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
 import { ENTRY_HEADER_BYTES } from "../../../core/log/entry.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
-import type { Forgotten, ReplicaOptions } from "../../../core/replica/types.ts";
+import type {
+  ExpiredRecords,
+  ReplicaOptions,
+} from "../../../core/replica/types.ts";
 import { fc } from "../../support/property.ts";
 import {
   createLog,
@@ -40,7 +43,7 @@ async function makeLog(
 ) {
   const world = new ReplicaWorld(options);
   const { time } = world;
-  const told: Forgotten[] = [];
+  const told: ExpiredRecords[] = [];
   const notices: string[] = [];
   const replica = await world.open("a", {
     clock: {
@@ -50,8 +53,8 @@ async function makeLog(
     watcher: {
       event: () => undefined,
       failed: (cause) => assert.fail(cause),
-      noticed: (text) => notices.push(text),
-      forgot: (forgotten) => told.push(...forgotten),
+      warn: (text) => notices.push(text),
+      recordsExpired: (forgotten) => told.push(...forgotten),
     },
   });
   await world.bootstrap("a", ["a"]);

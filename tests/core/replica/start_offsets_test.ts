@@ -16,7 +16,7 @@ function startsOf(world: ReplicaWorld): number[] {
 }
 
 function segmentsOf(world: ReplicaWorld): number[] {
-  return IDS.map((id) => world.node(id).up.facts.segmentCount);
+  return IDS.map((id) => world.node(id).up.stats.segmentCount);
 }
 
 Deno.test("a trim at the leader moves the start on every node, which all give room back", async () => {

@@ -64,7 +64,7 @@ Deno.test("transferBeforeStop() under load takes no election timeout, and every 
   await world.stopAll();
 });
 
-Deno.test("leadAgain() lets a node lead that went on after transferBeforeStop()", async () => {
+Deno.test("resumeCampaigning() lets a node lead that went on after transferBeforeStop()", async () => {
   const world = await ReplicaWorld.found(IDS);
   const first = await settledLeader(world);
   await world.time.settled(first.up.transferBeforeStop());
@@ -74,7 +74,7 @@ Deno.test("leadAgain() lets a node lead that went on after transferBeforeStop()"
   await back();
   await world.time.run(1_000);
   assert.notEqual(await world.leader(), first, "it is drained");
-  await world.time.settled(first.up.leadAgain());
+  await world.time.settled(first.up.resumeCampaigning());
   const { up } = await world.leader();
   await world.time.settled(up.transferLeadership(first.up.nodeId));
   await world.time.run(1_000);

@@ -29,13 +29,13 @@ Deno.test("DiskMonitor backs off after a leadership transfer times out", async (
       },
       lastSyncMs: 0,
     }),
-    facts: { measures: { syncSeconds: { counts: [] } } },
+    stats: { measures: { syncSeconds: { counts: [] } } },
     async transferBeforeStop() {
       await new Promise<void>((resolve) => time.after(TRANSFER_MS, resolve));
       blockedMs += TRANSFER_MS;
       return "timed_out";
     },
-    leadAgain: () => Promise.resolve(),
+    resumeCampaigning: () => Promise.resolve(),
   };
   const monitor = new DiskMonitor({
     host: {
@@ -77,8 +77,8 @@ Deno.test("DiskMonitor checks free space early after a large write", async () =>
       status: () => ({ configuration: { members: [] }, lastSyncMs: 0 }),
       transferBeforeStop: () =>
         assert.fail("A follower has nothing to transfer"),
-      leadAgain: () => Promise.resolve(),
-      facts: { measures: { syncSeconds: { counts: [] } } },
+      resumeCampaigning: () => Promise.resolve(),
+      stats: { measures: { syncSeconds: { counts: [] } } },
     }),
     members: () => [],
     advertise: () => undefined,

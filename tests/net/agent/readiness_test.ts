@@ -25,7 +25,7 @@ function newNode() {
     replica: {
       leadership: { leaderId: "a" as string | undefined },
       fenced: undefined as ProglogError | undefined,
-      facts: { appendBlocked: "", gap: undefined },
+      stats: { appendBlocked: "", gap: undefined },
       readBarrier: () =>
         node.hasQuorum
           ? Promise.resolve()
@@ -95,7 +95,7 @@ Deno.test("Readiness reports a full disk but keeps the node ready", async () => 
     await node.readiness.start();
     await node.time.run(2_000);
     assert.equal(node.isServing, true);
-    node.replica.facts = { appendBlocked: "Cannot append: the disk is full" };
+    node.replica.stats = { appendBlocked: "Cannot append: the disk is full" };
     await node.time.run(FAILURE_DETECTION_MS);
     assert.equal(node.isServing, true);
     assert.deepEqual(node.failed(), ["disk_writable"]);

@@ -67,7 +67,7 @@ class Served {
         leaders: {
           // As in an agent, a full node that knows no leader takes requests itself.
           leader: () =>
-            up.isLeader || up.facts.appendBlocked !== ""
+            up.isLeader || up.stats.appendBlocked !== ""
               ? { kind: "here" }
               : undefined,
         },

@@ -117,7 +117,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: RECLAIMER,
       find:
-        "      if (log.durableIndex < openEntries.applied.index) await log.sync();\n",
+        "      if (log.durableIndex < pendingEntries.applied.index) await log.sync();\n",
       replace: "",
     }],
     hunters: [test("carry_forward")],

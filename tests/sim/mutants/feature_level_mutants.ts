@@ -21,7 +21,7 @@ export const FEATURE_LEVEL_MUTANTS: readonly Mutant[] = [
     name: "check_the_pin_before_the_log_is_applied",
     edits: [{
       file: GATE,
-      find: "    if (index <= openEntries.applied.index) return;",
+      find: "    if (index <= pendingEntries.applied.index) return;",
       replace: "    if (index < Infinity) return;",
     }],
     hunters: [GATE_TEST],

@@ -90,9 +90,9 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     name: "acknowledge_behind_the_fence",
     edits: [{
       file: "core/replica/fence.ts",
-      find: "requests.refuseAll(this.refusal, reason.text);",
-      replace: `requests.queue.refuseAll(this.refusal);
-    requests.barriers.refuseAll(this.refusal);`,
+      find: "requests.rejectAll(this.refusal, reason.text);",
+      replace: `requests.queue.rejectAll(this.refusal);
+    requests.barriers.rejectAll(this.refusal);`,
     }],
     hunters: [test("tests/core/replica/fence_test.ts")],
   },

@@ -54,11 +54,12 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
     name: "carry_forward_doubles_one",
     edits: [{
       file: "core/replica/proposals/proposals.ts",
-      find: `if (!(first instanceof Batch)) return openEntries.append(first);`,
+      find:
+        `if (!(first instanceof Batch)) return pendingEntries.append(first);`,
       replace: `if (!(first instanceof Batch)) {
-      if (first.isCarried) first.baseOffset = openEntries.nextOffset(first.logId);
+      if (first.isCarried) first.baseOffset = pendingEntries.nextOffset(first.logId);
       first.isCarried = false;
-      return openEntries.append(first);
+      return pendingEntries.append(first);
     }`,
     }],
     hunters: [CARRY_FORWARD, REPLICA],

@@ -26,7 +26,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     name: "leave_behind_who_forgot",
     edits: [{
       file: "core/raft/leader.ts",
-      find: "    return onLost(state, role, progress, message);\n",
+      find: "    return onEntriesLost(state, role, progress, message);\n",
       replace: "",
     }],
     hunters: [NODES],
@@ -34,19 +34,20 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
   {
     name: "vote_in_doubt_as_any_other",
     edits: [{
-      file: "core/raft/memory.ts",
+      file: "core/raft/lost_entries.ts",
       find:
-        `  return quietMs >= state.config.doubtMaxMs ? "granted" : "doubtful";`,
-      replace: `  return quietMs >= 0 ? "granted" : "doubtful";`,
+        `  return leaderlessMs >= state.config.doubtMaxMs ? "granted" : "doubtful";`,
+      replace: `  return leaderlessMs >= 0 ? "granted" : "doubtful";`,
     }],
     hunters: [FORGETFUL, SCENARIOS, POWER],
   },
   {
     name: "recall_whatever_the_leader_claims",
     edits: [{
-      file: "core/raft/memory.ts",
-      find: "  if (ours === matchTerm) return true;",
-      replace: "  if (ours === matchTerm || ours === undefined) return true;",
+      file: "core/raft/lost_entries.ts",
+      find: "  if (localTerm === matchTerm) return true;",
+      replace:
+        "  if (localTerm === matchTerm || localTerm === undefined) return true;",
     }],
     // One seed in ninety shows it, too.
     hunters: [FORGETFUL, SCENARIOS],
@@ -54,7 +55,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
   {
     name: "regain_before_it_has_all",
     edits: [{
-      file: "core/raft/memory.ts",
+      file: "core/raft/lost_entries.ts",
       find: "  if (heartbeat.matchIndex < state.catchUp.index) return;\n",
       replace: "",
     }],
@@ -63,9 +64,10 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
   {
     name: "follow_another_history",
     edits: [{
-      file: "core/raft/memory.ts",
-      find: "  if (ours === undefined || ours === theirs.term) return;",
-      replace: "  if (ours === undefined || ours >= 0) return;",
+      file: "core/raft/lost_entries.ts",
+      find:
+        "  if (localTerm === undefined || localTerm === remote.term) return;",
+      replace: "  if (localTerm === undefined || localTerm >= 0) return;",
     }],
     hunters: [FORGETFUL, SCENARIOS],
   },
@@ -74,7 +76,7 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/raft/admission.ts",
       find:
-        "  return silentMs >= LOST_TIMEOUTS * state.config.electionTimeoutMs;",
+        "  return silentMs >= LEADERLESS_TIMEOUTS * state.config.electionTimeoutMs;",
       replace: "  return silentMs >= 0;",
     }],
     hunters: [SCENARIOS],
@@ -83,8 +85,8 @@ export const MEMORY_MUTANTS: readonly Mutant[] = [
     name: "promote_a_dead_learner",
     edits: [{
       file: "core/raft/membership.ts",
-      find: "    silentMs < state.config.electionTimeoutMs && isFed",
-      replace: "    silentMs < Infinity && isFed",
+      find: "    silentMs < state.config.electionTimeoutMs &&",
+      replace: "    silentMs < Infinity &&",
     }],
     hunters: [SCENARIOS],
     isInGate: true,

@@ -39,7 +39,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "lead_on_behind_a_bad_network",
     edits: [{
       file: "core/raft/leader.ts",
-      find: "  state.reserveUntilMs = state.nowMs + RESERVE_MS;\n" +
+      find: "  state.backoffUntilMs = state.nowMs + CAMPAIGN_BACKOFF_MS;\n" +
         "  transferAndStepDown(state, role, reason);",
       replace: "  stepDown(state, reason);",
     }, {
@@ -53,15 +53,15 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "stand_first_after_losing_the_majority",
     edits: [{
       file: "core/raft/leader.ts",
-      find: "const RESERVE_MS = 60_000;",
-      replace: "const RESERVE_MS = 0;",
+      find: "const CAMPAIGN_BACKOFF_MS = 60_000;",
+      replace: "const CAMPAIGN_BACKOFF_MS = 0;",
     }],
     hunters: [SCENARIOS],
   },
   {
     name: "announce_a_reader_before_older_answers",
     edits: [{
-      file: "core/raft/commit_news.ts",
+      file: "core/raft/commit_notification.ts",
       find: "  sendAfterPersist(state, {\n",
       replace: "  state.output.sendNow.push({\n",
     }],
@@ -71,8 +71,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "feed_whatever_writers_feel",
     edits: [{
       file: "core/raft/replication.ts",
-      find: "  const dueMs = fedMs + FEED_PAUSE_MS;\n",
-      replace: "  const dueMs = fedMs;\n",
+      find: "  const dueMs = sentMs + CATCH_UP_PAUSE_MS;\n",
+      replace: "  const dueMs = sentMs;\n",
     }],
     hunters: [PACE],
   },
@@ -80,8 +80,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "feed_less_than_is_written",
     edits: [{
       file: "core/raft/replication.ts",
-      find: "const FED_PER_WRITTEN = 2;",
-      replace: "const FED_PER_WRITTEN = 0;",
+      find: "const CATCH_UP_RATIO = 2;",
+      replace: "const CATCH_UP_RATIO = 0;",
     }],
     hunters: [PACE],
   },
@@ -89,8 +89,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "answer_one_round_only",
     edits: [{
       file: "core/raft/follower.ts",
-      find: "heartbeat.round === role.answeredRound",
-      replace: "role.answeredRound !== undefined",
+      find: "heartbeat.round === role.acknowledgedRound",
+      replace: "role.acknowledgedRound !== undefined",
     }],
     hunters: [SCENARIOS, RAFT],
   },
@@ -153,7 +153,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "wait_for_a_leader_that_ended",
     edits: [{
       file: "core/raft/election.ts",
-      find: "  if (state.leaderEndedMs !== undefined) return false;\n",
+      find: "  if (state.leaderExitedMs !== undefined) return false;\n",
       replace: "",
     }],
     hunters: [SCENARIOS],
@@ -162,7 +162,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "campaign_before_reading_the_mail",
     edits: [{
       file: "core/raft/election.ts",
-      find: "  if (mustListenFirst(state, state.electionDeadlineMs)) return;\n",
+      find: "  if (deferAfterPause(state, state.electionDeadlineMs)) return;\n",
       replace: "",
     }],
     hunters: [SCENARIOS],
@@ -171,7 +171,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     name: "vote_against_a_leader_that_is_heard_again",
     edits: [{
       file: "core/raft/follower.ts",
-      find: "  state.leaderEndedMs = undefined;\n",
+      find: "  state.leaderExitedMs = undefined;\n",
       replace: "",
     }],
     hunters: [SCENARIOS],

@@ -27,7 +27,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/raft/follower.ts",
       find:
-        "    if (!entries.mayTruncateFrom(other.index)) return undefined;\n",
+        "    if (!entries.mayTruncateFrom(firstNew.index)) return undefined;\n",
       replace: "",
     }],
     hunters: [DAMAGE],
@@ -69,7 +69,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "execute_commands_behind_damage",
     edits: [{
-      file: "core/replica/stored/open_entries.ts",
+      file: "core/replica/stored/pending_entries.ts",
       find: "    if (index >= this.#missingFrom) this.#sections.suspend();\n",
       replace: "",
     }],
@@ -81,7 +81,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "give_offsets_of_damaged_records_again",
     edits: [{
-      file: "core/replica/stored/open_entries.ts",
+      file: "core/replica/stored/pending_entries.ts",
       find: "    this.ends.missed(range, ends);\n",
       replace: "",
     }],
@@ -167,12 +167,12 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
     name: "end_at_a_term_that_nobody_knows",
     edits: [{
       file: "core/replica/stored/log_view.ts",
-      find: `    return readable(() => {
+      find: `    return tryRead(() => {
       const term = this.#log.termAt(index);
       assert(term !== undefined, \`Entry \${index} is not in the log\`);
       return term;
     });`,
-      replace: `    const term = readable(() => this.#log.termAt(index));
+      replace: `    const term = tryRead(() => this.#log.termAt(index));
     assert(term !== undefined, \`Entry \${index} is not in the log\`);
     return term;`,
     }],

@@ -22,7 +22,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "apply_twice",
     edits: [{
-      file: "core/replica/stored/open_entries.ts",
+      file: "core/replica/stored/pending_entries.ts",
       find: "    const result = this.#sections.apply(entry);\n",
       replace:
         "    const result = this.#sections.apply(entry);\n    this.#sections.apply(entry);\n",
@@ -36,7 +36,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
       find: "{ directory, name: CHECKPOINT_NAME }, state);",
       replace: `{ directory, name: CHECKPOINT_NAME }, {
       ...state,
-      sections: openEntries.checkpoint().sections,
+      sections: pendingEntries.checkpoint().sections,
     });`,
     }],
     hunters: [REPLICA],
@@ -53,7 +53,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "forget_appended_producers",
     edits: [{
-      file: "core/replica/stored/open_entries.ts",
+      file: "core/replica/stored/pending_entries.ts",
       find: "    if (isNew) this.producers.appended(entry);\n",
       replace: "",
     }],
@@ -85,7 +85,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/replica/segment_reclaimer.ts",
       find:
-        `      if (log.durableIndex < openEntries.applied.index) await log.sync();
+        `      if (log.durableIndex < pendingEntries.applied.index) await log.sync();
       if (log.durableIndex < index) return;`,
       replace: "",
     }],
@@ -94,7 +94,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "truncated_members_are_kept",
     edits: [{
-      file: "core/replica/stored/open_entries.ts",
+      file: "core/replica/stored/pending_entries.ts",
       find:
         "      if (last.configuration !== undefined) this.#configurations.pop();\n",
       replace: "",
@@ -104,7 +104,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "checkpoint_of_members_that_are_not_applied",
     edits: [{
-      file: "core/replica/stored/open_entries.ts",
+      file: "core/replica/stored/pending_entries.ts",
       find: `      configurations: this.#configurations.filter((entry) =>
         entry.index <= this.applied.index
       ),`,
@@ -136,8 +136,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "send_orders_of_an_earlier_leadership",
     edits: [{
       file: "core/replica/loop/outbox.ts",
-      find: "    if (isOrder && message.term !== term) return;",
-      replace: "    if (isOrder && message.term > term) return;",
+      find: "    if (hasPayload && message.term !== term) return;",
+      replace: "    if (hasPayload && message.term > term) return;",
     }],
     hunters: [test("loop/outbox_test")],
   },
@@ -163,7 +163,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
   {
     name: "keep_the_offsets_of_what_was_cut_off",
     edits: [{
-      file: "core/replica/stored/open_entries.ts",
+      file: "core/replica/stored/pending_entries.ts",
       find: "      this.#nextOffsets.set(logId, baseOffset);\n",
       replace: "",
     }],
@@ -182,8 +182,8 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "count_records_in_another_log",
     edits: [{
       file: "core/replica/proposals/proposals.ts",
-      find: "openEntries.nextOffset(first.logId)",
-      replace: "openEntries.nextOffset(1 as never)",
+      find: "pendingEntries.nextOffset(first.logId)",
+      replace: "pendingEntries.nextOffset(1 as never)",
     }],
     hunters: [{ kind: "seeds", simulator: "replica", seedsMax: 20 }],
   },

@@ -96,7 +96,7 @@ for (const place of ["address", "name"] as const) {
     assert.equal(world.sights.get("bootstrapped a cluster"), 2);
     assert.equal(await write(world, "a"), "unavailable");
     assert.match(
-      nodeOf(world, "a").replica?.facts.appendBlocked ?? "",
+      nodeOf(world, "a").replica?.stats.appendBlocked ?? "",
       /the older cluster .* expects its member/,
     );
     const leader = ["b", "c"].find((name) =>
@@ -120,10 +120,10 @@ for (const twin of ["another name", "the same name"] as const) {
     await wait(world, 3_000);
     assert.equal(copy.nodeId, nodeOf(world, original).nodeId);
     assert.notEqual(await write(world, "k"), "acknowledged");
-    assert.match(copy.replica?.facts.appendBlocked ?? "", /was copied/);
+    assert.match(copy.replica?.stats.appendBlocked ?? "", /was copied/);
     const others = ABC.filter((name) => name !== original);
     assert.match(
-      nodeOf(world, original).replica?.facts.appendBlocked ?? "",
+      nodeOf(world, original).replica?.stats.appendBlocked ?? "",
       /was copied/,
     );
     assert.notEqual(await write(world, original), "acknowledged");
@@ -150,7 +150,7 @@ Deno.test("a copied disk of an only node beside its original: no peer can tell t
   await wait(world, 3_000);
   for (const name of ["a", "k"]) {
     assert.notEqual(await write(world, name), "acknowledged");
-    const { appendBlocked } = nodeOf(world, name).replica?.facts ?? {};
+    const { appendBlocked } = nodeOf(world, name).replica?.stats ?? {};
     assert.match(appendBlocked ?? "", /was copied/);
   }
 });

@@ -1,6 +1,6 @@
 /** Whole nodes in situations that chance seldom brings about. */
 import assert from "node:assert/strict";
-import { votersOf } from "../../../core/raft/configuration.ts";
+import { voterIds } from "../../../core/raft/configuration.ts";
 import { Trace } from "../world/trace.ts";
 import { NodeWorld } from "./node_world.ts";
 import { drawOptions } from "./options.ts";
@@ -96,7 +96,7 @@ Deno.test("a dead node keeps its vote when gossip alone says that it left, and o
   const [gone, ...others] = nodes.filter((it) => it !== leader);
   assert.ok(gone && leader);
   const voterCount = () =>
-    votersOf(leader.replica!.status().configuration).length;
+    voterIds(leader.replica!.status().configuration).length;
   const host = world.hosts.get(gone.name);
   host?.crash();
   await until(world, 40_000);

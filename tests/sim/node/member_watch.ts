@@ -4,7 +4,7 @@
  */
 import {
   type Configuration,
-  votersOf,
+  voterIds,
 } from "../../../core/raft/configuration.ts";
 import { fail } from "../world/fail.ts";
 import type { NodeWorld } from "./node_world.ts";
@@ -46,7 +46,7 @@ export class MemberWatch {
     const status = node.replica?.status();
     // Who has just gone on knows what was so before its pause.
     if (status === undefined || this.#wasPaused(node)) return;
-    const voters = votersOf(status.configuration);
+    const voters = voterIds(status.configuration);
     const up = voters.filter((id) => this.#wasUp(id));
     if (2 * up.length > voters.length) return;
     fail(`Quorum: ${node.id} changes members with ${up.length} of ${voters}`);
@@ -61,13 +61,13 @@ export class MemberWatch {
     if (role !== "leader") return;
     this.largestVoterCount = Math.max(
       this.largestVoterCount,
-      votersOf(configuration).length,
+      voterIds(configuration).length,
     );
     const before = this.#seen.get(node.id);
     this.#seen.set(node.id, { life: node.life, term, configuration });
     if (before?.life !== node.life || before.term !== term) return;
-    const old = new Set(votersOf(before.configuration));
-    const now = new Set(votersOf(configuration));
+    const old = new Set(voterIds(before.configuration));
+    const now = new Set(voterIds(configuration));
     const difference = old.symmetricDifference(now).size;
     if (difference > 1) {
       fail(`One at a time: ${node.id} changed ${difference} voters`);

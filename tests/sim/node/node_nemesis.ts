@@ -3,7 +3,7 @@
  * once, leaves, moves to new addresses, lost disks, machines that come new.
  * Never two losses for good at a time: no cluster survives those.
  */
-import { votersOf } from "../../../core/raft/configuration.ts";
+import { voterIds } from "../../../core/raft/configuration.ts";
 import { SeededRandom } from "../world/random.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { NodeSimOptions } from "./options.ts";
@@ -248,7 +248,7 @@ export class NodeNemesis {
       .map(({ replica }) => replica?.status())
       .sort((left, right) => (right?.term ?? 0) - (left?.term ?? 0))[0];
     if (status === undefined || !world.isStormy) return;
-    const voters = votersOf(status.configuration);
+    const voters = voterIds(status.configuration);
     const whole = [...world.nodes.values()].filter((node) =>
       voters.includes(node.lastNodeId ?? "") && !node.hasLostLog &&
       node.isSynced && !world.gone.has(node.name)
@@ -284,7 +284,7 @@ export class NodeNemesis {
     const { configuration, configurationIndex, commitIndex } = leader.status();
     const ids = new Set(up.map(({ nodeId }) => nodeId));
     return configurationIndex <= commitIndex &&
-      votersOf(configuration).length === configuration.members.length &&
+      voterIds(configuration).length === configuration.members.length &&
       configuration.members.length >= SAFE_VOTERS_MIN &&
       configuration.members.every(({ id }) => ids.has(id));
   }

@@ -3,7 +3,7 @@
  * client may fail at, and what it may not. Looks several times a second, so an
  * interruption that is shorter is noticed by the life of the node it ended.
  */
-import { votersOf } from "../../../core/raft/configuration.ts";
+import { voterIds } from "../../../core/raft/configuration.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { SimNode } from "./sim_node.ts";
 
@@ -136,7 +136,7 @@ export class ReachWatch {
       .map((it) => it.configurationIndex);
     const newest = Math.max(-1, ...committed);
     return all.filter((it) => it.configurationIndex >= newest)
-      .map((it) => votersOf(it.configuration));
+      .map((it) => voterIds(it.configuration));
   }
 }
 

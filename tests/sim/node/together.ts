@@ -3,7 +3,7 @@
  * nobody else a member, at their present addresses, with one cluster id, the
  * same log, and gossip that shows all of them alive.
  */
-import { votersOf } from "../../../core/raft/configuration.ts";
+import { voterIds } from "../../../core/raft/configuration.ts";
 import type { NodeWorld } from "./node_world.ts";
 import type { SimNode } from "./sim_node.ts";
 
@@ -33,7 +33,7 @@ export function whyNotServing(
   if (down !== undefined) return `${down.id} has not started`;
   const leader = leaderOf(nodes);
   if (leader === undefined) return "nobody leads, or more than one";
-  const voters = votersOf(
+  const voters = voterIds(
     leader.replica?.status().configuration ?? { members: [] },
   );
   const other = nodes.find(({ nodeId }) => !voters.includes(nodeId ?? ""));

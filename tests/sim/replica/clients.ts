@@ -5,7 +5,7 @@
  */
 import type { Accepted } from "../../../core/cluster/proposal.ts";
 import { isProglogError } from "../../../core/errors.ts";
-import { votersOf } from "../../../core/raft/configuration.ts";
+import { voterIds } from "../../../core/raft/configuration.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { fail } from "../world/fail.ts";
 import type { EventQueue } from "../world/event_queue.ts";
@@ -275,5 +275,5 @@ function proposalOf({ values, producer, ballastBytes = 0 }: Request) {
 function isSureVoter({ id, replica }: ServedNode): boolean {
   const status = replica?.status();
   return status?.memory === "whole" &&
-    votersOf(status.configuration).includes(id);
+    voterIds(status.configuration).includes(id);
 }

@@ -23,7 +23,7 @@ export function planLocalDeletions(cluster: ReplicaCluster, wear: Wear): void {
   cluster.every(EVERY_MS, () => {
     if (host === undefined || !cluster.isReachable(node)) return;
     // A restart would keep it from ever leading.
-    if (node.replica?.facts.gap !== undefined) return;
+    if (node.replica?.stats.gap !== undefined) return;
     const { commitIndex = 0 } = node.replica?.status() ?? {};
     host.kill();
     const deleting = deleteLocally(node.disk, {
@@ -44,7 +44,7 @@ export function planLocalDeletions(cluster: ReplicaCluster, wear: Wear): void {
     );
   });
   cluster.every(EVERY_MS / 10, () => {
-    if (node.replica?.facts.gap === undefined) return;
+    if (node.replica?.stats.gap === undefined) return;
     cluster.saw("missing_records");
     if (!node.replica.isLeader) return;
     cluster.saw("leader_with_missing_records");
@@ -64,7 +64,7 @@ function drainOthers(cluster: ReplicaCluster, node: ReplicaNode): void {
     else replica.transferBeforeStop(everyone).catch(ended);
     cluster.events.after(DRAIN_MS, () => {
       // A call would revive the replica of a process that has ended.
-      if (other.replica === replica) replica.leadAgain().catch(ended);
+      if (other.replica === replica) replica.resumeCampaigning().catch(ended);
     });
   }
 }

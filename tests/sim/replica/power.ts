@@ -6,7 +6,7 @@
  * acknowledgement promises").
  */
 import { isProglogError } from "../../../core/errors.ts";
-import { votersOf } from "../../../core/raft/configuration.ts";
+import { voterIds } from "../../../core/raft/configuration.ts";
 import type { SeededRandom } from "../world/random.ts";
 import type { SimOptions } from "../world/options.ts";
 import type { Wear } from "../world/wear.ts";
@@ -77,7 +77,7 @@ class Power {
     const { nodes } = this.#cluster;
     const leader = [...nodes.values()].find(({ replica }) => replica?.isLeader);
     if (leader?.replica === undefined) return;
-    const voters = votersOf(leader.replica.status().configuration);
+    const voters = voterIds(leader.replica.status().configuration);
     if (voters.length < SAFE_VOTERS_MIN) return;
     const id = this.#random.pick(voters);
     const others = voters.filter((other) => other !== id);
@@ -136,7 +136,7 @@ class Power {
       .find(({ replica }) => replica?.isLeader);
     if (!isOtherLog || leader?.replica === undefined) return false;
     const { configuration } = leader.replica.status();
-    if (votersOf(configuration).includes(id)) return false;
+    if (voterIds(configuration).includes(id)) return false;
     cluster.saw("other_log");
     cluster.events.after(1, () => {
       replace(cluster, { id, newId: cluster.wipe(id) });

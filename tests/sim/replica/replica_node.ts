@@ -170,7 +170,7 @@ export class ReplicaNode {
       const isState = message.kind === "entry_response" &&
         message.outcome === "not_here" && message.raw.length > 0;
       if (isState) this.#noteOffer(decodeState(message.raw, "state").at.index);
-      return this.replica?.receiveBeside(message);
+      return this.replica?.receiveRepair(message);
     }
     const message = decodeMessage(bytes, parseEntries);
     if (message !== undefined) this.#noteOffer(baseOfferedBy(message));
@@ -288,7 +288,7 @@ export class ReplicaNode {
           const bytes = concatBytes(encodeMessage(message, attachment));
           machine.send(message.to, bytes);
         },
-        sendBeside: (to, pieces) => {
+        sendRepair: (to, pieces) => {
           if (life === this.life) machine.send(to, concatBytes(pieces));
         },
       },
@@ -299,7 +299,7 @@ export class ReplicaNode {
         failed: (cause) => {
           if (life === this.life) this.watcher.broken(this, cause);
         },
-        noticed: (text, cause, fields) => {
+        warn: (text, cause, fields) => {
           if (life !== this.life) return;
           this.watcher.saw(text.replaceAll(" ", "_"));
           const damage = fields?.["damage"] ?? "";

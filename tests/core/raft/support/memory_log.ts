@@ -20,7 +20,7 @@ import type { LogView } from "../../../../core/raft/log_view.ts";
 import type { ReceivedEntry } from "../../../../core/raft/messages.ts";
 import type {
   HardState,
-  Memory,
+  LogIntegrity,
   Persist,
   PersistEntry,
   Proposal,
@@ -203,7 +203,7 @@ export class MemoryLog implements LogView {
    * The disk loses its last entries although they were synced: it lied, was not
    * asked to sync, or is a copy from before.
    */
-  forget(count: number, memory: Memory = "whole"): void {
+  forget(count: number, memory: LogIntegrity = "whole"): void {
     const { hardState, entries } = this.#durable;
     const kept = entries.slice(0, Math.max(0, entries.length - count));
     const remembered = hardState && { ...hardState, memory };

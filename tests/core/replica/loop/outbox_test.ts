@@ -5,7 +5,7 @@ import { Log } from "../../../../core/log/log.ts";
 import type { Outgoing } from "../../../../core/raft/messages.ts";
 import { emptyState } from "../../../../core/cluster/applied_state.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
-import { OpenEntries } from "../../../../core/replica/stored/open_entries.ts";
+import { PendingEntries } from "../../../../core/replica/stored/pending_entries.ts";
 import { ReplicaLogView } from "../../../../core/replica/stored/log_view.ts";
 import { Outbox } from "../../../../core/replica/loop/outbox.ts";
 import { MemoryDisk } from "../../../support/memory_disk.ts";
@@ -20,11 +20,11 @@ Deno.test("send() and release() send no order of an earlier leadership, and all 
   const state = emptyState();
   const sent: Outgoing[] = [];
   const outbox = new Outbox({
-    network: { send: (message) => sent.push(message), sendBeside: () => {} },
+    network: { send: (message) => sent.push(message), sendRepair: () => {} },
     view: new ReplicaLogView(
       log,
       state,
-      new OpenEntries(state, new Sections({})),
+      new PendingEntries(state, new Sections({})),
     ),
     snapshot: () => state,
     storage: () => ({

@@ -32,7 +32,7 @@ function withEntry() {
   traces.proposed({ index, proposedMs: 100, traced, recordCount: 1 });
   /** A leader whose other member has nothing of it. */
   const look = (change: Partial<RaftStatus> = {}) =>
-    traces.turned({
+    traces.update({
       status: {
         role: "leader",
         durableIndex: index,

@@ -68,7 +68,7 @@ class World {
     const relativeOffset = this.waiting.marks.length;
     const mark = { producerId: ID, epoch, sequence, relativeOffset, count: 1 };
     this.waiting.marks.push(mark);
-    this.producers.add({ entry: this.waiting, mark, answer });
+    this.producers.add({ entry: this.waiting, mark, result: answer });
     return kind;
   }
 

@@ -16,19 +16,19 @@ import {
 import { createClock } from "../../../../net/os/clock.ts";
 import { NodeMemory } from "../../../../core/replica/node_memory.ts";
 import { Proposals } from "../../../../core/replica/proposals/proposals.ts";
-import { OpenEntries } from "../../../../core/replica/stored/open_entries.ts";
+import { PendingEntries } from "../../../../core/replica/stored/pending_entries.ts";
 
 /** Of a leader that never has a turn. */
 function makeProposals(
   {
     memory = new NodeMemory(),
     sections = new Sections({}),
-    openEntries = new OpenEntries(emptyState(), sections),
+    pendingEntries = new PendingEntries(emptyState(), sections),
   } = {},
 ): Proposals {
   return new Proposals({
     options: { clock: createClock(), memory },
-    openEntries,
+    pendingEntries,
     sections,
     leadership: { role: "leader", leaderId: "a", term: term(1) },
     fence: { failure: undefined, refusal: undefined },
@@ -46,7 +46,7 @@ async function fill(proposals: Proposals, size: number): Promise<number> {
     count: 1,
   };
   const answers: Promise<unknown>[] = [];
-  while (proposals.overload(DEFAULT_LOG_ID, size) === undefined) {
+  while (proposals.checkCapacity(DEFAULT_LOG_ID, size) === undefined) {
     answers.push(proposals.propose(proposal, DEFAULT_LOG_ID));
   }
   await assert.rejects(proposals.propose(proposal, DEFAULT_LOG_ID), {
@@ -60,8 +60,8 @@ Deno.test("propose() bounds the requests that wait, however small they are", asy
   const proposals = makeProposals();
   const count = await fill(proposals, 2);
   assert.ok(count <= PENDING_BYTES_MAX / REQUEST_OVERHEAD_BYTES);
-  proposals.refuseAll(new ProglogError("unavailable", "over"));
-  assert.equal(proposals.overload(DEFAULT_LOG_ID, 2), undefined);
+  proposals.rejectAll(new ProglogError("unavailable", "over"));
+  assert.equal(proposals.checkCapacity(DEFAULT_LOG_ID, 2), undefined);
 });
 
 Deno.test("propose() leaves room for other logs where one has much to say", async () => {
@@ -69,14 +69,14 @@ Deno.test("propose() leaves room for other logs where one has much to say", asyn
   const size = 1024 * 1024;
   const bytes = await fill(proposals, size) * size;
   assert.ok(bytes > PENDING_BYTES_MAX / 4 && bytes < PENDING_BYTES_MAX * 0.6);
-  assert.equal(proposals.overload(7 as LogId, size), undefined);
-  proposals.refuseAll(new ProglogError("unavailable", "over"));
+  assert.equal(proposals.checkCapacity(7 as LogId, size), undefined);
+  proposals.rejectAll(new ProglogError("unavailable", "over"));
 });
 
 Deno.test("a batch is used again when it is applied, not when its requests gave up", async () => {
   const [memory, sections] = [new NodeMemory(), new Sections({})];
-  const openEntries = new OpenEntries(emptyState(), sections);
-  const proposals = makeProposals({ memory, sections, openEntries });
+  const pendingEntries = new PendingEntries(emptyState(), sections);
+  const proposals = makeProposals({ memory, sections, pendingEntries });
   const proposal = {
     records: new Uint8Array([0x5a, 0]),
     count: 1,
@@ -88,11 +88,11 @@ Deno.test("a batch is used again when it is applied, not when its requests gave 
     return { answer, batch };
   };
   const first = propose(1);
-  openEntries.refuse(new ProglogError("unavailable", "nobody knows"));
+  pendingEntries.failWaiters(new ProglogError("unavailable", "nobody knows"));
   await assert.rejects(first.answer, { code: "unavailable" });
-  assert.notEqual(memory.takeBatch(), first.batch);
+  assert.notEqual(memory.acquireBatch(), first.batch);
   const second = propose(2);
-  openEntries.commitTo(logIndex(2));
+  pendingEntries.commitTo(logIndex(2));
   assert.deepEqual(await second.answer, { offset: 1, count: 1 });
-  assert.equal(memory.takeBatch(), second.batch);
+  assert.equal(memory.acquireBatch(), second.batch);
 });

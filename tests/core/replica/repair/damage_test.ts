@@ -63,8 +63,8 @@ Deno.test("Replica.open() starts a single node over a damaged entry, and leads",
   await world.produce(a, ["more"]);
   assert.equal(a.up.nextOffset, end + 1);
   assert.match(a.notices.join(), /found damaged entries/);
-  assert.equal(a.up.facts.damage[0]?.firstIndex, 6);
-  assert.match(a.up.facts.atRisk, /can no longer be recognized/);
+  assert.equal(a.up.stats.damage[0]?.firstIndex, 6);
+  assert.match(a.up.stats.atRisk, /can no longer be recognized/);
   assert.equal(a.failure, undefined);
   await world.stopAll();
 });
@@ -91,7 +91,7 @@ Deno.test("retention drops a segment with damaged records, and the node goes on"
   await world.time.run(20_000);
   assert.ok(a.up.lowestOffset > before);
   assert.equal(a.failure, undefined);
-  assert.deepEqual(a.up.facts.damage, []);
+  assert.deepEqual(a.up.stats.damage, []);
   assert.equal(isWhole(a), true);
   await world.restart("a");
   assert.equal(a.up.isLeader, true);
@@ -113,7 +113,7 @@ for (const damaged of ["the change", "an entry before the change"]) {
     await world.open("a");
     await world.time.run(200_000);
     assert.equal(a.up.lowestOffset, 0);
-    assert.match(a.up.facts.atRisk, /retention has stopped/);
+    assert.match(a.up.stats.atRisk, /retention has stopped/);
     await world.stopAll();
   });
 }
@@ -171,7 +171,7 @@ Deno.test("A leader mends its damage from a follower when another one needs the 
   assert.equal(leader.failure, undefined);
   assert.match(leader.notices.join(), /repaired damaged entries/);
   assert.equal(isWhole(leader), true);
-  assert.deepEqual(leader.up.facts.damage, []);
+  assert.deepEqual(leader.up.stats.damage, []);
   await world.stopAll();
 });
 
@@ -185,10 +185,10 @@ Deno.test("A follower that was killed without a checkpoint mends what it cannot 
   await world.open(follower.id);
   await world.time.run(10_000);
   assert.equal(follower.up.status().role, "follower");
-  assert.match(follower.up.facts.atRisk, /may not lead/);
+  assert.match(follower.up.stats.atRisk, /may not lead/);
   world.heal();
-  await world.time.until(() => follower.up.facts.damage.length === 0);
-  await world.time.until(() => follower.up.facts.atRisk === "");
+  await world.time.until(() => follower.up.stats.damage.length === 0);
+  await world.time.until(() => follower.up.stats.atRisk === "");
   assert.equal(isWhole(follower), true);
   await world.time.settled(leader.up.transferLeadership(follower.id));
   await world.time.until(() => follower.up.isLeader);
@@ -283,7 +283,7 @@ Deno.test("Replicas that all lack the same entry lead in the end, and say what i
   for (const id of ["a", "b", "c"]) await world.open(id);
   const leader = await world.leader();
   await world.produce(leader, ["more"]);
-  assert.match(leader.up.facts.atRisk, /can no longer be recognized/);
+  assert.match(leader.up.stats.atRisk, /can no longer be recognized/);
   await world.stopAll();
 });
 
@@ -293,7 +293,7 @@ Deno.test("A reader's damage is mended from another node", async () => {
   flipEntry(leader.disk, 6);
   const { lost } = readableOffsets(leader.up);
   assert.equal(lost.length, 1);
-  await world.time.until(() => leader.up.facts.damage.length === 0);
+  await world.time.until(() => leader.up.stats.damage.length === 0);
   assert.deepEqual(readableOffsets(leader.up).lost, []);
   await world.stopAll();
 });
@@ -310,8 +310,8 @@ Deno.test("The scrub finds and mends what nobody reads, also what the device can
   const [place] = entryPlaces(leader.disk);
   assert.ok(place);
   leader.disk.breakSector(place.path, place.position + 70);
-  await world.time.until(() => leader.up.facts.damage.length > 0);
-  await world.time.until(() => leader.up.facts.damage.length === 0);
+  await world.time.until(() => leader.up.stats.damage.length > 0);
+  await world.time.until(() => leader.up.stats.damage.length === 0);
   assert.equal(leader.failure, undefined);
   assert.equal(readableOffsets(leader.up).lost.length, 0);
   await world.stopAll();

@@ -55,11 +55,11 @@ Deno.test("A node whose damaged entries are dead for all begins where the others
 
   world.heal();
   await world.converge();
-  await world.time.until(() => follower.up.facts.atRisk === "");
+  await world.time.until(() => follower.up.stats.atRisk === "");
   assert.equal(follower.failure, undefined);
   assert.equal(countOf(follower), 12);
   assert.equal(follower.up.lowestOffset, leader.up.lowestOffset);
-  await world.time.until(() => follower.up.facts.damage.length === 0);
+  await world.time.until(() => follower.up.stats.damage.length === 0);
   assert.deepEqual(verifyLogFiles(follower.disk, LOG).damage, []);
   await world.restart(follower.id);
   assert.equal(countOf(follower), 12);
@@ -83,7 +83,7 @@ Deno.test("A node keeps damaged entries that live, although an older version dro
   assert.equal(leader.up.isLeader, true);
   assert.equal(leader.up.lowestOffset, 0);
   world.heal();
-  await world.time.until(() => leader.up.facts.damage.length === 0);
+  await world.time.until(() => leader.up.stats.damage.length === 0);
   assert.deepEqual(readableOffsets(leader.up).lost, []);
   await world.stopAll();
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { concatBytes } from "../../../../core/bytes.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
-import { EntryAnswers } from "../../../../core/replica/repair/repair.ts";
+import { RepairResponder } from "../../../../core/replica/repair/repair.ts";
 import {
   decodeEntryMessage,
   encodeEntryMessage,
@@ -45,17 +45,17 @@ Deno.test("decodeEntryMessage() reads what encodeEntryMessage() wrote", () => {
   }
 });
 
-Deno.test("EntryAnswers gives entries to who has the same history, and to nobody else", async () => {
+Deno.test("RepairResponder gives entries to who has the same history, and to nobody else", async () => {
   const { log } = await newLog();
   appendCount(log, 6);
   const time = new VirtualTime();
-  const answers = new EntryAnswers({
+  const answers = new RepairResponder({
     log,
     clock: time,
     deadBase: () => undefined,
   });
   const outcomeOf = (change: Partial<EntryRequest>) =>
-    answers.answer({ ...REQUEST, ...change })?.outcome;
+    answers.respond({ ...REQUEST, ...change })?.outcome;
   const anchor = (index: number, inTerm: number) => ({
     anchor: { index: logIndex(index), term: term(inTerm) },
   });
@@ -67,16 +67,16 @@ Deno.test("EntryAnswers gives entries to who has the same history, and to nobody
   assert.equal(outcomeOf({ first: logIndex(5) }), "not_here");
 });
 
-Deno.test("EntryAnswers gives so many answers in a second, and no more", async () => {
+Deno.test("RepairResponder gives so many answers in a second, and no more", async () => {
   const { log } = await newLog();
   appendCount(log, 6);
   const time = new VirtualTime();
-  const answers = new EntryAnswers({
+  const answers = new RepairResponder({
     log,
     clock: time,
     deadBase: () => undefined,
   });
-  const ask = () => answers.answer(REQUEST) !== undefined;
+  const ask = () => answers.respond(REQUEST) !== undefined;
   const given = Array.from({ length: 100 }, ask).filter(Boolean);
   assert.equal(given.length, 16);
   await time.run(1_000);

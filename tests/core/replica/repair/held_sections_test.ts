@@ -73,11 +73,11 @@ Deno.test("A sole voter executes no command over a damaged entry until that is t
   assert.equal(a.up.isLeader, true);
   assert.equal(countOf(a), 2);
   await assert.rejects(execute(world, a, 13), isHeld);
-  assert.match(a.up.facts.atRisk, /no command is executed until/);
+  assert.match(a.up.stats.atRisk, /no command is executed until/);
   await world.produce(a, ["records go on"]);
 
   await world.time.settled(a.up.trim(offset(8)));
-  await world.time.until(() => a.up.facts.atRisk === "");
+  await world.time.until(() => a.up.stats.atRisk === "");
   assert.match(a.notices.join(), /dropped damaged entries/);
   assert.equal(countOf(a), 11);
   await execute(world, a, 13);
@@ -99,7 +99,7 @@ Deno.test("A follower has all commands again once the damaged one is mended", as
   world.heal();
   await execute(world, await world.leader(), 13);
   await world.converge();
-  await world.time.until(() => follower.up.facts.atRisk === "");
+  await world.time.until(() => follower.up.stats.atRisk === "");
   assert.equal(countOf(follower), 13);
   await world.stopAll();
 });
@@ -132,7 +132,7 @@ Deno.test("A follower has all commands again also where more damage is found mea
   await startDamaged(world, follower);
   flipEntry(follower.disk, 11);
   world.heal();
-  await world.time.until(() => follower.up.facts.atRisk === "");
+  await world.time.until(() => follower.up.stats.atRisk === "");
   assert.equal(countOf(follower), 12);
   await world.stopAll();
 });

@@ -66,7 +66,7 @@ Deno.test("A log goes on behind damage that was dropped before a new record came
   // It ends before the damaged record, as far as the node knows.
   assert.equal(a.up.nextOffset, 2);
   await world.time.settled(a.up.trim(a.up.nextOffset));
-  await world.time.until(() => a.up.facts.atRisk === "");
+  await world.time.until(() => a.up.stats.atRisk === "");
   await world.restart("a");
   assert.equal((await world.produce(a, ["4"])).offset, 3);
   assert.equal(a.up.lowestOffset, 3);
@@ -92,7 +92,7 @@ Deno.test("Without an index and a header a log takes no records until it is trim
   assert.deepEqual(readableOffsets(a.up), { read: [0, 1], lost: [] });
 
   await world.time.settled(a.up.trim(a.up.nextOffset));
-  await world.time.until(() => a.up.facts.atRisk === "");
+  await world.time.until(() => a.up.stats.atRisk === "");
   const accepted = await world.produce(a, ["4"]);
   assert.ok(accepted.offset >= 3, `got ${accepted.offset}`);
   await world.restart("a");

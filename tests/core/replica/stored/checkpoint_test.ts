@@ -4,8 +4,8 @@ import { Sections } from "../../../../core/cluster/sections.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
 import { emptyState } from "../../../../core/cluster/applied_state.ts";
 import { loadState } from "../../../../core/replica/stored/applied_state_file.ts";
-import { OpenEntries } from "../../../../core/replica/stored/open_entries.ts";
-import { leadersEntry } from "../../../../core/replica/stored/entries.ts";
+import { PendingEntries } from "../../../../core/replica/stored/pending_entries.ts";
+import { createInternalEntry } from "../../../../core/replica/stored/entries.ts";
 import { ReplicaWorld, valuesOf } from "../support/replica_world.ts";
 
 /** Whatever was not synced is gone. */
@@ -13,17 +13,17 @@ const TAKES_ALL = { nextU32: () => 0 };
 const FILE = { directory: "/data/default", name: "checkpoint" };
 
 Deno.test("checkpoint() leaves out members that are not applied", () => {
-  const openEntries = new OpenEntries(emptyState(), new Sections({}));
+  const pendingEntries = new PendingEntries(emptyState(), new Sections({}));
   for (const index of [1, 2]) {
-    openEntries.append(leadersEntry({
+    pendingEntries.append(createInternalEntry({
       index: logIndex(index),
       term: term(1),
       configuration: { members: [] },
       appendTimeMs: 0,
     }));
   }
-  openEntries.commitTo(logIndex(1));
-  const { configurations } = openEntries.checkpoint();
+  pendingEntries.commitTo(logIndex(1));
+  const { configurations } = pendingEntries.checkpoint();
   assert.deepEqual(configurations.map(({ index }) => index), [0, 1]);
 });
 

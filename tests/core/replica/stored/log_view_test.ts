@@ -4,7 +4,7 @@ import { emptyState } from "../../../../core/cluster/applied_state.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../../core/log/segment_header.ts";
-import { OpenEntries } from "../../../../core/replica/stored/open_entries.ts";
+import { PendingEntries } from "../../../../core/replica/stored/pending_entries.ts";
 import { ReplicaLogView } from "../../../../core/replica/stored/log_view.ts";
 import { entryFor, newLog, openLog } from "../../log/support/log_fixture.ts";
 
@@ -20,8 +20,8 @@ Deno.test("termAt() is undefined where an unreadable sector hides a change of te
   disk.remove(first.replace(".segment", ".index"));
   const { log: reopened } = await openLog(disk, CONFIG);
   disk.breakSector(first, SEGMENT_HEADER_BYTES);
-  const openEntries = new OpenEntries(emptyState(), new Sections({}));
-  const view = new ReplicaLogView(reopened, emptyState(), openEntries);
+  const pendingEntries = new PendingEntries(emptyState(), new Sections({}));
+  const view = new ReplicaLogView(reopened, emptyState(), pendingEntries);
   assert.equal(view.termAt(logIndex(2)), undefined);
   assert.equal(view.termAt(logIndex(10)), 10);
   await reopened.close();

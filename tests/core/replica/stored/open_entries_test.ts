@@ -9,18 +9,21 @@ import {
   offset,
   term,
 } from "../../../../core/ids.ts";
-import { OpenEntries } from "../../../../core/replica/stored/open_entries.ts";
+import { PendingEntries } from "../../../../core/replica/stored/pending_entries.ts";
 import {
-  emptyEntry,
-  type OpenEntry,
+  createNoopEntry,
+  type PendingEntry,
 } from "../../../../core/replica/stored/entries.ts";
 
-function entryAt(index: number, given: Partial<OpenEntry> = {}): OpenEntry {
-  return emptyEntry({ index: logIndex(index), term: term(1), ...given });
+function entryAt(
+  index: number,
+  given: Partial<PendingEntry> = {},
+): PendingEntry {
+  return createNoopEntry({ index: logIndex(index), term: term(1), ...given });
 }
 
 Deno.test("nextOffset() goes on where entries were cut off, not behind them", () => {
-  const openEntries = new OpenEntries(emptyState(), new Sections({}));
+  const pendingEntries = new PendingEntries(emptyState(), new Sections({}));
   const entry = (index: number, baseOffset: number) =>
     entryAt(index, {
       kind: "data",
@@ -28,21 +31,21 @@ Deno.test("nextOffset() goes on where entries were cut off, not behind them", ()
       baseOffset: offset(baseOffset),
       recordCount: 3,
     });
-  const next = () => openEntries.nextOffset(DEFAULT_LOG_ID);
-  openEntries.append(entry(1, 0));
-  openEntries.append(entry(2, 3));
+  const next = () => pendingEntries.nextOffset(DEFAULT_LOG_ID);
+  pendingEntries.append(entry(1, 0));
+  pendingEntries.append(entry(2, 3));
   assert.equal(next(), 6);
-  openEntries.commitTo(logIndex(1));
+  pendingEntries.commitTo(logIndex(1));
   assert.equal(next(), 6);
-  openEntries.cutFrom(logIndex(2));
+  pendingEntries.truncateFrom(logIndex(2));
   assert.equal(next(), 3);
-  openEntries.append(entry(2, 3));
-  openEntries.commitTo(logIndex(2));
+  pendingEntries.append(entry(2, 3));
+  pendingEntries.commitTo(logIndex(2));
   assert.equal(next(), 6);
 });
 
 Deno.test("cutFrom() decides nothing: the same entry may come back, or another in its place", () => {
-  const openEntries = new OpenEntries(emptyState(), new Sections({}));
+  const pendingEntries = new PendingEntries(emptyState(), new Sections({}));
   const heard: string[] = [];
   const waiterAt = (index: number) => ({
     index: logIndex(index),
@@ -52,30 +55,34 @@ Deno.test("cutFrom() decides nothing: the same entry may come back, or another i
       heard.push(`${index}: ${code}`),
   });
   for (const index of [1, 2, 3]) {
-    openEntries.append(entryAt(index, { waiter: waiterAt(index) }));
+    pendingEntries.append(entryAt(index, { waiter: waiterAt(index) }));
   }
-  openEntries.cutFrom(logIndex(1));
+  pendingEntries.truncateFrom(logIndex(1));
   assert.deepEqual(heard, []);
-  openEntries.append(entryAt(1));
-  openEntries.append(entryAt(2, { term: term(2) }));
-  openEntries.commitTo(logIndex(2));
+  pendingEntries.append(entryAt(1));
+  pendingEntries.append(entryAt(2, { term: term(2) }));
+  pendingEntries.commitTo(logIndex(2));
   assert.deepEqual(heard, ["1 is committed", "2: not_leader"]);
-  openEntries.refuse(outcomeUnknown("this is a test"));
+  pendingEntries.failWaiters(outcomeUnknown("this is a test"));
   assert.deepEqual(heard.slice(2), ["3: unavailable"]);
-  assert.equal(openEntries.hasWaiters, false);
+  assert.equal(pendingEntries.hasWaiters, false);
 });
 
 Deno.test("measure() knows the sizes of the last entries, also behind a cut", () => {
-  const openEntries = new OpenEntries(emptyState(), new Sections({}));
+  const pendingEntries = new PendingEntries(emptyState(), new Sections({}));
   const sized = (index: number, sizeBytes: number) =>
-    openEntries.append(entryAt(index, { sizeBytes }));
+    pendingEntries.append(entryAt(index, { sizeBytes }));
   const measure = (from: number, to: number, bytesMax: number) =>
-    openEntries.measure({ from: logIndex(from), to: logIndex(to), bytesMax });
+    pendingEntries.measure({
+      from: logIndex(from),
+      to: logIndex(to),
+      bytesMax,
+    });
   for (let index = 1; index <= 20_000; index++) sized(index, 10);
-  openEntries.cutFrom(logIndex(19_000));
+  pendingEntries.truncateFrom(logIndex(19_000));
   sized(19_000, 25);
-  assert.equal(openEntries.isSized(logIndex(3_616)), false);
-  assert.equal(openEntries.isSized(logIndex(3_617)), true);
+  assert.equal(pendingEntries.hasSize(logIndex(3_616)), false);
+  assert.equal(pendingEntries.hasSize(logIndex(3_617)), true);
   assert.deepEqual(measure(18_998, 19_000, 1_000), {
     to: 19_000,
     sizeBytes: 45,

@@ -275,13 +275,13 @@ export class ReplicaWorld {
         send: (message, attachment) => {
           if (life === node.life) this.#send(message, attachment);
         },
-        sendBeside: (to, pieces) => {
-          if (life === node.life) this.#sendBeside(node.id, to, pieces);
+        sendRepair: (to, pieces) => {
+          if (life === node.life) this.#sendRepair(node.id, to, pieces);
         },
       },
       watcher: {
         event: (event) => node.events.push(event),
-        noticed: (text) => node.notices.push(text),
+        warn: (text) => node.notices.push(text),
         failed: (cause) => {
           if (life === node.life) node.failure = cause;
         },
@@ -293,7 +293,7 @@ export class ReplicaWorld {
     };
   }
 
-  #sendBeside(
+  #sendRepair(
     from: string,
     to: string,
     pieces: readonly Uint8Array[],
@@ -301,7 +301,7 @@ export class ReplicaWorld {
     const message = decodeEntryMessage(concatBytes(pieces));
     this.time.after(DELIVERY_MS, () => {
       if (this.#cuts.has(`${from}>${to}`)) return;
-      this.nodes.get(to)?.replica?.receiveBeside(message);
+      this.nodes.get(to)?.replica?.receiveRepair(message);
     });
   }
 

@@ -20,9 +20,9 @@ import type { Scheduler } from "../../env.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
-import { votersOf } from "../../raft/configuration.ts";
+import { voterIds } from "../../raft/configuration.ts";
 import type { Abstention } from "../../raft/state.ts";
-import type { OpenEntries } from "../stored/open_entries.ts";
+import type { PendingEntries } from "../stored/pending_entries.ts";
 import { Replay } from "../stored/replay.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
 
@@ -30,9 +30,9 @@ import type { ReplicaLoop } from "../loop/replica_loop.ts";
 const SLICE_ENTRIES = 256;
 
 /** The dependencies of `Unread`. */
-export interface UnreadParts {
+export interface UnreplayedRangesParts {
   readonly log: Log;
-  readonly openEntries: OpenEntries;
+  readonly pendingEntries: PendingEntries;
   readonly sections: Sections;
   readonly scheduler: Scheduler;
   readonly replayedFrom: AppliedState;
@@ -44,17 +44,17 @@ export interface UnreadParts {
 }
 
 /** The damaged ranges that are missing from the applied state. */
-export class Unread {
-  readonly #parts: UnreadParts;
+export class UnreplayedRanges {
+  readonly #parts: UnreplayedRangesParts;
   #ranges: readonly DamagedRange[];
   #isRestoring = false;
   /** The abstention last reported to Raft. */
-  #told: Abstention;
+  #reported: Abstention;
 
-  constructor(parts: UnreadParts, ranges: readonly DamagedRange[]) {
+  constructor(parts: UnreplayedRangesParts, ranges: readonly DamagedRange[]) {
     this.#parts = parts;
     this.#ranges = ranges;
-    this.#told = this.abstention();
+    this.#reported = this.abstention();
   }
 
   /** Whether the applied state is complete. */
@@ -74,14 +74,14 @@ export class Unread {
   get atRisk(): string {
     if (this.isEmpty) return "";
     const { configuration, id } = this.#parts.loop.raft.status;
-    const isAlone = votersOf(configuration).every((voter) => voter === id);
+    const isAlone = voterIds(configuration).every((voter) => voter === id);
     const abstention = this.abstention();
     const where = this.#ranges.map(({ firstIndex, lastIndex }) =>
       `${firstIndex} to ${lastIndex}`
     ).join(", ");
     if (abstention === "none" || (abstention === "unless_alone" && isAlone)) {
-      const { sections, openEntries } = this.#parts;
-      const retention = openEntries.mayHaveMissedLimits
+      const { sections, pendingEntries } = this.#parts;
+      const retention = pendingEntries.mayHaveMissedLimits
         ? "; retention has stopped"
         : "";
       const held = sections.isSuspended
@@ -98,11 +98,13 @@ export class Unread {
    * above.
    */
   abstention(): Abstention {
-    const { openEntries, isDenied } = this.#parts;
+    const { pendingEntries, isDenied } = this.#parts;
     const known = this.#ranges.filter((range) => !isDenied(range));
     const hidesMembers = this.#ranges.some((range) =>
       range.lastIndex > range.firstIndex &&
-      !openEntries.configurations.some(({ index }) => index > range.lastIndex)
+      !pendingEntries.configurations.some(({ index }) =>
+        index > range.lastIndex
+      )
     );
     if (hidesMembers) return "always";
     return known.length === 0 ? "none" : "unless_alone";
@@ -119,15 +121,15 @@ export class Unread {
 
   /** Starts checking after each turn, until the state is complete. */
   start(): void {
-    this.#parts.loop.watchers.add(this.look);
+    this.#parts.loop.watchers.add(this.check);
   }
 
   /**
    * Rebuilds the state if no damaged range remains. Otherwise updates Raft's
    * abstention.
    */
-  readonly look = (): void => {
-    if (this.isEmpty) this.#parts.loop.watchers.delete(this.look);
+  readonly check = (): void => {
+    if (this.isEmpty) this.#parts.loop.watchers.delete(this.check);
     if (this.isEmpty || this.#isRestoring) return;
     const { log, base, onFailure } = this.#parts;
     const left = this.#ranges.filter(({ lastIndex }) =>
@@ -135,7 +137,7 @@ export class Unread {
     );
     if (left.some((range) => isDamaged(log, range))) {
       this.#ranges = left;
-      return this.#tell();
+      return this.#reportAbstention();
     }
     this.#isRestoring = true;
     this.#restore().catch(onFailure).finally(() => {
@@ -143,23 +145,23 @@ export class Unread {
     });
   };
 
-  #tell(): void {
+  #reportAbstention(): void {
     const abstention = this.abstention();
-    if (abstention === this.#told) return;
-    this.#told = abstention;
+    if (abstention === this.#reported) return;
+    this.#reported = abstention;
     this.#parts.loop.call((raft) => raft.abstain(abstention))
       .catch(() => undefined);
   }
 
   async #restore(): Promise<void> {
-    const { openEntries, loop } = this.#parts;
+    const { pendingEntries, loop } = this.#parts;
     let replay = this.#begin();
     // Newly found damage ends the replay early, which `#finish` detects.
     while (
       !replay.hasEnded &&
-      openEntries.applied.index - replay.at.index > SLICE_ENTRIES
+      pendingEntries.applied.index - replay.at.index > SLICE_ENTRIES
     ) {
-      if (!this.#isThere(replay)) replay = this.#begin();
+      if (!this.#canContinue(replay)) replay = this.#begin();
       const to = logIndex(replay.at.index + SLICE_ENTRIES);
       replay.readTo(this.#parts.log, to);
       await this.#pause();
@@ -167,7 +169,7 @@ export class Unread {
     await loop.call((raft) => {
       if (!this.#finish(replay)) return;
       raft.restoreConfigurations(replay.configurations, replay.at.index);
-      this.#told = "none";
+      this.#reported = "none";
       raft.abstain("none");
     }).catch(() => undefined);
   }
@@ -177,18 +179,18 @@ export class Unread {
    * succeeded. Must run in a turn so that no entry is applied concurrently.
    */
   #finish(replay: Replay): boolean {
-    const { openEntries, log } = this.#parts;
-    const { index } = openEntries.applied;
+    const { pendingEntries, log } = this.#parts;
+    const { index } = pendingEntries.applied;
     // A truncation may have removed the end of a range.
     const isApplied = this.#ranges.every(({ lastIndex }) =>
       Math.min(lastIndex, log.lastIndex) <= index
     );
-    if (!isApplied || !this.#isThere(replay)) return false;
+    if (!isApplied || !this.#canContinue(replay)) return false;
     replay.readTo(log, logIndex(index));
     // The replay found new damage, so its state is incomplete too.
     if (replay.missing.length > 0) this.#ranges = replay.missing;
     if (replay.missing.length > 0 || replay.at.index !== index) return false;
-    openEntries.restored(replay);
+    pendingEntries.restored(replay);
     this.#ranges = [];
     return true;
   }
@@ -204,7 +206,7 @@ export class Unread {
    * Reports whether the replay's next entry is still in the log. Retention may
    * have dropped it.
    */
-  #isThere({ at }: Replay): boolean {
+  #canContinue({ at }: Replay): boolean {
     return at.index + 1 >= this.#parts.log.firstIndex;
   }
 

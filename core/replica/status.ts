@@ -20,13 +20,13 @@ import type { Repair } from "./repair/repair.ts";
 import type { Recovered } from "./stored/recover.ts";
 
 /** Returns the Raft status of a replica, including the lag of each follower. */
-export function describe(
+export function getReplicaStatus(
   { loop, worker, missing }: {
     readonly loop: ReplicaLoop;
     readonly missing: MissingRecords;
     readonly worker: ReadyWorker;
   },
-  { log, openEntries }: Recovered,
+  { log, pendingEntries }: Recovered,
   clock: Clock,
 ): ReplicaStatus {
   const { peers, ...raft } = loop.raft.status;
@@ -35,10 +35,13 @@ export function describe(
     ...raft,
     followers: peers.map((peer) => ({
       ...peer,
-      ...lagOf({ log, openEntries }, { matchIndex: peer.matchIndex, nowMs }),
+      ...estimateLag({ log, pendingEntries }, {
+        matchIndex: peer.matchIndex,
+        nowMs,
+      }),
       blockedBy: missing.exist && peer.state === "snapshot"
         ? "a snapshot, because the leader lacks live records"
-        : blockOf(log, peer),
+        : describeBlockingDamage(log, peer),
     })),
     lastSyncMs: worker.sync.lastSyncMs,
   };
@@ -48,7 +51,10 @@ export function describe(
  * Describes the damaged range that blocks replication to a follower, if there
  * is one.
  */
-function blockOf(log: Log, { matchIndex }: PeerStatus): string | undefined {
+function describeBlockingDamage(
+  log: Log,
+  { matchIndex }: PeerStatus,
+): string | undefined {
   const range = log.damage.holding(matchIndex + 1);
   return range === undefined ? undefined : describeDamage(range);
 }
@@ -57,7 +63,7 @@ function blockOf(log: Log, { matchIndex }: PeerStatus): string | undefined {
  * Returns the storage statistics and metrics of a replica. `appendError` is the
  * reason why appends are rejected, if they are.
  */
-export function factsOf(
+export function getReplicaStats(
   { reader, worker, repair, proposals, barriers, missing }: {
     readonly missing: MissingRecords;
     readonly reader: ReplicaReader;
@@ -67,7 +73,7 @@ export function factsOf(
     readonly barriers: ReadBarriers;
   },
   { log }: Recovered,
-  refusal: ProglogError | undefined,
+  appendError: ProglogError | undefined,
 ) {
   return {
     lowestOffset: reader.lowestOffset(DEFAULT_LOG_ID),
@@ -76,7 +82,7 @@ export function factsOf(
     lastTerm: log.lastTerm,
     segmentCount: log.segmentFacts().length,
     sizeBytes: log.sizeBytes,
-    appendBlocked: refusal?.message ?? "",
+    appendBlocked: appendError?.message ?? "",
     damage: log.damage.ranges,
     atRisk: repair.unread.atRisk,
     /** The first range of live records that this node lacks. */
@@ -90,7 +96,7 @@ export function factsOf(
       pendingCount: proposals.pendingCount,
       failedCount: proposals.failedCount,
       failedReads: barriers.failedCount,
-      takenOfLogs: proposals.takenBytes,
+      takenOfLogs: proposals.proposedBytes,
       writtenBytes: worker.writtenBytes,
       readBytes: reader.readBytes.total,
       readOfLogs: reader.readBytes,
@@ -101,8 +107,8 @@ export function factsOf(
 /**
  * Estimates how far a follower with the given match index lags behind the log.
  */
-function lagOf(
-  { log, openEntries }: Pick<Recovered, "log" | "openEntries">,
+function estimateLag(
+  { log, pendingEntries }: Pick<Recovered, "log" | "pendingEntries">,
   at: { readonly matchIndex: LogIndex; readonly nowMs: number },
 ): Pick<FollowerStatus, "lagRecords" | "lagBytes" | "lagMs"> {
   if (at.matchIndex >= log.lastIndex) {
@@ -117,7 +123,7 @@ function lagOf(
     return { lagRecords: log.lastIndex - from + 1, lagBytes, lagMs: 0 };
   }
   return {
-    lagRecords: recordsFrom({ log, openEntries }, missing),
+    lagRecords: recordsFrom({ log, pendingEntries }, missing),
     lagBytes,
     // The bootstrap entry has no append time.
     lagMs: missing.appendTimeMs === 0
@@ -134,8 +140,10 @@ function bytesFrom(log: Log, from: LogIndex): number {
   return log.segmentFacts().reduce((sum, segment) => {
     const { firstIndex, lastIndex, sizeBytes } = segment;
     const count = lastIndex - firstIndex + 1;
-    const lacking = lastIndex - Math.max(from, firstIndex) + 1;
-    return lacking <= 0 ? sum : sum + Math.round(sizeBytes * lacking / count);
+    const missingCount = lastIndex - Math.max(from, firstIndex) + 1;
+    return missingCount <= 0
+      ? sum
+      : sum + Math.round(sizeBytes * missingCount / count);
   }, 0);
 }
 
@@ -144,14 +152,14 @@ function bytesFrom(log: Log, from: LogIndex): number {
  * Skips a few entries that hold no new records to find the first one that does.
  */
 function recordsFrom(
-  { log, openEntries }: Pick<Recovered, "log" | "openEntries">,
+  { log, pendingEntries }: Pick<Recovered, "log" | "pendingEntries">,
   missing: Entry,
 ): number {
   let entry: Entry | undefined = missing;
   for (let n = 1; n < 8 && entry !== undefined; n++) {
     const { logId, baseOffset, isCarried } = entry;
     if (logId !== NO_LOG && !isCarried) {
-      return openEntries.nextOffset(logId) - baseOffset;
+      return pendingEntries.nextOffset(logId) - baseOffset;
     }
     entry = entryAt(log, logIndex(missing.index + n));
   }

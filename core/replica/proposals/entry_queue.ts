@@ -27,8 +27,8 @@ import {
   ENTRY_HEADER_BYTES,
   type NewEntry,
 } from "../../log/entry.ts";
-import { refused } from "../errors.ts";
-import type { EntryWaiter, OpenEntry } from "../stored/entries.ts";
+import { rejectedError } from "../errors.ts";
+import type { EntryWaiter, PendingEntry } from "../stored/entries.ts";
 import type { TracedRequest } from "./entry_traces.ts";
 
 /**
@@ -36,19 +36,19 @@ import type { TracedRequest } from "./entry_traces.ts";
  * relocated records. The queues are served round-robin, so a busy log delays
  * another by at most one entry.
  */
-export class WaitingEntries {
+export class EntryQueue {
   /** The non-empty queues, in the order in which they are served. */
-  readonly #queues = new Map<LogId, OwnEntry[]>();
+  readonly #queues = new Map<LogId, LocalEntry[]>();
   /** The entry to submit next. */
-  first: OwnEntry | undefined;
+  first: LocalEntry | undefined;
 
   /** Returns the queued entries of a log, in order. */
-  of(logId: LogId): readonly OwnEntry[] {
+  forLog(logId: LogId): readonly LocalEntry[] {
     return this.#queues.get(logId) ?? [];
   }
 
   /** Adds an entry to the end of its queue. */
-  add(entry: OwnEntry): void {
+  add(entry: LocalEntry): void {
     const queue = this.#queues.get(entry.queue);
     // With many logs, most queues hold one entry. An array literal allocates no
     // spare capacity.
@@ -58,7 +58,7 @@ export class WaitingEntries {
   }
 
   /** Removes and returns the next entry, and moves its queue to the back. */
-  shift(): OwnEntry | undefined {
+  shift(): LocalEntry | undefined {
     const { first } = this;
     if (first === undefined) return undefined;
     const queue = this.#queues.get(first.queue)!;
@@ -70,9 +70,9 @@ export class WaitingEntries {
   }
 
   /** Removes and returns all entries. */
-  takeAll(): OwnEntry[] {
-    const all: OwnEntry[] = [];
-    for (let one = this.shift(); one; one = this.shift()) all.push(one);
+  takeAll(): LocalEntry[] {
+    const all: LocalEntry[] = [];
+    for (let entry = this.shift(); entry; entry = this.shift()) all.push(entry);
     return all;
   }
 }
@@ -80,7 +80,7 @@ export class WaitingEntries {
 /** The object that accounts for an entry's memory and requests. */
 export interface EntryOwner {
   /** Called when all requests of the entry have completed. */
-  settled(entry: OwnEntry, outcome: "committed" | "failed"): void;
+  settled(entry: LocalEntry, outcome: "committed" | "failed"): void;
 }
 
 const NO_BYTES = new Uint8Array(0);
@@ -94,7 +94,7 @@ const CAPACITY_MIN = 512;
  * The size beyond which a buffer grows only as needed: the batch target plus
  * one typical request.
  */
-const CAPACITY_ENOUGH = BATCH_BYTES_TARGET + 64 * 1024;
+const CAPACITY_TARGET = BATCH_BYTES_TARGET + 64 * 1024;
 /** The approximate encoded size of one producer mark. */
 const MARK_BYTES = 16;
 
@@ -102,7 +102,7 @@ const MARK_BYTES = 16;
  * An entry proposed on this node. It notifies its requests when it is committed
  * or fails.
  */
-export abstract class OwnEntry implements OpenEntry, EntryWaiter {
+export abstract class LocalEntry implements PendingEntry, EntryWaiter {
   /** The key of the entry's queue: its log ID, or a value that no log has. */
   queue: LogId = NO_LOG;
   /** The size in bytes of the entry's records or command. */
@@ -154,7 +154,7 @@ interface Request {
  * Requests to one log that are combined into one entry (group commit). Batches
  * are pooled and reused.
  */
-export class Batch extends OwnEntry {
+export class Batch extends LocalEntry {
   readonly kind = "data";
   owner: EntryOwner | undefined;
   /** The original append time, if the records come from a backup. */
@@ -198,7 +198,7 @@ export class Batch extends OwnEntry {
   }
 
   #growTo(size: number): void {
-    const grown = Math.min(this.bytes.length * 4, CAPACITY_ENOUGH);
+    const grown = Math.min(this.bytes.length * 4, CAPACITY_TARGET);
     const larger = new Uint8Array(Math.max(size, grown));
     larger.set(this.bytes.subarray(0, this.size));
     this.bytes = larger;
@@ -218,7 +218,7 @@ export class Batch extends OwnEntry {
    * rejected the entry.
    */
   committed(result: CommandResult | undefined): void {
-    if (result?.ok === false) this.#reject(refused(result));
+    if (result?.ok === false) this.#reject(rejectedError(result));
     else {
       for (const { relativeOffset, count, resolve } of this.#requests) {
         resolve({ offset: this.baseOffset + relativeOffset, count });
@@ -253,7 +253,7 @@ export class Batch extends OwnEntry {
 }
 
 /** An entry that holds exactly one request. */
-abstract class SingleEntry<T> extends OwnEntry {
+abstract class SingleEntry<T> extends LocalEntry {
   override readonly requestCount = 1;
   readonly result: Promise<T>;
   readonly #resolve: (result: T) => void;

@@ -26,28 +26,32 @@ import {
 import type { DamagedRange } from "../../log/damage.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
 import { Producers } from "../proposals/producers.ts";
-import { notLeader } from "../errors.ts";
-import { emptyEntry, type EntryWaiter, type OpenEntry } from "./entries.ts";
+import { notLeaderError } from "../errors.ts";
+import {
+  createNoopEntry,
+  type EntryWaiter,
+  type PendingEntry,
+} from "./entries.ts";
 import { type KnownEnds, LogEnds } from "./log_ends.ts";
 
 /** The number of recent entry sizes that are cached for replication. */
 const SIZES_MAX = 16_384;
 
 /** The unapplied suffix of a replica's log. */
-export class OpenEntries {
+export class PendingEntries {
   readonly producers: Producers;
   readonly #sections: Sections;
   readonly ends: LogEnds;
   /** The index and term of the last applied entry. */
   applied: LogPoint;
   /** The index of the last applied configuration entry. */
-  membersAt: LogIndex;
+  configurationIndex: LogIndex;
   /** The index of the last entry, which may not be written yet. */
   lastIndex: LogIndex;
   /** The total size of the entries applied since the replica was opened. */
   appliedBytes = 0;
   /** The unapplied entries, starting at `#head`. Earlier slots are cleared. */
-  #tail: (OpenEntry | undefined)[] = [];
+  #tail: (PendingEntry | undefined)[] = [];
   #head = 0;
   /** The next offset of each log that has unapplied records. */
   readonly #nextOffsets = new Map<LogId, Offset>();
@@ -74,7 +78,7 @@ export class OpenEntries {
     this.lastIndex = state.at.index;
     this.#sizedFrom = state.at.index + 1;
     this.#configurations = [...state.configurations];
-    this.membersAt = lastIndexOf(state.configurations);
+    this.configurationIndex = lastIndexOf(state.configurations);
     this.producers = new Producers(sections.producers);
     this.ends = new LogEnds(sections.logs);
   }
@@ -105,7 +109,7 @@ export class OpenEntries {
   }
 
   /** Appends an entry, whose index must follow `lastIndex`. */
-  append(entry: OpenEntry): void {
+  append(entry: PendingEntry): void {
     const { index, logId, recordCount, sizeBytes } = entry;
     if (index !== this.lastIndex + 1) {
       broken(`Entry ${index} does not follow ${this.lastIndex}`);
@@ -132,14 +136,14 @@ export class OpenEntries {
    * Appends no-op placeholders for a damaged range, skipping indexes that are
    * already present. `ends` holds the end offsets in its segment, if known.
    */
-  pass(range: DamagedRange, ends: KnownEnds | undefined): void {
+  appendDamaged(range: DamagedRange, ends: KnownEnds | undefined): void {
     const { lastIndex, termMin } = range;
     this.ends.missed(range, ends);
     this.#mayHaveMissedLimits ||= range.mayHoldCommand ?? true;
     this.#missingFrom = Math.min(this.#missingFrom, this.lastIndex + 1);
     while (this.lastIndex < lastIndex) {
       const index = logIndex(this.lastIndex + 1);
-      this.append(emptyEntry({ index, term: termMin }));
+      this.append(createNoopEntry({ index, term: termMin }));
     }
     this.#sizedFrom = lastIndex + 1;
   }
@@ -148,7 +152,7 @@ export class OpenEntries {
    * Removes the entries at and after `index`, after a truncation or a failed
    * write. Their requests keep waiting for the outcome.
    */
-  cutFrom(index: LogIndex): void {
+  truncateFrom(index: LogIndex): void {
     assert(
       index > this.applied.index,
       `Cannot truncate entry ${index}: it has been applied`,
@@ -181,13 +185,14 @@ export class OpenEntries {
       this.#tail[this.#head] = undefined;
       this.#head += 1;
       if (entry.recordCount > 0 && !entry.isCarried) changed.add(entry.logId);
-      const gone = entry.command && findDeletedOrRenamedLog(entry.command);
-      if (gone !== undefined) changed.add(gone);
+      const unnamedLog = entry.command &&
+        findDeletedOrRenamedLog(entry.command);
+      if (unnamedLog !== undefined) changed.add(unnamedLog);
       const result = this.#apply(entry);
       // The callback may recycle a batch, so `entry` must not be used
       // afterwards.
       entry.waiter?.committed(result);
-      if (this.#waiters.size > 0) this.#decide(this.applied, result);
+      if (this.#waiters.size > 0) this.#completeWaiters(this.applied, result);
     }
     if (this.#head >= 1_024 || this.#head === this.#tail.length) {
       this.#tail = this.#tail.slice(this.#head);
@@ -196,7 +201,7 @@ export class OpenEntries {
     return changed;
   }
 
-  #apply(entry: OpenEntry): CommandResult | undefined {
+  #apply(entry: PendingEntry): CommandResult | undefined {
     const { index, term, logId, baseOffset, recordCount } = entry;
     if (index >= this.#missingFrom) this.#sections.suspend();
     if (entry.command !== undefined && this.#sections.isSuspended) {
@@ -207,7 +212,7 @@ export class OpenEntries {
     if (entry.marks.length > 0) this.producers.committed(entry);
     const isLast = this.#nextOffsets.get(logId) === baseOffset + recordCount;
     if (isLast && !entry.isCarried) this.#nextOffsets.delete(logId);
-    if (entry.configuration !== undefined) this.membersAt = index;
+    if (entry.configuration !== undefined) this.configurationIndex = index;
     this.applied = { index, term };
     this.appliedBytes += entry.sizeBytes;
     return result;
@@ -228,22 +233,22 @@ export class OpenEntries {
   }
 
   /** Fails the waiters that match the predicate, or all waiters by default. */
-  refuse(
+  failWaiters(
     reason: ProglogError,
-    isMeant: (entry: Pick<EntryWaiter, "index" | "term">) => boolean = () =>
+    matches: (entry: Pick<EntryWaiter, "index" | "term">) => boolean = () =>
       true,
   ): void {
     this.#tail.forEach((entry) => this.#waitByIndex(entry));
     for (const [index, waiters] of [...this.#waiters]) {
-      const meant = waiters.filter(isMeant);
-      const kept = waiters.filter((waiter) => !meant.includes(waiter));
+      const matching = waiters.filter(matches);
+      const kept = waiters.filter((waiter) => !matching.includes(waiter));
       if (kept.length === 0) this.#waiters.delete(index);
       else this.#waiters.set(index, kept);
-      for (const waiter of meant) waiter.failed(reason);
+      for (const waiter of matching) waiter.failed(reason);
     }
   }
 
-  #waitByIndex(entry: OpenEntry | undefined): void {
+  #waitByIndex(entry: PendingEntry | undefined): void {
     if (entry?.waiter === undefined) return;
     this.wait(entry.waiter);
     entry.waiter = undefined;
@@ -253,17 +258,20 @@ export class OpenEntries {
    * Completes the waiters at the index of a committed entry. Those for a
    * different term fail.
    */
-  #decide({ index, term }: LogPoint, result: CommandResult | undefined): void {
+  #completeWaiters(
+    { index, term }: LogPoint,
+    result: CommandResult | undefined,
+  ): void {
     const waiters = this.#waiters.get(index) ?? [];
     this.#waiters.delete(index);
     for (const waiter of waiters) {
       if (waiter.term === term) waiter.committed(result);
-      else waiter.failed(notLeader(undefined));
+      else waiter.failed(notLeaderError(undefined));
     }
   }
 
   /** Reports whether the sizes of the entries from `index` on are cached. */
-  isSized(index: LogIndex): boolean {
+  hasSize(index: LogIndex): boolean {
     return index >= this.#sizedFrom;
   }
 
@@ -295,7 +303,7 @@ export class OpenEntries {
     this.#head = 0;
     this.#nextOffsets.clear();
     this.#configurations = [...state.configurations];
-    this.membersAt = lastIndexOf(state.configurations);
+    this.configurationIndex = lastIndexOf(state.configurations);
     this.#missingFrom = Infinity;
     this.#mayHaveMissedLimits = false;
     this.#sections.reset(state.sections);
@@ -315,7 +323,7 @@ export class OpenEntries {
       index > this.applied.index
     );
     this.#configurations = [...configurations, ...newer];
-    this.membersAt = lastIndexOf(configurations);
+    this.configurationIndex = lastIndexOf(configurations);
     this.#missingFrom = Infinity;
     this.#mayHaveMissedLimits = false;
     this.#sections.reset(sections.encode());

@@ -8,10 +8,10 @@
 import { envelope, type RaftState, sendAfterPersist } from "./state.ts";
 
 /** Returns the `commitNews` field for a response to the leader. */
-export function commitNews(
+export function commitPreference(
   state: RaftState,
-): { readonly commitNews?: "later" } {
-  return isAwaited(state) ? {} : { commitNews: "later" };
+): { readonly commitPreference?: "later" } {
+  return isAwaited(state) ? {} : { commitPreference: "later" };
 }
 
 /**
@@ -28,9 +28,9 @@ export function areCommitsAwaited(state: RaftState): boolean {
  * already knows.
  */
 export function awaitCommits(state: RaftState): void {
-  const isKnown = areCommitsAwaited(state);
+  const leaderKnows = areCommitsAwaited(state);
   state.commitsAwaitedMs = state.nowMs;
-  if (isKnown || state.leaderId === undefined) return;
+  if (leaderKnows || state.leaderId === undefined) return;
   // Queue this behind any acknowledgements that are waiting for a sync, because
   // they carry the opposite preference.
   sendAfterPersist(state, {

@@ -14,25 +14,28 @@
 import { ProglogError } from "../errors.ts";
 import { type LogIndex, logIndex, type Term, term } from "../ids.ts";
 import type { Heartbeat, Vote } from "./messages.ts";
-import { emit, type RaftState, setMemory } from "./state.ts";
+import { emit, type RaftState, setIntegrity } from "./state.ts";
 
 /**
  * Reports whether the log still contains the entries that the leader recorded
  * as acknowledged. If not, marks this node as having possibly lost entries.
  */
-export function recalls(state: RaftState, heartbeat: Heartbeat): boolean {
+export function verifyAcknowledged(
+  state: RaftState,
+  heartbeat: Heartbeat,
+): boolean {
   const { matchIndex, matchTerm, from } = heartbeat;
   if (matchIndex < state.entries.start.index) return true;
   checkCommitted(state, { index: matchIndex, term: matchTerm, from });
-  const ours = state.entries.termAt(matchIndex);
-  if (ours === matchTerm) return true;
+  const localTerm = state.entries.termAt(matchIndex);
+  if (localTerm === matchTerm) return true;
   // The entry is damaged rather than lost, and will be repaired.
-  if (ours === undefined && state.entries.has(matchIndex)) return true;
+  if (localTerm === undefined && state.entries.has(matchIndex)) return true;
   state.catchUp = undefined;
-  if (state.memory === "whole") {
+  if (state.integrity === "whole") {
     const { lastIndex } = state.entries;
     emit(state, { kind: "forgot", acknowledged: matchIndex, lastIndex });
-    setMemory(state, "doubtful");
+    setIntegrity(state, "doubtful");
   }
   return false;
 }
@@ -43,22 +46,22 @@ export function recalls(state: RaftState, heartbeat: Heartbeat): boolean {
  * do not outlive a process, so the first heartbeat is newer than anything that
  * this node acknowledged before it restarted.
  */
-export function regain(state: RaftState, heartbeat: Heartbeat): void {
-  if (state.memory === "whole") return;
+export function checkCaughtUp(state: RaftState, heartbeat: Heartbeat): void {
+  if (state.integrity === "whole") return;
   if (state.catchUp?.term !== heartbeat.term) {
     state.catchUp = { term: heartbeat.term, index: heartbeat.lastIndex };
   }
   if (heartbeat.matchIndex < state.catchUp.index) return;
   emit(state, { kind: "caught_up", index: state.catchUp.index });
-  setMemory(state, "whole");
+  setIntegrity(state, "whole");
 }
 
 /** Returns the vote that this node casts when it supports a candidate. */
-export function consent(state: RaftState): Exclude<Vote, "refused"> {
-  if (state.memory === "whole") return "granted";
-  const quietMs = state.nowMs -
+export function grantedVote(state: RaftState): Exclude<Vote, "refused"> {
+  if (state.integrity === "whole") return "granted";
+  const leaderlessMs = state.nowMs -
     Math.max(state.startedMs, state.leaderContactMs);
-  return quietMs >= state.config.doubtMaxMs ? "granted" : "doubtful";
+  return leaderlessMs >= state.config.doubtMaxMs ? "granted" : "doubtful";
 }
 
 /**
@@ -69,25 +72,25 @@ export function consent(state: RaftState): Exclude<Vote, "refused"> {
  */
 export function checkCommitted(
   state: RaftState,
-  theirs: {
+  remote: {
     readonly index: LogIndex;
     readonly term: Term;
     readonly from: string;
   },
 ): void {
-  if (theirs.index > state.commitIndex) return;
-  const ours = state.entries.termAt(theirs.index);
-  if (ours === undefined || ours === theirs.term) return;
+  if (remote.index > state.commitIndex) return;
+  const localTerm = state.entries.termAt(remote.index);
+  if (localTerm === undefined || localTerm === remote.term) return;
   throw new ProglogError(
     "corrupt",
-    `Cannot follow ${theirs.from}: the logs have diverged; entry ${theirs.index} has term ${theirs.term} on the leader, but is committed with term ${ours} on this node. ` +
+    `Cannot follow ${remote.from}: the logs have diverged; entry ${remote.index} has term ${remote.term} on the leader, but is committed with term ${localTerm} on this node. ` +
       "Keep both data directories, decide whose records are right, and start the other nodes again with an empty directory",
     {
       details: {
-        index: theirs.index,
-        term: theirs.term,
-        ours,
-        leader: theirs.from,
+        index: remote.index,
+        term: remote.term,
+        ours: localTerm,
+        leader: remote.from,
       },
     },
   );
@@ -97,7 +100,7 @@ export function checkCommitted(
  * Returns the match index and term to send in a heartbeat. Both are 0 if the
  * leader no longer knows the term of that entry.
  */
-export function claimOf(
+export function matchPoint(
   state: RaftState,
   known: LogIndex,
 ): { matchIndex: LogIndex; matchTerm: Term } {

@@ -3,7 +3,7 @@
  * uncommitted entries and consistent reads.
  */
 import { outcomeUnknown, type ProglogError } from "../errors.ts";
-import { electionTimeoutOf } from "./election_timeout.ts";
+import { getElectionTimeoutMs } from "./election_timeout.ts";
 import { ReadBarriers } from "./loop/read_barriers.ts";
 import type { NodeMemory } from "./node_memory.ts";
 import { Proposals, type ProposalsParts } from "./proposals/proposals.ts";
@@ -12,52 +12,52 @@ import type { ReplicaOptions } from "./types.ts";
 /** Maximum time that a stopping leader waits for its last entries to commit. */
 const DRAIN_MAX_MS = 1_000;
 
-/** The dependencies of `OpenRequests`. */
-export interface OpenRequestsParts extends Omit<ProposalsParts, "barriers"> {
+/** The dependencies of `PendingRequests`. */
+export interface PendingRequestsParts extends Omit<ProposalsParts, "barriers"> {
   readonly options: ReplicaOptions & { readonly memory: NodeMemory };
 }
 
 /**
  * The pending requests of a replica, which can be drained or rejected together.
  */
-export class OpenRequests {
+export class PendingRequests {
   readonly proposals: Proposals;
   readonly barriers: ReadBarriers;
-  readonly #parts: OpenRequestsParts;
+  readonly #parts: PendingRequestsParts;
   #drained: (() => void) | undefined;
 
-  constructor(parts: OpenRequestsParts) {
+  constructor(parts: PendingRequestsParts) {
     const { options, loop } = parts;
     this.#parts = parts;
-    const retryMs = electionTimeoutOf(options);
+    const retryMs = getElectionTimeoutMs(options);
     this.barriers = new ReadBarriers({ ...options, loop, retryMs });
     this.proposals = new Proposals({ ...parts, barriers: this.barriers });
   }
 
   /** Whether any request is waiting for an entry to be committed. */
   get isCommitAwaited(): boolean {
-    return !this.#isDecided || this.barriers.isAsked;
+    return !this.#isDrained || this.barriers.hasRequestInFlight;
   }
 
   /**
    * Rejects all pending requests. Those not yet in the log fail with `reason`.
    * Those in the log fail with an unknown outcome, which `why` explains.
    */
-  refuseAll(reason: ProglogError, why: string): void {
-    this.proposals.refuseAll(reason);
-    this.#parts.openEntries.refuse(outcomeUnknown(why));
-    this.barriers.refuseAll(reason);
+  rejectAll(reason: ProglogError, why: string): void {
+    this.proposals.rejectAll(reason);
+    this.#parts.pendingEntries.failWaiters(outcomeUnknown(why));
+    this.barriers.rejectAll(reason);
   }
 
   /** Rejects all pending requests and all future reads. */
   end(reason: ProglogError, why: string): void {
-    this.refuseAll(reason, why);
+    this.rejectAll(reason, why);
     this.barriers.stop(reason);
   }
 
   /** Resolves when all proposals have completed, or after `DRAIN_MAX_MS`. */
   drain(watchers: Set<() => void>): Promise<void> {
-    if (this.#isDecided) return Promise.resolve();
+    if (this.#isDrained) return Promise.resolve();
     return new Promise((resolve) => {
       const cancel = this.#parts.options.scheduler.after(DRAIN_MAX_MS, resolve);
       this.#drained = () => {
@@ -65,7 +65,7 @@ export class OpenRequests {
         resolve();
       };
       watchers.add(() => {
-        if (this.#isDecided) this.endDrain();
+        if (this.#isDrained) this.endDrain();
       });
     });
   }
@@ -75,8 +75,8 @@ export class OpenRequests {
     this.#drained?.();
   }
 
-  get #isDecided(): boolean {
+  get #isDrained(): boolean {
     return this.proposals.pendingCount === 0 &&
-      !this.#parts.openEntries.hasWaiters;
+      !this.#parts.pendingEntries.hasWaiters;
   }
 }

@@ -4,16 +4,16 @@
  * committed all existing entries.
  */
 import type { Log } from "../log/log.ts";
-import { votersOf } from "../raft/configuration.ts";
+import { voterIds } from "../raft/configuration.ts";
 import type { ReplicaLoop } from "./loop/replica_loop.ts";
 import type { DiskSpace } from "./disk_space.ts";
 import type { Repair } from "./repair/repair.ts";
-import type { OpenEntries } from "./stored/open_entries.ts";
+import type { PendingEntries } from "./stored/pending_entries.ts";
 
 /** The dependencies of `Settling`. */
-export interface SettlingParts {
+export interface SoleVoterReadinessParts {
   readonly log: Log;
-  readonly openEntries: OpenEntries;
+  readonly pendingEntries: PendingEntries;
   readonly loop: ReplicaLoop;
   readonly space: DiskSpace;
   readonly repair: Repair;
@@ -24,16 +24,16 @@ export interface SettlingParts {
 /**
  * Tracks the self-election of a replica that is the only voter of its group.
  */
-export class Settling {
-  readonly #parts: SettlingParts;
+export class SoleVoterReadiness {
+  readonly #parts: SoleVoterReadinessParts;
   #waiting: (() => void)[] = [];
   /**
    * The last index when this node became leader. The replica is ready once it
    * is committed.
    */
-  #settledAt: number | undefined;
+  #readyIndex: number | undefined;
 
-  constructor(parts: SettlingParts) {
+  constructor(parts: SoleVoterReadinessParts) {
     this.#parts = parts;
   }
 
@@ -43,9 +43,9 @@ export class Settling {
    * power loss.
    */
   get isBlockedAlone(): boolean {
-    const { log, openEntries, space } = this.#parts;
+    const { log, pendingEntries, space } = this.#parts;
     return space.fullError !== undefined &&
-      openEntries.applied.index >= log.lastIndex && this.#isOnlyVoter;
+      pendingEntries.applied.index >= log.lastIndex && this.#isOnlyVoter;
   }
 
   /**
@@ -56,7 +56,7 @@ export class Settling {
     if (!this.#isOnlyVoter) return;
     await new Promise<void>((resolve) => {
       this.#waiting.push(resolve);
-      this.#parts.loop.watchers.add(this.look);
+      this.#parts.loop.watchers.add(this.check);
       this.#parts.loop.wake();
     });
   }
@@ -65,24 +65,24 @@ export class Settling {
    * Resolves the waits if the replica is ready, is stuck, or is no longer the
    * sole voter.
    */
-  readonly look = (): void => {
+  readonly check = (): void => {
     if (this.#waiting.length === 0) return;
     const { loop, space, repair, isOver } = this.#parts;
     const { commitIndex, lastIndex } = loop.raft.status;
-    if (loop.leadership.role === "leader") this.#settledAt ??= lastIndex;
-    else this.#settledAt = undefined;
-    const isCommitted = commitIndex >= (this.#settledAt ?? Infinity);
+    if (loop.leadership.role === "leader") this.#readyIndex ??= lastIndex;
+    else this.#readyIndex = undefined;
+    const isCommitted = commitIndex >= (this.#readyIndex ?? Infinity);
     const isStuck = isOver() || space.fullError !== undefined ||
       repair.abstention === "always";
     if (!isCommitted && !isStuck && this.#isOnlyVoter) return;
     for (const resolve of this.#waiting.splice(0)) resolve();
-    this.#settledAt = undefined;
-    loop.watchers.delete(this.look);
+    this.#readyIndex = undefined;
+    loop.watchers.delete(this.check);
   };
 
   get #isOnlyVoter(): boolean {
     const { configuration, id } = this.#parts.loop.raft.status;
-    const [voter, ...others] = votersOf(configuration);
+    const [voter, ...others] = voterIds(configuration);
     return voter === id && others.length === 0;
   }
 }

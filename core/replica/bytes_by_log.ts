@@ -5,37 +5,40 @@ import type { LogId } from "../ids.ts";
 const LOGS_MAX = 100;
 
 /** Counts bytes per log. Logs beyond `LOGS_MAX` share one counter. */
-export class BytesOfLogs {
-  readonly #own = new Map<LogId, number>();
+export class BytesByLog {
+  readonly #byLog = new Map<LogId, number>();
   /** The bytes of the logs that are not counted individually. */
   others = 0;
 
   /** Adds `bytes` to the counter of a log. */
   add(logId: LogId, bytes: number): void {
-    const known = this.#own.get(logId);
-    if (known !== undefined) this.#own.set(logId, known + bytes);
-    else if (this.#own.size < LOGS_MAX) this.#own.set(logId, bytes);
+    const known = this.#byLog.get(logId);
+    if (known !== undefined) this.#byLog.set(logId, known + bytes);
+    else if (this.#byLog.size < LOGS_MAX) this.#byLog.set(logId, bytes);
     else this.others += bytes;
   }
 
   /** Returns the count of a log, or 0 if it is not counted individually. */
-  of(logId: LogId): number {
-    return this.#own.get(logId) ?? 0;
+  get(logId: LogId): number {
+    return this.#byLog.get(logId) ?? 0;
   }
 
   /** The logs that are counted individually. */
   get logs(): Iterable<LogId> {
-    return this.#own.keys();
+    return this.#byLog.keys();
   }
 
   /** The sum of all counters. */
   get total(): number {
-    return this.#own.values().reduce((sum, one) => sum + one, this.others);
+    return this.#byLog.values().reduce(
+      (sum, bytes) => sum + bytes,
+      this.others,
+    );
   }
 
   /** Frees the counter of a deleted log and adds its count to `others`. */
-  forget(logId: LogId): void {
-    this.others += this.of(logId);
-    this.#own.delete(logId);
+  remove(logId: LogId): void {
+    this.others += this.get(logId);
+    this.#byLog.delete(logId);
   }
 }

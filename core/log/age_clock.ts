@@ -1,39 +1,49 @@
 /**
- * The time by which records get old: the wall clock, unless that jumped ahead. It
- * is compared with the monotonic clock, and at first with the newest record. A jump
- * is believed only after a day, because the records that it makes old are deleted
- * for good; for a shorter age after that age, when what was there has reached it
- * anyway.
+ * The clock used for age-based retention. It follows the wall clock but ignores
+ * sudden forward jumps, which would make records look old and delete them
+ * irreversibly. Jumps are detected against the monotonic clock and, at startup,
+ * against the newest record. A jump is accepted after a day, or after the
+ * retention age if that is shorter, since the existing records have expired by
+ * then anyway.
  */
 
-/** Both clocks of core/env.ts, read at one moment. */
+/** The wall clock and the monotonic clock, read at the same moment. */
 export interface ClockReading {
   readonly wallMs: number;
   readonly monotonicMs: number;
 }
 
-/** No age believes at once in a jump of more than this, nor of half the age. */
+/**
+ * The largest jump that is accepted immediately, unless half the retention age
+ * is smaller.
+ */
 const JUMP_MS_MAX = 86_400_000;
-/** After so long an operator has seen the warning, or the clock is right. */
+/**
+ * How long a jump must persist to be accepted. By then an operator has seen the
+ * warning, or the new time is correct.
+ */
 export const JUMP_BELIEVED_AFTER_MS = 86_400_000;
-/** Clocks are corrected by this and less all the time. */
+/** Forward adjustments up to this size are routine clock corrections. */
 const STEP_MS = 1_000;
 
+/**
+ * Tracks forward jumps of the wall clock and provides the time for retention.
+ */
 export class AgeClock {
   readonly #warningMs: number;
-  /** The last reading that was believed. */
+  /** The last trusted reading. */
   #base: ClockReading;
   #now: ClockReading;
-  /** How far the wall clock is ahead of what follows from the base. */
+  /** How far the wall clock is ahead of the time extrapolated from `#base`. */
   #aheadMs = 0;
-  /** When it was last found to be further ahead than before. */
+  /** The monotonic time of the most recent forward jump. */
   #jumpedAtMs: number;
   #isTold = false;
 
   constructor(options: {
-    /** Jumps of the clock that are too large for this age are reported. */
+    /** The retention age that determines which jumps `read` reports. */
     readonly ageMaxMs: number;
-    /** Stamp of the newest record; 0 of none. */
+    /** The append time of the newest record, or 0 if there is none. */
     readonly newestMs: number;
     readonly reading: ClockReading;
   }) {
@@ -48,7 +58,10 @@ export class AgeClock {
     }
   }
 
-  /** Takes the time; returns how far it jumped ahead, once for each jump. */
+  /**
+   * Records a clock reading. Returns the size of a newly detected jump, once
+   * per jump, and undefined otherwise.
+   */
   read(reading: ClockReading): number | undefined {
     const { wallMs, monotonicMs } = reading;
     const { wallMs: baseMs, monotonicMs: sinceMs } = this.#base;
@@ -68,7 +81,7 @@ export class AgeClock {
     return aheadMs;
   }
 
-  /** The present time for records that may get so old. */
+  /** Returns the current time for a log whose retention age is `ageMaxMs`. */
   nowFor(ageMaxMs: number): number {
     const sinceMs = this.#now.monotonicMs - this.#jumpedAtMs;
     const isBelieved = this.#aheadMs <= jumpMaxMs(ageMaxMs) ||

@@ -1,22 +1,30 @@
 /**
- * Reads around sectors that the device cannot read: they come as zeros, which no
- * checksum lets pass, so that one rotten sector costs the entry in it and not
- * all that is read together with it.
+ * Reads files that may have bad sectors. An unreadable sector is returned as
+ * zeros, which fail the entry checksum, so it costs only the entries in that
+ * sector and not the entire read.
  */
 import type { DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 
 const SECTOR_BYTES = 4096;
-/** A device that fails more often than this in one read is broken as a whole. */
+/**
+ * Maximum number of bad sectors in one read. Beyond that, the device is
+ * considered failed.
+ */
 const FAILURES_MAX = 16;
 
+/** The result of `readAround`. */
 export interface CarefulRead {
+  /** The number of bytes read, including zero-filled ones. */
   readonly count: number;
-  /** Some of the bytes could not be read. */
+  /** Whether any sector was unreadable and replaced by zeros. */
   readonly isBroken: boolean;
 }
 
-/** Throws `disk_failed` where far more than a few sectors cannot be read. */
+/**
+ * Reads like `DiskFile.readAt`, but fills unreadable sectors with zeros. Throws
+ * `disk_failed` if more than `FAILURES_MAX` sectors are unreadable.
+ */
 export function readAround(
   file: DiskFile,
   into: Uint8Array,

@@ -1,8 +1,8 @@
 /**
- * A small file that a log leaves when it is closed in order: "everything up to
- * this index was durable". It lets the next open refuse damage in the last
- * entries, where a crash could not be told from decay without it. It is removed
- * when the log is opened, so it never speaks of a log that has changed.
+ * The clean-shutdown marker, a small file that records the last durable index
+ * when a log is closed. It lets the next open report damage in the final
+ * entries, which is otherwise indistinguishable from a torn write. Opening the
+ * log removes the marker, so it is never stale.
  *
  *    0  4  magic "plc", version 1
  *    4  4  crc: CRC-32 of bytes 8..16
@@ -17,7 +17,7 @@ import { CLOSED_MARK_NAME } from "./file_names.ts";
 const MARK_MAGIC = 0x706c6301;
 const MARK_BYTES = 16;
 
-/** Leaves the mark and makes it durable. */
+/** Writes the marker and makes it durable. */
 export async function leaveClosedMark(
   disk: Disk,
   directory: string,
@@ -37,7 +37,9 @@ export async function leaveClosedMark(
   await disk.syncDirectory(directory);
 }
 
-/** The last index that the mark names; 0 if there is none that can be read. */
+/**
+ * Returns the index in the marker, or 0 if the marker is missing or damaged.
+ */
 export function readClosedMark(disk: Disk, directory: string): LogIndex {
   if (!disk.exists(markPath(directory))) return 0 as LogIndex;
   const file = disk.open(markPath(directory), "existing");
@@ -52,7 +54,7 @@ export function readClosedMark(disk: Disk, directory: string): LogIndex {
   }
 }
 
-/** Removes the mark; durable once the directory is synced. */
+/** Removes the marker. The caller must sync the directory. */
 export function removeClosedMark(disk: Disk, directory: string): void {
   const path = markPath(directory);
   if (disk.exists(path)) disk.remove(path);

@@ -1,65 +1,81 @@
 /**
- * Which entries of a log are damaged, as far as that was noticed. Kept in memory
- * only: whatever reads a damaged entry finds it again. A range reaches from the
- * first damaged entry to the next whole one, or to the end of the segment; what
- * lies around it tells its indexes and terms.
+ * Tracks the damaged entries found in a log. The ranges are kept only in
+ * memory, because reading a damaged entry detects it again. A range extends
+ * from the first damaged entry to the next intact entry or the end of the
+ * segment; its indexes and terms are inferred from the surrounding entries.
  */
 import type { LogId, LogIndex, Term } from "../ids.ts";
 
-/** An entry behind the damage: a node that has it has the same entries before it. */
+/**
+ * An entry at or after the end of a damaged range. By Raft's Log Matching
+ * property, a node that has this entry also has the same preceding entries.
+ */
 export interface DamageAnchor {
   readonly index: LogIndex;
   readonly term: Term;
-  /** Of its bytes, where it is in the same segment. */
+  /** The checksum of the entry, if it is in the same segment as the damage. */
   readonly checksum: number | undefined;
 }
 
+/** A run of consecutive damaged entries in one segment. */
 export interface DamagedRange {
+  /** The path of the segment file. */
   readonly file: string;
   readonly segmentFirstIndex: LogIndex;
+  /** The file position of the first damaged entry. */
   readonly position: number;
+  /** The file position just after the range. */
   readonly endPosition: number;
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
-  /** No entry of the range has a term outside of these. */
+  /** Inclusive bounds on the terms of the damaged entries. */
   readonly termMin: Term;
   readonly termMax: Term;
-  /** The checksum that the first entry must have, where that is still known. */
+  /** The expected checksum of the first entry, if its header is intact. */
   readonly checksum: number | undefined;
   readonly anchor: DamageAnchor;
   /**
-   * The offset behind the last record of each log that has some here; undefined
-   * where a header is damaged too.
+   * The end offset of each log that has records in the range, or undefined if
+   * an entry header is damaged.
    */
   readonly ends: ReadonlyMap<LogId, number> | undefined;
-  /** False if intact headers show that no entry is a command; default true. */
+  /** False if intact headers show that no entry is a command. Default true. */
   readonly mayHoldCommand?: boolean;
+  /** A description of what is wrong with the first entry. */
   readonly reason: string;
 }
 
+/** The set of known damaged ranges of a log. */
 export class DamageBook {
-  /** Called when a range is noted that was not known. */
+  /** Called when a new range is added. */
   onFound: (range: DamagedRange) => void = () => {};
-  /** In index order, without overlaps. */
   #ranges: DamagedRange[] = [];
 
+  /** The ranges in index order. They do not overlap. */
   get ranges(): readonly DamagedRange[] {
     return this.#ranges;
   }
 
-  /** The range that holds an entry. */
+  /** Returns the range that contains the entry at `index`, if any. */
   holding(index: number): DamagedRange | undefined {
     return this.#ranges.find((range) =>
       range.firstIndex <= index && index <= range.lastIndex
     );
   }
 
-  /** The first damaged entry at or behind `index`. */
+  /**
+   * Returns the first damaged index at or after `index`, or Infinity if there
+   * is none.
+   */
   firstFrom(index: number): number {
     const next = this.#ranges.find((range) => range.lastIndex >= index);
     return next === undefined ? Infinity : Math.max(index, next.firstIndex);
   }
 
+  /**
+   * Adds a range, replacing any that overlap it, unless a known range already
+   * covers it.
+   */
   note(range: DamagedRange): void {
     const known = this.#ranges.find((other) =>
       other.firstIndex <= range.firstIndex && range.lastIndex <= other.lastIndex
@@ -71,8 +87,8 @@ export class DamageBook {
   }
 
   /**
-   * What follows `anchor` is about to be replaced: who has that entry has the
-   * damaged ones before it.
+   * Moves the anchor of the ranges that start at or before `anchor` back to
+   * that entry, because the entries after it are about to be replaced.
    */
   anchorAt(anchor: Pick<DamageAnchor, "index" | "term">): void {
     const isFree = ({ firstIndex, anchor: known }: DamagedRange) =>
@@ -88,7 +104,10 @@ export class DamageBook {
     }
   }
 
-  /** The entries of a range are whole again, or not there any more. */
+  /**
+   * Removes all ranges that overlap `range`, after its entries were repaired or
+   * deleted.
+   */
   forget(range: { firstIndex: number; lastIndex: number }): void {
     this.#ranges = this.#without(range);
   }
@@ -102,7 +121,7 @@ export class DamageBook {
   }
 }
 
-/** For log lines, errors and status. */
+/** Formats a range for log lines, errors and status output. */
 export function describeDamage(range: DamagedRange): string {
   const { firstIndex, lastIndex } = range;
   const entries = firstIndex === lastIndex

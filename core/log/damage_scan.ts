@@ -1,6 +1,6 @@
 /**
- * Walks all entries of one segment, and around what is damaged in it: entries
- * and damaged ranges in their order. For callers that can do without some entries.
+ * Scans a segment past any damage, yielding intact entries and damaged ranges
+ * in order. It serves callers that can tolerate missing entries.
  */
 import { byteWindow } from "../bytes.ts";
 import type { DiskFile } from "../env.ts";
@@ -19,21 +19,27 @@ import { describeFault } from "./log_errors.ts";
 import { firstIndexOf, type SegmentInfo } from "./segment.ts";
 import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
 
-/** A segment with what is known of its end. */
+/** A segment to scan, with its open file and its known end. */
 export interface WalkedSegment {
   readonly file: DiskFile;
   readonly segment: SegmentInfo;
-  /** Where its entries end. */
+  /** The file position at which the entries end. */
   readonly end: number;
-  /** The point behind its last entry, from the header of the next segment. */
+  /**
+   * The index and term of the last entry, taken from the next segment's header.
+   */
   readonly endPoint: LogPoint;
 }
 
+/** An intact entry or a damaged range. */
 export type AroundStep =
   | Extract<ScanStep, { kind: "entry" }>
   | { readonly kind: "damaged"; readonly range: DamagedRange };
 
-/** What a step gives is valid until the next one. */
+/**
+ * Yields every entry and damaged range of a segment. An entry's bytes are valid
+ * only until the next step.
+ */
 export function* walkAround(
   walked: WalkedSegment,
 ): Generator<AroundStep, void> {
@@ -56,7 +62,10 @@ export function* walkAround(
   }
 }
 
-/** The range where `scanner` stopped; the scanner goes on behind it. */
+/**
+ * Returns the damaged range at which `scanner` stopped, and advances the
+ * scanner past it.
+ */
 export function passRange(
   scanner: EntryScanner,
   { file, segment, end, endPoint, reason }: WalkedSegment & {
@@ -97,7 +106,9 @@ export function passRange(
   };
 }
 
-/** Returns what the headers of damaged entries say, if they are all intact. */
+/**
+ * Summarizes a damaged range from its entry headers, if they are all intact.
+ */
 function contentsOf(
   file: DiskFile,
   { salt, from, end }: {
@@ -124,7 +135,7 @@ function contentsOf(
   return { ends, mayHoldCommand };
 }
 
-/** The checksum of a damaged entry, if the bytes around it are whole. */
+/** Returns the stored checksum of a damaged entry, if its header is intact. */
 function checksumAt(
   file: DiskFile,
   place: { readonly salt: number; readonly position: number },

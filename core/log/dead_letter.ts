@@ -1,15 +1,18 @@
 /**
- * The records of a dead letter. Permanent.
+ * Encodes and decodes dead letters, the records that describe failed jobs. The
+ * format is permanent.
  *
  * A letter is normally one record: the job, followed by the headers in
- * `DEAD_HEADERS`. If that record would exceed the record limit, the letter is split
- * into consecutive records:
+ * `DEAD_HEADERS`. If that record would exceed the record limit, the letter is
+ * split into consecutive records:
  *
- *    head   no value | headers: split-log, queue, offset, attempts, reason, parts
+ *    head   no value | headers: split-log, queue, offset, attempts, reason,
+ *    parts
  *    part   a slice of the encoded job | header: part (1, 2, ...)
  *
- * A head with 0 parts stands for a job whose record was already deleted. A head has
- * no `proglog-dead-log` header, so version 0.2.0 does not requeue it as an empty job.
+ * A head with 0 parts stands for a job whose record was already deleted. A head
+ * has no `proglog-dead-log` header, so version 0.2.0 does not requeue it as an
+ * empty job.
  */
 import { concatBytes } from "../bytes.ts";
 import { DEAD_HEADERS } from "./job_headers.ts";
@@ -139,7 +142,10 @@ function header(name: string, value: string | number): RecordHeader {
   return { name, value: new TextEncoder().encode(`${value}`) };
 }
 
-/** Any producer can append to a dead-letter log, so a header may hold any text. */
+/**
+ * Parses a non-negative integer, or returns 0. Any producer can append to a
+ * dead-letter log, so a header may hold any text.
+ */
 function parseCount(text: string | undefined): number {
   const value = Number(text);
   return Number.isSafeInteger(value) && value >= 0 ? value : 0;

@@ -1,15 +1,20 @@
 /**
- * A log directory as plain values, one per segment and entry, fit for JSON.
+ * Converts the content of a log directory to JSON-compatible objects, one per
+ * segment, entry and record.
  */
 import type { Disk } from "../env.ts";
 import { decodeRecords } from "./record_walk.ts";
 import { type LogFinding, walkLog } from "./verify.ts";
 
+/** One line of `proglog log dump`. */
 export type DumpLine = Readonly<Record<string, unknown>>;
 
 const text = new TextDecoder();
 
-/** What is in a log, in order; values and keys as text (invalid UTF-8 is replaced). */
+/**
+ * Yields the content of a log in order. Keys and values are decoded as UTF-8,
+ * with invalid bytes replaced.
+ */
 export function* dumpLogFiles(
   disk: Disk,
   directory: string,

@@ -1,29 +1,29 @@
 /**
- * One entry of the log as bytes: a fixed header, opaque meta bytes, records.
- * Encodes and checks; knows no files. The layout is permanent (see
- * docs/files.md); a change of it is a new version in the magic.
+ * Encodes and validates log entries: a fixed header, opaque metadata, and
+ * records. It does no I/O. The layout is permanent (see docs/files.md); any
+ * change requires a new version in the magic number.
  *
  *    0  4  magic "plg", version 3
  *    4  4  crc: CRC-32 of bytes 16..length
- *    8  4  unsynced: entries right before this one not known durable when written
- *   12  4  place check: CRC-32 of bytes 0..12, seeded with salt XOR file position
- *          XOR the mix of bytes 16..68: a header is whole or not by itself
- *   16  4  length of the whole entry in bytes, this header included
+ *    8  4  unsynced: number of preceding entries not yet durable when written
+ *   12  4  location check: CRC-32 of bytes 0..12, seeded with salt XOR file
+ *          position XOR a hash of bytes 16..68; validates the header by itself
+ *   16  4  length of the entry in bytes, including this header
  *   20  1  kind: 1 data, 2 noop, 3 configuration, 4 control
  *   21  1  codec of the records: 0 none, 1 zstd
- *   22  1  1 where the records were carried forward, else 0
+ *   22  1  1 if the records were carried forward, else 0
  *   23  1  reserved, zero
  *   24  8  index
  *   32  8  term
- *   40  4  log id: the log of the records; 0 for other kinds than data
- *   44  8  base offset: of the first record in its log; 0 for other kinds
+ *   40  4  log ID of the records; 0 unless the kind is data
+ *   44  8  base offset: offset of the first record; 0 unless the kind is data
  *   52  8  append time, milliseconds since the epoch
  *   60  4  record count: at least 1 for data, 0 for other kinds
  *   64  4  meta length in bytes
  *   68     meta, then records up to length
  *
- * Bytes 8..16 belong to one place in one file and are written by `sealPlace`;
- * all others travel between nodes unchanged.
+ * Bytes 8..16 depend on the entry's location in a file and are written by
+ * `sealPlace`. All other bytes are replicated unchanged.
  */
 import { broken } from "../assert.ts";
 import {
@@ -44,15 +44,20 @@ import {
 } from "../ids.ts";
 import { ENTRY_BYTES_MAX } from "../limits.ts";
 
+/** The size of an entry header. */
 export const ENTRY_HEADER_BYTES = 68;
-/** "plg" and version 3. */
+/** The magic number of an entry: "plg" and version 3. */
 export const ENTRY_MAGIC = 0x706c6703;
 
+/** The entry kinds. A kind is stored as its position in this list plus 1. */
 export const KINDS = ["data", "noop", "configuration", "control"] as const;
+/** The record codecs. A codec is stored as its position in this list. */
 export const CODECS = ["none", "zstd"] as const;
 const NO_BYTES = new Uint8Array(0);
 
+/** The kind of an entry. Only "data" entries hold records. */
 export type EntryKind = typeof KINDS[number];
+/** The compression of an entry's records. */
 export type Codec = typeof CODECS[number];
 
 /** An entry to append. */
@@ -61,27 +66,35 @@ export interface NewEntry {
   readonly term: Term;
   readonly kind: EntryKind;
   readonly codec?: Codec;
-  /** The log of the records; only for kind "data", as all that speaks of records. */
+  /**
+   * The log that the records belong to. This and the other record fields apply
+   * only to kind "data".
+   */
   readonly logId?: LogId;
-  /** Of the first record in its log: the caller counts. */
+  /** The offset of the first record, assigned by the caller. */
   readonly baseOffset?: Offset;
-  /** How many records are in `records`, at least 1. */
+  /** The number of records in `records`, at least 1. */
   readonly recordCount?: number;
-  /** A copy of the records of an earlier entry, which is about to go. */
+  /**
+   * Whether the records were carried forward, that is, copied from an entry
+   * that is about to be dropped.
+   */
   readonly isCarried?: boolean;
   readonly appendTimeMs: number;
-  /** Opaque to the log. */
+  /** Metadata that the log stores without interpreting it. */
   readonly meta?: Uint8Array;
   readonly records?: Uint8Array;
 }
 
+/** The decoded header of an entry. See `NewEntry` for the shared fields. */
 export interface EntryHeader {
+  /** The size of the entry, including the header. */
   readonly lengthBytes: number;
   readonly kind: EntryKind;
   readonly codec: Codec;
   readonly index: LogIndex;
   readonly term: Term;
-  /** 0 for other kinds than data. */
+  /** The log that the records belong to, or 0 unless the kind is "data". */
   readonly logId: LogId;
   readonly baseOffset: Offset;
   readonly appendTimeMs: number;
@@ -90,40 +103,43 @@ export interface EntryHeader {
   readonly metaLengthBytes: number;
 }
 
-/** A decoded entry; `meta` and `records` are views into the bytes it came from. */
+/** A decoded entry. `meta` and `records` are views into the source buffer. */
 export interface Entry extends EntryHeader {
   readonly meta: Uint8Array<ArrayBuffer>;
   readonly records: Uint8Array<ArrayBuffer>;
 }
 
+/** The reason why bytes are not a valid entry. */
 export type EntryFault =
-  | "short" // fewer bytes than the header or its length says
-  | "magic" // not the magic of an entry
-  | "length" // a length that no entry has
+  | "short" // the header or the body is truncated
+  | "magic" // the magic number is wrong
+  | "length" // the length is out of range
   | "checksum" // the CRC does not match
-  | "place" // written for another place, or bytes 8..16 are damaged
-  | "field" // a field with a value that the format does not allow
-  | "unreadable" // the device gives an error for its bytes
-  | "order"; // does not follow the entry before it
+  | "place" // written for another location, or the header is damaged
+  | "field" // a field has an invalid value
+  | "unreadable" // the device returned an I/O error
+  | "order"; // the index or term does not follow the previous entry
 
+/** The result of validating an entry. */
 export type EntryCheck =
   | { readonly ok: true; readonly header: EntryHeader }
   | { readonly ok: false; readonly reason: EntryFault };
 
-/** Where an entry lies: the salt of its segment and its position in the file. */
+/** The location of an entry: its segment's salt and its file position. */
 export interface EntryPlace {
   readonly salt: number;
   readonly position: number;
 }
 
+/** Returns the encoded size of an entry. */
 export function entryLengthBytes(entry: NewEntry): number {
   return ENTRY_HEADER_BYTES + (entry.meta?.length ?? 0) +
     (entry.records?.length ?? 0);
 }
 
 /**
- * Writes `entry` at `at` and returns its header. Bytes 8..16 are left as they
- * are for `sealPlace`.
+ * Encodes `entry` at `at` and returns its header. It leaves bytes 8..16 for
+ * `sealPlace` to fill in.
  */
 export function encodeEntry(
   entry: NewEntry,
@@ -187,12 +203,13 @@ function assertEncodable(
     broken(`Cannot encode an entry of kind ${kind} for log ${logId}`);
   }
   const { meta = NO_BYTES, records = NO_BYTES } = entry;
-  // Programs without types use the log too: what is below would be written as zeros.
+  // JavaScript callers can pass any type, which would silently be written as
+  // zeros.
   if (!(meta instanceof Uint8Array && records instanceof Uint8Array)) {
     broken("Cannot encode an entry whose records or meta are not a Uint8Array");
   }
   if (!Number.isInteger(logId)) {
-    broken("Cannot encode an entry of a log without a number");
+    broken("Cannot encode an entry whose logId is not an integer");
   }
   if (length > ENTRY_BYTES_MAX) {
     broken(
@@ -208,7 +225,10 @@ export function encodeEntryAlone(entry: NewEntry): Uint8Array<ArrayBuffer> {
   return window.bytes;
 }
 
-/** Writes bytes 8..16 of the encoded entry at `at` for its place in a file. */
+/**
+ * Writes bytes 8..16 of the encoded entry at `at`, which bind it to a location
+ * in a file.
+ */
 export function sealPlace(
   window: ByteWindow,
   at: number,
@@ -219,9 +239,9 @@ export function sealPlace(
 }
 
 /**
- * The 13 words from byte 16 on are mixed into the seed: it is another one where any
- * word is another. A second call of the CRC for each entry would cost a reader more
- * than all of this.
+ * Computes the location check. The 13 header words from byte 16 on are hashed
+ * into the CRC seed, so that changing any one of them changes the result. This
+ * is cheaper for readers than a second CRC call per entry.
  */
 function placeCheck(
   { bytes, view }: ByteWindow,
@@ -235,7 +255,10 @@ function placeCheck(
   return crc32(bytes.subarray(at, at + 12), (salt ^ position ^ mix) >>> 0);
 }
 
-/** Whether the header was written for this place; says nothing of the rest. */
+/**
+ * Reports whether the header at `at` is intact and was written for this
+ * location. It does not check the body.
+ */
 export function isPlacedAt(
   window: ByteWindow,
   at: number,
@@ -244,7 +267,10 @@ export function isPlacedAt(
   return window.view.getUint32(at + 12) === placeCheck(window, at, place);
 }
 
-/** The largest index that was known durable when this entry was written. */
+/**
+ * Returns the highest index that was known to be durable when the entry at `at`
+ * was written.
+ */
 export function durableIndexProvedBy(
   { view }: ByteWindow,
   at: number,
@@ -252,7 +278,10 @@ export function durableIndexProvedBy(
   return readU64(view, at + 24) - 1 - view.getUint32(at + 8);
 }
 
-/** Checks the entry at `at`, of which `end` bounds the bytes at hand. */
+/**
+ * Validates the entry at `at`, using only the bytes before `end`. It does not
+ * check the location.
+ */
 export function checkEntry(
   window: ByteWindow,
   at: number,
@@ -271,7 +300,7 @@ export function checkEntry(
     : { ok: true, header };
 }
 
-/** As `checkEntry`, and that it was written for this place. */
+/** Validates an entry like `checkEntry` and also checks its location. */
 export function checkPlacedEntry(
   window: ByteWindow,
   range: { readonly at: number; readonly end: number },
@@ -284,7 +313,7 @@ export function checkPlacedEntry(
     : { ok: false, reason: "place" };
 }
 
-/** A header that is whole, whatever became of the rest of its entry. */
+/** Returns the header at `at` if it is intact, even if the body is damaged. */
 export function placedHeader(
   window: ByteWindow,
   at: number,
@@ -297,7 +326,10 @@ export function placedHeader(
   return readHeader(window.view, at, length);
 }
 
-/** The length that a header claims, before its checksum can be computed. */
+/**
+ * Returns the length in the header at `at`, or the reason why it is invalid.
+ * The checksum is not verified.
+ */
 export function peekEntryLength(
   { view }: ByteWindow,
   at: number,
@@ -311,7 +343,7 @@ export function peekEntryLength(
     : length;
 }
 
-/** The log that a header names, before its checksum is computed. */
+/** Returns the log ID in the header at `at`. The checksum is not verified. */
 export function claimedLog({ view }: ByteWindow, at: number): LogId {
   return view.getUint32(at + 40) as LogId;
 }
@@ -357,7 +389,9 @@ function readHeader(
   };
 }
 
-/** The checked entry at `at` with views of its meta and records. */
+/**
+ * Returns the validated entry at `at`, with views of its metadata and records.
+ */
 export function entryAt(
   { bytes }: ByteWindow,
   at: number,
@@ -371,18 +405,21 @@ export function entryAt(
   };
 }
 
-/** Whether an entry may come right after `point`. */
+/** Reports whether an entry may directly follow `point`. */
 export function follows(point: LogPoint, header: EntryHeader): boolean {
   return header.index === point.index + 1 && header.term >= point.term;
 }
 
-/** As much as a sample knows of the point before its entry: the term is open. */
+/**
+ * Returns the point before an indexed entry. Its term is unknown and set to 0.
+ */
 export function pointBefore(
   { index }: { readonly index: LogIndex },
 ): LogPoint {
   return { index: index - 1 as LogIndex, term: 0 as Term };
 }
 
+/** The result of `decodeEntries`. */
 export type DecodedEntries =
   | { readonly ok: true; readonly entries: Entry[] }
   | {
@@ -391,7 +428,10 @@ export type DecodedEntries =
     readonly position: number;
   };
 
-/** Checks and decodes joined entries; views into `bytes`, not copies. */
+/**
+ * Validates and decodes concatenated entries. The results are views into
+ * `bytes`.
+ */
 export function decodeEntries(bytes: Uint8Array): DecodedEntries {
   const window = byteWindow(bytes);
   const entries: Entry[] = [];

@@ -1,7 +1,7 @@
 /**
- * Walks the entries of one segment file in order, and checks each: checksum,
- * place, and that it follows the one before. Reads in large chunks. Serves
- * recovery, index rebuilding, reading, verify and dump.
+ * Reads the entries of a segment file sequentially, in large chunks, and
+ * validates each one's checksum, location and order. Recovery, index
+ * rebuilding, normal reads and the offline tools all use it.
  */
 import { allocateWindow, type ByteWindow, byteWindow } from "../bytes.ts";
 import type { BufferPool } from "../buffer_pool.ts";
@@ -20,10 +20,15 @@ import { type LogId, type LogIndex, type LogPoint, NO_LOG } from "../ids.ts";
 import { wholeEntriesIn, type WholeEntry } from "./whole_entries.ts";
 
 const CHUNK_BYTES = 256 * 1024;
-/** What `readOn` reads at least: small entries come many at a time. */
+/**
+ * The minimum read size of `readOn`, so that small entries are read in bulk.
+ */
 const READ_ON_BYTES = 16 * 1024;
 
-/** `window` and `at` are valid until the next step. */
+/**
+ * The result of one scanner step. For an entry, `at` is its position in
+ * `window`; both are valid only until the next step.
+ */
 export type ScanStep =
   | {
     readonly kind: "entry";
@@ -39,39 +44,49 @@ export type ScanStep =
     readonly reason: EntryFault;
   };
 
+/** The part of a segment to scan, and how to buffer it. */
 export interface ScanRange {
   readonly salt: number;
-  /** Where the first entry of the scan begins. */
+  /** The file position of the first entry. */
   readonly from: number;
-  /** Where the file ends, or the scan is to end. */
+  /** The file position at which the scan ends. */
   readonly end: number;
-  /** The point before the first entry of the scan. */
+  /** The index and term of the entry before the first one. */
   readonly after: LogPoint;
-  /** Size of the window, unless an entry is longer. */
+  /** The size of the read buffer. It grows if an entry is larger. */
   readonly chunkBytes?: number;
-  /** How much of the window to fill at first, unless an entry is longer. */
+  /**
+   * How many bytes to read at a time, unless an entry is larger. By default,
+   * the buffer is filled.
+   */
   readonly readBytes?: number;
-  /** Bytes to leave free in front of what is read into the window. */
+  /** The number of bytes to leave free at the start of the buffer. */
   readonly headroomBytes?: number;
-  /** Where the window is from; what is read there may stay with the caller. */
+  /**
+   * The pool to take the buffer from. The scanner never returns it, so the
+   * caller may keep the data.
+   */
   readonly buffers?: BufferPool | undefined;
 }
 
+/** Iterates over entries through a buffer, called the window. */
 export class EntryScanner {
   readonly #file: DiskFile;
   readonly #salt: number;
   readonly #end: number;
   readonly #readBytes: number;
   readonly #buffers: BufferPool | undefined;
-  /** Bytes of the window in front of what is read into it. */
+  /**
+   * The number of bytes at the start of the window that reads leave untouched.
+   */
   #headroomBytes: number;
   #point: LogPoint;
   #position: number;
   #window: ByteWindow;
   #windowPosition: number;
-  /** Where the bytes read into the window end. */
+  /** The end of the valid data in the window. */
   #filledEnd: number;
-  /** Some bytes of the window could not be read, and are zeros. */
+  /** Whether the window contains zeros in place of unreadable sectors. */
   #isBroken = false;
 
   constructor(file: DiskFile, range: ScanRange) {
@@ -88,17 +103,20 @@ export class EntryScanner {
     this.#window = this.#allocate(range.chunkBytes ?? CHUNK_BYTES);
   }
 
-  /** The point after the last entry that was returned. */
+  /** The index and term of the last entry returned. */
   get point(): LogPoint {
     return this.#point;
   }
 
-  /** Where the next entry begins. */
+  /** The file position of the next entry. */
   get position(): number {
     return this.#position;
   }
 
-  /** After "end" or "damaged", every further step is the same; see `passDamage`. */
+  /**
+   * Returns the next entry. After "end" or "damaged", it returns the same
+   * result until the scanner is repositioned, as by `passDamage`.
+   */
   next(): ScanStep {
     this.#hold(ENTRY_HEADER_BYTES);
     const length = peekEntryLength(this.#window, this.#at, this.#filledEnd);
@@ -107,8 +125,8 @@ export class EntryScanner {
   }
 
   /**
-   * As `next`, but undefined where that would read on, which overwrites the window:
-   * for callers that keep views of it.
+   * Is like `next`, but returns undefined instead of reading from the file, so
+   * that views into the window stay valid.
    */
   nextInWindow(): ScanStep | undefined {
     const length = peekEntryLength(this.#window, this.#at, this.#filledEnd);
@@ -119,8 +137,9 @@ export class EntryScanner {
   }
 
   /**
-   * Reads the next entry behind the first `keptBytes` of the window, which stay
-   * as they are; false where it has no room there, or is longer than `lengthMax`.
+   * Reads the next entry into the window, preserving its first `keptBytes`.
+   * Returns false if the entry does not fit or is already known to be longer
+   * than `lengthMax`.
    */
   readOn(keptBytes: number, lengthMax = Infinity): boolean {
     const room = this.#window.bytes.length - keptBytes;
@@ -129,18 +148,21 @@ export class EntryScanner {
     const wanted = typeof known === "number" ? known : 0;
     if (wanted > Math.min(room, lengthMax)) return false;
     this.#headroomBytes = keptBytes;
-    // The header behind it says whether another one has room.
+    // Also read the following header, to learn whether that entry fits.
     const wantedBytes = wanted + ENTRY_HEADER_BYTES;
     this.#fill(Math.min(room, Math.max(wantedBytes, READ_ON_BYTES)));
     const length = peekEntryLength(this.#window, this.#at, this.#filledEnd);
     if (typeof length !== "number") return length !== "short";
     if (length > room) return false;
     if (length > this.#filledEnd - this.#at) this.#fill(length);
-    // Damage may claim more than there is.
+    // A damaged header may claim more bytes than the file has.
     return length <= this.#filledEnd - this.#at;
   }
 
-  /** The log that the next entry names, if it is at hand: nothing of it is checked. */
+  /**
+   * The unverified log ID of the next entry, or `NO_LOG` if its header is not
+   * in the window.
+   */
   get claimedLog(): LogId {
     const length = peekEntryLength(this.#window, this.#at, this.#filledEnd);
     return typeof length === "number"
@@ -148,15 +170,18 @@ export class EntryScanner {
       : NO_LOG;
   }
 
-  /** Goes on at an entry farther on, or back at the last one. */
+  /**
+   * Moves forward to an entry, or back to the last one returned, keeping the
+   * window's content.
+   */
   skipTo(position: number, after: LogPoint): void {
     this.#position = position;
     this.#point = after;
   }
 
   /**
-   * After "damaged": goes on with the next whole entry, and returns it; undefined
-   * where there is none before the end. Its window is another one.
+   * Skips from a damaged entry to the next intact one and returns it in a
+   * buffer of its own. Returns undefined if there is none before the end.
    */
   passDamage(): WholeEntry | undefined {
     const next = this.#findBehind();
@@ -168,7 +193,9 @@ export class EntryScanner {
     return next;
   }
 
-  /** Goes on at a place behind the present one, where an entry is known to be. */
+  /**
+   * Moves forward to a known entry position and discards the window's content.
+   */
   goOn(position: number, after: LogPoint): void {
     this.#position = position;
     this.#point = after;
@@ -217,7 +244,10 @@ export class EntryScanner {
     return this.#headroomBytes + this.#position - this.#windowPosition;
   }
 
-  /** Reads on so that `count` bytes from the position are at hand, if there are. */
+  /**
+   * Ensures that the window holds `count` bytes from the current position, or
+   * all that remain.
+   */
   #hold(count: number): void {
     const wanted = Math.min(count, this.#end - this.#position);
     if (this.#filledEnd - this.#at >= wanted) return;
@@ -226,7 +256,10 @@ export class EntryScanner {
     this.#fill(Math.max(wanted, this.#readBytes));
   }
 
-  /** Reads up to `count` bytes from the position on, as far as the window has room. */
+  /**
+   * Reads up to `count` bytes from the current position, limited by the window
+   * size.
+   */
   #fill(count: number): void {
     const { bytes } = this.#window;
     const end = Math.min(

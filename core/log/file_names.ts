@@ -1,32 +1,38 @@
 /**
- * The names in a log directory. Files that systems and editors leave behind are
- * passed over. Any other is refused: the directory may be that of another program.
+ * The names of the files in a log directory. System and editor files are
+ * ignored. Any other unknown file is an error, because the directory may belong
+ * to another program.
  */
 import { ProglogError } from "../errors.ts";
 import type { Disk } from "../env.ts";
 import { isSystemName } from "../system_files.ts";
 import type { LogIndex } from "../ids.ts";
 
+/** The name of the file that locks a directory. */
 export const LOCK_FILE_NAME = "lock";
+/** The name of the clean-shutdown marker. */
 export const CLOSED_MARK_NAME = "closed";
 
 const INDEX_DIGITS = 20;
 const NAME_PATTERN = /^(\d{20})\.(segment|index|reset|repair)$/;
 
+/**
+ * The files in a log directory, each identified by its segment's first index.
+ */
 export interface LogFiles {
-  /** First indexes of the segments, ascending. */
+  /** The segments, in ascending order. */
   readonly segments: readonly LogIndex[];
-  /** Segments that have an index file. */
+  /** The segments that have an index file. */
   readonly indexes: ReadonlySet<LogIndex>;
-  /** First indexes of segments that a reset was about to start. */
+  /** The segments prepared by an unfinished reset. */
   readonly resets: readonly LogIndex[];
-  /** Segments of which a repair was written and not swapped in. */
+  /** The segments that have a repaired copy that was not swapped in. */
   readonly repairs: readonly LogIndex[];
 }
 
 /**
- * `kind`: a segment, its sparse index, a segment that a reset prepares, or one
- * that is to take the place of a damaged one.
+ * Returns the path of a segment, its sparse index, a segment prepared by a
+ * reset, or the repaired copy of a segment.
  */
 export function logFilePath(
   directory: string,
@@ -37,7 +43,10 @@ export function logFilePath(
   return `${directory}/${digits}.${kind}`;
 }
 
-/** Sorts the names in a log directory; refuses foreign ones with `invalid_argument`. */
+/**
+ * Lists a log directory by file kind. Throws `invalid_argument` if it contains
+ * an unknown file.
+ */
 export function listLogFiles(disk: Disk, directory: string): LogFiles {
   const segments: LogIndex[] = [];
   const indexes = new Set<LogIndex>();
@@ -63,7 +72,7 @@ export function listLogFiles(disk: Disk, directory: string): LogFiles {
 function foreignFile(directory: string, name: string): ProglogError {
   return new ProglogError(
     "invalid_argument",
-    `Cannot open the log in ${directory}: ${name} is not a part of it`,
+    `Cannot open the log in ${directory}: unexpected file ${name}`,
     {
       details: { file: `${directory}/${name}`, kind: "foreign_file" },
     },

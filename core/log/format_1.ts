@@ -1,23 +1,25 @@
 /**
- * Segments of the first format, which had one log: read alone, for
- * `proglog log upgrade`. The records and what travels with them are the same bytes
- * today. All numbers are big-endian.
+ * Decodes segments in format 1, which held a single log. Only `proglog log
+ * upgrade` reads them. Records and metadata have the same encoding as in the
+ * current format. All integers are big-endian.
  *
  *   segment header, 72 bytes               entry header, 64 bytes
  *    0  4  magic "pls", version 1           0  4  magic "plg", version 1
- *    4  4  crc: CRC-32 of bytes 8..72       4  4  crc: CRC-32 of bytes 16..length
- *    8  4  header length: 72                8  8  of its place in the file
- *   12  4  salt                            16  4  length of the whole entry
- *   16  8  index of the entry before       20  1  kind, as today
- *   24  8  term of that entry              21  1  codec, as today
+ *    4  4  crc: CRC-32 of bytes 8..72       4  4  crc: CRC-32 of bytes
+ *    16..length
+ *    8  4  header length: 72                8  8  location fields
+ *   12  4  salt                            16  4  length of the entry
+ *   16  8  index of the previous entry     20  1  kind, as in entry.ts
+ *   24  8  term of that entry              21  1  codec, as in entry.ts
  *   32  8  offset of the next record       22  2  zero
  *   40  8  durable index                   24  8  index
- *   48  8  size of the segment before      32  8  term
+ *   48  8  size of the previous segment    32  8  term
  *   56  8  time                            40  8  base offset
  *   64  8  first index of that segment     48  8  append time
  *                                          56  4  record count
  *                                          60  4  meta length
- *                                          64     meta, then records up to length
+ *                                          64     meta, then records up to
+ *                                          length
  */
 import { type ByteWindow, byteWindow, readU64 } from "../bytes.ts";
 import { crc32 } from "../crc32.ts";
@@ -30,21 +32,28 @@ import {
 } from "../ids.ts";
 import { CODECS, KINDS, type NewEntry } from "./entry.ts";
 
+/** The magic number of a format 1 segment. */
 export const SEGMENT_MAGIC_1 = 0x706c7301;
 const ENTRY_MAGIC_1 = 0x706c6701;
 const SEGMENT_HEADER_BYTES = 72;
 const ENTRY_HEADER_BYTES = 64;
 
+/** A decoded format 1 segment. */
 export interface Segment1 {
-  /** The point before its first entry. */
+  /** The index and term of the entry before the first one. */
   readonly start: LogPoint;
-  /** Entries up to here had been durable when it was made. */
+  /** The highest index that was durable when the segment was created. */
   readonly durableIndex: number;
-  /** To its end, or to the first damage; returns the position of that. */
+  /**
+   * Yields the entries up to the first damaged one, and returns that entry's
+   * position, or undefined if none is damaged.
+   */
   readonly entries: Generator<NewEntry, number | undefined>;
 }
 
-/** Undefined where its header is damaged. `file` is all of it. */
+/**
+ * Decodes a complete segment file. Returns undefined if its header is damaged.
+ */
 export function decodeSegment1(file: Uint8Array): Segment1 | undefined {
   if (file.length < SEGMENT_HEADER_BYTES) return undefined;
   const window = byteWindow(file);
@@ -82,7 +91,10 @@ function* entriesIn(
   return undefined;
 }
 
-/** Whether a whole entry begins anywhere behind `position`: no torn tail has one. */
+/**
+ * Reports whether an intact entry starts anywhere after `position`. If so,
+ * damage at `position` is not a torn tail.
+ */
 export function hasEntryBehind(file: Uint8Array, position: number): boolean {
   const window = byteWindow(file);
   const first = ENTRY_MAGIC_1 >>> 24;

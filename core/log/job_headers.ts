@@ -1,4 +1,7 @@
-/** Headers of records that work queues read and write. Permanent. */
+/**
+ * The record headers that work queues read and write. Their names and formats
+ * are permanent.
+ */
 import { parseIsoTime } from "../iso_time.ts";
 import { quoteName } from "../names.ts";
 import type { RecordHeader } from "./record.ts";
@@ -9,7 +12,7 @@ import type { RecordHeader } from "./record.ts";
  */
 export const NOT_BEFORE_HEADER = "proglog-not-before";
 
-/** What a dead letter has beside the headers of the job itself. */
+/** The headers that a dead letter adds to those of the job. */
 export const DEAD_HEADERS = {
   log: "proglog-dead-log",
   queue: "proglog-dead-queue",

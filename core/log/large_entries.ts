@@ -1,6 +1,6 @@
 /**
- * The large entries of one log that were read last, and what reading parts of
- * them needs.
+ * Caches the chunk checksums of recently read large entries, so that later
+ * reads can fetch and verify only the part they need.
  */
 import { isProglogError } from "../errors.ts";
 import type { LogIndex } from "../ids.ts";
@@ -14,14 +14,19 @@ import {
 import { LruCache } from "./lru_cache.ts";
 import type { ReadRequest, ReadResult, RecordRun } from "./record_run.ts";
 
+/** A read request that may be served from part of a large entry. */
 export type PartRequest = ReadRequest & LargeEntryRequest;
 
+/** An LRU cache of `LargeEntry` objects, keyed by Raft index. */
 export class LargeEntries {
   readonly #entries = new LruCache<LogIndex, LargeEntry>(
     LARGE_ENTRIES_CACHED_MAX,
   );
 
-  /** Keeps a large entry: the reader of one part is likely to ask for the next. */
+  /**
+   * Caches an entry if it is large and `run` took only part of it, since the
+   * reader will probably request the next part.
+   */
   note(
     step: Extract<ScanStep, { kind: "entry" }>,
     run: RecordRun,
@@ -34,7 +39,10 @@ export class LargeEntries {
     this.#entries.set(entry.header.index, entry);
   }
 
-  /** A kept entry that has the requested records. */
+  /**
+   * Returns the cached entry that contains the requested offset, if the request
+   * allows a partial read.
+   */
   find(request: PartRequest): LargeEntry | undefined {
     if (request.oversized !== "split") return undefined;
     for (const entry of this.#entries.values()) {
@@ -46,16 +54,21 @@ export class LargeEntries {
     return undefined;
   }
 
+  /** Removes an entry from the cache. */
   forget({ header }: LargeEntry): void {
     this.#entries.delete(header.index);
   }
 
+  /** Empties the cache. */
   clear(): void {
     this.#entries.clear();
   }
 }
 
-/** A small part of a large buffer is copied: its reader may keep it. */
+/**
+ * Copies the records out of their buffer if they use less than half of it, so
+ * that a caller who retains them does not pin a large buffer.
+ */
 export function unpinned(
   result: ReadResult & { readonly ok: true },
   { headroomBytes = 0, buffers }: ReadRequest,
@@ -69,7 +82,10 @@ export function unpinned(
   return { ...result, records: copy.subarray(headroomBytes) };
 }
 
-/** A sector that cannot be read is damage: the caller that reads all of it reports it. */
+/**
+ * Calls `read` and returns undefined if it throws `disk_failed`. The caller
+ * then falls back to a full read, which reports the damage.
+ */
 export function readOrNone<T>(read: () => T | undefined): T | undefined {
   try {
     return read();

@@ -1,7 +1,8 @@
 /**
- * A large entry that was read and checked whole, remembered by the checksums of
- * its parts: a caller that reads it bit by bit then reads and checks the parts that he
- * asks for. Only its records are kept in mind, none of its bytes.
+ * Partial reads of a large entry. After the entry has been read and verified
+ * once, it is summarized by a checksum and a record position per 4 KiB chunk.
+ * Later reads fetch and verify only the chunks they need. No record data is
+ * cached.
  */
 import type { BufferPool } from "../buffer_pool.ts";
 import { crc32 } from "../crc32.ts";
@@ -16,17 +17,21 @@ import { recordEnd, skipRecords } from "./record_walk.ts";
 type RecordsFound = ReadResult & { readonly ok: true };
 type EntryStep = Extract<ScanStep, { kind: "entry" }>;
 
-/** From here on reading all of an entry for a part of it is worth avoiding. */
+/** The minimum size of an entry for which partial reads pay off. */
 export const LARGE_ENTRY_BYTES = 32 * 1024;
 const PART_BYTES = 4 * 1024;
-/** Tag and length of a record. */
+/** Maximum size of a record's tag and length prefix. */
 const RECORD_HEAD_BYTES_MAX = 11;
 
+/** The records to read from a large entry. */
 export interface LargeEntryRequest {
   readonly offset: Offset;
-  /** About this many bytes of records; at least one record is returned. */
+  /**
+   * The approximate maximum size of the records. At least one record is
+   * returned.
+   */
   readonly bytesMax: number;
-  /** Records from here on are not taken. */
+  /** The offset at which to stop, exclusive. */
   readonly endOffset: Offset;
   readonly headroomBytes?: number;
   readonly buffers?: BufferPool | undefined;
@@ -37,20 +42,26 @@ interface RecordsRead {
   readonly records: Uint8Array<ArrayBuffer>;
 }
 
+/** The chunk checksums and record positions of one verified entry. */
 export class LargeEntry {
   readonly header: EntryHeader;
   readonly segmentFirstIndex: LogIndex;
-  /** Where the entry begins in its file. */
+  /** The file position of the entry. */
   readonly position: number;
-  /** Where its records begin; this and all below count from the entry's start. */
+  /**
+   * The position of the first record. All positions below are relative to the
+   * start of the entry.
+   */
   readonly #recordsAt: number;
   readonly #checksums: Uint32Array;
-  /** Of each part: the number of the first record that begins in or behind it. */
+  /**
+   * For each chunk, the number of the first record that starts in or after it.
+   */
   readonly #firstRecord: Uint32Array;
-  /** Where that record begins. */
+  /** For each chunk, the position of that record. */
   readonly #recordStart: Uint32Array;
 
-  /** Of an entry that was checked and cannot be compressed. */
+  /** Summarizes an entry, which must be verified and uncompressed. */
   constructor(step: EntryStep, segmentFirstIndex: LogIndex) {
     const { header, position, window: { bytes }, at } = step;
     this.header = header;
@@ -69,15 +80,17 @@ export class LargeEntry {
     this.#findRecords(entry);
   }
 
+  /** The offset after the last record. */
   get endOffset(): number {
     return this.header.baseOffset + this.header.recordCount;
   }
 
+  /** Reports whether the entry contains the record at `offset`. */
   has(offset: Offset): boolean {
     return offset >= this.header.baseOffset && offset < this.endOffset;
   }
 
-  /** Where a reader that has read all of it goes on. */
+  /** A cursor at the next entry. */
   get cursorBehind(): ReadCursor {
     const { header, position, segmentFirstIndex } = this;
     return {
@@ -87,7 +100,10 @@ export class LargeEntry {
     };
   }
 
-  /** Records from `offset` on; undefined where the file does not hold what it held. */
+  /**
+   * Reads records starting at `request.offset`. Returns undefined if the file
+   * no longer matches the checksums.
+   */
   read(file: DiskFile, request: LargeEntryRequest): RecordsFound | undefined {
     let behind = PART_BYTES + request.bytesMax;
     for (;;) {
@@ -102,7 +118,11 @@ export class LargeEntry {
     }
   }
 
-  /** A number: how many bytes behind the part's start the first record ends. */
+  /**
+   * Reads `behind` bytes, rounded up to whole chunks, from the chunk in which
+   * the first record starts. If that record does not fit, it returns the size
+   * needed. It returns undefined if verification fails.
+   */
   #tryRead(
     file: DiskFile,
     request: LargeEntryRequest,
@@ -153,7 +173,7 @@ export class LargeEntry {
     return true;
   }
 
-  /** The part in which a record begins. */
+  /** Returns the chunk in which a record starts. */
   #partOf(number: number): number {
     let low = 0;
     let high = this.#firstRecord.length - 1;
@@ -176,12 +196,15 @@ export class LargeEntry {
       }
       at = recordEnd(entry, at);
     }
-    // The last record may reach over whole parts, in which none begins.
+    // The last record may span chunks in which no record starts.
     this.#firstRecord.fill(this.header.recordCount, part);
   }
 }
 
-/** As many records as fit, from `start` on; the first one ends at `first`. */
+/**
+ * Returns as many records from `start` as the limits allow. `first` is the end
+ * of the first record, which is always included.
+ */
 function cut(
   bytes: Uint8Array<ArrayBuffer>,
   { start, first, bytesMax, countMax, isLast }: {
@@ -189,7 +212,7 @@ function cut(
     readonly first: number;
     readonly bytesMax: number;
     readonly countMax: number;
-    /** The entry ends with `bytes`. */
+    /** Whether `bytes` extends to the end of the entry. */
     readonly isLast: boolean;
   },
 ): RecordsRead {

@@ -1,27 +1,26 @@
-/**
- * The errors of the log engine, in one place so that their wording is one.
- */
+/** Constructors for the errors of the log engine. */
 import { ProglogError } from "../errors.ts";
 import type { DamagedRange } from "./damage.ts";
 import type { EntryFault } from "./entry.ts";
 import type { ScanStep } from "./entry_scanner.ts";
 
 const FAULTS: Record<EntryFault, string> = {
-  short: "it is cut short",
-  magic: "it does not begin as an entry does",
-  length: "no entry has its length",
+  short: "the entry is truncated",
+  magic: "the entry has an invalid magic number",
+  length: "the entry has an invalid length",
   checksum: "its checksum does not match",
-  place: "it was not written for this place",
+  place: "its location check does not match",
   field: "one of its fields is out of range",
   unreadable: "the device cannot read it",
   order: "it does not follow the entry before it",
 };
 
+/** Returns a description of `fault` for error messages. */
 export function describeFault(fault: EntryFault): string {
   return FAULTS[fault];
 }
 
-/** `corrupt`, with `file` and `position` in its details. */
+/** Returns a `corrupt` error with `file` and `position` in its details. */
 export function corruptFile(
   path: string,
   position: number,
@@ -34,28 +33,33 @@ export function corruptFile(
   );
 }
 
-/** For a scan that should have found an entry where it stopped. */
+/**
+ * Returns the `corrupt` error for a scan that stopped before an expected entry.
+ */
 export function corruptEntry(
   path: string,
   step: Exclude<ScanStep, { kind: "entry" }>,
 ): ProglogError {
   const reason = step.kind === "end"
-    ? "the file ends before the entry that is looked for"
+    ? "the file ends before the requested entry"
     : FAULTS[step.reason];
   return corruptFile(path, step.position, reason);
 }
 
-/** For a reader that wants what is damaged. */
+/** Returns the `corrupt` error for a read that falls in a damaged range. */
 export function damagedRange(range: DamagedRange): ProglogError {
   return corruptFile(range.file, range.position, range.reason);
 }
 
-/** Why a log that failed to write or sync refuses further work. */
+/**
+ * Returns the error for an operation on a log that an earlier failure has
+ * poisoned.
+ */
 export function poisoned(action: string, cause: unknown): ProglogError {
   const why = cause instanceof Error ? cause.message : String(cause);
   return new ProglogError(
     "disk_failed",
-    `Cannot ${action}: this log takes nothing more until it is opened again, because it failed before: ${why}`,
+    `Cannot ${action}: the log must be reopened after an earlier failure: ${why}`,
     { cause },
   );
 }

@@ -1,8 +1,8 @@
 /**
- * Finds damage before anybody needs what is damaged, and puts whole entries in
- * its place: the segment is rewritten beside the old file, synced, and
- * swapped in. Only sealed segments are touched, and no entry is ever invented:
- * where the whole ones come from is the caller's business.
+ * Scrubs and repairs an open log. A repair writes a corrected copy of the
+ * segment, syncs it, and renames it over the original. Only sealed segments are
+ * repaired. The caller supplies the replacement entries, usually from another
+ * replica.
  */
 import type { Disk } from "../env.ts";
 import { isProglogError } from "../errors.ts";
@@ -21,28 +21,33 @@ import { firstIndexOf, type SegmentInfo } from "./segment.ts";
 import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
-/** Where it was refused, nothing was changed. */
+/**
+ * The result of a repair: the last repaired index, or the reason why nothing
+ * was changed.
+ */
 export type MendOutcome =
   | { readonly ok: true; readonly lastIndex: LogIndex }
   | { readonly ok: false; readonly reason: string };
 
 const NOT_SEALED: MendOutcome = {
   ok: false,
-  reason: "its segment is not sealed, or not there any more",
+  reason: "its segment is not sealed or no longer exists",
 };
 
+/** The internals of a `Log` that repairs need. */
 export interface LogMenderParts {
   readonly disk: Disk;
   readonly directory: string;
   readonly segments: SegmentSet;
   readonly writer: LogWriter;
   readonly reader: LogReader;
-  /** Whether the set of segments is about to be another one. */
+  /** Reports whether a truncation, reset or close is in progress. */
   readonly isBusy: () => boolean;
-  /** Runs a change of the set of segments after those before it. */
+  /** Queues a change to the segment set. */
   readonly changeBeside: (run: () => Promise<void>) => Promise<void>;
 }
 
+/** Finds damaged entries and replaces them with intact copies. */
 export class LogMender {
   readonly #parts: LogMenderParts;
 
@@ -51,9 +56,9 @@ export class LogMender {
   }
 
   /**
-   * Reads and checks some sealed entries from `from` on, which notes damage.
-   * Reads within one segment. Returns where to go on, undefined at the end of what is
-   * sealed, and how much it read.
+   * Verifies up to about `bytesMax` bytes of one sealed segment, starting at
+   * `from`, and records any damage. Returns the number of bytes read and the
+   * index to continue from, which is undefined after the last sealed entry.
    */
   scrub(
     { from, bytesMax }: { readonly from: LogIndex; readonly bytesMax: number },
@@ -81,13 +86,15 @@ export class LogMender {
   }
 
   /**
-   * Whether the entries behind `last` can be removed: not while damage hides
-   * where they begin. A node that has `last` can repair that, which is noted.
+   * Reports whether the log can be truncated after `last`. It cannot if damage
+   * hides the position of the next entry, or if the active segment is damaged
+   * at or before `last`. It also makes `last` the anchor of the affected
+   * ranges, so that any node with that entry can repair them.
    */
   mayEndAt(last: LogPoint): boolean {
     const { segments, reader } = this.#parts;
     try {
-      // Notes damage that nobody has met yet.
+      // Reading the entry records any damage that has not been detected yet.
       reader.entriesFrom({ from: last.index, bytesMax: 1, countMax: 1 });
     } catch (error) {
       if (!isProglogError(error, "corrupt")) throw error;
@@ -100,7 +107,10 @@ export class LogMender {
     );
   }
 
-  /** Ends the active segment, durably, so that it can be repaired; not while busy. */
+  /**
+   * Durably seals the active segment so that it can be repaired. It only syncs
+   * if the segment is empty or the log is busy.
+   */
   async seal(): Promise<void> {
     const { writer, segments, isBusy } = this.#parts;
     await writer.sync();
@@ -110,15 +120,19 @@ export class LogMender {
     await writer.sync();
   }
 
-  /** Whether a range is sealed and durable: what is written to is not. */
+  /**
+   * Reports whether a range is in a sealed, durable segment and can therefore
+   * be repaired.
+   */
   isMendable(range: DamagedRange): boolean {
     return this.#sealedOf(range) !== undefined;
   }
 
   /**
-   * Puts raw entries, which begin with the first of a damaged range, in its
-   * place; readers go on meanwhile. Rejects with `disk_full` and `disk_failed`;
-   * the log goes on with what it had.
+   * Replaces the start of a damaged range, or all of it, with the encoded
+   * entries in `bytes`. Reads continue during the repair, and `pause` is
+   * awaited between chunks. If it rejects with `disk_full` or `disk_failed`,
+   * the log remains usable.
    */
   async mend(
     range: DamagedRange,
@@ -141,7 +155,10 @@ export class LogMender {
     return { ok: true, lastIndex: this.#forget(range, headers) };
   }
 
-  /** A failure is the repair's own: either file can be lived with. */
+  /**
+   * Swaps the repaired file in, and reports whether it did. A failure does not
+   * poison the log, because both files are valid.
+   */
   async #swap(range: DamagedRange, segment: SegmentInfo): Promise<boolean> {
     const { disk, directory, segments, reader, changeBeside } = this.#parts;
     let isSwapped = false;
@@ -161,7 +178,10 @@ export class LogMender {
     return isSwapped;
   }
 
-  /** The range is whole again up to the last of `headers`. */
+  /**
+   * Removes the repaired entries from the damaged range and returns the last
+   * repaired index.
+   */
   #forget(range: DamagedRange, headers: readonly EntryHeader[]): LogIndex {
     const { damage } = this.#parts.segments;
     damage.forget(range);
@@ -183,7 +203,10 @@ export class LogMender {
     return last;
   }
 
-  /** The segment of a range, if it is sealed, durable and still there. */
+  /**
+   * Returns the segment of a range if it still exists and is sealed and
+   * durable.
+   */
   #sealedOf({ segmentFirstIndex }: DamagedRange): SegmentInfo | undefined {
     const { segments, writer } = this.#parts;
     const { sealed, active } = segments;

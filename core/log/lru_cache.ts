@@ -1,18 +1,23 @@
-/**
- * A bounded map that forgets what was used longest ago.
- */
+/** A size-bounded cache with least-recently-used eviction. */
 
+/**
+ * A map that evicts its least recently used values when their total size
+ * exceeds a limit.
+ */
 export class LruCache<Key, Value> {
   readonly #sizeMax: number;
   readonly #release: (value: Value) => void;
   readonly #sizeOf: (value: Value) => number;
   #total = 0;
-  /** In the order of use: a Map iterates in the order of insertion. */
+  /**
+   * The values, least recently used first. A Map iterates in insertion order.
+   */
   readonly #values = new Map<Key, Value>();
 
   /**
-   * `release` is called with each value that leaves the cache. `sizeOf`, which
-   * must not change, is 1 where it is not given; the newest value always stays.
+   * Creates a cache. `release` is called for every value that leaves it.
+   * `sizeOf` must always return the same size for a value, and defaults to 1.
+   * The newest value is never evicted, even if it exceeds `sizeMax`.
    */
   constructor(
     sizeMax: number,
@@ -24,14 +29,17 @@ export class LruCache<Key, Value> {
     this.#sizeOf = sizeOf;
   }
 
+  /** The number of values. */
   get size(): number {
     return this.#values.size;
   }
 
+  /** Iterates over the values without marking them as used. */
   values(): IterableIterator<Value> {
     return this.#values.values();
   }
 
+  /** Returns the value for `key` and marks it as most recently used. */
   get(key: Key): Value | undefined {
     const value = this.#values.get(key);
     if (value === undefined) return undefined;
@@ -40,6 +48,7 @@ export class LruCache<Key, Value> {
     return value;
   }
 
+  /** Stores a value and evicts others as needed. */
   set(key: Key, value: Value): void {
     this.delete(key);
     this.#values.set(key, value);
@@ -50,6 +59,7 @@ export class LruCache<Key, Value> {
     }
   }
 
+  /** Removes and releases the value for `key`, if any. */
   delete(key: Key): void {
     const value = this.#values.get(key);
     if (value === undefined) return;
@@ -58,6 +68,7 @@ export class LruCache<Key, Value> {
     this.#release(value);
   }
 
+  /** Removes and releases all values. */
   clear(): void {
     for (const key of [...this.#values.keys()]) this.delete(key);
   }

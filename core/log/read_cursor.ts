@@ -1,6 +1,6 @@
 /**
- * Places in the log where reading begins: found by a search, or where a reader
- * stopped, so that its next read need not search.
+ * Finds the file position at which a read starts, either by searching a
+ * segment's index or by resuming where an earlier read ended.
  */
 import type { BufferPool } from "../buffer_pool.ts";
 import type { LogIndex, LogPoint } from "../ids.ts";
@@ -11,20 +11,27 @@ import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
 import type { IndexSample, SegmentIndex } from "./segment_index.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
-/** Where one ended; names the segment, as it may be sealed by the next time. */
+/**
+ * The position at which a read ended. It identifies the segment by first index,
+ * because sealing replaces the `SegmentInfo` object.
+ */
 export interface ReadCursor {
   readonly segmentFirstIndex: LogIndex;
   readonly position: number;
   readonly after: LogPoint;
 }
 
+/** The position at which a scan starts, and the entry before it. */
 export interface ReadStart {
   readonly segment: SegmentInfo;
   readonly position: number;
   readonly after: LogPoint;
 }
 
-/** A cursor, if entries from there on are in its segment or right behind it. */
+/**
+ * Converts a cursor to a read start, moving to the next segment if the cursor
+ * is at the end of its own. Returns undefined at the end of the log.
+ */
 export function resume(
   segments: SegmentSet,
   { segmentFirstIndex, position, after }: ReadCursor,
@@ -35,7 +42,11 @@ export function resume(
   return next && beginningOf(next);
 }
 
-/** A sample of a sealed segment comes from a cache file: it is checked first. */
+/**
+ * Returns a read start at the index sample that `find` selects. A sample of a
+ * sealed segment comes from a cache file, so it is verified and the index is
+ * rebuilt if it is wrong.
+ */
 export function search(
   segments: SegmentSet,
   segment: SegmentInfo,
@@ -51,12 +62,13 @@ export function search(
   return rebuilt ? startAt(segment, rebuilt) : beginningOf(segment);
 }
 
+/** Returns a read start at the first entry of a segment. */
 export function beginningOf(segment: SegmentInfo): ReadStart {
   const { start } = segment.header;
   return { segment, position: SEGMENT_HEADER_BYTES, after: start };
 }
 
-/** At the entry of a sample; the term before it is open. */
+/** Returns a read start at an index sample. The preceding term is unknown. */
 export function startAt(
   segment: SegmentInfo,
   sample: { readonly index: LogIndex; readonly position: number },
@@ -64,11 +76,15 @@ export function startAt(
   return { segment, position: sample.position, after: pointBefore(sample) };
 }
 
+/**
+ * Creates a scanner from a read start to the end of its segment. See
+ * `ScanRange` for the options.
+ */
 export function scanFrom(
   segments: SegmentSet,
   { segment, position, after }: ReadStart,
   options: {
-    /** Size of the window. */
+    /** The size of the read buffer. */
     readonly bytes: number;
     readonly readBytes?: number | undefined;
     readonly headroomBytes?: number;

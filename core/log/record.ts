@@ -1,7 +1,7 @@
 /**
- * Records as bytes: what ProduceRequest.records is on the wire is what lies on
- * disk. Each record is field 11, length-delimited, of whatever message carries
- * it; so batches are joined by joining their bytes.
+ * Encodes records. The bytes of ProduceRequest.records on the wire are stored
+ * on disk unchanged. Each record is length-delimited protobuf field 11 of the
+ * enclosing message, so batches can be merged by concatenation.
  *
  *   5a <varint length> <fields of log.v1.Record>
  *
@@ -14,7 +14,7 @@
  *   headers         11  length     5a   { name = 1 (0a), value = 2 (12) }
  *   timestamp_ms    12  varint     60
  *
- * This file encodes; record_walk.ts checks and reads.
+ * Validation and decoding are in record_walk.ts.
  */
 import { varintLength, writeVarint } from "../bytes.ts";
 
@@ -27,31 +27,37 @@ export const TIMESTAMP_TAG = 0x60;
 export const HEADER_NAME_TAG = 0x0a;
 export const HEADER_VALUE_TAG = 0x12;
 
-/** A name and bytes beside the value; names may repeat. */
+/** A name-value pair attached to a record. Names may repeat. */
 export interface RecordHeader {
-  /** Any text, in UTF-8 on disk and wire. */
+  /** The header name, stored as UTF-8. */
   readonly name: string;
-  /** Any bytes. */
+  /** The header value. */
   readonly value: Uint8Array;
 }
 
-/** A record that has no offset yet. */
+/** A record that has not been assigned an offset yet. */
 export interface NewRecord {
-  /** Any bytes; may be empty. */
+  /** The payload, which may be empty. */
   readonly value: Uint8Array;
-  /** Any bytes; kept, not interpreted. */
+  /** An optional key. The log stores it without interpreting it. */
   readonly key?: Uint8Array;
-  /** In their order. */
+  /** The headers. Their order is preserved. */
   readonly headers?: readonly RecordHeader[];
-  /** The producer's own time, milliseconds since the epoch; 0 means none. */
+  /**
+   * A timestamp set by the producer, in milliseconds since the epoch; 0 means
+   * none.
+   */
   readonly timestampMs?: number;
-  /** Entry type of the reference's Raft log; 0 for records of clients. */
+  /**
+   * The `type` field of `log.v1.Record`, kept for compatibility. It is 0 for
+   * client records.
+   */
   readonly type?: number;
 }
 
 const utf8 = new TextEncoder();
 
-/** The bytes of `records`, joined. Empty fields are left out, as proto3 does. */
+/** Encodes records into one buffer. Empty fields are omitted, as in proto3. */
 export function encodeRecords(
   records: readonly NewRecord[],
 ): Uint8Array<ArrayBuffer> {
@@ -113,7 +119,10 @@ function fieldLength(value: Uint8Array | undefined): number {
   return 1 + varintLength(value.length) + value.length;
 }
 
-/** A field of bytes; an empty one is not written. Returns where it ends. */
+/**
+ * Writes a length-delimited field, unless it is empty, and returns the position
+ * after it.
+ */
 export function writeField(
   bytes: Uint8Array,
   at: number,

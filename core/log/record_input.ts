@@ -1,7 +1,7 @@
 /**
- * Records as programs write them, with text or bytes of any kind, as the records
- * that are encoded. Whatever is neither is refused: it would be stored as zeros, or
- * as nothing. Pure.
+ * Converts the record shapes that the public API accepts to `NewRecord`. A
+ * field that is neither a string nor bytes is rejected, because it would
+ * otherwise be stored as zeros or as an empty value.
  */
 import {
   type Bytes,
@@ -15,25 +15,31 @@ import {
 } from "../arguments.ts";
 import type { NewRecord, RecordHeader } from "./record.ts";
 
-/** A name, and text or bytes, beside the value of a record; names may repeat. */
+/** A name-value pair attached to a record. Names may repeat. */
 export interface HeaderFields {
-  /** Any text. */
+  /** The header name. */
   readonly name: string;
-  /** May be empty. */
+  /** The header value, which may be empty. */
   readonly value: Bytes;
 }
 
-/** A record that has no offset yet. */
+/** A record to append, with its optional fields. */
 export interface RecordFields {
-  /** May be empty. */
+  /** The payload, which may be empty. */
   readonly value: Bytes;
-  /** Kept, not interpreted. */
+  /** An optional key. The log stores it without interpreting it. */
   readonly key?: Bytes;
-  /** In their order. */
+  /** The headers. Their order is preserved. */
   readonly headers?: readonly HeaderFields[];
-  /** The producer's own time, milliseconds since the epoch; 0 means none. */
+  /**
+   * A timestamp set by the producer, in milliseconds since the epoch; 0 means
+   * none.
+   */
   readonly timestampMs?: WholeNumber;
-  /** Entry type of the reference's Raft log; 0 for records of clients. */
+  /**
+   * The `type` field of `log.v1.Record`, kept for compatibility. It is 0 for
+   * client records.
+   */
   readonly type?: number;
 }
 
@@ -46,7 +52,10 @@ export interface RecordWithHeaderMap extends Omit<RecordFields, "headers"> {
   readonly headers: HeaderMap;
 }
 
-/** A record: its value alone, or with key, headers and time. */
+/**
+ * A record to append: either a bare value, or an object with a value and
+ * optional key, headers and timestamp.
+ */
 export type RecordInput =
   | Bytes
   | RecordFields
@@ -62,9 +71,9 @@ export interface JsonRecord extends Omit<RecordFields, "value" | "headers"> {
 }
 
 /**
- * Converts one record. Other fields of the object are ignored, and a null field
- * counts as absent. `place` prefixes field names in errors, as in "records[3].".
- * Throws `invalid_argument`.
+ * Converts one record. Unknown properties are ignored, and a null field counts
+ * as absent. `prefix` is prepended to field names in errors, as in
+ * "records[3].". Throws `invalid_argument`.
  */
 export function recordOf(input: unknown, place = ""): NewRecord {
   const alone = tryToBytes(input);
@@ -108,7 +117,10 @@ function jsonText(value: unknown, place: string): string {
   });
 }
 
-/** Names are joined for refusals only: this runs for each record. */
+/**
+ * Converts a field to bytes. The field name is built only on failure, because
+ * this runs for every record.
+ */
 function asBytes(value: unknown, place: string, name: string): Uint8Array {
   const found = tryToBytes(value);
   if (found !== undefined) return found;
@@ -128,7 +140,8 @@ export function headersOf(headers: unknown, argument: string): RecordHeader[] {
   if (!Array.isArray(headers)) {
     throw invalidArgumentError(argument, {
       actual: describeType(headers),
-      expected: "an array of { name, value }, or a plain object of other names",
+      expected:
+        "an array of { name, value }, or an object that maps names to values",
     });
   }
   return headers.map((header: unknown, index) => {
@@ -143,8 +156,9 @@ export function headersOf(headers: unknown, argument: string): RecordHeader[] {
 }
 
 /**
- * Reports whether `value` is a plain object. A Map is not, because its entries are
- * not properties, and `{ name, value }` is a header that lacks its array.
+ * Reports whether `value` is a `HeaderMap`. A Map is not, because its entries
+ * are not properties, and `{ name, value }` is taken to be a header that is
+ * missing its enclosing array.
  */
 function isHeaderMap(value: unknown): value is object {
   return Object.prototype.toString.call(value) === "[object Object]" &&
@@ -152,7 +166,7 @@ function isHeaderMap(value: unknown): value is object {
     Object.keys(Object(value)).sort().join() !== "name,value";
 }
 
-/** One record, or all of a list. */
+/** Converts a record or an array of records. Throws `invalid_argument`. */
 export function newRecordsOf(
   input: RecordInput | readonly RecordInput[],
 ): NewRecord[] {
@@ -162,7 +176,8 @@ export function newRecordsOf(
     for (const one of input) records.push(recordOf(one));
     return records;
   } catch {
-    // Once more for its words: the place is no matter while all is well.
+    // Convert the invalid record again, to throw an error with its index. This
+    // keeps string building off the successful path.
     const index = records.length;
     return [recordOf(input[index], `records[${index}].`)];
   }

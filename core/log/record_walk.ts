@@ -1,6 +1,6 @@
 /**
- * Walks the bytes of records (layout: record.ts): checks what a client sent,
- * skips, and reads field by field without an object per record.
+ * Validates, skips and decodes encoded records; record.ts describes the layout.
+ * `RecordCursor` reads them without allocating an object per record.
  */
 import { assert } from "../assert.ts";
 import {
@@ -16,17 +16,19 @@ import {
   VALUE_TAG,
 } from "./record.ts";
 
+/** The reason why bytes are not valid records. */
 export type RecordFault =
-  | "not_a_record" // something other than field 11 between records
-  | "truncated" // a length or a number runs past its end
-  | "wire_type" // a field of ours in another wire type, or a group
-  | "server_field"; // offset or term, which only the server sets
+  | "not_a_record" // a top-level field other than field 11
+  | "truncated" // a length or varint runs past the end
+  | "wire_type" // a known field has the wrong wire type, or a field is a group
+  | "server_field"; // an offset or term field, which only the server may set
 
+/** The result of `checkRecords`. */
 export type RecordCheck =
   | {
     readonly ok: true;
     readonly count: number;
-    /** Bytes of the longest one, with tag and length. */
+    /** The size of the largest record, including its tag and length. */
     readonly longestBytes: number;
   }
   | {
@@ -35,19 +37,25 @@ export type RecordCheck =
     readonly position: number;
   };
 
-/** A record with all its fields; those that were left out are empty or 0. */
+/** A record with all fields present. Omitted fields are empty or 0. */
 export interface DecodedRecord extends Required<NewRecord> {
-  /** Any bytes. */
+  /** The payload. */
   readonly value: Uint8Array;
 }
 
 const OFFSET_FIELD = 2;
 const TERM_FIELD = 3;
 const VARINT_BYTES_MAX = 10;
-/** Wire type of each field of ours, by field number; -1 where there is none. */
+/**
+ * The wire type of each known field, indexed by field number; -1 for unused
+ * numbers.
+ */
 const WIRE_TYPES = [-1, 2, 0, 0, 0, -1, -1, -1, -1, -1, 2, 2, 0];
 
-/** Checks bytes that a client sent. Positions count from the start of `bytes`. */
+/**
+ * Validates and counts untrusted encoded records. An error position is relative
+ * to the start of `bytes`.
+ */
 export function checkRecords(bytes: Uint8Array): RecordCheck {
   const cursor = new RecordCursor(bytes);
   let count = 0;
@@ -61,7 +69,10 @@ export function checkRecords(bytes: Uint8Array): RecordCheck {
     : { ok: false, reason: cursor.fault, position: cursor.faultPosition };
 }
 
-/** Position behind `count` records from `from` on; for checked bytes. */
+/**
+ * Returns the position after `count` records starting at `from`. The bytes must
+ * already be validated.
+ */
 export function skipRecords(
   bytes: Uint8Array,
   from: number,
@@ -72,7 +83,10 @@ export function skipRecords(
   return at;
 }
 
-/** Where the record at `at` ends; for checked bytes. */
+/**
+ * Returns the position after the record at `at`. The bytes must already be
+ * validated.
+ */
 export function recordEnd(bytes: Uint8Array, at: number): number {
   assert(bytes[at] === RECORD_TAG, `Cannot find a record at byte ${at}`);
   let length = 0;
@@ -87,17 +101,20 @@ export function recordEnd(bytes: Uint8Array, at: number): number {
 }
 
 /**
- * Steps over records. After `next()` returned true, the fields tell where the
- * parts of that record lie; it stops at the first fault.
+ * Iterates over encoded records without allocating. After `next()` returns
+ * true, the fields describe the current record. Iteration stops at the first
+ * invalid record.
  */
 export class RecordCursor {
   readonly bytes: Uint8Array;
-  /** The record with its tag and length: `start..end`. */
+  /** The record, including its tag and length, occupies `start..end`. */
   start = 0;
   end = 0;
-  /** Its fields, without tag and length: `bodyStart..end`. */
+  /** The record's fields occupy `bodyStart..end`. */
   bodyStart = 0;
-  /** The value: `valueStart..valueEnd`; empty if the record has none. */
+  /**
+   * The value occupies `valueStart..valueEnd`, which is empty if there is none.
+   */
   valueStart = 0;
   valueEnd = 0;
   keyStart = 0;
@@ -105,10 +122,14 @@ export class RecordCursor {
   type = 0;
   timestampMs = 0;
   headerCount = 0;
+  /** The reason why iteration stopped early, if it did. */
   fault: RecordFault | undefined = undefined;
   faultPosition = 0;
   readonly #limit: number;
-  /** Where the number that was read last ends; -1 if it runs past its limit. */
+  /**
+   * The position after the last varint read, or past the limit if that varint
+   * was truncated.
+   */
   #at = 0;
 
   constructor(
@@ -123,6 +144,10 @@ export class RecordCursor {
     this.#limit = range.end;
   }
 
+  /**
+   * Advances to the next record. Returns false at the end or at an invalid
+   * record.
+   */
   next(): boolean {
     const { bytes } = this;
     const start = this.end;
@@ -142,7 +167,7 @@ export class RecordCursor {
     return this.#readFields(this.#at, this.end);
   }
 
-  /** The headers of the current record; allocates. */
+  /** Decodes the headers of the current record into new objects. */
   headers(): RecordHeader[] {
     const headers: RecordHeader[] = [];
     let at = skipVarint(this.bytes, this.start + 1);
@@ -185,7 +210,10 @@ export class RecordCursor {
     return true;
   }
 
-  /** Remembers a known field besides the value, whose content is `from..end`. */
+  /**
+   * Stores a field other than the value, located at `from..end`. Returns false
+   * if it is malformed.
+   */
   #keepField(tag: number, from: number, end: number): boolean {
     switch (tag) {
       case KEY_TAG:
@@ -232,8 +260,9 @@ export class RecordCursor {
   }
 
   /**
-   * End of a field's content; past `end` if it is cut, -1 for a group. Leaves `#at`
-   * behind the length of a field that has one.
+   * Returns the end of a field: a position past `end` if it is truncated, or -1
+   * for a group. For a length-delimited field, `#at` is left at the start of
+   * the content.
    */
   #skipField(tag: number, at: number, end: number): number {
     switch (tag % 8) {
@@ -253,7 +282,9 @@ export class RecordCursor {
     }
   }
 
-  /** Leaves `#at` behind the number, or past `end` if there is no whole one. */
+  /**
+   * Reads a varint and leaves `#at` after it, or past `end` if it is truncated.
+   */
   #readVarint(from: number, end: number): number {
     const { bytes } = this;
     if (from < end) {
@@ -286,14 +317,16 @@ export class RecordCursor {
   }
 }
 
-/** The record that begins at `at`, with views into `bytes`. */
+/** Decodes the record at `at`. Its fields are views into `bytes`. */
 export function decodeRecord(bytes: Uint8Array, at: number): DecodedRecord {
   const cursor = new RecordCursor(bytes, { from: at, end: bytes.length });
   assert(cursor.next(), `Cannot decode a record at byte ${at}`);
   return recordOf(cursor);
 }
 
-/** All records of checked bytes as objects; for tools and tests. */
+/**
+ * Decodes validated records into objects whose fields are views into `bytes`.
+ */
 export function decodeRecords(bytes: Uint8Array): DecodedRecord[] {
   const cursor = new RecordCursor(bytes);
   const records: DecodedRecord[] = [];

@@ -1,20 +1,27 @@
 /**
- * Opens the segments of a directory after any end of the process before.
- * Everything that was durable is kept; what was not, and is damaged, is cut and
- * reported; damage in what was durable is refused with file and position.
+ * Crash recovery, which runs whenever a log is opened. Every durable entry is
+ * kept. A damaged tail that was not durable is truncated and reported. Damage
+ * that is found in durable entries is a `corrupt` error with the file and
+ * position.
  *
- * The rules (docs/files.md has the reasons):
- * 0. A damaged header is repaired from its copy in the next segment.
- * 1. A segment of which a later header says that all of it was durable is
- *    sealed: its header, size and neighbours are checked, not its entries (each
- *    is checked when it is read).
- * 2. All other segments, the last one always, are scanned entry by entry.
- * 3. At the first damage, let `e` be the index that belongs there. If a segment
- *    header, the mark of an orderly close, the caller, or an entry found whole
- *    anywhere behind the damage proves that `e` was durable, the log is corrupt.
- *    If nothing does, `e` was never acknowledged: the log is cut there.
- * 4. Entries that nothing proves durable are rewritten and synced: after
- *    a failed fsync the page cache may show bytes that the device never got.
+ * The rules are (docs/files.md gives the reasons):
+ *
+ * 0. A damaged segment header is restored from its copy in the next segment.
+ * 1. A segment is sealed if it is proven to be entirely durable. Only its
+ *    header,
+ *    size and link to the next segment are checked; its entries are checked
+ *    when
+ *    they are read.
+ * 2. All other segments, always including the last, are scanned entry by entry.
+ * 3. Let `e` be the index expected at the first damage. If a segment header,
+ *    the
+ *    clean-shutdown marker, the caller or any intact later entry proves that
+ *    `e`
+ *    was durable, the log is corrupt. Otherwise `e` was never acknowledged, and
+ *    the log is truncated there.
+ * 4. Entries not proven durable are rewritten and synced, because after a
+ *    failed
+ *    fsync the page cache may hold bytes that never reached the device.
  */
 import type { Disk, DiskFile, Random } from "../env.ts";
 import { LOG_START, type LogIndex } from "../ids.ts";
@@ -40,23 +47,31 @@ import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
 import { durableIndexProvedBy } from "./entry.ts";
 import { wholeEntriesIn } from "./whole_entries.ts";
 
-/** What opening a log found and did. */
+/** A summary of what recovery found and changed. */
 export interface RecoveryReport {
-  /** Bytes of a torn tail that were cut; 0 after a clean stop. */
+  /** The size of the torn tail that was truncated, or 0 if there was none. */
   readonly cutBytes: number;
-  /** Where the log was cut and why, or undefined. */
+  /** Where and why the log was truncated, if it was. */
   readonly cut: {
     readonly file: string;
     readonly position: number;
     readonly reason: string;
   } | undefined;
+  /** The number of entries that were read and verified. */
   readonly entriesScanned: number;
-  /** Bytes that were written and synced again, as nothing proved them durable. */
+  /**
+   * The number of bytes that were rewritten because they were not proven
+   * durable.
+   */
   readonly rewrittenBytes: number;
-  /** Segments whose damaged header was written again, from the next segment. */
+  /**
+   * The paths of the segments whose damaged header was restored from the next
+   * segment.
+   */
   readonly mendedHeaders: readonly string[];
 }
 
+/** The segments of a log after recovery. */
 export interface RecoveredSegments {
   readonly sealed: SegmentInfo[];
   readonly active: ActiveSegment;
@@ -67,19 +82,24 @@ type Kept = Omit<RecoveredSegments, "report"> & {
   readonly report: Omit<RecoveryReport, "mendedHeaders">;
 };
 
+/** The inputs of recovery. */
 export interface RecoveryContext {
   readonly disk: Disk;
   readonly directory: string;
   readonly random: Random;
-  /** The caller knows from elsewhere that entries up to here were durable. */
+  /** An index that the caller knows to be durable. */
   readonly durableIndexMin: LogIndex;
 }
 
+/**
+ * Recovers the log in a directory, or creates its first segment. The caller
+ * must hold the directory's lock.
+ */
 export async function recoverSegments(
   context: RecoveryContext,
 ): Promise<RecoveredSegments> {
   const { disk, directory } = context;
-  // Data of another version is refused before anything is changed.
+  // Reject an unsupported format version before changing anything.
   findSegments(disk, directory);
   await finishReset(disk, directory);
   removeUnfinishedRepairs(disk, directory);
@@ -107,9 +127,9 @@ export async function recoverSegments(
 }
 
 /**
- * The last entry that the headers of segments, and the mark of an orderly close,
- * prove durable. A sync of the files now would prove nothing: after a failed one
- * it succeeds without the pages that were lost.
+ * Returns the highest index that the segment headers and the clean-shutdown
+ * marker prove durable. Syncing the files now would prove nothing: after a
+ * failed sync, another one succeeds without writing the lost pages.
  */
 export function durableIndexOf(
   disk: Disk,
@@ -122,7 +142,7 @@ export function durableIndexOf(
   );
 }
 
-/** Rule 1: how many segments in front need no scan. */
+/** Returns the number of leading segments that are sealed (rule 1). */
 function countSealed(found: readonly FoundSegment[], proved: number): number {
   let count = 0;
   while (true) {
@@ -133,7 +153,10 @@ function countSealed(found: readonly FoundSegment[], proved: number): number {
   }
 }
 
-/** The sealed segments and the one behind them form a chain. */
+/**
+ * Checks that each sealed segment matches what the next segment's header
+ * records about it.
+ */
 function checkSealed(
   found: readonly FoundSegment[],
   sealedCount: number,
@@ -141,9 +164,7 @@ function checkSealed(
   for (let i = 0; i < sealedCount; i++) {
     const segment = found[i];
     const next = found[i + 1]?.header;
-    if (segment === undefined || next === undefined || next === undefined) {
-      return;
-    }
+    if (segment === undefined || next === undefined) return;
     if (segment.header === undefined) {
       throw corruptFile(segment.path, 0, "its header is damaged");
     }
@@ -151,20 +172,23 @@ function checkSealed(
       throw corruptFile(
         segment.path,
         segment.sizeBytes,
-        `the segment that begins at index ${next.previousFirstIndex} is missing behind it`,
+        `the following segment, which starts at index ${next.previousFirstIndex}, is missing`,
       );
     }
     if (next.previousSizeBytes !== segment.sizeBytes) {
       throw corruptFile(
         segment.path,
         Math.min(segment.sizeBytes, next.previousSizeBytes),
-        `it has ${segment.sizeBytes} bytes where ${next.previousSizeBytes} were written`,
+        `the segment has ${segment.sizeBytes} bytes, expected ${next.previousSizeBytes}`,
       );
     }
   }
 }
 
-/** Rule 3. */
+/**
+ * Throws `corrupt` if the damaged entry is proven to have been durable (rule
+ * 3).
+ */
 function refuseIfDurable(
   { disk }: RecoveryContext,
   { found, damage, proved }: {
@@ -196,12 +220,15 @@ function refuseIfDurable(
     throw corruptFile(
       damaged.path,
       damage.position,
-      `${damage.reason}, and what belongs there (index ${damage.expectedIndex}) had been durable`,
+      `${damage.reason}, but index ${damage.expectedIndex} had been durable`,
     );
   }
 }
 
-/** Without damage, the log must still reach what is known to be durable. */
+/**
+ * Throws `corrupt` if an undamaged log ends before the index that is proven
+ * durable.
+ */
 function refuseIfShort(
   { directory }: RecoveryContext,
   scan: RecoveryScan,
@@ -212,10 +239,11 @@ function refuseIfShort(
   throw corruptFile(
     scan.active?.info.path ?? directory,
     scan.active?.endPosition ?? 0,
-    `the log ends at index ${lastIndex} and index ${proved} had been durable`,
+    `the log ends at index ${lastIndex}, but index ${proved} had been durable`,
   );
 }
 
+/** Truncates any torn tail and makes the remaining entries durable. */
 async function keepRecovered(
   context: RecoveryContext,
   { found, scan, sealedCount }: {
@@ -248,7 +276,10 @@ async function keepRecovered(
   };
 }
 
-/** Rule 4, and the end of the mark of the last close. */
+/**
+ * Applies rule 4 and removes the clean-shutdown marker. Returns the number of
+ * bytes rewritten.
+ */
 async function makeDurable(
   { disk, directory }: RecoveryContext,
   scanned: Parameters<typeof rewriteUnproved>[1],
@@ -259,7 +290,7 @@ async function makeDurable(
   return rewritten;
 }
 
-/** Cuts the log at the damage, from the last file backwards. */
+/** Truncates the log at the damage, removing later segments newest first. */
 async function cutDamage(
   { disk, directory }: RecoveryContext,
   found: readonly FoundSegment[],
@@ -281,7 +312,7 @@ async function cutDamage(
   return { cut: { file: damaged.path, position, reason }, cutBytes };
 }
 
-/** The first segment of a new log. */
+/** Creates the first segment of a new log. */
 function createFirst(
   { disk, directory, random }: RecoveryContext,
 ): ActiveSegment {
@@ -297,13 +328,11 @@ function createFirst(
 }
 
 /**
- * Tells a torn tail from damage in the middle. Each entry says how many entries
- * before it were not yet known durable when it was written; so an entry that
- * lies whole behind damage proves whether the damaged bytes had been synced.
- * Only searched for when damage was found.
- *
- * The largest index that entries anywhere in `from..end` prove durable; 0 for
- * none. Without a salt (the header is damaged) any whole entry counts.
+ * Returns the highest index that the intact entries in `from..end` prove
+ * durable, or 0 if there are none. Each entry records how many of its
+ * predecessors were unsynced when it was written, so an intact entry after the
+ * damage distinguishes a torn tail from corruption of synced data. If the salt
+ * is unknown because the segment header is damaged, any intact entry counts.
  */
 function durableIndexProvedIn(
   file: DiskFile,
@@ -323,11 +352,9 @@ function durableIndexProvedIn(
 const CHUNK_BYTES = 1024 * 1024;
 
 /**
- * Writes bytes that may be only in the page cache again over themselves, so
- * that the sync that follows really sends them to the device.
- *
- * Makes durable all segments that were scanned, rewriting them from the first
- * unproved entry on. Returns how many bytes it rewrote.
+ * Syncs all scanned segments, first rewriting them in place from the first
+ * entry not proven durable. Rewriting marks the pages dirty, so that the sync
+ * writes them to the device. Returns the number of bytes rewritten.
  */
 async function rewriteUnproved(
   disk: Disk,
@@ -358,7 +385,10 @@ async function rewriteUnproved(
   return rewritten;
 }
 
-/** Where to begin in segment `number`; the header goes with the first entry. */
+/**
+ * Returns the position from which to rewrite a segment. The header is rewritten
+ * together with the first entry.
+ */
 function rewriteFrom(
   first: UnprovedEntry | undefined,
   number: number,

@@ -1,6 +1,6 @@
 /**
- * The reading half of recovery: walks the segments that nothing proves durable
- * in order, up to the end of the log or the first damage. Changes nothing.
+ * The read-only phase of recovery. It scans the segments that are not proven
+ * durable, in order, until the end of the log or the first damage.
  */
 import type { LogPoint } from "../ids.ts";
 import { assert } from "../assert.ts";
@@ -22,24 +22,28 @@ import { describeFault } from "./log_errors.ts";
 import { ActiveSegment } from "./segment.ts";
 import type { FoundSegment } from "./segment_files.ts";
 
-/** Where the first damage lies. */
+/** The location of the first damage. */
 export interface Damage {
-  /** Number of the segment in the list that was found. */
+  /** The position of the segment in the list of found segments. */
   readonly segment: number;
-  /** 0: its header, or the file does not belong there at all. */
+  /**
+   * The file position, or 0 if the header is damaged or the segment does not
+   * follow the previous one.
+   */
   readonly position: number;
   readonly reason: string;
-  /** The index that belongs there. */
+  /** The index of the entry that was expected there. */
   readonly expectedIndex: number;
 }
 
-/** The place of an entry that nothing proved durable yet. */
+/** The location of an entry that has not been proven durable. */
 export interface UnprovedEntry {
   readonly index: number;
   readonly segment: number;
   readonly position: number;
 }
 
+/** Scans segments and tracks which entries are proven durable. */
 export class RecoveryScan {
   readonly #disk: Disk;
   readonly #found: readonly FoundSegment[];
@@ -65,25 +69,30 @@ export class RecoveryScan {
     this.#proved = options.proved;
   }
 
-  /** The file of `active` is the caller's to close, also if this throws. */
+  /**
+   * Runs the scan. The caller must close the file of `active`, even if this
+   * throws.
+   */
   run(): void {
     for (let i = this.#from; i < this.#found.length; i++) {
       if (this.#damage === undefined) this.#scanSegment(i);
     }
   }
 
-  /** The last segment with a whole header, or undefined if there is none. */
+  /** The last scanned segment with an intact header, if any. */
   get active(): ActiveSegment | undefined {
     return this.#active;
   }
+  /** The first damage found, if any. */
   get damage(): Damage | undefined {
     return this.#damage;
   }
+  /** The number of intact entries scanned. */
   get entriesScanned(): number {
     return this.#entriesScanned;
   }
 
-  /** The first entry that nothing proves durable, or undefined. */
+  /** Returns the first entry that is not proven durable, if any. */
   firstUnproved(): UnprovedEntry | undefined {
     return this.#unproved.find((entry) => entry.index > this.#proved);
   }
@@ -117,9 +126,9 @@ export class RecoveryScan {
     if (this.#active === undefined) return undefined;
     return isSamePoint(found.header.start, this.#active.point)
       ? undefined
-      : `it does not begin where the segment before it ends, at index ${
+      : `it does not start at index ${
         this.#active.point.index + 1
-      }`;
+      }, where the previous segment ends`;
   }
 
   #scanEntries(number: number, active: ActiveSegment): void {
@@ -146,8 +155,9 @@ export class RecoveryScan {
   }
 
   /**
-   * Forgets what is proved durable, whenever the list has doubled: its cost is
-   * that of the scan, also for a long tail of which nothing is proved.
+   * Records that entries up to `index` are durable. The list of unproven
+   * entries is pruned only when it has doubled, which keeps the scan linear
+   * even if a long tail is never proven.
    */
   #prove(index: number): void {
     this.#proved = Math.max(this.#proved, index);
@@ -159,7 +169,10 @@ export class RecoveryScan {
   }
 }
 
-/** Behind the last entry that the segment has noted, to the end of its file. */
+/**
+ * Returns a scanner from the last known entry of a segment to the end of its
+ * file.
+ */
 export function scanOn({ file, info, endPosition, point }: ActiveSegment) {
   return new EntryScanner(file, {
     salt: info.header.salt,
@@ -169,7 +182,10 @@ export function scanOn({ file, info, endPosition, point }: ActiveSegment) {
   });
 }
 
-/** An entry of another version is no torn tail, and must not be cut as one. */
+/**
+ * Throws if the entry at `position` has another format version, so that it is
+ * not truncated as a torn tail.
+ */
 function refuseOtherVersion(
   { file, info: { path, header: { salt } } }: ActiveSegment,
   position: number,
@@ -182,7 +198,8 @@ function refuseOtherVersion(
   );
   if (found === undefined) return;
   window.view.setUint32(0, ENTRY_MAGIC);
-  // With our version it is whole: that byte is damaged.
+  // If the header is valid with the current version, only the version byte is
+  // damaged.
   if (isPlacedAt(window, 0, { salt, position })) return;
   throw unsupportedVersionError(path, { found, magic: ENTRY_MAGIC });
 }

@@ -1,7 +1,7 @@
 /**
- * Repairs a log that nobody has open with the entries of a copy of it: for
- * `proglog log repair`. A copy is a directory with whole segments of the same
- * log, of this node or of another. Yields what it found; prints nothing.
+ * Offline repair for `proglog log repair`. It replaces the damaged entries of a
+ * closed log with entries from a copy: a directory of segments of the same log,
+ * from this node or another.
  */
 import type { Disk } from "../env.ts";
 import { byteWindow, concatBytes } from "../bytes.ts";
@@ -24,25 +24,34 @@ import {
   repairHeaders,
 } from "./segment_files.ts";
 
+/** The outcome for one damaged range. */
 export interface RepairFinding {
   readonly range: DamagedRange;
-  /** "repaired", or in a dry run "would be repaired"; else why not. */
+  /**
+   * The result: "repairable" in a dry run, and "lost" if the copy cannot supply
+   * the entries.
+   */
   readonly outcome: "repaired" | "repairable" | "lost";
+  /** Why the range is lost, or "" if it is not. */
   readonly reason: string;
 }
 
+/** Options for `repairLogFiles`. */
 export interface RepairOptions {
   readonly directory: string;
-  /** The copy; undefined: only says what is damaged. */
+  /** The directory of the copy. If undefined, damage is only reported. */
   readonly from: string | undefined;
   readonly mode: "dry_run" | "repair";
 }
 
 /**
- * Repairs what the copy has, range by range, and holds the lock of the log while
- * it writes. What is damaged at the very end may be a torn tail: opening the log
- * decides that. Throws `not_found`, `locked`, `disk_full`, `disk_failed`, and
- * `corrupt` where the header of a segment is damaged, or a file is foreign.
+ * Repairs each damaged range that the copy covers and yields its outcome.
+ * Except in a dry run, it holds the log's lock. Damage at the very end of the
+ * log is skipped, because it may be a torn tail that recovery will truncate.
+ *
+ * @throws ProglogError `not_found`, `locked`, `disk_full`, `disk_failed`,
+ *   `invalid_argument` for an unknown file, or `corrupt` for a damaged segment
+ *   header.
  */
 export async function* repairLogFiles(
   disk: Disk,
@@ -80,7 +89,7 @@ function segmentOf(found: FoundSegment): SegmentInfo {
   if (header !== undefined) return { path, header, sizeBytes };
   throw new ProglogError(
     "corrupt",
-    `Cannot repair ${path}: its header is damaged; put a copy of the whole segment in its place`,
+    `Cannot repair ${path}: its header is damaged; replace the file with an intact copy`,
     { details: { file: path, position: 0 } },
   );
 }
@@ -121,9 +130,9 @@ async function repairRange(
   const found = entriesOf(disk, copies, range);
   if (typeof found === "string") return lost(found);
   const check = checkReplacement(range, found);
-  if (!check.ok) return lost(`the copy does not fit: ${check.reason}`);
+  if (!check.ok) return lost(`the copy does not match: ${check.reason}`);
   if (check.headers.at(-1)?.index !== range.lastIndex) {
-    return lost("the copy has not all of it");
+    return lost("the copy has only part of the range");
   }
   if (mode === "dry_run") return { range, outcome: "repairable", reason: "" };
   const { headers } = check;
@@ -133,7 +142,10 @@ async function repairRange(
   return { range, outcome: "repaired", reason: "" };
 }
 
-/** The raw entries of a range in the copy, or why there are none. */
+/**
+ * Returns the copy's encoded entries for a range, or the reason why it cannot
+ * supply them.
+ */
 function entriesOf(
   disk: Disk,
   copies: readonly FoundSegment[],
@@ -167,13 +179,13 @@ function entriesOf(
     }
   }
   if (wanted <= range.lastIndex) {
-    return "the copy does not have it, or not whole";
+    return "the entries are missing or damaged in the copy";
   }
   return hasAnchor ? concatBytes(parts) : OTHER_HISTORY;
 }
 
 const OTHER_HISTORY =
-  "the copy has another history, or ends before the next whole entry";
+  "the copy has a different history, or ends before the next intact entry";
 
 function isAnchor(
   anchor: DamageAnchor,
@@ -184,14 +196,15 @@ function isAnchor(
     (anchor.checksum === undefined || anchor.checksum === checksum);
 }
 
-/** Whole entries of one segment of the copy. */
+/** Yields the intact entries of one segment of the copy. */
 function* entriesIn(
   disk: Disk,
   segment: SegmentInfo,
 ): Generator<{ index: LogIndex; term: number; raw: Uint8Array }> {
   const file = disk.open(segment.path, "existing");
   try {
-    // Where the copy ends is not known: damage at its end hides no entry.
+    // The real end point is unknown. It only describes trailing damage, which
+    // is ignored here.
     const endPoint = segment.header.start;
     const end = segment.sizeBytes;
     for (const step of walkAround({ file, segment, end, endPoint })) {

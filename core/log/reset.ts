@@ -1,8 +1,7 @@
 /**
- * Replaces a whole log by an empty one that starts at a given point, so that a
- * crash leaves either the old log or the new one. The new first segment is
- * written under another name and synced: from then on the reset is decided, and
- * opening the log finishes it.
+ * Atomically replaces a log with an empty one that starts at a given point. The
+ * new first segment is written under a temporary name and synced, which commits
+ * the reset. If a crash follows, the next open completes it.
  */
 import type { Disk } from "../env.ts";
 import { isProglogError } from "../errors.ts";
@@ -15,7 +14,10 @@ import {
   removeSegment,
 } from "./segment_files.ts";
 
-/** Writes and syncs the decision to start over after `start`. */
+/**
+ * Commits a reset by durably writing the new first segment, which starts after
+ * `start`.
+ */
 export async function decideReset(
   disk: Disk,
   directory: string,
@@ -40,7 +42,7 @@ export async function decideReset(
   await disk.syncDirectory(directory);
 }
 
-/** Finishes a decided reset; removes an undecided one. */
+/** Completes a committed reset, or cleans up an uncommitted one. */
 export async function finishReset(
   disk: Disk,
   directory: string,
@@ -68,7 +70,10 @@ function isDecided(disk: Disk, path: string): boolean {
   }
 }
 
-/** There was no room for the new log, and nothing of it is left. */
+/**
+ * Reports whether a reset failed because the disk was full and left no file
+ * behind, so that the old log is unaffected.
+ */
 export function isUndecided(
   error: unknown,
   disk: Disk,

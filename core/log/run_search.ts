@@ -1,6 +1,6 @@
 /**
- * Steps of a search for the records of one log that goes from run to run by the
- * index of a segment.
+ * Helpers for scanning the entries of one log, using the segment index to jump
+ * from one run of its entries to the next.
  */
 import { pointBefore } from "./entry.ts";
 import { type LogId, NO_LOG } from "../ids.ts";
@@ -9,17 +9,21 @@ import type { RunSample } from "./segment_index.ts";
 import type { SegmentInfo } from "./segment.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
-/** One log on the way through the segments. */
+/** The state of a scan for one log. */
 export interface Search {
   readonly logId: LogId;
+  /** Whether entries of other logs are interleaved. */
   isMixed: boolean;
-  /** The sample at which the scanner stands: it may be a wrong one. */
+  /**
+   * The index sample that the scanner was just moved to, until it is verified.
+   */
   sample: RunSample | undefined;
 }
 
 /**
- * Where the next entry is of another log: goes on at the next run of this one in
- * the segment, or at its end. The entry is not checked, so the index must agree.
+ * If the next entry belongs to another log, moves the scanner to this log's
+ * next run or to the end of the segment. The entry's log ID is unverified, so
+ * the scanner moves only if the index agrees.
  */
 export function skipOthers(
   segments: SegmentSet,
@@ -44,7 +48,11 @@ export function skipOthers(
   }
 }
 
-/** The index of a sealed segment comes from a cache file. */
+/**
+ * Reports whether `step` matches the pending index sample, if any, and clears
+ * the sample. The index of a sealed segment comes from a cache file and may be
+ * wrong.
+ */
 export function isAsSampled(
   segments: SegmentSet,
   search: Search,

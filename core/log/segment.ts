@@ -1,6 +1,7 @@
 /**
- * A segment: one file of the log. `SegmentInfo` is what the log remembers of
- * every segment; `ActiveSegment` is the last segment, which takes new entries.
+ * The in-memory state of segments, the files that make up a log. `SegmentInfo`
+ * describes any segment; `ActiveSegment` is the last one, which receives new
+ * entries.
  */
 import { corruptEntry } from "./log_errors.ts";
 import type { DiskFile } from "../env.ts";
@@ -11,22 +12,28 @@ import { EntryScanner } from "./entry_scanner.ts";
 import { type IndexSample, SegmentIndex } from "./segment_index.ts";
 import { SEGMENT_HEADER_BYTES, type SegmentHeader } from "./segment_header.ts";
 
+/** The path, header and size of a segment. */
 export interface SegmentInfo {
   readonly path: string;
   readonly header: SegmentHeader;
-  /** Size of the file; of the active segment, when it became active. */
+  /**
+   * The file size. For the active segment, this is its size when it became
+   * active.
+   */
   readonly sizeBytes: number;
 }
 
+/** Returns the index of a segment's first entry. */
 export function firstIndexOf(segment: SegmentInfo): LogIndex {
   return segment.header.start.index + 1 as LogIndex;
 }
 
 /**
- * What is known of the segment that is being written. Invariants:
- * 1. `point` is the point after the last entry in the file below `endPosition`.
- * 2. `timeMaxMs` is the largest append time of its entries up to `point`; 0 of none.
- * 3. `#termStarts` has one element per term in the segment, ascending.
+ * The segment that is being written. Invariants:
+ *
+ * 1. `point` is the index and term of the last entry before `endPosition`.
+ * 2. `timeMaxMs` is the latest append time up to `point`, or 0 if it is empty.
+ * 3. `#termStarts` has one element per term in the segment, in ascending order.
  */
 export class ActiveSegment {
   readonly info: SegmentInfo;
@@ -35,7 +42,7 @@ export class ActiveSegment {
   point: LogPoint;
   endPosition: number = SEGMENT_HEADER_BYTES;
   timeMaxMs = 0;
-  /** Of the first entry that was not carried forward. */
+  /** The append time of the first entry that was not carried forward. */
   firstTimeMs: number | undefined;
   #termStarts: { readonly index: LogIndex; readonly term: Term }[] = [];
 
@@ -45,7 +52,7 @@ export class ActiveSegment {
     this.point = info.header.start;
   }
 
-  /** Takes note of the entry that now ends the segment. */
+  /** Updates the state and the index for an entry written at `endPosition`. */
   note(header: EntryHeader): void {
     const position = this.endPosition;
     this.index.note(header, position, this.timeMaxMs);
@@ -58,14 +65,14 @@ export class ActiveSegment {
     this.endPosition = position + header.lengthBytes;
   }
 
-  /** As `note`, for entries that are damaged: what is known of them all. */
+  /** Advances past a damaged range, whose entries cannot be indexed. */
   pass({ lastIndex, termMin, endPosition }: DamagedRange): void {
     this.index.runs.takeEnds(undefined);
     this.point = { index: lastIndex, term: termMin };
     this.endPosition = endPosition;
   }
 
-  /** Term of an entry of this segment. */
+  /** Returns the term of an entry in this segment. */
   termAt(index: LogIndex): Term {
     for (let i = this.#termStarts.length - 1; i >= 0; i--) {
       const start = this.#termStarts[i];
@@ -75,8 +82,9 @@ export class ActiveSegment {
   }
 
   /**
-   * Forgets entries from `index` on, which is in the segment or right behind
-   * it; the bytes in the file are the caller's. Throws `corrupt`.
+   * Rewinds the state to just before `index`, which must be in the segment or
+   * directly after it. The caller truncates the file. Throws `corrupt` if an
+   * entry that must be reread is damaged.
    */
   forgetFrom(index: LogIndex): void {
     const end = this.endPosition;
@@ -92,7 +100,7 @@ export class ActiveSegment {
     else this.#noteAgain(sample, { last: index - 1, end });
   }
 
-  /** Notes the entries from `sample` up to index `last` again. */
+  /** Rereads and tracks the entries from `sample` through index `last`. */
   #noteAgain(
     sample: IndexSample,
     { last, end }: { readonly last: number; readonly end: number },
@@ -111,19 +119,24 @@ export class ActiveSegment {
   }
 }
 
-/** At least this much is kept, of writes that are not longer. */
+/**
+ * The minimum number of recent bytes that are cached. A larger write bypasses
+ * the cache.
+ */
 const TAIL_BYTES = 64 * 1024;
 
 /**
- * The file of the segment that is written, with what was written last kept in
- * memory: followers and tailing readers ask for each batch right after it was
- * written, and a copy costs less than a call of the system.
+ * A file that caches its most recently written bytes. Followers and tailing
+ * consumers read each batch right after it is written, and a copy is cheaper
+ * than a system call.
  *
- * Invariant: `#tail[0, #count)` is what was written to the file from `#from`
- * on.
+ * Invariant: `#tail[0, #count)` equals the bytes written at file position
+ * `#from`.
  */
 export class TailedFile implements DiskFile {
-  /** Reads what lies on the disk, as those who look for damage must. */
+  /**
+   * The underlying file. Damage checks must read from it to bypass the cache.
+   */
   readonly disk: DiskFile;
   readonly #tail = new Uint8Array(2 * TAIL_BYTES);
   #from = 0;
@@ -159,7 +172,10 @@ export class TailedFile implements DiskFile {
     this.#count += bytes.length;
   }
 
-  /** A copy of the last bytes before `endPosition`; undefined where they are not kept. */
+  /**
+   * Returns a copy of the last `sizeBytes` bytes written, or undefined unless
+   * they are cached and end at `endPosition`.
+   */
   lastWritten({ sizeBytes, endPosition }: {
     readonly sizeBytes: number;
     readonly endPosition: number;

@@ -1,6 +1,4 @@
-/**
- * Makes, finds and removes the files of segments.
- */
+/** Creates, lists, reopens and removes segment files. */
 import type { Disk, DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 import { unsupportedVersionError } from "../format_version.ts";
@@ -22,19 +20,22 @@ import {
   type SegmentHeader,
 } from "./segment_header.ts";
 
+/** A segment file found in a log directory. */
 export interface FoundSegment {
   readonly firstIndex: LogIndex;
   readonly path: string;
   readonly sizeBytes: number;
-  /** Undefined if it is damaged, and the next segment has no copy of it. */
+  /**
+   * The header, or undefined if it is damaged and the next segment has no copy.
+   */
   readonly header: SegmentHeader | undefined;
-  /** What is in the file is damaged; `header` is the copy, if there is one. */
+  /** Whether the header in the file is damaged. If so, `header` is the copy. */
   readonly isHeaderDamaged: boolean;
 }
 
 /**
- * All segments of a directory in order, with their headers read. Throws `corrupt`
- * where another version of proglog wrote one.
+ * Lists the segments of a directory in order and reads their headers. Throws
+ * `corrupt` if one has an unsupported format version.
  */
 export function findSegments(disk: Disk, directory: string): FoundSegment[] {
   const found = listLogFiles(disk, directory).segments.map((firstIndex) => {
@@ -63,7 +64,9 @@ export function findSegments(disk: Disk, directory: string): FoundSegment[] {
   });
 }
 
-/** Where its header is whole, but for another version. */
+/**
+ * Throws `corrupt` if a segment has an intact header of another format version.
+ */
 export function refuseOtherVersion(disk: Disk, path: string): void {
   const file = disk.open(path, "existing");
   try {
@@ -77,7 +80,7 @@ export function refuseOtherVersion(disk: Disk, path: string): void {
   }
 }
 
-/** What the segment behind it keeps of a damaged header. */
+/** Reconstructs a damaged header from the copy in the next segment. */
 function copiedHeader(
   { firstIndex, sizeBytes }: FoundSegment,
   { before, next }: Record<"before" | "next", FoundSegment | undefined>,
@@ -89,8 +92,8 @@ function copiedHeader(
 }
 
 /**
- * Writes headers that were damaged again, from their copies, and syncs them. A
- * sector that takes no bytes keeps nobody from using the copy. Returns the files.
+ * Rewrites and syncs damaged headers from their copies, and returns the
+ * affected paths. Write errors are ignored, because the copy remains usable.
  */
 export async function repairHeaders(
   disk: Disk,
@@ -113,6 +116,7 @@ export async function repairHeaders(
   return repaired;
 }
 
+/** Reads a segment's header. Returns undefined if it is damaged. */
 export function readSegmentHeader(file: DiskFile): SegmentHeader | undefined {
   const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
   const { count } = readAround(file, bytes, 0);
@@ -120,8 +124,8 @@ export function readSegmentHeader(file: DiskFile): SegmentHeader | undefined {
 }
 
 /**
- * Creates an empty segment, which is not durable yet. Leaves no file behind if
- * it throws `disk_full` or `disk_failed`, unless its removal fails too.
+ * Creates an empty segment without syncing it. If it throws `disk_full` or
+ * `disk_failed`, it leaves no file behind, unless removing the file also fails.
  */
 export function createSegment(
   disk: Disk,
@@ -141,15 +145,15 @@ export function createSegment(
 }
 
 /**
- * Opens a sealed segment for writing, and notes its entries below `before`. Throws
- * `corrupt` where damage hides them.
+ * Reopens a sealed segment as the active one, keeping its entries below
+ * `before`. Throws `corrupt` if damage hides where they end.
  */
 export function reopenSegment(
   disk: Disk,
   segment: SegmentInfo,
   { before, endPoint }: {
     readonly before: LogIndex;
-    /** Behind the last entry of the segment. */
+    /** The index and term of the segment's last entry. */
     readonly endPoint: LogPoint;
   },
 ): ActiveSegment {
@@ -171,8 +175,8 @@ export function reopenSegment(
 }
 
 /**
- * Removes a segment and its index, and makes that durable: segments go one by
- * one, so that no crash leaves a gap between them.
+ * Durably removes a segment and its index file. Segments are removed one at a
+ * time, so that a crash cannot leave a gap.
  */
 export async function removeSegment(
   disk: Disk,

@@ -1,19 +1,19 @@
 /**
- * The first bytes of a segment file: the state of the log when the segment began,
- * and a copy of the header before it, which repairs that one if it is damaged.
- * Permanent layout (see docs/files.md).
+ * Encodes and decodes segment headers. A header records the state of the log
+ * when the segment was created, and holds a copy of the previous segment's
+ * header for repairs. The layout is permanent (see docs/files.md).
  *
  *    0  4  magic "pls", version 4
  *    4  4  crc: CRC-32 of bytes 8..120
  *    8  4  header length in bytes: 120
  *   12  4  salt: a random number that ties entries to this file
- *   16  8  index of the entry before the first one of this segment
+ *   16  8  index of the entry before this segment's first entry
  *   24  8  term of that entry
- *   32  8  durable index: the largest index known durable when the file was made
- *   40  8  size in bytes of the segment before, 0 if there was none
- *   48  8  largest append time in the segment before, milliseconds since the epoch
- *   56  8  first index of the segment before, 0 if there was none
- *   64 56  bytes 8..64 of the header of the segment before, zeros if unknown
+ *   32  8  highest index known to be durable when the file was created
+ *   40  8  size in bytes of the previous segment, 0 if there was none
+ *   48  8  latest append time in the previous segment, ms since the epoch
+ *   56  8  first index of the previous segment, 0 if there was none
+ *   64 56  bytes 8..64 of the previous segment's header, zeros if unknown
  */
 import {
   allocateWindow,
@@ -26,25 +26,28 @@ import { crc32 } from "../crc32.ts";
 import { detectOtherVersion } from "../format_version.ts";
 import type { LogIndex, LogPoint, Term } from "../ids.ts";
 
+/** The size of a segment header. */
 export const SEGMENT_HEADER_BYTES = 120;
-/** "pls" and version 4. */
+/** The magic number of a segment: "pls" and version 4. */
 export const SEGMENT_MAGIC = 0x706c7304;
 const FIELDS_AT = 8;
 const FIELDS_BYTES = 56;
 const COPY_AT = FIELDS_AT + FIELDS_BYTES;
 
+/** A decoded segment header. The layout above describes the fields. */
 export interface SegmentHeader {
   readonly salt: number;
-  /** The point before the first entry. */
+  /** The index and term of the entry before the first one. */
   readonly start: LogPoint;
   readonly durableIndex: LogIndex;
   readonly previousSizeBytes: number;
   readonly previousFirstIndex: LogIndex;
   readonly previousTimeMaxMs: number;
-  /** Of the header of the segment before, as `fieldsOf` gives them. */
+  /** The previous segment's header, as encoded by `fieldsOf`. */
   readonly previousFields?: Uint8Array;
 }
 
+/** Encodes a header, including its magic number and checksum. */
 export function encodeSegmentHeader(
   header: SegmentHeader,
 ): Uint8Array<ArrayBuffer> {
@@ -56,7 +59,7 @@ export function encodeSegmentHeader(
   return bytes;
 }
 
-/** What the header of the next segment keeps of this one. */
+/** Encodes bytes 8..64 of a header, the part that the next segment copies. */
 export function fieldsOf(header: SegmentHeader): Uint8Array {
   const { bytes, view } = allocateWindow(FIELDS_BYTES);
   view.setUint32(0, SEGMENT_HEADER_BYTES);
@@ -70,12 +73,12 @@ export function fieldsOf(header: SegmentHeader): Uint8Array {
   return bytes;
 }
 
-/** What a header of any version has at the most. */
+/** Maximum size of a header in any format version. */
 export const ANY_HEADER_BYTES_MAX = 4096;
 
 /**
- * The version of a header of another one, which is whole: all versions have their
- * checksum and length at the same places.
+ * Returns the version of an intact header in another format, and undefined
+ * otherwise. All versions store the checksum and length at the same positions.
  */
 export function otherSegmentVersion(file: Uint8Array): number | undefined {
   const version = detectOtherVersion(file, SEGMENT_MAGIC);
@@ -85,7 +88,10 @@ export function otherSegmentVersion(file: Uint8Array): number | undefined {
   return view.getUint32(4) === crc32(fields) ? version : undefined;
 }
 
-/** The header in the first bytes of a file, or undefined if they are damaged. */
+/**
+ * Decodes the header at the start of `file`. Returns undefined if it is
+ * damaged.
+ */
 export function decodeSegmentHeader(
   file: Uint8Array,
 ): SegmentHeader | undefined {
@@ -100,8 +106,9 @@ export function decodeSegmentHeader(
 }
 
 /**
- * The header of the segment before `header`, from the copy there; undefined if there
- * is none. The copy has no copy in turn: that is `previousFields`.
+ * Reconstructs the previous segment's header from the copy in `header`, or
+ * returns undefined if there is no copy. The copy omits its own
+ * `previousFields`, so the caller supplies them.
  */
 export function previousHeader(
   header: SegmentHeader,

@@ -1,7 +1,8 @@
 /**
- * Puts whole entries in the place of damaged ones: checks that they fit, writes the
- * repaired segment beside the old file, syncs it, and swaps it in. A crash leaves the
- * one or the other; both have the same entries around the damage.
+ * Replaces damaged entries in a segment: validates the replacement, writes and
+ * syncs a repaired copy of the file, and renames it over the original. A crash
+ * leaves one file or the other, and both have the same entries outside the
+ * damaged range.
  */
 import { byteWindow } from "../bytes.ts";
 import type { Disk, DiskFile } from "../env.ts";
@@ -16,20 +17,24 @@ import { encodeSegmentHeader } from "./segment_header.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
 
+/** The result of `checkReplacement`. */
 export type ReplacementCheck =
   | {
     readonly ok: true;
-    /** Of the entries in their order: the whole range, or its beginning. */
+    /**
+     * The headers of the accepted entries, which cover the range or a prefix of
+     * it.
+     */
     readonly headers: readonly EntryHeader[];
   }
   | { readonly ok: false; readonly reason: string };
 
 /**
- * Checks raw entries for the beginning of `range`, against all that is known of the
- * damaged ones: index and terms from those around them, the length in the file, and
- * the checksum where it is still to be read. That the sender has the same history is
- * known from an entry behind the damage of the same index and term: logs that have it
- * in common are equal up to it (Raft's Log Matching).
+ * Checks that encoded entries match the start of `range`. It compares
+ * everything still known about the damaged entries: their indexes, term bounds,
+ * total size and, if readable, first checksum. The caller must establish that
+ * the source has the range's anchor entry; by Raft's Log Matching property, it
+ * then has the same history.
  */
 export function checkReplacement(
   range: DamagedRange,
@@ -50,7 +55,7 @@ export function checkReplacement(
     if (header.index > range.lastIndex) break;
     if (at === 0 && range.checksum !== undefined) {
       if (window.view.getUint32(4) !== range.checksum) {
-        return refused("it is another entry than the damaged one was");
+        return refused("its checksum differs from that of the original entry");
       }
     }
     headers.push(header);
@@ -74,16 +79,26 @@ function refused(reason: string): ReplacementCheck {
   return { ok: false, reason };
 }
 
+/** Validated entries that replace a damaged range. */
 export interface Replacement {
   readonly range: DamagedRange;
-  /** Raw entries as `checkReplacement` has taken them; their place fields are changed. */
+  /**
+   * The entries accepted by `checkReplacement`. Their location fields are
+   * overwritten.
+   */
   readonly bytes: Uint8Array;
   readonly headers: readonly EntryHeader[];
-  /** The last entry that is known to be durable: repaired ones claim no more. */
+  /**
+   * The highest index known to be durable. Repaired entries must not prove more
+   * than that.
+   */
   readonly durableIndex: number;
 }
 
-/** Writes and syncs the file beside; `pause` lets others run between chunks. */
+/**
+ * Writes and syncs a repaired copy of a segment, and returns its path. `pause`
+ * is awaited between chunks so that other work can run.
+ */
 export async function writeBeside(
   disk: Disk,
   segment: SegmentInfo,
@@ -97,7 +112,7 @@ export async function writeBeside(
     try {
       into.truncate(0);
       await copy(from, into, segment.sizeBytes, pause);
-      // What was read may be damaged too: these are known.
+      // The copied header may also be damaged, so write it from memory.
       into.writeAt(encodeSegmentHeader(segment.header), 0);
       into.writeAt(placed(segment, patch), patch.range.position);
       await into.sync();
@@ -110,7 +125,10 @@ export async function writeBeside(
   return path;
 }
 
-/** From here on the repaired file is the segment. */
+/**
+ * Durably renames the repaired copy over the segment and removes the segment's
+ * index file.
+ */
 export async function swapIn(
   disk: Disk,
   directory: string,
@@ -126,7 +144,10 @@ export async function swapIn(
   await disk.syncDirectory(directory);
 }
 
-/** A crash, or a failure, came before the swap: the old file counts. */
+/**
+ * Removes repaired copies that a crash or an error left behind before they were
+ * swapped in.
+ */
 export function removeUnfinishedRepairs(disk: Disk, directory: string): void {
   for (const firstIndex of listLogFiles(disk, directory).repairs) {
     disk.remove(logFilePath(directory, "repair", firstIndex));
@@ -155,7 +176,10 @@ async function copy(
   }
 }
 
-/** The entries with the fields of their place in this file. */
+/**
+ * Returns the replacement entries with their location fields set for this
+ * segment.
+ */
 function placed(
   { header: { salt } }: SegmentInfo,
   { range, bytes, headers, durableIndex }: Replacement,

@@ -1,7 +1,8 @@
 /**
- * How many bytes the records of one log take in a segment, and where the newest of
- * them begin. The index of the segment knows it up to the next sample; the rest is
- * read. An entry that has gone in part counts in part.
+ * Computes the size of one log's records in a segment, and finds where the
+ * newest N bytes of them start. The segment index gives the size up to the
+ * nearest sample, and the rest is scanned. An entry that is partly in range
+ * counts in proportion.
  */
 import type { LogId, Offset } from "../ids.ts";
 import { INDEX_INTERVAL_BYTES } from "../limits.ts";
@@ -12,23 +13,27 @@ import { isAsSampled, type Search, skipOthers } from "./run_search.ts";
 import { firstIndexOf, type SegmentInfo } from "./segment.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
-/** Records of a log from one offset to before another, in entries in their order. */
+/**
+ * The records of a log from `fromOffset` up to but excluding `endOffset`,
+ * within an index range in which their offsets ascend.
+ */
 export interface RecordSpan extends EntryLimits {
   readonly logId: LogId;
   readonly fromOffset: Offset;
   readonly endOffset: Offset;
 }
 
+/** The position at which a scan stopped. */
 interface Stop {
-  /** Of the log's entries in the segment before this place. */
+  /** The size of the log's entries in the segment before this position. */
   readonly bytesBefore: number;
-  /** The entry there; undefined at the end of the segment. */
+  /** The entry at this position, or undefined at the end of the segment. */
   readonly header: EntryHeader | undefined;
-  /** Damaged entries lie on the way: their bytes are not counted. */
+  /** Whether the scan skipped damaged entries, which are not counted. */
   readonly isDamaged: boolean;
 }
 
-/** Bytes of these records in a segment. */
+/** Returns the size of the part of `span` that is in `segment`. */
 export function sizeIn(
   segments: SegmentSet,
   segment: SegmentInfo,
@@ -58,9 +63,9 @@ export function sizeIn(
 }
 
 /**
- * Offset of the last entry of a segment from which on the segment has at least
- * `bytes` of these records, as the caller knows it has. Where damage hides it, the
- * offset of the first record.
+ * Returns the offset of the last entry from which the segment holds at least
+ * `bytes` bytes of `span`. The segment must hold that many. If damage hides the
+ * entry, it returns the start of the span.
  */
 export function newestIn(
   segments: SegmentSet,
@@ -78,7 +83,7 @@ export function newestIn(
   return Math.max(fromOffset, header.baseOffset) as Offset;
 }
 
-/** Of the log's entries in the segment, those before an offset of the span. */
+/** Returns the size of the log's entries in the segment before `offset`. */
 function bytesBefore(
   segments: SegmentSet,
   segment: SegmentInfo,
@@ -110,7 +115,10 @@ function bytesBefore(
   return stop.bytesBefore + Math.floor(lengthBytes * share);
 }
 
-/** Goes on from a sample to the first entry of the log for which `isThere`. */
+/**
+ * Scans from the sample that `find` selects to the log's first entry that
+ * satisfies `isThere`.
+ */
 function walk(
   segments: SegmentSet,
   segment: SegmentInfo,

@@ -1,4 +1,7 @@
-/** Finds records of one log by the time of their append. */
+/**
+ * Finds the records of one log by append time, tolerating damaged entries and
+ * timestamps from incorrect clocks.
+ */
 import type { LogId, Offset } from "../ids.ts";
 import { INDEX_INTERVAL_BYTES } from "../limits.ts";
 import type { EntryLimits } from "./segment_index.ts";
@@ -7,28 +10,43 @@ import { isAsSampled, type Search, skipOthers } from "./run_search.ts";
 import type { SegmentInfo } from "./segment.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
-/** Append times, both ends included. */
+/** A search for records appended from `fromMs` to `nowMs`, inclusive. */
 export interface TimeSpan {
   readonly logId: LogId;
   readonly fromMs: number;
   readonly nowMs: number;
-  /** Where its records are, in their order; anywhere if not given. */
+  /**
+   * The index ranges that hold the log's records, in offset order. By default,
+   * all entries are searched.
+   */
   readonly places?: Iterable<EntryLimits>;
 }
 
 interface SegmentSpan extends TimeSpan {
   readonly segment: SegmentInfo;
   readonly place: EntryLimits;
-  /** The first of those right before the segment that may be as young. */
+  /**
+   * The first of the records directly before the segment whose age is
+   * undetermined.
+   */
   readonly open: Offset | undefined;
-  /** The latest stamp before the segment that is not ahead of now; 0 of none. */
+  /**
+   * The latest timestamp before the segment that is not in the future, or 0 if
+   * there is none.
+   */
   readonly soundMs: number;
 }
 
-/** The clocks of two leaders may differ by as much: a stamp before others by more is wrong. */
+/**
+ * Maximum clock skew between leaders. A timestamp that precedes an earlier
+ * entry's by more than this is considered wrong.
+ */
 const CLOCKS_APART_MS = 60_000;
 
-/** Not sure: nobody knows yet how old it is. */
+/**
+ * The progress of a search. Unless `isSure` is set, `offset` is only a
+ * candidate whose age is undetermined.
+ */
 interface TimeSearch {
   readonly isSure: boolean;
   readonly offset: Offset | undefined;
@@ -37,10 +55,11 @@ interface TimeSearch {
 const NOT_FOUND: TimeSearch = { isSure: false, offset: undefined };
 
 /**
- * Offset of the first record of a log that was appended from `fromMs` to
- * `nowMs`. What is damaged, stamped later than now, or long before the entries in
- * front of it, may be as young as the next one: it counts as that. One stamp far
- * ahead costs a search through its segment.
+ * Returns the offset of a log's first record appended from `fromMs` to `nowMs`.
+ * An entry has no reliable time if it is damaged, is stamped in the future, or
+ * is stamped long before its predecessors; it is treated as being as recent as
+ * the next reliable entry. A timestamp far in the future forces a scan of its
+ * segment.
  */
 export function offsetAtTime(
   segments: SegmentSet,
@@ -54,7 +73,7 @@ export function offsetAtTime(
     if (found.isSure) return found.offset;
     endIndex = Math.max(endIndex, place.limitIndex ?? Infinity);
   }
-  // Entries of other logs behind it may tell how old the last records are.
+  // Later entries of other logs may prove that the candidate is too old.
   const isOld = segments.between({ fromIndex: endIndex }).slice(1)
     .some((segment) => {
       const timeMaxMs = segments.timeMaxOf(segment);
@@ -102,7 +121,8 @@ function searchSegment(segments: SegmentSet, span: SegmentSpan): TimeSearch {
     const beforeMs = index.floorOfTime(fromMs)?.timeMaxBeforeMs ?? 0;
     if (beforeMs < soundMs - CLOCKS_APART_MS) return undefined;
     soundMs = Math.max(soundMs, beforeMs);
-    // Entries with stamps that are too early may lie behind the latest sound one.
+    // Start at the latest reliable timestamp, because entries with wrongly
+    // early timestamps may follow it.
     return index.floorOfTime(beforeMs);
   });
   const scanner = scanFrom(segments, start, {
@@ -110,7 +130,7 @@ function searchSegment(segments: SegmentSet, span: SegmentSpan): TimeSearch {
   });
   const way: Search = { logId, isMixed: true, sample: undefined };
   const first = segments.indexOf(segment).runs.first(logId, span.place);
-  // All that lies before the start is older.
+  // Records before the start position are known to be too old.
   const isOlder = first !== undefined && first.position < start.position;
   let offset = isOlder ? undefined : open;
   let next = first?.offset;
@@ -131,7 +151,7 @@ function searchSegment(segments: SegmentSet, span: SegmentSpan): TimeSearch {
     if (header.index >= limitIndex) return { isSure: false, offset };
     if (header.logId !== logId || header.index < fromIndex) continue;
     const { appendTimeMs, baseOffset, recordCount } = header;
-    // What was carried forward is older than what it lies behind.
+    // Carried entries are legitimately older than the entries before them.
     const isBehind = !header.isCarried &&
       appendTimeMs < soundMs - CLOCKS_APART_MS;
     if (appendTimeMs < fromMs && !isBehind) offset = undefined;

@@ -1,6 +1,6 @@
 /**
- * Reads every entry of a log directory without changing it: for
- * `proglog log verify` and `proglog log dump`. Yields findings; prints nothing.
+ * Reads and verifies every entry in a log directory without modifying it. It
+ * implements `proglog log verify` and supplies `proglog log dump`.
  */
 import { type LogIndex, logIndex, type LogPoint } from "../ids.ts";
 import type { Disk } from "../env.ts";
@@ -12,6 +12,7 @@ import { checkRecords } from "./record_walk.ts";
 import { findSegments, type FoundSegment } from "./segment_files.ts";
 import { SEGMENT_HEADER_BYTES, type SegmentHeader } from "./segment_header.ts";
 
+/** A segment, an entry or a damaged position found in a log. */
 export type LogFinding =
   | {
     readonly kind: "segment";
@@ -23,7 +24,7 @@ export type LogFinding =
     readonly kind: "entry";
     readonly file: string;
     readonly position: number;
-    /** Its bytes are valid until the next finding. */
+    /** The entry. Its bytes are valid only until the next finding. */
     readonly entry: Entry;
   }
   | {
@@ -34,10 +35,13 @@ export type LogFinding =
   };
 
 /**
- * Everything in a log, in order, with all damage: goes on with the next segment
- * after a damaged one. The end of the last segment may be a torn tail, which
- * opening the log would cut. Begins with the segment that holds `from`. Throws
- * `not_found`, `disk_failed`, and `corrupt` for a foreign file.
+ * Yields the segments, entries and damage of a log in order, starting with the
+ * segment that contains `from`. After a damaged entry, it continues with the
+ * next segment. Damage at the end of the last segment may be a torn tail, which
+ * opening the log would truncate.
+ *
+ * @throws ProglogError `not_found`, `disk_failed`, `invalid_argument` for an
+ *   unknown file, or `corrupt` for an unsupported format version.
  */
 export function* walkLog(
   disk: Disk,
@@ -65,7 +69,7 @@ function* walkSegment(
   if (isHeaderDamaged) {
     const copy = header === undefined
       ? ""
-      : ", of which the next segment has a copy";
+      : ", but the next segment has a copy";
     const reason = `its header is damaged${copy}`;
     yield { kind: "damage", file, position: 0, reason };
   }
@@ -74,7 +78,7 @@ function* walkSegment(
   const { start } = header;
   if (after !== undefined && after.index !== start.index) {
     const reason =
-      `it begins after index ${start.index}, the segment before ends at ${after.index}`;
+      `it starts after index ${start.index}, but the previous segment ends at ${after.index}`;
     yield { kind: "damage", file, position: 0, reason };
   }
   return yield* walkEntries(disk, { path, header, sizeBytes });
@@ -116,18 +120,22 @@ function* walkEntries(
   }
 }
 
-/** Records that do not match their entry: a bug of a writer, not of the disk. */
+/**
+ * Describes what is wrong with an entry's records, if anything. The checksum
+ * has passed, so a fault here is a bug in the writer.
+ */
 function recordFault(
   { kind, codec, records, recordCount }: Entry,
 ): string | undefined {
   if (kind !== "data" || codec !== "none") return undefined;
   const check = checkRecords(records);
-  if (!check.ok) return `its records are broken: ${check.reason}`;
+  if (!check.ok) return `its records are malformed: ${check.reason}`;
   return check.count === recordCount
     ? undefined
-    : `it holds ${check.count} records and says ${recordCount}`;
+    : `it holds ${check.count} records, but its header says ${recordCount}`;
 }
 
+/** The totals and the damage found by `verifyLogFiles`. */
 export interface LogSummary {
   readonly segments: number;
   readonly entries: number;
@@ -138,7 +146,7 @@ export interface LogSummary {
   readonly damage: readonly Extract<LogFinding, { kind: "damage" }>[];
 }
 
-/** Reads all of a log and says what is in it. */
+/** Verifies an entire log and summarizes its content. */
 export function verifyLogFiles(disk: Disk, directory: string): LogSummary {
   const summary = {
     segments: 0,

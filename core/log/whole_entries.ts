@@ -1,7 +1,7 @@
 /**
- * Finds whole entries anywhere in a part of a segment file, whatever lies
- * between them: behind damage, where the length of the entry before is not to be
- * believed. Only searched for when damage was found.
+ * Searches part of a segment file for intact entries by looking for their magic
+ * number. It is used only after damage, when the preceding entry's length
+ * cannot be trusted.
  */
 import { type ByteWindow, byteWindow } from "../bytes.ts";
 import type { DiskFile } from "../env.ts";
@@ -17,10 +17,11 @@ import {
 
 const CHUNK_BYTES = 1024 * 1024;
 
+/** An intact entry found by the search. */
 export interface WholeEntry {
   readonly position: number;
   readonly header: EntryHeader;
-  /** All bytes of the entry. */
+  /** The bytes of the entry. */
   readonly window: ByteWindow;
 }
 
@@ -32,8 +33,9 @@ interface SearchPlace {
 const MAGIC_FIRST_BYTE = ENTRY_MAGIC >>> 24;
 
 /**
- * In the order of their positions. Without a salt (the header of the segment is
- * damaged) any whole entry counts, else only those written for their place.
+ * Yields the intact entries in a range, in file order. An entry must pass the
+ * location check, unless the salt is unknown because the segment header is
+ * damaged.
  */
 export function* wholeEntriesIn(
   file: DiskFile,
@@ -67,7 +69,7 @@ export function* wholeEntriesIn(
   }
 }
 
-/** Where in a chunk headers begin that were written for their place. */
+/** Yields the positions in `chunk` at which a valid entry header may start. */
 function* placedHeaders(
   chunk: Uint8Array,
   place: SearchPlace,

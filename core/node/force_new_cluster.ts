@@ -1,7 +1,8 @@
 /**
- * Makes a node whose cluster has lost its majority the only member of a new one,
- * with all that is in its log. The small files are copied first. Each step leaves
- * a directory with which this can be run again.
+ * Disaster recovery after a permanent loss of quorum. It makes a surviving node
+ * the only member of a new cluster and keeps its entire log. The metadata files
+ * are backed up first, and the operation can be rerun after a failure at any
+ * step.
  */
 import {
   generateClusterId,
@@ -19,7 +20,7 @@ import { recover } from "../replica/stored/recover.ts";
 import type { ReplicaEnvironment, ReplicaOptions } from "../replica/types.ts";
 import { groupDirectoryOf, type Survivor } from "./inspect.ts";
 
-/** What says who the node is and how far its state is. */
+/** The files that hold the node's identity, peers and state. */
 const SMALL_FILES = [
   "node",
   "gossip_peers",
@@ -28,12 +29,16 @@ const SMALL_FILES = [
   `groups/${GROUP_ZERO}/checkpoint`,
 ] as const;
 
+/** The identity of the node in its new cluster. */
 export interface AloneResult extends NodeIdentity {
-  /** Where the small files are as they were. */
+  /** The directory with the backups of the metadata files. */
   readonly copies: string;
 }
 
-/** Throws `locked` while an agent runs. */
+/**
+ * Makes `survivor` the only voter of a new cluster. Throws `locked` if an agent
+ * is running.
+ */
 export async function goOnAlone(
   env: ReplicaEnvironment,
   survivor: Survivor,
@@ -76,7 +81,10 @@ async function copyFiles(
   await disk.syncDirectory(to);
 }
 
-/** By an entry, as any change of members: it counts from the moment it is there. */
+/**
+ * Appends a configuration entry with this node as the only voter. Like any Raft
+ * membership change, it takes effect as soon as it is in the log.
+ */
 async function becomeOnlyMember(
   env: ReplicaEnvironment,
   { nodeId, directory, configuration }: Survivor,
@@ -85,7 +93,7 @@ async function becomeOnlyMember(
   if (self === undefined) {
     throw new ProglogError(
       "invalid_argument",
-      `Cannot go on with node ${nodeId}: it was no member of its cluster any more`,
+      `Cannot recover from node ${nodeId}: it is no longer a member of its cluster`,
     );
   }
   const { log, stateFile, hardState } = await recover(
@@ -97,7 +105,7 @@ async function becomeOnlyMember(
     );
     log.append({
       index: logIndex(log.lastIndex + 1),
-      // Above all that anybody can have voted in.
+      // Use a term higher than any that this node has seen.
       term: term(Math.max(hardState.term, log.lastTerm) + 1),
       kind: "configuration",
       appendTimeMs: 0,
@@ -110,7 +118,10 @@ async function becomeOnlyMember(
   }
 }
 
-/** As an agent opens it, without anybody to talk to. */
+/**
+ * Returns options that open the replica as an agent would, but without a
+ * network.
+ */
 function optionsFor(
   env: ReplicaEnvironment,
   { nodeId, directory }: Pick<Survivor, "nodeId" | "directory">,

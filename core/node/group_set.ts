@@ -1,7 +1,7 @@
 /**
- * The Raft groups of which this node has a replica: opens and closes replicas,
- * and gives each the messages that name its group. What a group holds, a log or
- * many, is not known here.
+ * Manages the Raft groups that have a replica on this node: opens and stops the
+ * replicas, and routes peer messages to them by group ID. It does not know
+ * which logs a group holds.
  */
 import { assert } from "../assert.ts";
 import { ProglogError } from "../errors.ts";
@@ -14,18 +14,27 @@ import {
 } from "../replica/repair/entry_messages.ts";
 import type { Replica } from "../replica/replica.ts";
 
-/** There in every cluster; its members are those of the cluster. */
+/**
+ * The ID of the group that every cluster has. Its members are the cluster's
+ * members.
+ */
 export const GROUP_ZERO = "0";
 
+/** The callbacks of a `GroupSet`. */
 export interface GroupSetOptions {
+  /** Opens the replica of a group. */
   readonly open: (group: string) => Promise<Replica>;
-  /** A peer means a group that is not here, or says what only a later version knows. */
+  /**
+   * Called when a message is dropped because its group is not on this node or
+   * its type is from a newer version.
+   */
   readonly onUnknown: (
     from: NodeId,
     what: "other_group" | "later_version",
   ) => void;
 }
 
+/** The replicas on this node, by group ID. */
 export class GroupSet {
   readonly #options: GroupSetOptions;
   readonly #replicas = new Map<string, Replica>();
@@ -34,22 +43,28 @@ export class GroupSet {
     this.#options = options;
   }
 
+  /** Returns the replica of a group, if it is open. */
   get(group: string): Replica | undefined {
     return this.#replicas.get(group);
   }
 
+  /** All open replicas. */
   get all(): Iterable<Replica> {
     return this.#replicas.values();
   }
 
+  /** Opens the replica of a group, which must not be open already. */
   async open(group: string): Promise<Replica> {
-    assert(!this.#replicas.has(group), `Group ${group} is open`);
+    assert(!this.#replicas.has(group), `Group ${group} is already open`);
     const replica = await this.#options.open(group);
     this.#replicas.set(group, replica);
     return replica;
   }
 
-  /** Throws `corrupt` for bytes that are no message, or of another sender. */
+  /**
+   * Decodes a peer message and delivers it to its replica. Throws `corrupt` if
+   * it is malformed or names a sender other than `from`.
+   */
   receive(from: NodeId, bytes: Uint8Array): void {
     if (isEntryMessage(bytes)) {
       const message = decodeEntryMessage(bytes);
@@ -63,11 +78,15 @@ export class GroupSet {
     }
   }
 
-  /** The link to a peer broke, or dropped what was for it. */
+  /**
+   * Notifies every replica that the connection to a peer failed or dropped
+   * messages.
+   */
   lost(id: NodeId, how: "unreachable" | "ended"): void {
     for (const replica of this.all) replica.lost(id, how);
   }
 
+  /** Stops all replicas. */
   async stop(): Promise<void> {
     for (const replica of this.all) await replica.stop();
   }
@@ -79,7 +98,7 @@ export class GroupSet {
     if (message.from !== from) {
       throw new ProglogError(
         "corrupt",
-        `Node ${from} sent a message in the name of ${message.from}`,
+        `Node ${from} sent a message that claims to be from ${message.from}`,
       );
     }
     const replica = this.get(message.group);

@@ -1,6 +1,6 @@
 /**
- * What the data directory of a stopped agent holds, for operators who choose the
- * node to recover from. It only reads.
+ * Inspects the data directory of a stopped agent without modifying it, so that
+ * an operator can choose the node to recover a cluster from.
  */
 import { emptyState } from "../cluster/applied_state.ts";
 import type { AppliedState } from "../cluster/applied_state.ts";
@@ -23,21 +23,27 @@ import {
 import { toPendingEntry } from "../replica/stored/entries.ts";
 import { StateFile } from "../replica/stored/state_file.ts";
 
+/** The state found in one node's data directory. */
 export interface Survivor extends NodeIdentity {
   readonly directory: string;
-  /** The highest that it knows, voted in or not. */
+  /** The highest term that the node has seen. */
   readonly term: number;
+  /** The index and term of the last readable entry. */
   readonly last: LogPoint;
-  /** Surely committed; more may be. */
+  /** An index known to be committed. The real commit index may be higher. */
   readonly committedIndex: LogIndex;
+  /** The latest membership in the log, committed or not. */
   readonly configuration: Configuration;
-  /** As if all that is in its log were committed. */
+  /** The replicated state after applying every entry, committed or not. */
   readonly sections: Sections;
-  /** Why nothing behind `last` can be read; undefined at a clean end. */
+  /** A description of the damage found in the log, if any. */
   readonly damage: string | undefined;
 }
 
-/** Throws `not_found`, `locked` while an agent runs, and `corrupt`. */
+/**
+ * Reads the state in a data directory. Throws `not_found`, `corrupt`, or
+ * `locked` if an agent is running.
+ */
 export function lookAt(disk: Disk, directory: string): Survivor {
   const identity = disk.exists(directory)
     ? readIdentity({ disk, directory })
@@ -45,7 +51,7 @@ export function lookAt(disk: Disk, directory: string): Survivor {
   if (identity === undefined) {
     throw new ProglogError(
       "not_found",
-      `Cannot find a node in ${directory}: it is no data directory of an agent`,
+      `Cannot find a node in ${directory}: it is not an agent's data directory`,
     );
   }
   const release = lockIn(disk, directory);
@@ -56,7 +62,10 @@ export function lookAt(disk: Disk, directory: string): Survivor {
   }
 }
 
-/** A copy may have no lock file, and gets none. */
+/**
+ * Locks a directory and returns a function that unlocks it. If there is no lock
+ * file, as in a copy, none is created.
+ */
 function lockIn(disk: Disk, directory: string): () => void {
   const path = `${directory}/lock`;
   if (!disk.exists(path)) return () => undefined;
@@ -64,6 +73,7 @@ function lockIn(disk: Disk, directory: string): () => void {
   return () => lock.release();
 }
 
+/** Returns the directory of group 0 within a data directory. */
 export function groupDirectoryOf(directory: string): string {
   return `${directory}/groups/${GROUP_ZERO}`;
 }
@@ -90,7 +100,7 @@ function lookAtGroup(
     if (finding.kind === "segment") continue;
     if (finding.kind === "damage") {
       damage = `${finding.file} at byte ${finding.position}: ${finding.reason}`;
-      // Before the start it changes nothing that is read here.
+      // Damage before the stored state does not affect the result.
       if (last.index > from.at.index) break;
       continue;
     }
@@ -115,7 +125,7 @@ function configurationIn({ kind, meta }: Entry): Configuration | undefined {
   return kind === "configuration" ? decodeConfiguration(meta) : undefined;
 }
 
-/** The newest state that is stored: the entries behind it are read. */
+/** Returns the newest stored state, from which the log is replayed. */
 function startOf(disk: Disk, directory: string): AppliedState {
   const base = loadState(disk, { directory, name: BASE_NAME }) ?? emptyState();
   try {
@@ -123,13 +133,17 @@ function startOf(disk: Disk, directory: string): AppliedState {
     const isNewer = (checkpoint?.at.index ?? 0) > base.at.index;
     return checkpoint !== undefined && isNewer ? checkpoint : base;
   } catch (error) {
-    // A cache: the log tells the same.
+    // The checkpoint is only a cache; replaying from the base gives the same
+    // state.
     if (isProglogError(error, "corrupt")) return base;
     throw error;
   }
 }
 
-/** The node that Raft would elect: no committed entry is only on another node. */
+/**
+ * Returns the survivor with the most up-to-date log, which is the one that Raft
+ * would elect.
+ */
 export function furthestOf(survivors: readonly Survivor[]): Survivor {
   return survivors.reduce((best, one) =>
     one.last.term > best.last.term ||
@@ -139,7 +153,10 @@ export function furthestOf(survivors: readonly Survivor[]): Survivor {
   );
 }
 
-/** Whether these nodes can go on as they are, by the newest configuration. */
+/**
+ * Reports whether the survivors are a majority of the latest configuration, in
+ * which case no recovery is needed.
+ */
 export function areMajority(survivors: readonly Survivor[]): boolean {
   const voters = voterIds(furthestOf(survivors).configuration);
   const ids = new Set(survivors.map(({ nodeId }) => nodeId));

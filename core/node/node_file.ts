@@ -1,8 +1,8 @@
 /**
- * `DATA/node`: node id and cluster id of a data directory, durable before any
- * log is opened (core/cluster/node_identity.ts draws the bytes). Replaced as a
- * whole when the node gets its cluster. The lock beside it is held for as long
- * as the file is open.
+ * The file `node` in a data directory, which stores the node ID and cluster ID;
+ * core/cluster/node_identity.ts defines its layout. It is made durable before
+ * any log is opened, and is replaced atomically when the node joins a cluster.
+ * The directory stays locked while the file is open.
  */
 import { allocateWindow } from "../bytes.ts";
 import {
@@ -23,31 +23,40 @@ import {
   unsupportedVersionError,
 } from "../format_version.ts";
 
+/** The name of the identity file. */
 export const NODE_FILE_NAME = "node";
 const LOCK_NAME = "lock";
-/** What a directory has that was used before there was a file `node`. */
+/**
+ * Names that show that a directory has been used, even if it has no identity
+ * file.
+ */
 const TRACES = ["cluster_id", "logs", "groups"] as const;
-/** Where data of the first format has its only log. */
+/** The directory of the only log in a format 1 data directory. */
 export const FORMAT_1_LOG = "logs/default";
 
+/** Options for `NodeFile.open`. */
 export interface NodeFileOptions {
   readonly disk: Disk;
-  /** DATA */
+  /** The data directory. */
   readonly directory: string;
   readonly random: Random;
 }
 
 type Where = Pick<NodeFileOptions, "disk" | "directory">;
 
+/** The identity of a node, together with the lock on its data directory. */
 export class NodeFile {
   readonly #options: NodeFileOptions;
   readonly #lock: { release(): void };
-  /** Whether the directory belonged to a node before. */
+  /** Whether the file existed before it was opened. */
   readonly wasThere: boolean;
   #identity: NodeIdentity;
   #adopting: Promise<void> | undefined;
 
-  /** Reads the file, or makes it. Throws `corrupt`, `locked`, `disk_failed`. */
+  /**
+   * Locks the directory and reads the file, creating it with a new node ID if
+   * needed. Throws `corrupt`, `locked` or `disk_failed`.
+   */
   static async open(options: NodeFileOptions): Promise<NodeFile> {
     const { disk, directory, random } = options;
     refuseOldData(options);
@@ -83,16 +92,20 @@ export class NodeFile {
     this.wasThere = opened.wasThere;
   }
 
+  /** The ID of this node. */
   get nodeId(): string {
     return this.#identity.nodeId;
   }
 
-  /** Empty while the node belongs to no cluster. */
+  /** The ID of the cluster, or "" if the node has not joined one. */
   get clusterId(): string {
     return this.#identity.clusterId;
   }
 
-  /** Durable when it resolves. A cluster is joined once and never changed. */
+  /**
+   * Durably records the cluster that the node has joined. It does nothing if
+   * the node already has a cluster or the ID is invalid.
+   */
   adopt(clusterId: string): Promise<void> {
     if (this.clusterId !== "" || !isClusterId(clusterId)) {
       return Promise.resolve();
@@ -102,13 +115,14 @@ export class NodeFile {
   }
 
   /**
-   * The node leaves its cluster, which is lost, for one of its own: only where an
-   * operator says so, and its log has no other voter.
+   * Durably overwrites the cluster ID. It is used only when an operator forces
+   * a new cluster, after this node has become the only voter.
    */
   async leaveFor(clusterId: string): Promise<void> {
     await this.#write(clusterId);
   }
 
+  /** Unlocks the data directory. */
   close(): void {
     this.#lock.release();
   }
@@ -120,7 +134,10 @@ export class NodeFile {
   }
 }
 
-/** Names its format, and leaves it as it is. */
+/**
+ * Throws an error that names the format version if the directory holds format 1
+ * data.
+ */
 function refuseOldData({ disk, directory }: Where): void {
   const log = `${directory}/${FORMAT_1_LOG}/log`;
   const isOld = disk.exists(log) &&
@@ -128,7 +145,11 @@ function refuseOldData({ disk, directory }: Where): void {
   if (isOld) findSegments(disk, log);
 }
 
-/** Undefined where the directory was never used. Throws `corrupt`. */
+/**
+ * Reads the identity in a data directory. Returns undefined if the directory
+ * has never been used. Throws `corrupt` if the file is missing, damaged or of
+ * another version.
+ */
 export function readIdentity(where: Where): NodeIdentity | undefined {
   refuseOldData(where);
   const { disk, directory } = where;
@@ -138,7 +159,7 @@ export function readIdentity(where: Where): NodeIdentity | undefined {
     if (trace === undefined) return undefined;
     throw refusal(
       path,
-      `Cannot start from ${directory}: it has ${trace} and no file node, which says who this node is`,
+      `Cannot start from ${directory}: it has ${trace}, but the identity file "node" is missing`,
     );
   }
   const content = allocateContent(disk, path);
@@ -151,7 +172,10 @@ export function readIdentity(where: Where): NodeIdentity | undefined {
   throw refusal(path, `Cannot read ${path}: ${decoded.reason}`);
 }
 
-/** Up to a little more than any version has. */
+/**
+ * Reads the file, up to one byte more than its expected size so that extra data
+ * is detected.
+ */
 function allocateContent(disk: Disk, path: string) {
   const file = disk.open(path, "existing");
   try {
@@ -164,7 +188,7 @@ function allocateContent(disk: Disk, path: string) {
   }
 }
 
-/** Replaces the file durably. */
+/** Atomically and durably writes the identity file. */
 export function writeIdentity(
   { disk, directory }: Where,
   identity: NodeIdentity,
@@ -176,7 +200,7 @@ export function writeIdentity(
 function refusal(path: string, what: string): ProglogError {
   return new ProglogError(
     "corrupt",
-    `${what}: put that file back from a backup of this directory; otherwise move the directory away, start with an empty one, and let the node join the others`,
+    `${what}: restore that file from a backup of this directory, or move the directory away, start with an empty one, and let the node rejoin the cluster`,
     { details: { file: path, position: 0, kind: "log_files" } },
   );
 }

@@ -1,11 +1,12 @@
 /**
- * Makes today's files of a data directory of the first format, for
- * `proglog log upgrade`: in the same directory or in another one. Entries keep
- * their indexes and terms, so the nodes of a cluster are upgraded each by itself
- * and are one cluster again. The old files are read only.
+ * Converts a format 1 data directory to the current format, in place or into
+ * another directory, for `proglog log upgrade`. Entries keep their indexes and
+ * terms, so the nodes of a cluster can be upgraded independently. The old files
+ * are never modified.
  *
- * What counts is the file `node`: it is written last. Until then a marker says that
- * the new files are not all there, and the next try begins anew.
+ * Writing the file `node`, which happens last, commits the upgrade. Until then,
+ * a marker file identifies the new files as incomplete, and the next attempt
+ * starts over.
  */
 import { decodeState1 } from "../cluster/format_1.ts";
 import { isClusterId } from "../cluster/node_identity.ts";
@@ -40,34 +41,39 @@ import { BASE_NAME, saveState } from "../replica/stored/applied_state_file.ts";
 import { StateFile, type StoredState } from "../replica/stored/state_file.ts";
 
 const MARKER = "upgrade_unfinished";
-/** Of records that are written at a time. */
+/** The approximate size of the entries that are written per sync. */
 const BATCH_BYTES = 1024 * 1024;
-/** Files beside the log that are as they were. */
+/** Files whose format is unchanged and that are copied as they are. */
 const KEPT_FILES = ["gossip_keyring.json"];
 
+/** Options for `upgradeData`. */
 export interface UpgradeOptions {
   readonly disk: Disk;
   readonly random: Random;
-  /** The data directory of before. */
+  /** The format 1 data directory. */
   readonly from: string;
-  /** Where the new files go: `from` itself, or a directory without a node. */
+  /** The destination: either `from` or a directory that holds no node. */
   readonly to: string;
-  /** How much there is to read, in bytes. */
+  /** Called once with the total size of the old segments. */
   readonly onBegin: (sizeBytes: number) => void;
+  /** Called after each batch is copied, to report progress. */
   readonly onRead: (read: { sizeBytes: number; recordCount: number }) => void;
 }
 
+/** The outcome of an upgrade and the amount of data copied. */
 export interface UpgradeResult {
-  /** "done_before": there was nothing left to do. */
+  /** "done_before" if the directory had already been upgraded. */
   readonly outcome: "upgraded" | "done_before";
   readonly entryCount: number;
   readonly recordCount: number;
 }
 
 /**
- * Throws `not_found` where there is no such data, `already_exists` where another
- * node has its data in `to`, `locked` while an agent runs, `disk_full`, and
- * `corrupt`. It can be run again after any end.
+ * Upgrades a data directory. It is safe to rerun after a failure or a crash.
+ *
+ * @throws ProglogError `not_found` if `from` has no format 1 data,
+ *   `already_exists` if `to` holds another node's data, `locked` if an agent is
+ *   running, `disk_full` or `corrupt`.
  */
 export async function upgradeData(
   options: UpgradeOptions,
@@ -81,7 +87,7 @@ export async function upgradeData(
   if (!disk.exists(`${old}/log`)) {
     throw new ProglogError(
       "not_found",
-      `Cannot find data of an older proglog in ${from}: it has no ${FORMAT_1_LOG}`,
+      `Cannot find data of an older proglog in ${from}: ${FORMAT_1_LOG} does not exist`,
     );
   }
   await makeDirectoryDurably(disk, to);
@@ -95,7 +101,10 @@ export async function upgradeData(
   }
 }
 
-/** Throws `already_exists` for what is no earlier try. */
+/**
+ * Reports whether the upgrade is already complete. Throws `already_exists` if
+ * `to` holds data that is not from an earlier attempt.
+ */
 function isUpgraded({ disk, from, to }: UpgradeOptions): boolean {
   const identity = disk.exists(`${to}/${NODE_FILE_NAME}`)
     ? readIdentity({ disk, directory: to })
@@ -108,7 +117,7 @@ function isUpgraded({ disk, from, to }: UpgradeOptions): boolean {
   if (identity === undefined && isOurs) return false;
   throw new ProglogError(
     "already_exists",
-    `Cannot upgrade ${from} into ${to}: another node has its data there`,
+    `Cannot upgrade ${from} into ${to}: it holds the data of another node`,
     { details: { kind: "upgrade" } },
   );
 }
@@ -134,7 +143,7 @@ async function upgradeLocked(
     await removeMarker(disk, to);
     return { outcome: "upgraded", ...counts };
   } catch (error) {
-    // The room that they take may be what is missing.
+    // Remove the incomplete files, which may be what filled the disk.
     const isMade = disk.exists(`${to}/${NODE_FILE_NAME}`);
     if (isProglogError(error) && !isMade) removeNewFiles(disk, to);
     throw error;
@@ -200,7 +209,7 @@ async function writeGroup(
   const isWhole = damage.length === 0 && entries === counts.entryCount &&
     records === counts.recordCount;
   if (!isWhole) {
-    throw damaged(directory, 0, "what was written there does not read back");
+    throw damaged(directory, 0, "the new log failed verification");
   }
   if (base !== undefined) {
     await saveState(disk, { directory: group, name: BASE_NAME }, base);
@@ -264,13 +273,16 @@ async function writeState(
   }
 }
 
-/** The log of before, read as its own version opened it, but without a change. */
+/**
+ * Reads a format 1 log with that version's recovery rules, without modifying
+ * it.
+ */
 class OldLog {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #paths: readonly string[];
   readonly sizeBytes: number;
-  /** Entries up to here were durable: they must be there. */
+  /** The highest index known to be durable. The log must reach it. */
   #durableIndex: number;
 
   constructor(disk: Disk, directory: string, commitHint: number) {
@@ -283,7 +295,11 @@ class OldLog {
     this.#durableIndex = Math.max(commitHint, readClosedMark(disk, directory));
   }
 
-  /** `isReset`: the log was to begin anew there, which a crash may have prevented. */
+  /**
+   * Yields the entries after `start`, ignoring a torn tail. `isReset` means
+   * that the log was being reset to `start`; if a crash interrupted that, the
+   * old entries are skipped.
+   */
   *entriesAfter(
     start: LogPoint,
     { isReset }: { readonly isReset: boolean },
@@ -301,7 +317,7 @@ class OldLog {
       const { index } = segment.start;
       if (isReset && n === 0 && index < start.index) return;
       if (index !== (last?.index ?? Math.min(index, start.index))) {
-        throw damaged(path, 0, `what belongs before index ${index} is missing`);
+        throw damaged(path, 0, `the entries up to index ${index} are missing`);
       }
       this.#durableIndex = Math.max(this.#durableIndex, segment.durableIndex);
       last = segment.start;
@@ -320,18 +336,18 @@ class OldLog {
     throw damaged(
       this.#directory,
       0,
-      `the log ends at index ${end}, and index ${this.#durableIndex} had been durable`,
+      `the log ends at index ${end}, but index ${this.#durableIndex} had been durable`,
     );
   }
 }
 
-/** What was written between two releases. */
+/** Throws `invalid_argument` if a segment has a format version other than 1. */
 function refuseOtherVersion(bytes: Uint8Array, path: string): void {
   const found = detectOtherVersion(bytes, SEGMENT_MAGIC_1);
   if (found === undefined) return;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot upgrade ${path}: it is of format ${found}, which no release wrote; format 1 can be upgraded`,
+    `Cannot upgrade ${path}: it has the unreleased format ${found}; only format 1 can be upgraded`,
     { details: { kind: "upgrade" } },
   );
 }
@@ -355,7 +371,10 @@ function readWhole(disk: Disk, path: string): Uint8Array {
   }
 }
 
-/** "proglog-cluster-id 2 ID CRC", or the id alone; empty without a cluster. */
+/**
+ * Reads the old cluster ID file, which holds "proglog-cluster-id 2 ID CRC" or
+ * just the ID. Returns "" if it does not exist.
+ */
 function clusterIdIn(disk: Disk, from: string): string {
   const path = `${from}/cluster_id`;
   if (!disk.exists(path)) return "";

@@ -1,6 +1,7 @@
 /**
- * An archive with data of one version: the data directories of its agents, their
- * policy, and what they hold, in `expected.json`.
+ * Helpers for the test archives. An archive holds data written by one version:
+ * the agents' data directories, their ACL policy, and the expected contents in
+ * `expected.json`.
  */
 import assert from "node:assert/strict";
 import { encodeRecords } from "../../core/log/record.ts";
@@ -14,7 +15,7 @@ import { freePort } from "../support/free_port.ts";
 
 const TIMEOUT_MS = 30_000;
 
-/** A record: offset, append time, its own time, then key, headers and value in base64. */
+/** A record in `expected.json`. The key, header values and value are base64. */
 export type RecordFacts = readonly [
   offset: number,
   appendTimeMs: number,
@@ -24,41 +25,54 @@ export type RecordFacts = readonly [
   value: string,
 ];
 
+/** The logs and cursors of a cluster. */
 export interface Contents {
   readonly logs: Readonly<
     Record<string, { readonly records: readonly RecordFacts[] }>
   >;
-  /** By "LOG CURSOR". */
+  /** The cursors, keyed by "LOG CURSOR". */
   readonly cursors: Readonly<Record<string, unknown>>;
 }
 
+/** One test case of an archive. */
 export interface Expected extends Contents {
-  /** Data directories in the archive, each under the name of its node. */
+  /** The node names, which are also the names of their data directories. */
   readonly nodes: readonly string[];
+  /** A backup file to restore instead of opening data directories. */
   readonly backup?: string;
   readonly repeated: readonly Repeated[];
-  /** The checkpoints are deleted first, so the nodes replay their logs from the base. */
+  /**
+   * Whether to delete the checkpoints first, so that the nodes replay their
+   * logs from the base.
+   */
   readonly withoutCheckpoint?: boolean;
-  /** The data includes what queues.ts and streams.ts write. */
+  /**
+   * Whether the data includes the queues and streams of queues.ts and
+   * streams.ts.
+   */
   readonly hasQueuesAndStreams?: boolean;
   /** The cluster that the position files in `follow/` belong to; see followed_files.ts. */
   readonly followedClusterId?: string;
 }
 
-/** A request of a producer that was sent before. */
+/**
+ * An earlier request of an idempotent producer. Resending it must be
+ * deduplicated.
+ */
 export interface Repeated {
   readonly log: string;
   readonly producerId: number;
   readonly producerEpoch: number;
   readonly sequence: number;
   readonly count: number;
-  /** Of its first record, as it was answered. */
+  /** The offset that its first record was assigned. */
   readonly offset: number;
 }
 
+/** The files of an archive in a temporary directory. */
 export class Archive {
   readonly #workspace: Workspace;
-  /** Its files, for as long as the workspace is there. */
+  /** The temporary directory, which is removed with the workspace. */
   readonly directory: string;
 
   constructor(workspace: Workspace, version: string) {
@@ -69,6 +83,7 @@ export class Archive {
     });
   }
 
+  /** Returns the path of a version's archive file. */
   static fileOf(version: string): string {
     return `${import.meta.dirname}/${version}.tar.gz`;
   }
@@ -89,7 +104,7 @@ export class Archive {
     return JSON.parse(Deno.readTextFileSync(this.path("expected.json")));
   }
 
-  /** Agents on these data directories, which find each other. */
+  /** Starts one agent per data directory and joins them into a cluster. */
   async start(
     nodes: readonly string[],
     more: readonly string[] = [],
@@ -114,7 +129,7 @@ export class Archive {
     ));
   }
 
-  /** Of these agents, once one of them answers. */
+  /** Returns a client of the agents, once one of them responds. */
   async client(agents: readonly AgentProcess[]): Promise<ProglogClient> {
     const file = (name: string) => this.#workspace.path(`config/${name}`);
     const client = createClient({
@@ -127,13 +142,14 @@ export class Archive {
       timeoutMs: TIMEOUT_MS,
     });
     await until(
-      "an agent answers",
+      "an agent responds",
       () => client.servers().then(() => true, () => false),
     );
     return client;
   }
 }
 
+/** Reads all logs, records and cursors of a cluster. */
 export async function contentsOf(client: ProglogClient): Promise<Contents> {
   const logs: Record<string, Contents["logs"][string]> = {};
   for await (const log of client.logs.list()) {
@@ -177,7 +193,10 @@ async function* recordsIn(
   }
 }
 
-/** Sends a request of a producer; answers with the offset of its first record. */
+/**
+ * Sends an idempotent produce request and returns the offset of its first
+ * record.
+ */
 export async function produce(
   client: ProglogClient,
   { producerId, count, ...request }: Omit<Repeated, "offset">,

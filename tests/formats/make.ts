@@ -18,7 +18,7 @@ const BACKUP = "cluster.backup";
 const utf8 = new TextEncoder();
 
 const [version] = Deno.args;
-assert.ok(version !== undefined, "Name the version, such as 0.3.0");
+assert.ok(version !== undefined, "Specify the version, such as 0.3.0");
 
 await Workspace.use(async (workspace) => {
   const archive = new Archive(workspace, version);
@@ -53,7 +53,7 @@ await Workspace.use(async (workspace) => {
       assert.equal(code, 0, stderr);
       expected["backup"] = { nodes: [], backup: BACKUP, ...contents };
     }
-    // The second of three is killed, and leaves what a crash leaves.
+    // Kill the second of three nodes, so that its data needs crash recovery.
     await Promise.all(
       agents.map((agent, n) => agent.end(n === 1 ? "SIGKILL" : "SIGTERM")),
     );
@@ -68,7 +68,10 @@ await Workspace.use(async (workspace) => {
   console.log(`${Archive.fileOf(version)}: ${bytes.length} bytes`);
 });
 
-/** Something of all that an agent keeps. Returns what producers may repeat. */
+/**
+ * Writes a sample of logs, records, producers and cursors. Returns the producer
+ * requests to resend.
+ */
 async function fill(client: ProglogClient): Promise<Repeated[]> {
   const { logs, cursors } = client;
   const labels = { team: "shop", tier: "gold" };
@@ -98,7 +101,10 @@ async function fill(client: ProglogClient): Promise<Repeated[]> {
   return repeated;
 }
 
-/** Binary, empty and other values, with and without keys, headers and times. */
+/**
+ * Appends records with empty and non-empty values, with and without keys,
+ * headers and timestamps.
+ */
 async function fillLog(client: ProglogClient, log: string): Promise<void> {
   for (let from = 0; from < 600; from += 100) {
     const batch = Array.from({ length: 100 }, (_, n) => {

@@ -1,11 +1,11 @@
 /**
- * The work queues in an archive: how they are written and how they continue.
+ * Writes the work queues of an archive, and checks that they resume correctly.
  *
  * jobs/mail, with 3 attempts per job:
  *
  *   0 1 3 4 9 11  done                7     failed twice, due
  *   2             failed, not due     8 10  released
- *   5             dead at once        12    delayed until 2100
+ *   5             dead immediately    12    delayed until 2100
  *   6             dead after 3 tries  13    delayed, due
  *
  * keyed/ordered, with the keys a b a b a: job 1 is done.

@@ -1,4 +1,7 @@
-/** The Durable Streams in an archive: how they are written and how they continue. */
+/**
+ * Writes the Durable Streams of an archive, and checks that they resume
+ * correctly.
+ */
 import assert from "node:assert/strict";
 import type { HttpApi } from "./http_api.ts";
 

@@ -1,4 +1,7 @@
-/** Ages where a clock is wrong. */
+/**
+ * Tests time-based lookups and the retention clock when the wall clock is
+ * wrong.
+ */
 import assert from "node:assert/strict";
 import {
   AgeClock,
@@ -12,7 +15,7 @@ const DAY = 24 * HOUR;
 const START = Date.UTC(2026, 0, 1);
 const WRONG = Date.UTC(2099, 0, 1);
 
-/** One entry a day, one to a segment or two. */
+/** Creates a log with one entry per append time and small segments. */
 async function logWith(times: readonly number[]) {
   const { log } = await newLog({ segmentBytesMax: 364 });
   for (const appendTimeMs of times) {
@@ -26,13 +29,17 @@ const DAYS = Array.from({ length: 20 }, (_, n) => START + n * DAY);
 
 for (
   const { name, count, wrong } of [
-    { name: "far ahead", count: 1, wrong: WRONG },
-    { name: "far ahead, in a row", count: 4, wrong: WRONG },
-    { name: "of 1970", count: 1, wrong: 1 },
-    { name: "of 1970, in a row", count: 4, wrong: 1 },
+    { name: "one timestamp in the far future", count: 1, wrong: WRONG },
+    {
+      name: "consecutive timestamps in the far future",
+      count: 4,
+      wrong: WRONG,
+    },
+    { name: "one timestamp in 1970", count: 1, wrong: 1 },
+    { name: "consecutive timestamps in 1970", count: 4, wrong: 1 },
   ]
 ) {
-  Deno.test(`offsetAtTime() takes a stamp ${name} for as young as the next one`, async () => {
+  Deno.test(`offsetAtTime() uses the next valid time for ${name}`, async () => {
     for (const at of [1, 10]) {
       const isWrong = (n: number) => n >= at && n < at + count;
       const log = await logWith(
@@ -45,7 +52,8 @@ for (
           nowMs: START + 3650 * DAY,
         })
       );
-      // Who asks for what came after them gets them too.
+      // A search for the next valid time also includes the wrongly stamped
+      // entries.
       const expected = DAYS.map((_, n) =>
         n === at + count || isWrong(n) ? at : n
       );
@@ -54,7 +62,7 @@ for (
   });
 }
 
-Deno.test("offsetAtTime() takes what a clock ahead has stamped for as young as what follows", async () => {
+Deno.test("offsetAtTime() treats entries stamped in the future as recent", async () => {
   const nowMs = START + 10 * DAY;
   const old = [START, START + DAY];
   const ahead = [nowMs + HOUR, nowMs + 2 * HOUR, nowMs + 3 * HOUR];
@@ -72,7 +80,7 @@ function clockAt(wallMs: number, newestMs: number) {
 
 const WEEK = 7 * DAY;
 
-Deno.test("AgeClock follows the wall clock, also back, and over a pause", () => {
+Deno.test("AgeClock follows the wall clock after downtime and after a backward jump", () => {
   const clock = clockAt(START, START - 12 * HOUR);
   assert.equal(clock.read({ wallMs: START, monotonicMs: 0 }), undefined);
   assert.equal(clock.nowFor(WEEK), START);
@@ -81,7 +89,7 @@ Deno.test("AgeClock follows the wall clock, also back, and over a pause", () => 
   assert.equal(clock.nowFor(WEEK), back.wallMs);
 });
 
-Deno.test("AgeClock believes a jump ahead only after a day, and tells it once", () => {
+Deno.test("AgeClock reports a forward jump once and accepts it after a day", () => {
   const clock = clockAt(START, START);
   const jumpedMs = 30 * DAY;
   const read = (monotonicMs: number) => {
@@ -94,7 +102,7 @@ Deno.test("AgeClock believes a jump ahead only after a day, and tells it once", 
   assert.deepEqual(read(after), [undefined, START + jumpedMs + after]);
 });
 
-Deno.test("AgeClock forgets a jump that was taken back", () => {
+Deno.test("AgeClock forgets a jump that was corrected", () => {
   const clock = clockAt(START, START);
   clock.read({ wallMs: START + 30 * DAY, monotonicMs: HOUR });
   const right = { wallMs: START + 2 * HOUR, monotonicMs: 2 * HOUR };
@@ -107,21 +115,21 @@ Deno.test("AgeClock forgets a jump that was taken back", () => {
   assert.ok(clock.nowFor(WEEK) < START + 2 * DAY);
 });
 
-Deno.test("AgeClock holds the first reading against the newest record", () => {
+Deno.test("AgeClock compares the first reading with the newest record", () => {
   const clock = clockAt(WRONG, START);
   assert.equal(clock.nowFor(WEEK), START);
   clock.read({ wallMs: WRONG, monotonicMs: 0 });
   assert.equal(clock.nowFor(WEEK), START);
 });
 
-Deno.test("AgeClock believes in no jump of more than half an age, whatever others believe", () => {
+Deno.test("AgeClock ignores a jump for retention ages shorter than twice the jump", () => {
   const clock = clockAt(START + 2 * HOUR, START);
   clock.read({ wallMs: START + 2 * HOUR, monotonicMs: 0 });
   assert.equal(clock.nowFor(HOUR), START);
   assert.equal(clock.nowFor(WEEK), START + 2 * HOUR);
 });
 
-Deno.test("AgeClock believes a jump for a short age when all before it has that age", () => {
+Deno.test("AgeClock accepts a jump for a short retention age once that age has passed", () => {
   const clock = clockAt(START + 10 * HOUR, START);
   const read = (monotonicMs: number) => {
     const wallMs = START + 10 * HOUR + monotonicMs;
@@ -132,7 +140,7 @@ Deno.test("AgeClock believes a jump for a short age when all before it has that 
   assert.equal(read(HOUR), 0);
 });
 
-Deno.test("AgeClock waits a day after the last jump, not after the first", () => {
+Deno.test("AgeClock measures the one-day wait from the most recent jump", () => {
   const clock = clockAt(START, START);
   clock.read({ wallMs: START + 2 * HOUR, monotonicMs: HOUR });
   const jumped = { wallMs: START + 30 * DAY, monotonicMs: 23 * HOUR };

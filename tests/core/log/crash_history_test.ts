@@ -1,7 +1,7 @@
 /**
- * Random histories of appends, syncs, truncations, drops, resets, disk errors
- * and crashes. After each crash: what was durable is there, in order; what is
- * there was appended.
+ * Runs random histories of appends, syncs, truncations, drops, resets, disk
+ * errors and crashes. After each crash, every durable entry must be present and
+ * in order, and every entry present must have been appended.
  */
 
 import assert from "node:assert/strict";
@@ -17,18 +17,23 @@ const HISTORIES = 400;
 const STEPS_MAX = 60;
 
 /**
- * What may be on disk. `entries[i]` is entry `start + 1 + i`; `attempted` holds
- * every entry that was ever handed to the log, also those that were cut again.
+ * The expected state of the log. `entries[i]` describes entry `start + 1 + i`.
+ * `attempted` holds every entry ever appended, including truncated ones.
  */
 class Model {
   entries: string[] = [];
   start = 0;
-  /** Entries up to here must survive. */
+  /** The highest index that must survive a crash. */
   durable = 0;
   readonly attempted = new Set<string>();
-  /** Counts lives: what a dead process hears of its syncs is not noted. */
+  /**
+   * Incremented at each crash, so that syncs that finish after it are ignored.
+   */
   life = 0;
-  /** A cut, drop or reset was under way: the state before or after it may be. */
+  /**
+   * The possible start indexes. There are several while a drop or reset is in
+   * progress.
+   */
   starts = new Set<number>([0]);
 }
 
@@ -38,7 +43,7 @@ interface Seen {
   refusals: number;
 }
 
-Deno.test("Log keeps what was synced through any history of crashes", async () => {
+Deno.test("Log keeps every synced entry through random histories of crashes", async () => {
   const seen: Seen = { cuts: 0, rolls: 0, refusals: 0 };
   for (let seed = 1; seed <= HISTORIES; seed++) {
     try {
@@ -79,7 +84,9 @@ async function runHistory(random: Random, seen: Seen): Promise<void> {
   }
 }
 
-/** Reopened: compares with the model, then takes over what survived. */
+/**
+ * Checks a reopened log against the model, then updates the model to match it.
+ */
 function checkAgainst(model: Model, log: Log): void {
   const lines = describeEntries(log);
   const first = log.firstIndex - 1;
@@ -95,7 +102,7 @@ function checkAgainst(model: Model, log: Log): void {
     const index = first + 1 + i;
     if (index <= model.durable && index > model.start) {
       assert.equal(line, model.entries[index - model.start - 1]);
-    } else assert.ok(model.attempted.has(line), `invented: ${line}`);
+    } else assert.ok(model.attempted.has(line), `never appended: ${line}`);
   });
   assert.equal(log.durableIndex, log.lastIndex);
   model.entries = lines;
@@ -104,6 +111,10 @@ function checkAgainst(model: Model, log: Log): void {
   model.starts = new Set([first]);
 }
 
+/**
+ * Applies random operations to the log and the model, and sometimes closes the
+ * log.
+ */
 async function live(log: Log, model: Model, random: Random): Promise<void> {
   const { life } = model;
   const syncs: Promise<unknown>[] = [];

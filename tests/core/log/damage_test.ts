@@ -1,7 +1,7 @@
 /**
- * Every single-byte damage of a small log is refused, cut where nothing proves
- * that it had been durable, found when it is read, or harmless. Wrong records
- * are never returned.
+ * Tests how a log handles corrupt files. A damaged byte must be rejected on
+ * open, truncated if it was never proven durable, detected on read, repaired,
+ * or harmless. A read must never return wrong records.
  */
 
 import assert from "node:assert/strict";
@@ -22,7 +22,10 @@ import {
 
 const CONFIG = { segmentBytesMax: 464 };
 
-/** Three segments; every entry synced on its own; then closed or killed. */
+/**
+ * Creates a log of three segments, syncing after each entry, then closes or
+ * kills it.
+ */
 async function smallLog(end: "closed" | "killed") {
   const { disk, log } = await newLog(CONFIG);
   for (let i = 0; i < 10; i++) {
@@ -37,6 +40,7 @@ async function smallLog(end: "closed" | "killed") {
   return { disk, values, entries, segments };
 }
 
+/** Returns a copy of the disk with one byte corrupted. */
 function withDamage(disk: MemoryDisk, path: string, position: number) {
   const copy = disk.clone();
   const content = copy.contentOf(path);
@@ -45,9 +49,12 @@ function withDamage(disk: MemoryDisk, path: string, position: number) {
   return copy;
 }
 
-type Outcome = "refused" | "cut" | "found_when_read" | "mended" | "harmless";
+type Outcome = "rejected" | "cut" | "found_when_read" | "repaired" | "harmless";
 
-/** Opens and reads a damaged copy; throws if it returns anything wrong. */
+/**
+ * Opens and reads a damaged log and classifies the result. Fails if it returns
+ * wrong data.
+ */
 async function outcomeOf(
   disk: MemoryDisk,
   expected: { readonly values: string[]; readonly entries: string[] },
@@ -61,7 +68,7 @@ async function outcomeOf(
     await log.close();
     if (recovery.cut === undefined) {
       assert.equal(values.length, expected.values.length);
-      return recovery.mendedHeaders.length > 0 ? "mended" : "harmless";
+      return recovery.mendedHeaders.length > 0 ? "repaired" : "harmless";
     }
     assert.ok(recovery.cutBytes > 0);
     assert.equal(values.length, expected.values.length - 1);
@@ -72,20 +79,20 @@ async function outcomeOf(
     assert.equal(typeof error.details["position"], "number");
     return error.message.includes("had been durable") ||
         error.stack?.includes("recovery.ts")
-      ? "refused"
+      ? "rejected"
       : "found_when_read";
   }
 }
 
 for (const end of ["closed", "killed"] as const) {
-  Deno.test(`Log.open() never believes a damaged byte (${end})`, async () => {
+  Deno.test(`Log.open() never serves wrong data after any byte is corrupted (${end})`, async () => {
     const { disk, segments, ...expected } = await smallLog(end);
     assert.equal(segments, 3);
     const counts = {
-      refused: 0,
+      rejected: 0,
       cut: 0,
       found_when_read: 0,
-      mended: 0,
+      repaired: 0,
       harmless: 0,
     };
     for (const path of disk.paths()) {
@@ -98,15 +105,15 @@ for (const end of ["closed", "killed"] as const) {
         else assert.notEqual(outcome, "harmless", `${path} at ${position}`);
       }
     }
-    assert.ok(counts.refused > 0 && counts.found_when_read > 0);
-    assert.equal(counts.mended, (segments - 1) * SEGMENT_HEADER_BYTES);
+    assert.ok(counts.rejected > 0 && counts.found_when_read > 0);
+    assert.equal(counts.repaired, (segments - 1) * SEGMENT_HEADER_BYTES);
     const lastEntryBytes = 75;
     if (end === "closed") assert.equal(counts.cut, 0);
     else assert.equal(counts.cut, lastEntryBytes);
   });
 }
 
-Deno.test("Log.open() writes the header of a sealed segment again, also of the first after a trim", async () => {
+Deno.test("Log.open() restores the header of a sealed segment that is first after a trim", async () => {
   const { disk } = await smallLog("closed");
   const { log } = await openLog(disk, CONFIG);
   await log.dropBefore(logIndex(6));
@@ -125,13 +132,16 @@ Deno.test("Log.open() writes the header of a sealed segment again, also of the f
   assert.deepEqual(recovery.mendedHeaders, [first]);
   assert.deepEqual(readValues(reopened), values);
   assert.equal(reopened.termAt(logIndex(4)), 1);
-  // All but the copy of a header that is gone.
-  const [mended, at] = [damaged.contentOf(first), SEGMENT_HEADER_BYTES];
-  assert.deepEqual(mended.slice(8, 64), whole.slice(8, 64));
-  assert.deepEqual(mended.slice(at), whole.slice(at));
+  // Everything is restored except the copy of the dropped segment's header.
+  const [repaired, at] = [damaged.contentOf(first), SEGMENT_HEADER_BYTES];
+  assert.deepEqual(repaired.slice(8, 64), whole.slice(8, 64));
+  assert.deepEqual(repaired.slice(at), whole.slice(at));
 });
 
-/** Damages the entry that begins at `position` in the newest segment. */
+/**
+ * Corrupts the entry at `position` in the only segment and returns the expected
+ * error.
+ */
 function damageEntry(disk: MemoryDisk, position: number) {
   const file = disk.paths().find((path) => path.endsWith(".segment")) ?? "";
   disk.put(file, withDamage(disk, file, position + 70).contentOf(file));
@@ -140,10 +150,16 @@ function damageEntry(disk: MemoryDisk, position: number) {
 
 const THIRD = { logId: DEFAULT_LOG_ID, offset: offset(2), bytesMax: 1 };
 
-/** Longer than what of the newest segment is kept in memory. */
+/**
+ * A value large enough to push earlier entries out of the active segment's
+ * write cache.
+ */
 const LONG_VALUE = "x".repeat(70_000);
 
-/** A copy of an old record lies behind the third one, which begins at `position`. */
+/**
+ * Creates a log in which a carried record follows the third record, whose entry
+ * is at `position`.
+ */
 async function logWithCarriedRecord() {
   const { disk, log } = await newLog();
   appendCount(log, 2);
@@ -155,13 +171,13 @@ async function logWithCarriedRecord() {
   return { disk, log, position };
 }
 
-Deno.test("records.read() finds damage also before records that were carried forward", async () => {
+Deno.test("records.read() detects damage that precedes a carried record", async () => {
   const { disk, log, position } = await logWithCarriedRecord();
   const damage = damageEntry(disk, position);
   assert.throws(() => log.records.read(THIRD), damage);
 });
 
-Deno.test("records.read() knows of damage before carried records also after a start", async () => {
+Deno.test("records.read() reports known damage that precedes a carried record after a restart", async () => {
   const { disk, log, position } = await logWithCarriedRecord();
   await log.close();
   const { log: reopened } = await openLog(disk);
@@ -170,7 +186,7 @@ Deno.test("records.read() knows of damage before carried records also after a st
   assert.throws(() => reopened.records.read(THIRD), damage);
 });
 
-Deno.test("records.read() finds damage also in the last entry that it may look at", async () => {
+Deno.test("records.read() detects damage in the last entry below limitIndex", async () => {
   const { disk, log } = await newLog();
   appendCount(log, 2);
   const position = log.sizeBytes;
@@ -181,7 +197,7 @@ Deno.test("records.read() finds damage also in the last entry that it may look a
   assert.throws(read, damage);
 });
 
-Deno.test("Log.open() refuses damage before a synced entry, with file and position", async () => {
+Deno.test("Log.open() rejects damage in a synced entry and reports its file and position", async () => {
   const { disk, log } = await newLog();
   appendCount(log, 1);
   const position = log.sizeBytes;
@@ -197,7 +213,7 @@ Deno.test("Log.open() refuses damage before a synced entry, with file and positi
   });
 });
 
-Deno.test("Log.open() cuts entries that were never synced, also whole ones behind the damage", async () => {
+Deno.test("Log.open() truncates unsynced entries from the damage on, including intact ones", async () => {
   const { disk, log } = await newLog();
   appendCount(log, 2);
   await log.sync();
@@ -214,7 +230,7 @@ Deno.test("Log.open() cuts entries that were never synced, also whole ones behin
   assert.deepEqual(readValues(reopened), ["v1", "v2", "v3"]);
 });
 
-Deno.test("Log.open() cuts what a record only pretends to be an entry", async () => {
+Deno.test("Log.open() does not mistake an entry embedded in a payload for proof of durability", async () => {
   const { disk, log } = await newLog();
   appendCount(log, 1);
   await log.sync();
@@ -238,7 +254,7 @@ Deno.test("Log.open() cuts what a record only pretends to be an entry", async ()
   assert.equal(recovery.cut?.position, position);
 });
 
-Deno.test("Log.open() refuses to end below what the caller knows was durable", async () => {
+Deno.test("Log.open() rejects a log that ends before durableIndexMin", async () => {
   const { disk, log } = await newLog();
   appendCount(log, 3);
   await log.sync();
@@ -253,7 +269,7 @@ Deno.test("Log.open() refuses to end below what the caller knows was durable", a
   assert.equal(reopened.lastIndex, 2);
 });
 
-Deno.test("Log.open() refuses a missing segment in the middle", async () => {
+Deno.test("Log.open() rejects a log with a missing middle segment", async () => {
   const { disk } = await smallLog("closed");
   const [, second] = disk.paths().filter((path) => path.endsWith(".segment"));
   assert.ok(second);
@@ -261,7 +277,7 @@ Deno.test("Log.open() refuses a missing segment in the middle", async () => {
   await assert.rejects(openLog(disk, CONFIG), { code: "corrupt" });
 });
 
-Deno.test("Log.open() refuses a sealed segment that was cut short", async () => {
+Deno.test("Log.open() rejects a truncated sealed segment", async () => {
   const { disk } = await smallLog("killed");
   const [first] = disk.paths().filter((path) => path.endsWith(".segment"));
   assert.ok(first);
@@ -269,16 +285,16 @@ Deno.test("Log.open() refuses a sealed segment that was cut short", async () => 
   await assert.rejects(openLog(disk, CONFIG), { code: "corrupt" });
 });
 
-Deno.test("Log.open() refuses a foreign file by name", async () => {
+Deno.test("Log.open() rejects an unknown file and names it", async () => {
   const { disk } = await smallLog("closed");
   disk.put(`${DIRECTORY}/0.store`, new Uint8Array(8));
   await assert.rejects(openLog(disk), {
     code: "invalid_argument",
-    message: `Cannot open the log in ${DIRECTORY}: 0.store is not a part of it`,
+    message: `Cannot open the log in ${DIRECTORY}: unexpected file 0.store`,
   });
 });
 
-Deno.test("Log.open() passes over what desktops and editors leave behind, and keeps it", async () => {
+Deno.test("Log.open() ignores and preserves system and editor files", async () => {
   const { disk, values } = await smallLog("closed");
   const names = [".DS_Store", "lost+found", "closed~", "#closed#", "Thumbs.db"];
   for (const name of names) disk.put(`${DIRECTORY}/${name}`, new Uint8Array(8));
@@ -290,7 +306,7 @@ Deno.test("Log.open() passes over what desktops and editors leave behind, and ke
   }
 });
 
-Deno.test("Log rebuilds an index that is missing, short or of other bytes", async () => {
+Deno.test("Log rebuilds an index file that is missing, truncated or zeroed", async () => {
   for (const damage of ["remove", "shorten", "foreign"] as const) {
     const { disk, values } = await smallLog("closed");
     const indexes = disk.paths().filter((path) => path.endsWith(".index"));
@@ -311,7 +327,7 @@ Deno.test("Log rebuilds an index that is missing, short or of other bytes", asyn
   }
 });
 
-Deno.test("records.read() names damage at the beginning of a log whose index was made without it", async () => {
+Deno.test("records.read() reports a damaged first entry after the index is rebuilt", async () => {
   const { disk } = await smallLog("closed");
   const [path = ""] = disk.paths().filter((it) => it.endsWith(".segment"));
   disk.remove(path.replace(".segment", ".index"));
@@ -331,7 +347,7 @@ Deno.test("records.read() names damage at the beginning of a log whose index was
   await log.close();
 });
 
-Deno.test("a read ends before an entry that claims to be longer than its segment", async () => {
+Deno.test("records.read() stops before an entry whose length exceeds its segment", async () => {
   const { disk, log } = await newLog(CONFIG);
   appendCount(log, 10);
   const values = readValues(log);
@@ -339,7 +355,7 @@ Deno.test("a read ends before an entry that claims to be longer than its segment
   const path = disk.paths().find((path) => path.endsWith(".segment")) ?? "";
   const content = disk.contentOf(path).slice();
   const position = content.length - 74;
-  // The last byte of its length.
+  // Increase the low byte of the entry's length.
   content[position + 19]! += 40;
   disk.put(path, content);
   for (let bytesMax = 10; bytesMax < 500; bytesMax += 10) {

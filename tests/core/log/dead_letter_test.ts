@@ -1,3 +1,5 @@
+// Tests the encoding of dead letters and the naming of dead-letter logs.
+
 import assert from "node:assert/strict";
 import {
   deadLogName,

@@ -1,7 +1,7 @@
 /**
- * The disk fails at the first operation of each public operation, then at the
- * second, and so on until it succeeds. Afterwards the log can be read, and what
- * was durable is there when it is opened again.
+ * Tests the log under disk errors. For each public method, the first disk
+ * operation fails, then the second, and so on until the method succeeds. After
+ * each failure, the reopened log must contain every durable entry.
  */
 
 import assert from "node:assert/strict";
@@ -26,7 +26,7 @@ const OPERATIONS_MAX = 200;
 interface Operation {
   readonly name: string;
   run(log: Log): unknown;
-  /** How many of the 10 synced entries must survive a failure. */
+  /** The index up to which the 10 synced entries must survive. */
   readonly keeps: number;
 }
 
@@ -40,7 +40,11 @@ const raw = other.log.entriesFrom({
 
 const OPERATIONS: Operation[] = [
   { name: "append", keeps: 10, run: (log) => appendCount(log, 1) },
-  { name: "append over a roll", keeps: 10, run: (log) => appendCount(log, 9) },
+  {
+    name: "append across a roll",
+    keeps: 10,
+    run: (log) => appendCount(log, 9),
+  },
   {
     name: "appendRaw",
     keeps: 10,
@@ -94,18 +98,21 @@ async function tenEntries(): Promise<MemoryDisk> {
   return disk;
 }
 
-/** Fails operation 1, 2, ... of `run`; returns how many there were. */
+/**
+ * Calls `run` with failAt = 1, 2, ... until it succeeds, and returns the number
+ * of failures.
+ */
 async function failEach(
   run: (failAt: number) => Promise<"failed" | "done">,
 ): Promise<number> {
   for (let failAt = 1; failAt <= OPERATIONS_MAX; failAt++) {
     if (await run(failAt) === "done") return failAt - 1;
   }
-  throw new Error("It never succeeded");
+  throw new Error("The operation never succeeded");
 }
 
 for (const { name, run, keeps } of OPERATIONS) {
-  Deno.test(`Log survives every disk failure in: ${name}`, async () => {
+  Deno.test(`Log survives a failure of any disk operation in ${name}`, async () => {
     const start = await tenEntries();
     const count = await failEach(async (failAt) => {
       const disk = start.clone();
@@ -124,10 +131,14 @@ for (const { name, run, keeps } of OPERATIONS) {
       await checkSurvivors(disk, failAt, keeps);
       return failed || outcome === "failed" ? "failed" : "done";
     });
-    assert.ok(count > 0, "it used no disk");
+    assert.ok(count > 0, "no disk operation was performed");
   });
 }
 
+/**
+ * Crashes the disk, then checks that the reopened log has the expected entries
+ * and accepts writes.
+ */
 async function checkSurvivors(
   disk: MemoryDisk,
   seed: number,
@@ -146,7 +157,7 @@ async function checkSurvivors(
   await log.sync();
 }
 
-Deno.test("Log.open() survives every disk failure in itself", async () => {
+Deno.test("Log.open() survives a failure of any of its disk operations", async () => {
   const start = await tenEntries();
   const count = await failEach(async (failAt) => {
     const disk = start.clone();
@@ -157,7 +168,7 @@ Deno.test("Log.open() survives every disk failure in itself", async () => {
     } catch (error) {
       if (!isProglogError(error, "disk_failed")) throw error;
       outcome = "failed";
-      assert.equal(disk.openFiles, 0, "it left files open");
+      assert.equal(disk.openFiles, 0, "files were left open");
     }
     const failed = disk.operationCount >= failAt;
     disk.failOperation = Infinity;
@@ -188,7 +199,7 @@ Deno.test("append() after disk_full continues where the log ended", async () => 
   assert.deepEqual(readValues(reopened), ["v1", "v2", "v3"]);
 });
 
-Deno.test("append() whose torn bytes cannot be cut poisons the log", async () => {
+Deno.test("append() poisons the log if a partial write cannot be truncated", async () => {
   const { disk, log } = await newLog();
   appendCount(log, 2);
   await log.sync();
@@ -206,7 +217,7 @@ Deno.test("append() whose torn bytes cannot be cut poisons the log", async () =>
   assert.deepEqual(readValues(reopened), ["v1", "v2"]);
 });
 
-Deno.test("append() whose torn bytes find no room to be cut keeps what is whole, and goes on when there is room", async () => {
+Deno.test("append() keeps complete entries if the disk is too full to truncate, and resumes later", async () => {
   const { disk, log } = await newLog();
   appendCount(log, 2);
   await log.sync();
@@ -224,7 +235,7 @@ Deno.test("append() whose torn bytes find no room to be cut keeps what is whole,
   assert.throws(() => appendCount(log, 1), { code: "disk_full" });
   await log.sync();
 
-  // Whatever comes now, only what was refused may be missing.
+  // A restart at this point must find every entry that the log has accepted.
   const full = disk.clone();
   const { log: reopened } = await openLog(full);
   assert.deepEqual(readValues(reopened), ["v1", "v2", "v3"]);
@@ -237,7 +248,7 @@ Deno.test("append() whose torn bytes find no room to be cut keeps what is whole,
   assert.deepEqual(readValues(again), ["v1", "v2", "v3", "v4", "v5"]);
 });
 
-Deno.test("a segment is not sealed with torn bytes at its end", async () => {
+Deno.test("append() does not seal a segment that ends in a partial write", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 300 });
   appendCount(log, 1);
   disk.copiesOnWrite = true;
@@ -253,7 +264,7 @@ Deno.test("a segment is not sealed with torn bytes at its end", async () => {
   assert.deepEqual(readValues(reopened), ["v1", "x".repeat(200)]);
 });
 
-Deno.test("sync() that failed poisons the log, and reopening makes durable what is seen", async () => {
+Deno.test("a failed sync() poisons the log, and reopening makes the visible entries durable", async () => {
   const { disk, log } = await newLog();
   appendCount(log, 2);
   await log.sync();
@@ -273,7 +284,7 @@ Deno.test("sync() that failed poisons the log, and reopening makes durable what 
   assert.deepEqual(readValues(again), ["v1", "v2", "v3", "v4"]);
 });
 
-Deno.test("sync() covers what was appended before it, and nothing that came during it", async () => {
+Deno.test("sync() covers only the entries appended before the call", async () => {
   const { disk, log } = await newLog();
   let letGo = () => {};
   disk.beforeSync = () => new Promise((resolve) => letGo = resolve);
@@ -290,7 +301,7 @@ Deno.test("sync() covers what was appended before it, and nothing that came duri
   assert.equal(log.durableIndex, 2);
 });
 
-Deno.test("append() over a full disk at a roll leaves no half segment", async () => {
+Deno.test("append() leaves no partial segment if the disk fills during a roll", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 164 });
   appendCount(log, 1);
   await log.sync();

@@ -1,6 +1,6 @@
 /**
- * The bytes of an entry: round trips, limits, and the worked example of
- * docs/files.md byte for byte.
+ * Tests the encoding of entries and segment headers: round trips, validation,
+ * and the exact bytes of the example in docs/files.md.
  */
 
 import assert from "node:assert/strict";
@@ -59,7 +59,7 @@ const anyEntry = fc.record({
   ),
 }).map(({ kindAndCount, ...entry }) => ({ ...entry, ...kindAndCount }));
 
-Deno.test("encodeEntry() and decodeEntries() are each other's inverse", () => {
+Deno.test("encodeEntry() and decodeEntries() round-trip", () => {
   fc.assert(
     fc.property(fc.array(anyEntry, { maxLength: 4 }), (entries) => {
       const window = allocateWindow(
@@ -81,7 +81,7 @@ Deno.test("encodeEntry() and decodeEntries() are each other's inverse", () => {
   );
 });
 
-Deno.test("checkPlacedEntry() refuses every change of one byte", () => {
+Deno.test("checkPlacedEntry() rejects any single-byte change", () => {
   fc.assert(
     fc.property(
       anyEntry,
@@ -109,7 +109,7 @@ Deno.test("checkEntry() never throws on arbitrary bytes", () => {
   );
 });
 
-Deno.test("checkPlacedEntry() refuses an entry of another place or file", () => {
+Deno.test("checkPlacedEntry() rejects an entry written for another position or file", () => {
   const window = byteWindow(encodeEntryAlone(example()));
   sealPlace(window, 0, { salt: 5, position: 100, unsyncedEntries: 0 });
   const range = { at: 0, end: window.bytes.length };
@@ -128,10 +128,10 @@ const FAULTS: readonly {
   readonly bytes: readonly number[];
   readonly reason: string;
 }[] = [
-  { name: "a wrong magic", at: 0, bytes: [0x71], reason: "magic" },
+  { name: "a wrong magic number", at: 0, bytes: [0x71], reason: "magic" },
   { name: "version 1", at: 3, bytes: [1], reason: "magic" },
   {
-    name: "a length below the header",
+    name: "a length smaller than the header",
     at: 16,
     bytes: [0, 0, 0, 67],
     reason: "length",
@@ -143,7 +143,7 @@ const FAULTS: readonly {
     reason: "length",
   },
   {
-    name: "a length behind the end",
+    name: "a length past the end of the input",
     at: 16,
     bytes: [0, 0, 9, 0],
     reason: "short",
@@ -152,7 +152,7 @@ const FAULTS: readonly {
 ];
 
 for (const { name, at, bytes, reason } of FAULTS) {
-  Deno.test(`checkEntry() refuses ${name}`, () => {
+  Deno.test(`checkEntry() rejects ${name}`, () => {
     const window = byteWindow(encodeEntryAlone(example()));
     window.bytes.set(bytes, at);
     const check = checkEntry(window, 0, window.bytes.length);
@@ -160,13 +160,13 @@ for (const { name, at, bytes, reason } of FAULTS) {
   });
 }
 
-Deno.test("durableIndexProvedBy() is the index before the unsynced ones", () => {
+Deno.test("durableIndexProvedBy() returns the index before the unsynced entries", () => {
   const window = byteWindow(encodeEntryAlone(example()));
   sealPlace(window, 0, { salt: 5, position: 100, unsyncedEntries: 4 });
   assert.equal(durableIndexProvedBy(window, 0), 5 - 1 - 4);
 });
 
-Deno.test("encodeEntry() refuses to write what checkEntry() would refuse", () => {
+Deno.test("encodeEntry() rejects entries that checkEntry() would reject", () => {
   const wrong = [
     { index: logIndex(0) },
     { term: term(0) },
@@ -194,7 +194,7 @@ function example() {
   };
 }
 
-Deno.test("docs/files.md shows the bytes that are written", async () => {
+Deno.test("the examples in docs/files.md match the encoders' output", async () => {
   const document = await Deno.readTextFile("docs/files.md");
   const window = byteWindow(encodeEntryAlone(example()));
   sealPlace(window, 0, { salt: 0x01020304, position: 120, unsyncedEntries: 1 });
@@ -211,7 +211,10 @@ Deno.test("docs/files.md shows the bytes that are written", async () => {
   assert.equal(window.bytes.length, ENTRY_HEADER_BYTES + 1 + 13);
 });
 
-/** The bytes of the block fenced as ```hex NAME, without its comments. */
+/**
+ * Returns the bytes in the Markdown code block tagged "hex NAME", ignoring
+ * comments.
+ */
 function hexBlock(document: string, name: string): number[] {
   const block = document.split("```hex " + name + "\n")[1]?.split("```")[0];
   assert.ok(block !== undefined, `no hex block "${name}"`);
@@ -219,7 +222,7 @@ function hexBlock(document: string, name: string): number[] {
   return lines.join(" ").trim().split(/\s+/).map((byte) => parseInt(byte, 16));
 }
 
-Deno.test("decodeSegmentHeader() refuses every change of one byte", () => {
+Deno.test("decodeSegmentHeader() rejects any single-byte change", () => {
   const bytes = encodeSegmentHeader({
     salt: 9,
     start: { index: logIndex(4), term: term(2) },
@@ -237,7 +240,7 @@ Deno.test("decodeSegmentHeader() refuses every change of one byte", () => {
   }
 });
 
-Deno.test("encodeEntry() refuses what would be written as zeros", () => {
+Deno.test("encodeEntry() rejects fields of the wrong type", () => {
   const entry = {
     index: logIndex(1),
     term: term(1),
@@ -248,7 +251,7 @@ Deno.test("encodeEntry() refuses what would be written as zeros", () => {
   };
   const rows = [
     [{ records: "text" }, /are not a Uint8Array/],
-    [{ logId: "a" }, /log without a number/],
+    [{ logId: "a" }, /logId is not an integer/],
   ] as const;
   for (const [wrong, message] of rows) {
     const call = () => encodeEntryAlone({ ...entry, ...wrong as object });

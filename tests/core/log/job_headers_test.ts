@@ -1,3 +1,5 @@
+// Tests parsing and writing of the `proglog-not-before` header.
+
 import assert from "node:assert/strict";
 import {
   checkNotBefore,

@@ -1,4 +1,7 @@
-/** Entries that are read bit by bit: what is read, what is held, what is checked. */
+/**
+ * Tests partial reads of large entries: their results, memory and I/O cost, and
+ * verification.
+ */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
@@ -20,7 +23,7 @@ function sized(lengths: readonly number[]) {
   }));
 }
 
-Deno.test("read() gives any part of a large entry, in any order", async () => {
+Deno.test("read() returns any part of a large entry, in any order", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(
@@ -81,7 +84,7 @@ Deno.test("read() gives any part of a large entry, in any order", async () => {
 });
 
 for (const bytesMax of [64 * 1024, 16 * 1024]) {
-  Deno.test(`a scan in pieces of ${bytesMax} bytes reads each byte a few times`, async () => {
+  Deno.test(`read() in batches of ${bytesMax} bytes reads each byte fewer than 5 times`, async () => {
     const { log, disk } = await newLog();
     const count = 8_000;
     for (let n = 0; n < 2; n++) {
@@ -108,7 +111,7 @@ for (const bytesMax of [64 * 1024, 16 * 1024]) {
   });
 }
 
-Deno.test("read() of a part of a large entry that rotted since is corrupt", async () => {
+Deno.test("read() detects corruption in a large entry that was verified earlier", async () => {
   const { log, disk } = await newLog();
   log.append(entryFor(log, [], {
     recordCount: 500,
@@ -127,7 +130,7 @@ Deno.test("read() of a part of a large entry that rotted since is corrupt", asyn
   const content = disk.contentOf(file);
   content[300_000]! ^= 1;
   disk.put(file, content);
-  assert.ok(read(10).ok, "the parts that are whole can be read");
+  assert.ok(read(10).ok, "intact chunks remain readable");
   assert.throws(
     () => read(299),
     (error) => isProglogError(error, "corrupt"),

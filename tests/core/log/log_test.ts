@@ -1,6 +1,6 @@
 /**
- * The log on a disk that works: appending, reading by offset, index and time,
- * rolling, truncating, dropping, resetting, replicating.
+ * Tests the log on a healthy disk: appending, reading by offset, index and
+ * time, rolling, truncating, dropping, resetting and replicating.
  */
 
 import assert from "node:assert/strict";
@@ -25,7 +25,7 @@ import {
 
 const SMALL = { segmentBytesMax: 464 };
 
-Deno.test("Log tells an empty log from one with a record", async () => {
+Deno.test("Log reports its bounds when empty and after the first record", async () => {
   const { log } = await newLog();
   assert.deepEqual(
     [log.firstIndex, log.lastIndex, lowestOffsetOf(log), nextOffsetOf(log)],
@@ -38,7 +38,7 @@ Deno.test("Log tells an empty log from one with a record", async () => {
   );
 });
 
-Deno.test("append() keeps what other kinds of entries than data hold", async () => {
+Deno.test("append() stores non-data entries between data entries", async () => {
   const { log } = await newLog();
   appendEntries(log, [["a", "b"]]);
   log.append(entryFor(log, [], { kind: "noop" }));
@@ -56,7 +56,7 @@ Deno.test("append() keeps what other kinds of entries than data hold", async () 
   assert.deepEqual(readValues(log), ["a", "b", "c"]);
 });
 
-Deno.test("append() refuses an index that leaves a gap and a term that falls", async () => {
+Deno.test("append() rejects an index gap and a decreasing term", async () => {
   const { log } = await newLog();
   log.append(entryFor(log, ["a"], { term: term(3) }));
   assert.throws(() => log.append(entryFor(log, ["b"], { index: logIndex(3) })));
@@ -64,7 +64,7 @@ Deno.test("append() refuses an index that leaves a gap and a term that falls", a
   assert.equal(log.lastIndex, 1);
 });
 
-Deno.test("read() joins the records of a run of entries", async () => {
+Deno.test("read() concatenates the records of consecutive entries", async () => {
   const { log } = await newLog();
   appendEntries(log, [["a", "b"], ["c"], ["d", "e", "f"]]);
   const run = log.records.read({
@@ -77,7 +77,7 @@ Deno.test("read() joins the records of a run of entries", async () => {
   assert.deepEqual(run.records, recordsOf(["a", "b", "c", "d", "e", "f"]));
 });
 
-Deno.test("read() begins in the middle of an entry", async () => {
+Deno.test("read() can start in the middle of an entry", async () => {
   const { log } = await newLog();
   appendEntries(log, [["a", "b", "c"], ["d"]]);
   const run = log.records.read({
@@ -90,7 +90,7 @@ Deno.test("read() begins in the middle of an entry", async () => {
   assert.deepEqual(run.records, recordsOf(["c", "d"]));
 });
 
-Deno.test("read() leaves the headroom that was asked for in front of the records", async () => {
+Deno.test("read() leaves the requested headroom before the records", async () => {
   const { log } = await newLog();
   appendEntries(log, [["a", "b"], ["c"]]);
   const headroomBytes = 500;
@@ -113,28 +113,28 @@ const LIMITS: readonly {
   readonly values: readonly string[] | "at_end";
 }[] = [
   {
-    name: "an offset limit on an entry border",
+    name: "an offset limit on an entry boundary",
     limit: { limitOffset: 3 },
     values: ["a", "b", "c"],
   },
   {
-    name: "an offset limit in an entry",
+    name: "an offset limit inside an entry",
     limit: { limitOffset: 1 },
     values: ["a"],
   },
   {
-    name: "an offset limit behind the end",
+    name: "an offset limit past the end",
     limit: { limitOffset: 99 },
     values: ["a", "b", "c", "d"],
   },
   {
-    name: "an offset limit at the first",
+    name: "an offset limit at the first record",
     limit: { limitOffset: 0 },
     values: "at_end",
   },
   { name: "an index limit", limit: { limitIndex: 2 }, values: ["a", "b"] },
   {
-    name: "an index limit at the first",
+    name: "an index limit at the first entry",
     limit: { limitIndex: 1 },
     values: "at_end",
   },
@@ -164,7 +164,7 @@ for (const { name, limit, values } of LIMITS) {
   });
 }
 
-Deno.test("read() returns an entry above bytesMax whole, or split on a record border", async () => {
+Deno.test("read() returns an oversized entry in full, or splits it between records", async () => {
   const { log } = await newLog();
   appendEntries(log, [["aaaa", "bbbb", "cccc"]]);
   const whole = log.records.read({
@@ -191,7 +191,7 @@ Deno.test("read() returns an entry above bytesMax whole, or split on a record bo
   assert.deepEqual(one.records, recordsOf(["cccc"]));
 });
 
-Deno.test("read() ends a run where the term changes", async () => {
+Deno.test("read() stops at a term change", async () => {
   const { log } = await newLog();
   log.append(entryFor(log, ["a"], { term: term(1) }));
   log.append(entryFor(log, ["b"], { term: term(2) }));
@@ -210,7 +210,7 @@ Deno.test("read() ends a run where the term changes", async () => {
   assert.deepEqual([second.count, second.term], [1, 2]);
 });
 
-Deno.test("read() returns compressed records as an entry of their own", async () => {
+Deno.test("read() returns a compressed entry on its own", async () => {
   const { log } = await newLog();
   appendEntries(log, [["a"]]);
   const records = new Uint8Array([0x28, 0xb5, 0x2f, 0xfd]);
@@ -231,7 +231,7 @@ Deno.test("read() returns compressed records as an entry of their own", async ()
   assert.deepEqual(runs[1].records, records);
 });
 
-Deno.test("read() goes on over segment borders and after a roll behind its back", async () => {
+Deno.test("read() crosses segment boundaries and resumes after a roll", async () => {
   const { log } = await newLog(SMALL);
   appendCount(log, 4);
   assert.deepEqual(readValues(log), ["v1", "v2", "v3", "v4"]);
@@ -246,7 +246,7 @@ Deno.test("read() goes on over segment borders and after a roll behind its back"
   assert.equal(readValues(log).length, 13);
 });
 
-Deno.test("read() finds every offset of many segments, after a restart too", async () => {
+Deno.test("read() finds offsets across many segments after a restart", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 200_064 });
   for (let i = 0; i < 400; i++) {
     appendEntries(log, [[
@@ -269,7 +269,7 @@ Deno.test("read() finds every offset of many segments, after a restart too", asy
   }
 });
 
-Deno.test("offsetAtTime() finds the first entry at or after a time, also where clocks jump", async () => {
+Deno.test("offsetAtTime() finds the first entry at or after a time, even with unordered timestamps", async () => {
   const { log } = await newLog(SMALL);
   const times = [10, 20, 20, 15, 40, 30, 50, 45, 60, 70, 70, 80];
   times.forEach((appendTimeMs) =>
@@ -279,7 +279,7 @@ Deno.test("offsetAtTime() finds the first entry at or after a time, also where c
   for (let timeMs = 0; timeMs <= 90; timeMs++) {
     const nowMs = 75;
     let found = times.findIndex((time) => time >= timeMs && time <= nowMs);
-    // What a clock ahead has stamped last is young.
+    // A trailing entry stamped in the future counts as recent.
     if (found < 0 && timeMs <= nowMs) found = times.indexOf(80);
     const offset = log.records.offsetAtTime({
       logId: DEFAULT_LOG_ID,
@@ -290,7 +290,7 @@ Deno.test("offsetAtTime() finds the first entry at or after a time, also where c
   }
 });
 
-Deno.test("entriesFrom() and appendRaw() make an equal log elsewhere", async () => {
+Deno.test("entriesFrom() and appendRaw() replicate a log", async () => {
   const { log } = await newLog(SMALL);
   appendCount(log, 12);
   log.append(entryFor(log, [], { kind: "noop", term: term(4) }));
@@ -316,7 +316,7 @@ Deno.test("entriesFrom() and appendRaw() make an equal log elsewhere", async () 
   assert.deepEqual(describeEntries(reopened), describeEntries(log));
 });
 
-Deno.test("appendRaw() appends nothing of bytes with a fault in them", async () => {
+Deno.test("appendRaw() appends nothing if any entry is invalid", async () => {
   const { log } = await newLog();
   appendCount(log, 3);
   const range = log.entriesFrom({
@@ -341,7 +341,7 @@ Deno.test("appendRaw() appends nothing of bytes with a fault in them", async () 
   assert.equal(follower.log.lastIndex, 0);
 });
 
-Deno.test("entriesFrom() keeps to its bounds", async () => {
+Deno.test("entriesFrom() respects its size, count and index limits", async () => {
   const { log } = await newLog();
   appendCount(log, 5);
   const count = (bytesMax: number, countMax: number, limit = 99) =>
@@ -359,7 +359,7 @@ Deno.test("entriesFrom() keeps to its bounds", async () => {
   assert.equal(count(10_000, 10, 2), undefined);
 });
 
-Deno.test("termAt() knows every entry and the point before the first", async () => {
+Deno.test("termAt() returns the term of every entry and of the one before the first", async () => {
   const { disk, log } = await newLog(SMALL);
   const terms = [1, 1, 2, 2, 2, 5, 5, 6, 6, 6, 6, 9];
   terms.forEach((value) =>
@@ -394,7 +394,7 @@ Deno.test("truncateFrom() keeps entries below the index", async () => {
   }
 });
 
-Deno.test("truncateFrom() keeps appends out until it is durable", async () => {
+Deno.test("truncateFrom() blocks appends until it is durable", async () => {
   const { log } = await newLog();
   appendCount(log, 3);
   const truncated = log.truncateFrom(logIndex(2));
@@ -428,7 +428,7 @@ Deno.test("dropBefore() drops whole segments and keeps the rest readable", async
   assert.deepEqual(reopened.startPoint, { index: 12, term: 1 });
 });
 
-Deno.test("resetTo() leaves an empty log that starts at the point", async () => {
+Deno.test("resetTo() leaves an empty log that starts at the given point", async () => {
   const { disk, log } = await newLog(SMALL);
   appendCount(log, 13);
   const point = { index: logIndex(6), term: term(3) };
@@ -443,7 +443,7 @@ Deno.test("resetTo() leaves an empty log that starts at the point", async () => 
   assert.deepEqual(describeEntries(reopened), ["7 3 data 100 new"]);
 });
 
-Deno.test("append() rolls by age as its entries tell it", async () => {
+Deno.test("append() rolls segments by the append times of their entries", async () => {
   const { log } = await newLog({ segmentAgeMaxMs: 100 });
   for (const appendTimeMs of [0, 50, 99, 100, 150, 200]) {
     log.append(entryFor(log, ["x"], { appendTimeMs }));
@@ -451,7 +451,7 @@ Deno.test("append() rolls by age as its entries tell it", async () => {
   assert.deepEqual(log.segmentFacts().map((fact) => fact.lastIndex), [3, 5, 6]);
 });
 
-Deno.test("Log holds a bounded number of files open", async () => {
+Deno.test("Log keeps a bounded number of files open", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 164 });
   appendCount(log, 200);
   await log.sync();
@@ -461,7 +461,7 @@ Deno.test("Log holds a bounded number of files open", async () => {
   assert.equal(disk.openFiles, 0);
 });
 
-Deno.test("Log.open() refuses a directory that is open", async () => {
+Deno.test("Log.open() rejects a directory that is already open", async () => {
   const { disk } = await newLog();
   await assert.rejects(openLog(disk), { code: "locked" });
 });
@@ -479,7 +479,7 @@ Deno.test("Log.open() scans no more than the last two segments", async () => {
   assert.ok(recovery.entriesScanned <= 2 * entriesPerSegment);
 });
 
-Deno.test("verifyLogFiles() counts a whole log and names damage in any segment", async () => {
+Deno.test("verifyLogFiles() summarizes an intact log and locates damage in a sealed segment", async () => {
   const { disk, log } = await newLog(SMALL);
   appendCount(log, 13);
   await log.close();
@@ -501,7 +501,7 @@ Deno.test("verifyLogFiles() counts a whole log and names damage in any segment",
   }]);
 });
 
-Deno.test("dumpLogFiles() shows each segment, entry and record", async () => {
+Deno.test("dumpLogFiles() yields each segment, entry and record", async () => {
   const { disk, log } = await newLog();
   appendEntries(log, [["a", "b"]]);
   await log.close();
@@ -515,7 +515,7 @@ Deno.test("dumpLogFiles() shows each segment, entry and record", async () => {
   assert.deepEqual(lines[3], { kind: "record", offset: 1, value: "b" });
 });
 
-Deno.test("lastWritten() gives what entriesFrom() reads, or nothing", async () => {
+Deno.test("lastWritten() returns the same bytes as entriesFrom(), or undefined", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 1_000 });
   const answers = { same: 0, none: 0 };
   const look = (opened: Log) => {
@@ -539,7 +539,7 @@ Deno.test("lastWritten() gives what entriesFrom() reads, or nothing", async () =
   await log.close();
   const { log: reopened } = await openLog(disk);
   look(reopened);
-  appendEntries(reopened, [["after the start"]]);
+  appendEntries(reopened, [["after the restart"]]);
   look(reopened);
   assert.ok(answers.same > 100 && answers.none > 100, JSON.stringify(answers));
   await reopened.close();

@@ -1,11 +1,9 @@
-/**
- * The bounded map.
- */
+/** Tests eviction and release in the LRU cache. */
 
 import assert from "node:assert/strict";
 import { LruCache } from "../../../core/log/lru_cache.ts";
 
-Deno.test("LruCache forgets what was used longest ago and releases it once", () => {
+Deno.test("LruCache evicts the least recently used value and releases each value once", () => {
   const released: string[] = [];
   const cache = new LruCache<number, string>(
     2,

@@ -1,6 +1,6 @@
 /**
- * Many logs in one group's entries: each reads its own records, in order and
- * without a gap, however they lie between those of others.
+ * Tests a `Log` that interleaves the entries of many logs. Each log's records
+ * must be read in order and without gaps.
  */
 import assert from "node:assert/strict";
 import { type LogId, logIndex, offset, term } from "../../../core/ids.ts";
@@ -21,7 +21,10 @@ const text = new TextDecoder();
 
 const id = (number: number) => number as LogId;
 
-/** Runs of entries of one log, of 1 to 3 records each; log 0 is a noop. */
+/**
+ * Generates runs of entries of one log, with 1 to 3 records per entry. Log 0
+ * stands for noop entries.
+ */
 const anyRuns = fc.array(
   fc.record({
     logId: fc.nat(4),
@@ -37,6 +40,7 @@ interface Run {
   readonly sizeBytes: number;
 }
 
+/** The expected record values of each log. */
 type Model = Map<LogId, string[]>;
 
 function append(log: Log, runs: readonly Run[], model: Model) {
@@ -126,7 +130,7 @@ function newestOf(log: Log, span: RecordSpan, bytes: number) {
   return undefined;
 }
 
-Deno.test("partsBack() knows the bytes of each log, and where its newest begin", async () => {
+Deno.test("partsBack() reports each log's size and where its newest bytes start", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.constantFrom(1_000, 30_000, 1_000_000),
@@ -138,7 +142,7 @@ Deno.test("partsBack() knows the bytes of each log, and where its newest begin",
         const model: Model = new Map();
         append(log, first, model);
         checkSizes(log, model);
-        // The sizes of what is cut off are not counted twice.
+        // Truncated entries must no longer count towards the size.
         const from = Math.max(log.firstIndex, log.lastIndex + 1 - cut);
         for (const logId of model.keys()) {
           const kept = entriesOf(log, logId).filter(({ index }) =>
@@ -161,7 +165,7 @@ Deno.test("partsBack() knows the bytes of each log, and where its newest begin",
   );
 });
 
-Deno.test("read() gives each of many logs its own records, in order", async () => {
+Deno.test("read() returns each log's own records in order", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.constantFrom(1_000, 30_000, 1_000_000),
@@ -185,6 +189,7 @@ Deno.test("read() gives each of many logs its own records, in order", async () =
   );
 });
 
+/** Creates 20 logs of 100 records each, written round-robin. */
 async function interleaved(disk = new MemoryDisk()) {
   const { log } = await openLog(disk, { segmentBytesMax: 60_000 });
   for (let n = 0; n < 100; n++) {
@@ -198,7 +203,7 @@ async function interleaved(disk = new MemoryDisk()) {
   return { disk, log };
 }
 
-Deno.test("read() steps over the entries of other logs without reading them", async () => {
+Deno.test("read() skips the entries of other logs", async () => {
   const { disk, log } = await interleaved();
   const before = disk.bytesRead;
   assert.equal(readValues(log, 10_000, id(7)).length, 100);
@@ -209,10 +214,13 @@ Deno.test("read() steps over the entries of other logs without reading them", as
     offset: offset(0),
     bytesMax: 1_000,
   });
-  assert.ok(old.ok && old.count > 1, "entries that lie apart are joined");
+  assert.ok(
+    old.ok && old.count > 1,
+    "non-adjacent entries are returned in one read",
+  );
 });
 
-Deno.test("read() finds damage in one log and reads the others", async () => {
+Deno.test("read() reports one damaged record and still returns all others", async () => {
   for (const hasIndex of [true, false]) {
     const { disk, log } = await interleaved();
     await log.close();
@@ -242,12 +250,16 @@ Deno.test("read() finds damage in one log and reads the others", async () => {
     await reopened.close();
     const { log: again } = await openLog(disk, { segmentBytesMax: 60_000 });
     const readAll = () => readValues(again, 100, lostLog);
-    assert.throws(readAll, { code: "corrupt" }, "also by an index without it");
+    assert.throws(
+      readAll,
+      { code: "corrupt" },
+      "the damage is still reported after another restart",
+    );
     await again.close();
   }
 });
 
-Deno.test("read() finds an entry whose log is damaged, also behind others of its log", async () => {
+Deno.test("read() reports an entry with a corrupt log ID in the middle of a run", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 60_000 });
   append(log, [
     { logId: 2, entries: 1, sizeBytes: 10 },
@@ -259,7 +271,7 @@ Deno.test("read() finds an entry whose log is damaged, also behind others of its
   await log.close();
   const [path = ""] = disk.paths().filter((it) => it.endsWith(".segment"));
   const content = disk.contentOf(path);
-  // The third entry of log 1 says that it is of log 3.
+  // Change the log ID of log 1's third entry to 3.
   const third = new TextDecoder("latin1").decode(content).indexOf("1:3");
   const at = content.lastIndexOf(0x70, third - 40);
   assert.equal(text.decode(content.subarray(at, at + 3)), "plg");
@@ -280,7 +292,7 @@ Deno.test("read() finds an entry whose log is damaged, also behind others of its
   await reopened.close();
 });
 
-Deno.test("truncateFrom() leaves each log what lies before", async () => {
+Deno.test("truncateFrom() keeps each log's earlier records", async () => {
   const { disk, log } = await interleaved();
   await log.truncateFrom(logIndex(1_011));
   const lengthOf = (from: Log, logId: number) =>

@@ -1,6 +1,6 @@
 /**
- * Damage in sealed segments: what lies around it can be read, whichever byte it
- * is; and whole entries take its place, but no others.
+ * Tests damage in sealed segments. The entries around it must stay readable,
+ * and a repair must accept only the original entries.
  */
 
 import assert from "node:assert/strict";
@@ -12,7 +12,6 @@ import { SeededRandom } from "../../sim/world/random.ts";
 import {
   appendCount,
   describeEntries,
-  DIRECTORY,
   entryFor,
   newLog,
   nextOffsetOf,
@@ -24,7 +23,10 @@ const CONFIG = { segmentBytesMax: 464 };
 const HEADER_BYTES = 120;
 const pause = () => Promise.resolve();
 
-/** Four segments, of which the last is written; killed, all is synced. */
+/**
+ * Creates a fully synced log of four segments, and a copy of its disk taken
+ * without closing it.
+ */
 async function smallLog() {
   const { disk, log } = await newLog(CONFIG);
   for (let i = 0; i < 15; i++) {
@@ -44,7 +46,10 @@ function flip(disk: MemoryDisk, path: string, position: number): void {
   disk.put(path, content);
 }
 
-/** Every value that can be read, and the offsets that cannot. */
+/**
+ * Reads every offset and returns the readable values and the unreadable
+ * offsets.
+ */
 function readAround(log: Log): { values: string[]; lost: number[] } {
   const values: string[] = [];
   const lost: number[] = [];
@@ -75,7 +80,7 @@ function rawFrom(log: Log, from: number, countMax = 1) {
   return read.bytes.slice();
 }
 
-Deno.test("Log reads everything around one damaged byte, whichever it is", async () => {
+Deno.test("Log reads all other entries, whichever byte of a sealed segment is damaged", async () => {
   const { disk } = await smallLog();
   const [, second = ""] = segmentsOf(disk);
   const size = disk.contentOf(second).length;
@@ -102,7 +107,7 @@ Deno.test("Log reads everything around one damaged byte, whichever it is", async
   }
 });
 
-Deno.test("Log.mender puts whole entries in the place of any damaged byte", async () => {
+Deno.test("repair() restores the entry, whichever of its bytes is damaged", async () => {
   const { disk, log: whole } = await smallLog();
   const [, second = ""] = segmentsOf(disk);
   const entries = describeEntries(whole);
@@ -126,7 +131,7 @@ Deno.test("Log.mender puts whole entries in the place of any damaged byte", asyn
   }
 });
 
-Deno.test("Log.mender mends a damaged part of several entries bit by bit", async () => {
+Deno.test("repair() restores a multi-entry range one entry at a time", async () => {
   const { disk } = await smallLog();
   const [, second = ""] = segmentsOf(disk);
   const content = disk.contentOf(second);
@@ -144,10 +149,10 @@ Deno.test("Log.mender mends a damaged part of several entries bit by bit", async
   assert.equal(readValues(log).length, 15);
 });
 
-/** The same log on another machine. */
+/** An intact replica of the log. */
 const { log: other } = await smallLog();
 
-Deno.test("Log.mender takes no other entry than the damaged one was", async () => {
+Deno.test("repair() rejects anything but the original entry", async () => {
   const { disk } = await smallLog();
   const [, second = ""] = segmentsOf(disk);
   flip(disk, second, HEADER_BYTES + 68);
@@ -163,24 +168,24 @@ Deno.test("Log.mender takes no other entry than the damaged one was", async () =
   newer.append(entryFor(newer, ["v5"], { term: term(2) }));
   const before = disk.contentOf(second);
   const cases: [string, Uint8Array][] = [
-    ["of another time", rawFrom(foreign, 5)],
-    ["of another term", rawFrom(newer, 5)],
-    ["of another index", rawFrom(other, 6)],
-    ["nothing", new Uint8Array(0)],
-    ["cut short", rawFrom(other, 5).subarray(0, -1)],
+    ["a different append time", rawFrom(foreign, 5)],
+    ["a different term", rawFrom(newer, 5)],
+    ["a different index", rawFrom(other, 6)],
+    ["empty input", new Uint8Array(0)],
+    ["a truncated entry", rawFrom(other, 5).subarray(0, -1)],
   ];
   for (const [name, bytes] of cases) {
     const outcome = await log.mender.mend(range, bytes, pause);
     assert.equal(outcome.ok, false, name);
     assert.deepEqual(disk.contentOf(second), before, name);
   }
-  // Without the checksum too, the term tells them apart.
+  // The term mismatch is detected even without the checksum.
   const blind = { ...range, checksum: undefined };
   const outcome = await log.mender.mend(blind, rawFrom(newer, 5), pause);
   assert.equal(outcome.ok, false);
 });
 
-Deno.test("Log.mender leaves the old file or the new one, wherever a crash or a failure comes", async () => {
+Deno.test("repair() leaves the old file or the new one after any failure and crash", async () => {
   const { disk } = await smallLog();
   const [, second = ""] = segmentsOf(disk);
   flip(disk, second, HEADER_BYTES + 68);
@@ -210,10 +215,10 @@ Deno.test("Log.mender leaves the old file or the new one, wherever a crash or a 
     mended += 1;
     if (mended > 3) return;
   }
-  assert.fail("It never succeeded");
+  assert.fail("The repair never succeeded");
 });
 
-Deno.test("Log.mender does not touch what is gone or written anew meanwhile", async () => {
+Deno.test("repair() aborts if the segment is dropped, truncated or reset meanwhile", async () => {
   for (const how of ["drop", "truncate", "reset"] as const) {
     const { disk } = await smallLog();
     const [, second = ""] = segmentsOf(disk);
@@ -242,11 +247,10 @@ Deno.test("Log.mender does not touch what is gone or written anew meanwhile", as
     appendCount(log, 1);
     await log.close();
     await openLog(disk, CONFIG);
-    assert.ok(DIRECTORY.length > 0);
   }
 });
 
-Deno.test("Log.mender.scrub() finds damage that nobody has read", async () => {
+Deno.test("scrub() finds damage in entries that have not been read", async () => {
   const { disk } = await smallLog();
   const [first = "", second = ""] = segmentsOf(disk);
   flip(disk, first, HEADER_BYTES + 74 + 3);

@@ -1,10 +1,12 @@
 /**
- * One sync at a time, shared by those who came too late for the one before.
+ * Tests that syncs never overlap and that callers who arrive during one share
+ * the next.
  */
 
 import assert from "node:assert/strict";
 import { oneAtATime } from "../../../core/log/log_writer.ts";
 
+/** Returns a coalesced sync whose executions the test settles by hand. */
 function slowSync() {
   const runs: { resolve(): void; reject(error: Error): void }[] = [];
   const sync = oneAtATime(() =>
@@ -13,12 +15,12 @@ function slowSync() {
   return { sync, runs };
 }
 
-/** Lets all promises that can go on do so. */
+/** Runs pending promise callbacks. */
 async function drain(): Promise<void> {
   for (let i = 0; i < 20; i++) await Promise.resolve();
 }
 
-Deno.test("oneAtATime() runs one at a time and shares the next", async () => {
+Deno.test("oneAtATime() makes calls during a run share the next run", async () => {
   const { sync, runs } = slowSync();
   const first = sync();
   const second = sync();
@@ -39,7 +41,7 @@ Deno.test("oneAtATime() runs one at a time and shares the next", async () => {
   await fourth;
 });
 
-Deno.test("oneAtATime() lets the next run begin after one that failed", async () => {
+Deno.test("oneAtATime() starts the next run after a failure", async () => {
   const { sync, runs } = slowSync();
   const first = sync();
   const second = sync();
@@ -50,7 +52,7 @@ Deno.test("oneAtATime() lets the next run begin after one that failed", async ()
   await second;
 });
 
-Deno.test("oneAtATime() never runs two, whenever a call comes", async () => {
+Deno.test("oneAtATime() never overlaps runs, regardless of when a call arrives", async () => {
   for (let late = 0; late < 10; late++) {
     const { sync, runs } = slowSync();
     const calls = [sync(), sync()];

@@ -1,4 +1,7 @@
-/** Logs of a later version: named, and left as they are. */
+/**
+ * Tests that a log in a newer format is rejected with its version and left
+ * unmodified.
+ */
 import assert from "node:assert/strict";
 import { byteWindow } from "../../../core/bytes.ts";
 import { crc32 } from "../../../core/crc32.ts";
@@ -13,7 +16,7 @@ import {
   openLog,
 } from "./support/log_fixture.ts";
 
-/** A log whose process was killed: nothing proves its last entry durable. */
+/** Creates a log whose process was killed before its last entry was synced. */
 async function killedLog(): Promise<{ disk: MemoryDisk; path: string }> {
   const { disk, log } = await newLog();
   appendCount(log, 1);
@@ -30,7 +33,7 @@ async function refusesAndKeeps(disk: MemoryDisk, words: RegExp): Promise<void> {
   assert.deepEqual(disk.paths().map((path) => disk.contentOf(path)), before);
 }
 
-Deno.test("Log.open() names the later version of a segment, also with a longer header, and changes nothing", async () => {
+Deno.test("Log.open() rejects a segment in a newer format, even with a longer header", async () => {
   for (const headerBytes of [SEGMENT_HEADER_BYTES, 200]) {
     const { disk, path } = await killedLog();
     const { bytes, view } = byteWindow(disk.contentOf(path));
@@ -44,7 +47,7 @@ Deno.test("Log.open() names the later version of a segment, also with a longer h
   }
 });
 
-Deno.test("Log.open() names the later version of its last entry, and does not cut it as a torn tail", async () => {
+Deno.test("Log.open() rejects a last entry in a newer format instead of truncating it", async () => {
   const { disk, path } = await killedLog();
   const window = byteWindow(disk.contentOf(path));
   const entryBytes = (window.bytes.length - SEGMENT_HEADER_BYTES) / 2;
@@ -56,7 +59,7 @@ Deno.test("Log.open() names the later version of its last entry, and does not cu
   await refusesAndKeeps(disk, /a newer proglog wrote it \(format 4\)/);
 });
 
-Deno.test("Log.open() cuts a last entry whose version is a damaged byte", async () => {
+Deno.test("Log.open() truncates a last entry whose version byte is corrupt", async () => {
   const { disk, path } = await killedLog();
   const bytes = disk.contentOf(path);
   const entryBytes = (bytes.length - SEGMENT_HEADER_BYTES) / 2;

@@ -1,5 +1,6 @@
 /**
- * Reads with any offset, size, limit and segment size, against a list of values.
+ * Property test that compares reads with random offsets, sizes and limits
+ * against an in-memory model.
  */
 
 import assert from "node:assert/strict";
@@ -23,7 +24,7 @@ const anyRead = fc.record({
   oversized: fc.constantFrom("whole" as const, "split" as const),
 });
 
-Deno.test("read() returns what was appended, whatever is asked for", async () => {
+Deno.test("read() returns the appended records for any request", async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.integer({ min: 100, max: 1_500 }),

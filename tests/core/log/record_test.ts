@@ -1,6 +1,6 @@
 /**
- * Records as bytes: what is encoded is read back, and
- * what is no record is refused with its place.
+ * Tests record encoding: valid records round-trip, and malformed input is
+ * rejected with its position.
  */
 
 import assert from "node:assert/strict";
@@ -30,7 +30,7 @@ const anyRecord = fc.record({
   type: fc.integer({ min: 0, max: 0xffff_ffff }),
 }, PLAIN);
 
-Deno.test("encodeRecords() and decodeRecords() are each other's inverse", () => {
+Deno.test("encodeRecords() and decodeRecords() round-trip", () => {
   fc.assert(
     fc.property(fc.array(anyRecord, { maxLength: 5 }), (records) => {
       const encoded = encodeRecords(records);
@@ -61,7 +61,7 @@ Deno.test("skipRecords() finds where each record begins", () => {
   );
 });
 
-Deno.test("encodeRecords() of two batches is their bytes joined", () => {
+Deno.test("encodeRecords() of two batches equals their concatenated encodings", () => {
   const [a, b] = [text("one"), text("two")];
   const joined = concatBytes([encodeRecords([a]), encodeRecords([b])]);
   assert.deepEqual(encodeRecords([a, b]), joined);
@@ -82,6 +82,7 @@ Deno.test("checkRecords() never throws and counts what it accepts", () => {
   );
 });
 
+/** Byte fragments that combine into valid and nearly valid records. */
 const TEMPTING: number[][] = [
   [0x5a],
   [0x5a, 0],
@@ -103,49 +104,54 @@ const REFUSED: readonly {
   readonly position: number;
 }[] = [
   {
-    name: "another field",
+    name: "a top-level field that is not a record",
     bytes: [0x0a, 0],
     reason: "not_a_record",
     position: 0,
   },
   {
-    name: "a record cut short",
+    name: "a truncated record",
     bytes: [0x5a, 3, 0x0a, 1],
     reason: "truncated",
     position: 0,
   },
   { name: "a lone tag", bytes: [0x5a], reason: "truncated", position: 0 },
   {
-    name: "a value past its record",
+    name: "a value that overruns its record",
     bytes: [0x5a, 2, 0x0a, 1, 7],
     reason: "truncated",
     position: 2,
   },
   {
-    name: "an endless varint",
+    name: "an unterminated varint",
     bytes: [0x5a, 11, 0x60, ...Array(10).fill(0x80)],
     reason: "truncated",
     position: 2,
   },
   {
-    name: "an offset",
+    name: "an offset field",
     bytes: [0x5a, 2, 0x10, 1],
     reason: "server_field",
     position: 2,
   },
   {
-    name: "a term",
+    name: "a term field",
     bytes: [0x5a, 0, 0x5a, 2, 0x18, 1],
     reason: "server_field",
     position: 4,
   },
   {
-    name: "a value as a number",
+    name: "a value with the varint wire type",
     bytes: [0x5a, 2, 0x08, 1],
     reason: "wire_type",
     position: 2,
   },
-  { name: "a group", bytes: [0x5a, 1, 0x6b], reason: "wire_type", position: 2 },
+  {
+    name: "a protobuf group",
+    bytes: [0x5a, 1, 0x6b],
+    reason: "wire_type",
+    position: 2,
+  },
   {
     name: "field number 0",
     bytes: [0x5a, 2, 0x02, 0],
@@ -153,7 +159,7 @@ const REFUSED: readonly {
     position: 2,
   },
   {
-    name: "a header past its record",
+    name: "a header that overruns its record",
     bytes: [0x5a, 4, 0x5a, 2, 0x0a, 9],
     reason: "truncated",
     position: 2,
@@ -161,7 +167,7 @@ const REFUSED: readonly {
 ];
 
 for (const { name, bytes, reason, position } of REFUSED) {
-  Deno.test(`checkRecords() refuses ${name}`, () => {
+  Deno.test(`checkRecords() rejects ${name}`, () => {
     const check = checkRecords(new Uint8Array(bytes));
     assert.deepEqual(check, { ok: false, reason, position });
   });
@@ -172,19 +178,19 @@ const ACCEPTED: readonly {
   readonly bytes: readonly number[];
   readonly count: number;
 }[] = [
-  { name: "nothing", bytes: [], count: 0 },
+  { name: "empty input", bytes: [], count: 0 },
   { name: "empty records", bytes: [0x5a, 0, 0x5a, 0], count: 2 },
   {
-    name: "a field of a later version",
+    name: "an unknown length-delimited field",
     bytes: [0x5a, 3, 0x6a, 1, 5],
     count: 1,
   },
   {
-    name: "a fixed field of a later version",
+    name: "an unknown fixed-width field",
     bytes: [0x5a, 5, 0x6d, 1, 2, 3, 4],
     count: 1,
   },
-  { name: "a length in a longer form", bytes: [0x5a, 0x80, 0], count: 1 },
+  { name: "a non-minimal length varint", bytes: [0x5a, 0x80, 0], count: 1 },
 ];
 
 for (const { name, bytes, count } of ACCEPTED) {
@@ -195,7 +201,7 @@ for (const { name, bytes, count } of ACCEPTED) {
   });
 }
 
-Deno.test("RecordCursor tells where value and key lie", () => {
+Deno.test("RecordCursor reports the positions of the value and key", () => {
   const records = encodeRecords([{ ...text("value"), key: text("k").value }]);
   const cursor = new RecordCursor(records);
   assert.ok(cursor.next());

@@ -1,6 +1,6 @@
 /**
- * Defects of the reference's log that were found by reading it, each as a test
- * that it would fail. The numbers are those of the project's list of defects.
+ * Regression tests for defects found in the log of the Go reference
+ * implementation. Each test would fail against that log.
  */
 
 import assert from "node:assert/strict";
@@ -16,7 +16,7 @@ import {
   readValues,
 } from "./support/log_fixture.ts";
 
-Deno.test("defect 1: a restart does not duplicate data", async () => {
+Deno.test("a restart does not duplicate data", async () => {
   const { disk, log } = await newLog();
   appendCount(log, 3);
   await log.close();
@@ -28,7 +28,7 @@ Deno.test("defect 1: a restart does not duplicate data", async () => {
   }
 });
 
-Deno.test("defect 4: what sync() acknowledged survives a power loss, and before that nothing is promised", async () => {
+Deno.test("entries acknowledged by sync() survive a power loss", async () => {
   for (let seed = 1; seed <= 50; seed++) {
     const { disk, log } = await newLog({ segmentBytesMax: 364 });
     appendCount(log, 7);
@@ -44,7 +44,7 @@ Deno.test("defect 4: what sync() acknowledged survives a power loss, and before 
   }
 });
 
-Deno.test("defect 5: an unclean stop does not corrupt the index, nor the offsets after it", async () => {
+Deno.test("an unclean shutdown corrupts neither the index nor later offsets", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 1_064 });
   appendCount(log, 40);
   await log.sync();
@@ -62,7 +62,7 @@ Deno.test("defect 5: an unclean stop does not corrupt the index, nor the offsets
   assert.equal(readValues(reopened).length, 41);
 });
 
-Deno.test("defect 6: tiny records never wedge a segment", async () => {
+Deno.test("segments of empty records roll at the size limit", async () => {
   const { log } = await newLog({ segmentBytesMax: 1_088 });
   for (let i = 0; i < 500; i++) appendEntries(log, [[""]]);
   await log.sync();

@@ -1,7 +1,7 @@
 /**
- * The tests of the reference's log package, by their names, against our log.
- * Where its parts (store, index) have no twin here, the assertion is made on
- * the part that does their work.
+ * Ports of the tests in the log package of the Go reference implementation,
+ * under their original names. Its store and index types have no direct
+ * equivalent here, so those tests target the component with the same role.
  */
 
 import assert from "node:assert/strict";
@@ -21,7 +21,10 @@ import {
 } from "./support/log_fixture.ts";
 
 const HELLO = "hello world";
-/** An entry with the one record "hello world": header, tags and lengths, value. */
+/**
+ * The size of an entry with the single record "hello world": header, tags and
+ * lengths, and value.
+ */
 const HELLO_ENTRY_BYTES = 68 + 4 + HELLO.length;
 const SEGMENT_HEADER_BYTES = 120;
 

@@ -1,4 +1,4 @@
-/** Mending a log that nobody has open with a copy of it. */
+/** Tests offline repair of a log from a copy. */
 
 import assert from "node:assert/strict";
 import {
@@ -22,7 +22,10 @@ const COPY = "/backup";
 const ENTRY_BYTES = 74;
 const HEADER_BYTES = 120;
 
-/** A log of some segments and its copy, which lacks the newest segment. */
+/**
+ * Creates a closed log of several segments and a copy that lacks the newest
+ * one.
+ */
 async function logAndCopy(appendTimeMs = 1): Promise<MemoryDisk> {
   const { disk, log } = await newLog(CONFIG);
   for (let i = 0; i < 15; i++) {
@@ -49,6 +52,10 @@ function damage(disk: MemoryDisk, path: string, position: number): void {
   disk.put(path, content);
 }
 
+/**
+ * Runs a repair and returns one line per damaged range, such as "repaired
+ * 5..5".
+ */
 async function repair(disk: MemoryDisk, more: Partial<RepairOptions> = {}) {
   const lines: string[] = [];
   const options: RepairOptions = {
@@ -63,7 +70,7 @@ async function repair(disk: MemoryDisk, more: Partial<RepairOptions> = {}) {
   return lines;
 }
 
-Deno.test("repairLogFiles() takes damaged entries from a copy", async () => {
+Deno.test("repairLogFiles() restores damaged entries from a copy", async () => {
   const disk = await logAndCopy();
   const [first = "", second = ""] = segmentsOf(disk);
   damage(disk, first, HEADER_BYTES + ENTRY_BYTES + 66);
@@ -82,7 +89,7 @@ Deno.test("repairLogFiles() takes damaged entries from a copy", async () => {
   assert.equal(readValues(log).length, 15);
 });
 
-Deno.test("repairLogFiles() says what is lost without a copy, and changes nothing", async () => {
+Deno.test("repairLogFiles() reports damage as lost if there is no copy", async () => {
   const disk = await logAndCopy();
   const [, second = ""] = segmentsOf(disk);
   damage(disk, second, HEADER_BYTES + 66);
@@ -90,7 +97,7 @@ Deno.test("repairLogFiles() says what is lost without a copy, and changes nothin
   assert.deepEqual(await repair(disk, options), ["lost 5..5"]);
 });
 
-Deno.test("repairLogFiles() mends the newest segment, which keeps an agent from starting", async () => {
+Deno.test("repairLogFiles() repairs damage in the newest segment that prevents opening", async () => {
   const disk = await logAndCopy();
   const newest = segmentsOf(disk).at(-1) ?? "";
   disk.put(newest.replace(DIRECTORY, COPY), disk.contentOf(newest));
@@ -101,7 +108,7 @@ Deno.test("repairLogFiles() mends the newest segment, which keeps an agent from 
   assert.equal(readValues(log).length, 15);
 });
 
-Deno.test("repairLogFiles() takes nothing of another log", async () => {
+Deno.test("repairLogFiles() rejects entries from a different log", async () => {
   const disk = await logAndCopy(1);
   const other = await logAndCopy(2);
   for (const path of other.paths()) {
@@ -115,19 +122,19 @@ Deno.test("repairLogFiles() takes nothing of another log", async () => {
   }
 });
 
-Deno.test("repairLogFiles() does not write to a log that is open", async () => {
+Deno.test("repairLogFiles() rejects a log that is open", async () => {
   const disk = await logAndCopy();
   const { log } = await openLog(disk, CONFIG);
   appendCount(log, 1);
   await assert.rejects(repair(disk), { code: "locked" });
 });
 
-Deno.test("repairLogFiles() claims nothing to be durable that a failed sync has lost", async () => {
+Deno.test("repairLogFiles() does not mark entries lost by a failed sync as durable", async () => {
   const disk = await logAndCopy();
   const { log } = await openLog(disk, CONFIG);
   appendCount(log, 1);
   await log.sync();
-  // Into two new segments, of which the device gets the second one alone.
+  // Fill two new segments. The sync of the first one fails.
   appendCount(log, 8);
   disk.countedKinds = ["sync"];
   disk.failOperation = disk.operationCount + 2;

@@ -1,4 +1,4 @@
-/** A reset for which there is no room. */
+/** Tests resetting a log on a full disk. */
 import assert from "node:assert/strict";
 import { logIndex, offset, term } from "../../../core/ids.ts";
 import {
@@ -9,7 +9,7 @@ import {
   readValues,
 } from "./support/log_fixture.ts";
 
-Deno.test("resetTo() without room leaves the log at work, and may be tried again", async () => {
+Deno.test("resetTo() on a full disk leaves the log usable and can be retried", async () => {
   const { disk, log } = await newLog();
   appendCount(log, 3);
   await log.sync();

@@ -1,4 +1,4 @@
-/** What reading a log from its start to its end reads of the disk. */
+/** Tests the read amplification of sequential scans. */
 import assert from "node:assert/strict";
 import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
 import type { Log } from "../../../core/log/log.ts";
@@ -7,7 +7,9 @@ import { entryFor, newLog } from "./support/log_fixture.ts";
 
 const KIB = 1024;
 
-/** Reads all of it in pieces, and answers how many bytes of records there were. */
+/**
+ * Reads the entire log in batches and returns the total size of the records.
+ */
 function scan(log: Log, bytesMax: number): number {
   let next = 0;
   let bytes = 0;
@@ -29,7 +31,7 @@ for (
   const { entryKib, pieceKib, shareMax } of [
     { entryKib: 2, pieceKib: 512, shareMax: 1.1 },
     { entryKib: 60, pieceKib: 512, shareMax: 1.1 },
-    // Four of them are a little too much for a piece.
+    // Four such entries are slightly larger than one batch.
     { entryKib: 129, pieceKib: 512, shareMax: 1.1 },
     { entryKib: 192, pieceKib: 512, shareMax: 1.1 },
     { entryKib: 250, pieceKib: 512, shareMax: 1.1 },
@@ -37,7 +39,7 @@ for (
     { entryKib: 1_000, pieceKib: 64, shareMax: 2.5 },
   ]
 ) {
-  Deno.test(`read() of entries of ${entryKib} KiB by ${pieceKib} reads at most ${shareMax} times the log`, async () => {
+  Deno.test(`read() of ${entryKib} KiB entries in ${pieceKib} KiB batches reads at most ${shareMax} times the data`, async () => {
     const { log, disk } = await newLog();
     const value = new Uint8Array(KIB).fill(97);
     const records = Array.from({ length: entryKib }, () => ({ value }));
@@ -56,7 +58,7 @@ for (
   });
 }
 
-Deno.test("read() of one record after the other reads little more than each", async () => {
+Deno.test("read() of one record at a time does not reread the full entry", async () => {
   const { log, disk } = await newLog();
   const records = encodeRecords(
     Array.from({ length: 800 }, () => ({ value: new Uint8Array(120) })),
@@ -67,7 +69,7 @@ Deno.test("read() of one record after the other reads little more than each", as
   const before = disk.bytesRead;
   scan(log, 1);
   const bytesEach = (disk.bytesRead - before) / 3_200;
-  // An entry has 100 KB, and is read whole once.
+  // Each 100 KB entry is read in full only once.
   assert.ok(bytesEach < 10 * KIB, `${bytesEach}`);
   await log.close();
 });

@@ -1,4 +1,4 @@
-/** Where logs end in a segment, as its index tells it. */
+/** Tests the per-log end offsets and sizes that a segment index keeps. */
 import assert from "node:assert/strict";
 import { byteWindow } from "../../../core/bytes.ts";
 import type { LogId, LogIndex, Offset, Term } from "../../../core/ids.ts";
@@ -29,7 +29,7 @@ function runsOf(...entries: readonly EntryHeader[]): LogRuns {
 
 const WHOLE = [entry(1, 1, 10), entry(2, 1, 15), entry(3, 2, 0)];
 
-Deno.test("LogRuns knows the ends of logs, also in its bytes", () => {
+Deno.test("LogRuns tracks end offsets and preserves them when encoded", () => {
   const runs = runsOf(...WHOLE);
   const expected = [[1, 20], [2, 5]];
   assert.deepEqual([...runs.ends ?? []], expected);
@@ -38,7 +38,7 @@ Deno.test("LogRuns knows the ends of logs, also in its bytes", () => {
   assert.deepEqual([...LogRuns.decode(window, 0).ends ?? []], expected);
 });
 
-Deno.test("LogRuns takes the ends of logs in damaged entries from runs before", () => {
+Deno.test("LogRuns inherits the end offsets of damaged entries from an older index", () => {
   const around = runsOf(entry(1, 1, 10));
   around.takeEnds(runsOf(...WHOLE));
   assert.deepEqual([...around.ends ?? []], [[1, 20], [2, 5]]);
@@ -47,15 +47,15 @@ Deno.test("LogRuns takes the ends of logs in damaged entries from runs before", 
   assert.equal(around.ends, undefined);
 });
 
-Deno.test("LogRuns does not know the ends of logs that were cut", () => {
+Deno.test("LogRuns reports end offsets as unknown after a truncation", () => {
   const runs = runsOf(...WHOLE);
   runs.cutFrom(2 as LogIndex);
   assert.equal(runs.ends, undefined);
 });
 
-Deno.test("LogRuns knows the bytes of each log, also in its bytes and after a cut", () => {
+Deno.test("LogRuns keeps each log's size through encoding and truncation", () => {
   const runs = new LogRuns();
-  // As an index does that takes a sample at each of these entries.
+  // Start a run at every entry, as SegmentIndex does when it samples one.
   for (const it of WHOLE) {
     runs.endRun();
     runs.note(it, it.index * 100);
@@ -70,7 +70,7 @@ Deno.test("LogRuns knows the bytes of each log, also in its bytes and after a cu
   assert.deepEqual(sizesOf(runs), [100, 0]);
 });
 
-Deno.test("LogRuns estimates the bytes that an index of version 4 does not have", () => {
+Deno.test("LogRuns estimates the sizes that a version 4 index lacks", () => {
   const window = byteWindow(new Uint8Array(8 + 2 * 16 + 3 * 20));
   const { view } = window;
   view.setUint32(0, 2);

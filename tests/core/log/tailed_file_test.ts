@@ -1,4 +1,4 @@
-/** A tailed file reads as the file below it, whatever was written and cut. */
+/** Tests the cache of recently written bytes in the active segment's file. */
 import assert from "node:assert/strict";
 import type { DiskFile } from "../../../core/env.ts";
 import { TailedFile } from "../../../core/log/segment.ts";
@@ -29,7 +29,7 @@ function read(file: DiskFile, from: number, end: number): Uint8Array {
   return into.subarray(0, file.readAt(into, from));
 }
 
-Deno.test("TailedFile reads the file as it is, whatever was written and cut", () => {
+Deno.test("TailedFile matches the underlying file after any writes and truncations", () => {
   const step = fc.record({
     cutBytes: fc.constantFrom(0, 0, 0, 1, 40 * KIB, 200 * KIB),
     writeBytes: fc.integer({ min: 0, max: 100 * KIB }),
@@ -58,7 +58,7 @@ Deno.test("TailedFile reads the file as it is, whatever was written and cut", ()
   }));
 });
 
-Deno.test("TailedFile reads what was just written from memory", () => {
+Deno.test("TailedFile serves recent writes from memory", () => {
   const { file, reads } = newFile();
   for (let n = 0; n < 1_000; n++) {
     file.writeAt(new Uint8Array(300).fill(n), n * 300);

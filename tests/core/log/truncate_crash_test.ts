@@ -1,6 +1,6 @@
 /**
- * What a loss of power right after a truncation may bring back: with it goes all
- * that a later entry would prove.
+ * Tests that truncation survives a power loss, and that recovery finds the
+ * later entries that prove a damaged entry durable.
  */
 import assert from "node:assert/strict";
 import { byteWindow } from "../../../core/bytes.ts";
@@ -17,7 +17,7 @@ import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { describeEntries, entryFor, openLog } from "./support/log_fixture.ts";
 
-Deno.test("truncateFrom() is durable: no crash behind it brings an entry back, or refuses to open", async () => {
+Deno.test("truncateFrom() is durable: after a crash the log opens without the removed entries", async () => {
   for (let seed = 1; seed <= 60; seed++) {
     const disk = new MemoryDisk();
     const { log } = await openLog(disk);
@@ -35,12 +35,12 @@ Deno.test("truncateFrom() is durable: no crash behind it brings an entry back, o
   }
 });
 
-Deno.test("Log.open() looks for proof in the segments behind the damaged one", async () => {
+Deno.test("Log.open() searches later segments for proof that a damaged entry was durable", async () => {
   const disk = new MemoryDisk();
   const config = { segmentBytesMax: 484 };
   const { log } = await openLog(disk, config);
   const append = () => log.append(entryFor(log, ["x".repeat(100)]));
-  // The third opens the second segment, while nothing is durable.
+  // The third entry starts the second segment before anything is durable.
   for (let n = 0; n < 3; n++) append();
   await log.sync();
   append();
@@ -57,7 +57,7 @@ Deno.test("Log.open() looks for proof in the segments behind the damaged one", a
   );
 });
 
-Deno.test("wholeEntriesIn() finds an entry wherever it lies, also across what is read at a time", () => {
+Deno.test("wholeEntriesIn() finds an entry that straddles a read chunk boundary", () => {
   const salt = 9;
   const mebibyte = 1024 * 1024;
   for (const before of [0, 1, 10, ENTRY_HEADER_BYTES - 1, ENTRY_HEADER_BYTES]) {

@@ -1,4 +1,7 @@
-/** The node that is left of a lost majority: what it shows, and how it goes on. */
+/**
+ * Tests recovery from a loss of quorum: inspecting the surviving nodes and
+ * forcing a new cluster.
+ */
 import assert from "node:assert/strict";
 import { encodeNodeIdentity } from "../../../core/cluster/node_identity.ts";
 import { isProglogError } from "../../../core/errors.ts";
@@ -23,7 +26,10 @@ const OPTIONS = { directory: groupDirectoryOf(DATA) };
 const CLUSTER = "0190c0ffee00deadbeef";
 const VALUES = ["one", "two", "three", "four"];
 
-/** Three nodes with records, of which all were killed; "c" lacks the last one. */
+/**
+ * Creates a three-node cluster and kills every node. Node "c" lacks the last
+ * record.
+ */
 async function lostCluster(): Promise<ReplicaWorld> {
   const world = new ReplicaWorld();
   const ids = ["a", "b", "c"];
@@ -57,7 +63,7 @@ function environmentOf(world: ReplicaWorld, id: string) {
   return { disk, clock: time, scheduler: time, random: new SeededRandom(7) };
 }
 
-Deno.test("lookAt() tells who is furthest, and changes nothing", async () => {
+Deno.test("lookAt() reports each node's progress without writing to its disk", async () => {
   const world = await lostCluster();
   const disks = ["a", "b", "c"].map((id) => world.node(id).disk);
   const writes = disks.map(({ writeCount }) => writeCount);
@@ -80,7 +86,7 @@ Deno.test("lookAt() tells who is furthest, and changes nothing", async () => {
   );
 });
 
-Deno.test("furthestOf() takes the last term before the longer log", async () => {
+Deno.test("furthestOf() prefers a higher last term to a longer log", async () => {
   const world = await lostCluster();
   const one = lookAt(world.node("a").disk, DATA);
   const long = { ...one, last: { term: term(2), index: logIndex(90) } };
@@ -89,7 +95,7 @@ Deno.test("furthestOf() takes the last term before the longer log", async () => 
   assert.equal(furthestOf([newer, long]), newer);
 });
 
-Deno.test("goOnAlone() makes a cluster of one with all that was there, which others join", async () => {
+Deno.test("goOnAlone() creates a single-node cluster that keeps all data and accepts new members", async () => {
   const world = await lostCluster();
   const env = environmentOf(world, "b");
   const result = await goOnAlone(env, lookAt(env.disk, DATA));
@@ -111,7 +117,7 @@ Deno.test("goOnAlone() makes a cluster of one with all that was there, which oth
   await world.stopAll();
 });
 
-Deno.test("goOnAlone() can be run again, wherever a loss of power ended it", async () => {
+Deno.test("goOnAlone() can be rerun after a power loss at any step", async () => {
   const lost = await lostCluster();
   const files = lost.node("b").disk;
   let operations = Infinity;

@@ -1,4 +1,4 @@
-/** Messages reach the replica of their group, and what all groups hold is one. */
+/** Tests message routing between Raft groups and their shared memory budget. */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { logIndex, term } from "../../../core/ids.ts";
@@ -59,7 +59,7 @@ function appendTo(group: string): Uint8Array {
   }, undefined));
 }
 
-Deno.test("receive() gives a message to its group alone; one of no group here is told and dropped", async () => {
+Deno.test("receive() routes a message to its group, and rejects unknown groups and wrong senders", async () => {
   const { groups, answers, unknown } = node();
   await groups.open("0");
   await groups.open("1");
@@ -75,7 +75,7 @@ Deno.test("receive() gives a message to its group alone; one of no group here is
   await groups.stop();
 });
 
-Deno.test("two groups share the room for proposals, and give it back when they stop", async () => {
+Deno.test("two groups share one proposal memory budget and release it on commit", async () => {
   const { groups, time, memory } = node();
   for (const group of ["0", "1"]) {
     const log = await groups.open(group);

@@ -1,4 +1,4 @@
-/** The file that says who a node is: whole, broken, and not there. */
+/** Tests the node identity file when it is intact, damaged or missing. */
 import assert from "node:assert/strict";
 import {
   generateClusterId,
@@ -38,7 +38,7 @@ async function written(): Promise<Uint8Array> {
   return disk.contentOf(PATH);
 }
 
-Deno.test("open() draws an id once, and keeps it and the cluster through a loss of power", async () => {
+Deno.test("open() generates the node ID once, and both IDs survive a power loss", async () => {
   const disk = new MemoryDisk();
   const { nodeId } = await open(disk, 1);
   disk.crash({ nextU32: () => 0 });
@@ -51,7 +51,7 @@ Deno.test("open() draws an id once, and keeps it and the cluster through a loss 
   assert.deepEqual({ id, clusterId }, { id: nodeId, clusterId: CLUSTER });
 });
 
-Deno.test("adopt() keeps the first cluster, and none that cannot be one", async () => {
+Deno.test("adopt() keeps the first valid cluster ID", async () => {
   const file = await open(new MemoryDisk());
   for (const id of ["", "two words", "line\n", "x".repeat(256)]) {
     await file.adopt(id);
@@ -62,7 +62,7 @@ Deno.test("adopt() keeps the first cluster, and none that cannot be one", async 
   assert.equal(file.clusterId, CLUSTER);
 });
 
-Deno.test("open() refuses a directory with a log or a cluster and no file node, and says what to do", async () => {
+Deno.test("open() rejects a used directory that has no identity file, and suggests a fix", async () => {
   for (const trace of ["logs", "cluster_id"]) {
     const disk = new MemoryDisk();
     disk.makeDirectory(DIRECTORY);
@@ -70,13 +70,15 @@ Deno.test("open() refuses a directory with a log or a cluster and no file node, 
     else disk.put(`${DIRECTORY}/cluster_id`, new Uint8Array(1));
     await assert.rejects(open(disk), {
       code: "corrupt",
-      message: new RegExp(`it has ${trace} and no file node.*empty one`),
+      message: new RegExp(
+        `it has ${trace}, but the identity file "node" is missing.*empty one`,
+      ),
     });
-    assert.equal(disk.exists(PATH), false, "it is not made");
+    assert.equal(disk.exists(PATH), false, "the file must not be created");
   }
 });
 
-Deno.test("open() of a directory that is open elsewhere is refused", async () => {
+Deno.test("open() rejects a directory that is already open", async () => {
   const disk = new MemoryDisk();
   const first = await open(disk);
   await assert.rejects(open(disk), { code: "locked" });
@@ -84,7 +86,7 @@ Deno.test("open() of a directory that is open elsewhere is refused", async () =>
   await opened(disk);
 });
 
-Deno.test("open() refuses a file with any damage, and one of another version by its number", async () => {
+Deno.test("open() rejects a damaged file, and names the version of a newer one", async () => {
   const whole = await written();
   assert.equal((await opened(diskWith(whole))).clusterId, CLUSTER);
   const bits = fc.nat({ max: whole.length * 8 - 1 });
@@ -104,7 +106,7 @@ Deno.test("open() refuses a file with any damage, and one of another version by 
   });
 });
 
-Deno.test("isOlderCluster() follows the times of founding, and orders all ids", () => {
+Deno.test("isOlderCluster() orders IDs by creation time and breaks ties", () => {
   const random = new SeededRandom(1);
   const first = generateClusterId(random, 1_700_000_000_000);
   const second = generateClusterId(random, 1_700_000_000_001);

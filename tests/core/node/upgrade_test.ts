@@ -1,4 +1,7 @@
-/** Data of the first format: how it is brought over, whatever happens meanwhile. */
+/**
+ * Tests upgrading a format 1 data directory, including after failures and with
+ * damaged input.
+ */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { verifyLogFiles } from "../../../core/log/verify.ts";
@@ -11,7 +14,7 @@ import { MemoryDisk } from "../../support/memory_disk.ts";
 const ARCHIVE = new URL("../../formats/6fc65b7.tar.gz", import.meta.url);
 const DIRECTORY = "/old";
 
-/** The data directory of one node in the archive. */
+/** Returns the paths and contents of one node's files in the archive. */
 const filesOf = (() => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog-upgrade-" });
   const args = ["-xzf", ARCHIVE.pathname, "-C", directory];
@@ -58,7 +61,7 @@ function checkOldFiles(disk: MemoryDisk, node: string): void {
   }
 }
 
-Deno.test("upgradeData() goes on after every failure of the disk and every loss of power, and touches no old file", async () => {
+Deno.test("upgradeData() can be rerun after any disk failure or power loss, and never modifies old files", async () => {
   let failedCount = 0;
   for (let failAt = 1;; failAt++) {
     const disk = diskWith("n1");
@@ -86,7 +89,7 @@ Deno.test("upgradeData() goes on after every failure of the disk and every loss 
   assert.ok(failedCount > 50, `${failedCount} operations failed`);
 });
 
-Deno.test("upgradeData() keeps who the node is, its cluster, and how far it was", async () => {
+Deno.test("upgradeData() preserves the cluster ID, membership and log position", async () => {
   const disk = diskWith("n1");
   await upgrade(disk, "/new");
   checkOldFiles(disk, "n1");
@@ -104,7 +107,7 @@ Deno.test("upgradeData() keeps who the node is, its cluster, and how far it was"
   assert.equal((await upgrade(disk, "/new")).outcome, "done_before");
 });
 
-Deno.test("upgradeData() refuses damage in the middle, and cuts a torn tail", async () => {
+Deno.test("upgradeData() rejects damage to durable entries and drops a torn tail", async () => {
   const paths = diskWith("one").paths()
     .filter((path) => path.endsWith(".segment"));
   const damaged = (path: string, position: number) => {
@@ -127,11 +130,12 @@ Deno.test("upgradeData() refuses damage in the middle, and cuts a torn tail", as
   const closed = damaged(last, sizeBytes - 60);
   await assert.rejects(upgrade(closed), { message: /had been durable/ });
   closed.remove(`${DIRECTORY}/logs/default/log/closed`);
-  // The state file knows that it was committed, too.
+  // Without the clean-shutdown marker, the state file still proves the entry
+  // committed.
   await assert.rejects(upgrade(closed), { message: /had been durable/ });
 });
 
-Deno.test("upgradeData() takes nothing that is not its own away", async () => {
+Deno.test("upgradeData() does not overwrite another node's data", async () => {
   const disk = diskWith("one");
   await upgrade(disk, "/new");
   for (const [path, bytes] of filesOf("n1")) disk.put(path, bytes);

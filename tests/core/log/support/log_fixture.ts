@@ -1,6 +1,4 @@
-/**
- * Short ways to make, fill and read a log on the memory disk.
- */
+/** Helpers that create, fill and read a log on an in-memory disk. */
 
 import {
   DEFAULT_LOG_ID,
@@ -17,13 +15,16 @@ import { decodeRecords } from "../../../../core/log/record_walk.ts";
 import { MemoryDisk } from "../../../support/memory_disk.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 
+/** The directory of the test log. */
 export const DIRECTORY = "/data/log";
 
 const utf8 = new TextEncoder();
 const text = new TextDecoder();
 
+/** The segment limits of a test log. */
 export type TestConfig = NonNullable<LogOptions["config"]>;
 
+/** Opens the log in `DIRECTORY` with a fixed random seed. */
 export function openLog(
   disk: MemoryDisk,
   config: TestConfig = {},
@@ -38,22 +39,24 @@ export function openLog(
   });
 }
 
+/** Creates an empty log on a new disk. */
 export async function newLog(config: TestConfig = {}) {
   const disk = new MemoryDisk();
   const { log } = await openLog(disk, config);
   return { disk, log };
 }
 
+/** Encodes one record per string. */
 export function recordsOf(values: readonly string[]): Uint8Array<ArrayBuffer> {
   return encodeRecords(values.map((value) => ({ value: utf8.encode(value) })));
 }
 
-/** What the next record of a log gets. */
+/** Returns the offset that a log's next record will get. */
 export function nextOffsetOf(log: Log, logId: LogId = DEFAULT_LOG_ID): Offset {
   return log.records.boundsOf(logId).next;
 }
 
-/** The offset of the first record of a log that is there. */
+/** Returns the offset of a log's first retained record. */
 export function lowestOffsetOf(
   log: Log,
   logId: LogId = DEFAULT_LOG_ID,
@@ -61,7 +64,10 @@ export function lowestOffsetOf(
   return log.records.boundsOf(logId).start;
 }
 
-/** A data entry that may follow the last one of `log`. */
+/**
+ * Returns an entry that can be appended to `log` next. `more` overrides its
+ * fields.
+ */
 export function entryFor(
   log: Log,
   values: readonly string[],
@@ -82,19 +88,22 @@ export function entryFor(
   };
 }
 
-/** Appends one entry for each list of values; not synced. */
+/** Appends one entry per list of values, without syncing. */
 export function appendEntries(log: Log, entries: readonly string[][]): void {
   for (const values of entries) log.append(entryFor(log, values));
 }
 
-/** Appends `count` entries of one record each: "v<index>". */
+/** Appends `count` entries, each with the single record "v<index>". */
 export function appendCount(log: Log, count: number): void {
   for (let i = 0; i < count; i++) {
     log.append(entryFor(log, [`v${log.lastIndex + 1}`]));
   }
 }
 
-/** All values by reading from the lowest offset to the end. */
+/**
+ * Returns the values of all records of a log, reading `bytesMax` bytes at a
+ * time.
+ */
 export function readValues(
   log: Log,
   bytesMax = 200,
@@ -120,7 +129,10 @@ export function readValues(
   }
 }
 
-/** One line per entry of the log: index, term, kind, base offset, values. */
+/**
+ * Returns one line per entry, with its index, term, kind, base offset and
+ * values.
+ */
 export function describeEntries(log: Log): string[] {
   const lines: string[] = [];
   let from = log.firstIndex;

@@ -24,6 +24,9 @@ interface LentRange {
 
 const NOT_LENT: LentRange = { start: -1, end: -1 };
 
+/** The part of a `BufferPool` that readers use. */
+export type BufferSource = Pick<BufferPool, "take" | "giveBack">;
+
 /** Reuses large buffers across disk reads and socket writes. */
 export class BufferPool {
   readonly #free: ArrayBuffer[] = [];
@@ -77,11 +80,11 @@ export class BufferPool {
    */
   markWritten({ buffer, byteOffset, length }: Uint8Array): void {
     if (this.#taken.get(buffer)?.end !== byteOffset + length) return;
-    this.release(buffer);
+    this.giveBack(buffer);
   }
 
   /** Returns a buffer to the pool. No view of it may be used afterwards. */
-  release(buffer: ArrayBufferLike): void {
+  giveBack(buffer: ArrayBufferLike): void {
     // Ignore a double release, which would give one buffer to two users.
     const isPooled = this.#taken.delete(buffer) &&
       buffer instanceof ArrayBuffer;

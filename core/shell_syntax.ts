@@ -49,7 +49,7 @@ export function findShellSyntax(
 
 function findFirstProblem(
   value: string,
-  { env, comments: remarks }: ShellSyntaxOptions,
+  { env, comments }: ShellSyntaxOptions,
 ): ShellSyntax | undefined {
   if (value.trim() !== value) {
     const description = value.endsWith("\r")
@@ -61,7 +61,7 @@ function findFirstProblem(
   if (lines.length > 0) {
     return { problem: "has several lines", intended: firstLine };
   }
-  const commentAt = remarks === "possible" ? value.search(/\s+#/) : -1;
+  const commentAt = comments === "possible" ? value.search(/\s+#/) : -1;
   if (commentAt > 0) {
     const intended = value.slice(0, commentAt);
     return { problem: "has a trailing comment", intended };

@@ -22,7 +22,7 @@ const JUMP_MS_MAX = 86_400_000;
  * How long a jump must persist to be accepted. By then an operator has seen the
  * warning, or the new time is correct.
  */
-export const JUMP_BELIEVED_AFTER_MS = 86_400_000;
+export const JUMP_ACCEPTED_AFTER_MS = 86_400_000;
 /** Forward adjustments up to this size are routine clock corrections. */
 const STEP_MS = 1_000;
 
@@ -38,7 +38,7 @@ export class AgeClock {
   #aheadMs = 0;
   /** The monotonic time of the most recent forward jump. */
   #jumpedAtMs: number;
-  #isTold = false;
+  #isReported = false;
 
   constructor(options: {
     /** The retention age that determines which jumps `read` reports. */
@@ -69,24 +69,24 @@ export class AgeClock {
     if (aheadMs > this.#aheadMs + STEP_MS) this.#jumpedAtMs = monotonicMs;
     this.#now = reading;
     this.#aheadMs = aheadMs;
-    const hasLasted = monotonicMs - this.#jumpedAtMs >= JUMP_BELIEVED_AFTER_MS;
+    const hasLasted = monotonicMs - this.#jumpedAtMs >= JUMP_ACCEPTED_AFTER_MS;
     if (aheadMs <= STEP_MS || hasLasted) {
       this.#base = reading;
       this.#aheadMs = 0;
-      this.#isTold = false;
+      this.#isReported = false;
       return undefined;
     }
-    if (this.#isTold || aheadMs <= this.#warningMs) return undefined;
-    this.#isTold = true;
+    if (this.#isReported || aheadMs <= this.#warningMs) return undefined;
+    this.#isReported = true;
     return aheadMs;
   }
 
   /** Returns the current time for a log whose retention age is `ageMaxMs`. */
   nowFor(ageMaxMs: number): number {
     const sinceMs = this.#now.monotonicMs - this.#jumpedAtMs;
-    const isBelieved = this.#aheadMs <= jumpMaxMs(ageMaxMs) ||
-      sinceMs >= Math.min(JUMP_BELIEVED_AFTER_MS, ageMaxMs);
-    return this.#now.wallMs - (isBelieved ? 0 : this.#aheadMs);
+    const isAccepted = this.#aheadMs <= jumpMaxMs(ageMaxMs) ||
+      sinceMs >= Math.min(JUMP_ACCEPTED_AFTER_MS, ageMaxMs);
+    return this.#now.wallMs - (isAccepted ? 0 : this.#aheadMs);
   }
 }
 

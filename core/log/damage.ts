@@ -46,7 +46,7 @@ export interface DamagedRange {
 }
 
 /** The set of known damaged ranges of a log. */
-export class DamageBook {
+export class DamageTracker {
   /** Called when a new range is added. */
   onFound: (range: DamagedRange) => void = () => {};
   #ranges: DamagedRange[] = [];
@@ -57,7 +57,7 @@ export class DamageBook {
   }
 
   /** Returns the range that contains the entry at `index`, if any. */
-  holding(index: number): DamagedRange | undefined {
+  find(index: number): DamagedRange | undefined {
     return this.#ranges.find((range) =>
       range.firstIndex <= index && index <= range.lastIndex
     );
@@ -76,7 +76,7 @@ export class DamageBook {
    * Adds a range, replacing any that overlap it, unless a known range already
    * covers it.
    */
-  note(range: DamagedRange): void {
+  add(range: DamagedRange): void {
     const known = this.#ranges.find((other) =>
       other.firstIndex <= range.firstIndex && range.lastIndex <= other.lastIndex
     );
@@ -91,16 +91,16 @@ export class DamageBook {
    * that entry, because the entries after it are about to be replaced.
    */
   anchorAt(anchor: Pick<DamageAnchor, "index" | "term">): void {
-    const isFree = ({ firstIndex, anchor: known }: DamagedRange) =>
+    const needsNewAnchor = ({ firstIndex, anchor: known }: DamagedRange) =>
       firstIndex <= anchor.index && anchor.index < known.index;
-    const freed = this.#ranges.filter(isFree)
+    const reanchored = this.#ranges.filter(needsNewAnchor)
       .map((range) => ({
         ...range,
         anchor: { ...anchor, checksum: undefined },
       }));
-    for (const range of freed) {
-      this.forget(range);
-      this.note(range);
+    for (const range of reanchored) {
+      this.remove(range);
+      this.add(range);
     }
   }
 
@@ -108,8 +108,23 @@ export class DamageBook {
    * Removes all ranges that overlap `range`, after its entries were repaired or
    * deleted.
    */
-  forget(range: { firstIndex: number; lastIndex: number }): void {
+  remove(range: { firstIndex: number; lastIndex: number }): void {
     this.#ranges = this.#without(range);
+  }
+
+  /** @deprecated Use `find`. */
+  holding(index: number): DamagedRange | undefined {
+    return this.find(index);
+  }
+
+  /** @deprecated Use `add`. */
+  note(range: DamagedRange): void {
+    this.add(range);
+  }
+
+  /** @deprecated Use `remove`. */
+  forget(range: { firstIndex: number; lastIndex: number }): void {
+    this.remove(range);
   }
 
   #without(

@@ -5,14 +5,14 @@
 import { byteWindow } from "../bytes.ts";
 import type { DiskFile } from "../env.ts";
 import type { LogId, LogIndex, LogPoint, Term } from "../ids.ts";
-import { readAround } from "./careful_read.ts";
+import { readTolerant } from "./tolerant_read.ts";
 import type { DamageAnchor, DamagedRange } from "./damage.ts";
 import {
   ENTRY_HEADER_BYTES,
   ENTRY_MAGIC,
   type EntryFault,
-  isPlacedAt,
-  placedHeader,
+  matchesLocation,
+  readIntactHeader,
 } from "./entry.ts";
 import { EntryScanner, type ScanStep } from "./entry_scanner.ts";
 import { describeFault } from "./log_errors.ts";
@@ -20,7 +20,7 @@ import { firstIndexOf, type SegmentInfo } from "./segment.ts";
 import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
 
 /** A segment to scan, with its open file and its known end. */
-export interface WalkedSegment {
+export interface SegmentToScan {
   readonly file: DiskFile;
   readonly segment: SegmentInfo;
   /** The file position at which the entries end. */
@@ -32,7 +32,7 @@ export interface WalkedSegment {
 }
 
 /** An intact entry or a damaged range. */
-export type AroundStep =
+export type SegmentStep =
   | Extract<ScanStep, { kind: "entry" }>
   | { readonly kind: "damaged"; readonly range: DamagedRange };
 
@@ -40,10 +40,10 @@ export type AroundStep =
  * Yields every entry and damaged range of a segment. An entry's bytes are valid
  * only until the next step.
  */
-export function* walkAround(
-  walked: WalkedSegment,
-): Generator<AroundStep, void> {
-  const { file, segment, end } = walked;
+export function* scanSegment(
+  source: SegmentToScan,
+): Generator<SegmentStep, void> {
+  const { file, segment, end } = source;
   const scanner = new EntryScanner(file, {
     salt: segment.header.salt,
     from: SEGMENT_HEADER_BYTES,
@@ -55,7 +55,10 @@ export function* walkAround(
     if (step.kind === "end") return;
     if (step.kind === "entry") yield step;
     else {
-      const range = passRange(scanner, { ...walked, reason: step.reason });
+      const range = skipDamagedRange(scanner, {
+        ...source,
+        reason: step.reason,
+      });
       yield { kind: "damaged", range };
       if (range.endPosition === end) return;
     }
@@ -66,15 +69,15 @@ export function* walkAround(
  * Returns the damaged range at which `scanner` stopped, and advances the
  * scanner past it.
  */
-export function passRange(
+export function skipDamagedRange(
   scanner: EntryScanner,
-  { file, segment, end, endPoint, reason }: WalkedSegment & {
+  { file, segment, end, endPoint, reason }: SegmentToScan & {
     readonly reason: EntryFault;
   },
 ): DamagedRange {
   const { position, point } = scanner;
-  const next = scanner.passDamage();
-  const behind = next === undefined ? endPoint : {
+  const next = scanner.skipDamage();
+  const last = next === undefined ? endPoint : {
     index: next.header.index - 1 as LogIndex,
     term: next.header.term,
   };
@@ -85,19 +88,19 @@ export function passRange(
       term: next.header.term,
       checksum: next.window.view.getUint32(4),
     };
-  if (next === undefined) scanner.goOn(end, endPoint);
+  if (next === undefined) scanner.seek(end, endPoint);
   return {
     file: segment.path,
     segmentFirstIndex: firstIndexOf(segment),
     position,
     endPosition: next?.position ?? end,
     firstIndex: point.index + 1 as LogIndex,
-    lastIndex: behind.index,
+    lastIndex: last.index,
     termMin: Math.max(point.term, segment.header.start.term) as Term,
-    termMax: behind.term,
-    checksum: checksumAt(file, { salt: segment.header.salt, position }),
+    termMax: last.term,
+    checksum: readStoredChecksum(file, { salt: segment.header.salt, position }),
     anchor,
-    ...contentsOf(file, {
+    ...summarizeRange(file, {
       salt: segment.header.salt,
       from: position,
       end: next?.position ?? end,
@@ -109,7 +112,7 @@ export function passRange(
 /**
  * Summarizes a damaged range from its entry headers, if they are all intact.
  */
-function contentsOf(
+function summarizeRange(
   file: DiskFile,
   { salt, from, end }: {
     readonly salt: number;
@@ -121,9 +124,9 @@ function contentsOf(
   let mayHoldCommand = false;
   const head = byteWindow(new Uint8Array(ENTRY_HEADER_BYTES));
   for (let position = from; position < end;) {
-    const { count } = readAround(file, head.bytes, position);
+    const { count } = readTolerant(file, head.bytes, position);
     const header = count === ENTRY_HEADER_BYTES
-      ? placedHeader(head, 0, { salt, position })
+      ? readIntactHeader(head, 0, { salt, position })
       : undefined;
     if (header === undefined) return { ends: undefined, mayHoldCommand: true };
     mayHoldCommand ||= header.kind === "control";
@@ -136,13 +139,14 @@ function contentsOf(
 }
 
 /** Returns the stored checksum of a damaged entry, if its header is intact. */
-function checksumAt(
+function readStoredChecksum(
   file: DiskFile,
-  place: { readonly salt: number; readonly position: number },
+  location: { readonly salt: number; readonly position: number },
 ): number | undefined {
   const head = byteWindow(new Uint8Array(ENTRY_HEADER_BYTES));
-  const { count } = readAround(file, head.bytes, place.position);
-  const isWhole = count === ENTRY_HEADER_BYTES &&
-    head.view.getUint32(0) === ENTRY_MAGIC && isPlacedAt(head, 0, place);
-  return isWhole ? head.view.getUint32(4) : undefined;
+  const { count } = readTolerant(file, head.bytes, location.position);
+  const isIntact = count === ENTRY_HEADER_BYTES &&
+    head.view.getUint32(0) === ENTRY_MAGIC &&
+    matchesLocation(head, 0, location);
+  return isIntact ? head.view.getUint32(4) : undefined;
 }

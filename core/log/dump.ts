@@ -9,7 +9,7 @@ import { type LogFinding, walkLog } from "./verify.ts";
 /** One line of `proglog log dump`. */
 export type DumpLine = Readonly<Record<string, unknown>>;
 
-const text = new TextDecoder();
+const decoder = new TextDecoder();
 
 /**
  * Yields the content of a log in order. Keys and values are decoded as UTF-8,
@@ -19,10 +19,10 @@ export function* dumpLogFiles(
   disk: Disk,
   directory: string,
 ): Generator<DumpLine, void> {
-  for (const finding of walkLog(disk, directory)) yield* linesOf(finding);
+  for (const finding of walkLog(disk, directory)) yield* toDumpLines(finding);
 }
 
-function* linesOf(finding: LogFinding): Generator<DumpLine, void> {
+function* toDumpLines(finding: LogFinding): Generator<DumpLine, void> {
   if (finding.kind !== "entry") {
     yield finding.kind === "damage" ? { ...finding } : segmentLine(finding);
     return;
@@ -43,13 +43,13 @@ function* linesOf(finding: LogFinding): Generator<DumpLine, void> {
     yield {
       kind: "record",
       offset: offset++,
-      value: text.decode(value),
-      ...(key.length > 0 ? { key: text.decode(key) } : {}),
+      value: decoder.decode(value),
+      ...(key.length > 0 ? { key: decoder.decode(key) } : {}),
       ...(headers.length > 0
         ? {
           headers: headers.map((header) => ({
             name: header.name,
-            value: text.decode(header.value),
+            value: decoder.decode(header.value),
           })),
         }
         : {}),

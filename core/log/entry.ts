@@ -23,7 +23,7 @@
  *   68     meta, then records up to length
  *
  * Bytes 8..16 depend on the entry's location in a file and are written by
- * `sealPlace`. All other bytes are replicated unchanged.
+ * `stampLocation`. All other bytes are replicated unchanged.
  */
 import { broken } from "../assert.ts";
 import {
@@ -126,7 +126,7 @@ export type EntryCheck =
   | { readonly ok: false; readonly reason: EntryFault };
 
 /** The location of an entry: its segment's salt and its file position. */
-export interface EntryPlace {
+export interface EntryLocation {
   readonly salt: number;
   readonly position: number;
 }
@@ -139,7 +139,7 @@ export function entryLengthBytes(entry: NewEntry): number {
 
 /**
  * Encodes `entry` at `at` and returns its header. It leaves bytes 8..16 for
- * `sealPlace` to fill in.
+ * `stampLocation` to fill in.
  */
 export function encodeEntry(
   entry: NewEntry,
@@ -229,13 +229,13 @@ export function encodeEntryAlone(entry: NewEntry): Uint8Array<ArrayBuffer> {
  * Writes bytes 8..16 of the encoded entry at `at`, which bind it to a location
  * in a file.
  */
-export function sealPlace(
+export function stampLocation(
   window: ByteWindow,
   at: number,
-  place: EntryPlace & { readonly unsyncedEntries: number },
+  location: EntryLocation & { readonly unsyncedEntries: number },
 ): void {
-  window.view.setUint32(at + 8, place.unsyncedEntries);
-  window.view.setUint32(at + 12, placeCheck(window, at, place));
+  window.view.setUint32(at + 8, location.unsyncedEntries);
+  window.view.setUint32(at + 12, computeLocationCheck(window, at, location));
 }
 
 /**
@@ -243,10 +243,10 @@ export function sealPlace(
  * into the CRC seed, so that changing any one of them changes the result. This
  * is cheaper for readers than a second CRC call per entry.
  */
-function placeCheck(
+function computeLocationCheck(
   { bytes, view }: ByteWindow,
   at: number,
-  { salt, position }: EntryPlace,
+  { salt, position }: EntryLocation,
 ): number {
   let mix = 0;
   for (let word = at + 16; word < at + ENTRY_HEADER_BYTES; word += 4) {
@@ -259,19 +259,20 @@ function placeCheck(
  * Reports whether the header at `at` is intact and was written for this
  * location. It does not check the body.
  */
-export function isPlacedAt(
+export function matchesLocation(
   window: ByteWindow,
   at: number,
-  place: EntryPlace,
+  location: EntryLocation,
 ): boolean {
-  return window.view.getUint32(at + 12) === placeCheck(window, at, place);
+  return window.view.getUint32(at + 12) ===
+    computeLocationCheck(window, at, location);
 }
 
 /**
  * Returns the highest index that was known to be durable when the entry at `at`
  * was written.
  */
-export function durableIndexProvedBy(
+export function provenDurableIndex(
   { view }: ByteWindow,
   at: number,
 ): number {
@@ -301,26 +302,26 @@ export function checkEntry(
 }
 
 /** Validates an entry like `checkEntry` and also checks its location. */
-export function checkPlacedEntry(
+export function checkStoredEntry(
   window: ByteWindow,
   range: { readonly at: number; readonly end: number },
-  place: EntryPlace,
+  location: EntryLocation,
 ): EntryCheck {
   const check = checkEntry(window, range.at, range.end);
   if (!check.ok) return check;
-  return isPlacedAt(window, range.at, place)
+  return matchesLocation(window, range.at, location)
     ? check
     : { ok: false, reason: "place" };
 }
 
 /** Returns the header at `at` if it is intact, even if the body is damaged. */
-export function placedHeader(
+export function readIntactHeader(
   window: ByteWindow,
   at: number,
-  place: EntryPlace,
+  location: EntryLocation,
 ): EntryHeader | undefined {
   const length = peekEntryLength(window, at, at + ENTRY_HEADER_BYTES);
-  if (typeof length === "string" || !isPlacedAt(window, at, place)) {
+  if (typeof length === "string" || !matchesLocation(window, at, location)) {
     return undefined;
   }
   return readHeader(window.view, at, length);
@@ -344,7 +345,7 @@ export function peekEntryLength(
 }
 
 /** Returns the log ID in the header at `at`. The checksum is not verified. */
-export function claimedLog({ view }: ByteWindow, at: number): LogId {
+export function peekLogId({ view }: ByteWindow, at: number): LogId {
   return view.getUint32(at + 40) as LogId;
 }
 

@@ -4,26 +4,26 @@
  * rebuilding, normal reads and the offline tools all use it.
  */
 import { allocateWindow, type ByteWindow, byteWindow } from "../bytes.ts";
-import type { BufferPool } from "../buffer_pool.ts";
+import type { BufferSource } from "../buffer_pool.ts";
 import type { DiskFile } from "../env.ts";
-import { readAround } from "./careful_read.ts";
+import { readTolerant } from "./tolerant_read.ts";
 import {
-  checkPlacedEntry,
-  claimedLog,
+  checkStoredEntry,
   ENTRY_HEADER_BYTES,
   type EntryFault,
   type EntryHeader,
   follows,
   peekEntryLength,
+  peekLogId,
 } from "./entry.ts";
 import { type LogId, type LogIndex, type LogPoint, NO_LOG } from "../ids.ts";
-import { wholeEntriesIn, type WholeEntry } from "./whole_entries.ts";
+import { findIntactEntries, type IntactEntry } from "./intact_entries.ts";
 
 const CHUNK_BYTES = 256 * 1024;
 /**
  * The minimum read size of `readOn`, so that small entries are read in bulk.
  */
-const READ_ON_BYTES = 16 * 1024;
+const READ_MORE_BYTES = 16 * 1024;
 
 /**
  * The result of one scanner step. For an entry, `at` is its position in
@@ -66,7 +66,7 @@ export interface ScanRange {
    * The pool to take the buffer from. The scanner never returns it, so the
    * caller may keep the data.
    */
-  readonly buffers?: BufferPool | undefined;
+  readonly buffers?: BufferSource | undefined;
 }
 
 /** Iterates over entries through a buffer, called the window. */
@@ -75,7 +75,7 @@ export class EntryScanner {
   readonly #salt: number;
   readonly #end: number;
   readonly #readBytes: number;
-  readonly #buffers: BufferPool | undefined;
+  readonly #buffers: BufferSource | undefined;
   /**
    * The number of bytes at the start of the window that reads leave untouched.
    */
@@ -87,7 +87,7 @@ export class EntryScanner {
   /** The end of the valid data in the window. */
   #filledEnd: number;
   /** Whether the window contains zeros in place of unreadable sectors. */
-  #isBroken = false;
+  #hasBadSectors = false;
 
   constructor(file: DiskFile, range: ScanRange) {
     this.#file = file;
@@ -115,12 +115,12 @@ export class EntryScanner {
 
   /**
    * Returns the next entry. After "end" or "damaged", it returns the same
-   * result until the scanner is repositioned, as by `passDamage`.
+   * result until the scanner is repositioned, as by `skipDamage`.
    */
   next(): ScanStep {
-    this.#hold(ENTRY_HEADER_BYTES);
+    this.#ensureBuffered(ENTRY_HEADER_BYTES);
     const length = peekEntryLength(this.#window, this.#at, this.#filledEnd);
-    if (typeof length === "number") this.#hold(length);
+    if (typeof length === "number") this.#ensureBuffered(length);
     return this.#step();
   }
 
@@ -130,10 +130,12 @@ export class EntryScanner {
    */
   nextInWindow(): ScanStep | undefined {
     const length = peekEntryLength(this.#window, this.#at, this.#filledEnd);
-    const isHeld = typeof length === "number"
+    const isBuffered = typeof length === "number"
       ? this.#at + length <= this.#filledEnd
       : length !== "short";
-    return isHeld || this.#position === this.#end ? this.#step() : undefined;
+    return isBuffered || this.#position === this.#end
+      ? this.#step()
+      : undefined;
   }
 
   /**
@@ -141,19 +143,19 @@ export class EntryScanner {
    * Returns false if the entry does not fit or is already known to be longer
    * than `lengthMax`.
    */
-  readOn(keptBytes: number, lengthMax = Infinity): boolean {
-    const room = this.#window.bytes.length - keptBytes;
-    if (room < ENTRY_HEADER_BYTES) return false;
+  readMore(keptBytes: number, lengthMax = Infinity): boolean {
+    const freeBytes = this.#window.bytes.length - keptBytes;
+    if (freeBytes < ENTRY_HEADER_BYTES) return false;
     const known = peekEntryLength(this.#window, this.#at, this.#filledEnd);
     const wanted = typeof known === "number" ? known : 0;
-    if (wanted > Math.min(room, lengthMax)) return false;
+    if (wanted > Math.min(freeBytes, lengthMax)) return false;
     this.#headroomBytes = keptBytes;
     // Also read the following header, to learn whether that entry fits.
     const wantedBytes = wanted + ENTRY_HEADER_BYTES;
-    this.#fill(Math.min(room, Math.max(wantedBytes, READ_ON_BYTES)));
+    this.#fill(Math.min(freeBytes, Math.max(wantedBytes, READ_MORE_BYTES)));
     const length = peekEntryLength(this.#window, this.#at, this.#filledEnd);
     if (typeof length !== "number") return length !== "short";
-    if (length > room) return false;
+    if (length > freeBytes) return false;
     if (length > this.#filledEnd - this.#at) this.#fill(length);
     // A damaged header may claim more bytes than the file has.
     return length <= this.#filledEnd - this.#at;
@@ -163,10 +165,10 @@ export class EntryScanner {
    * The unverified log ID of the next entry, or `NO_LOG` if its header is not
    * in the window.
    */
-  get claimedLog(): LogId {
+  get nextLogId(): LogId {
     const length = peekEntryLength(this.#window, this.#at, this.#filledEnd);
     return typeof length === "number"
-      ? claimedLog(this.#window, this.#at)
+      ? peekLogId(this.#window, this.#at)
       : NO_LOG;
   }
 
@@ -183,10 +185,10 @@ export class EntryScanner {
    * Skips from a damaged entry to the next intact one and returns it in a
    * buffer of its own. Returns undefined if there is none before the end.
    */
-  passDamage(): WholeEntry | undefined {
-    const next = this.#findBehind();
+  skipDamage(): IntactEntry | undefined {
+    const next = this.#findNextIntact();
     if (next === undefined) return undefined;
-    this.goOn(next.position, {
+    this.seek(next.position, {
       index: next.header.index - 1 as LogIndex,
       term: this.#point.term,
     });
@@ -196,22 +198,22 @@ export class EntryScanner {
   /**
    * Moves forward to a known entry position and discards the window's content.
    */
-  goOn(position: number, after: LogPoint): void {
+  seek(position: number, after: LogPoint): void {
     this.#position = position;
     this.#point = after;
     this.#windowPosition = position;
     this.#filledEnd = this.#headroomBytes;
-    this.#isBroken = false;
+    this.#hasBadSectors = false;
   }
 
-  #findBehind(): WholeEntry | undefined {
+  #findNextIntact(): IntactEntry | undefined {
     const { index, term } = this.#point;
-    const behind = wholeEntriesIn(this.#file, {
+    const candidates = findIntactEntries(this.#file, {
       salt: this.#salt,
       from: this.#position + 1,
       end: this.#end,
     });
-    for (const entry of behind) {
+    for (const entry of candidates) {
       const { header } = entry;
       if (header.index > index + 1 && header.term >= term) return entry;
     }
@@ -222,13 +224,13 @@ export class EntryScanner {
     const position = this.#position;
     if (position === this.#end) return { kind: "end", position };
     const at = this.#at;
-    const check = checkPlacedEntry(
+    const check = checkStoredEntry(
       this.#window,
       { at, end: this.#filledEnd },
       { salt: this.#salt, position },
     );
     if (!check.ok) {
-      const reason = this.#isBroken ? "unreadable" : check.reason;
+      const reason = this.#hasBadSectors ? "unreadable" : check.reason;
       return { kind: "damaged", position, reason };
     }
     const { header } = check;
@@ -248,11 +250,11 @@ export class EntryScanner {
    * Ensures that the window holds `count` bytes from the current position, or
    * all that remain.
    */
-  #hold(count: number): void {
+  #ensureBuffered(count: number): void {
     const wanted = Math.min(count, this.#end - this.#position);
     if (this.#filledEnd - this.#at >= wanted) return;
-    const room = this.#window.bytes.length - this.#headroomBytes;
-    if (wanted > room) this.#window = this.#allocate(wanted);
+    const freeBytes = this.#window.bytes.length - this.#headroomBytes;
+    if (wanted > freeBytes) this.#window = this.#allocate(wanted);
     this.#fill(Math.max(wanted, this.#readBytes));
   }
 
@@ -267,18 +269,18 @@ export class EntryScanner {
       this.#headroomBytes + Math.min(count, this.#end - this.#position),
     );
     this.#windowPosition = this.#position;
-    const read = readAround(
+    const read = readTolerant(
       this.#file,
       bytes.subarray(this.#headroomBytes, end),
       this.#position,
     );
     this.#filledEnd = this.#headroomBytes + read.count;
-    this.#isBroken = read.isBroken;
+    this.#hasBadSectors = read.hasBadSectors;
   }
 
   #allocate(count: number): ByteWindow {
-    const left = this.#end - this.#position;
-    const sizeBytes = this.#headroomBytes + Math.min(count, left);
+    const remaining = this.#end - this.#position;
+    const sizeBytes = this.#headroomBytes + Math.min(count, remaining);
     return this.#buffers === undefined
       ? allocateWindow(sizeBytes)
       : byteWindow(this.#buffers.take(sizeBytes));

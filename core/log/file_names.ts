@@ -11,7 +11,7 @@ import type { LogIndex } from "../ids.ts";
 /** The name of the file that locks a directory. */
 export const LOCK_FILE_NAME = "lock";
 /** The name of the clean-shutdown marker. */
-export const CLOSED_MARK_NAME = "closed";
+export const SHUTDOWN_MARKER_NAME = "closed";
 
 const INDEX_DIGITS = 20;
 const NAME_PATTERN = /^(\d{20})\.(segment|index|reset|repair)$/;
@@ -53,12 +53,12 @@ export function listLogFiles(disk: Disk, directory: string): LogFiles {
   const resets: LogIndex[] = [];
   const repairs: LogIndex[] = [];
   for (const { name, kind } of disk.list(directory)) {
-    if (name === LOCK_FILE_NAME || name === CLOSED_MARK_NAME) continue;
+    if (name === LOCK_FILE_NAME || name === SHUTDOWN_MARKER_NAME) continue;
     if (isSystemName(name)) continue;
     const match = NAME_PATTERN.exec(name);
     const firstIndex = Number(match?.[1]) as LogIndex;
     if (kind !== "file" || !Number.isSafeInteger(firstIndex)) {
-      throw foreignFile(directory, name);
+      throw unexpectedFileError(directory, name);
     }
     if (match?.[2] === "segment") segments.push(firstIndex);
     else if (match?.[2] === "index") indexes.add(firstIndex);
@@ -69,7 +69,7 @@ export function listLogFiles(disk: Disk, directory: string): LogFiles {
   return { segments, indexes, resets, repairs };
 }
 
-function foreignFile(directory: string, name: string): ProglogError {
+function unexpectedFileError(directory: string, name: string): ProglogError {
   return new ProglogError(
     "invalid_argument",
     `Cannot open the log in ${directory}: unexpected file ${name}`,

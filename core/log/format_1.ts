@@ -58,9 +58,9 @@ export function decodeSegment1(file: Uint8Array): Segment1 | undefined {
   if (file.length < SEGMENT_HEADER_BYTES) return undefined;
   const window = byteWindow(file);
   const { bytes, view } = window;
-  const isWhole = view.getUint32(0) === SEGMENT_MAGIC_1 &&
+  const isIntact = view.getUint32(0) === SEGMENT_MAGIC_1 &&
     view.getUint32(4) === crc32(bytes.subarray(8, SEGMENT_HEADER_BYTES));
-  if (!isWhole) return undefined;
+  if (!isIntact) return undefined;
   const start = {
     index: readU64(view, 16) as LogIndex,
     term: readU64(view, 24) as Term,
@@ -68,17 +68,17 @@ export function decodeSegment1(file: Uint8Array): Segment1 | undefined {
   return {
     start,
     durableIndex: readU64(view, 40),
-    entries: entriesIn(window, start),
+    entries: decodeEntries(window, start),
   };
 }
 
-function* entriesIn(
+function* decodeEntries(
   window: ByteWindow,
   { index, term }: LogPoint,
 ): Generator<NewEntry, number | undefined> {
   let [last, lastTerm]: [number, number] = [index, term];
   for (let at = SEGMENT_HEADER_BYTES; at < window.bytes.length;) {
-    const length = wholeLength(window, at);
+    const length = intactEntryLength(window, at);
     const entry = length === undefined
       ? undefined
       : entryAt(window, { at, length });
@@ -95,7 +95,7 @@ function* entriesIn(
  * Reports whether an intact entry starts anywhere after `position`. If so,
  * damage at `position` is not a torn tail.
  */
-export function hasEntryBehind(file: Uint8Array, position: number): boolean {
+export function hasEntryAfter(file: Uint8Array, position: number): boolean {
   const window = byteWindow(file);
   const first = ENTRY_MAGIC_1 >>> 24;
   for (
@@ -103,22 +103,22 @@ export function hasEntryBehind(file: Uint8Array, position: number): boolean {
     at >= 0;
     at = file.indexOf(first, at + 1)
   ) {
-    if (wholeLength(window, at) !== undefined) return true;
+    if (intactEntryLength(window, at) !== undefined) return true;
   }
   return false;
 }
 
-function wholeLength(
+function intactEntryLength(
   { bytes, view }: ByteWindow,
   at: number,
 ): number | undefined {
   if (at + ENTRY_HEADER_BYTES > bytes.length) return undefined;
   if (view.getUint32(at) !== ENTRY_MAGIC_1) return undefined;
   const length = view.getUint32(at + 16);
-  const isWhole = length >= ENTRY_HEADER_BYTES &&
+  const isIntact = length >= ENTRY_HEADER_BYTES &&
     at + length <= bytes.length &&
     crc32(bytes.subarray(at + 16, at + length)) === view.getUint32(at + 4);
-  return isWhole ? length : undefined;
+  return isIntact ? length : undefined;
 }
 
 function entryAt(

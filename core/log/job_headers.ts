@@ -56,7 +56,7 @@ export interface NotBeforeWarning {
  * epoch, or 0 if it has no valid `proglog-not-before` header. Of several such
  * headers the latest applies.
  */
-export function notBeforeIn(headers: readonly RecordHeader[]): number {
+export function parseNotBefore(headers: readonly RecordHeader[]): number {
   let latestMs = 0;
   for (const { name, value } of headers) {
     if (name !== NOT_BEFORE_HEADER) continue;
@@ -74,8 +74,10 @@ export function checkNotBefore(
     if (parsePlainMs(value) !== undefined) continue;
     const { kind, problem } = parse(value);
     if (kind === undefined) continue;
-    const shown = quoteName(decoder.decode(value.subarray(0, VALUE_BYTES_MAX)));
-    return { kind, message: `the header ${name}=${shown} ${problem}` };
+    const quoted = quoteName(
+      decoder.decode(value.subarray(0, VALUE_BYTES_MAX)),
+    );
+    return { kind, message: `the header ${name}=${quoted} ${problem}` };
   }
   return undefined;
 }

@@ -4,7 +4,7 @@
  * Later reads fetch and verify only the chunks they need. No record data is
  * cached.
  */
-import type { BufferPool } from "../buffer_pool.ts";
+import type { BufferSource } from "../buffer_pool.ts";
 import { crc32 } from "../crc32.ts";
 import type { DiskFile } from "../env.ts";
 import type { LogIndex, Offset } from "../ids.ts";
@@ -19,9 +19,9 @@ type EntryStep = Extract<ScanStep, { kind: "entry" }>;
 
 /** The minimum size of an entry for which partial reads pay off. */
 export const LARGE_ENTRY_BYTES = 32 * 1024;
-const PART_BYTES = 4 * 1024;
+const CHUNK_BYTES = 4 * 1024;
 /** Maximum size of a record's tag and length prefix. */
-const RECORD_HEAD_BYTES_MAX = 11;
+const RECORD_PREFIX_BYTES_MAX = 11;
 
 /** The records to read from a large entry. */
 export interface LargeEntryRequest {
@@ -34,7 +34,7 @@ export interface LargeEntryRequest {
   /** The offset at which to stop, exclusive. */
   readonly endOffset: Offset;
   readonly headroomBytes?: number;
-  readonly buffers?: BufferPool | undefined;
+  readonly buffers?: BufferSource | undefined;
 }
 
 interface RecordsRead {
@@ -69,13 +69,15 @@ export class LargeEntry {
     this.position = position;
     this.#recordsAt = ENTRY_HEADER_BYTES + header.metaLengthBytes;
     const entry = bytes.subarray(at, at + header.lengthBytes);
-    const partCount = Math.ceil((entry.length - this.#recordsAt) / PART_BYTES);
-    this.#checksums = new Uint32Array(partCount);
-    this.#firstRecord = new Uint32Array(partCount);
-    this.#recordStart = new Uint32Array(partCount);
-    for (let part = 0; part < partCount; part++) {
-      const from = this.#startOf(part);
-      this.#checksums[part] = crc32(entry.subarray(from, from + PART_BYTES));
+    const chunkCount = Math.ceil(
+      (entry.length - this.#recordsAt) / CHUNK_BYTES,
+    );
+    this.#checksums = new Uint32Array(chunkCount);
+    this.#firstRecord = new Uint32Array(chunkCount);
+    this.#recordStart = new Uint32Array(chunkCount);
+    for (let chunk = 0; chunk < chunkCount; chunk++) {
+      const from = this.#chunkStart(chunk);
+      this.#checksums[chunk] = crc32(entry.subarray(from, from + CHUNK_BYTES));
     }
     this.#findRecords(entry);
   }
@@ -91,7 +93,7 @@ export class LargeEntry {
   }
 
   /** A cursor at the next entry. */
-  get cursorBehind(): ReadCursor {
+  get cursorAfter(): ReadCursor {
     const { header, position, segmentFirstIndex } = this;
     return {
       segmentFirstIndex,
@@ -105,16 +107,16 @@ export class LargeEntry {
    * no longer matches the checksums.
    */
   read(file: DiskFile, request: LargeEntryRequest): RecordsFound | undefined {
-    let behind = PART_BYTES + request.bytesMax;
+    let readBytes = CHUNK_BYTES + request.bytesMax;
     for (;;) {
-      const result = this.#tryRead(file, request, behind);
+      const result = this.#tryRead(file, request, readBytes);
       if (result === undefined) return undefined;
       if (typeof result !== "number") {
         const { codec, appendTimeMs, term } = this.header;
         const { offset: baseOffset } = request;
         return { ok: true, baseOffset, ...result, codec, appendTimeMs, term };
       }
-      behind = result;
+      readBytes = result;
     }
   }
 
@@ -126,28 +128,30 @@ export class LargeEntry {
   #tryRead(
     file: DiskFile,
     request: LargeEntryRequest,
-    behind: number,
+    readBytes: number,
   ): RecordsRead | undefined | number {
     const { headroomBytes = 0, endOffset, buffers } = request;
-    const number = request.offset - this.header.baseOffset;
-    const part = this.#partOf(number);
-    const from = this.#startOf(part);
-    const partCount = Math.ceil(behind / PART_BYTES);
-    const end = Math.min(this.#startOf(part + partCount), this.#end);
+    const recordNumber = request.offset - this.header.baseOffset;
+    const chunk = this.#findChunk(recordNumber);
+    const from = this.#chunkStart(chunk);
+    const chunkCount = Math.ceil(readBytes / CHUNK_BYTES);
+    const end = Math.min(this.#chunkStart(chunk + chunkCount), this.#end);
     const sizeBytes = headroomBytes + end - from;
     const bytes = buffers?.take(sizeBytes) ?? new Uint8Array(sizeBytes);
     const read = bytes.subarray(headroomBytes);
     const length = file.readAt(read, this.position + from);
-    if (length !== read.length || !this.#fits(read, part)) return undefined;
-    const skipped = number - this.#firstRecord[part]!;
+    if (length !== read.length || !this.#verifyChunks(read, chunk)) {
+      return undefined;
+    }
+    const skipped = recordNumber - this.#firstRecord[chunk]!;
     const start = skipRecords(
       bytes,
-      headroomBytes + this.#recordStart[part]! - from,
+      headroomBytes + this.#recordStart[chunk]! - from,
       skipped,
     );
     const first = recordEnd(bytes, start);
     if (first > bytes.length) return first - headroomBytes;
-    return cut(bytes, {
+    return takeRecords(bytes, {
       start,
       first,
       bytesMax: request.bytesMax,
@@ -160,44 +164,50 @@ export class LargeEntry {
     return this.header.lengthBytes;
   }
 
-  #startOf(part: number): number {
-    return this.#recordsAt + part * PART_BYTES;
+  #chunkStart(chunk: number): number {
+    return this.#recordsAt + chunk * CHUNK_BYTES;
   }
 
-  #fits(read: Uint8Array, firstPart: number): boolean {
-    for (let at = 0, part = firstPart; at < read.length; part++) {
-      const end = Math.min(at + PART_BYTES, read.length);
-      if (crc32(read.subarray(at, end)) !== this.#checksums[part]) return false;
+  #verifyChunks(read: Uint8Array, firstChunk: number): boolean {
+    for (let at = 0, chunk = firstChunk; at < read.length; chunk++) {
+      const end = Math.min(at + CHUNK_BYTES, read.length);
+      if (crc32(read.subarray(at, end)) !== this.#checksums[chunk]) {
+        return false;
+      }
       at = end;
     }
     return true;
   }
 
   /** Returns the chunk in which a record starts. */
-  #partOf(number: number): number {
+  #findChunk(recordNumber: number): number {
     let low = 0;
     let high = this.#firstRecord.length - 1;
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
-      if (this.#firstRecord[middle]! <= number) low = middle;
+      if (this.#firstRecord[middle]! <= recordNumber) low = middle;
       else high = middle - 1;
     }
     return low;
   }
 
   #findRecords(entry: Uint8Array): void {
-    let part = 0;
+    let chunk = 0;
     let at = this.#recordsAt;
-    for (let number = 0; number < this.header.recordCount; number++) {
-      while (at >= this.#startOf(part) && part < this.#checksums.length) {
-        this.#firstRecord[part] = number;
-        this.#recordStart[part] = at;
-        part += 1;
+    for (
+      let recordNumber = 0;
+      recordNumber < this.header.recordCount;
+      recordNumber++
+    ) {
+      while (at >= this.#chunkStart(chunk) && chunk < this.#checksums.length) {
+        this.#firstRecord[chunk] = recordNumber;
+        this.#recordStart[chunk] = at;
+        chunk += 1;
       }
       at = recordEnd(entry, at);
     }
     // The last record may span chunks in which no record starts.
-    this.#firstRecord.fill(this.header.recordCount, part);
+    this.#firstRecord.fill(this.header.recordCount, chunk);
   }
 }
 
@@ -205,7 +215,7 @@ export class LargeEntry {
  * Returns as many records from `start` as the limits allow. `first` is the end
  * of the first record, which is always included.
  */
-function cut(
+function takeRecords(
   bytes: Uint8Array<ArrayBuffer>,
   { start, first, bytesMax, countMax, isLast }: {
     readonly start: number;
@@ -218,8 +228,8 @@ function cut(
 ): RecordsRead {
   let end = first;
   let count = 1;
-  const headRoom = isLast ? 1 : RECORD_HEAD_BYTES_MAX;
-  while (count < countMax && end + headRoom <= bytes.length) {
+  const prefixBytes = isLast ? 1 : RECORD_PREFIX_BYTES_MAX;
+  while (count < countMax && end + prefixBytes <= bytes.length) {
     const next = recordEnd(bytes, end);
     if (next - start > bytesMax || next > bytes.length) break;
     end = next;

@@ -21,7 +21,7 @@ export function describeFault(fault: EntryFault): string {
 }
 
 /** Returns a `corrupt` error with `file` and `position` in its details. */
-export function corruptFile(
+export function corruptFileError(
   path: string,
   position: number,
   reason: string,
@@ -36,30 +36,30 @@ export function corruptFile(
 /**
  * Returns the `corrupt` error for a scan that stopped before an expected entry.
  */
-export function corruptEntry(
+export function corruptEntryError(
   path: string,
   step: Exclude<ScanStep, { kind: "entry" }>,
 ): ProglogError {
   const reason = step.kind === "end"
     ? "the file ends before the requested entry"
     : FAULTS[step.reason];
-  return corruptFile(path, step.position, reason);
+  return corruptFileError(path, step.position, reason);
 }
 
 /** Returns the `corrupt` error for a read that falls in a damaged range. */
-export function damagedRange(range: DamagedRange): ProglogError {
-  return corruptFile(range.file, range.position, range.reason);
+export function damagedRangeError(range: DamagedRange): ProglogError {
+  return corruptFileError(range.file, range.position, range.reason);
 }
 
 /**
  * Returns the error for an operation on a log that an earlier failure has
  * poisoned.
  */
-export function poisoned(action: string, cause: unknown): ProglogError {
-  const why = cause instanceof Error ? cause.message : String(cause);
+export function poisonedError(action: string, cause: unknown): ProglogError {
+  const reason = cause instanceof Error ? cause.message : String(cause);
   return new ProglogError(
     "disk_failed",
-    `Cannot ${action}: the log must be reopened after an earlier failure: ${why}`,
+    `Cannot ${action}: the log must be reopened after an earlier failure: ${reason}`,
     { cause },
   );
 }

@@ -2,7 +2,7 @@
  * Finds the file position at which a read starts, either by searching a
  * segment's index or by resuming where an earlier read ended.
  */
-import type { BufferPool } from "../buffer_pool.ts";
+import type { BufferSource } from "../buffer_pool.ts";
 import type { LogIndex, LogPoint } from "../ids.ts";
 import { ENTRY_HEADER_BYTES, pointBefore } from "./entry.ts";
 import { EntryScanner } from "./entry_scanner.ts";
@@ -36,10 +36,10 @@ export function resume(
   segments: SegmentSet,
   { segmentFirstIndex, position, after }: ReadCursor,
 ): ReadStart | undefined {
-  const segment = segments.holdingIndex(segmentFirstIndex);
+  const segment = segments.findByIndex(segmentFirstIndex);
   if (position < segments.endOf(segment)) return { segment, position, after };
   const next = segments.after(segment);
-  return next && beginningOf(next);
+  return next && segmentStart(next);
 }
 
 /**
@@ -53,17 +53,17 @@ export function search(
   find: (index: SegmentIndex) => IndexSample | undefined,
 ): ReadStart {
   const sample = find(segments.indexOf(segment));
-  if (sample === undefined) return beginningOf(segment);
+  if (sample === undefined) return segmentStart(segment);
   const start = startAt(segment, sample);
   if (segment === segments.active.info) return start;
   const step = scanFrom(segments, start, { bytes: ENTRY_HEADER_BYTES }).next();
   if (step.kind === "entry") return start;
   const rebuilt = find(segments.rebuildIndex(segment));
-  return rebuilt ? startAt(segment, rebuilt) : beginningOf(segment);
+  return rebuilt ? startAt(segment, rebuilt) : segmentStart(segment);
 }
 
 /** Returns a read start at the first entry of a segment. */
-export function beginningOf(segment: SegmentInfo): ReadStart {
+export function segmentStart(segment: SegmentInfo): ReadStart {
   const { start } = segment.header;
   return { segment, position: SEGMENT_HEADER_BYTES, after: start };
 }
@@ -88,7 +88,7 @@ export function scanFrom(
     readonly bytes: number;
     readonly readBytes?: number | undefined;
     readonly headroomBytes?: number;
-    readonly buffers?: BufferPool | undefined;
+    readonly buffers?: BufferSource | undefined;
   },
 ): EntryScanner {
   return new EntryScanner(segments.fileOf(segment), {

@@ -75,14 +75,17 @@ export interface JsonRecord extends Omit<RecordFields, "value" | "headers"> {
  * as absent. `prefix` is prepended to field names in errors, as in
  * "records[3].". Throws `invalid_argument`.
  */
-export function recordOf(input: unknown, place = ""): NewRecord {
-  const alone = tryToBytes(input);
-  if (alone !== undefined) return { value: alone };
+export function toNewRecord(input: unknown, prefix = ""): NewRecord {
+  const bareValue = tryToBytes(input);
+  if (bareValue !== undefined) return { value: bareValue };
   if (typeof input !== "object" || input === null || !("value" in input)) {
     if (typeof input === "object" && input !== null && "json" in input) {
-      return recordOf({ ...input, value: jsonText(input.json, place) }, place);
+      return toNewRecord(
+        { ...input, value: toJson(input.json, prefix) },
+        prefix,
+      );
     }
-    throw invalidBytesError(input, `${place}value`);
+    throw invalidBytesError(input, `${prefix}value`);
   }
   const fields: Partial<Record<keyof RecordFields, unknown>> = input;
   const key = fields.key ?? undefined;
@@ -90,29 +93,29 @@ export function recordOf(input: unknown, place = ""): NewRecord {
   const timestampMs = fields.timestampMs ?? undefined;
   const type = fields.type ?? undefined;
   return {
-    value: asBytes(fields.value, place, "value"),
-    ...(key === undefined ? {} : { key: asBytes(key, place, "key") }),
+    value: asBytes(fields.value, prefix, "value"),
+    ...(key === undefined ? {} : { key: asBytes(key, prefix, "key") }),
     ...(headers === undefined
       ? {}
-      : { headers: headersOf(headers, `${place}headers`) }),
+      : { headers: toHeaders(headers, `${prefix}headers`) }),
     ...(timestampMs === undefined
       ? {}
-      : { timestampMs: wholeNumber(timestampMs, `${place}timestampMs`) }),
-    ...(type === undefined ? {} : { type: wholeNumber(type, `${place}type`) }),
+      : { timestampMs: wholeNumber(timestampMs, `${prefix}timestampMs`) }),
+    ...(type === undefined ? {} : { type: wholeNumber(type, `${prefix}type`) }),
   };
 }
 
-function jsonText(value: unknown, place: string): string {
-  let came = describeType(value);
+function toJson(value: unknown, prefix: string): string {
+  let actual = describeType(value);
   try {
     const json: string | undefined = JSON.stringify(value);
     if (json !== undefined) return json;
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
-    came += ` (${error.message.split("\n")[0]})`;
+    actual += ` (${error.message.split("\n")[0]})`;
   }
-  throw invalidArgumentError(`${place}json`, {
-    actual: came,
+  throw invalidArgumentError(`${prefix}json`, {
+    actual,
     expected: "serializable as JSON",
   });
 }
@@ -121,14 +124,14 @@ function jsonText(value: unknown, place: string): string {
  * Converts a field to bytes. The field name is built only on failure, because
  * this runs for every record.
  */
-function asBytes(value: unknown, place: string, name: string): Uint8Array {
+function asBytes(value: unknown, prefix: string, name: string): Uint8Array {
   const found = tryToBytes(value);
   if (found !== undefined) return found;
-  throw invalidBytesError(value, `${place}${name}`);
+  throw invalidBytesError(value, `${prefix}${name}`);
 }
 
 /** Converts a list of headers or a `HeaderMap`. Throws `invalid_argument`. */
-export function headersOf(headers: unknown, argument: string): RecordHeader[] {
+export function toHeaders(headers: unknown, argument: string): RecordHeader[] {
   if (isHeaderMap(headers)) {
     return Object.entries(headers)
       .filter(([, value]) => value !== undefined && value !== null)
@@ -145,12 +148,12 @@ export function headersOf(headers: unknown, argument: string): RecordHeader[] {
     });
   }
   return headers.map((header: unknown, index) => {
-    const where = `${argument}[${index}].`;
+    const prefix = `${argument}[${index}].`;
     const { name, value }: Partial<Record<keyof HeaderFields, unknown>> =
       header ?? {};
     return {
-      name: text(name, `${where}name`),
-      value: asBytes(value, where, "value"),
+      name: text(name, `${prefix}name`),
+      value: asBytes(value, prefix, "value"),
     };
   });
 }
@@ -167,18 +170,18 @@ function isHeaderMap(value: unknown): value is object {
 }
 
 /** Converts a record or an array of records. Throws `invalid_argument`. */
-export function newRecordsOf(
+export function toNewRecords(
   input: RecordInput | readonly RecordInput[],
 ): NewRecord[] {
-  if (!Array.isArray(input)) return [recordOf(input)];
+  if (!Array.isArray(input)) return [toNewRecord(input)];
   const records: NewRecord[] = [];
   try {
-    for (const one of input) records.push(recordOf(one));
+    for (const item of input) records.push(toNewRecord(item));
     return records;
   } catch {
     // Convert the invalid record again, to throw an error with its index. This
     // keeps string building off the successful path.
     const index = records.length;
-    return [recordOf(input[index], `records[${index}].`)];
+    return [toNewRecord(input[index], `records[${index}].`)];
   }
 }

@@ -321,7 +321,7 @@ export class RecordCursor {
 export function decodeRecord(bytes: Uint8Array, at: number): DecodedRecord {
   const cursor = new RecordCursor(bytes, { from: at, end: bytes.length });
   assert(cursor.next(), `Cannot decode a record at byte ${at}`);
-  return recordOf(cursor);
+  return toDecodedRecord(cursor);
 }
 
 /**
@@ -330,11 +330,11 @@ export function decodeRecord(bytes: Uint8Array, at: number): DecodedRecord {
 export function decodeRecords(bytes: Uint8Array): DecodedRecord[] {
   const cursor = new RecordCursor(bytes);
   const records: DecodedRecord[] = [];
-  while (cursor.next()) records.push(recordOf(cursor));
+  while (cursor.next()) records.push(toDecodedRecord(cursor));
   return records;
 }
 
-function recordOf(cursor: RecordCursor): DecodedRecord {
+function toDecodedRecord(cursor: RecordCursor): DecodedRecord {
   const { bytes } = cursor;
   return {
     value: bytes.subarray(cursor.valueStart, cursor.valueEnd),

@@ -25,13 +25,13 @@
  */
 import type { Disk, DiskFile, Random } from "../env.ts";
 import { LOG_START, type LogIndex } from "../ids.ts";
-import { readClosedMark, removeClosedMark } from "./closed_mark.ts";
+import { readShutdownMarker, removeShutdownMarker } from "./shutdown_marker.ts";
 import { logFilePath } from "./file_names.ts";
-import { corruptFile } from "./log_errors.ts";
+import { corruptFileError } from "./log_errors.ts";
 import {
   type Damage,
   RecoveryScan,
-  type UnprovedEntry,
+  type UnprovenEntry,
 } from "./recovery_scan.ts";
 import { removeUnfinishedRepairs } from "./segment_repair.ts";
 import { finishReset } from "./reset.ts";
@@ -44,8 +44,8 @@ import {
   repairHeaders,
 } from "./segment_files.ts";
 import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
-import { durableIndexProvedBy } from "./entry.ts";
-import { wholeEntriesIn } from "./whole_entries.ts";
+import { provenDurableIndex } from "./entry.ts";
+import { findIntactEntries } from "./intact_entries.ts";
 
 /** A summary of what recovery found and changed. */
 export interface RecoveryReport {
@@ -78,7 +78,7 @@ export interface RecoveredSegments {
   readonly report: RecoveryReport;
 }
 
-type Kept = Omit<RecoveredSegments, "report"> & {
+type RecoveredTail = Omit<RecoveredSegments, "report"> & {
   readonly report: Omit<RecoveryReport, "mendedHeaders">;
 };
 
@@ -105,19 +105,23 @@ export async function recoverSegments(
   removeUnfinishedRepairs(disk, directory);
   const found = findSegments(disk, directory);
   const mendedHeaders = await repairHeaders(disk, found);
-  const proved = Math.max(
+  const provenIndex = Math.max(
     context.durableIndexMin,
-    durableIndexOf(disk, directory, found),
+    findDurableIndex(disk, directory, found),
   );
-  const sealedCount = countSealed(found, proved);
+  const sealedCount = countSealed(found, provenIndex);
   checkSealed(found, sealedCount);
   const from = sealedCount;
-  const scan = new RecoveryScan(disk, found, { from, proved });
+  const scan = new RecoveryScan(disk, found, { from, provenIndex });
   try {
     scan.run();
     if (scan.damage !== undefined) {
-      refuseIfDurable(context, { found, damage: scan.damage, proved });
-    } else refuseIfShort(context, scan, proved);
+      throwIfDamageIsDurable(context, {
+        found,
+        damage: scan.damage,
+        provenIndex,
+      });
+    } else throwIfTooShort(context, scan, provenIndex);
     const kept = await keepRecovered(context, { found, scan, sealedCount });
     return { ...kept, report: { ...kept.report, mendedHeaders } };
   } catch (error) {
@@ -131,24 +135,27 @@ export async function recoverSegments(
  * marker prove durable. Syncing the files now would prove nothing: after a
  * failed sync, another one succeeds without writing the lost pages.
  */
-export function durableIndexOf(
+export function findDurableIndex(
   disk: Disk,
   directory: string,
   found: readonly FoundSegment[],
 ): number {
   return Math.max(
-    readClosedMark(disk, directory),
+    readShutdownMarker(disk, directory),
     ...found.map(({ header }) => header?.durableIndex ?? 0),
   );
 }
 
 /** Returns the number of leading segments that are sealed (rule 1). */
-function countSealed(found: readonly FoundSegment[], proved: number): number {
+function countSealed(
+  found: readonly FoundSegment[],
+  provenIndex: number,
+): number {
   let count = 0;
   while (true) {
     const next = found[count + 1];
     if (next === undefined || next.header === undefined) return count;
-    if (next.firstIndex - 1 > proved) return count;
+    if (next.firstIndex - 1 > provenIndex) return count;
     count += 1;
   }
 }
@@ -166,17 +173,17 @@ function checkSealed(
     const next = found[i + 1]?.header;
     if (segment === undefined || next === undefined) return;
     if (segment.header === undefined) {
-      throw corruptFile(segment.path, 0, "its header is damaged");
+      throw corruptFileError(segment.path, 0, "its header is damaged");
     }
     if (next.previousFirstIndex !== segment.firstIndex) {
-      throw corruptFile(
+      throw corruptFileError(
         segment.path,
         segment.sizeBytes,
         `the following segment, which starts at index ${next.previousFirstIndex}, is missing`,
       );
     }
     if (next.previousSizeBytes !== segment.sizeBytes) {
-      throw corruptFile(
+      throw corruptFileError(
         segment.path,
         Math.min(segment.sizeBytes, next.previousSizeBytes),
         `the segment has ${segment.sizeBytes} bytes, expected ${next.previousSizeBytes}`,
@@ -189,20 +196,20 @@ function checkSealed(
  * Throws `corrupt` if the damaged entry is proven to have been durable (rule
  * 3).
  */
-function refuseIfDurable(
+function throwIfDamageIsDurable(
   { disk }: RecoveryContext,
-  { found, damage, proved }: {
+  { found, damage, provenIndex }: {
     readonly found: readonly FoundSegment[];
     readonly damage: Damage;
-    readonly proved: number;
+    readonly provenIndex: number;
   },
 ): void {
   const damaged = found[damage.segment];
   if (damaged === undefined) return;
-  const provedBehind = found.slice(damage.segment).map((segment, i) => {
+  const provenLater = found.slice(damage.segment).map((segment, i) => {
     const file = disk.open(segment.path, "existing");
     try {
-      return durableIndexProvedIn(file, {
+      return searchDurableIndex(file, {
         salt: segment.header?.salt,
         from: i === 0 ? damage.position + 1 : SEGMENT_HEADER_BYTES,
         end: segment.sizeBytes,
@@ -211,13 +218,13 @@ function refuseIfDurable(
       file.close();
     }
   });
-  const namesUnknownStart = damage.segment === 0 && damage.position === 0 &&
+  const isStartUnknown = damage.segment === 0 && damage.position === 0 &&
     damaged.firstIndex !== 1;
   if (
-    namesUnknownStart ||
-    Math.max(proved, ...provedBehind) >= damage.expectedIndex
+    isStartUnknown ||
+    Math.max(provenIndex, ...provenLater) >= damage.expectedIndex
   ) {
-    throw corruptFile(
+    throw corruptFileError(
       damaged.path,
       damage.position,
       `${damage.reason}, but index ${damage.expectedIndex} had been durable`,
@@ -229,17 +236,17 @@ function refuseIfDurable(
  * Throws `corrupt` if an undamaged log ends before the index that is proven
  * durable.
  */
-function refuseIfShort(
+function throwIfTooShort(
   { directory }: RecoveryContext,
   scan: RecoveryScan,
-  proved: number,
+  provenIndex: number,
 ): void {
   const lastIndex = scan.active?.point.index ?? 0;
-  if (lastIndex >= proved) return;
-  throw corruptFile(
+  if (lastIndex >= provenIndex) return;
+  throw corruptFileError(
     scan.active?.info.path ?? directory,
     scan.active?.endPosition ?? 0,
-    `the log ends at index ${lastIndex}, but index ${proved} had been durable`,
+    `the log ends at index ${lastIndex}, but index ${provenIndex} had been durable`,
   );
 }
 
@@ -251,14 +258,14 @@ async function keepRecovered(
     readonly scan: RecoveryScan;
     readonly sealedCount: number;
   },
-): Promise<Kept> {
-  const cut = await cutDamage(context, found, scan);
-  const active = scan.active ?? createFirst(context);
+): Promise<RecoveredTail> {
+  const cut = await truncateTornTail(context, found, scan);
+  const active = scan.active ?? createFirstSegment(context);
   const rewrittenBytes = await makeDurable(context, {
     found,
     active,
     scannedFrom: sealedCount,
-    firstUnproved: scan.firstUnproved(),
+    firstUnproved: scan.firstUnproven(),
   }).catch((error) => {
     if (scan.active === undefined) active.file.close();
     throw error;
@@ -282,16 +289,16 @@ async function keepRecovered(
  */
 async function makeDurable(
   { disk, directory }: RecoveryContext,
-  scanned: Parameters<typeof rewriteUnproved>[1],
+  scanned: Parameters<typeof rewriteUnproven>[1],
 ): Promise<number> {
-  const rewritten = await rewriteUnproved(disk, scanned);
-  removeClosedMark(disk, directory);
+  const rewritten = await rewriteUnproven(disk, scanned);
+  removeShutdownMarker(disk, directory);
   await disk.syncDirectory(directory);
   return rewritten;
 }
 
 /** Truncates the log at the damage, removing later segments newest first. */
-async function cutDamage(
+async function truncateTornTail(
   { disk, directory }: RecoveryContext,
   found: readonly FoundSegment[],
   { damage, active }: RecoveryScan,
@@ -313,7 +320,7 @@ async function cutDamage(
 }
 
 /** Creates the first segment of a new log. */
-function createFirst(
+function createFirstSegment(
   { disk, directory, random }: RecoveryContext,
 ): ActiveSegment {
   const path = logFilePath(directory, "segment", 1 as LogIndex);
@@ -334,7 +341,7 @@ function createFirst(
  * damage distinguishes a torn tail from corruption of synced data. If the salt
  * is unknown because the segment header is damaged, any intact entry counts.
  */
-function durableIndexProvedIn(
+function searchDurableIndex(
   file: DiskFile,
   range: {
     readonly salt: number | undefined;
@@ -342,11 +349,11 @@ function durableIndexProvedIn(
     readonly end: number;
   },
 ): number {
-  let proved = 0;
-  for (const { window } of wholeEntriesIn(file, range)) {
-    proved = Math.max(proved, durableIndexProvedBy(window, 0));
+  let provenIndex = 0;
+  for (const { window } of findIntactEntries(file, range)) {
+    provenIndex = Math.max(provenIndex, provenDurableIndex(window, 0));
   }
-  return proved;
+  return provenIndex;
 }
 
 const CHUNK_BYTES = 1024 * 1024;
@@ -356,13 +363,13 @@ const CHUNK_BYTES = 1024 * 1024;
  * entry not proven durable. Rewriting marks the pages dirty, so that the sync
  * writes them to the device. Returns the number of bytes rewritten.
  */
-async function rewriteUnproved(
+async function rewriteUnproven(
   disk: Disk,
   { found, active, scannedFrom, firstUnproved }: {
     readonly found: readonly FoundSegment[];
     readonly active: ActiveSegment;
     readonly scannedFrom: number;
-    readonly firstUnproved: UnprovedEntry | undefined;
+    readonly firstUnproved: UnprovenEntry | undefined;
   },
 ): Promise<number> {
   let rewritten = 0;
@@ -390,15 +397,15 @@ async function rewriteUnproved(
  * together with the first entry.
  */
 function rewriteFrom(
-  first: UnprovedEntry | undefined,
-  number: number,
+  first: UnprovenEntry | undefined,
+  segmentNumber: number,
   end: number,
 ): number {
   if (end === SEGMENT_HEADER_BYTES) return 0;
-  if (first === undefined || number < first.segment) return end;
-  const isWhole = number > first.segment ||
+  if (first === undefined || segmentNumber < first.segment) return end;
+  const includesHeader = segmentNumber > first.segment ||
     first.position === SEGMENT_HEADER_BYTES;
-  return isWhole ? 0 : first.position;
+  return includesHeader ? 0 : first.position;
 }
 
 function rewrite(file: DiskFile, from: number, end: number): number {

@@ -10,12 +10,12 @@ import {
   detectOtherVersion,
   unsupportedVersionError,
 } from "../format_version.ts";
-import { readAround } from "./careful_read.ts";
+import { readTolerant } from "./tolerant_read.ts";
 import {
-  durableIndexProvedBy,
   ENTRY_HEADER_BYTES,
   ENTRY_MAGIC,
-  isPlacedAt,
+  matchesLocation,
+  provenDurableIndex,
 } from "./entry.ts";
 import { EntryScanner } from "./entry_scanner.ts";
 import { describeFault } from "./log_errors.ts";
@@ -37,7 +37,7 @@ export interface Damage {
 }
 
 /** The location of an entry that has not been proven durable. */
-export interface UnprovedEntry {
+export interface UnprovenEntry {
   readonly index: number;
   readonly segment: number;
   readonly position: number;
@@ -50,9 +50,9 @@ export class RecoveryScan {
   readonly #from: number;
   #active: ActiveSegment | undefined;
   #damage: Damage | undefined;
-  #proved: number;
-  #unproved: UnprovedEntry[] = [];
-  #unprovedCountMax = 1024;
+  #provenIndex: number;
+  #unproven: UnprovenEntry[] = [];
+  #unprovenCountMax = 1024;
   #entriesScanned = 0;
 
   constructor(
@@ -60,13 +60,13 @@ export class RecoveryScan {
     found: readonly FoundSegment[],
     options: {
       readonly from: number;
-      readonly proved: number;
+      readonly provenIndex: number;
     },
   ) {
     this.#disk = disk;
     this.#found = found;
     this.#from = options.from;
-    this.#proved = options.proved;
+    this.#provenIndex = options.provenIndex;
   }
 
   /**
@@ -93,20 +93,20 @@ export class RecoveryScan {
   }
 
   /** Returns the first entry that is not proven durable, if any. */
-  firstUnproved(): UnprovedEntry | undefined {
-    return this.#unproved.find((entry) => entry.index > this.#proved);
+  firstUnproven(): UnprovenEntry | undefined {
+    return this.#unproven.find((entry) => entry.index > this.#provenIndex);
   }
 
-  #scanSegment(number: number): void {
-    const found = this.#found[number];
-    assert(found !== undefined, `Cannot scan segment ${number}`);
-    const reason = this.#whyNotNext(found);
+  #scanSegment(segmentNumber: number): void {
+    const found = this.#found[segmentNumber];
+    assert(found !== undefined, `Cannot scan segment ${segmentNumber}`);
+    const reason = this.#checkContinuity(found);
     if (reason !== undefined || found.header === undefined) {
       const expectedIndex = this.#active === undefined
         ? found.firstIndex
         : this.#active.point.index + 1;
       this.#damage = {
-        segment: number,
+        segment: segmentNumber,
         position: 0,
         reason: reason ?? "its header is damaged",
         expectedIndex,
@@ -118,10 +118,10 @@ export class RecoveryScan {
     const { path, header, sizeBytes } = found;
     const file = this.#disk.open(path, "existing");
     this.#active = new ActiveSegment({ path, header, sizeBytes }, file);
-    this.#scanEntries(number, this.#active);
+    this.#scanEntries(segmentNumber, this.#active);
   }
 
-  #whyNotNext(found: FoundSegment): string | undefined {
+  #checkContinuity(found: FoundSegment): string | undefined {
     if (found.header === undefined) return "its header is damaged";
     if (this.#active === undefined) return undefined;
     return isSamePoint(found.header.start, this.#active.point)
@@ -131,25 +131,25 @@ export class RecoveryScan {
       }, where the previous segment ends`;
   }
 
-  #scanEntries(number: number, active: ActiveSegment): void {
-    const scanner = scanOn(active);
+  #scanEntries(segmentNumber: number, active: ActiveSegment): void {
+    const scanner = scanTail(active);
     while (true) {
       const step = scanner.next();
       if (step.kind === "end") return;
       if (step.kind === "damaged") {
-        refuseOtherVersion(active, step.position);
+        throwIfOtherVersion(active, step.position);
         this.#damage = {
-          segment: number,
+          segment: segmentNumber,
           position: step.position,
           reason: describeFault(step.reason),
           expectedIndex: active.point.index + 1,
         };
         return;
       }
-      active.note(step.header);
-      this.#prove(durableIndexProvedBy(step.window, step.at));
+      active.trackEntry(step.header);
+      this.#markDurable(provenDurableIndex(step.window, step.at));
       const { position, header: { index } } = step;
-      this.#unproved.push({ index, segment: number, position });
+      this.#unproven.push({ index, segment: segmentNumber, position });
       this.#entriesScanned += 1;
     }
   }
@@ -159,13 +159,13 @@ export class RecoveryScan {
    * entries is pruned only when it has doubled, which keeps the scan linear
    * even if a long tail is never proven.
    */
-  #prove(index: number): void {
-    this.#proved = Math.max(this.#proved, index);
-    if (this.#unproved.length < this.#unprovedCountMax) return;
-    this.#unproved = this.#unproved.filter((entry) =>
-      entry.index > this.#proved
+  #markDurable(index: number): void {
+    this.#provenIndex = Math.max(this.#provenIndex, index);
+    if (this.#unproven.length < this.#unprovenCountMax) return;
+    this.#unproven = this.#unproven.filter((entry) =>
+      entry.index > this.#provenIndex
     );
-    this.#unprovedCountMax = Math.max(1024, 2 * this.#unproved.length);
+    this.#unprovenCountMax = Math.max(1024, 2 * this.#unproven.length);
   }
 }
 
@@ -173,7 +173,7 @@ export class RecoveryScan {
  * Returns a scanner from the last known entry of a segment to the end of its
  * file.
  */
-export function scanOn({ file, info, endPosition, point }: ActiveSegment) {
+export function scanTail({ file, info, endPosition, point }: ActiveSegment) {
   return new EntryScanner(file, {
     salt: info.header.salt,
     from: endPosition,
@@ -186,12 +186,12 @@ export function scanOn({ file, info, endPosition, point }: ActiveSegment) {
  * Throws if the entry at `position` has another format version, so that it is
  * not truncated as a torn tail.
  */
-function refuseOtherVersion(
+function throwIfOtherVersion(
   { file, info: { path, header: { salt } } }: ActiveSegment,
   position: number,
 ): void {
   const window = allocateWindow(ENTRY_HEADER_BYTES);
-  const { count } = readAround(file, window.bytes, position);
+  const { count } = readTolerant(file, window.bytes, position);
   const found = detectOtherVersion(
     window.bytes.subarray(0, count),
     ENTRY_MAGIC,
@@ -200,7 +200,7 @@ function refuseOtherVersion(
   window.view.setUint32(0, ENTRY_MAGIC);
   // If the header is valid with the current version, only the version byte is
   // damaged.
-  if (isPlacedAt(window, 0, { salt, position })) return;
+  if (matchesLocation(window, 0, { salt, position })) return;
   throw unsupportedVersionError(path, { found, magic: ENTRY_MAGIC });
 }
 

@@ -7,16 +7,16 @@ import type { Disk } from "../env.ts";
 import { byteWindow, concatBytes } from "../bytes.ts";
 import { ProglogError } from "../errors.ts";
 import { LOG_START, type LogIndex, type LogPoint } from "../ids.ts";
-import { walkAround } from "./damage_scan.ts";
+import { scanSegment } from "./damage_scan.ts";
 import type { DamageAnchor, DamagedRange } from "./damage.ts";
 import { LOCK_FILE_NAME } from "./file_names.ts";
 import {
   checkReplacement,
   removeUnfinishedRepairs,
   swapIn,
-  writeBeside,
+  writeRepairedCopy,
 } from "./segment_repair.ts";
-import { durableIndexOf } from "./recovery.ts";
+import { findDurableIndex } from "./recovery.ts";
 import type { SegmentInfo } from "./segment.ts";
 import {
   findSegments,
@@ -70,13 +70,13 @@ export async function* repairLogFiles(
       removeUnfinishedRepairs(disk, directory);
       await repairHeaders(disk, segments);
     }
-    const durableIndex = durableIndexOf(disk, directory, segments);
+    const durableIndex = findDurableIndex(disk, directory, segments);
     for (const [n, found] of segments.entries()) {
-      const segment = segmentOf(found);
+      const segment = toSegmentInfo(found);
       const endPoint = segments[n + 1]?.header?.start;
-      for (const range of damageIn(disk, segment, endPoint)) {
-        const place = { directory, segment, copies, mode, durableIndex };
-        yield await repairRange(disk, place, range);
+      for (const range of findDamage(disk, segment, endPoint)) {
+        const context = { directory, segment, copies, mode, durableIndex };
+        yield await repairRange(disk, context, range);
       }
     }
   } finally {
@@ -84,7 +84,7 @@ export async function* repairLogFiles(
   }
 }
 
-function segmentOf(found: FoundSegment): SegmentInfo {
+function toSegmentInfo(found: FoundSegment): SegmentInfo {
   const { path, header, sizeBytes } = found;
   if (header !== undefined) return { path, header, sizeBytes };
   throw new ProglogError(
@@ -94,7 +94,7 @@ function segmentOf(found: FoundSegment): SegmentInfo {
   );
 }
 
-function damageIn(
+function findDamage(
   disk: Disk,
   segment: SegmentInfo,
   endPoint: LogPoint | undefined,
@@ -102,8 +102,8 @@ function damageIn(
   const file = disk.open(segment.path, "existing");
   const end = segment.sizeBytes;
   try {
-    const walked = { file, segment, end, endPoint: endPoint ?? LOG_START };
-    return [...walkAround(walked)].flatMap((step) => {
+    const source = { file, segment, end, endPoint: endPoint ?? LOG_START };
+    return [...scanSegment(source)].flatMap((step) => {
       if (step.kind !== "damaged") return [];
       const isTail = step.range.endPosition === end;
       return isTail && endPoint === undefined ? [] : [step.range];
@@ -127,7 +127,7 @@ async function repairRange(
   const lost = (
     reason: string,
   ) => ({ range, outcome: "lost", reason } as const);
-  const found = entriesOf(disk, copies, range);
+  const found = findReplacement(disk, copies, range);
   if (typeof found === "string") return lost(found);
   const check = checkReplacement(range, found);
   if (!check.ok) return lost(`the copy does not match: ${check.reason}`);
@@ -137,7 +137,7 @@ async function repairRange(
   if (mode === "dry_run") return { range, outcome: "repairable", reason: "" };
   const { headers } = check;
   const patch = { range, bytes: found, headers, durableIndex };
-  await writeBeside(disk, segment, patch, () => Promise.resolve());
+  await writeRepairedCopy(disk, segment, patch, () => Promise.resolve());
   await swapIn(disk, directory, segment);
   return { range, outcome: "repaired", reason: "" };
 }
@@ -146,7 +146,7 @@ async function repairRange(
  * Returns the copy's encoded entries for a range, or the reason why it cannot
  * supply them.
  */
-function entriesOf(
+function findReplacement(
   disk: Disk,
   copies: readonly FoundSegment[],
   range: DamagedRange,
@@ -166,9 +166,11 @@ function entriesOf(
       hasAnchor = true;
     }
     if (copy.firstIndex > anchor.index) break;
-    for (const { index, term, raw } of entriesIn(disk, { ...copy, header })) {
+    for (
+      const { index, term, raw } of readIntactEntries(disk, { ...copy, header })
+    ) {
       if (index === anchor.index) {
-        if (!isAnchor(anchor, { term, raw })) return OTHER_HISTORY;
+        if (!isAnchor(anchor, { term, raw })) return HISTORY_MISMATCH;
         hasAnchor = true;
       }
       if (index === wanted && index <= range.lastIndex) {
@@ -181,10 +183,10 @@ function entriesOf(
   if (wanted <= range.lastIndex) {
     return "the entries are missing or damaged in the copy";
   }
-  return hasAnchor ? concatBytes(parts) : OTHER_HISTORY;
+  return hasAnchor ? concatBytes(parts) : HISTORY_MISMATCH;
 }
 
-const OTHER_HISTORY =
+const HISTORY_MISMATCH =
   "the copy has a different history, or ends before the next intact entry";
 
 function isAnchor(
@@ -197,7 +199,7 @@ function isAnchor(
 }
 
 /** Yields the intact entries of one segment of the copy. */
-function* entriesIn(
+function* readIntactEntries(
   disk: Disk,
   segment: SegmentInfo,
 ): Generator<{ index: LogIndex; term: number; raw: Uint8Array }> {
@@ -207,7 +209,7 @@ function* entriesIn(
     // is ignored here.
     const endPoint = segment.header.start;
     const end = segment.sizeBytes;
-    for (const step of walkAround({ file, segment, end, endPoint })) {
+    for (const step of scanSegment({ file, segment, end, endPoint })) {
       if (step.kind === "damaged") continue;
       const { header: { index, term, lengthBytes }, at, window } = step;
       const raw = window.bytes.slice(at, at + lengthBytes);

@@ -10,15 +10,15 @@ import { listLogFiles, logFilePath } from "./file_names.ts";
 import {
   createSegment,
   readSegmentHeader,
-  refuseOtherVersion,
   removeSegment,
+  throwIfOtherVersion,
 } from "./segment_files.ts";
 
 /**
  * Commits a reset by durably writing the new first segment, which starts after
  * `start`.
  */
-export async function decideReset(
+export async function commitReset(
   disk: Disk,
   directory: string,
   { start, salt }: { readonly start: LogPoint; readonly salt: number },
@@ -50,7 +50,7 @@ export async function finishReset(
   const { resets, segments } = listLogFiles(disk, directory);
   for (const firstIndex of resets) {
     const path = logFilePath(directory, "reset", firstIndex);
-    if (isDecided(disk, path)) {
+    if (isCommitted(disk, path)) {
       for (const old of segments.toReversed()) {
         await removeSegment(disk, directory, old);
       }
@@ -60,8 +60,8 @@ export async function finishReset(
   }
 }
 
-function isDecided(disk: Disk, path: string): boolean {
-  refuseOtherVersion(disk, path);
+function isCommitted(disk: Disk, path: string): boolean {
+  throwIfOtherVersion(disk, path);
   const file = disk.open(path, "existing");
   try {
     return readSegmentHeader(file) !== undefined;
@@ -74,7 +74,7 @@ function isDecided(disk: Disk, path: string): boolean {
  * Reports whether a reset failed because the disk was full and left no file
  * behind, so that the old log is unaffected.
  */
-export function isUndecided(
+export function isResetAborted(
   error: unknown,
   disk: Disk,
   directory: string,

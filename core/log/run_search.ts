@@ -25,7 +25,7 @@ export interface Search {
  * next run or to the end of the segment. The entry's log ID is unverified, so
  * the scanner moves only if the index agrees.
  */
-export function skipOthers(
+export function skipOtherLogs(
   segments: SegmentSet,
   search: Search,
   { segment, scanner }: {
@@ -33,12 +33,12 @@ export function skipOthers(
     readonly scanner: EntryScanner;
   },
 ): void {
-  const { claimedLog, position } = scanner;
+  const { nextLogId: claimedLog, position } = scanner;
   if (claimedLog === NO_LOG || claimedLog === search.logId) return;
   const { runs } = segments.indexOf(segment);
   const ownAt = runs.lastBefore(search.logId, position);
   if (runs.lastBefore(claimedLog, position) <= ownAt) return;
-  const sample = runs.behind(search.logId, position - 1);
+  const sample = runs.firstAfter(search.logId, position - 1);
   search.sample = sample;
   if (sample !== undefined) {
     scanner.skipTo(sample.position, pointBefore(sample));
@@ -53,7 +53,7 @@ export function skipOthers(
  * the sample. The index of a sealed segment comes from a cache file and may be
  * wrong.
  */
-export function isAsSampled(
+export function matchesSample(
   segments: SegmentSet,
   search: Search,
   { segment, step }: {

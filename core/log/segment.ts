@@ -3,7 +3,7 @@
  * describes any segment; `ActiveSegment` is the last one, which receives new
  * entries.
  */
-import { corruptEntry } from "./log_errors.ts";
+import { corruptEntryError } from "./log_errors.ts";
 import type { DiskFile } from "../env.ts";
 import type { LogIndex, LogPoint, Term } from "../ids.ts";
 import type { DamagedRange } from "./damage.ts";
@@ -37,7 +37,7 @@ export function firstIndexOf(segment: SegmentInfo): LogIndex {
  */
 export class ActiveSegment {
   readonly info: SegmentInfo;
-  readonly file: TailedFile;
+  readonly file: TailCachedFile;
   readonly index: SegmentIndex = new SegmentIndex();
   point: LogPoint;
   endPosition: number = SEGMENT_HEADER_BYTES;
@@ -48,14 +48,14 @@ export class ActiveSegment {
 
   constructor(info: SegmentInfo, file: DiskFile) {
     this.info = info;
-    this.file = new TailedFile(file);
+    this.file = new TailCachedFile(file);
     this.point = info.header.start;
   }
 
   /** Updates the state and the index for an entry written at `endPosition`. */
-  note(header: EntryHeader): void {
+  trackEntry(header: EntryHeader): void {
     const position = this.endPosition;
-    this.index.note(header, position, this.timeMaxMs);
+    this.index.addEntry(header, position, this.timeMaxMs);
     if (this.#termStarts.at(-1)?.term !== header.term) {
       this.#termStarts.push({ index: header.index, term: header.term });
     }
@@ -66,8 +66,8 @@ export class ActiveSegment {
   }
 
   /** Advances past a damaged range, whose entries cannot be indexed. */
-  pass({ lastIndex, termMin, endPosition }: DamagedRange): void {
-    this.index.runs.takeEnds(undefined);
+  skipDamage({ lastIndex, termMin, endPosition }: DamagedRange): void {
+    this.index.runs.inheritEnds(undefined);
     this.point = { index: lastIndex, term: termMin };
     this.endPosition = endPosition;
   }
@@ -86,10 +86,10 @@ export class ActiveSegment {
    * directly after it. The caller truncates the file. Throws `corrupt` if an
    * entry that must be reread is damaged.
    */
-  forgetFrom(index: LogIndex): void {
+  rewindTo(index: LogIndex): void {
     const end = this.endPosition;
     const sample = this.index.floorOfIndex(index - 1 as LogIndex);
-    this.index.cutFrom(sample?.index ?? 0 as LogIndex);
+    this.index.truncateFrom(sample?.index ?? 0 as LogIndex);
     this.#termStarts = this.#termStarts.filter((start) =>
       sample !== undefined && start.index <= sample.index
     );
@@ -97,11 +97,11 @@ export class ActiveSegment {
     this.endPosition = sample?.position ?? SEGMENT_HEADER_BYTES;
     this.timeMaxMs = sample?.timeMaxBeforeMs ?? 0;
     if (sample === undefined) this.firstTimeMs = undefined;
-    else this.#noteAgain(sample, { last: index - 1, end });
+    else this.#rescan(sample, { last: index - 1, end });
   }
 
   /** Rereads and tracks the entries from `sample` through index `last`. */
-  #noteAgain(
+  #rescan(
     sample: IndexSample,
     { last, end }: { readonly last: number; readonly end: number },
   ): void {
@@ -113,8 +113,8 @@ export class ActiveSegment {
     });
     while (this.point.index < last) {
       const step = scanner.next();
-      if (step.kind !== "entry") throw corruptEntry(this.info.path, step);
-      this.note(step.header);
+      if (step.kind !== "entry") throw corruptEntryError(this.info.path, step);
+      this.trackEntry(step.header);
     }
   }
 }
@@ -133,30 +133,32 @@ const TAIL_BYTES = 64 * 1024;
  * Invariant: `#tail[0, #count)` equals the bytes written at file position
  * `#from`.
  */
-export class TailedFile implements DiskFile {
+export class TailCachedFile implements DiskFile {
   /**
    * The underlying file. Damage checks must read from it to bypass the cache.
    */
-  readonly disk: DiskFile;
+  readonly uncached: DiskFile;
   readonly #tail = new Uint8Array(2 * TAIL_BYTES);
   #from = 0;
   #count = 0;
 
-  constructor(disk: DiskFile) {
-    this.disk = disk;
+  constructor(uncached: DiskFile) {
+    this.uncached = uncached;
   }
 
   readAt(into: Uint8Array, position: number): number {
     const at = position - this.#from;
     const end = at + into.length;
-    if (at < 0 || end > this.#count) return this.disk.readAt(into, position);
+    if (at < 0 || end > this.#count) {
+      return this.uncached.readAt(into, position);
+    }
     into.set(this.#tail.subarray(at, end));
     return into.length;
   }
 
   writeAt(bytes: Uint8Array, position: number): void {
-    if (position < this.#from + this.#count) this.#forgetFrom(position);
-    this.disk.writeAt(bytes, position);
+    if (position < this.#from + this.#count) this.#invalidateFrom(position);
+    this.uncached.writeAt(bytes, position);
     if (position !== this.#from + this.#count || bytes.length > TAIL_BYTES) {
       this.#from = position;
       this.#count = 0;
@@ -188,21 +190,21 @@ export class TailedFile implements DiskFile {
   }
 
   truncate(size: number): void {
-    this.#forgetFrom(size);
-    this.disk.truncate(size);
+    this.#invalidateFrom(size);
+    this.uncached.truncate(size);
   }
 
   size(): number {
-    return this.disk.size();
+    return this.uncached.size();
   }
   sync(): Promise<void> {
-    return this.disk.sync();
+    return this.uncached.sync();
   }
   close(): void {
-    this.disk.close();
+    this.uncached.close();
   }
 
-  #forgetFrom(position: number): void {
+  #invalidateFrom(position: number): void {
     this.#count = Math.min(this.#count, Math.max(0, position - this.#from));
   }
 }

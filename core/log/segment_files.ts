@@ -3,17 +3,17 @@ import type { Disk, DiskFile } from "../env.ts";
 import { isProglogError } from "../errors.ts";
 import { unsupportedVersionError } from "../format_version.ts";
 import type { LogIndex, LogPoint } from "../ids.ts";
-import { walkAround } from "./damage_scan.ts";
-import { readAround } from "./careful_read.ts";
+import { scanSegment } from "./damage_scan.ts";
+import { readTolerant } from "./tolerant_read.ts";
 import { listLogFiles, logFilePath } from "./file_names.ts";
-import { damagedRange } from "./log_errors.ts";
+import { damagedRangeError } from "./log_errors.ts";
 import { ActiveSegment, type SegmentInfo } from "./segment.ts";
 import {
   ANY_HEADER_BYTES_MAX,
   decodeSegmentHeader,
+  detectOtherSegmentVersion,
+  encodeHeaderFields,
   encodeSegmentHeader,
-  fieldsOf,
-  otherSegmentVersion,
   previousHeader,
   SEGMENT_HEADER_BYTES,
   SEGMENT_MAGIC,
@@ -44,13 +44,13 @@ export function findSegments(disk: Disk, directory: string): FoundSegment[] {
     try {
       const sizeBytes = file.size();
       const header = readSegmentHeader(file);
-      const named = header?.start.index === firstIndex - 1;
+      const matchesName = header?.start.index === firstIndex - 1;
       return {
         firstIndex,
         path,
         sizeBytes,
-        header: named ? header : undefined,
-        isHeaderDamaged: !named,
+        header: matchesName ? header : undefined,
+        isHeaderDamaged: !matchesName,
       };
     } finally {
       file.close();
@@ -58,8 +58,8 @@ export function findSegments(disk: Disk, directory: string): FoundSegment[] {
   });
   return found.map((segment, i) => {
     const header = segment.header ??
-      copiedHeader(segment, { before: found[i - 1], next: found[i + 1] });
-    if (header === undefined) refuseOtherVersion(disk, segment.path);
+      recoverHeader(segment, { before: found[i - 1], next: found[i + 1] });
+    if (header === undefined) throwIfOtherVersion(disk, segment.path);
     return { ...segment, header };
   });
 }
@@ -67,12 +67,12 @@ export function findSegments(disk: Disk, directory: string): FoundSegment[] {
 /**
  * Throws `corrupt` if a segment has an intact header of another format version.
  */
-export function refuseOtherVersion(disk: Disk, path: string): void {
+export function throwIfOtherVersion(disk: Disk, path: string): void {
   const file = disk.open(path, "existing");
   try {
     const bytes = new Uint8Array(ANY_HEADER_BYTES_MAX);
-    const { count } = readAround(file, bytes, 0);
-    const found = otherSegmentVersion(bytes.subarray(0, count));
+    const { count } = readTolerant(file, bytes, 0);
+    const found = detectOtherSegmentVersion(bytes.subarray(0, count));
     if (found === undefined) return;
     throw unsupportedVersionError(path, { found, magic: SEGMENT_MAGIC });
   } finally {
@@ -81,12 +81,12 @@ export function refuseOtherVersion(disk: Disk, path: string): void {
 }
 
 /** Reconstructs a damaged header from the copy in the next segment. */
-function copiedHeader(
+function recoverHeader(
   { firstIndex, sizeBytes }: FoundSegment,
   { before, next }: Record<"before" | "next", FoundSegment | undefined>,
 ): SegmentHeader | undefined {
   if (!next?.header || sizeBytes < SEGMENT_HEADER_BYTES) return undefined;
-  const fields = before?.header ? fieldsOf(before.header) : undefined;
+  const fields = before?.header ? encodeHeaderFields(before.header) : undefined;
   const header = previousHeader(next.header, fields);
   return header?.start.index === firstIndex - 1 ? header : undefined;
 }
@@ -119,7 +119,7 @@ export async function repairHeaders(
 /** Reads a segment's header. Returns undefined if it is damaged. */
 export function readSegmentHeader(file: DiskFile): SegmentHeader | undefined {
   const bytes = new Uint8Array(SEGMENT_HEADER_BYTES);
-  const { count } = readAround(file, bytes, 0);
+  const { count } = readTolerant(file, bytes, 0);
   return decodeSegmentHeader(bytes.subarray(0, count));
 }
 
@@ -160,12 +160,13 @@ export function reopenSegment(
   const file = disk.open(segment.path, "existing");
   try {
     const active = new ActiveSegment(segment, file);
-    const walked = { file, segment, end: segment.sizeBytes, endPoint };
-    for (const step of walkAround(walked)) {
+    const source = { file, segment, end: segment.sizeBytes, endPoint };
+    for (const step of scanSegment(source)) {
       if (active.point.index + 1 >= before) break;
-      if (step.kind === "entry") active.note(step.header);
-      else if (step.range.lastIndex >= before) throw damagedRange(step.range);
-      else active.pass(step.range);
+      if (step.kind === "entry") active.trackEntry(step.header);
+      else if (step.range.lastIndex >= before) {
+        throw damagedRangeError(step.range);
+      } else active.skipDamage(step.range);
     }
     return active;
   } catch (error) {

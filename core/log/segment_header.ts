@@ -53,14 +53,14 @@ export function encodeSegmentHeader(
 ): Uint8Array<ArrayBuffer> {
   const { bytes, view } = allocateWindow(SEGMENT_HEADER_BYTES);
   view.setUint32(0, SEGMENT_MAGIC);
-  bytes.set(fieldsOf(header), FIELDS_AT);
+  bytes.set(encodeHeaderFields(header), FIELDS_AT);
   if (header.previousFields) bytes.set(header.previousFields, COPY_AT);
   view.setUint32(4, crc32(bytes.subarray(FIELDS_AT)));
   return bytes;
 }
 
 /** Encodes bytes 8..64 of a header, the part that the next segment copies. */
-export function fieldsOf(header: SegmentHeader): Uint8Array {
+export function encodeHeaderFields(header: SegmentHeader): Uint8Array {
   const { bytes, view } = allocateWindow(FIELDS_BYTES);
   view.setUint32(0, SEGMENT_HEADER_BYTES);
   view.setUint32(4, header.salt);
@@ -80,7 +80,9 @@ export const ANY_HEADER_BYTES_MAX = 4096;
  * Returns the version of an intact header in another format, and undefined
  * otherwise. All versions store the checksum and length at the same positions.
  */
-export function otherSegmentVersion(file: Uint8Array): number | undefined {
+export function detectOtherSegmentVersion(
+  file: Uint8Array,
+): number | undefined {
   const version = detectOtherVersion(file, SEGMENT_MAGIC);
   if (version === undefined || file.length < FIELDS_AT + 4) return undefined;
   const { view } = byteWindow(file);

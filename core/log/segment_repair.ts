@@ -7,9 +7,14 @@
 import { byteWindow } from "../bytes.ts";
 import type { Disk, DiskFile } from "../env.ts";
 import type { LogPoint } from "../ids.ts";
-import { readAround } from "./careful_read.ts";
+import { readTolerant } from "./tolerant_read.ts";
 import type { DamagedRange } from "./damage.ts";
-import { checkEntry, type EntryHeader, follows, sealPlace } from "./entry.ts";
+import {
+  checkEntry,
+  type EntryHeader,
+  follows,
+  stampLocation,
+} from "./entry.ts";
 import { listLogFiles, logFilePath } from "./file_names.ts";
 import { describeFault } from "./log_errors.ts";
 import type { SegmentInfo } from "./segment.ts";
@@ -49,33 +54,33 @@ export function checkReplacement(
   };
   while (at < bytes.length) {
     const check = checkEntry(window, at, bytes.length);
-    if (!check.ok) return refused(describeFault(check.reason));
+    if (!check.ok) return reject(describeFault(check.reason));
     const { header } = check;
-    if (!follows(point, header)) return refused(describeFault("order"));
+    if (!follows(point, header)) return reject(describeFault("order"));
     if (header.index > range.lastIndex) break;
     if (at === 0 && range.checksum !== undefined) {
       if (window.view.getUint32(4) !== range.checksum) {
-        return refused("its checksum differs from that of the original entry");
+        return reject("its checksum differs from that of the original entry");
       }
     }
     headers.push(header);
     point = header;
     at += header.lengthBytes;
   }
-  return fits(range, point, at) ? { ok: true, headers } : refused(
+  return fits(range, point, at) ? { ok: true, headers } : reject(
     "it does not fit between the entries around the damage",
   );
 }
 
 function fits(range: DamagedRange, point: LogPoint, sizeBytes: number) {
-  const room = range.endPosition - range.position;
+  const rangeBytes = range.endPosition - range.position;
   if (point.term > range.termMax || sizeBytes === 0) return false;
   return point.index === range.lastIndex
-    ? sizeBytes === room
-    : sizeBytes < room;
+    ? sizeBytes === rangeBytes
+    : sizeBytes < rangeBytes;
 }
 
-function refused(reason: string): ReplacementCheck {
+function reject(reason: string): ReplacementCheck {
   return { ok: false, reason };
 }
 
@@ -99,13 +104,13 @@ export interface Replacement {
  * Writes and syncs a repaired copy of a segment, and returns its path. `pause`
  * is awaited between chunks so that other work can run.
  */
-export async function writeBeside(
+export async function writeRepairedCopy(
   disk: Disk,
   segment: SegmentInfo,
   patch: Replacement,
   pause: () => Promise<void>,
 ): Promise<string> {
-  const path = besidePath(segment);
+  const path = repairedCopyPath(segment);
   const from = disk.open(segment.path, "existing");
   try {
     const into = disk.open(path, "create_or_existing");
@@ -114,7 +119,7 @@ export async function writeBeside(
       await copy(from, into, segment.sizeBytes, pause);
       // The copied header may also be damaged, so write it from memory.
       into.writeAt(encodeSegmentHeader(segment.header), 0);
-      into.writeAt(placed(segment, patch), patch.range.position);
+      into.writeAt(stampEntries(segment, patch), patch.range.position);
       await into.sync();
     } finally {
       into.close();
@@ -140,7 +145,7 @@ export async function swapIn(
     segment.header.start.index + 1 as DamagedRange["firstIndex"],
   );
   if (disk.exists(index)) disk.remove(index);
-  disk.rename(besidePath(segment), segment.path);
+  disk.rename(repairedCopyPath(segment), segment.path);
   await disk.syncDirectory(directory);
 }
 
@@ -154,7 +159,7 @@ export function removeUnfinishedRepairs(disk: Disk, directory: string): void {
   }
 }
 
-function besidePath({ path }: SegmentInfo): string {
+function repairedCopyPath({ path }: SegmentInfo): string {
   return path.replace(/\.segment$/, ".repair");
 }
 
@@ -170,7 +175,7 @@ async function copy(
       0,
       Math.min(chunk.length, sizeBytes - position),
     );
-    readAround(from, part, position);
+    readTolerant(from, part, position);
     into.writeAt(part, position);
     await pause();
   }
@@ -180,7 +185,7 @@ async function copy(
  * Returns the replacement entries with their location fields set for this
  * segment.
  */
-function placed(
+function stampEntries(
   { header: { salt } }: SegmentInfo,
   { range, bytes, headers, durableIndex }: Replacement,
 ): Uint8Array {
@@ -189,7 +194,7 @@ function placed(
   for (const { index, lengthBytes } of headers) {
     const position = range.position + at;
     const unsyncedEntries = Math.max(0, index - 1 - durableIndex);
-    sealPlace(window, at, { salt, position, unsyncedEntries });
+    stampLocation(window, at, { salt, position, unsyncedEntries });
     at += lengthBytes;
   }
   return bytes.subarray(0, at);

@@ -9,7 +9,7 @@ import { INDEX_INTERVAL_BYTES } from "../limits.ts";
 import type { EntryHeader } from "./entry.ts";
 import type { EntryLimits, LogRuns, RunSample } from "./segment_index.ts";
 import { scanFrom, startAt } from "./read_cursor.ts";
-import { isAsSampled, type Search, skipOthers } from "./run_search.ts";
+import { matchesSample, type Search, skipOtherLogs } from "./run_search.ts";
 import { firstIndexOf, type SegmentInfo } from "./segment.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
@@ -24,7 +24,7 @@ export interface RecordSpan extends EntryLimits {
 }
 
 /** The position at which a scan stopped. */
-interface Stop {
+interface ScanStop {
   /** The size of the log's entries in the segment before this position. */
   readonly bytesBefore: number;
   /** The entry at this position, or undefined at the end of the segment. */
@@ -34,7 +34,7 @@ interface Stop {
 }
 
 /** Returns the size of the part of `span` that is in `segment`. */
-export function sizeIn(
+export function measureSpan(
   segments: SegmentSet,
   segment: SegmentInfo,
   span: RecordSpan,
@@ -45,9 +45,9 @@ export function sizeIn(
     segment !== segments.active.info;
   const key = `${logId}:${firstIndexOf(segment)}`;
   const known = isInside ? segments.knownSizes.get(key) : undefined;
-  const isAll = known !== undefined && known.fromOffset >= fromOffset &&
+  const isCovered = known !== undefined && known.fromOffset >= fromOffset &&
     known.endOffset <= endOffset;
-  if (isAll) return known.bytes;
+  if (isCovered) return known.bytes;
   const to = bytesBefore(segments, segment, { span, offset: endOffset });
   const from = bytesBefore(segments, segment, { span, offset: fromOffset });
   const bytes = Math.max(0, to - from);
@@ -67,17 +67,17 @@ export function sizeIn(
  * `bytes` bytes of `span`. The segment must hold that many. If damage hides the
  * entry, it returns the start of the span.
  */
-export function newestIn(
+export function findNewestOffset(
   segments: SegmentSet,
   segment: SegmentInfo,
   { span, bytes }: { readonly span: RecordSpan; readonly bytes: number },
 ): Offset {
   const { logId, fromOffset, endOffset } = span;
   const end = bytesBefore(segments, segment, { span, offset: endOffset });
-  const { header, isDamaged } = walk(segments, segment, {
+  const { header, isDamaged } = scanUntil(segments, segment, {
     logId,
     find: (runs) => runs.floorOfSize(logId, end - bytes, span),
-    isThere: ({ lengthBytes }, before) => before + lengthBytes > end - bytes,
+    isTarget: ({ lengthBytes }, before) => before + lengthBytes > end - bytes,
   });
   if (header === undefined || isDamaged) return fromOffset;
   return Math.max(fromOffset, header.baseOffset) as Offset;
@@ -93,16 +93,16 @@ function bytesBefore(
   const { runs } = segments.indexOf(segment);
   const first = runs.first(logId, span);
   if (first === undefined) return 0;
-  const isWhole = offset >= runs.endOf(logId) &&
+  const coversSegment = offset >= runs.endOf(logId) &&
     limitIndex > segments.endPointOf(segment).index;
-  if (isWhole) return runs.sizeOf(logId);
+  if (coversSegment) return runs.sizeOf(logId);
   if (offset <= first.offset && first.index >= fromIndex) {
     return first.bytesBefore;
   }
-  const stop = walk(segments, segment, {
+  const stop = scanUntil(segments, segment, {
     logId,
     find: (runs) => runs.floor(logId, offset, span) ?? runs.first(logId, span),
-    isThere: ({ index, baseOffset, recordCount }) =>
+    isTarget: ({ index, baseOffset, recordCount }) =>
       index >= limitIndex ||
       (index >= fromIndex && baseOffset + recordCount > offset),
   });
@@ -111,26 +111,26 @@ function bytesBefore(
     return stop.bytesBefore;
   }
   const { baseOffset, recordCount, lengthBytes } = header;
-  const share = Math.max(0, offset - baseOffset) / recordCount;
-  return stop.bytesBefore + Math.floor(lengthBytes * share);
+  const fraction = Math.max(0, offset - baseOffset) / recordCount;
+  return stop.bytesBefore + Math.floor(lengthBytes * fraction);
 }
 
 /**
  * Scans from the sample that `find` selects to the log's first entry that
  * satisfies `isThere`.
  */
-function walk(
+function scanUntil(
   segments: SegmentSet,
   segment: SegmentInfo,
-  way: {
+  query: {
     readonly logId: LogId;
     readonly find: (runs: LogRuns) => RunSample | undefined;
-    readonly isThere: (header: EntryHeader, bytesBefore: number) => boolean;
+    readonly isTarget: (header: EntryHeader, bytesBefore: number) => boolean;
   },
-): Stop {
-  const { logId } = way;
+): ScanStop {
+  const { logId } = query;
   const { runs } = segments.indexOf(segment);
-  const sample = way.find(runs);
+  const sample = query.find(runs);
   if (sample === undefined) {
     return { bytesBefore: 0, header: undefined, isDamaged: false };
   }
@@ -140,23 +140,23 @@ function walk(
   let { bytesBefore } = sample;
   let isDamaged = false;
   for (;;) {
-    skipOthers(segments, search, { segment, scanner });
+    skipOtherLogs(segments, search, { segment, scanner });
     const step = scanner.next();
     if (step.kind === "end") {
       return { bytesBefore, header: undefined, isDamaged };
     }
-    if (!isAsSampled(segments, search, { segment, step })) {
+    if (!matchesSample(segments, search, { segment, step })) {
       segments.rebuildIndex(segment);
-      return walk(segments, segment, way);
+      return scanUntil(segments, segment, query);
     }
     if (step.kind === "damaged") {
-      segments.passDamage(segment, scanner, step.reason);
+      segments.skipDamage(segment, scanner, step.reason);
       isDamaged = true;
       continue;
     }
     const { header } = step;
     if (header.logId !== logId) continue;
-    if (way.isThere(header, bytesBefore)) {
+    if (query.isTarget(header, bytesBefore)) {
       return { bytesBefore, header, isDamaged };
     }
     bytesBefore += header.lengthBytes;

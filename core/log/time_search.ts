@@ -6,7 +6,7 @@ import type { LogId, Offset } from "../ids.ts";
 import { INDEX_INTERVAL_BYTES } from "../limits.ts";
 import type { EntryLimits } from "./segment_index.ts";
 import { scanFrom, search } from "./read_cursor.ts";
-import { isAsSampled, type Search, skipOthers } from "./run_search.ts";
+import { matchesSample, type Search, skipOtherLogs } from "./run_search.ts";
 import type { SegmentInfo } from "./segment.ts";
 import type { SegmentSet } from "./segment_set.ts";
 
@@ -24,35 +24,35 @@ export interface TimeSpan {
 
 interface SegmentSpan extends TimeSpan {
   readonly segment: SegmentInfo;
-  readonly place: EntryLimits;
+  readonly range: EntryLimits;
   /**
    * The first of the records directly before the segment whose age is
    * undetermined.
    */
-  readonly open: Offset | undefined;
+  readonly candidate: Offset | undefined;
   /**
    * The latest timestamp before the segment that is not in the future, or 0 if
    * there is none.
    */
-  readonly soundMs: number;
+  readonly reliableMs: number;
 }
 
 /**
  * Maximum clock skew between leaders. A timestamp that precedes an earlier
  * entry's by more than this is considered wrong.
  */
-const CLOCKS_APART_MS = 60_000;
+const CLOCK_SKEW_MAX_MS = 60_000;
 
 /**
- * The progress of a search. Unless `isSure` is set, `offset` is only a
+ * The progress of a search. Unless `isFinal` is set, `offset` is only a
  * candidate whose age is undetermined.
  */
 interface TimeSearch {
-  readonly isSure: boolean;
+  readonly isFinal: boolean;
   readonly offset: Offset | undefined;
 }
 
-const NOT_FOUND: TimeSearch = { isSure: false, offset: undefined };
+const NOT_FOUND: TimeSearch = { isFinal: false, offset: undefined };
 
 /**
  * Returns the offset of a log's first record appended from `fromMs` to `nowMs`.
@@ -68,59 +68,64 @@ export function offsetAtTime(
   if (span.fromMs > span.nowMs) return undefined;
   let found = NOT_FOUND;
   let endIndex = 0;
-  for (const place of span.places ?? [{}]) {
-    found = searchPlace(segments, { ...span, place }, found);
-    if (found.isSure) return found.offset;
-    endIndex = Math.max(endIndex, place.limitIndex ?? Infinity);
+  for (const range of span.places ?? [{}]) {
+    found = searchRange(segments, { ...span, range }, found);
+    if (found.isFinal) return found.offset;
+    endIndex = Math.max(endIndex, range.limitIndex ?? Infinity);
   }
   // Later entries of other logs may prove that the candidate is too old.
   const isOld = segments.between({ fromIndex: endIndex }).slice(1)
     .some((segment) => {
       const timeMaxMs = segments.timeMaxOf(segment);
       return timeMaxMs < span.fromMs &&
-        timeMaxMs >= segment.header.previousTimeMaxMs - CLOCKS_APART_MS;
+        timeMaxMs >= segment.header.previousTimeMaxMs - CLOCK_SKEW_MAX_MS;
     });
   return isOld ? undefined : found.offset;
 }
 
-function searchPlace(
+function searchRange(
   segments: SegmentSet,
-  span: TimeSpan & { readonly place: EntryLimits },
+  span: TimeSpan & { readonly range: EntryLimits },
   before: TimeSearch,
 ): TimeSearch {
-  const { logId, fromMs, nowMs, place } = span;
+  const { logId, fromMs, nowMs, range } = span;
   let found = before;
-  let soundMs = 0;
-  const noteSound = (timeMs: number) => {
-    if (timeMs <= nowMs) soundMs = Math.max(soundMs, timeMs);
+  let reliableMs = 0;
+  const updateReliableTime = (timeMs: number) => {
+    if (timeMs <= nowMs) reliableMs = Math.max(reliableMs, timeMs);
   };
-  for (const segment of segments.between(place)) {
-    noteSound(segment.header.previousTimeMaxMs);
+  for (const segment of segments.between(range)) {
+    updateReliableTime(segment.header.previousTimeMaxMs);
     const timeMaxMs = segments.timeMaxOf(segment);
-    const open = found.offset;
+    const candidate = found.offset;
     if (timeMaxMs >= fromMs) {
-      found = searchSegment(segments, { ...span, segment, open, soundMs });
-    } else if (timeMaxMs < soundMs - CLOCKS_APART_MS) {
+      found = searchSegment(segments, {
+        ...span,
+        segment,
+        candidate,
+        reliableMs,
+      });
+    } else if (timeMaxMs < reliableMs - CLOCK_SKEW_MAX_MS) {
       const { runs } = segments.indexOf(segment);
-      const offset = open ?? runs.first(logId, place)?.offset;
-      found = { isSure: false, offset };
-    } else if (open !== undefined) {
+      const offset = candidate ?? runs.first(logId, range)?.offset;
+      found = { isFinal: false, offset };
+    } else if (candidate !== undefined) {
       const { runs } = segments.indexOf(segment);
-      if (runs.first(logId, place) !== undefined) found = NOT_FOUND;
+      if (runs.first(logId, range) !== undefined) found = NOT_FOUND;
     }
-    if (found.isSure) break;
+    if (found.isFinal) break;
   }
   return found;
 }
 
 function searchSegment(segments: SegmentSet, span: SegmentSpan): TimeSearch {
-  const { logId, fromMs, nowMs, segment, open } = span;
-  const { fromIndex = 0, limitIndex = Infinity } = span.place;
-  let { soundMs } = span;
+  const { logId, fromMs, nowMs, segment, candidate } = span;
+  const { fromIndex = 0, limitIndex = Infinity } = span.range;
+  let { reliableMs } = span;
   const start = search(segments, segment, (index) => {
     const beforeMs = index.floorOfTime(fromMs)?.timeMaxBeforeMs ?? 0;
-    if (beforeMs < soundMs - CLOCKS_APART_MS) return undefined;
-    soundMs = Math.max(soundMs, beforeMs);
+    if (beforeMs < reliableMs - CLOCK_SKEW_MAX_MS) return undefined;
+    reliableMs = Math.max(reliableMs, beforeMs);
     // Start at the latest reliable timestamp, because entries with wrongly
     // early timestamps may follow it.
     return index.floorOfTime(beforeMs);
@@ -128,37 +133,37 @@ function searchSegment(segments: SegmentSet, span: SegmentSpan): TimeSearch {
   const scanner = scanFrom(segments, start, {
     bytes: 2 * INDEX_INTERVAL_BYTES,
   });
-  const way: Search = { logId, isMixed: true, sample: undefined };
-  const first = segments.indexOf(segment).runs.first(logId, span.place);
+  const logSearch: Search = { logId, isMixed: true, sample: undefined };
+  const first = segments.indexOf(segment).runs.first(logId, span.range);
   // Records before the start position are known to be too old.
   const isOlder = first !== undefined && first.position < start.position;
-  let offset = isOlder ? undefined : open;
+  let offset = isOlder ? undefined : candidate;
   let next = first?.offset;
   while (true) {
-    skipOthers(segments, way, { segment, scanner });
+    skipOtherLogs(segments, logSearch, { segment, scanner });
     const step = scanner.next();
-    if (step.kind === "end") return { isSure: false, offset };
-    if (!isAsSampled(segments, way, { segment, step })) {
+    if (step.kind === "end") return { isFinal: false, offset };
+    if (!matchesSample(segments, logSearch, { segment, step })) {
       segments.rebuildIndex(segment);
       return searchSegment(segments, span);
     }
     if (step.kind === "damaged") {
-      segments.passDamage(segment, scanner, step.reason);
+      segments.skipDamage(segment, scanner, step.reason);
       offset ??= next;
       continue;
     }
     const { header } = step;
-    if (header.index >= limitIndex) return { isSure: false, offset };
+    if (header.index >= limitIndex) return { isFinal: false, offset };
     if (header.logId !== logId || header.index < fromIndex) continue;
     const { appendTimeMs, baseOffset, recordCount } = header;
     // Carried entries are legitimately older than the entries before them.
-    const isBehind = !header.isCarried &&
-      appendTimeMs < soundMs - CLOCKS_APART_MS;
-    if (appendTimeMs < fromMs && !isBehind) offset = undefined;
+    const isTooEarly = !header.isCarried &&
+      appendTimeMs < reliableMs - CLOCK_SKEW_MAX_MS;
+    if (appendTimeMs < fromMs && !isTooEarly) offset = undefined;
     else offset ??= baseOffset;
-    if (appendTimeMs <= nowMs) soundMs = Math.max(soundMs, appendTimeMs);
+    if (appendTimeMs <= nowMs) reliableMs = Math.max(reliableMs, appendTimeMs);
     if (appendTimeMs >= fromMs && appendTimeMs <= nowMs) {
-      return { isSure: true, offset };
+      return { isFinal: true, offset };
     }
     next = baseOffset + recordCount as Offset;
   }

@@ -110,7 +110,7 @@ function* walkEntries(
         return undefined;
       }
       const entry = entryAt(step.window, step.at, step.header);
-      const fault = recordFault(entry);
+      const fault = findRecordFault(entry);
       if (fault === undefined) {
         yield { kind: "entry", file: path, position, entry };
       } else yield { kind: "damage", file: path, position, reason: fault };
@@ -124,7 +124,7 @@ function* walkEntries(
  * Describes what is wrong with an entry's records, if anything. The checksum
  * has passed, so a fault here is a bug in the writer.
  */
-function recordFault(
+function findRecordFault(
   { kind, codec, records, recordCount }: Entry,
 ): string | undefined {
   if (kind !== "data" || codec !== "none") return undefined;

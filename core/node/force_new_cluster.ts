@@ -18,10 +18,10 @@ import { GROUP_ZERO } from "./group_set.ts";
 import { NodeFile } from "./node_file.ts";
 import { recover } from "../replica/stored/recover.ts";
 import type { ReplicaEnvironment, ReplicaOptions } from "../replica/types.ts";
-import { groupDirectoryOf, type Survivor } from "./inspect.ts";
+import { groupZeroDirectory, type Survivor } from "./inspect.ts";
 
 /** The files that hold the node's identity, peers and state. */
-const SMALL_FILES = [
+const METADATA_FILES = [
   "node",
   "gossip_peers",
   `groups/${GROUP_ZERO}/state`,
@@ -30,7 +30,7 @@ const SMALL_FILES = [
 ] as const;
 
 /** The identity of the node in its new cluster. */
-export interface AloneResult extends NodeIdentity {
+export interface ForceNewClusterResult extends NodeIdentity {
   /** The directory with the backups of the metadata files. */
   readonly copies: string;
 }
@@ -39,10 +39,10 @@ export interface AloneResult extends NodeIdentity {
  * Makes `survivor` the only voter of a new cluster. Throws `locked` if an agent
  * is running.
  */
-export async function goOnAlone(
+export async function forceNewCluster(
   env: ReplicaEnvironment,
   survivor: Survivor,
-): Promise<AloneResult> {
+): Promise<ForceNewClusterResult> {
   const { disk, random, clock } = env;
   const { directory } = survivor;
   const file = await NodeFile.open({ disk, directory, random });
@@ -52,7 +52,7 @@ export async function goOnAlone(
     await copyFiles(env, { from: directory, to: copies });
     await becomeOnlyMember(env, survivor);
     const clusterId = generateClusterId(random, nowMs);
-    await file.leaveFor(clusterId);
+    await file.replaceClusterId(clusterId);
     return { nodeId: file.nodeId, clusterId, copies };
   } finally {
     file.close();
@@ -64,7 +64,7 @@ async function copyFiles(
   { from, to }: { readonly from: string; readonly to: string },
 ): Promise<void> {
   await makeDirectoryDurably(disk, to);
-  for (const name of SMALL_FILES) {
+  for (const name of METADATA_FILES) {
     if (!disk.exists(`${from}/${name}`)) continue;
     const source = disk.open(`${from}/${name}`, "existing");
     const copy = disk.open(`${to}/${name.replaceAll("/", "-")}`, "create");
@@ -97,7 +97,7 @@ async function becomeOnlyMember(
     );
   }
   const { log, stateFile, hardState } = await recover(
-    optionsFor(env, { nodeId, directory }),
+    offlineReplicaOptions(env, { nodeId, directory }),
   );
   try {
     const meta = encodeConfiguration(
@@ -122,14 +122,14 @@ async function becomeOnlyMember(
  * Returns options that open the replica as an agent would, but without a
  * network.
  */
-function optionsFor(
+function offlineReplicaOptions(
   env: ReplicaEnvironment,
   { nodeId, directory }: Pick<Survivor, "nodeId" | "directory">,
 ): ReplicaOptions {
   return {
     ...env,
     nodeId,
-    directory: groupDirectoryOf(directory),
+    directory: groupZeroDirectory(directory),
     group: GROUP_ZERO,
     history: "kept",
     config: {

@@ -30,7 +30,7 @@ export interface GroupSetOptions {
    */
   readonly onUnknown: (
     from: NodeId,
-    what: "other_group" | "later_version",
+    reason: "other_group" | "later_version",
   ) => void;
 }
 
@@ -68,13 +68,13 @@ export class GroupSet {
   receive(from: NodeId, bytes: Uint8Array): void {
     if (isEntryMessage(bytes)) {
       const message = decodeEntryMessage(bytes);
-      this.#addressee(message, from)?.receiveRepair(message);
+      this.#findRecipient(message, from)?.receiveRepair(message);
     } else {
       const message = decodeMessage(bytes, parseEntries);
       if (message === undefined) {
         return this.#options.onUnknown(from, "later_version");
       }
-      this.#addressee(message, from)?.receive(message);
+      this.#findRecipient(message, from)?.receive(message);
     }
   }
 
@@ -82,8 +82,8 @@ export class GroupSet {
    * Notifies every replica that the connection to a peer failed or dropped
    * messages.
    */
-  lost(id: NodeId, how: "unreachable" | "ended"): void {
-    for (const replica of this.all) replica.lost(id, how);
+  lost(id: NodeId, reason: "unreachable" | "ended"): void {
+    for (const replica of this.all) replica.lost(id, reason);
   }
 
   /** Stops all replicas. */
@@ -91,7 +91,7 @@ export class GroupSet {
     for (const replica of this.all) await replica.stop();
   }
 
-  #addressee(
+  #findRecipient(
     message: { readonly group: string; readonly from: NodeId },
     from: NodeId,
   ): Replica | undefined {

@@ -44,7 +44,7 @@ export interface Survivor extends NodeIdentity {
  * Reads the state in a data directory. Throws `not_found`, `corrupt`, or
  * `locked` if an agent is running.
  */
-export function lookAt(disk: Disk, directory: string): Survivor {
+export function inspectNode(disk: Disk, directory: string): Survivor {
   const identity = disk.exists(directory)
     ? readIdentity({ disk, directory })
     : undefined;
@@ -54,9 +54,9 @@ export function lookAt(disk: Disk, directory: string): Survivor {
       `Cannot find a node in ${directory}: it is not an agent's data directory`,
     );
   }
-  const release = lockIn(disk, directory);
+  const release = lockIfPresent(disk, directory);
   try {
-    return { ...identity, directory, ...lookAtGroup(disk, directory) };
+    return { ...identity, directory, ...inspectGroup(disk, directory) };
   } finally {
     release();
   }
@@ -66,7 +66,7 @@ export function lookAt(disk: Disk, directory: string): Survivor {
  * Locks a directory and returns a function that unlocks it. If there is no lock
  * file, as in a copy, none is created.
  */
-function lockIn(disk: Disk, directory: string): () => void {
+function lockIfPresent(disk: Disk, directory: string): () => void {
   const path = `${directory}/lock`;
   if (!disk.exists(path)) return () => undefined;
   const lock = disk.lock(path);
@@ -74,15 +74,15 @@ function lockIn(disk: Disk, directory: string): () => void {
 }
 
 /** Returns the directory of group 0 within a data directory. */
-export function groupDirectoryOf(directory: string): string {
+export function groupZeroDirectory(directory: string): string {
   return `${directory}/groups/${GROUP_ZERO}`;
 }
 
-function lookAtGroup(
+function inspectGroup(
   disk: Disk,
   directory: string,
 ): Omit<Survivor, "directory" | keyof NodeIdentity> {
-  const group = groupDirectoryOf(directory);
+  const group = groupZeroDirectory(directory);
   const stored = StateFile.read(disk, group);
   if (stored === undefined) {
     throw new ProglogError(
@@ -90,7 +90,7 @@ function lookAtGroup(
       `Cannot use ${directory}: its node never belonged to a cluster`,
     );
   }
-  const from = startOf(disk, group);
+  const from = loadNewestState(disk, group);
   const sections = new Sections({});
   sections.reset(from.sections);
   let configuration = from.configurations.at(-1)?.configuration;
@@ -107,7 +107,7 @@ function lookAtGroup(
     const { entry } = finding;
     if (entry.index <= last.index) continue;
     if (entry.index !== last.index + 1) break;
-    configuration = configurationIn(entry) ?? configuration;
+    configuration = readConfiguration(entry) ?? configuration;
     sections.apply(toPendingEntry(entry));
     last = { index: entry.index, term: entry.term };
   }
@@ -121,12 +121,12 @@ function lookAtGroup(
   };
 }
 
-function configurationIn({ kind, meta }: Entry): Configuration | undefined {
+function readConfiguration({ kind, meta }: Entry): Configuration | undefined {
   return kind === "configuration" ? decodeConfiguration(meta) : undefined;
 }
 
 /** Returns the newest stored state, from which the log is replayed. */
-function startOf(disk: Disk, directory: string): AppliedState {
+function loadNewestState(disk: Disk, directory: string): AppliedState {
   const base = loadState(disk, { directory, name: BASE_NAME }) ?? emptyState();
   try {
     const checkpoint = loadState(disk, { directory, name: CHECKPOINT_NAME });
@@ -144,11 +144,12 @@ function startOf(disk: Disk, directory: string): AppliedState {
  * Returns the survivor with the most up-to-date log, which is the one that Raft
  * would elect.
  */
-export function furthestOf(survivors: readonly Survivor[]): Survivor {
-  return survivors.reduce((best, one) =>
-    one.last.term > best.last.term ||
-      (one.last.term === best.last.term && one.last.index > best.last.index)
-      ? one
+export function findMostUpToDate(survivors: readonly Survivor[]): Survivor {
+  return survivors.reduce((best, survivor) =>
+    survivor.last.term > best.last.term ||
+      (survivor.last.term === best.last.term &&
+        survivor.last.index > best.last.index)
+      ? survivor
       : best
   );
 }
@@ -158,7 +159,7 @@ export function furthestOf(survivors: readonly Survivor[]): Survivor {
  * which case no recovery is needed.
  */
 export function areMajority(survivors: readonly Survivor[]): boolean {
-  const voters = voterIds(furthestOf(survivors).configuration);
+  const voters = voterIds(findMostUpToDate(survivors).configuration);
   const ids = new Set(survivors.map(({ nodeId }) => nodeId));
   const present = voters.filter((id) => ids.has(id));
   return 2 * present.length > voters.length;

@@ -30,7 +30,7 @@ const LOCK_NAME = "lock";
  * Names that show that a directory has been used, even if it has no identity
  * file.
  */
-const TRACES = ["cluster_id", "logs", "groups"] as const;
+const USAGE_INDICATORS = ["cluster_id", "logs", "groups"] as const;
 /** The directory of the only log in a format 1 data directory. */
 export const FORMAT_1_LOG = "logs/default";
 
@@ -42,7 +42,7 @@ export interface NodeFileOptions {
   readonly random: Random;
 }
 
-type Where = Pick<NodeFileOptions, "disk" | "directory">;
+type DataDirectory = Pick<NodeFileOptions, "disk" | "directory">;
 
 /** The identity of a node, together with the lock on its data directory. */
 export class NodeFile {
@@ -59,7 +59,7 @@ export class NodeFile {
    */
   static async open(options: NodeFileOptions): Promise<NodeFile> {
     const { disk, directory, random } = options;
-    refuseOldData(options);
+    throwIfFormat1(options);
     await makeDirectoryDurably(disk, directory);
     const lock = disk.lock(`${directory}/${LOCK_NAME}`);
     try {
@@ -118,7 +118,7 @@ export class NodeFile {
    * Durably overwrites the cluster ID. It is used only when an operator forces
    * a new cluster, after this node has become the only voter.
    */
-  async leaveFor(clusterId: string): Promise<void> {
+  async replaceClusterId(clusterId: string): Promise<void> {
     await this.#write(clusterId);
   }
 
@@ -138,7 +138,7 @@ export class NodeFile {
  * Throws an error that names the format version if the directory holds format 1
  * data.
  */
-function refuseOldData({ disk, directory }: Where): void {
+function throwIfFormat1({ disk, directory }: DataDirectory): void {
   const log = `${directory}/${FORMAT_1_LOG}/log`;
   const isOld = disk.exists(log) &&
     !disk.exists(`${directory}/${NODE_FILE_NAME}`);
@@ -150,33 +150,37 @@ function refuseOldData({ disk, directory }: Where): void {
  * has never been used. Throws `corrupt` if the file is missing, damaged or of
  * another version.
  */
-export function readIdentity(where: Where): NodeIdentity | undefined {
-  refuseOldData(where);
-  const { disk, directory } = where;
+export function readIdentity(
+  dataDirectory: DataDirectory,
+): NodeIdentity | undefined {
+  throwIfFormat1(dataDirectory);
+  const { disk, directory } = dataDirectory;
   const path = `${directory}/${NODE_FILE_NAME}`;
   if (!disk.exists(path)) {
-    const trace = TRACES.find((name) => disk.exists(`${directory}/${name}`));
-    if (trace === undefined) return undefined;
-    throw refusal(
+    const indicator = USAGE_INDICATORS.find((name) =>
+      disk.exists(`${directory}/${name}`)
+    );
+    if (indicator === undefined) return undefined;
+    throw identityError(
       path,
-      `Cannot start from ${directory}: it has ${trace}, but the identity file "node" is missing`,
+      `Cannot start from ${directory}: it has ${indicator}, but the identity file "node" is missing`,
     );
   }
-  const content = allocateContent(disk, path);
+  const content = readContent(disk, path);
   const found = detectOtherVersion(content.bytes, IDENTITY_MAGIC);
   if (found !== undefined) {
     throw unsupportedVersionError(path, { found, magic: IDENTITY_MAGIC });
   }
   const decoded = decodeNodeIdentity(content);
   if (decoded.ok) return decoded.identity;
-  throw refusal(path, `Cannot read ${path}: ${decoded.reason}`);
+  throw identityError(path, `Cannot read ${path}: ${decoded.reason}`);
 }
 
 /**
  * Reads the file, up to one byte more than its expected size so that extra data
  * is detected.
  */
-function allocateContent(disk: Disk, path: string) {
+function readContent(disk: Disk, path: string) {
   const file = disk.open(path, "existing");
   try {
     const length = Math.min(file.size(), NODE_IDENTITY_BYTES + 1);
@@ -190,17 +194,17 @@ function allocateContent(disk: Disk, path: string) {
 
 /** Atomically and durably writes the identity file. */
 export function writeIdentity(
-  { disk, directory }: Where,
+  { disk, directory }: DataDirectory,
   identity: NodeIdentity,
 ): Promise<void> {
   const bytes = encodeNodeIdentity(identity);
   return replaceFileDurably(disk, `${directory}/${NODE_FILE_NAME}`, bytes);
 }
 
-function refusal(path: string, what: string): ProglogError {
+function identityError(path: string, problem: string): ProglogError {
   return new ProglogError(
     "corrupt",
-    `${what}: restore that file from a backup of this directory, or move the directory away, start with an empty one, and let the node rejoin the cluster`,
+    `${problem}: restore that file from a backup of this directory, or move the directory away, start with an empty one, and let the node rejoin the cluster`,
     { details: { file: path, position: 0, kind: "log_files" } },
   );
 }

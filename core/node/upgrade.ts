@@ -16,7 +16,7 @@ import type { Disk, Random } from "../env.ts";
 import { isProglogError, ProglogError } from "../errors.ts";
 import { detectOtherVersion } from "../format_version.ts";
 import { LOG_START, type LogPoint } from "../ids.ts";
-import { readClosedMark } from "../log/closed_mark.ts";
+import { readShutdownMarker } from "../log/shutdown_marker.ts";
 import { entryLengthBytes, type NewEntry } from "../log/entry.ts";
 import {
   listLogFiles,
@@ -25,7 +25,7 @@ import {
 } from "../log/file_names.ts";
 import {
   decodeSegment1,
-  hasEntryBehind,
+  hasEntryAfter,
   SEGMENT_MAGIC_1,
 } from "../log/format_1.ts";
 import { Log } from "../log/log.ts";
@@ -130,22 +130,22 @@ async function upgradeLocked(
   await replaceFileDurably(disk, `${to}/${MARKER}`, new Uint8Array(0));
   removeNewFiles(disk, to);
   try {
-    const stored = storedIn(disk, old);
+    const stored = readOldState(disk, old);
     const counts = await writeGroup(options, { old, stored });
     for (const name of KEPT_FILES) {
       if (from === to || !disk.exists(`${from}/${name}`)) continue;
-      const bytes = readWhole(disk, `${from}/${name}`);
+      const bytes = readFile(disk, `${from}/${name}`);
       await replaceFileDurably(disk, `${to}/${name}`, bytes);
     }
-    const clusterId = clusterIdIn(disk, from);
+    const clusterId = readOldClusterId(disk, from);
     const identity = { nodeId: stored.nodeId, clusterId };
     await writeIdentity({ disk, directory: to }, identity);
     await removeMarker(disk, to);
     return { outcome: "upgraded", ...counts };
   } catch (error) {
     // Remove the incomplete files, which may be what filled the disk.
-    const isMade = disk.exists(`${to}/${NODE_FILE_NAME}`);
-    if (isProglogError(error) && !isMade) removeNewFiles(disk, to);
+    const isCommitted = disk.exists(`${to}/${NODE_FILE_NAME}`);
+    if (isProglogError(error) && !isCommitted) removeNewFiles(disk, to);
     throw error;
   }
 }
@@ -156,7 +156,7 @@ async function removeMarker(disk: Disk, to: string): Promise<void> {
 }
 
 function removeNewFiles(disk: Disk, to: string): void {
-  const group = groupIn(to);
+  const group = groupDirectory(to);
   for (const directory of [`${group}/log`, group]) {
     const entries = disk.exists(directory) ? disk.list(directory) : [];
     for (const { name, kind } of entries) {
@@ -165,14 +165,14 @@ function removeNewFiles(disk: Disk, to: string): void {
   }
 }
 
-function groupIn(directory: string): string {
+function groupDirectory(directory: string): string {
   return `${directory}/groups/${GROUP_ZERO}`;
 }
 
-function storedIn(disk: Disk, old: string): StoredState {
+function readOldState(disk: Disk, old: string): StoredState {
   const stored = StateFile.read(disk, old);
   if (stored !== undefined) return stored;
-  throw damaged(
+  throw corruptError(
     `${old}/state`,
     0,
     "the file with its term and vote is missing",
@@ -184,13 +184,13 @@ async function writeGroup(
   { old, stored }: { readonly old: string; readonly stored: StoredState },
 ): Promise<Pick<UpgradeResult, "entryCount" | "recordCount">> {
   const { disk, random, to } = options;
-  const group = groupIn(to);
+  const group = groupDirectory(to);
   const basePath = `${old}/${BASE_NAME}`;
   const base = disk.exists(basePath)
-    ? decodeState1(readWhole(disk, basePath), basePath)
+    ? decodeState1(readFile(disk, basePath), basePath)
     : undefined;
   const source = new OldLog(disk, `${old}/log`, stored.commitHint);
-  checkRoom(options, source.sizeBytes);
+  checkFreeSpace(options, source.sizeBytes);
   options.onBegin(source.sizeBytes);
   const directory = `${group}/log`;
   const { log } = await Log.open({ disk, directory, random });
@@ -206,10 +206,10 @@ async function writeGroup(
     await log.close();
   }
   const { damage, entries, records } = verifyLogFiles(disk, directory);
-  const isWhole = damage.length === 0 && entries === counts.entryCount &&
+  const isIntact = damage.length === 0 && entries === counts.entryCount &&
     records === counts.recordCount;
-  if (!isWhole) {
-    throw damaged(directory, 0, "the new log failed verification");
+  if (!isIntact) {
+    throw corruptError(directory, 0, "the new log failed verification");
   }
   if (base !== undefined) {
     await saveState(disk, { directory: group, name: BASE_NAME }, base);
@@ -218,7 +218,10 @@ async function writeGroup(
   return counts;
 }
 
-function checkRoom({ disk, from, to }: UpgradeOptions, neededBytes: number) {
+function checkFreeSpace(
+  { disk, from, to }: UpgradeOptions,
+  neededBytes: number,
+) {
   const freeBytes = disk.freeBytes(to);
   if (freeBytes > neededBytes) return;
   const mib = (bytes: number) => `${Math.ceil(bytes / 2 ** 20)} MiB`;
@@ -291,8 +294,11 @@ class OldLog {
     this.#paths = listLogFiles(disk, directory).segments
       .map((first) => logFilePath(directory, "segment", first));
     this.sizeBytes = this.#paths
-      .reduce((sum, path) => sum + sizeOf(disk, path), 0);
-    this.#durableIndex = Math.max(commitHint, readClosedMark(disk, directory));
+      .reduce((sum, path) => sum + fileSize(disk, path), 0);
+    this.#durableIndex = Math.max(
+      commitHint,
+      readShutdownMarker(disk, directory),
+    );
   }
 
   /**
@@ -306,18 +312,22 @@ class OldLog {
   ): Generator<NewEntry> {
     let last: LogPoint | undefined;
     for (const [n, path] of this.#paths.entries()) {
-      const bytes = readWhole(this.#disk, path);
+      const bytes = readFile(this.#disk, path);
       const isLast = n === this.#paths.length - 1;
       const segment = decodeSegment1(bytes);
       if (segment === undefined) {
-        refuseOtherVersion(bytes, path);
-        if (isLast && !hasEntryBehind(bytes, 0)) break;
-        throw damaged(path, 0, "its header is damaged");
+        throwIfOtherVersion(bytes, path);
+        if (isLast && !hasEntryAfter(bytes, 0)) break;
+        throw corruptError(path, 0, "its header is damaged");
       }
       const { index } = segment.start;
       if (isReset && n === 0 && index < start.index) return;
       if (index !== (last?.index ?? Math.min(index, start.index))) {
-        throw damaged(path, 0, `the entries up to index ${index} are missing`);
+        throw corruptError(
+          path,
+          0,
+          `the entries up to index ${index} are missing`,
+        );
       }
       this.#durableIndex = Math.max(this.#durableIndex, segment.durableIndex);
       last = segment.start;
@@ -328,12 +338,12 @@ class OldLog {
       }
       const position = step.value;
       if (position === undefined) continue;
-      if (isLast && !hasEntryBehind(bytes, position)) break;
-      throw damaged(path, position, "an entry is damaged");
+      if (isLast && !hasEntryAfter(bytes, position)) break;
+      throw corruptError(path, position, "an entry is damaged");
     }
     const end = last?.index ?? 0;
     if (end >= Math.max(start.index, this.#durableIndex)) return;
-    throw damaged(
+    throw corruptError(
       this.#directory,
       0,
       `the log ends at index ${end}, but index ${this.#durableIndex} had been durable`,
@@ -342,7 +352,7 @@ class OldLog {
 }
 
 /** Throws `invalid_argument` if a segment has a format version other than 1. */
-function refuseOtherVersion(bytes: Uint8Array, path: string): void {
+function throwIfOtherVersion(bytes: Uint8Array, path: string): void {
   const found = detectOtherVersion(bytes, SEGMENT_MAGIC_1);
   if (found === undefined) return;
   throw new ProglogError(
@@ -352,7 +362,7 @@ function refuseOtherVersion(bytes: Uint8Array, path: string): void {
   );
 }
 
-function sizeOf(disk: Disk, path: string): number {
+function fileSize(disk: Disk, path: string): number {
   const file = disk.open(path, "existing");
   try {
     return file.size();
@@ -361,7 +371,7 @@ function sizeOf(disk: Disk, path: string): number {
   }
 }
 
-function readWhole(disk: Disk, path: string): Uint8Array {
+function readFile(disk: Disk, path: string): Uint8Array {
   const file = disk.open(path, "existing");
   try {
     const bytes = new Uint8Array(file.size());
@@ -375,19 +385,23 @@ function readWhole(disk: Disk, path: string): Uint8Array {
  * Reads the old cluster ID file, which holds "proglog-cluster-id 2 ID CRC" or
  * just the ID. Returns "" if it does not exist.
  */
-function clusterIdIn(disk: Disk, from: string): string {
+function readOldClusterId(disk: Disk, from: string): string {
   const path = `${from}/cluster_id`;
   if (!disk.exists(path)) return "";
-  const text = new TextDecoder().decode(readWhole(disk, path));
+  const text = new TextDecoder().decode(readFile(disk, path));
   const [, checked = "", id = text.trim(), sum] =
     /^(proglog-cluster-id 2 (\S+) )([0-9a-f]{8})\n$/.exec(text) ?? [];
-  const isWhole = sum === undefined ||
+  const isIntact = sum === undefined ||
     crc32(new TextEncoder().encode(checked)) === parseInt(sum, 16);
-  if (isWhole && isClusterId(id)) return id;
-  throw damaged(path, 0, "it is damaged");
+  if (isIntact && isClusterId(id)) return id;
+  throw corruptError(path, 0, "it is damaged");
 }
 
-function damaged(path: string, position: number, reason: string): ProglogError {
+function corruptError(
+  path: string,
+  position: number,
+  reason: string,
+): ProglogError {
   return new ProglogError(
     "corrupt",
     `Cannot upgrade ${path} at byte ${position}: ${reason}`,

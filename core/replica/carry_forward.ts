@@ -142,7 +142,7 @@ export class CarryForward {
       allowance.segments * segmentBytesMax,
       Math.min(DEAD_BYTES_MIN, segmentBytesMax / 4),
     );
-    const headerBytes = log.segmentFacts().length * SEGMENT_HEADER_BYTES;
+    const headerBytes = log.segmentStats().length * SEGMENT_HEADER_BYTES;
     const deadBytes = log.sizeBytes - headerBytes - liveBytes -
       this.#overheadBytes(liveBytes);
     return Math.max(0, deadBytes / allowedBytes - 1);
@@ -166,8 +166,8 @@ export class CarryForward {
    */
   async #emptyFirstSegment(): Promise<boolean> {
     const { log, proposals, pendingEntries, sections: { logs } } = this.#parts;
-    if (log.segmentFacts().length === 1) await this.#parts.seal();
-    const [first, next] = log.segmentFacts();
+    if (log.segmentStats().length === 1) await this.#parts.seal();
+    const [first, next] = log.segmentStats();
     if (first === undefined || next === undefined) return false;
     // The segment is already dead, and its removal is waiting for disk space or
     // a repair.

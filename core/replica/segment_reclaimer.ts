@@ -199,7 +199,7 @@ export class SegmentReclaimer {
       this.#leaderLiveFrom,
     );
     const keepFrom = Math.min(liveFrom, this.#firstUnapplied);
-    return log.segmentFacts().findLast(({ firstIndex }) =>
+    return log.segmentStats().findLast(({ firstIndex }) =>
       firstIndex <= keepFrom
     )?.firstIndex ?? log.firstIndex;
   }
@@ -248,7 +248,7 @@ export class SegmentReclaimer {
 
   get #isActiveSegmentLarge(): boolean {
     const { log, options: { config } } = this.#parts;
-    const { sizeBytes = 0 } = log.segmentFacts().at(-1) ?? {};
+    const { sizeBytes = 0 } = log.segmentStats().at(-1) ?? {};
     const bytesMin = Math.min(SEAL_BYTES_MIN, config.segmentBytesMax / 4);
     return sizeBytes >= Math.max(bytesMin, SEAL_SHARE_MIN * log.sizeBytes);
   }
@@ -256,7 +256,7 @@ export class SegmentReclaimer {
   /** Starts a new segment, because the active one cannot be dropped. */
   #seal(): Promise<void> {
     const { log, space } = this.#parts;
-    return space.writeMetadata(SEGMENT_HEADER_BYTES, () => log.mender.seal());
+    return space.writeMetadata(SEGMENT_HEADER_BYTES, () => log.repairer.seal());
   }
 
   /**

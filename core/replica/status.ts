@@ -55,7 +55,7 @@ function describeBlockingDamage(
   log: Log,
   { matchIndex }: PeerStatus,
 ): string | undefined {
-  const range = log.damage.holding(matchIndex + 1);
+  const range = log.damage.find(matchIndex + 1);
   return range === undefined ? undefined : describeDamage(range);
 }
 
@@ -80,7 +80,7 @@ export function getReplicaStats(
     nextOffset: reader.nextOffset(DEFAULT_LOG_ID),
     lastIndex: log.lastIndex,
     lastTerm: log.lastTerm,
-    segmentCount: log.segmentFacts().length,
+    segmentCount: log.segmentStats().length,
     sizeBytes: log.sizeBytes,
     appendBlocked: appendError?.message ?? "",
     damage: log.damage.ranges,
@@ -137,7 +137,7 @@ function estimateLag(
  * within a segment.
  */
 function bytesFrom(log: Log, from: LogIndex): number {
-  return log.segmentFacts().reduce((sum, segment) => {
+  return log.segmentStats().reduce((sum, segment) => {
     const { firstIndex, lastIndex, sizeBytes } = segment;
     const count = lastIndex - firstIndex + 1;
     const missingCount = lastIndex - Math.max(from, firstIndex) + 1;

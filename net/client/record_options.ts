@@ -13,7 +13,7 @@ import type { NewRecord, RecordHeader } from "../../core/log/record.ts";
 import {
   type HeaderFields,
   type HeaderMap,
-  headersOf,
+  toHeaders,
 } from "../../core/log/record_input.ts";
 
 /** Options that apply to every record of a batch. */
@@ -40,7 +40,7 @@ export interface RecordOptions {
  */
 export const RECORD_OPTION_CHECKS = {
   key: optional(bytes),
-  headers: optional(headersOf),
+  headers: optional(toHeaders),
   delayMs: optional(checkFiniteMilliseconds),
 } satisfies Checks<RecordOptions>;
 

@@ -16,9 +16,9 @@ import {
 } from "../../core/log/job_headers.ts";
 import { encodeRecords, type NewRecord } from "../../core/log/record.ts";
 import {
-  newRecordsOf,
   type RecordInput,
-  recordOf,
+  toNewRecord,
+  toNewRecords,
 } from "../../core/log/record_input.ts";
 import {
   checkRecords,
@@ -49,7 +49,7 @@ export function encodeBatch(
 ): EncodedRecords {
   let records: NewRecord[];
   if (!isEncoded(input)) {
-    records = newRecordsOf(input);
+    records = toNewRecords(input);
     warnAboutDelayField(Array.isArray(input) ? input[0] : input);
   } else if (transform === undefined) return checkBatch(input);
   else records = decodeBatch(input);
@@ -142,7 +142,7 @@ export class RecordBuilder {
    * @throws {ProglogError} `invalid_argument` if the record is invalid.
    */
   add(record: RecordInput): void {
-    const checked = recordOf(record);
+    const checked = toNewRecord(record);
     const warning = checked.headers && checkNotBefore(checked.headers);
     if (warning !== undefined) warnAboutHeader(warning);
     warnAboutDelayField(record);

@@ -5,7 +5,7 @@
  * @module
  */
 import { encodeRecords as encode } from "../../core/log/record.ts";
-import { newRecordsOf, type RecordInput } from "../../core/log/record_input.ts";
+import { type RecordInput, toNewRecords } from "../../core/log/record_input.ts";
 import { createDisk as createOsDisk, type OsDisk } from "../os/disk.ts";
 
 export { DEFAULT_LOG_ID, logIndex, offset, term } from "../../core/ids.ts";
@@ -30,5 +30,5 @@ export function createDisk(): OsDisk {
 export function encodeRecords(
   records: readonly RecordInput[],
 ): Uint8Array<ArrayBuffer> {
-  return encode(newRecordsOf(records));
+  return encode(toNewRecords(records));
 }

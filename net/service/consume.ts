@@ -359,7 +359,7 @@ async function readAll(
     if (batchBytesMax === 0) {
       await sendSingly(singleResponses(piece, { log, call }), sink);
     }
-    if (!isLent) buffers?.release(piece.buffer.buffer);
+    if (!isLent) buffers?.giveBack(piece.buffer.buffer);
     from = offset(piece.baseOffset + piece.count);
   }
 }

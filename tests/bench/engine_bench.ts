@@ -164,7 +164,7 @@ async function benchOpen(gib: number): Promise<void> {
   const milliseconds = performance.now() - start;
   console.log(
     `open ${gib} GiB: ${milliseconds.toFixed(0)} ms, ` +
-      `${reopened.segmentFacts().length} segments, ` +
+      `${reopened.segmentStats().length} segments, ` +
       `${recovery.entriesScanned} entries scanned, ` +
       `${recovery.rewrittenBytes} bytes rewritten`,
   );

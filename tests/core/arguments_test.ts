@@ -11,7 +11,7 @@ import {
   tryToBytes,
   wholeNumber,
 } from "../../core/arguments.ts";
-import { newRecordsOf } from "../../core/log/record_input.ts";
+import { toNewRecords } from "../../core/log/record_input.ts";
 
 /**
  * Asserts that `call` throws `invalid_argument` with the given message for each
@@ -154,7 +154,7 @@ Deno.test("bytesOf() converts strings, buffers and views, and nothing else", () 
   ) assert.equal(tryToBytes(value), undefined);
 });
 
-Deno.test("newRecordsOf() accepts strings and bytes in every field and names an invalid field", () => {
+Deno.test("toNewRecords() accepts strings and bytes in every field and names an invalid field", () => {
   const read = {
     value: "v",
     key: new DataView(new ArrayBuffer(1)),
@@ -165,7 +165,7 @@ Deno.test("newRecordsOf() accepts strings and bytes in every field and names an 
     type: null as never,
     customer: "anna",
   };
-  const [record] = newRecordsOf(read);
+  const [record] = toNewRecords(read);
   assert.deepEqual(record, {
     value: Uint8Array.of(118),
     key: Uint8Array.of(0),
@@ -173,7 +173,7 @@ Deno.test("newRecordsOf() accepts strings and bytes in every field and names an 
     timestampMs: 5,
   });
   assertInvalid(
-    newRecordsOf,
+    toNewRecords,
     [
       [5, "Invalid value: expected a string or bytes, got a number"],
       [{ value: 5 }, "Invalid value: expected a string or bytes, got a number"],

@@ -8,8 +8,8 @@ Deno.test("take() reuses a buffer only after it is released", () => {
   const pool = new BufferPool();
   const first = pool.take(SIZE);
   assert.notEqual(pool.take(SIZE).buffer, first.buffer);
-  pool.release(first.buffer);
-  pool.release(first.buffer);
+  pool.giveBack(first.buffer);
+  pool.giveBack(first.buffer);
   assert.equal(pool.take(SIZE - 1).buffer, first.buffer);
   assert.notEqual(pool.take(SIZE).buffer, first.buffer);
 });
@@ -38,11 +38,11 @@ Deno.test("prepend() succeeds only at the start of the lent range", () => {
   assert.deepEqual([...combined?.subarray(0, 4) ?? []], [1, 2, 7, 7]);
 });
 
-Deno.test("release() keeps a bounded number of buffers and ignores foreign ones", () => {
+Deno.test("giveBack() keeps a bounded number of buffers and ignores foreign ones", () => {
   const pool = new BufferPool();
-  pool.release(new ArrayBuffer(SIZE));
+  pool.giveBack(new ArrayBuffer(SIZE));
   const many = Array.from({ length: 100 }, () => pool.take(SIZE).buffer);
-  for (const buffer of many) pool.release(buffer);
+  for (const buffer of many) pool.giveBack(buffer);
   const again = Array.from({ length: 100 }, () => pool.take(SIZE).buffer);
   const reused = again.filter((buffer) => many.includes(buffer));
   assert.equal(reused.length, 32);

@@ -16,7 +16,7 @@ import { freePort } from "../support/free_port.ts";
 const TIMEOUT_MS = 30_000;
 
 /** A record in `expected.json`. The key, header values and value are base64. */
-export type RecordFacts = readonly [
+export type ExpectedRecord = readonly [
   offset: number,
   appendTimeMs: number,
   timestampMs: number,
@@ -28,7 +28,7 @@ export type RecordFacts = readonly [
 /** The logs and cursors of a cluster. */
 export interface Contents {
   readonly logs: Readonly<
-    Record<string, { readonly records: readonly RecordFacts[] }>
+    Record<string, { readonly records: readonly ExpectedRecord[] }>
   >;
   /** The cursors, keyed by "LOG CURSOR". */
   readonly cursors: Readonly<Record<string, unknown>>;
@@ -40,7 +40,7 @@ export interface Expected extends Contents {
   readonly nodes: readonly string[];
   /** A backup file to restore instead of opening data directories. */
   readonly backup?: string;
-  readonly repeated: readonly Repeated[];
+  readonly repeated: readonly ProducerRequest[];
   /**
    * Whether to delete the checkpoints first, so that the nodes replay their
    * logs from the base.
@@ -59,7 +59,7 @@ export interface Expected extends Contents {
  * An earlier request of an idempotent producer. Resending it must be
  * deduplicated.
  */
-export interface Repeated {
+export interface ProducerRequest {
   readonly log: string;
   readonly producerId: number;
   readonly producerEpoch: number;
@@ -150,31 +150,31 @@ export class Archive {
 }
 
 /** Reads all logs, records and cursors of a cluster. */
-export async function contentsOf(client: ProglogClient): Promise<Contents> {
+export async function readContents(client: ProglogClient): Promise<Contents> {
   const logs: Record<string, Contents["logs"][string]> = {};
   for await (const log of client.logs.list()) {
     const { name, lowestOffset, nextOffset, createdBy, labels } = log;
     const { retentionBytes, retentionMs } = log;
     const records = lowestOffset === nextOffset
       ? []
-      : await Array.fromAsync(recordsIn(client, name));
+      : await Array.fromAsync(readRecords(client, name));
     logs[name] = {
       ...{ lowestOffset, nextOffset, createdBy, retentionBytes, retentionMs },
       ...{ labels: { ...labels }, records },
     };
   }
   const cursors: Record<string, unknown> = {};
-  for await (const one of client.cursors.list()) {
-    const { log, cursor, nextOffset, holdBytesMax } = one;
+  for await (const item of client.cursors.list()) {
+    const { log, cursor, nextOffset, holdBytesMax } = item;
     cursors[`${log} ${cursor}`] = { nextOffset, holdBytesMax };
   }
   return { logs, cursors };
 }
 
-async function* recordsIn(
+async function* readRecords(
   client: ProglogClient,
   log: string,
-): AsyncGenerator<RecordFacts> {
+): AsyncGenerator<ExpectedRecord> {
   const records = client.records({
     log,
     start: "earliest",
@@ -183,8 +183,8 @@ async function* recordsIn(
   });
   for await (const record of records) {
     const { offset, appendTimeMs, timestampMs, key, headers, value } = record;
-    const named = headers.map((one) =>
-      [one.name, one.value.toBase64()] as const
+    const named = headers.map((item) =>
+      [item.name, item.value.toBase64()] as const
     );
     yield [
       ...[offset, appendTimeMs, timestampMs] as const,
@@ -199,10 +199,10 @@ async function* recordsIn(
  */
 export async function produce(
   client: ProglogClient,
-  { producerId, count, ...request }: Omit<Repeated, "offset">,
+  { producerId, count, ...request }: Omit<ProducerRequest, "offset">,
 ): Promise<number> {
   const value = new TextEncoder().encode("once");
-  const answer = await client.proxyUnary(
+  const response = await client.proxyUnary(
     "/log.v1.Log/Produce",
     encodeProduceRequest({
       ...request,
@@ -211,5 +211,5 @@ export async function produce(
     }),
     { isRepeatable: "yes" },
   );
-  return decodeProduceResponse(answer).offset;
+  return decodeProduceResponse(response).offset;
 }

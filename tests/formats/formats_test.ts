@@ -14,7 +14,7 @@
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
-import { Archive, contentsOf, type Expected, produce } from "./archive.ts";
+import { Archive, type Expected, produce, readContents } from "./archive.ts";
 import { checkFollowedFiles } from "./followed_files.ts";
 import { HttpApi } from "./http_api.ts";
 import { checkQueues } from "./queues.ts";
@@ -59,8 +59,11 @@ async function open(
   const [first = ""] = paths;
   const agent = await workspace.run(["log", "verify", first]);
   if (agent.code === 0) return await archive.start(nodes);
-  for (const verb of ["agent --data-dir", "log dump", "recover"]) {
-    const { code, stderr } = await workspace.run([...verb.split(" "), first]);
+  for (const command of ["agent --data-dir", "log dump", "recover"]) {
+    const { code, stderr } = await workspace.run([
+      ...command.split(" "),
+      first,
+    ]);
     assert.equal(code, 1);
     assert.match(stderr, /an older proglog wrote it \(format 1\)/);
     assert.ok(stderr.includes(`\`proglog log upgrade ${first}\``), stderr);
@@ -92,7 +95,7 @@ async function check(
 ): Promise<void> {
   const [agent = assert.fail()] = agents;
   await using client = await archive.client(agents);
-  assert.deepEqual(await contentsOf(client), { logs, cursors });
+  assert.deepEqual(await readContents(client), { logs, cursors });
   for (const { offset, ...request } of repeated) {
     assert.equal(await produce(client, request), offset);
   }

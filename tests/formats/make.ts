@@ -8,7 +8,12 @@ import assert from "node:assert/strict";
 import type { ProglogClient } from "../../net/client/mod.ts";
 import { tarball } from "../../scripts/release/tarball.ts";
 import { Workspace } from "../e2e/support/process.ts";
-import { Archive, contentsOf, produce, type Repeated } from "./archive.ts";
+import {
+  Archive,
+  produce,
+  type ProducerRequest,
+  readContents,
+} from "./archive.ts";
 import { HttpApi } from "./http_api.ts";
 import { writeQueues } from "./queues.ts";
 import { writeStreams } from "./streams.ts";
@@ -37,7 +42,7 @@ await Workspace.use(async (workspace) => {
     await writeStreams(api);
     await writeQueues(api, client);
     const contents = {
-      ...await contentsOf(client),
+      ...await readContents(client),
       repeated,
       hasQueuesAndStreams: true,
     };
@@ -72,7 +77,7 @@ await Workspace.use(async (workspace) => {
  * Writes a sample of logs, records, producers and cursors. Returns the producer
  * requests to resend.
  */
-async function fill(client: ProglogClient): Promise<Repeated[]> {
+async function fill(client: ProglogClient): Promise<ProducerRequest[]> {
   const { logs, cursors } = client;
   const labels = { team: "shop", tier: "gold" };
   await logs.create("orders/eu", { labels, retentionMs: 1e12 });
@@ -85,11 +90,15 @@ async function fill(client: ProglogClient): Promise<Repeated[]> {
   }
   await logs.rename("before", "after");
   await logs.delete("gone");
-  const repeated: Repeated[] = [];
+  const repeated: ProducerRequest[] = [];
   for (const sequence of [1, 2]) {
-    const default_ = { log: "", producerId: 4242, producerEpoch: 0 };
-    const inEpoch = { log: "orders/eu", producerId: 77, producerEpoch: 3 };
-    for (const producer of [default_, inEpoch]) {
+    const defaultProducer = { log: "", producerId: 4242, producerEpoch: 0 };
+    const producerWithEpoch = {
+      log: "orders/eu",
+      producerId: 77,
+      producerEpoch: 3,
+    };
+    for (const producer of [defaultProducer, producerWithEpoch]) {
       const request = { ...producer, sequence, count: 2 };
       repeated.push({ ...request, offset: await produce(client, request) });
     }

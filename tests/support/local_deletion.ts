@@ -35,7 +35,7 @@ export async function deleteLocally(
     directory: `${directory}/log`,
     random: new SeededRandom(1),
   });
-  const lastIndexes = log.segmentFacts().slice(0, -1)
+  const lastIndexes = log.segmentStats().slice(0, -1)
     .map(({ lastIndex }) => lastIndex)
     .filter((index) => index > base.at.index && index <= commitIndex);
   if (lastIndexes.length === 0) return false;

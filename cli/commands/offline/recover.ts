@@ -11,13 +11,13 @@ import { createClock, createScheduler } from "../../../net/os/clock.ts";
 import { createDisk } from "../../../net/os/disk.ts";
 import { createRandom } from "../../../net/os/random.ts";
 import {
-  type AloneResult,
-  goOnAlone,
+  forceNewCluster,
+  type ForceNewClusterResult,
 } from "../../../core/node/force_new_cluster.ts";
 import {
   areMajority,
-  furthestOf,
-  lookAt,
+  findMostUpToDate,
+  inspectNode,
   type Survivor,
 } from "../../../core/node/inspect.ts";
 import { defineCommand } from "../../options/options.ts";
@@ -51,9 +51,11 @@ async function recover(
   { yes, json }: { readonly yes: boolean; readonly json: boolean },
 ): Promise<void> {
   const disk = createDisk();
-  const survivors = directories.map((directory) => lookAt(disk, directory));
+  const survivors = directories.map((directory) =>
+    inspectNode(disk, directory)
+  );
   checkOneCluster(survivors);
-  const furthest = furthestOf(survivors);
+  const furthest = findMostUpToDate(survivors);
   const isMajority = areMajority(survivors);
   if (json) printJson(survivorsJson(survivors, furthest, isMajority));
   else {for (const line of formatSurvivors(survivors, furthest)) {
@@ -68,7 +70,7 @@ async function recover(
     scheduler: createScheduler(),
     random: createRandom(),
   };
-  const result = await goOnAlone(env, furthest);
+  const result = await forceNewCluster(env, furthest);
   if (json) printJson(resultJson(furthest, result));
   else for (const line of formatResult(furthest, result)) printEscaped(line);
 }
@@ -145,7 +147,7 @@ function listLogs({ sections: { logs } }: Survivor) {
 
 function* formatResult(
   { directory }: Survivor,
-  { clusterId, copies }: AloneResult,
+  { clusterId, copies }: ForceNewClusterResult,
 ) {
   yield `${directory} is now the single-node cluster ${clusterId}`;
   yield `copies of the changed files: ${copies}`;
@@ -182,7 +184,7 @@ function survivorsJson(
 
 function resultJson(
   { directory }: Survivor,
-  { nodeId, clusterId, copies }: AloneResult,
+  { nodeId, clusterId, copies }: ForceNewClusterResult,
 ) {
   return { directory, node_id: nodeId, cluster_id: clusterId, copies };
 }

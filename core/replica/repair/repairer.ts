@@ -10,7 +10,7 @@ import type { Scheduler } from "../../env.ts";
 import { isProglogError, ProglogError } from "../../errors.ts";
 import { type DamagedRange, describeDamage } from "../../log/damage.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
-import { damagedRange } from "../../log/log_errors.ts";
+import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import type { ReplicaNetwork, ReplicaWatcher } from "../types.ts";
@@ -86,7 +86,7 @@ export class Repairer {
   /** Logs a newly found damaged range and starts a repair round. */
   found(range: DamagedRange): void {
     const { watcher } = this.#parts;
-    watcher.warn?.("found damaged entries", damagedRange(range), {
+    watcher.warn?.("found damaged entries", damagedRangeError(range), {
       damage: describeDamage(range),
     });
     this.#retryMs = RETRY_FIRST_MS;
@@ -152,8 +152,8 @@ export class Repairer {
    */
   async #repair(range: DamagedRange): Promise<boolean> {
     const { log, peers } = this.#parts;
-    if (!log.mender.isMendable(range)) await this.#seal();
-    if (!log.mender.isMendable(range)) return false;
+    if (!log.repairer.isRepairable(range)) await this.#seal();
+    if (!log.repairer.isRepairable(range)) return false;
     const others = peers();
     let damagedCount = 0;
     for (const peer of others) {
@@ -201,7 +201,7 @@ export class Repairer {
   /** Seals the active segment, because only sealed segments can be repaired. */
   async #seal(): Promise<void> {
     try {
-      await this.#parts.log.mender.seal();
+      await this.#parts.log.repairer.seal();
     } catch (error) {
       if (!isProglogError(error, "disk_full")) throw error;
     }
@@ -217,7 +217,11 @@ export class Repairer {
       // Copy the bytes: the repair rewrites header fields in place, and the
       // response may be shared.
       const bytes = response.raw.slice();
-      const outcome = await log.mender.mend(range, bytes, () => this.#pause());
+      const outcome = await log.repairer.repair(
+        range,
+        bytes,
+        () => this.#pause(),
+      );
       if (outcome.ok) {
         watcher.warn?.("repaired damaged entries", undefined, fields);
         return true;

@@ -78,7 +78,7 @@ export class Scrubber {
       let leftBytes = Math.ceil(bytesPerSecond / STEPS_PER_SECOND);
       // Segments may be small, so one step can span several.
       for (let n = 0; n < READS_PER_STEP && leftBytes > 0; n++) {
-        const read = log.mender.scrub({
+        const read = log.repairer.scrub({
           from: this.#next,
           bytesMax: leftBytes,
         });

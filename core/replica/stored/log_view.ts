@@ -56,7 +56,7 @@ export class ReplicaLogView implements LogView {
   }
 
   mayEndAt(last: LogPoint): boolean {
-    return this.#log.mender.mayEndAt(last);
+    return this.#log.repairer.mayEndAt(last);
   }
 
   measure(

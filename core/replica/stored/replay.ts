@@ -55,7 +55,7 @@ function readRun(
     assert(read !== undefined, `Entry ${run.from} is not in the log`);
     return read;
   } catch (error) {
-    const range = log.damage.holding(run.from);
+    const range = log.damage.find(run.from);
     if (!isDamage(error) || range === undefined) throw error;
     return range;
   }

@@ -10,7 +10,7 @@ import type { Disk, Scheduler } from "../../env.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
 import { type DamagedRange, describeDamage } from "../../log/damage.ts";
 import { ProglogError } from "../../errors.ts";
-import { damagedRange } from "../../log/log_errors.ts";
+import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
 import { BASE_NAME, saveState } from "./applied_state_file.ts";
@@ -129,7 +129,7 @@ export class SnapshotStore {
       for (const range of missing) {
         this.#options.watcher.warn?.(
           "dropped damaged entries: what they changed is lost, and repeated requests of producers in them can no longer be recognized",
-          damagedRange(range),
+          damagedRangeError(range),
           { damage: describeDamage(range) },
         );
       }

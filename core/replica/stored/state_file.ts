@@ -32,7 +32,7 @@ import {
 import { ProglogError } from "../../errors.ts";
 import { unsupportedVersionError } from "../../format_version.ts";
 import { type LogIndex, logIndex, type Term, term } from "../../ids.ts";
-import { oneAtATime } from "../../log/log_writer.ts";
+import { coalesceCalls } from "../../log/log_writer.ts";
 import type { NodeId } from "../../raft/configuration.ts";
 import { COUNT_MAX } from "../../raft/codec.ts";
 import type { HardState } from "../../raft/ready.ts";
@@ -56,7 +56,7 @@ export interface StoredState {
 /** A state file that is open for writing. */
 export class StateFile {
   /** Makes all earlier writes durable. Rejects with `disk_failed`. */
-  readonly sync: () => Promise<void> = oneAtATime(() => this.#file.sync());
+  readonly sync: () => Promise<void> = coalesceCalls(() => this.#file.sync());
   readonly #file: DiskFile;
   readonly #nodeId: NodeId;
   #isUnsynced: boolean;

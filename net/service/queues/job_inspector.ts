@@ -2,7 +2,7 @@
 import { findDeadLog, isInternal } from "../../../core/cluster/dead_log.ts";
 import type { DeadJob, QueueState } from "../../../core/cluster/queues.ts";
 import { ProglogError } from "../../../core/errors.ts";
-import { notBeforeIn } from "../../../core/log/job_headers.ts";
+import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import type { NewRecord } from "../../../core/log/record.ts";
 import type { ServerCall } from "../../protocol/grpc/types.ts";
 import { cursorRef, type OpenLog, openLog } from "../consumers/open_cursor.ts";
@@ -175,7 +175,7 @@ export class JobInspector {
     const live = queues.get(this.queue)?.describe(offset);
     const failure = this.queue.failed.get(offset);
     const attempts = failure?.attempts ?? 0;
-    const dueMs = failure?.dueMs ?? notBeforeIn(record.headers);
+    const dueMs = failure?.dueMs ?? parseNotBefore(record.headers);
     let state = JobState.READY;
     if (live?.state === "running" || live?.state === "settling") {
       state = JobState.RUNNING;

@@ -4,7 +4,7 @@ import type { QueueState } from "../../../core/cluster/queues.ts";
 import { crc32 } from "../../../core/crc32.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { offset as offsetOf } from "../../../core/ids.ts";
-import { notBeforeIn } from "../../../core/log/job_headers.ts";
+import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
 import type { RecordBatch, ServedLog } from "../replica.ts";
 
@@ -103,5 +103,5 @@ function latin1(bytes: Uint8Array): string {
 }
 
 function delayIn(cursor: RecordCursor): number {
-  return cursor.headerCount === 0 ? 0 : notBeforeIn(cursor.headers());
+  return cursor.headerCount === 0 ? 0 : parseNotBefore(cursor.headers());
 }

@@ -4,7 +4,7 @@ import type {
   QueueStats,
 } from "../../../core/cluster/queue_stats.ts";
 import type { QueueState } from "../../../core/cluster/queues.ts";
-import { notBeforeIn } from "../../../core/log/job_headers.ts";
+import { parseNotBefore } from "../../../core/log/job_headers.ts";
 import { decodeRecord } from "../../../core/log/record_walk.ts";
 import { readSingleRecord, type ServedLog } from "../replica.ts";
 import type { LeaderQueue } from "./leader_queue.ts";
@@ -74,5 +74,5 @@ function dueTimeOf(log: ServedLog, offset: number): number | undefined {
   const batch = readSingleRecord(log, offset);
   if (batch === undefined) return undefined;
   const { headers } = decodeRecord(batch.buffer, batch.recordsStart);
-  return Math.max(batch.appendTimeMs, notBeforeIn(headers));
+  return Math.max(batch.appendTimeMs, parseNotBefore(headers));
 }

@@ -78,7 +78,7 @@ Deno.test("describeFailure() reports an unexpected error as a bug, with its stac
   }
 });
 
-Deno.test("jsonText() escapes invisible characters and preserves the value", () => {
+Deno.test("toJson() escapes invisible characters and preserves the value", () => {
   const value = { name: "a\x1b\u009b\u202eb\u2028\u{e0041}zoë" };
   const text = toSafeJson(value);
   assert.match(text, /^[\x20-\x7e\u00a1-\uffff]+$/);

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import {
   AgeClock,
-  JUMP_BELIEVED_AFTER_MS,
+  JUMP_ACCEPTED_AFTER_MS,
 } from "../../../core/log/age_clock.ts";
 import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { entryFor, newLog } from "./support/log_fixture.ts";
@@ -98,7 +98,7 @@ Deno.test("AgeClock reports a forward jump once and accepts it after a day", () 
   };
   assert.deepEqual(read(HOUR), [jumpedMs, START + HOUR]);
   assert.deepEqual(read(2 * HOUR), [undefined, START + 2 * HOUR]);
-  const after = HOUR + JUMP_BELIEVED_AFTER_MS;
+  const after = HOUR + JUMP_ACCEPTED_AFTER_MS;
   assert.deepEqual(read(after), [undefined, START + jumpedMs + after]);
 });
 
@@ -110,7 +110,7 @@ Deno.test("AgeClock forgets a jump that was corrected", () => {
   assert.equal(clock.nowFor(WEEK), right.wallMs);
   clock.read({
     wallMs: START + 30 * DAY,
-    monotonicMs: HOUR + JUMP_BELIEVED_AFTER_MS,
+    monotonicMs: HOUR + JUMP_ACCEPTED_AFTER_MS,
   });
   assert.ok(clock.nowFor(WEEK) < START + 2 * DAY);
 });

@@ -29,7 +29,7 @@ class Model {
   /**
    * Incremented at each crash, so that syncs that finish after it are ignored.
    */
-  life = 0;
+  generation = 0;
   /**
    * The possible start indexes. There are several while a drop or reset is in
    * progress.
@@ -37,27 +37,30 @@ class Model {
   starts = new Set<number>([0]);
 }
 
-interface Seen {
-  cuts: number;
+interface Coverage {
+  tornTails: number;
   rolls: number;
-  refusals: number;
+  diskErrors: number;
 }
 
 Deno.test("Log keeps every synced entry through random histories of crashes", async () => {
-  const seen: Seen = { cuts: 0, rolls: 0, refusals: 0 };
+  const coverage: Coverage = { tornTails: 0, rolls: 0, diskErrors: 0 };
   for (let seed = 1; seed <= HISTORIES; seed++) {
     try {
-      await runHistory(new SeededRandom(seed), seen);
+      await runHistory(new SeededRandom(seed), coverage);
     } catch (cause) {
       throw new Error(`History of seed ${seed} failed`, { cause });
     }
   }
-  assert.ok(seen.cuts > 50, `only ${seen.cuts} torn tails`);
-  assert.ok(seen.rolls > 200, `only ${seen.rolls} rolls`);
-  assert.ok(seen.refusals > 20, `only ${seen.refusals} disk errors`);
+  assert.ok(coverage.tornTails > 50, `only ${coverage.tornTails} torn tails`);
+  assert.ok(coverage.rolls > 200, `only ${coverage.rolls} rolls`);
+  assert.ok(
+    coverage.diskErrors > 20,
+    `only ${coverage.diskErrors} disk errors`,
+  );
 });
 
-async function runHistory(random: Random, seen: Seen): Promise<void> {
+async function runHistory(random: Random, coverage: Coverage): Promise<void> {
   const disk = new MemoryDisk();
   const model = new Model();
   const config = { segmentBytesMax: 264 + random.nextU32() % 800 };
@@ -66,19 +69,19 @@ async function runHistory(random: Random, seen: Seen): Promise<void> {
       random,
       durableIndexMin: logIndex(0),
     });
-    if (recovery.cutBytes > 0) seen.cuts += 1;
-    checkAgainst(model, log);
+    if (recovery.cutBytes > 0) coverage.tornTails += 1;
+    checkAgainstModel(model, log);
     if (random.nextU32() % 4 === 0) {
       disk.failOperation = disk.operationCount + 1 + random.nextU32() % 60;
     }
     try {
-      await live(log, model, random);
+      await runOperations(log, model, random);
     } catch (error) {
       if (!isProglogError(error)) throw error;
-      seen.refusals += 1;
+      coverage.diskErrors += 1;
     }
-    seen.rolls += log.segmentFacts().length - 1;
-    model.life += 1;
+    coverage.rolls += log.segmentStats().length - 1;
+    model.generation += 1;
     if (random.nextU32() % 3 === 0) disk.kill();
     else disk.crash(random);
   }
@@ -87,7 +90,7 @@ async function runHistory(random: Random, seen: Seen): Promise<void> {
 /**
  * Checks a reopened log against the model, then updates the model to match it.
  */
-function checkAgainst(model: Model, log: Log): void {
+function checkAgainstModel(model: Model, log: Log): void {
   const lines = describeEntries(log);
   const first = log.firstIndex - 1;
   assert.ok(
@@ -115,8 +118,12 @@ function checkAgainst(model: Model, log: Log): void {
  * Applies random operations to the log and the model, and sometimes closes the
  * log.
  */
-async function live(log: Log, model: Model, random: Random): Promise<void> {
-  const { life } = model;
+async function runOperations(
+  log: Log,
+  model: Model,
+  random: Random,
+): Promise<void> {
+  const { generation: life } = model;
   const syncs: Promise<unknown>[] = [];
   const steps = 1 + random.nextU32() % STEPS_MAX;
   for (let i = 0; i < steps; i++) {
@@ -125,7 +132,9 @@ async function live(log: Log, model: Model, random: Random): Promise<void> {
     else if (choice < 85) {
       const upTo = log.lastIndex;
       const done = log.sync().then(() => {
-        if (model.life === life) model.durable = Math.max(model.durable, upTo);
+        if (model.generation === life) {
+          model.durable = Math.max(model.durable, upTo);
+        }
       });
       if (random.nextU32() % 2 === 0) await done;
       else syncs.push(Promise.allSettled([done]));
@@ -178,7 +187,7 @@ async function truncate(log: Log, model: Model, random: Random): Promise<void> {
 async function drop(log: Log, model: Model, random: Random): Promise<void> {
   const length = log.lastIndex - log.firstIndex + 1;
   const index = logIndex(log.firstIndex + random.nextU32() % (length + 1));
-  for (const { firstIndex } of log.segmentFacts()) {
+  for (const { firstIndex } of log.segmentStats()) {
     if (firstIndex <= index) model.starts.add(firstIndex - 1);
   }
   await log.dropBefore(index);

@@ -34,7 +34,7 @@ async function smallLog(end: "closed" | "killed") {
   }
   const values = readValues(log);
   const entries = describeEntries(log);
-  const segments = log.segmentFacts().length;
+  const segments = log.segmentStats().length;
   if (end === "closed") await log.close();
   else disk.kill();
   return { disk, values, entries, segments };
@@ -55,7 +55,7 @@ type Outcome = "rejected" | "cut" | "found_when_read" | "repaired" | "harmless";
  * Opens and reads a damaged log and classifies the result. Fails if it returns
  * wrong data.
  */
-async function outcomeOf(
+async function openAndClassify(
   disk: MemoryDisk,
   expected: { readonly values: string[]; readonly entries: string[] },
 ): Promise<Outcome> {
@@ -99,7 +99,7 @@ for (const end of ["closed", "killed"] as const) {
       const size = disk.contentOf(path).length;
       for (let position = 0; position < size; position++) {
         const copy = withDamage(disk, path, position);
-        const outcome = await outcomeOf(copy, expected);
+        const outcome = await openAndClassify(copy, expected);
         counts[outcome] += 1;
         if (!path.endsWith(".segment")) assert.equal(outcome, "harmless");
         else assert.notEqual(outcome, "harmless", `${path} at ${position}`);
@@ -122,11 +122,11 @@ Deno.test("Log.open() restores the header of a sealed segment that is first afte
   const segments = disk.paths().filter((path) => path.endsWith(".segment"));
   const [first = ""] = segments;
   assert.equal(segments.length, 2);
-  const whole = disk.contentOf(first).slice();
+  const intact = disk.contentOf(first).slice();
   const damaged = disk.clone();
   damaged.put(
     first,
-    whole.slice().fill(0, 0, SEGMENT_HEADER_BYTES),
+    intact.slice().fill(0, 0, SEGMENT_HEADER_BYTES),
   );
   const { log: reopened, recovery } = await openLog(damaged, CONFIG);
   assert.deepEqual(recovery.mendedHeaders, [first]);
@@ -134,8 +134,8 @@ Deno.test("Log.open() restores the header of a sealed segment that is first afte
   assert.equal(reopened.termAt(logIndex(4)), 1);
   // Everything is restored except the copy of the dropped segment's header.
   const [repaired, at] = [damaged.contentOf(first), SEGMENT_HEADER_BYTES];
-  assert.deepEqual(repaired.slice(8, 64), whole.slice(8, 64));
-  assert.deepEqual(repaired.slice(at), whole.slice(at));
+  assert.deepEqual(repaired.slice(8, 64), intact.slice(8, 64));
+  assert.deepEqual(repaired.slice(at), intact.slice(at));
 });
 
 /**

@@ -58,23 +58,23 @@ Deno.test("encodeLetter() stays within the record limit and preserves the job", 
 
 Deno.test("a split letter is still decoded after a copy has appended a header to its records", () => {
   const job = { value: new Uint8Array(3_000).fill(7) };
-  const mark = { name: "proglog-copied", value: new Uint8Array(1) };
+  const copyHeader = { name: "proglog-copied", value: new Uint8Array(1) };
   const [head, ...parts] = decodeRecords(
     encodeLetter(job, FAILURE, 2_000).records,
   )
-    .map((record) => ({ ...record, headers: [...record.headers, mark] }));
+    .map((record) => ({ ...record, headers: [...record.headers, copyHeader] }));
   assert.partialDeepStrictEqual(decodeLetterHead(head), { partCount: 2 });
   assert.deepEqual(parts.map((part) => isLetterPart(part)), [true, true]);
   assert.deepEqual(joinLetterParts(parts).value, job.value);
 });
 
 Deno.test("encodeLetter() distinguishes a deleted job from an empty one", () => {
-  const headOf = (job) =>
+  const roundTripHead = (job) =>
     decodeLetterHead(
       decodeRecords(encodeLetter(job, FAILURE, 4096).records)[0],
     );
-  assert.equal(headOf({ value: new Uint8Array(0) }).job.value.length, 0);
-  assert.partialDeepStrictEqual(headOf(undefined), {
+  assert.equal(roundTripHead({ value: new Uint8Array(0) }).job.value.length, 0);
+  assert.partialDeepStrictEqual(roundTripHead(undefined), {
     job: undefined,
     partCount: 0,
   });

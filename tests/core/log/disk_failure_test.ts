@@ -13,11 +13,11 @@ import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import {
   appendCount,
+  encodeValues,
   entryFor,
   newLog,
   openLog,
   readValues,
-  recordsOf,
 } from "./support/log_fixture.ts";
 
 const CONFIG = { segmentBytesMax: 464 };
@@ -27,7 +27,7 @@ interface Operation {
   readonly name: string;
   run(log: Log): unknown;
   /** The index up to which the 10 synced entries must survive. */
-  readonly keeps: number;
+  readonly lastIndexMin: number;
 }
 
 const other = await newLog();
@@ -39,20 +39,20 @@ const raw = other.log.entriesFrom({
 });
 
 const OPERATIONS: Operation[] = [
-  { name: "append", keeps: 10, run: (log) => appendCount(log, 1) },
+  { name: "append", lastIndexMin: 10, run: (log) => appendCount(log, 1) },
   {
     name: "append across a roll",
-    keeps: 10,
+    lastIndexMin: 10,
     run: (log) => appendCount(log, 9),
   },
   {
     name: "appendRaw",
-    keeps: 10,
+    lastIndexMin: 10,
     run: (log) => log.appendRaw(raw?.bytes.slice() ?? new Uint8Array()),
   },
   {
     name: "sync",
-    keeps: 10,
+    lastIndexMin: 10,
     run: (log) => {
       appendCount(log, 7);
       return log.sync();
@@ -60,25 +60,29 @@ const OPERATIONS: Operation[] = [
   },
   {
     name: "truncateFrom",
-    keeps: 2,
+    lastIndexMin: 2,
     run: (log) => log.truncateFrom(logIndex(3)),
   },
-  { name: "dropBefore", keeps: 10, run: (log) => log.dropBefore(logIndex(10)) },
+  {
+    name: "dropBefore",
+    lastIndexMin: 10,
+    run: (log) => log.dropBefore(logIndex(10)),
+  },
   {
     name: "resetTo",
-    keeps: 0,
+    lastIndexMin: 0,
     run: (log) =>
       log.resetTo({
         index: logIndex(50),
         term: term(2),
       }),
   },
-  { name: "close", keeps: 10, run: (log) => log.close() },
-  { name: "read", keeps: 10, run: (log) => readValues(log) },
-  { name: "termAt", keeps: 10, run: (log) => log.termAt(logIndex(2)) },
+  { name: "close", lastIndexMin: 10, run: (log) => log.close() },
+  { name: "read", lastIndexMin: 10, run: (log) => readValues(log) },
+  { name: "termAt", lastIndexMin: 10, run: (log) => log.termAt(logIndex(2)) },
   {
     name: "offsetAtTime",
-    keeps: 10,
+    lastIndexMin: 10,
     run: (log) =>
       log.records.offsetAtTime({
         logId: DEFAULT_LOG_ID,
@@ -111,7 +115,7 @@ async function failEach(
   throw new Error("The operation never succeeded");
 }
 
-for (const { name, run, keeps } of OPERATIONS) {
+for (const { name, run, lastIndexMin: keeps } of OPERATIONS) {
   Deno.test(`Log survives a failure of any disk operation in ${name}`, async () => {
     const start = await tenEntries();
     const count = await failEach(async (failAt) => {
@@ -286,17 +290,17 @@ Deno.test("a failed sync() poisons the log, and reopening makes the visible entr
 
 Deno.test("sync() covers only the entries appended before the call", async () => {
   const { disk, log } = await newLog();
-  let letGo = () => {};
-  disk.beforeSync = () => new Promise((resolve) => letGo = resolve);
+  let finishSync = () => {};
+  disk.beforeSync = () => new Promise((resolve) => finishSync = resolve);
   appendCount(log, 1);
   const first = log.sync();
   appendCount(log, 1);
   const second = log.sync();
-  letGo();
+  finishSync();
   await first;
   assert.equal(log.durableIndex, 1);
   disk.beforeSync = () => Promise.resolve();
-  letGo();
+  finishSync();
   await second;
   assert.equal(log.durableIndex, 2);
 });
@@ -308,7 +312,7 @@ Deno.test("append() leaves no partial segment if the disk fills during a roll", 
   disk.capacityBytes = log.sizeBytes + 10;
   assert.throws(() => log.append(entryFor(log, ["x"])), { code: "disk_full" });
   disk.capacityBytes = Infinity;
-  log.append(entryFor(log, ["x"], { records: recordsOf(["x"]) }));
+  log.append(entryFor(log, ["x"], { records: encodeValues(["x"]) }));
   await log.sync();
   await log.close();
   const { log: reopened } = await openLog(disk);

@@ -14,21 +14,21 @@ import {
 } from "../../../core/ids.ts";
 import {
   checkEntry,
-  checkPlacedEntry,
+  checkStoredEntry,
   decodeEntries,
-  durableIndexProvedBy,
   encodeEntry,
   encodeEntryAlone,
   ENTRY_HEADER_BYTES,
   entryLengthBytes,
-  sealPlace,
+  provenDurableIndex,
+  stampLocation,
 } from "../../../core/log/entry.ts";
 import {
   decodeSegmentHeader,
   encodeSegmentHeader,
 } from "../../../core/log/segment_header.ts";
 import { fc } from "../../support/property.ts";
-import { recordsOf } from "./support/log_fixture.ts";
+import { encodeValues } from "./support/log_fixture.ts";
 
 const anyEntry = fc.record({
   index: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }).map(logIndex),
@@ -81,21 +81,21 @@ Deno.test("encodeEntry() and decodeEntries() round-trip", () => {
   );
 });
 
-Deno.test("checkPlacedEntry() rejects any single-byte change", () => {
+Deno.test("checkStoredEntry() rejects any single-byte change", () => {
   fc.assert(
     fc.property(
       anyEntry,
       fc.nat(),
       fc.integer({ min: 1, max: 255 }),
-      (entry, anywhere, flip) => {
+      (entry, position, flip) => {
         const window = byteWindow(encodeEntryAlone(entry));
-        const place = { salt: 0xdeadbeef, position: 72 };
-        sealPlace(window, 0, { ...place, unsyncedEntries: 3 });
+        const location = { salt: 0xdeadbeef, position: 72 };
+        stampLocation(window, 0, { ...location, unsyncedEntries: 3 });
         const range = { at: 0, end: window.bytes.length };
-        assert.ok(checkPlacedEntry(window, range, place).ok);
-        const at = anywhere % window.bytes.length;
+        assert.ok(checkStoredEntry(window, range, location).ok);
+        const at = position % window.bytes.length;
         window.bytes[at] = (window.bytes[at] ?? 0) ^ flip;
-        assert.ok(!checkPlacedEntry(window, range, place).ok);
+        assert.ok(!checkStoredEntry(window, range, location).ok);
       },
     ),
   );
@@ -109,12 +109,12 @@ Deno.test("checkEntry() never throws on arbitrary bytes", () => {
   );
 });
 
-Deno.test("checkPlacedEntry() rejects an entry written for another position or file", () => {
+Deno.test("checkStoredEntry() rejects an entry written for another position or file", () => {
   const window = byteWindow(encodeEntryAlone(example()));
-  sealPlace(window, 0, { salt: 5, position: 100, unsyncedEntries: 0 });
+  stampLocation(window, 0, { salt: 5, position: 100, unsyncedEntries: 0 });
   const range = { at: 0, end: window.bytes.length };
   const reason = (salt: number, position: number) => {
-    const check = checkPlacedEntry(window, range, { salt, position });
+    const check = checkStoredEntry(window, range, { salt, position });
     return check.ok ? "ok" : check.reason;
   };
   assert.equal(reason(5, 100), "ok");
@@ -160,10 +160,10 @@ for (const { name, at, bytes, reason } of FAULTS) {
   });
 }
 
-Deno.test("durableIndexProvedBy() returns the index before the unsynced entries", () => {
+Deno.test("provenDurableIndex() returns the index before the unsynced entries", () => {
   const window = byteWindow(encodeEntryAlone(example()));
-  sealPlace(window, 0, { salt: 5, position: 100, unsyncedEntries: 4 });
-  assert.equal(durableIndexProvedBy(window, 0), 5 - 1 - 4);
+  stampLocation(window, 0, { salt: 5, position: 100, unsyncedEntries: 4 });
+  assert.equal(provenDurableIndex(window, 0), 5 - 1 - 4);
 });
 
 Deno.test("encodeEntry() rejects entries that checkEntry() would reject", () => {
@@ -190,14 +190,18 @@ function example() {
     baseOffset: offset(3),
     appendTimeMs: 1_700_000_000_000,
     meta: new Uint8Array([0xab]),
-    records: recordsOf(["hi", "you"]),
+    records: encodeValues(["hi", "you"]),
   };
 }
 
 Deno.test("the examples in docs/files.md match the encoders' output", async () => {
   const document = await Deno.readTextFile("docs/files.md");
   const window = byteWindow(encodeEntryAlone(example()));
-  sealPlace(window, 0, { salt: 0x01020304, position: 120, unsyncedEntries: 1 });
+  stampLocation(window, 0, {
+    salt: 0x01020304,
+    position: 120,
+    unsyncedEntries: 1,
+  });
   const header = encodeSegmentHeader({
     salt: 0x01020304,
     start: { index: logIndex(4), term: term(2) },

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import {
   checkNotBefore,
-  notBeforeIn,
+  parseNotBefore,
   withNotBefore,
 } from "../../../core/log/job_headers.ts";
 import { fc } from "../../support/property.ts";
@@ -19,7 +19,7 @@ function headers(...values: string[]) {
   }));
 }
 
-Deno.test("notBeforeIn() reads each time format, and checkNotBefore() warns of ambiguous ones", () => {
+Deno.test("parseNotBefore() reads each time format, and checkNotBefore() warns of ambiguous ones", () => {
   const rows: [value: string, timeMs: number, warning?: string][] = [
     [`${TIME_MS}`, TIME_MS],
     [`${TIME_MS}.25`, TIME_MS + 1],
@@ -51,36 +51,39 @@ Deno.test("notBeforeIn() reads each time format, and checkNotBefore() warns of a
   ];
   for (const [value, timeMs, warning] of rows) {
     const actual = [
-      notBeforeIn(headers(value)),
+      parseNotBefore(headers(value)),
       checkNotBefore(headers(value))?.kind,
     ];
     assert.deepEqual(actual, [timeMs, warning], value.slice(0, 40));
   }
 });
 
-Deno.test("notBeforeIn() agrees with Date on ISO times", () => {
+Deno.test("parseNotBefore() agrees with Date on ISO times", () => {
   fc.assert(fc.property(
     fc.integer({ min: 0, max: YEAR_9999_END_MS }),
-    (timeMs) => notBeforeIn(headers(new Date(timeMs).toISOString())) === timeMs,
+    (timeMs) =>
+      parseNotBefore(headers(new Date(timeMs).toISOString())) === timeMs,
   ));
 });
 
-Deno.test("notBeforeIn() returns the latest of several headers", () => {
+Deno.test("parseNotBefore() returns the latest of several headers", () => {
   const values = ["soon", `${TIME_MS + 1}`, `${TIME_MS}`];
-  assert.equal(notBeforeIn(headers(...values)), TIME_MS + 1);
+  assert.equal(parseNotBefore(headers(...values)), TIME_MS + 1);
 });
 
 Deno.test("withNotBefore() replaces the header, and caps a time that would be read in another unit", () => {
   const old = headers("1");
   assert.deepEqual(withNotBefore(old, TIME_MS - 0.5), headers(`${TIME_MS}`));
-  assert.equal(notBeforeIn(withNotBefore(old, 1.5e15)), YEAR_9999_END_MS);
+  assert.equal(parseNotBefore(withNotBefore(old, 1.5e15)), YEAR_9999_END_MS);
 });
 
-Deno.test("notBeforeIn() parses 100,000 headers with little CPU time", () => {
+Deno.test("parseNotBefore() parses 100,000 headers with little CPU time", () => {
   const plain = headers(`${TIME_MS}`);
   const startMs = threadCpuMs();
   let valid = 0;
-  for (let n = 0; n < 100_000; n++) if (notBeforeIn(plain) === TIME_MS) valid++;
+  for (let n = 0; n < 100_000; n++) {
+    if (parseNotBefore(plain) === TIME_MS) valid++;
+  }
   assert.equal(valid, 100_000);
   assert.ok(threadCpuMs() - startMs < 500);
 });

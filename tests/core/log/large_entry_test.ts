@@ -17,7 +17,7 @@ import {
 
 const HEADROOM = 41;
 
-function sized(lengths: readonly number[]) {
+function recordsWithLengths(lengths: readonly number[]) {
   return lengths.map((length, n) => ({
     value: new Uint8Array(length).fill(n % 251),
   }));
@@ -45,7 +45,7 @@ Deno.test("read() returns any part of a large entry, in any order", async () => 
       async (lengths, reads) => {
         const { log } = await newLog();
         appendCount(log, 3);
-        const records = sized([...lengths, 150_000]);
+        const records = recordsWithLengths([...lengths, 150_000]);
         const count = records.length;
         log.append(entryFor(log, [], {
           recordCount: count,
@@ -90,7 +90,9 @@ for (const bytesMax of [64 * 1024, 16 * 1024]) {
     for (let n = 0; n < 2; n++) {
       log.append(entryFor(log, [], {
         recordCount: count,
-        records: encodeRecords(sized(new Array(count).fill(1_000))),
+        records: encodeRecords(
+          recordsWithLengths(new Array(count).fill(1_000)),
+        ),
       }));
     }
     const end = nextOffsetOf(log);
@@ -115,7 +117,7 @@ Deno.test("read() detects corruption in a large entry that was verified earlier"
   const { log, disk } = await newLog();
   log.append(entryFor(log, [], {
     recordCount: 500,
-    records: encodeRecords(sized(new Array(500).fill(1_000))),
+    records: encodeRecords(recordsWithLengths(new Array(500).fill(1_000))),
   }));
   const read = (from: number) =>
     log.records.read({

@@ -14,13 +14,13 @@ import {
   appendEntries,
   describeEntries,
   DIRECTORY,
+  encodeValues,
   entryFor,
   lowestOffsetOf,
   newLog,
   nextOffsetOf,
   openLog,
   readValues,
-  recordsOf,
 } from "./support/log_fixture.ts";
 
 const SMALL = { segmentBytesMax: 464 };
@@ -74,7 +74,7 @@ Deno.test("read() concatenates the records of consecutive entries", async () => 
   });
   assert.ok(run.ok);
   assert.equal(run.count, 6);
-  assert.deepEqual(run.records, recordsOf(["a", "b", "c", "d", "e", "f"]));
+  assert.deepEqual(run.records, encodeValues(["a", "b", "c", "d", "e", "f"]));
 });
 
 Deno.test("read() can start in the middle of an entry", async () => {
@@ -87,7 +87,7 @@ Deno.test("read() can start in the middle of an entry", async () => {
   });
   assert.ok(run.ok);
   assert.equal(run.baseOffset, 2);
-  assert.deepEqual(run.records, recordsOf(["c", "d"]));
+  assert.deepEqual(run.records, encodeValues(["c", "d"]));
 });
 
 Deno.test("read() leaves the requested headroom before the records", async () => {
@@ -104,7 +104,7 @@ Deno.test("read() leaves the requested headroom before the records", async () =>
   assert.ok(run.records.byteOffset >= headroomBytes);
   new Uint8Array(run.records.buffer, run.records.byteOffset - headroomBytes)
     .fill(0, 0, headroomBytes);
-  assert.deepEqual(run.records, recordsOf(["b", "c"]));
+  assert.deepEqual(run.records, encodeValues(["b", "c"]));
 });
 
 const LIMITS: readonly {
@@ -159,7 +159,7 @@ for (const { name, limit, values } of LIMITS) {
       assert.deepEqual(run, { ok: false, reason: "at_end" });
     } else {
       assert.ok(run.ok);
-      assert.deepEqual(run.records, recordsOf(values));
+      assert.deepEqual(run.records, encodeValues(values));
     }
   });
 }
@@ -167,12 +167,12 @@ for (const { name, limit, values } of LIMITS) {
 Deno.test("read() returns an oversized entry in full, or splits it between records", async () => {
   const { log } = await newLog();
   appendEntries(log, [["aaaa", "bbbb", "cccc"]]);
-  const whole = log.records.read({
+  const full = log.records.read({
     logId: DEFAULT_LOG_ID,
     offset: offset(0),
     bytesMax: 1,
   });
-  assert.ok(whole.ok && whole.count === 3);
+  assert.ok(full.ok && full.count === 3);
   const split = log.records.read({
     logId: DEFAULT_LOG_ID,
     offset: offset(0),
@@ -180,15 +180,15 @@ Deno.test("read() returns an oversized entry in full, or splits it between recor
     oversized: "split",
   });
   assert.ok(split.ok);
-  assert.deepEqual(split.records, recordsOf(["aaaa", "bbbb"]));
-  const one = log.records.read({
+  assert.deepEqual(split.records, encodeValues(["aaaa", "bbbb"]));
+  const single = log.records.read({
     logId: DEFAULT_LOG_ID,
     offset: offset(2),
     bytesMax: 1,
     oversized: "split",
   });
-  assert.ok(one.ok);
-  assert.deepEqual(one.records, recordsOf(["cccc"]));
+  assert.ok(single.ok);
+  assert.deepEqual(single.records, encodeValues(["cccc"]));
 });
 
 Deno.test("read() stops at a term change", async () => {
@@ -236,7 +236,7 @@ Deno.test("read() crosses segment boundaries and resumes after a roll", async ()
   appendCount(log, 4);
   assert.deepEqual(readValues(log), ["v1", "v2", "v3", "v4"]);
   appendCount(log, 9);
-  assert.equal(log.segmentFacts().length, 4);
+  assert.equal(log.segmentStats().length, 4);
   const run = log.records.read({
     logId: DEFAULT_LOG_ID,
     offset: offset(4),
@@ -275,7 +275,7 @@ Deno.test("offsetAtTime() finds the first entry at or after a time, even with un
   times.forEach((appendTimeMs) =>
     log.append(entryFor(log, ["x"], { appendTimeMs }))
   );
-  assert.ok(log.segmentFacts().length > 2);
+  assert.ok(log.segmentStats().length > 2);
   for (let timeMs = 0; timeMs <= 90; timeMs++) {
     const nowMs = 75;
     let found = times.findIndex((time) => time >= timeMs && time <= nowMs);
@@ -448,7 +448,11 @@ Deno.test("append() rolls segments by the append times of their entries", async 
   for (const appendTimeMs of [0, 50, 99, 100, 150, 200]) {
     log.append(entryFor(log, ["x"], { appendTimeMs }));
   }
-  assert.deepEqual(log.segmentFacts().map((fact) => fact.lastIndex), [3, 5, 6]);
+  assert.deepEqual(log.segmentStats().map((stats) => stats.lastIndex), [
+    3,
+    5,
+    6,
+  ]);
 });
 
 Deno.test("Log keeps a bounded number of files open", async () => {
@@ -483,12 +487,12 @@ Deno.test("verifyLogFiles() summarizes an intact log and locates damage in a sea
   const { disk, log } = await newLog(SMALL);
   appendCount(log, 13);
   await log.close();
-  const whole = verifyLogFiles(disk, DIRECTORY);
+  const full = verifyLogFiles(disk, DIRECTORY);
   assert.deepEqual(
-    [whole.segments, whole.entries, whole.records, whole.damage.length],
+    [full.segments, full.entries, full.records, full.damage.length],
     [4, 13, 13, 0],
   );
-  assert.deepEqual([whole.firstIndex, whole.lastIndex], [1, 13]);
+  assert.deepEqual([full.firstIndex, full.lastIndex], [1, 13]);
   const file = `${DIRECTORY}/00000000000000000005.segment`;
   const content = disk.contentOf(file);
   content[120 + 74 + 70] = 0xff;
@@ -517,30 +521,30 @@ Deno.test("dumpLogFiles() yields each segment, entry and record", async () => {
 
 Deno.test("lastWritten() returns the same bytes as entriesFrom(), or undefined", async () => {
   const { disk, log } = await newLog({ segmentBytesMax: 1_000 });
-  const answers = { same: 0, none: 0 };
-  const look = (opened: Log) => {
+  const results = { same: 0, none: 0 };
+  const compareReads = (opened: Log) => {
     let sizeBytes = 0;
     for (let from = opened.lastIndex; from >= opened.firstIndex; from--) {
-      const one = { from: logIndex(from), bytesMax: 1, countMax: 1 };
-      sizeBytes += opened.entriesFrom(one)?.bytes.length ?? 0;
+      const single = { from: logIndex(from), bytesMax: 1, countMax: 1 };
+      sizeBytes += opened.entriesFrom(single)?.bytes.length ?? 0;
       const written = opened.lastWritten(sizeBytes);
-      const all = { ...one, bytesMax: Infinity, countMax: Infinity };
-      if (written === undefined) answers.none += 1;
+      const all = { ...single, bytesMax: Infinity, countMax: Infinity };
+      if (written === undefined) results.none += 1;
       else assert.deepEqual(written, opened.entriesFrom(all)?.bytes);
-      if (written !== undefined) answers.same += 1;
+      if (written !== undefined) results.same += 1;
     }
   };
   for (let n = 0; n < 30; n++) {
     appendEntries(log, [[`v${n}`]]);
-    look(log);
+    compareReads(log);
   }
   await log.truncateFrom(logIndex(28));
-  look(log);
+  compareReads(log);
   await log.close();
   const { log: reopened } = await openLog(disk);
-  look(reopened);
+  compareReads(reopened);
   appendEntries(reopened, [["after the restart"]]);
-  look(reopened);
-  assert.ok(answers.same > 100 && answers.none > 100, JSON.stringify(answers));
+  compareReads(reopened);
+  assert.ok(results.same > 100 && results.none > 100, JSON.stringify(results));
   await reopened.close();
 });

@@ -80,12 +80,12 @@ function checkReads(log: Log, model: Model, bytesMax: number): void {
       assert.ok(run.ok && run.baseOffset === at);
     }
     const end = offset(values.length);
-    const behind = log.records.read({ logId, offset: end, bytesMax });
-    assert.deepEqual(behind, { ok: false, reason: "at_end" });
+    const pastEnd = log.records.read({ logId, offset: end, bytesMax });
+    assert.deepEqual(pastEnd, { ok: false, reason: "at_end" });
   }
 }
 
-function entriesOf(log: Log, logId: LogId): EntryHeader[] {
+function readEntries(log: Log, logId: LogId): EntryHeader[] {
   const found: EntryHeader[] = [];
   for (let from = log.firstIndex; from <= log.lastIndex;) {
     const range = log.entriesFrom({ from, bytesMax: 1e6, countMax: 1e6 });
@@ -98,34 +98,42 @@ function entriesOf(log: Log, logId: LogId): EntryHeader[] {
   return found;
 }
 
-const sumOf = (entries: readonly EntryHeader[]) =>
+const totalBytes = (entries: readonly EntryHeader[]) =>
   entries.reduce((sum, { lengthBytes }) => sum + lengthBytes, 0);
 
 function checkSizes(log: Log, model: Model): void {
   for (const [logId, values] of model) {
-    const entries = entriesOf(log, logId);
+    const entries = readEntries(log, logId);
     const span = { logId, endOffset: offset(values.length) };
     for (const [at, { baseOffset }] of entries.entries()) {
       const fromOffset = offset(baseOffset);
-      let left = sumOf(entries.slice(at));
+      let remaining = totalBytes(entries.slice(at));
       for (const part of log.records.partsBack({ ...span, fromOffset })) {
-        left -= part.bytes;
+        remaining -= part.bytes;
       }
-      assert.equal(left, 0, `bytes of log ${logId} from offset ${baseOffset}`);
+      assert.equal(
+        remaining,
+        0,
+        `bytes of log ${logId} from offset ${baseOffset}`,
+      );
       for (const fewer of [0, 1]) {
-        const bytes = sumOf(entries.slice(at)) - fewer;
-        const found = newestOf(log, { ...span, fromOffset: offset(0) }, bytes);
+        const bytes = totalBytes(entries.slice(at)) - fewer;
+        const found = findNewestOffset(
+          log,
+          { ...span, fromOffset: offset(0) },
+          bytes,
+        );
         assert.equal(found, baseOffset, `the newest ${bytes} of log ${logId}`);
       }
     }
   }
 }
 
-function newestOf(log: Log, span: RecordSpan, bytes: number) {
-  let left = bytes;
+function findNewestOffset(log: Log, span: RecordSpan, bytes: number) {
+  let remaining = bytes;
   for (const part of log.records.partsBack(span)) {
-    if (part.bytes >= left) return part.newest(left);
-    left -= part.bytes;
+    if (part.bytes >= remaining) return part.newest(remaining);
+    remaining -= part.bytes;
   }
   return undefined;
 }
@@ -145,7 +153,7 @@ Deno.test("partsBack() reports each log's size and where its newest bytes start"
         // Truncated entries must no longer count towards the size.
         const from = Math.max(log.firstIndex, log.lastIndex + 1 - cut);
         for (const logId of model.keys()) {
-          const kept = entriesOf(log, logId).filter(({ index }) =>
+          const kept = readEntries(log, logId).filter(({ index }) =>
             index < from
           );
           const last = kept.at(-1);
@@ -235,14 +243,14 @@ Deno.test("read() reports one damaged record and still returns all others", asyn
     let lostLog = id(0);
     for (let logId = 1; logId <= 20; logId++) {
       for (let n = 0; n < 100; n++) {
-        const place = { logId: id(logId), offset: offset(n), bytesMax: 1 };
+        const request = { logId: id(logId), offset: offset(n), bytesMax: 1 };
         try {
-          const run = reopened.records.read(place);
+          const run = reopened.records.read(request);
           assert.ok(run.ok && run.baseOffset === n, `${logId}:${n}`);
         } catch (error) {
           assert.equal((error as { code?: string }).code, "corrupt");
           lost += 1;
-          lostLog = place.logId;
+          lostLog = request.logId;
         }
       }
     }
@@ -295,13 +303,16 @@ Deno.test("read() reports an entry with a corrupt log ID in the middle of a run"
 Deno.test("truncateFrom() keeps each log's earlier records", async () => {
   const { disk, log } = await interleaved();
   await log.truncateFrom(logIndex(1_011));
-  const lengthOf = (from: Log, logId: number) =>
+  const countRecords = (from: Log, logId: number) =>
     readValues(from, 500, id(logId)).length;
-  assert.deepEqual([lengthOf(log, 10), lengthOf(log, 11)], [51, 50]);
+  assert.deepEqual([countRecords(log, 10), countRecords(log, 11)], [51, 50]);
   const again = { logId: id(11), baseOffset: offset(50), term: term(2) };
   log.append(entryFor(log, ["again"], again));
   assert.equal(readValues(log, 500, id(11)).at(-1), "again");
   await log.close();
   const { log: reopened } = await openLog(disk, { segmentBytesMax: 60_000 });
-  assert.deepEqual([lengthOf(reopened, 10), lengthOf(reopened, 11)], [51, 51]);
+  assert.deepEqual([countRecords(reopened, 10), countRecords(reopened, 11)], [
+    51,
+    51,
+  ]);
 });

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { byteWindow } from "../../../core/bytes.ts";
 import { crc32 } from "../../../core/crc32.ts";
-import { sealPlace } from "../../../core/log/entry.ts";
+import { stampLocation } from "../../../core/log/entry.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
 import { verifyLogFiles } from "../../../core/log/verify.ts";
 import type { MemoryDisk } from "../../support/memory_disk.ts";
@@ -23,13 +23,17 @@ async function killedLog(): Promise<{ disk: MemoryDisk; path: string }> {
   await log.sync();
   appendCount(log, 1);
   disk.kill();
-  const path = disk.paths().find((one) => one.endsWith(".segment")) ?? "";
+  const path =
+    disk.paths().find((candidate) => candidate.endsWith(".segment")) ?? "";
   return { disk, path };
 }
 
-async function refusesAndKeeps(disk: MemoryDisk, words: RegExp): Promise<void> {
+async function assertRejectedUnchanged(
+  disk: MemoryDisk,
+  pattern: RegExp,
+): Promise<void> {
   const before = disk.paths().map((path) => disk.contentOf(path));
-  await assert.rejects(openLog(disk), { code: "corrupt", message: words });
+  await assert.rejects(openLog(disk), { code: "corrupt", message: pattern });
   assert.deepEqual(disk.paths().map((path) => disk.contentOf(path)), before);
 }
 
@@ -41,9 +45,9 @@ Deno.test("Log.open() rejects a segment in a newer format, even with a longer he
     view.setUint32(8, headerBytes);
     view.setUint32(4, crc32(bytes.subarray(8, headerBytes)));
     disk.put(path, bytes);
-    const words = /a newer proglog wrote it \(format 5\).* reads format 4/;
-    await refusesAndKeeps(disk, words);
-    assert.throws(() => verifyLogFiles(disk, DIRECTORY), { message: words });
+    const pattern = /a newer proglog wrote it \(format 5\).* reads format 4/;
+    await assertRejectedUnchanged(disk, pattern);
+    assert.throws(() => verifyLogFiles(disk, DIRECTORY), { message: pattern });
   }
 });
 
@@ -54,9 +58,9 @@ Deno.test("Log.open() rejects a last entry in a newer format instead of truncati
   const position = SEGMENT_HEADER_BYTES + entryBytes;
   window.bytes[position + 3] = 4;
   const salt = window.view.getUint32(12);
-  sealPlace(window, position, { salt, position, unsyncedEntries: 0 });
+  stampLocation(window, position, { salt, position, unsyncedEntries: 0 });
   disk.put(path, window.bytes);
-  await refusesAndKeeps(disk, /a newer proglog wrote it \(format 4\)/);
+  await assertRejectedUnchanged(disk, /a newer proglog wrote it \(format 4\)/);
 });
 
 Deno.test("Log.open() truncates a last entry whose version byte is corrupt", async () => {

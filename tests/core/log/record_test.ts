@@ -69,7 +69,7 @@ Deno.test("encodeRecords() of two batches equals their concatenated encodings", 
 
 Deno.test("checkRecords() never throws and counts what it accepts", () => {
   fc.assert(
-    fc.property(fc.array(fc.constantFrom(...TEMPTING)), (parts) => {
+    fc.property(fc.array(fc.constantFrom(...FRAGMENTS)), (parts) => {
       const encoded = new Uint8Array(parts.flat());
       const check = checkRecords(encoded);
       if (!check.ok) assert.ok(check.position <= encoded.length);
@@ -83,7 +83,7 @@ Deno.test("checkRecords() never throws and counts what it accepts", () => {
 });
 
 /** Byte fragments that combine into valid and nearly valid records. */
-const TEMPTING: number[][] = [
+const FRAGMENTS: number[][] = [
   [0x5a],
   [0x5a, 0],
   [0x5a, 2],
@@ -97,7 +97,7 @@ const TEMPTING: number[][] = [
   [0x09, 1, 2, 3, 4, 5, 6, 7, 8],
 ];
 
-const REFUSED: readonly {
+const REJECTED: readonly {
   readonly name: string;
   readonly bytes: readonly number[];
   readonly reason: string;
@@ -166,7 +166,7 @@ const REFUSED: readonly {
   },
 ];
 
-for (const { name, bytes, reason, position } of REFUSED) {
+for (const { name, bytes, reason, position } of REJECTED) {
   Deno.test(`checkRecords() rejects ${name}`, () => {
     const check = checkRecords(new Uint8Array(bytes));
     assert.deepEqual(check, { ok: false, reason, position });

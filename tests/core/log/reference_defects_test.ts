@@ -68,6 +68,6 @@ Deno.test("segments of empty records roll at the size limit", async () => {
   await log.sync();
   assert.equal(nextOffsetOf(log), 500);
   assert.equal(readValues(log).length, 500);
-  const sizes = log.segmentFacts().map(({ sizeBytes }) => sizeBytes);
+  const sizes = log.segmentStats().map(({ sizeBytes }) => sizeBytes);
   assert.ok(sizes.every((sizeBytes) => sizeBytes <= 1_088));
 });

@@ -67,8 +67,8 @@ Deno.test("TestIndex", () => {
     isCarried: false,
     metaLengthBytes: 0,
   });
-  index.note(header(0), 72, 0);
-  index.note(header(1), 70_072, 0);
+  index.addEntry(header(0), 72, 0);
+  index.addEntry(header(1), 70_072, 0);
   assert.equal(floor(index, 0)?.position, 72);
   assert.equal(floor(index, 1)?.position, 70_072);
   assert.equal(floor(index, 2)?.position, 70_072);
@@ -87,14 +87,14 @@ Deno.test("TestSegment", async () => {
   await log.resetTo({ index: logIndex(16), term: 1 as never });
   for (let i = 0; i < 3; i++) {
     log.append(entryFor(log, [HELLO], { baseOffset: offset(16 + i) }));
-    assert.equal(log.segmentFacts().length, 1);
+    assert.equal(log.segmentStats().length, 1);
   }
   assert.deepEqual(readValues(log), [HELLO, HELLO, HELLO]);
   await log.close();
   const { log: reopened } = await openLog(disk, config);
   appendEntries(reopened, [[HELLO]]);
   assert.equal(nextOffsetOf(reopened), 20);
-  assert.equal(reopened.segmentFacts().length, 2);
+  assert.equal(reopened.segmentStats().length, 2);
 });
 
 Deno.test("TestLog/append and read", async () => {

@@ -34,13 +34,13 @@ async function logAndCopy(appendTimeMs = 1): Promise<MemoryDisk> {
   }
   await log.close();
   disk.makeDirectory(COPY);
-  for (const path of segmentsOf(disk).slice(0, -1)) {
+  for (const path of segmentPaths(disk).slice(0, -1)) {
     disk.put(path.replace(DIRECTORY, COPY), disk.contentOf(path));
   }
   return disk;
 }
 
-function segmentsOf(disk: MemoryDisk): string[] {
+function segmentPaths(disk: MemoryDisk): string[] {
   return disk.paths().filter((path) =>
     path.startsWith(DIRECTORY) && path.endsWith(".segment")
   );
@@ -72,7 +72,7 @@ async function repair(disk: MemoryDisk, more: Partial<RepairOptions> = {}) {
 
 Deno.test("repairLogFiles() restores damaged entries from a copy", async () => {
   const disk = await logAndCopy();
-  const [first = "", second = ""] = segmentsOf(disk);
+  const [first = "", second = ""] = segmentPaths(disk);
   damage(disk, first, HEADER_BYTES + ENTRY_BYTES + 66);
   damage(disk, second, HEADER_BYTES + 3);
   damage(disk, second, HEADER_BYTES + 3 * ENTRY_BYTES + 20);
@@ -91,7 +91,7 @@ Deno.test("repairLogFiles() restores damaged entries from a copy", async () => {
 
 Deno.test("repairLogFiles() reports damage as lost if there is no copy", async () => {
   const disk = await logAndCopy();
-  const [, second = ""] = segmentsOf(disk);
+  const [, second = ""] = segmentPaths(disk);
   damage(disk, second, HEADER_BYTES + 66);
   const options = { from: undefined, mode: "dry_run" } as const;
   assert.deepEqual(await repair(disk, options), ["lost 5..5"]);
@@ -99,7 +99,7 @@ Deno.test("repairLogFiles() reports damage as lost if there is no copy", async (
 
 Deno.test("repairLogFiles() repairs damage in the newest segment that prevents opening", async () => {
   const disk = await logAndCopy();
-  const newest = segmentsOf(disk).at(-1) ?? "";
+  const newest = segmentPaths(disk).at(-1) ?? "";
   disk.put(newest.replace(DIRECTORY, COPY), disk.contentOf(newest));
   damage(disk, newest, HEADER_BYTES + 66);
   await assert.rejects(openLog(disk.clone(), CONFIG), { code: "corrupt" });
@@ -114,7 +114,7 @@ Deno.test("repairLogFiles() rejects entries from a different log", async () => {
   for (const path of other.paths()) {
     if (path.startsWith(COPY)) disk.put(path, other.contentOf(path));
   }
-  const [, second = ""] = segmentsOf(disk);
+  const [, second = ""] = segmentPaths(disk);
   for (const position of [1, 66]) {
     const copy = disk.clone();
     damage(copy, second, HEADER_BYTES + position);
@@ -140,7 +140,7 @@ Deno.test("repairLogFiles() does not mark entries lost by a failed sync as durab
   disk.failOperation = disk.operationCount + 2;
   await assert.rejects(log.sync(), { code: "disk_failed" });
   disk.kill();
-  const newest = segmentsOf(disk).at(-1) ?? "";
+  const newest = segmentPaths(disk).at(-1) ?? "";
   disk.put(newest.replace(DIRECTORY, COPY), disk.contentOf(newest));
   damage(disk, newest, HEADER_BYTES + ENTRY_BYTES + 66);
   assert.deepEqual(await repair(disk), ["repaired 22..22"]);

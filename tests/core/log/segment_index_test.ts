@@ -21,16 +21,16 @@ function entry(index: number, logId: number, baseOffset: number): EntryHeader {
   };
 }
 
-function runsOf(...entries: readonly EntryHeader[]): LogRuns {
+function createRuns(...entries: readonly EntryHeader[]): LogRuns {
   const runs = new LogRuns();
-  for (const it of entries) runs.note(it, it.index * 100);
+  for (const it of entries) runs.addEntry(it, it.index * 100);
   return runs;
 }
 
-const WHOLE = [entry(1, 1, 10), entry(2, 1, 15), entry(3, 2, 0)];
+const ENTRIES = [entry(1, 1, 10), entry(2, 1, 15), entry(3, 2, 0)];
 
 Deno.test("LogRuns tracks end offsets and preserves them when encoded", () => {
-  const runs = runsOf(...WHOLE);
+  const runs = createRuns(...ENTRIES);
   const expected = [[1, 20], [2, 5]];
   assert.deepEqual([...runs.ends ?? []], expected);
   const window = byteWindow(new Uint8Array(runs.sizeBytes));
@@ -39,35 +39,36 @@ Deno.test("LogRuns tracks end offsets and preserves them when encoded", () => {
 });
 
 Deno.test("LogRuns inherits the end offsets of damaged entries from an older index", () => {
-  const around = runsOf(entry(1, 1, 10));
-  around.takeEnds(runsOf(...WHOLE));
-  assert.deepEqual([...around.ends ?? []], [[1, 20], [2, 5]]);
-  assert.equal(around.first(2 as LogId), undefined);
-  around.takeEnds(undefined);
-  assert.equal(around.ends, undefined);
+  const rebuilt = createRuns(entry(1, 1, 10));
+  rebuilt.inheritEnds(createRuns(...ENTRIES));
+  assert.deepEqual([...rebuilt.ends ?? []], [[1, 20], [2, 5]]);
+  assert.equal(rebuilt.first(2 as LogId), undefined);
+  rebuilt.inheritEnds(undefined);
+  assert.equal(rebuilt.ends, undefined);
 });
 
 Deno.test("LogRuns reports end offsets as unknown after a truncation", () => {
-  const runs = runsOf(...WHOLE);
-  runs.cutFrom(2 as LogIndex);
+  const runs = createRuns(...ENTRIES);
+  runs.truncateFrom(2 as LogIndex);
   assert.equal(runs.ends, undefined);
 });
 
 Deno.test("LogRuns keeps each log's size through encoding and truncation", () => {
   const runs = new LogRuns();
   // Start a run at every entry, as SegmentIndex does when it samples one.
-  for (const it of WHOLE) {
+  for (const it of ENTRIES) {
     runs.endRun();
-    runs.note(it, it.index * 100);
+    runs.addEntry(it, it.index * 100);
   }
-  const sizesOf = (of: LogRuns) => [1, 2].map((id) => of.sizeOf(id as LogId));
-  assert.deepEqual(sizesOf(runs), [200, 100]);
+  const logSizes = (source: LogRuns) =>
+    [1, 2].map((id) => source.sizeOf(id as LogId));
+  assert.deepEqual(logSizes(runs), [200, 100]);
   assert.equal(runs.floorOfSize(1 as LogId, 150)?.offset, 15);
   const window = byteWindow(new Uint8Array(runs.sizeBytes));
   runs.encode(window, 0);
-  assert.deepEqual(sizesOf(LogRuns.decode(window, 0)), [200, 100]);
-  runs.cutFrom(2 as LogIndex);
-  assert.deepEqual(sizesOf(runs), [100, 0]);
+  assert.deepEqual(logSizes(LogRuns.decode(window, 0)), [200, 100]);
+  runs.truncateFrom(2 as LogIndex);
+  assert.deepEqual(logSizes(runs), [100, 0]);
 });
 
 Deno.test("LogRuns estimates the sizes that a version 4 index lacks", () => {

@@ -9,10 +9,10 @@ import { logIndex, offset, term } from "../../../core/ids.ts";
 import {
   encodeEntryAlone,
   ENTRY_HEADER_BYTES,
-  sealPlace,
+  stampLocation,
 } from "../../../core/log/entry.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
-import { wholeEntriesIn } from "../../../core/log/whole_entries.ts";
+import { findIntactEntries } from "../../../core/log/intact_entries.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { describeEntries, entryFor, openLog } from "./support/log_fixture.ts";
@@ -45,7 +45,7 @@ Deno.test("Log.open() searches later segments for proof that a damaged entry was
   await log.sync();
   append();
   await log.sync();
-  assert.equal(log.segmentFacts().length, 2);
+  assert.equal(log.segmentStats().length, 2);
   const [first = ""] = disk.paths().filter((path) => path.endsWith(".segment"));
   const bytes = disk.contentOf(first);
   bytes[bytes.length - 20] = (bytes[bytes.length - 20] ?? 0) ^ 1;
@@ -57,7 +57,7 @@ Deno.test("Log.open() searches later segments for proof that a damaged entry was
   );
 });
 
-Deno.test("wholeEntriesIn() finds an entry that straddles a read chunk boundary", () => {
+Deno.test("findIntactEntries() finds an entry that straddles a read chunk boundary", () => {
   const salt = 9;
   const mebibyte = 1024 * 1024;
   for (const before of [0, 1, 10, ENTRY_HEADER_BYTES - 1, ENTRY_HEADER_BYTES]) {
@@ -69,17 +69,17 @@ Deno.test("wholeEntriesIn() finds an entry that straddles a read chunk boundary"
       baseOffset: offset(0),
       appendTimeMs: 1,
     }));
-    sealPlace(entry, 0, { salt, position, unsyncedEntries: 0 });
+    stampLocation(entry, 0, { salt, position, unsyncedEntries: 0 });
     const disk = new MemoryDisk();
     disk.makeDirectory("/log");
     const file = disk.open("/log/segment", "create");
     file.writeAt(entry.bytes, position);
     const end = file.size();
-    const found = wholeEntriesIn(file, {
+    const found = findIntactEntries(file, {
       salt,
       from: SEGMENT_HEADER_BYTES,
       end,
     });
-    assert.deepEqual([...found].map((one) => one.position), [position]);
+    assert.deepEqual([...found].map((intact) => intact.position), [position]);
   }
 });

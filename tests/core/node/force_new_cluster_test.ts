@@ -9,11 +9,11 @@ import { DEFAULT_LOG_ID, logIndex, term } from "../../../core/ids.ts";
 import { readIdentity } from "../../../core/node/node_file.ts";
 import {
   areMajority,
-  furthestOf,
-  groupDirectoryOf,
-  lookAt,
+  findMostUpToDate,
+  groupZeroDirectory,
+  inspectNode,
 } from "../../../core/node/inspect.ts";
-import { goOnAlone } from "../../../core/node/force_new_cluster.ts";
+import { forceNewCluster } from "../../../core/node/force_new_cluster.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import {
   bootstrapMember,
@@ -22,7 +22,7 @@ import {
 } from "../replica/support/replica_world.ts";
 
 const DATA = "/node";
-const OPTIONS = { directory: groupDirectoryOf(DATA) };
+const OPTIONS = { directory: groupZeroDirectory(DATA) };
 const CLUSTER = "0190c0ffee00deadbeef";
 const VALUES = ["one", "two", "three", "four"];
 
@@ -57,20 +57,20 @@ async function lostCluster(): Promise<ReplicaWorld> {
   return world;
 }
 
-function environmentOf(world: ReplicaWorld, id: string) {
+function createEnvironment(world: ReplicaWorld, id: string) {
   const { time } = world;
   const { disk } = world.node(id);
   return { disk, clock: time, scheduler: time, random: new SeededRandom(7) };
 }
 
-Deno.test("lookAt() reports each node's progress without writing to its disk", async () => {
+Deno.test("inspectNode() reports each node's progress without writing to its disk", async () => {
   const world = await lostCluster();
   const disks = ["a", "b", "c"].map((id) => world.node(id).disk);
   const writes = disks.map(({ writeCount }) => writeCount);
-  const [a, b, c] = disks.map((disk) => lookAt(disk, DATA));
+  const [a, b, c] = disks.map((disk) => inspectNode(disk, DATA));
   assert.ok(a && b && c);
   assert.deepEqual(disks.map(({ writeCount }) => writeCount), writes);
-  assert.equal(furthestOf([c, a]), a);
+  assert.equal(findMostUpToDate([c, a]), a);
   assert.equal(a.clusterId, CLUSTER);
   const ends = [a, b, c].map(({ sections }) =>
     sections.logs.nextOffset(DEFAULT_LOG_ID)
@@ -81,24 +81,24 @@ Deno.test("lookAt() reports each node's progress without writing to its disk", a
   assert.equal(areMajority([c]), false);
   assert.equal(areMajority([c, c]), false);
   assert.throws(
-    () => lookAt(world.node("a").disk, "/elsewhere"),
+    () => inspectNode(world.node("a").disk, "/elsewhere"),
     (error) => isProglogError(error, "not_found"),
   );
 });
 
-Deno.test("furthestOf() prefers a higher last term to a longer log", async () => {
+Deno.test("findMostUpToDate() prefers a higher last term to a longer log", async () => {
   const world = await lostCluster();
-  const one = lookAt(world.node("a").disk, DATA);
-  const long = { ...one, last: { term: term(2), index: logIndex(90) } };
-  const newer = { ...one, last: { term: term(3), index: logIndex(50) } };
-  assert.equal(furthestOf([long, newer]), newer);
-  assert.equal(furthestOf([newer, long]), newer);
+  const survivor = inspectNode(world.node("a").disk, DATA);
+  const long = { ...survivor, last: { term: term(2), index: logIndex(90) } };
+  const newer = { ...survivor, last: { term: term(3), index: logIndex(50) } };
+  assert.equal(findMostUpToDate([long, newer]), newer);
+  assert.equal(findMostUpToDate([newer, long]), newer);
 });
 
-Deno.test("goOnAlone() creates a single-node cluster that keeps all data and accepts new members", async () => {
+Deno.test("forceNewCluster() creates a single-node cluster that keeps all data and accepts new members", async () => {
   const world = await lostCluster();
-  const env = environmentOf(world, "b");
-  const result = await goOnAlone(env, lookAt(env.disk, DATA));
+  const env = createEnvironment(world, "b");
+  const result = await forceNewCluster(env, inspectNode(env.disk, DATA));
   assert.notEqual(result.clusterId, CLUSTER);
   const identity = readIdentity({ disk: env.disk, directory: DATA });
   assert.deepEqual(identity, { nodeId: "b", clusterId: result.clusterId });
@@ -117,22 +117,22 @@ Deno.test("goOnAlone() creates a single-node cluster that keeps all data and acc
   await world.stopAll();
 });
 
-Deno.test("goOnAlone() can be rerun after a power loss at any step", async () => {
+Deno.test("forceNewCluster() can be rerun after a power loss at any step", async () => {
   const lost = await lostCluster();
   const files = lost.node("b").disk;
   let operations = Infinity;
   for (let failAt = 1; failAt <= operations; failAt++) {
     const world = new ReplicaWorld();
     const disk = world.node("b").disk = files.clone();
-    const env = environmentOf(world, "b");
+    const env = createEnvironment(world, "b");
     disk.countedKinds = ["write", "sync"];
     disk.failOperation = failAt;
-    await assert.rejects(goOnAlone(env, lookAt(disk, DATA)));
+    await assert.rejects(forceNewCluster(env, inspectNode(disk, DATA)));
     disk.failOperation = Infinity;
     disk.crash(new SeededRandom(failAt));
     await world.time.run(1_000);
     disk.operationCount = 0;
-    await goOnAlone(env, lookAt(disk, DATA));
+    await forceNewCluster(env, inspectNode(disk, DATA));
     operations = Math.min(operations, disk.operationCount);
     const up = await world.open("b", { ...OPTIONS, history: "kept" });
     assert.deepEqual(valuesOf(up), VALUES, `operation ${failAt}`);

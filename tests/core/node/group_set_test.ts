@@ -13,11 +13,11 @@ import { untilLeader } from "../../support/log_service.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 
-function node() {
+function createNode() {
   const time = new VirtualTime();
   const disk = new MemoryDisk();
   const memory = new NodeMemory();
-  const answers: string[] = [];
+  const responses: string[] = [];
   const unknown: string[] = [];
   const groups = new GroupSet({
     open: (group) =>
@@ -34,17 +34,17 @@ function node() {
         retention: { bytesMax: undefined, ageMaxMs: undefined },
         fsync: { kind: "always" },
         network: {
-          send: (message) => answers.push(`${message.group} ${message.kind}`),
+          send: (message) => responses.push(`${message.group} ${message.kind}`),
           sendRepair: () => undefined,
         },
         watcher: { event: () => undefined, failed: () => undefined },
       }),
     onUnknown: (from) => unknown.push(from),
   });
-  return { groups, time, memory, answers, unknown };
+  return { groups, time, memory, answers: responses, unknown };
 }
 
-function appendTo(group: string): Uint8Array {
+function encodeAppend(group: string): Uint8Array {
   return concatBytes(encodeMessage({
     kind: "append",
     group,
@@ -60,23 +60,23 @@ function appendTo(group: string): Uint8Array {
 }
 
 Deno.test("receive() routes a message to its group, and rejects unknown groups and wrong senders", async () => {
-  const { groups, answers, unknown } = node();
+  const { groups, answers: responses, unknown } = createNode();
   await groups.open("0");
   await groups.open("1");
-  groups.receive("b", appendTo("1"));
-  groups.receive("b", appendTo("2"));
+  groups.receive("b", encodeAppend("1"));
+  groups.receive("b", encodeAppend("2"));
   for (let turn = 0; turn < 50; turn++) await Promise.resolve();
-  assert.deepEqual(answers, ["1 append_accepted"]);
+  assert.deepEqual(responses, ["1 append_accepted"]);
   assert.deepEqual(unknown, ["b"]);
   assert.throws(
-    () => groups.receive("c", appendTo("1")),
+    () => groups.receive("c", encodeAppend("1")),
     (error) => isProglogError(error, "corrupt"),
   );
   await groups.stop();
 });
 
 Deno.test("two groups share one proposal memory budget and release it on commit", async () => {
-  const { groups, time, memory } = node();
+  const { groups, time, memory } = createNode();
   for (const group of ["0", "1"]) {
     const log = await groups.open(group);
     await log.bootstrap([{ id: "a", name: "a", address: "a" }]);

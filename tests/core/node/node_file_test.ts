@@ -18,7 +18,7 @@ function open(disk: MemoryDisk, seed = 1): Promise<NodeFile> {
   return NodeFile.open({ disk, directory: DIRECTORY, random });
 }
 
-async function opened(disk: MemoryDisk, seed = 1): Promise<NodeFile> {
+async function openAndClose(disk: MemoryDisk, seed = 1): Promise<NodeFile> {
   const file = await open(disk, seed);
   file.close();
   return file;
@@ -31,7 +31,7 @@ function diskWith(content: Uint8Array): MemoryDisk {
   return disk;
 }
 
-async function written(): Promise<Uint8Array> {
+async function createFileContent(): Promise<Uint8Array> {
   const disk = new MemoryDisk();
   const file = await open(disk);
   await file.adopt(CLUSTER);
@@ -63,15 +63,15 @@ Deno.test("adopt() keeps the first valid cluster ID", async () => {
 });
 
 Deno.test("open() rejects a used directory that has no identity file, and suggests a fix", async () => {
-  for (const trace of ["logs", "cluster_id"]) {
+  for (const indicator of ["logs", "cluster_id"]) {
     const disk = new MemoryDisk();
     disk.makeDirectory(DIRECTORY);
-    if (trace === "logs") disk.makeDirectory(`${DIRECTORY}/logs`);
+    if (indicator === "logs") disk.makeDirectory(`${DIRECTORY}/logs`);
     else disk.put(`${DIRECTORY}/cluster_id`, new Uint8Array(1));
     await assert.rejects(open(disk), {
       code: "corrupt",
       message: new RegExp(
-        `it has ${trace}, but the identity file "node" is missing.*empty one`,
+        `it has ${indicator}, but the identity file "node" is missing.*empty one`,
       ),
     });
     assert.equal(disk.exists(PATH), false, "the file must not be created");
@@ -83,23 +83,23 @@ Deno.test("open() rejects a directory that is already open", async () => {
   const first = await open(disk);
   await assert.rejects(open(disk), { code: "locked" });
   first.close();
-  await opened(disk);
+  await openAndClose(disk);
 });
 
 Deno.test("open() rejects a damaged file, and names the version of a newer one", async () => {
-  const whole = await written();
-  assert.equal((await opened(diskWith(whole))).clusterId, CLUSTER);
-  const bits = fc.nat({ max: whole.length * 8 - 1 });
+  const intact = await createFileContent();
+  assert.equal((await openAndClose(diskWith(intact))).clusterId, CLUSTER);
+  const bits = fc.nat({ max: intact.length * 8 - 1 });
   await fc.assert(fc.asyncProperty(bits, async (bit) => {
-    const bytes = whole.slice();
+    const bytes = intact.slice();
     bytes[bit >> 3] = (bytes[bit >> 3] ?? 0) ^ (1 << (bit & 7));
     await assert.rejects(open(diskWith(bytes)), { code: "corrupt" });
   }));
-  for (const length of [0, 3, 8, whole.length - 1]) {
-    const cut = whole.slice(0, length);
-    await assert.rejects(open(diskWith(cut)), { code: "corrupt" });
+  for (const length of [0, 3, 8, intact.length - 1]) {
+    const truncated = intact.slice(0, length);
+    await assert.rejects(open(diskWith(truncated)), { code: "corrupt" });
   }
-  const newer = whole.slice();
+  const newer = intact.slice();
   newer[3] = 2;
   await assert.rejects(open(diskWith(newer)), {
     message: /a newer proglog wrote it \(format 2\)/,

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { verifyLogFiles } from "../../../core/log/verify.ts";
 import { readIdentity } from "../../../core/node/node_file.ts";
-import { lookAt } from "../../../core/node/inspect.ts";
+import { inspectNode } from "../../../core/node/inspect.ts";
 import { upgradeData } from "../../../core/node/upgrade.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
@@ -15,7 +15,7 @@ const ARCHIVE = new URL("../../formats/6fc65b7.tar.gz", import.meta.url);
 const DIRECTORY = "/old";
 
 /** Returns the paths and contents of one node's files in the archive. */
-const filesOf = (() => {
+const archivedFiles = (() => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog-upgrade-" });
   const args = ["-xzf", ARCHIVE.pathname, "-C", directory];
   assert.ok(new Deno.Command("tar", { args }).outputSync().success);
@@ -40,7 +40,7 @@ const filesOf = (() => {
 
 function diskWith(node: string): MemoryDisk {
   const disk = new MemoryDisk();
-  for (const [path, bytes] of filesOf(node)) disk.put(path, bytes);
+  for (const [path, bytes] of archivedFiles(node)) disk.put(path, bytes);
   return disk;
 }
 
@@ -56,7 +56,7 @@ function upgrade(disk: MemoryDisk, to = DIRECTORY) {
 }
 
 function checkOldFiles(disk: MemoryDisk, node: string): void {
-  for (const [path, bytes] of filesOf(node)) {
+  for (const [path, bytes] of archivedFiles(node)) {
     assert.deepEqual(disk.contentOf(path), bytes, path);
   }
 }
@@ -71,7 +71,7 @@ Deno.test("upgradeData() can be rerun after any disk failure or power loss, and 
       if (!isProglogError(error, "disk_failed")) throw error;
       return undefined;
     });
-    const isOver = disk.operationCount < failAt;
+    const ranToCompletion = disk.operationCount < failAt;
     disk.crash(new SeededRandom(failAt));
     checkOldFiles(disk, "n1");
     const again = await upgrade(disk);
@@ -83,7 +83,7 @@ Deno.test("upgradeData() can be rerun after any disk failure or power loss, and 
     );
     assert.deepEqual({ damage, records }, { damage: [], records: 324 });
     checkOldFiles(disk, "n1");
-    if (isOver) break;
+    if (ranToCompletion) break;
     failedCount += 1;
   }
   assert.ok(failedCount > 50, `${failedCount} operations failed`);
@@ -93,7 +93,10 @@ Deno.test("upgradeData() preserves the cluster ID, membership and log position",
   const disk = diskWith("n1");
   await upgrade(disk, "/new");
   checkOldFiles(disk, "n1");
-  const { clusterId, configuration, last, sections } = lookAt(disk, "/new");
+  const { clusterId, configuration, last, sections } = inspectNode(
+    disk,
+    "/new",
+  );
   assert.equal(clusterId, "947cea72ed642780");
   assert.deepEqual(configuration.members.map(({ name }) => name).sort(), [
     "n1",
@@ -119,8 +122,8 @@ Deno.test("upgradeData() rejects damage to durable entries and drops a torn tail
   };
   const [first = "", last = ""] = paths;
   const torn = diskWith("one");
-  const whole = torn.contentOf(last);
-  torn.put(last, Uint8Array.from([...whole, ...whole.subarray(72, 172)]));
+  const intact = torn.contentOf(last);
+  torn.put(last, Uint8Array.from([...intact, ...intact.subarray(72, 172)]));
   assert.equal((await upgrade(torn)).recordCount, 1204);
   await assert.rejects(upgrade(damaged(first, 1_000)), {
     code: "corrupt",
@@ -138,7 +141,7 @@ Deno.test("upgradeData() rejects damage to durable entries and drops a torn tail
 Deno.test("upgradeData() does not overwrite another node's data", async () => {
   const disk = diskWith("one");
   await upgrade(disk, "/new");
-  for (const [path, bytes] of filesOf("n1")) disk.put(path, bytes);
+  for (const [path, bytes] of archivedFiles("n1")) disk.put(path, bytes);
   const { nodeId } = readIdentity({ disk, directory: "/new" })!;
   await assert.rejects(upgrade(disk, "/new"), { code: "already_exists" });
   disk.remove("/new/node");

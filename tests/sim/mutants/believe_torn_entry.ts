@@ -7,7 +7,7 @@ import { crc32 } from "../../../core/crc32.ts";
 import {
   ENTRY_HEADER_BYTES,
   peekEntryLength,
-  sealPlace,
+  stampLocation,
 } from "../../../core/log/entry.ts";
 import type { ScanStep } from "../../../core/log/entry_scanner.ts";
 import type { ActiveSegment } from "../../../core/log/segment.ts";
@@ -26,7 +26,11 @@ export function believeTornEntry(
   file.readAt(entry.bytes, position);
   entry.view.setUint32(4, crc32(entry.bytes.subarray(16)));
   const unsyncedEntries = entry.view.getUint32(8);
-  sealPlace(entry, 0, { salt: info.header.salt, position, unsyncedEntries });
+  stampLocation(entry, 0, {
+    salt: info.header.salt,
+    position,
+    unsyncedEntries,
+  });
   file.writeAt(entry.bytes, position);
   return true;
 }

@@ -68,7 +68,7 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
   {
     name: "keep_all_of_an_entry_for_a_part",
     edits: [{
-      file: "core/log/large_entries.ts",
+      file: "core/log/large_entry_cache.ts",
       find:
         "  if (2 * neededBytes >= records.buffer.byteLength) return result;",
       replace: "  if (neededBytes >= 0) return result;",
@@ -80,8 +80,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/log/large_entry.ts",
       find:
-        "    if (length !== read.length || !this.#fits(read, part)) return undefined;",
-      replace: "    if (length !== read.length) return undefined;",
+        "    if (length !== read.length || !this.#verifyChunks(read, chunk)) {",
+      replace: "    if (length !== read.length) {",
     }],
     hunters: [LARGE_ENTRY],
   },

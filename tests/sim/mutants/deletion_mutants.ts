@@ -57,7 +57,7 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
     const ageMs = Math.min(...logs.ids().map((id) => logs.get(id)!.retentionMs ?? Infinity));
     if (space.fullError !== undefined && ageMs < Infinity) {
       const expiredMs = options.clock.wallMs() - ageMs;
-      return log.segmentFacts().find((it) => it.timeMaxMs > expiredMs)?.firstIndex ?? Infinity;
+      return log.segmentStats().find((it) => it.timeMaxMs > expiredMs)?.firstIndex ?? Infinity;
     }`,
     }],
     hunters: [REPLICA, test("full_disk_recovery")],

@@ -30,15 +30,15 @@ import { believeTornEntry } from "../../tests/sim/mutants/believe_torn_entry.ts"
       },
       {
         file: "core/log/recovery_scan.ts",
-        find: "    const scanner = scanOn(active);",
-        replace: "    let scanner = scanOn(active);",
+        find: "    const scanner = scanTail(active);",
+        replace: "    let scanner = scanTail(active);",
       },
       {
         file: "core/log/recovery_scan.ts",
         find: `      if (step.kind === "damaged") {\n`,
         replace: `      if (step.kind === "damaged") {
-        if (number === this.#found.length - 1 && believeTornEntry(active, step)) {
-          scanner = scanOn(active);
+        if (segmentNumber === this.#found.length - 1 && believeTornEntry(active, step)) {
+          scanner = scanTail(active);
           continue;
         }\n`,
       },
@@ -67,9 +67,9 @@ import { believeTornEntry } from "../../tests/sim/mutants/believe_torn_entry.ts"
   {
     name: "search_without_overlap",
     edits: [{
-      file: "core/log/whole_entries.ts",
-      find: "    Math.min(CHUNK_BYTES + ENTRY_HEADER_BYTES, left),",
-      replace: "    Math.min(CHUNK_BYTES, left),",
+      file: "core/log/intact_entries.ts",
+      find: "    Math.min(CHUNK_BYTES + ENTRY_HEADER_BYTES, remaining),",
+      replace: "    Math.min(CHUNK_BYTES, remaining),",
     }],
     hunters: [TRUNCATE_CRASH],
   },

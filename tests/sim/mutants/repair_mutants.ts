@@ -6,7 +6,10 @@ const REPLICA: Hunter = {
   simulator: "replica",
   seedsMax: 300,
 };
-const MEND: Hunter = { kind: "test", file: "tests/core/log/mend_test.ts" };
+const MEND: Hunter = {
+  kind: "test",
+  file: "tests/core/log/log_repairer_test.ts",
+};
 const LOST_ENDS: Hunter = {
   kind: "test",
   file: "tests/core/replica/repair/lost_ends_test.ts",
@@ -157,7 +160,7 @@ export const REPAIR_MUTANTS: readonly Mutant[] = [
   {
     name: "end_at_an_unreadable_sector",
     edits: [{
-      file: "core/log/careful_read.ts",
+      file: "core/log/tolerant_read.ts",
       find: `    if (!isProglogError(error, "disk_failed")) throw error;\n`,
       replace: `    if (error !== undefined) throw error;\n`,
     }],

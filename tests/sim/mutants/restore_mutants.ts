@@ -43,7 +43,7 @@ export const RESTORE_MUTANTS: readonly Mutant[] = [
     name: "the_longest_log_is_the_furthest",
     edits: [{
       file: "core/node/inspect.ts",
-      find: "    one.last.term > best.last.term ||\n",
+      find: "    survivor.last.term > best.last.term ||\n",
       replace: "",
     }],
     hunters: [SURVIVOR],

@@ -47,7 +47,9 @@ export async function newLog(config: TestConfig = {}) {
 }
 
 /** Encodes one record per string. */
-export function recordsOf(values: readonly string[]): Uint8Array<ArrayBuffer> {
+export function encodeValues(
+  values: readonly string[],
+): Uint8Array<ArrayBuffer> {
   return encodeRecords(values.map((value) => ({ value: utf8.encode(value) })));
 }
 
@@ -74,16 +76,16 @@ export function entryFor(
   more: Partial<NewEntry> = {},
 ): NewEntry {
   const logId = more.logId ?? DEFAULT_LOG_ID;
-  const ofLog = (more.kind ?? "data") === "data" &&
+  const logFields = (more.kind ?? "data") === "data" &&
     { logId, baseOffset: more.baseOffset ?? nextOffsetOf(log, logId) };
   return {
     index: logIndex(log.lastIndex + 1),
     term: term(Math.max(1, log.lastTerm)),
     kind: "data",
-    ...ofLog,
+    ...logFields,
     recordCount: values.length,
     appendTimeMs: 1_000 + log.lastIndex,
-    records: recordsOf(values),
+    records: encodeValues(values),
     ...more,
   };
 }

@@ -44,7 +44,7 @@ Deno.test("nextOffset() goes on where entries were cut off, not behind them", ()
   assert.equal(next(), 6);
 });
 
-Deno.test("cutFrom() decides nothing: the same entry may come back, or another in its place", () => {
+Deno.test("truncateFrom() decides nothing: the same entry may come back, or another in its place", () => {
   const pendingEntries = new PendingEntries(emptyState(), new Sections({}));
   const heard: string[] = [];
   const waiterAt = (index: number) => ({

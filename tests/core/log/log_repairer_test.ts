@@ -36,7 +36,7 @@ async function smallLog() {
   return { disk: disk.clone(), log };
 }
 
-function segmentsOf(disk: MemoryDisk): string[] {
+function segmentPaths(disk: MemoryDisk): string[] {
   return disk.paths().filter((path) => path.endsWith(".segment"));
 }
 
@@ -50,7 +50,7 @@ function flip(disk: MemoryDisk, path: string, position: number): void {
  * Reads every offset and returns the readable values and the unreadable
  * offsets.
  */
-function readAround(log: Log): { values: string[]; lost: number[] } {
+function readEachOffset(log: Log): { values: string[]; lost: number[] } {
   const values: string[] = [];
   const lost: number[] = [];
   for (let next = 0; next < nextOffsetOf(log); next++) {
@@ -82,7 +82,7 @@ function rawFrom(log: Log, from: number, countMax = 1) {
 
 Deno.test("Log reads all other entries, whichever byte of a sealed segment is damaged", async () => {
   const { disk } = await smallLog();
-  const [, second = ""] = segmentsOf(disk);
+  const [, second = ""] = segmentPaths(disk);
   const size = disk.contentOf(second).length;
   for (let position = HEADER_BYTES; position < size; position++) {
     for (const hasIndex of position % 9 === 0 ? [true, false] : [true]) {
@@ -91,7 +91,7 @@ Deno.test("Log reads all other entries, whichever byte of a sealed segment is da
       const index = second.replace(".segment", ".index");
       if (!hasIndex) copy.remove(index);
       const { log } = await openLog(copy, CONFIG);
-      const { values, lost } = readAround(log);
+      const { values, lost } = readEachOffset(log);
       const entryBytes = 74;
       const number = Math.floor((position - HEADER_BYTES) / entryBytes);
       assert.deepEqual(lost, [4 + number], `${position}`);
@@ -108,19 +108,19 @@ Deno.test("Log reads all other entries, whichever byte of a sealed segment is da
 });
 
 Deno.test("repair() restores the entry, whichever of its bytes is damaged", async () => {
-  const { disk, log: whole } = await smallLog();
-  const [, second = ""] = segmentsOf(disk);
-  const entries = describeEntries(whole);
+  const { disk, log: intact } = await smallLog();
+  const [, second = ""] = segmentPaths(disk);
+  const entries = describeEntries(intact);
   const size = disk.contentOf(second).length;
   for (let position = HEADER_BYTES; position < size; position++) {
     const copy = disk.clone();
     flip(copy, second, position);
     const { log } = await openLog(copy, CONFIG);
-    readAround(log);
+    readEachOffset(log);
     const [range] = log.damage.ranges;
     assert.ok(range !== undefined);
-    const bytes = rawFrom(whole, range.firstIndex);
-    const outcome = await log.mender.mend(range, bytes, pause);
+    const bytes = rawFrom(intact, range.firstIndex);
+    const outcome = await log.repairer.repair(range, bytes, pause);
     assert.deepEqual(outcome, { ok: true, lastIndex: range.lastIndex });
     assert.deepEqual(log.damage.ranges, []);
     assert.deepEqual(describeEntries(log), entries);
@@ -133,18 +133,18 @@ Deno.test("repair() restores the entry, whichever of its bytes is damaged", asyn
 
 Deno.test("repair() restores a multi-entry range one entry at a time", async () => {
   const { disk } = await smallLog();
-  const [, second = ""] = segmentsOf(disk);
+  const [, second = ""] = segmentPaths(disk);
   const content = disk.contentOf(second);
   content.fill(0, HEADER_BYTES);
   disk.put(second, content);
   const { log } = await openLog(disk.clone(), CONFIG);
-  assert.deepEqual(readAround(log).lost, [4, 5, 6, 7]);
+  assert.deepEqual(readEachOffset(log).lost, [4, 5, 6, 7]);
   for (let index = 5; index <= 8; index++) {
     const [range] = log.damage.ranges;
     assert.ok(range !== undefined);
     assert.equal(range.firstIndex, index);
     const bytes = rawFrom(other, index);
-    assert.ok((await log.mender.mend(range, bytes, pause)).ok);
+    assert.ok((await log.repairer.repair(range, bytes, pause)).ok);
   }
   assert.equal(readValues(log).length, 15);
 });
@@ -154,10 +154,10 @@ const { log: other } = await smallLog();
 
 Deno.test("repair() rejects anything but the original entry", async () => {
   const { disk } = await smallLog();
-  const [, second = ""] = segmentsOf(disk);
+  const [, second = ""] = segmentPaths(disk);
   flip(disk, second, HEADER_BYTES + 68);
   const { log } = await openLog(disk, CONFIG);
-  readAround(log);
+  readEachOffset(log);
   const [range] = log.damage.ranges;
   assert.ok(range !== undefined);
   const { log: foreign } = await newLog();
@@ -175,31 +175,35 @@ Deno.test("repair() rejects anything but the original entry", async () => {
     ["a truncated entry", rawFrom(other, 5).subarray(0, -1)],
   ];
   for (const [name, bytes] of cases) {
-    const outcome = await log.mender.mend(range, bytes, pause);
+    const outcome = await log.repairer.repair(range, bytes, pause);
     assert.equal(outcome.ok, false, name);
     assert.deepEqual(disk.contentOf(second), before, name);
   }
   // The term mismatch is detected even without the checksum.
-  const blind = { ...range, checksum: undefined };
-  const outcome = await log.mender.mend(blind, rawFrom(newer, 5), pause);
+  const withoutChecksum = { ...range, checksum: undefined };
+  const outcome = await log.repairer.repair(
+    withoutChecksum,
+    rawFrom(newer, 5),
+    pause,
+  );
   assert.equal(outcome.ok, false);
 });
 
 Deno.test("repair() leaves the old file or the new one after any failure and crash", async () => {
   const { disk } = await smallLog();
-  const [, second = ""] = segmentsOf(disk);
+  const [, second = ""] = segmentPaths(disk);
   flip(disk, second, HEADER_BYTES + 68);
-  let mended = 0;
+  let repairCount = 0;
   for (let failAt = 1; failAt < 200; failAt++) {
     const copy = disk.clone();
     const { log } = await openLog(copy, CONFIG);
-    readAround(log);
+    readEachOffset(log);
     const [range] = log.damage.ranges;
     assert.ok(range !== undefined);
     copy.operationCount = 0;
     copy.countedKinds = ["write", "sync"];
     copy.failOperation = failAt;
-    const outcome = await log.mender.mend(range, rawFrom(other, 5), pause)
+    const outcome = await log.repairer.repair(range, rawFrom(other, 5), pause)
       .catch(() => undefined);
     copy.failOperation = Infinity;
     assert.equal(log.isPoisoned, false);
@@ -207,31 +211,32 @@ Deno.test("repair() leaves the old file or the new one after any failure and cra
     await log.sync();
     copy.crash(new SeededRandom(failAt));
     const { log: reopened } = await openLog(copy, CONFIG);
-    const { lost } = readAround(reopened);
+    const { lost } = readEachOffset(reopened);
     assert.ok(lost.length === 0 || lost.join() === "4", lost.join());
     assert.deepEqual(copy.paths().filter((it) => it.endsWith(".repair")), []);
     if (outcome?.ok !== true) continue;
     assert.deepEqual(lost, []);
-    mended += 1;
-    if (mended > 3) return;
+    repairCount += 1;
+    if (repairCount > 3) return;
   }
   assert.fail("The repair never succeeded");
 });
 
 Deno.test("repair() aborts if the segment is dropped, truncated or reset meanwhile", async () => {
-  for (const how of ["drop", "truncate", "reset"] as const) {
+  for (const operation of ["drop", "truncate", "reset"] as const) {
     const { disk } = await smallLog();
-    const [, second = ""] = segmentsOf(disk);
+    const [, second = ""] = segmentPaths(disk);
     flip(disk, second, HEADER_BYTES + 74 + 72);
     const { log } = await openLog(disk, CONFIG);
-    readAround(log);
+    readEachOffset(log);
     const [range] = log.damage.ranges;
     assert.ok(range !== undefined);
     let change: Promise<unknown> | undefined;
-    const outcome = await log.mender.mend(range, rawFrom(other, 6), () => {
-      if (how === "drop") change ??= log.dropBefore(logIndex(12));
-      else if (how === "truncate") change ??= log.truncateFrom(logIndex(6));
-      else {
+    const outcome = await log.repairer.repair(range, rawFrom(other, 6), () => {
+      if (operation === "drop") change ??= log.dropBefore(logIndex(12));
+      else if (operation === "truncate") {
+        change ??= log.truncateFrom(logIndex(6));
+      } else {
         const start = {
           index: logIndex(20),
           term: term(1),
@@ -241,7 +246,7 @@ Deno.test("repair() aborts if the segment is dropped, truncated or reset meanwhi
       return change.then(() => {}, () => {});
     });
     await change;
-    assert.equal(outcome.ok, false, how);
+    assert.equal(outcome.ok, false, operation);
     assert.deepEqual(log.damage.ranges, []);
     assert.deepEqual(disk.paths().filter((it) => it.endsWith(".repair")), []);
     appendCount(log, 1);
@@ -252,14 +257,14 @@ Deno.test("repair() aborts if the segment is dropped, truncated or reset meanwhi
 
 Deno.test("scrub() finds damage in entries that have not been read", async () => {
   const { disk } = await smallLog();
-  const [first = "", second = ""] = segmentsOf(disk);
+  const [first = "", second = ""] = segmentPaths(disk);
   flip(disk, first, HEADER_BYTES + 74 + 3);
   flip(disk, second, HEADER_BYTES + 68);
   const { log } = await openLog(disk, CONFIG);
   assert.deepEqual(log.damage.ranges, []);
   let next: number | undefined = 1;
   for (let steps = 0; next !== undefined && steps < 50; steps++) {
-    next = log.mender.scrub({ from: logIndex(next), bytesMax: 100 }).next;
+    next = log.repairer.scrub({ from: logIndex(next), bytesMax: 100 }).next;
   }
   assert.equal(next, undefined);
   assert.deepEqual(log.damage.ranges.map(({ firstIndex }) => firstIndex), [

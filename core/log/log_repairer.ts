@@ -15,7 +15,7 @@ import {
   checkReplacement,
   removeUnfinishedRepairs,
   swapIn,
-  writeBeside,
+  writeRepairedCopy,
 } from "./segment_repair.ts";
 import { firstIndexOf, type SegmentInfo } from "./segment.ts";
 import { SEGMENT_HEADER_BYTES } from "./segment_header.ts";
@@ -25,17 +25,17 @@ import type { SegmentSet } from "./segment_set.ts";
  * The result of a repair: the last repaired index, or the reason why nothing
  * was changed.
  */
-export type MendOutcome =
+export type RepairOutcome =
   | { readonly ok: true; readonly lastIndex: LogIndex }
   | { readonly ok: false; readonly reason: string };
 
-const NOT_SEALED: MendOutcome = {
+const NOT_SEALED: RepairOutcome = {
   ok: false,
   reason: "its segment is not sealed or no longer exists",
 };
 
 /** The internals of a `Log` that repairs need. */
-export interface LogMenderParts {
+export interface LogRepairerOptions {
   readonly disk: Disk;
   readonly directory: string;
   readonly segments: SegmentSet;
@@ -44,15 +44,15 @@ export interface LogMenderParts {
   /** Reports whether a truncation, reset or close is in progress. */
   readonly isBusy: () => boolean;
   /** Queues a change to the segment set. */
-  readonly changeBeside: (run: () => Promise<void>) => Promise<void>;
+  readonly enqueueChange: (run: () => Promise<void>) => Promise<void>;
 }
 
 /** Finds damaged entries and replaces them with intact copies. */
-export class LogMender {
-  readonly #parts: LogMenderParts;
+export class LogRepairer {
+  readonly #options: LogRepairerOptions;
 
-  constructor(parts: LogMenderParts) {
-    this.#parts = parts;
+  constructor(options: LogRepairerOptions) {
+    this.#options = options;
   }
 
   /**
@@ -63,11 +63,11 @@ export class LogMender {
   scrub(
     { from, bytesMax }: { readonly from: LogIndex; readonly bytesMax: number },
   ): { readonly next: LogIndex | undefined; readonly sizeBytes: number } {
-    const { segments, reader } = this.#parts;
+    const { segments, reader } = this.#options;
     const first = Math.max(from, firstIndexOf(segments.first)) as LogIndex;
-    const known = segments.damage.holding(first);
+    const known = segments.damage.find(first);
     if (known !== undefined) {
-      return { next: behind(known.lastIndex), sizeBytes: 0 };
+      return { next: nextIndex(known.lastIndex), sizeBytes: 0 };
     }
     try {
       const read = reader.entriesFrom({
@@ -77,11 +77,11 @@ export class LogMender {
         limitIndex: firstIndexOf(segments.active.info),
       });
       if (read === undefined) return { next: undefined, sizeBytes: 0 };
-      return { next: behind(read.lastIndex), sizeBytes: read.bytes.length };
+      return { next: nextIndex(read.lastIndex), sizeBytes: read.bytes.length };
     } catch (error) {
-      const found = segments.damage.holding(first);
+      const found = segments.damage.find(first);
       if (found === undefined) throw error;
-      return { next: behind(found.lastIndex), sizeBytes: bytesMax };
+      return { next: nextIndex(found.lastIndex), sizeBytes: bytesMax };
     }
   }
 
@@ -92,7 +92,7 @@ export class LogMender {
    * ranges, so that any node with that entry can repair them.
    */
   mayEndAt(last: LogPoint): boolean {
-    const { segments, reader } = this.#parts;
+    const { segments, reader } = this.#options;
     try {
       // Reading the entry records any damage that has not been detected yet.
       reader.entriesFrom({ from: last.index, bytesMax: 1, countMax: 1 });
@@ -112,7 +112,7 @@ export class LogMender {
    * if the segment is empty or the log is busy.
    */
   async seal(): Promise<void> {
-    const { writer, segments, isBusy } = this.#parts;
+    const { writer, segments, isBusy } = this.#options;
     await writer.sync();
     if (isBusy()) return;
     if (segments.active.endPosition === SEGMENT_HEADER_BYTES) return;
@@ -124,8 +124,8 @@ export class LogMender {
    * Reports whether a range is in a sealed, durable segment and can therefore
    * be repaired.
    */
-  isMendable(range: DamagedRange): boolean {
-    return this.#sealedOf(range) !== undefined;
+  isRepairable(range: DamagedRange): boolean {
+    return this.#findSealedSegment(range) !== undefined;
   }
 
   /**
@@ -134,25 +134,39 @@ export class LogMender {
    * awaited between chunks. If it rejects with `disk_full` or `disk_failed`,
    * the log remains usable.
    */
-  async mend(
+  async repair(
     range: DamagedRange,
     bytes: Uint8Array,
     pause: () => Promise<void>,
-  ): Promise<MendOutcome> {
-    const { disk, directory, writer: { durableIndex } } = this.#parts;
+  ): Promise<RepairOutcome> {
+    const { disk, directory, writer: { durableIndex } } = this.#options;
     const check = checkReplacement(range, bytes);
     if (!check.ok) return check;
-    const segment = this.#sealedOf(range);
+    const segment = this.#findSealedSegment(range);
     if (segment === undefined) return NOT_SEALED;
     const { headers } = check;
     const patch = { range, bytes, headers, durableIndex };
-    await writeBeside(disk, segment, patch, pause);
+    await writeRepairedCopy(disk, segment, patch, pause);
     const isSwapped = await this.#swap(range, segment);
     if (!isSwapped) {
       removeUnfinishedRepairs(disk, directory);
       return NOT_SEALED;
     }
-    return { ok: true, lastIndex: this.#forget(range, headers) };
+    return { ok: true, lastIndex: this.#markRepaired(range, headers) };
+  }
+
+  /** @deprecated Use `isRepairable`. */
+  isMendable(range: DamagedRange): boolean {
+    return this.isRepairable(range);
+  }
+
+  /** @deprecated Use `repair`. */
+  mend(
+    range: DamagedRange,
+    bytes: Uint8Array,
+    pause: () => Promise<void>,
+  ): Promise<RepairOutcome> {
+    return this.repair(range, bytes, pause);
   }
 
   /**
@@ -160,21 +174,21 @@ export class LogMender {
    * poison the log, because both files are valid.
    */
   async #swap(range: DamagedRange, segment: SegmentInfo): Promise<boolean> {
-    const { disk, directory, segments, reader, changeBeside } = this.#parts;
+    const { disk, directory, segments, reader, enqueueChange } = this.#options;
     let isSwapped = false;
-    let refusal: { readonly cause: unknown } | undefined;
-    await changeBeside(async () => {
-      if (this.#sealedOf(range) !== segment) return;
+    let failure: { readonly cause: unknown } | undefined;
+    await enqueueChange(async () => {
+      if (this.#findSealedSegment(range) !== segment) return;
       try {
         await swapIn(disk, directory, segment);
         isSwapped = true;
       } catch (cause) {
-        refusal = { cause };
+        failure = { cause };
       }
-      segments.refresh(segment);
-      reader.forgetCursors();
+      segments.evict(segment);
+      reader.clearCursors();
     });
-    if (refusal !== undefined) throw refusal.cause;
+    if (failure !== undefined) throw failure.cause;
     return isSwapped;
   }
 
@@ -182,9 +196,12 @@ export class LogMender {
    * Removes the repaired entries from the damaged range and returns the last
    * repaired index.
    */
-  #forget(range: DamagedRange, headers: readonly EntryHeader[]): LogIndex {
-    const { damage } = this.#parts.segments;
-    damage.forget(range);
+  #markRepaired(
+    range: DamagedRange,
+    headers: readonly EntryHeader[],
+  ): LogIndex {
+    const { damage } = this.#options.segments;
+    damage.remove(range);
     let { position } = range;
     let last = range.firstIndex - 1 as LogIndex;
     for (const { index, lengthBytes } of headers) {
@@ -192,8 +209,8 @@ export class LogMender {
       position += lengthBytes;
     }
     if (last < range.lastIndex) {
-      const firstIndex = behind(last);
-      damage.note({
+      const firstIndex = nextIndex(last);
+      damage.add({
         ...range,
         firstIndex,
         position,
@@ -207,8 +224,10 @@ export class LogMender {
    * Returns the segment of a range if it still exists and is sealed and
    * durable.
    */
-  #sealedOf({ segmentFirstIndex }: DamagedRange): SegmentInfo | undefined {
-    const { segments, writer } = this.#parts;
+  #findSealedSegment(
+    { segmentFirstIndex }: DamagedRange,
+  ): SegmentInfo | undefined {
+    const { segments, writer } = this.#options;
     const { sealed, active } = segments;
     const at = sealed.findIndex((it) => firstIndexOf(it) === segmentFirstIndex);
     const next = sealed[at + 1] ?? active.info;
@@ -216,6 +235,6 @@ export class LogMender {
   }
 }
 
-function behind(index: LogIndex): LogIndex {
+function nextIndex(index: LogIndex): LogIndex {
   return index + 1 as LogIndex;
 }

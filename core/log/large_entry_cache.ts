@@ -15,10 +15,10 @@ import { LruCache } from "./lru_cache.ts";
 import type { ReadRequest, ReadResult, RecordRun } from "./record_run.ts";
 
 /** A read request that may be served from part of a large entry. */
-export type PartRequest = ReadRequest & LargeEntryRequest;
+export type PartialReadRequest = ReadRequest & LargeEntryRequest;
 
 /** An LRU cache of `LargeEntry` objects, keyed by Raft index. */
-export class LargeEntries {
+export class LargeEntryCache {
   readonly #entries = new LruCache<LogIndex, LargeEntry>(
     LARGE_ENTRIES_CACHED_MAX,
   );
@@ -27,7 +27,7 @@ export class LargeEntries {
    * Caches an entry if it is large and `run` took only part of it, since the
    * reader will probably request the next part.
    */
-  note(
+  addIfLarge(
     step: Extract<ScanStep, { kind: "entry" }>,
     run: RecordRun,
     segmentFirstIndex: LogIndex,
@@ -43,7 +43,7 @@ export class LargeEntries {
    * Returns the cached entry that contains the requested offset, if the request
    * allows a partial read.
    */
-  find(request: PartRequest): LargeEntry | undefined {
+  find(request: PartialReadRequest): LargeEntry | undefined {
     if (request.oversized !== "split") return undefined;
     for (const entry of this.#entries.values()) {
       const { index, logId } = entry.header;
@@ -55,7 +55,7 @@ export class LargeEntries {
   }
 
   /** Removes an entry from the cache. */
-  forget({ header }: LargeEntry): void {
+  delete({ header }: LargeEntry): void {
     this.#entries.delete(header.index);
   }
 
@@ -69,7 +69,7 @@ export class LargeEntries {
  * Copies the records out of their buffer if they use less than half of it, so
  * that a caller who retains them does not pin a large buffer.
  */
-export function unpinned(
+export function copyIfSparse(
   result: ReadResult & { readonly ok: true },
   { headroomBytes = 0, buffers }: ReadRequest,
 ): ReadResult {
@@ -78,7 +78,7 @@ export function unpinned(
   if (2 * neededBytes >= records.buffer.byteLength) return result;
   const copy = new Uint8Array(neededBytes);
   copy.set(records, headroomBytes);
-  buffers?.release(records.buffer);
+  buffers?.giveBack(records.buffer);
   return { ...result, records: copy.subarray(headroomBytes) };
 }
 
@@ -86,7 +86,7 @@ export function unpinned(
  * Calls `read` and returns undefined if it throws `disk_failed`. The caller
  * then falls back to a full read, which reports the damage.
  */
-export function readOrNone<T>(read: () => T | undefined): T | undefined {
+export function tryRead<T>(read: () => T | undefined): T | undefined {
   try {
     return read();
   } catch (error) {

@@ -4,12 +4,12 @@
  */
 
 import assert from "node:assert/strict";
-import { oneAtATime } from "../../../core/log/log_writer.ts";
+import { coalesceCalls } from "../../../core/log/log_writer.ts";
 
 /** Returns a coalesced sync whose executions the test settles by hand. */
 function slowSync() {
   const runs: { resolve(): void; reject(error: Error): void }[] = [];
-  const sync = oneAtATime(() =>
+  const sync = coalesceCalls(() =>
     new Promise((resolve, reject) => runs.push({ resolve, reject }))
   );
   return { sync, runs };
@@ -20,7 +20,7 @@ async function drain(): Promise<void> {
   for (let i = 0; i < 20; i++) await Promise.resolve();
 }
 
-Deno.test("oneAtATime() makes calls during a run share the next run", async () => {
+Deno.test("coalesceCalls() makes calls during a run share the next run", async () => {
   const { sync, runs } = slowSync();
   const first = sync();
   const second = sync();
@@ -41,7 +41,7 @@ Deno.test("oneAtATime() makes calls during a run share the next run", async () =
   await fourth;
 });
 
-Deno.test("oneAtATime() starts the next run after a failure", async () => {
+Deno.test("coalesceCalls() starts the next run after a failure", async () => {
   const { sync, runs } = slowSync();
   const first = sync();
   const second = sync();
@@ -52,7 +52,7 @@ Deno.test("oneAtATime() starts the next run after a failure", async () => {
   await second;
 });
 
-Deno.test("oneAtATime() never overlaps runs, regardless of when a call arrives", async () => {
+Deno.test("coalesceCalls() never overlaps runs, regardless of when a call arrives", async () => {
   for (let late = 0; late < 10; late++) {
     const { sync, runs } = slowSync();
     const calls = [sync(), sync()];

@@ -1,13 +1,13 @@
 /** Tests the cache of recently written bytes in the active segment's file. */
 import assert from "node:assert/strict";
 import type { DiskFile } from "../../../core/env.ts";
-import { TailedFile } from "../../../core/log/segment.ts";
+import { TailCachedFile } from "../../../core/log/segment.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { fc } from "../../support/property.ts";
 
 const KIB = 1024;
 
-function newFile(): { file: TailedFile; reads: () => number } {
+function newFile(): { file: TailCachedFile; reads: () => number } {
   const disk = new MemoryDisk().open("/segment", "create");
   let reads = 0;
   const counted: DiskFile = {
@@ -21,7 +21,7 @@ function newFile(): { file: TailedFile; reads: () => number } {
     sync: () => disk.sync(),
     close: () => disk.close(),
   };
-  return { file: new TailedFile(counted), reads: () => reads };
+  return { file: new TailCachedFile(counted), reads: () => reads };
 }
 
 function read(file: DiskFile, from: number, end: number): Uint8Array {
@@ -29,7 +29,7 @@ function read(file: DiskFile, from: number, end: number): Uint8Array {
   return into.subarray(0, file.readAt(into, from));
 }
 
-Deno.test("TailedFile matches the underlying file after any writes and truncations", () => {
+Deno.test("TailCachedFile matches the underlying file after any writes and truncations", () => {
   const step = fc.record({
     cutBytes: fc.constantFrom(0, 0, 0, 1, 40 * KIB, 200 * KIB),
     writeBytes: fc.integer({ min: 0, max: 100 * KIB }),
@@ -52,13 +52,13 @@ Deno.test("TailedFile matches the underlying file after any writes and truncatio
       const from = Math.max(0, size - readBack);
       assert.deepEqual(
         read(file, from, from + readBytes),
-        read(file.disk, from, from + readBytes),
+        read(file.uncached, from, from + readBytes),
       );
     }
   }));
 });
 
-Deno.test("TailedFile serves recent writes from memory", () => {
+Deno.test("TailCachedFile serves recent writes from memory", () => {
   const { file, reads } = newFile();
   for (let n = 0; n < 1_000; n++) {
     file.writeAt(new Uint8Array(300).fill(n), n * 300);

@@ -14,48 +14,48 @@ const SECTOR_BYTES = 4096;
 const FAILURES_MAX = 16;
 
 /** The result of `readAround`. */
-export interface CarefulRead {
+export interface TolerantReadResult {
   /** The number of bytes read, including zero-filled ones. */
   readonly count: number;
   /** Whether any sector was unreadable and replaced by zeros. */
-  readonly isBroken: boolean;
+  readonly hasBadSectors: boolean;
 }
 
 /**
  * Reads like `DiskFile.readAt`, but fills unreadable sectors with zeros. Throws
  * `disk_failed` if more than `FAILURES_MAX` sectors are unreadable.
  */
-export function readAround(
+export function readTolerant(
   file: DiskFile,
   into: Uint8Array,
   position: number,
-): CarefulRead {
+): TolerantReadResult {
   try {
-    return { count: file.readAt(into, position), isBroken: false };
+    return { count: file.readAt(into, position), hasBadSectors: false };
   } catch (error) {
     if (!isProglogError(error, "disk_failed")) throw error;
   }
-  return readPieces(file, into, position);
+  return readBySector(file, into, position);
 }
 
-function readPieces(
+function readBySector(
   file: DiskFile,
   into: Uint8Array,
   position: number,
-): CarefulRead {
+): TolerantReadResult {
   const end = Math.min(into.length, file.size() - position);
   let failures = 0;
   for (let at = 0; at < end;) {
     const sectorEnd = at + SECTOR_BYTES - (position + at) % SECTOR_BYTES;
-    const piece = into.subarray(at, Math.min(end, sectorEnd));
+    const sector = into.subarray(at, Math.min(end, sectorEnd));
     try {
-      file.readAt(piece, position + at);
+      file.readAt(sector, position + at);
     } catch (error) {
       failures += 1;
       if (failures > FAILURES_MAX) throw error;
-      piece.fill(0);
+      sector.fill(0);
     }
-    at += piece.length;
+    at += sector.length;
   }
-  return { count: Math.max(0, end), isBroken: failures > 0 };
+  return { count: Math.max(0, end), hasBadSectors: failures > 0 };
 }

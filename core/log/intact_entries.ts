@@ -5,27 +5,27 @@
  */
 import { type ByteWindow, byteWindow } from "../bytes.ts";
 import type { DiskFile } from "../env.ts";
-import { readAround } from "./careful_read.ts";
+import { readTolerant } from "./tolerant_read.ts";
 import {
   checkEntry,
   ENTRY_HEADER_BYTES,
   ENTRY_MAGIC,
   type EntryHeader,
-  isPlacedAt,
+  matchesLocation,
   peekEntryLength,
 } from "./entry.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
 
 /** An intact entry found by the search. */
-export interface WholeEntry {
+export interface IntactEntry {
   readonly position: number;
   readonly header: EntryHeader;
   /** The bytes of the entry. */
   readonly window: ByteWindow;
 }
 
-interface SearchPlace {
+interface SearchLocation {
   readonly salt: number | undefined;
   readonly position: number;
 }
@@ -37,42 +37,42 @@ const MAGIC_FIRST_BYTE = ENTRY_MAGIC >>> 24;
  * location check, unless the salt is unknown because the segment header is
  * damaged.
  */
-export function* wholeEntriesIn(
+export function* findIntactEntries(
   file: DiskFile,
   range: {
     readonly salt: number | undefined;
     readonly from: number;
     readonly end: number;
   },
-): Generator<WholeEntry, void> {
-  const left = Math.max(0, range.end - range.from);
+): Generator<IntactEntry, void> {
+  const remaining = Math.max(0, range.end - range.from);
   const chunk = new Uint8Array(
-    Math.min(CHUNK_BYTES + ENTRY_HEADER_BYTES, left),
+    Math.min(CHUNK_BYTES + ENTRY_HEADER_BYTES, remaining),
   );
   let position = range.from;
   while (position < range.end) {
-    const { count } = readAround(
+    const { count } = readTolerant(
       file,
       chunk.subarray(0, Math.min(chunk.length, range.end - position)),
       position,
     );
     if (count < ENTRY_HEADER_BYTES) break;
-    const candidates = placedHeaders(chunk.subarray(0, count), {
+    const candidates = findHeaderCandidates(chunk.subarray(0, count), {
       salt: range.salt,
       position,
     });
     for (const at of candidates) {
-      const whole = readWhole(file, position + at, range.end);
-      if (whole !== undefined) yield whole;
+      const entry = readIntactEntry(file, position + at, range.end);
+      if (entry !== undefined) yield entry;
     }
     position += CHUNK_BYTES;
   }
 }
 
 /** Yields the positions in `chunk` at which a valid entry header may start. */
-function* placedHeaders(
+function* findHeaderCandidates(
   chunk: Uint8Array,
-  place: SearchPlace,
+  location: SearchLocation,
 ): Generator<number> {
   const window = byteWindow(chunk);
   const last = Math.min(chunk.length - ENTRY_HEADER_BYTES, CHUNK_BYTES - 1);
@@ -80,26 +80,26 @@ function* placedHeaders(
   while (at >= 0 && at <= last) {
     if (
       window.view.getUint32(at) === ENTRY_MAGIC &&
-      (place.salt === undefined || isPlacedAt(window, at, {
-        salt: place.salt,
-        position: place.position + at,
+      (location.salt === undefined || matchesLocation(window, at, {
+        salt: location.salt,
+        position: location.position + at,
       }))
     ) yield at;
     at = chunk.indexOf(MAGIC_FIRST_BYTE, at + 1);
   }
 }
 
-function readWhole(
+function readIntactEntry(
   file: DiskFile,
   position: number,
   end: number,
-): WholeEntry | undefined {
+): IntactEntry | undefined {
   const head = byteWindow(new Uint8Array(ENTRY_HEADER_BYTES));
-  readAround(file, head.bytes, position);
+  readTolerant(file, head.bytes, position);
   const length = peekEntryLength(head, 0, ENTRY_HEADER_BYTES);
   if (typeof length === "string" || length > end - position) return undefined;
   const window = byteWindow(new Uint8Array(length));
-  readAround(file, window.bytes, position);
+  readTolerant(file, window.bytes, position);
   const check = checkEntry(window, 0, length);
   return check.ok ? { position, header: check.header, window } : undefined;
 }

@@ -28,18 +28,18 @@ function scan(log: Log, bytesMax: number): number {
 }
 
 for (
-  const { entryKib, pieceKib, shareMax } of [
-    { entryKib: 2, pieceKib: 512, shareMax: 1.1 },
-    { entryKib: 60, pieceKib: 512, shareMax: 1.1 },
+  const { entryKib, batchKib, ratioMax } of [
+    { entryKib: 2, batchKib: 512, ratioMax: 1.1 },
+    { entryKib: 60, batchKib: 512, ratioMax: 1.1 },
     // Four such entries are slightly larger than one batch.
-    { entryKib: 129, pieceKib: 512, shareMax: 1.1 },
-    { entryKib: 192, pieceKib: 512, shareMax: 1.1 },
-    { entryKib: 250, pieceKib: 512, shareMax: 1.1 },
-    { entryKib: 1_000, pieceKib: 512, shareMax: 2.2 },
-    { entryKib: 1_000, pieceKib: 64, shareMax: 2.5 },
+    { entryKib: 129, batchKib: 512, ratioMax: 1.1 },
+    { entryKib: 192, batchKib: 512, ratioMax: 1.1 },
+    { entryKib: 250, batchKib: 512, ratioMax: 1.1 },
+    { entryKib: 1_000, batchKib: 512, ratioMax: 2.2 },
+    { entryKib: 1_000, batchKib: 64, ratioMax: 2.5 },
   ]
 ) {
-  Deno.test(`read() of ${entryKib} KiB entries in ${pieceKib} KiB batches reads at most ${shareMax} times the data`, async () => {
+  Deno.test(`read() of ${entryKib} KiB entries in ${batchKib} KiB batches reads at most ${ratioMax} times the data`, async () => {
     const { log, disk } = await newLog();
     const value = new Uint8Array(KIB).fill(97);
     const records = Array.from({ length: entryKib }, () => ({ value }));
@@ -51,9 +51,9 @@ for (
       }));
     }
     const before = disk.bytesRead;
-    const bytes = scan(log, pieceKib * KIB);
-    const share = (disk.bytesRead - before) / bytes;
-    assert.ok(share <= shareMax, `${share}`);
+    const bytes = scan(log, batchKib * KIB);
+    const ratio = (disk.bytesRead - before) / bytes;
+    assert.ok(ratio <= ratioMax, `${ratio}`);
     await log.close();
   });
 }

@@ -14,10 +14,7 @@ export class IdentityPart implements Part {
   readonly #options: Pick<AgentOptions, "dataDirectory">;
   readonly #host: Pick<Host, "disk" | "random" | "logger">;
   #file: NodeFile | undefined;
-  /**
-   * The ID of the cluster, or an empty string if the node is not in one yet.
-   */
-  clusterId = "";
+  #clusterId = "";
 
   constructor(
     options: Pick<AgentOptions, "dataDirectory">,
@@ -25,6 +22,11 @@ export class IdentityPart implements Part {
   ) {
     this.#options = options;
     this.#host = host;
+  }
+
+  /** The ID of the cluster, or an empty string if the node is not in one yet. */
+  get clusterId(): string {
+    return this.#clusterId;
   }
 
   /** The ID of this node, or an empty string until the part has started. */
@@ -38,14 +40,14 @@ export class IdentityPart implements Part {
    */
   async adopt(clusterId: string): Promise<void> {
     await this.#file?.adopt(clusterId);
-    this.clusterId = this.#file?.clusterId ?? "";
+    this.#clusterId = this.#file?.clusterId ?? "";
   }
 
   async start(): Promise<void> {
     const { disk, random, logger } = this.#host;
     const directory = this.#options.dataDirectory;
     this.#file = await NodeFile.open({ disk, directory, random });
-    this.clusterId = this.#file.clusterId;
+    this.#clusterId = this.#file.clusterId;
     // A mistyped path looks like a new node. This line lets an operator tell
     // the two apart.
     logger.info("opened data directory", {

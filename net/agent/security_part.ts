@@ -49,11 +49,7 @@ export class SecurityPart implements Part {
   readonly #options: AgentOptions;
   readonly #host: Host;
   readonly #watches: Watch[] = [];
-  /**
-   * The earliest expiry time in each certificate chain, including its CAs. The
-   * map is empty without TLS.
-   */
-  readonly chainExpiries = new Map<CertificateUse, number>();
+  readonly #chainExpiries = new Map<CertificateUse, number>();
   readonly #leafExpiries = new Map<CertificateUse, number>();
   readonly #rotationListeners: ((material: TlsMaterial) => void)[] = [];
   #guard: Guard = openGuard();
@@ -64,6 +60,14 @@ export class SecurityPart implements Part {
   constructor(options: AgentOptions, host: Host) {
     this.#options = options;
     this.#host = host;
+  }
+
+  /**
+   * The earliest expiry time in each certificate chain, including its CAs. The
+   * map is empty without TLS.
+   */
+  get chainExpiries(): ReadonlyMap<CertificateUse, number> {
+    return this.#chainExpiries;
   }
 
   /** The server's TLS material, or undefined with --insecure. */
@@ -219,7 +223,7 @@ export class SecurityPart implements Part {
   ): void {
     const { notAfterMs, firstToExpire: { subject, atMs } } = material;
     this.#leafExpiries.set(use, notAfterMs);
-    this.chainExpiries.set(use, atMs);
+    this.#chainExpiries.set(use, atMs);
     const daysLeft = Math.floor((atMs - this.#host.clock.wallMs()) / DAY_MS);
     if (daysLeft >= DAYS_LEFT_WARNING) return;
     this.#host.logger.warn(

@@ -6,7 +6,7 @@
  * `proglog explain`, regardless of the configured level.
  */
 import { tryWriteStderr } from "../os/terminal.ts";
-import { type Bindings, type Logger as Pino, pino } from "pino";
+import { type Logger as Pino, pino } from "pino";
 import { ProglogError } from "../../core/errors.ts";
 import { escapeInvisible } from "../../core/names.ts";
 
@@ -35,19 +35,11 @@ export interface Logger {
    * expensive fields.
    */
   isEnabled(level: LogLevel): boolean;
-  /**
-   * Returns a logger that adds `fields` to every line, such as `{ part: "raft"
-   * }`.
-   */
-  with(fields: LogFields): Logger;
 }
 
 /** The top-level logger of a process. */
 export interface RootLogger extends Logger {
-  /**
-   * The mutable log level. A change takes effect immediately, in child loggers
-   * too.
-   */
+  /** The mutable log level. A change takes effect immediately. */
   readonly settings: { level: LogLevel };
   /** The most recent lines at level info and above, oldest first. */
   readonly recent: readonly RecentLine[];
@@ -68,8 +60,7 @@ export function createLogger(options: LoggerOptions): RootLogger {
   const wallMs = options.wallMs ?? Date.now;
   const text = options.format === "text";
   const root = pino({
-    // PinoLogger filters by level itself, so that one setting applies to all
-    // children.
+    // PinoLogger filters by level itself, because it also keeps recent lines.
     level: "debug",
     base: null,
     messageKey: "message",
@@ -78,27 +69,22 @@ export function createLogger(options: LoggerOptions): RootLogger {
     serializers: { error: (error) => errorFields(error) },
   }, { write: text ? (line) => write(formatTextLine(line)) : write });
   const recent = new RecentLines(wallMs);
-  return new PinoLogger(root, { level: options.level, recent }, {});
-}
-
-interface Shared {
-  level: LogLevel;
-  readonly recent: RecentLines;
+  return new PinoLogger(root, options.level, recent);
 }
 
 class PinoLogger implements RootLogger {
+  readonly settings: { level: LogLevel };
   readonly #pino: Pino;
-  readonly settings: Shared;
-  readonly #own: LogFields;
+  readonly #recent: RecentLines;
 
-  constructor(root: Pino, shared: Shared, own: LogFields) {
+  constructor(root: Pino, level: LogLevel, recent: RecentLines) {
+    this.settings = { level };
     this.#pino = root;
-    this.settings = shared;
-    this.#own = own;
+    this.#recent = recent;
   }
 
   get recent(): readonly RecentLine[] {
-    return this.settings.recent.all;
+    return this.#recent.all;
   }
 
   debug(message: string, fields: LogFields = {}): void {
@@ -124,18 +110,12 @@ class PinoLogger implements RootLogger {
     return LOG_LEVELS.indexOf(level) >= LOG_LEVELS.indexOf(this.settings.level);
   }
 
-  with(fields: LogFields): Logger {
-    const own = { ...this.#own, ...fields };
-    const child = this.#pino.child(fields as Bindings);
-    return new PinoLogger(child, this.settings, own);
-  }
-
   #remember(message: string, fields: LogFields): void {
-    const { error, ...plain } = { ...this.#own, ...fields };
+    const { error, ...plain } = fields;
     const all = error === undefined
       ? plain
       : { ...plain, error: errorFields(error) };
-    this.settings.recent.add(message, all);
+    this.#recent.add(message, all);
   }
 }
 

@@ -20,7 +20,7 @@ function createCapturingLogger(level: LogLevel, format: LogFormat) {
 
 Deno.test("createLogger() writes one JSON object per line", () => {
   const { logger, lines } = createCapturingLogger("info", "json");
-  logger.with({ part: "raft" }).info("became leader", { term: 3 });
+  logger.info("became leader", { part: "raft", term: 3 });
   assert.deepEqual(lines.map((line) => JSON.parse(line)), [{
     level: "info",
     time: "2030-01-15T10:00:00.000Z",
@@ -33,7 +33,8 @@ Deno.test("createLogger() writes one JSON object per line", () => {
 
 Deno.test("createLogger() writes text lines with quoted and escaped values", () => {
   const { logger, lines } = createCapturingLogger("debug", "text");
-  logger.with({ part: "raft" }).warn("slow disk", {
+  logger.warn("slow disk", {
+    part: "raft",
     took_ms: 812,
     path: "/a b",
   });
@@ -93,7 +94,7 @@ Deno.test("the silent level disables even errors", () => {
   assert.equal(logger.isEnabled("error"), false);
 });
 
-Deno.test("a level change applies to child loggers, and recent lines are kept at any level", () => {
+Deno.test("a level change applies immediately, and recent lines are kept at any level", () => {
   const lines: string[] = [];
   const logger = createLogger({
     level: "error",
@@ -101,10 +102,9 @@ Deno.test("a level change applies to child loggers, and recent lines are kept at
     write: (line) => lines.push(line),
     wallMs: () => 5,
   });
-  const child = logger.with({ part: "raft" });
-  child.info("not written", { error: new Error("why") });
+  logger.info("not written", { error: new Error("why") });
   logger.settings.level = "info";
-  child.info("written", { term: 3 });
+  logger.info("written", { part: "raft", term: 3 });
   assert.equal(lines.length, 1);
   assert.match(lines[0] ?? "", /raft: written term=3/);
   const [first, second] = logger.recent;

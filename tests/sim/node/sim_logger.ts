@@ -12,7 +12,6 @@ export function simLogger(take: Take, own: LogFields = {}): Logger {
     warn: line,
     error: line,
     isEnabled: (level) => level !== "debug",
-    with: (fields) => simLogger(take, { ...own, ...fields }),
   };
 }
 

@@ -79,6 +79,7 @@ const DOORS: Readonly<Record<string, string>> = {
   "pino": "net/telemetry/logger.ts",
   "preact": "cli/console/ui/",
   "re2js": "net/gossip/tag_matcher.ts",
+  "tar": "scripts/release/tarball.ts",
   "yaml": "net/settings/config_file.ts",
 };
 

@@ -7,7 +7,8 @@
 import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
 import { packProgram } from "./pack_program.ts";
-import { runProgram, tarball } from "./tarball.ts";
+import { runProgram } from "./run_program.ts";
+import { createTarball, extractTarball } from "./tarball.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const NODE_MIN = "20.15";
@@ -17,7 +18,7 @@ export async function packClient(target: string): Promise<void> {
   const work = await Deno.makeTempDir({ prefix: "proglog_pack_" });
   try {
     await writeClient(join(work, "package"));
-    await Deno.writeFile(target, await tarball(work, ["package"]));
+    await Deno.writeFile(target, await createTarball(work, ["package"]));
   } finally {
     await Deno.remove(work, { recursive: true });
   }
@@ -33,13 +34,7 @@ export async function writeClient(directory: string): Promise<void> {
     ["pack", ...options, "--output", archive],
     ROOT,
   );
-  await runProgram("tar", [
-    "-xzf",
-    archive,
-    "-C",
-    directory,
-    "--strip-components=1",
-  ]);
+  await extractTarball(archive, { into: directory, strip: 1 });
   await Deno.remove(archive);
   if (!existsSync(join(directory, "net/client/mod.d.ts"))) {
     throw new Error(

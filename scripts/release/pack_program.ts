@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { VERSION } from "../../net/version.ts";
 import { bundle } from "./compile.ts";
 import { RUN_ARGUMENTS } from "./self_extracting.ts";
-import { tarball } from "./tarball.ts";
+import { createTarball } from "./tarball.ts";
 
 /** Packages with the runtime, by what `uname -sm` says. */
 const PLATFORMS = {
@@ -25,7 +25,7 @@ export async function packProgram(target: string): Promise<void> {
   const work = await Deno.makeTempDir({ prefix: "proglog_pack_" });
   try {
     await writeProgram(join(work, "package"));
-    await Deno.writeFile(target, await tarball(work, ["package"]));
+    await Deno.writeFile(target, await createTarball(work, ["package"]));
   } finally {
     await Deno.remove(work, { recursive: true });
   }

@@ -16,7 +16,8 @@ import { packClient } from "./pack.ts";
 import { packProgram } from "./pack_program.ts";
 import { billOfMaterials } from "./sbom.ts";
 import { selfExtracting } from "./self_extracting.ts";
-import { runProgram, tarball } from "./tarball.ts";
+import { runProgram } from "./run_program.ts";
+import { createTarball, extractTarball } from "./tarball.ts";
 
 const LOCK = new URL("../../deno.lock", import.meta.url);
 const PAGE = new URL("../../cli/console/ui/", import.meta.url);
@@ -72,11 +73,11 @@ export async function release(
     completionScript(await buildProgram(), "fish"),
   );
   for (const { file, text } of await manPages()) write(`man/${file}`, text);
-  const protos = await tarball(PROTOS, OWN_PROTOS);
+  const protos = await createTarball(PROTOS, OWN_PROTOS);
   write(`proglog-${VERSION}-protos.tar.gz`, protos);
-  const chart = await tarball(join(DEPLOY, "helm"), ["proglog"]);
+  const chart = await createTarball(join(DEPLOY, "helm"), ["proglog"]);
   write(`proglog-${VERSION}-chart.tgz`, chart);
-  const files = await tarball(DEPLOY, FOR_OPERATORS);
+  const files = await createTarball(DEPLOY, FOR_OPERATORS);
   write(`proglog-${VERSION}-deploy.tar.gz`, files);
   write(`proglog-${VERSION}-npm.tgz`, await packed(packProgram));
   write(`proglog-client-${VERSION}-npm.tgz`, await packed(packClient));
@@ -136,12 +137,8 @@ async function fetchRuntime(target: Target): Promise<Uint8Array> {
       name,
     ]);
     const [archive] = [...Deno.readDirSync(directory)];
-    await runProgram("tar", [
-      "-xzf",
-      join(directory, archive?.name ?? ""),
-      "-C",
-      directory,
-    ]);
+    const path = join(directory, archive?.name ?? "");
+    await extractTarball(path, { into: directory });
     return Deno.readFileSync(join(directory, "package", "deno"));
   } finally {
     Deno.removeSync(directory, { recursive: true });

@@ -1,47 +1,46 @@
 /**
- * Archives that are the same bytes wherever and whenever they are made. Wants
- * GNU tar.
+ * Creates and extracts tar archives. Archives are reproducible: their bytes
+ * depend only on the names, contents and executable bits of the files.
  */
-import { gzipSync } from "node:zlib";
+import { create, extract } from "tar";
 
-const SAME_EVERYWHERE = [
-  "--sort=name",
-  "--mtime=@0",
-  "--owner=0",
-  "--group=0",
-  "--numeric-owner",
-  "--mode=u=rwX,go=rX",
-  "--format=ustar",
-];
+/** The modification time of every entry. Some tools reject dates before 1980. */
+const MODIFIED_AT = new Date("2000-01-01T00:00:00Z");
 
-/** A .tar.gz of these names, as they lie in the directory. */
-export async function tarball(
+/**
+ * Returns a gzip-compressed archive of the files and directories in `names`,
+ * which are relative to `directory`. Directories are added recursively, in
+ * sorted order.
+ */
+export async function createTarball(
   directory: string,
   names: readonly string[],
 ): Promise<Uint8Array> {
-  const tar = await runProgram("tar", [
-    ...SAME_EVERYWHERE,
-    "-cf",
-    "-",
-    "-C",
-    directory,
-    ...names,
-  ]);
-  return gzipSync(tar);
+  const archive = create({
+    cwd: directory,
+    gzip: true,
+    portable: true,
+    // Fail on an unreadable file instead of leaving it out.
+    strict: true,
+    mtime: MODIFIED_AT,
+    onWriteEntry(entry) {
+      // Normalize the mode, which otherwise depends on the builder's umask.
+      const isExecutable = ((entry.mode ?? 0) & 0o111) !== 0;
+      entry.mode = entry.type === "Directory" || isExecutable ? 0o755 : 0o644;
+    },
+  }, [...names]);
+  return await new Response(archive).bytes();
 }
 
-/** Answers with its output. Throws with its words when it fails. */
-export async function runProgram(
-  command: string,
-  args: readonly string[],
-  cwd?: string,
-): Promise<Uint8Array> {
-  const { success, stdout, stderr } = await new Deno.Command(command, {
-    args: [...args],
-    stdin: "null",
-    ...(cwd === undefined ? {} : { cwd }),
-  }).output();
-  if (success) return stdout;
-  const why = new TextDecoder().decode(stderr);
-  throw new Error(`${command} ${args.join(" ")}: ${why}`);
+/**
+ * Extracts the archive file at `path`, which may be compressed, into an existing
+ * directory.
+ *
+ * @param options.strip The number of leading path components to remove.
+ */
+export async function extractTarball(
+  path: string,
+  { into, strip = 0 }: { readonly into: string; readonly strip?: number },
+): Promise<void> {
+  await extract({ file: path, cwd: into, strip, strict: true });
 }

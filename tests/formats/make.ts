@@ -6,7 +6,7 @@
  */
 import assert from "node:assert/strict";
 import type { ProglogClient } from "../../net/client/mod.ts";
-import { tarball } from "../../scripts/release/tarball.ts";
+import { createTarball } from "../../scripts/release/tarball.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import {
   Archive,
@@ -68,7 +68,7 @@ await Workspace.use(async (workspace) => {
   const names = [...Deno.readDirSync(archive.directory)].map(({ name }) =>
     name
   );
-  const bytes = await tarball(archive.directory, names.sort());
+  const bytes = await createTarball(archive.directory, names.sort());
   Deno.writeFileSync(Archive.fileOf(version), bytes);
   console.log(`${Archive.fileOf(version)}: ${bytes.length} bytes`);
 });

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { chromium as playwright } from "playwright-core";
 import { packClient } from "../../scripts/release/pack.ts";
 import { packProgram } from "../../scripts/release/pack_program.ts";
-import { runProgram } from "../../scripts/release/tarball.ts";
+import { runProgram } from "../../scripts/release/run_program.ts";
 import { blocksOf } from "../support/code_blocks.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { Terminal } from "../support/terminal.ts";

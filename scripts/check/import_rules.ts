@@ -72,6 +72,11 @@ const CORE_EXCEPTION = { path: "core/crc32.ts", specifier: "node:zlib" };
 /** A folder ends in "/". A package that is not here may have one importing file. */
 const DOORS: Readonly<Record<string, string>> = {
   "@bufbuild/protobuf": "net/rpc/",
+  "@opentelemetry/api": "net/telemetry/otel_sdk.ts",
+  "@opentelemetry/core": "net/telemetry/otel_sdk.ts",
+  "@opentelemetry/exporter-trace-otlp-http": "net/telemetry/otel_sdk.ts",
+  "@opentelemetry/resources": "net/telemetry/otel_sdk.ts",
+  "@opentelemetry/sdk-trace": "net/telemetry/otel_sdk.ts",
   "casbin": "net/auth/authorizer.ts",
   "commander": "cli/options/commander.ts",
   "htm": "cli/console/ui/",

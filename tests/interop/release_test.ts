@@ -63,7 +63,16 @@ Deno.test("release() is reproducible, lists every artifact in SHA256SUMS, and in
       Deno.readTextFileSync(join(first, bill)),
     );
     const inside = components.map(({ name }: { name: string }) => name);
-    for (const name of ["deno", "casbin", "pino", "commander", "preact"]) {
+    for (
+      const name of [
+        "deno",
+        "@opentelemetry/sdk-trace",
+        "casbin",
+        "pino",
+        "commander",
+        "preact",
+      ]
+    ) {
       assert.ok(inside.includes(name), name);
     }
     assert.ok(

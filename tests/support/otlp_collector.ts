@@ -21,7 +21,10 @@ export interface Received {
 export function collect(into: Received[]) {
   const textOf = (
     list: readonly { key: string; value: Record<string, string> }[],
-  ) => new Map(list.map(({ key, value }) => [key, Object.values(value)[0]]));
+  ) =>
+    new Map(
+      list.map(({ key, value }) => [key, String(Object.values(value)[0])]),
+    );
   return Deno.serve({ port: 0, onListen: () => {} }, async (request) => {
     assert.equal(new URL(request.url).pathname, "/v1/traces");
     for (
@@ -32,7 +35,11 @@ export function collect(into: Received[]) {
         const { startTimeUnixNano: start, endTimeUnixNano: end } = span;
         const attributes = textOf(span.attributes);
         const times = { startNs: BigInt(start), endNs: BigInt(end) };
-        into.push({ ...span, ...times, node, attributes } as Received);
+        // In OTLP JSON, an absent field is the same as its default value.
+        const { parentSpanId = "", traceState = "" } = span;
+        const status = span.status.code ? span.status : {};
+        const fields = { ...span, parentSpanId, traceState, status };
+        into.push({ ...fields, ...times, node, attributes } as Received);
       }
     }
     return Response.json({});

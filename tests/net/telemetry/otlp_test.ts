@@ -1,9 +1,13 @@
-/** What becomes of spans that the collector does not take. */
+/** Tests span export against a mock OTLP collector on loopback. */
 import assert from "node:assert/strict";
-import { OtlpExporter } from "../../../net/telemetry/otlp.ts";
+import {
+  FLUSH_TIMEOUT_MS,
+  OtlpExporter,
+  PENDING_SPANS_MAX,
+} from "../../../net/telemetry/otlp.ts";
 import type { EndedSpan } from "../../../net/telemetry/tracer.ts";
-import { VirtualTime } from "../../support/virtual_time.ts";
 import { until } from "../../support/serf_agent.ts";
+import { VirtualTime } from "../../support/virtual_time.ts";
 
 const SPAN: EndedSpan = {
   traceId: "0af7651916cd43dd8448eb211c80319c",
@@ -19,95 +23,126 @@ const SPAN: EndedSpan = {
   failure: undefined,
 };
 
-/** A collector that answers so, one request after another, and then takes all. */
+/**
+ * Runs a test with an exporter and a collector. The collector sends `responses`
+ * in order, and accepts every request after that.
+ */
 async function withCollector(
-  answers: Response[],
-  test: (place: {
-    readonly exporter: OtlpExporter;
-    readonly time: VirtualTime;
-    /** Names of the spans of each request. */
-    readonly requests: string[][];
-    readonly dropped: () => number;
-  }) => Promise<void>,
-): Promise<void> {
-  const requests: string[][] = [];
-  const server = Deno.serve({ port: 0, onListen() {} }, async (request) => {
-    const { resourceSpans: [{ scopeSpans: [{ spans }] }] } = await request
-      .json();
-    requests.push(spans.map(({ name }: EndedSpan) => name));
-    return answers.shift() ?? Response.json({});
-  });
+  responses: (Response | Promise<Response>)[],
+  test,
+) {
+  const requests = [];
+  const server = Deno.serve(
+    { hostname: "127.0.0.1", port: 0, onListen() {} },
+    async (request) => {
+      const { resourceSpans: [{ resource, scopeSpans }] } = await request
+        .json();
+      const path = new URL(request.url).pathname;
+      requests.push({ path, resource, ...scopeSpans[0] });
+      return responses.shift() ?? Response.json({});
+    },
+  );
   const time = new VirtualTime();
-  let droppedCount = 0;
+  const losses = { reasons: [] as string[], droppedCount: 0 };
   const exporter = new OtlpExporter({
-    endpoint: `http://127.0.0.1:${server.addr.port}`,
-    resource: {},
+    endpoint: `http://127.0.0.1:${server.addr.port}/`,
+    resource: { "service.name": "test" },
     scheduler: time,
-    onTrouble: () => undefined,
-    onDropped: (count) => droppedCount += count,
+    onTrouble: (reason) => losses.reasons.push(reason),
+    onDropped: (count) => losses.droppedCount += count,
   });
-  const dropped = () => droppedCount;
   try {
-    await test({ exporter, time, requests, dropped });
+    await test({ exporter, time, requests, losses });
   } finally {
     await exporter.stop();
     await server.shutdown();
   }
 }
 
-const busy = (retryAfter?: string) =>
-  new Response("", {
-    status: 503,
-    headers: retryAfter === undefined ? {} : { "retry-after": retryAfter },
-  });
-
-Deno.test("OtlpExporter sends a batch once more, when the collector wants it", async () => {
-  await withCollector([busy("7")], async (place) => {
-    const { exporter, time, requests, dropped } = place;
-    exporter.take(SPAN);
-    time.advance(1_000);
-    await until("it waits", () => time.timerCount > 0);
-    exporter.take({ ...SPAN, name: "b" });
-    time.advance(6_999);
-    assert.deepEqual(requests, [["a"]]);
-    time.advance(1);
-    await until("both are there", () => requests.length === 3);
-    assert.deepEqual(requests, [["a"], ["a"], ["b"]]);
-    assert.equal(dropped(), 0);
-  });
-});
-
-Deno.test("OtlpExporter drops and counts a batch that is refused twice", async () => {
-  await withCollector([busy(), busy()], async (place) => {
-    const { exporter, time, requests, dropped } = place;
-    exporter.take(SPAN);
-    time.advance(1_000);
-    await until("it waits", () => time.timerCount > 0);
-    time.advance(5_000);
-    await until("it is dropped", () => dropped() === 1);
-    assert.deepEqual(requests, [["a"], ["a"]]);
-  });
-});
-
-Deno.test("OtlpExporter sends nothing again that is refused for good, whole or in part", async () => {
-  const partly = Response.json({ partialSuccess: { rejectedSpans: "1" } });
-  for (const answer of [new Response("", { status: 400 }), partly]) {
-    await withCollector([answer], async (place) => {
-      const { exporter, time, requests, dropped } = place;
-      exporter.take(SPAN);
-      time.advance(1_000);
-      await until("it is dropped", () => dropped() === 1);
-      assert.deepEqual(requests, [["a"]]);
+Deno.test("OtlpExporter.stop() flushes spans with all their fields", () =>
+  withCollector([], async ({ exporter, requests, losses }) => {
+    const link = { traceId: "1".repeat(32), spanId: "2".repeat(16) };
+    exporter.take({
+      ...SPAN,
+      parentId: "3".repeat(16),
+      tracestate: "vendor=1,other=2",
+      startMs: 1_800_000_000_000.25,
+      endMs: 1_800_000_001_500,
+      attributes: { text: "x", count: 7 },
+      links: [link],
+      failure: "UNAVAILABLE",
     });
-  }
+    await exporter.stop();
+
+    const [{ path, resource, scope, spans: [span] }] = requests;
+    assert.equal(path, "/v1/traces");
+    assert.deepEqual(resource.attributes, [
+      { key: "service.name", value: { stringValue: "test" } },
+    ]);
+    assert.equal(scope.name, "proglog");
+    assert.partialDeepStrictEqual(span, {
+      traceId: SPAN.traceId,
+      spanId: SPAN.id,
+      parentSpanId: "3".repeat(16),
+      traceState: "vendor=1,other=2",
+      name: "a",
+      kind: 2,
+      startTimeUnixNano: "1800000000000250000",
+      endTimeUnixNano: "1800000001500000000",
+      attributes: [
+        { key: "text", value: { stringValue: "x" } },
+        { key: "count", value: { intValue: 7 } },
+      ],
+      links: [link],
+      status: { code: 2, message: "UNAVAILABLE" },
+    });
+    assert.deepEqual(losses, { reasons: [], droppedCount: 0 });
+  }));
+
+Deno.test("OtlpExporter sends a batch in the background and retries if the collector is busy", () => {
+  const headers = { "retry-after": "1" };
+  const busy = new Response("", { status: 503, headers });
+  return withCollector([busy], async ({ exporter, requests, losses }) => {
+    exporter.take(SPAN);
+    exporter.take({ ...SPAN, name: "b" });
+    await until("the batch is sent again", () => requests.length === 2);
+    await exporter.stop();
+    const names = requests.map(({ spans }) => spans.map(({ name }) => name));
+    assert.deepEqual(names, [["a", "b"], ["a", "b"]]);
+    assert.deepEqual(losses, { reasons: [], droppedCount: 0 });
+  });
 });
 
-Deno.test("OtlpExporter tries each batch once when it stops", async () => {
-  await withCollector([busy("60"), busy("60")], async (place) => {
-    const { exporter, requests, dropped } = place;
-    exporter.take(SPAN);
+Deno.test("OtlpExporter drops rejected batches without retrying, and reports the failure once", () => {
+  const rejections = [1, 2].map(() => new Response("", { status: 400 }));
+  return withCollector(rejections, async ({ exporter, requests, losses }) => {
+    // The SDK sends at most 512 spans per batch.
+    for (let n = 0; n < 600; n++) exporter.take(SPAN);
     await exporter.stop();
-    assert.deepEqual(requests, [["a"]]);
-    assert.equal(dropped(), 1);
+    assert.equal(requests.length, 2);
+    assert.deepEqual(losses, { reasons: ["status 400"], droppedCount: 600 });
+  });
+});
+
+Deno.test("OtlpExporter drops and counts the spans that exceed its queue limit", () =>
+  withCollector([], async ({ exporter, requests, losses }) => {
+    for (let n = 0; n < PENDING_SPANS_MAX + 5; n++) exporter.take(SPAN);
+    await exporter.stop();
+    const received = requests.flatMap(({ spans }) => spans);
+    assert.equal(received.length, PENDING_SPANS_MAX);
+    assert.equal(losses.droppedCount, 5);
+  }));
+
+Deno.test("OtlpExporter.stop() gives up on a collector that does not respond", () => {
+  const response = Promise.withResolvers<Response>();
+  return withCollector([response.promise], async (context) => {
+    const { exporter, time, requests, losses } = context;
+    exporter.take(SPAN);
+    const stopped = exporter.stop();
+    await until("the batch is in flight", () => requests.length === 1);
+    time.advance(FLUSH_TIMEOUT_MS);
+    await stopped;
+    response.resolve(Response.json({}));
+    assert.deepEqual(losses.reasons, ["timed out flushing spans"]);
   });
 });

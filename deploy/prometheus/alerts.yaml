@@ -1,9 +1,9 @@
-# Alerts for proglog. Load it with `rule_files` of Prometheus; the tests beside it
-# run with `promtool test rules`. What to do: docs/runbook.md.
+# Alerting rules for proglog. Load them with `rule_files` in Prometheus, and
+# test them with `promtool test rules`. See docs/runbook.md for the responses.
 groups:
   - name: proglog
     rules:
-      # An agent that is gone has no series: these two ask what there was before.
+      # A dead agent exports no series, so these two rules compare with earlier ones.
       - alert: ProglogDown
         expr: |
           group by (job) (last_over_time(proglog_build_info[1d])) unless on (job) proglog_build_info
@@ -12,8 +12,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No agent of {{ or $labels.job \"proglog\" }} answers"
-          description: "All agents are down, or Prometheus does not reach them: see its page Status, Targets."
+          summary: "No agent of {{ or $labels.job \"proglog\" }} responds"
+          description: "All agents are down, or Prometheus cannot reach them. Check Status > Targets in Prometheus."
 
       - alert: ProglogAgentDown
         expr: up == 0 and on (job, instance) last_over_time(proglog_build_info[1w])
@@ -21,8 +21,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
-          description: "Its agent is down, or Prometheus does not reach it. `proglog status` at another node shows whether the cluster hears it."
+          summary: "{{ $labels.instance }} does not respond"
+          description: "The agent is down, or Prometheus cannot reach it. Run `proglog status` on another node to see whether the cluster can reach it."
 
       - alert: ProglogNoLeader
         expr: proglog_server_has_leader == 0
@@ -30,8 +30,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} knows no leader"
-          description: "Nothing can be written through this node. `proglog health` says which voters are missing, `proglog explain` why the last leader went."
+          summary: "{{ $labels.instance }} has no leader"
+          description: "Nothing can be written through this node. `proglog health` lists the missing voters, and `proglog explain` shows why the last leader stepped down."
 
       - alert: ProglogHighNumberOfLeaderChanges
         expr: max by (job) (increase(proglog_server_leader_changes_seen_total[15m])) > 3
@@ -40,7 +40,7 @@ groups:
           severity: warning
         annotations:
           summary: "The leader changed {{ $value | humanize }} times in 15 minutes"
-          description: "Slow disks, a slow network or starved CPUs make leaders lose their voters. `proglog explain` names the cause of each change."
+          description: "Slow disks, a slow network or CPU starvation can make a leader lose its quorum. `proglog explain` names the cause of each change."
 
       - alert: ProglogHighFsyncDurations
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(proglog_disk_fsync_duration_seconds_bucket[5m]))) > 0.5
@@ -49,7 +49,7 @@ groups:
           severity: warning
         annotations:
           summary: "Syncs of {{ $labels.instance }} take {{ $value | humanizeDuration }}"
-          description: "Each write waits for a sync on a majority. Look at what else uses that disk."
+          description: "Each write waits for a sync on a majority. Check what else uses that disk."
 
       - alert: ProglogAppendsBlocked
         expr: proglog_server_appends_blocked == 1
@@ -57,18 +57,18 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} refuses appends"
-          description: "Its disk is full, or the node is fenced: `proglog status` says which."
+          summary: "{{ $labels.instance }} rejects appends"
+          description: "Its disk is full, or the node is fenced. Check `proglog status`."
 
-      # By the leader, which counts members: gossip forgets a node after a day, and
-      # also knows agents of Serf that only watch.
+      # Uses the leader's view of the members. Gossip forgets a node after a day, and
+      # also includes Serf agents that are only observers.
       - alert: ProglogMembersDown
         expr: count by (job) (proglog_peer_silent_seconds > 120)
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "The leader does not hear {{ $value }} of its members"
+          summary: "The leader has lost contact with {{ $value }} of its members"
           description: "They failed, or were stopped and did not come back. Start them again, or remove those that will not come back with `proglog remove`."
 
       - alert: ProglogMembersDropped
@@ -76,8 +76,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A member of the cluster stayed away and was removed"
-          description: "It was stopped for longer than --left-grace, or had failed for longer than --failed-reap. A node that is started again is taken in again. This alert ends a day after the removal."
+          summary: "An absent member was removed from the cluster"
+          description: "It was stopped for longer than --left-grace, or had failed for longer than --failed-reap. The node rejoins if it is restarted. This alert clears a day after the removal."
 
       - alert: ProglogFollowerBehind
         expr: proglog_peer_lag_seconds > 60
@@ -86,7 +86,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.peer }} is {{ $value | humanizeDuration }} behind"
-          description: "It does not count for a majority while it lags. Look at its disk and its network."
+          description: "It does not contribute to the quorum while it lags. Check its disk and network."
 
       - alert: ProglogDiskSpaceLow
         expr: proglog_storage_free_bytes / proglog_storage_total_bytes < 0.2
@@ -95,7 +95,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
-          description: "Lower --retention-bytes, or drop old records with `proglog trim`. A full disk refuses appends."
+          description: "Lower --retention-bytes, or drop old records with `proglog trim`. A node with a full disk rejects appends."
 
       - alert: ProglogDiskSpaceLow
         expr: proglog_storage_free_bytes / proglog_storage_total_bytes < 0.1
@@ -104,7 +104,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of its disk left"
-          description: "Drop old records with `proglog trim` now. A full disk refuses appends."
+          description: "Drop old records with `proglog trim` now. A node with a full disk rejects appends."
 
       - alert: ProglogCertificateExpires
         expr: proglog_certificate_expiry_timestamp_seconds - time() < 30 * 86400
@@ -112,7 +112,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}"
+          summary: "The {{ $labels.use }} certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart."
 
       - alert: ProglogDamagedLog
@@ -121,8 +121,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} has damage on its disk that is not mended"
-          description: "Other nodes mend it where they have the entries. `proglog status NODE` shows what is damaged."
+          summary: "{{ $labels.instance }} has unrepaired corruption on its disk"
+          description: "It is repaired automatically if another node has the entries. `proglog status NODE` shows what is damaged."
 
       - alert: ProglogRecordsMissing
         expr: proglog_disk_records_missing > 0
@@ -152,7 +152,7 @@ groups:
           severity: warning
         annotations:
           summary: "Cursor {{ $labels.cursor }} of log {{ $labels.log }} loses records in {{ $value | humanizeDuration }}"
-          description: "Retention takes them before they are read. Help the consumer, or keep more: `proglog logs set`, or a hold on the cursor."
+          description: "Retention will delete them before they are read. Speed up the consumer, raise the limits with `proglog logs set`, or put a hold on the cursor."
 
       - alert: ProglogConsumerBehind
         expr: |
@@ -172,7 +172,7 @@ groups:
           severity: warning
         annotations:
           summary: "Queue {{ $labels.queue }} of log {{ $labels.log }} has a job that has waited for {{ $value | humanizeDuration }}"
-          description: "`proglog queues` names the job, its failures and its worker. Add workers, or repair what makes the job fail."
+          description: "`proglog queues` names the job, its failures and its worker. Add workers, or fix the cause of the failures."
 
       - alert: ProglogDeadLetters
         expr: |
@@ -181,7 +181,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} jobs of queue {{ $labels.queue }} of log {{ $labels.log }} failed for good"
+          summary: "{{ $value }} jobs of queue {{ $labels.queue }} of log {{ $labels.log }} failed permanently"
           description: "`proglog queues failures {{ $labels.log }} --queue {{ $labels.queue }}` lists the jobs and the reasons. Run them again with `proglog queues retry {{ $labels.log }} --queue {{ $labels.queue }} --all dead`."
 
       - alert: ProglogQueueAtLimit

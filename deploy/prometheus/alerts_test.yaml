@@ -4,7 +4,7 @@ rule_files:
 evaluation_interval: 1m
 
 tests:
-  - name: all agents of a cluster go, and another cluster stays
+  - name: all agents of one cluster go down while another cluster stays up
     interval: 1m
     input_series:
       - series: 'up{job="proglog", instance="a"}'
@@ -28,19 +28,19 @@ tests:
         exp_alerts:
           - exp_labels: { job: proglog, severity: critical }
             exp_annotations:
-              summary: "No agent of proglog answers"
-              description: "All agents are down, or Prometheus does not reach them: see its page Status, Targets."
+              summary: "No agent of proglog responds"
+              description: "All agents are down, or Prometheus cannot reach them. Check Status > Targets in Prometheus."
       - alertname: ProglogAgentDown
         eval_time: 60m
         exp_alerts:
           - exp_labels: { job: proglog, instance: a, severity: warning }
             exp_annotations:
-              summary: "a does not answer"
-              description: "Its agent is down, or Prometheus does not reach it. `proglog status` at another node shows whether the cluster hears it."
+              summary: "a does not respond"
+              description: "The agent is down, or Prometheus cannot reach it. Run `proglog status` on another node to see whether the cluster can reach it."
           - exp_labels: { job: proglog, instance: b, severity: warning }
             exp_annotations:
-              summary: "b does not answer"
-              description: "Its agent is down, or Prometheus does not reach it. `proglog status` at another node shows whether the cluster hears it."
+              summary: "b does not respond"
+              description: "The agent is down, or Prometheus cannot reach it. Run `proglog status` on another node to see whether the cluster can reach it."
 
   - name: no agent was ever scraped
     interval: 1m
@@ -53,10 +53,10 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: "No agent of proglog answers"
-              description: "All agents are down, or Prometheus does not reach them: see its page Status, Targets."
+              summary: "No agent of proglog responds"
+              description: "All agents are down, or Prometheus cannot reach them. Check Status > Targets in Prometheus."
 
-  - name: a member was stopped, stayed away, and lost its vote
+  - name: a stopped member is removed after the grace period
     interval: 1m
     input_series:
       - series: 'proglog_server_absent_members_removed_total{job="proglog", instance="a"}'
@@ -70,8 +70,8 @@ tests:
         exp_alerts:
           - exp_labels: { job: proglog, severity: warning }
             exp_annotations:
-              summary: "A member of the cluster stayed away and was removed"
-              description: "It was stopped for longer than --left-grace, or had failed for longer than --failed-reap. A node that is started again is taken in again. This alert ends a day after the removal."
+              summary: "An absent member was removed from the cluster"
+              description: "It was stopped for longer than --left-grace, or had failed for longer than --failed-reap. The node rejoins if it is restarted. This alert clears a day after the removal."
 
   - name: a reader falls behind while the leader changes
     interval: 1m
@@ -183,7 +183,7 @@ tests:
             }
             exp_annotations:
               summary: "Queue mail of log jobs has a job that has waited for 20m 0s"
-              description: "`proglog queues` names the job, its failures and its worker. Add workers, or repair what makes the job fail."
+              description: "`proglog queues` names the job, its failures and its worker. Add workers, or fix the cause of the failures."
       - alertname: ProglogDeadLetters
         eval_time: 20m
         exp_alerts:
@@ -194,13 +194,13 @@ tests:
               severity: warning,
             }
             exp_annotations:
-              summary: "2 jobs of queue mail of log jobs failed for good"
+              summary: "2 jobs of queue mail of log jobs failed permanently"
               description: "`proglog queues failures jobs --queue mail` lists the jobs and the reasons. Run them again with `proglog queues retry jobs --queue mail --all dead`."
       - alertname: ProglogDeadLetters
         eval_time: 35m
         exp_alerts: []
 
-  - name: a leader is lost, and nodes with it
+  - name: the leader and other nodes are lost
     interval: 1m
     input_series:
       - series: 'proglog_server_has_leader{job="proglog", instance="a", group="0"}'
@@ -227,17 +227,17 @@ tests:
               severity: critical,
             }
             exp_annotations:
-              summary: "a knows no leader"
-              description: "Nothing can be written through this node. `proglog health` says which voters are missing, `proglog explain` why the last leader went."
+              summary: "a has no leader"
+              description: "Nothing can be written through this node. `proglog health` lists the missing voters, and `proglog explain` shows why the last leader stepped down."
       - alertname: ProglogMembersDown
         eval_time: 6m
         exp_alerts:
           - exp_labels: { job: proglog, severity: warning }
             exp_annotations:
-              summary: "The leader does not hear 2 of its members"
+              summary: "The leader has lost contact with 2 of its members"
               description: "They failed, or were stopped and did not come back. Start them again, or remove those that will not come back with `proglog remove`."
 
-  - name: leaders change, by one disk that is slow
+  - name: a slow disk causes leader changes
     interval: 1m
     input_series:
       - series: 'proglog_server_leader_changes_seen_total{job="proglog", instance="a"}'
@@ -261,7 +261,7 @@ tests:
           - exp_labels: { job: proglog, severity: warning }
             exp_annotations:
               summary: "The leader changed 15 times in 15 minutes"
-              description: "Slow disks, a slow network or starved CPUs make leaders lose their voters. `proglog explain` names the cause of each change."
+              description: "Slow disks, a slow network or CPU starvation can make a leader lose its quorum. `proglog explain` names the cause of each change."
       - alertname: ProglogHighFsyncDurations
         eval_time: 25m
         exp_alerts:
@@ -272,9 +272,9 @@ tests:
             }
             exp_annotations:
               summary: "Syncs of a take 814.6ms"
-              description: "Each write waits for a sync on a majority. Look at what else uses that disk."
+              description: "Each write waits for a sync on a majority. Check what else uses that disk."
 
-  - name: what needs care on one node
+  - name: problems that affect a single node
     interval: 1m
     input_series:
       - series: 'proglog_server_appends_blocked{job="proglog", instance="a", group="0"}'
@@ -308,8 +308,8 @@ tests:
               severity: critical,
             }
             exp_annotations:
-              summary: "a refuses appends"
-              description: "Its disk is full, or the node is fenced: `proglog status` says which."
+              summary: "a rejects appends"
+              description: "Its disk is full, or the node is fenced. Check `proglog status`."
       - alertname: ProglogFollowerBehind
         eval_time: 10m
         exp_alerts:
@@ -322,7 +322,7 @@ tests:
             }
             exp_annotations:
               summary: "b is 2m 0s behind"
-              description: "It does not count for a majority while it lags. Look at its disk and its network."
+              description: "It does not contribute to the quorum while it lags. Check its disk and network."
       - alertname: ProglogConsumerLosesRecords
         eval_time: 10m
         exp_alerts:
@@ -335,14 +335,14 @@ tests:
             }
             exp_annotations:
               summary: "Cursor mail of log default loses records in 30m 0s"
-              description: "Retention takes them before they are read. Help the consumer, or keep more: `proglog logs set`, or a hold on the cursor."
+              description: "Retention will delete them before they are read. Speed up the consumer, raise the limits with `proglog logs set`, or put a hold on the cursor."
       - alertname: ProglogDiskSpaceLow
         eval_time: 10m
         exp_alerts:
           - exp_labels: { job: proglog, instance: a, severity: warning }
             exp_annotations:
               summary: "a has 15% of its disk left"
-              description: "Lower --retention-bytes, or drop old records with `proglog trim`. A full disk refuses appends."
+              description: "Lower --retention-bytes, or drop old records with `proglog trim`. A node with a full disk rejects appends."
       - alertname: ProglogCertificateExpires
         eval_time: 60m
         exp_alerts:
@@ -353,7 +353,7 @@ tests:
               severity: warning,
             }
             exp_annotations:
-              summary: "The server certificate of a ends in 10d 0h 0m 0s"
+              summary: "The server certificate of a expires in 10d 0h 0m 0s"
               description: "Renew the certificates with `proglog certs renew`: agents reload them without a restart."
       - alertname: ProglogDamagedLog
         eval_time: 20m
@@ -365,8 +365,8 @@ tests:
               severity: critical,
             }
             exp_annotations:
-              summary: "a has damage on its disk that is not mended"
-              description: "Other nodes mend it where they have the entries. `proglog status NODE` shows what is damaged."
+              summary: "a has unrepaired corruption on its disk"
+              description: "It is repaired automatically if another node has the entries. `proglog status NODE` shows what is damaged."
       - alertname: ProglogRecordsMissing
         eval_time: 20m
         exp_alerts:

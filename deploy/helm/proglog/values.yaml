@@ -1,27 +1,27 @@
-# Names that the chart of the reference had mean the same here: image, serfPort,
+# These keys are compatible with the original proglog chart: image, serfPort,
 # rpcPort, replicas, storage, service.lb. See docs/deployment.md.
 
 image:
   repository: proglog
-  # The chart's appVersion where it is empty.
+  # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Odd numbers: 3 go on without one node, 5 without two.
+# Use an odd number: 3 nodes tolerate one failure, and 5 tolerate two.
 replicas: 3
 
-# Of each node.
+# The size of each node's volume.
 storage: 10Gi
 storageClassName: ""
 
 rpcPort: 8400
 serfPort: 8401
-# Health and metrics, without TLS and nothing else.
+# Serves only health checks and metrics, without TLS.
 httpPort: 8402
 clusterDomain: cluster.local
 
-# Options of `proglog agent` by their names, such as retention-age: 7d.
+# Options of `proglog agent`, keyed by flag name, such as retention-age: 7d.
 config: {}
 extraArgs: []
 extraEnv: []
@@ -29,8 +29,8 @@ extraVolumes: []
 extraVolumeMounts: []
 
 tls:
-  # A Secret with the files of `proglog certs init`; not asked for where
-  # cert-manager makes the certificates.
+  # A Secret with the files from `proglog certs init`. It is not needed if
+  # cert-manager issues the certificates.
   secretName: proglog-tls
   certManager:
     enabled: false
@@ -40,20 +40,20 @@ tls:
       group: cert-manager.io
     duration: 2160h
     renewBefore: 720h
-  # Further names in the agents' certificates, such as that of a load balancer.
+  # Additional DNS names for the agents' certificates, such as a load balancer's.
   dnsNames: []
-# With cert-manager: a Secret with the file gossip.key. Empty: the chart makes
-# one and keeps it, which needs `helm install`: tools that only render templates
-# would make another key each time.
+# With cert-manager: a Secret with the file gossip.key. If empty, the chart generates
+# one and keeps it. That requires `helm install`: tools that only render templates
+# would generate a new key each time.
 gossip:
   secretName: ""
 
-# Who may do what: subject, log, action. Taken into use without a restart.
+# The ACL policy, as subject, log, action. It is reloaded without a restart.
 policy: |
   p, root, *, *
 
 service:
-  # A load balancer of the cloud in front of the clients' port.
+  # Whether to expose the client port through a cloud load balancer.
   lb: false
   annotations: {}
 
@@ -68,15 +68,15 @@ metrics:
 
 networkPolicy:
   enabled: true
-  # Who may reach the clients' port, and who health and metrics, as `from` of a
-  # NetworkPolicy; empty: everybody who can reach the pods. Nodes reach each other.
+  # The NetworkPolicy `from` rules for the client port and the metrics port.
+  # An empty list allows all sources. Nodes can always reach each other.
   clients: []
   scrapers: []
 
 podDisruptionBudget:
   enabled: true
 
-# No limit of CPU: one that is throttled loses elections.
+# There is no CPU limit, because a throttled leader can lose its leadership.
 resources:
   requests:
     cpu: 500m
@@ -90,7 +90,7 @@ nodeSelector: {}
 tolerations: []
 affinity: {}
 priorityClassName: ""
-# Over zones and machines as far as possible. One without labelSelector means the
+# Spreads pods across zones and hosts. A constraint without labelSelector selects the
 # pods of this release.
 topologySpreadConstraints:
   - maxSkew: 1

@@ -1,7 +1,7 @@
 {{/*
-Sources of the volume /etc/proglog, which has the files of `proglog certs init`
-under their names, wherever they come from. The client root is for
-`kubectl exec`, and may be missing in a Secret of your own.
+The sources of the volume /etc/proglog, which has the same file names as
+`proglog certs init` creates. The root client certificate is for
+`kubectl exec`, and is optional in a Secret that you provide.
 */}}
 {{- define "proglog.credentials" -}}
 {{- if .Values.tls.certManager.enabled -}}

@@ -22,7 +22,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{ include "proglog.fullname" . }}-headless
 {{- end -}}
 
-{{/* The name that has the addresses of all nodes, ready or not. */}}
+{{/* The DNS name that resolves to all nodes, whether or not they are ready. */}}
 {{- define "proglog.domain" -}}
 {{ include "proglog.headless" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end -}}

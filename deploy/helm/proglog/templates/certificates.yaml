@@ -16,7 +16,7 @@ metadata:
     {{- include "proglog.labels" $ | nindent 4 }}
 spec:
   secretName: {{ $name }}-{{ $kind }}
-  # The subject in the policy.
+  # The subject to which the ACL policy refers.
   commonName: {{ $kind }}
   {{- with $own.hosts }}
   dnsNames:
@@ -38,7 +38,7 @@ spec:
   duration: {{ $.Values.tls.certManager.duration }}
   renewBefore: {{ $.Values.tls.certManager.renewBefore }}
   issuerRef:
-    name: {{ required "tls.certManager.issuerRef.name: who signs the certificates" $.Values.tls.certManager.issuerRef.name }}
+    name: {{ required "tls.certManager.issuerRef.name must name the issuer of the certificates" $.Values.tls.certManager.issuerRef.name }}
     {{- omit $.Values.tls.certManager.issuerRef "name" | toYaml | nindent 4 }}
 {{- end }}
 {{- end }}

@@ -7,7 +7,7 @@ metadata:
     {{- include "proglog.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
-  # One that does not start would keep its machine from being drained.
+  # Otherwise a pod that fails to start would block the draining of its host.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

@@ -1,5 +1,5 @@
-# Where nodes find each other: also those that are not ready, as a cluster can
-# only become ready when they have met.
+# The headless service for peer discovery. It includes unready pods, because
+# nodes become ready only after they have formed a cluster.
 apiVersion: v1
 kind: Service
 metadata:
@@ -26,7 +26,7 @@ spec:
       port: {{ .Values.httpPort }}
       targetPort: http
 ---
-# Where clients go: any ready node takes any request.
+# The client service. Any ready node can handle any request.
 apiVersion: v1
 kind: Service
 metadata:

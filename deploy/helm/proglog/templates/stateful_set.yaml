@@ -9,7 +9,7 @@ metadata:
 spec:
   serviceName: {{ include "proglog.headless" . }}
   replicas: {{ .Values.replicas }}
-  # A cluster begins when its nodes have met: they cannot come one by one.
+  # Pods must start together, because none is ready until the cluster has formed.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
@@ -24,8 +24,8 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       annotations:
-        # The policy is read again by itself, the options are not. How many nodes
-        # begin a cluster matters to new ones alone.
+        # Restart pods when the options change. The policy is reloaded automatically,
+        # and the bootstrap count matters only to a new cluster.
         checksum/config: {{ toYaml .Values.config | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
@@ -33,7 +33,7 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: false
-      # They would be PROGLOG_..., as the agent's options are.
+      # Service links would define PROGLOG_* variables, which the agent reads as options.
       enableServiceLinks: false
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
@@ -42,7 +42,7 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-      # An agent stops within 5 s; the rest is for a slow disk.
+      # An agent normally stops within 5 s. The margin allows for a slow disk.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -61,12 +61,12 @@ spec:
             - --config-file=/etc/proglog/agent.yaml
             - --data-dir=/var/lib/proglog/data
             - --node-name=$(POD_NAME)
-            # "[::]" listens for IPv4, too, and brackets hold an address of either kind.
+            # "[::]" also accepts IPv4, and brackets may enclose either kind of address.
             - --bind-addr=[::]:{{ .Values.serfPort }}
             - --rpc-port={{ .Values.rpcPort }}
             - --http-addr=[::]:{{ .Values.httpPort }}
             - --advertise-addr=[$(POD_IP)]:{{ .Values.serfPort }}
-            # By name, which certificates can have; addresses of pods change.
+            # Advertise a DNS name that the certificates cover, because pod IPs change.
             - --advertise-rpc-addr=$(POD_NAME).{{ $domain }}:{{ .Values.rpcPort }}
             - --join=dns:{{ $domain }}:{{ .Values.serfPort }}
             {{- with .Values.extraArgs }}
@@ -96,7 +96,7 @@ spec:
               protocol: UDP
             - name: http
               containerPort: {{ .Values.httpPort }}
-          # A long log is opened before /livez answers for good.
+          # Opening a large log can delay responses to /livez.
           startupProbe:
             httpGet:
               path: /livez

@@ -1,14 +1,17 @@
 // deno-lint-ignore-file no-console
 /**
- * `npm run demo`: runs tests/e2e/demo.ts with the packages that proglog itself uses,
- * 25 MB. `deno task demo` does the same, but each task of deno.json begins with the
- * packages of all tests and tools, 180 MB, where they are not there yet.
+ * Implements `npm run demo`. It runs tests/e2e/demo.ts with an import map
+ * reduced to proglog's runtime dependencies. `deno task demo` does the same,
+ * but first downloads the much larger set of test and build dependencies.
  */
 import { join } from "node:path";
 import { importsOf } from "./check/source_text.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..");
-/** Its packages are built into the page already. */
+/**
+ * The console's sources. Their packages are already bundled into the generated
+ * page.
+ */
 const CONSOLE_PAGE = join(ROOT, "cli/console/ui");
 
 console.log(
@@ -39,7 +42,7 @@ try {
   await Deno.remove(directory, { recursive: true });
 }
 
-/** The part of the import map that the program needs. */
+/** Returns the entries of the import map that the program uses. */
 async function usedImports(): Promise<Record<string, string>> {
   const config = await Deno.readTextFile(join(ROOT, "deno.json"));
   const imports: Record<string, string> = JSON.parse(config).imports;

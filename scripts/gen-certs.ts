@@ -1,7 +1,9 @@
 /**
- * Makes development certificates in `$CONFIG_DIR` or `~/.proglog`, or in the
- * directory given: `deno run -A scripts/gen-certs.ts [DIRECTORY]`. The same code as
- * `proglog certs init`, with its defaults.
+ * Generates development certificates, like `proglog certs init` with its
+ * defaults.
+ *
+ * Usage: `deno run -A scripts/gen-certs.ts [DIRECTORY]`. The directory defaults
+ * to `$CONFIG_DIR` or `~/.proglog`.
  */
 import { initSecurityFiles } from "../net/auth/pki.ts";
 import { configDirectory } from "../net/auth/security_files.ts";

@@ -1,8 +1,10 @@
 /**
- * Spans of the few calls that are traced: those whose caller says so in W3C's
- * `traceparent`, and a share of the others. For the rest nothing is begun. Ended
- * spans go to an exporter (otlp.ts). Own, because the runtime's tracer can only be
- * switched on by the environment before the process starts.
+ * Records the spans of sampled calls. A call is sampled if its W3C
+ * `traceparent` header says so or, without that header, at a configured ratio.
+ * Other calls allocate nothing. Finished spans go to the exporter in otlp.ts.
+ *
+ * This file does not use the OpenTelemetry SDK, so spans can start before the
+ * SDK has loaded.
  */
 import type { Clock, Random } from "../../core/env.ts";
 import {
@@ -13,46 +15,57 @@ import {
   type TraceOptions,
 } from "../../core/trace.ts";
 
+/** The role of a span, as defined by OpenTelemetry. */
 export type SpanKind = "internal" | "server" | "client";
 
-/** Another span, of this trace or of any. */
+/** A reference to another span, which may belong to another trace. */
 export interface SpanLink {
   readonly traceId: string;
   readonly spanId: string;
 }
 
+/** A finished span, ready for export. */
 export interface EndedSpan {
-  /** 32 hex digits. */
+  /** The trace ID, as 32 hex digits. */
   readonly traceId: string;
-  /** 16 hex digits. */
+  /** The span ID, as 16 hex digits. */
   readonly id: string;
-  /** Empty for the first of a trace. */
+  /** The ID of the parent span, or an empty string for a root span. */
   readonly parentId: string;
   readonly tracestate: string;
   readonly name: string;
   readonly kind: SpanKind;
-  /** Since 1970, with fractions. */
+  /** The start time in fractional milliseconds since the Unix epoch. */
   readonly startMs: number;
   readonly endMs: number;
   readonly attributes: TraceFields;
   readonly links: readonly SpanLink[];
-  /** Why it failed; undefined when it did not. */
+  /** The error message, or undefined if the operation succeeded. */
   readonly failure: string | undefined;
 }
 
+/** The dependencies and settings of a `Tracer`. */
 export interface TracerOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** Of the calls without a traced caller; 0 to 1. */
+  /**
+   * The fraction of calls without a trace context that are sampled, from 0 to
+   * 1.
+   */
   readonly ratio: number;
+  /** Receives each span when it ends. */
   readonly take: (span: EndedSpan) => void;
 }
 
 const U32 = 2 ** 32;
 
+/** Makes sampling decisions and starts spans. */
 export class Tracer {
   readonly options: TracerOptions;
-  /** The wall clock as of the start, so that no step of it shows in a span. */
+  /**
+   * The offset from the monotonic clock to Unix time. It is fixed at start-up,
+   * so that wall clock steps do not distort spans.
+   */
   readonly #epochMs: number;
 
   constructor(options: TracerOptions) {
@@ -61,7 +74,10 @@ export class Tracer {
     this.#epochMs = clock.wallMs() - clock.monotonicMs();
   }
 
-  /** The first span here, by default of a call; undefined where it is not traced. */
+  /**
+   * Starts the first span of a trace in this process, or returns undefined if
+   * the trace is not sampled. The kind defaults to "server".
+   */
   begin(
     parent: TraceContext | undefined,
     span: {
@@ -83,11 +99,15 @@ export class Tracer {
     });
   }
 
-  /** Since 1970, of a moment by the monotonic clock; default now. */
+  /**
+   * Converts a monotonic time, by default the current time, to Unix time in
+   * milliseconds.
+   */
   timeOf(monotonicMs = this.options.clock.monotonicMs()): number {
     return this.#epochMs + monotonicMs;
   }
 
+  /** Returns a random hex ID made of the given number of 32-bit words. */
   drawId(words: number): string {
     const { random } = this.options;
     return Array.from(

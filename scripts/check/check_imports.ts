@@ -1,7 +1,9 @@
 /**
- * Checks the laws of the code by machine: `deno run -A scripts/check/check_imports.ts
- * [ROOT]`. Prints one line for each violation, as `file:line what`, and exits 1
- * when there is one. The laws are in import_law.ts, cycle_law.ts and code_law.ts.
+ * Checks the source tree against the rules in import_rules.ts, cycle_rules.ts
+ * and source_rules.ts. It prints each violation as `file:line message`, and
+ * exits with status 1 if there are any.
+ *
+ * Usage: `deno run -A scripts/check/check_imports.ts [ROOT]`.
  */
 import { join } from "node:path";
 import { checkCode } from "./source_rules.ts";
@@ -9,10 +11,10 @@ import { checkImports } from "./import_rules.ts";
 import type { SourceFile, Violation } from "./source_text.ts";
 
 const PRODUCT: readonly string[] = ["certs", "cli", "core", "net", "scripts"];
-/** Generated code has its own laws. */
+/** Generated code, to which the rules do not apply. */
 const EXCLUDED = "net/rpc/gen";
 
-/** All violations in a tree, in the order of its files. */
+/** Returns all violations in the tree at `root`. */
 export function checkTree(root: string): Violation[] {
   const files = PRODUCT.flatMap((directory) => readSources(root, directory));
   return [...checkImports(files), ...checkCode(files)];
@@ -37,6 +39,7 @@ function entriesOf(path: string): Deno.DirEntry[] {
   }
 }
 
+/** Formats a violation as `file:line message`. */
 export function formatViolation({ path, line, text }: Violation): string {
   return `${path}:${line} ${text}`;
 }

@@ -1,15 +1,15 @@
 /**
- * No file imports itself by way of others, not even for a type: a reader of
- * one file of a circle must read all of them. Tarjan, "Depth-First Search and Linear
- * Graph Algorithms" (1972). Pure.
+ * Detects import cycles, including those through type-only imports. A file in a
+ * cycle cannot be understood without reading all the others.
  */
 import { posix } from "node:path";
 import { importsOf, type SourceFile, type Violation } from "./source_text.ts";
 
+/** Returns one violation for each import cycle. */
 export function checkCycles(files: readonly SourceFile[]): Violation[] {
   return circlesOf(graphOf(files)).map((circle) => {
     const [path = "", ...others] = circle.sort();
-    const text = `is in a circle of imports with ${others.join(", ")}`;
+    const text = `is in an import cycle with ${others.join(", ")}`;
     return { path, line: 1, text };
   });
 }
@@ -27,7 +27,10 @@ function graphOf(files: readonly SourceFile[]): Graph {
   ]));
 }
 
-/** The strongly connected components of more than one file. */
+/**
+ * Returns the strongly connected components that have more than one file. See
+ * Tarjan, "Depth-First Search and Linear Graph Algorithms" (1972).
+ */
 function circlesOf(graph: Graph): string[][] {
   const order = new Map<string, number>();
   const stack: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * Allowed imports, as tables: cli -> net -> certs -> core, the parts of core and net
- * among each other, and one door for each package. Pure.
+ * Defines and checks the allowed imports: between layers (cli -> net -> certs
+ * -> core), between the parts of a layer, and of third-party packages.
  */
 import { posix } from "node:path";
 import { checkCycles } from "./cycle_rules.ts";
@@ -11,6 +11,7 @@ import {
   type Violation,
 } from "./source_text.ts";
 
+/** The layers that each layer may import. */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
   core: ["core"],
   certs: ["certs", "core"],
@@ -19,7 +20,7 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   scripts: ["scripts", "cli", "net", "certs", "core"],
 };
 
-/** Which parts of the same layer a part may use besides itself. */
+/** The other parts of the same layer that each part may import. */
 const PARTS: Readonly<Record<string, readonly string[]>> = {
   "core/log": [],
   "core/raft": [],
@@ -56,20 +57,26 @@ const PARTS: Readonly<Record<string, readonly string[]>> = {
     "net/settings",
     "net/transport",
   ],
-  // What a program takes without an agent: each core with its host.
+  // The embeddable libraries combine parts of core with real I/O.
   "net/embed": ["net/gossip", "net/os", "net/transport"],
 };
 
-/** Folders that only group parts: each of their subfolders is a part. */
+/** Folders that only group parts. Each of their subfolders is a part. */
 const GROUPS: readonly string[] = ["net/gateway", "net/protocol"];
 
-/** The composition root may use every part of its layer. */
+/** Composition roots, which may import every part of their layer. */
 const ROOTS: readonly string[] = ["net/agent"];
 
-/** core is blind and deaf; this one file lends it a fast checksum. */
+/**
+ * The only external import allowed in core: a fast CRC-32, which performs no
+ * I/O.
+ */
 const CORE_EXCEPTION = { path: "core/crc32.ts", specifier: "node:zlib" };
 
-/** A folder ends in "/". A package that is not here may have one importing file. */
+/**
+ * The file, or folder (ending in "/"), that may import each package. A package
+ * that is not listed may be imported by any one file.
+ */
 const DOORS: Readonly<Record<string, string>> = {
   "@bufbuild/protobuf": "net/rpc/",
   "@opentelemetry/api": "net/telemetry/otel_sdk.ts",
@@ -88,6 +95,7 @@ const DOORS: Readonly<Record<string, string>> = {
   "yaml": "net/settings/config_file.ts",
 };
 
+/** Returns all forbidden imports and import cycles. */
 export function checkImports(files: readonly SourceFile[]): Violation[] {
   return [...checkEach(files), ...checkCycles(files)];
 }
@@ -110,7 +118,7 @@ function internalReason(path: string, found: Import): string | undefined {
   const target = posix.join(posix.dirname(path), found.specifier);
   const [layer, targetLayer] = [layerOf(path), layerOf(target)];
   if (!(LAYERS[layer] ?? []).includes(targetLayer)) {
-    // Data files at the top, such as deno.json, belong to nobody.
+    // Top-level data files, such as deno.json, belong to no layer.
     return targetLayer.includes(".") ? undefined : `which ${layer} may not`;
   }
   const [part, targetPart] = [partOf(path), partOf(target)];
@@ -127,7 +135,10 @@ function internalReason(path: string, found: Import): string | undefined {
     : `which ${part} may not`;
 }
 
-/** Interfaces in a `types.ts` of net are there for the other parts to meet. */
+/**
+ * Reports whether an import is a type-only import from a `types.ts` in net.
+ * Those files declare the interfaces between parts.
+ */
 function isContract(target: string, found: Import): boolean {
   return found.typeOnly && layerOf(target) === "net" &&
     posix.basename(target) === "types.ts";
@@ -157,7 +168,10 @@ function layerOf(path: string): string {
   return path.split("/")[0] ?? "";
 }
 
-/** "core/log" of "core/log/entry.ts"; undefined for "core/errors.ts". */
+/**
+ * Returns the part that contains a file: "core/log" for "core/log/entry.ts",
+ * and undefined for "core/errors.ts".
+ */
 function partOf(path: string): string | undefined {
   const [layer, part, ...rest] = path.split("/");
   if (rest.length === 0) return undefined;

@@ -1,7 +1,15 @@
-/** The project's own rules for `deno lint`. code_law.ts limits the length of files. */
+/** A `deno lint` plugin with the project's own rules. */
+
+/**
+ * Maximum length of a function in lines. source_rules.ts limits the length of
+ * files.
+ */
 const FUNCTION_LINES_MAX = 100;
 
-/** Options of a test that could hide a failure, and what to do instead. */
+/**
+ * Test options that could hide a failure, each with advice on what to do
+ * instead.
+ */
 const FORBIDDEN_TEST_OPTIONS = new Map([
   ["ignore", "declare what the test needs with testWith()"],
   ["retry", "fix the cause of the failure"],
@@ -9,7 +17,7 @@ const FORBIDDEN_TEST_OPTIONS = new Map([
   ["sanitizeOps", "fix the leak"],
   ["sanitizeResources", "fix the leak"],
 ]);
-/** The callees that take the options of a test. */
+/** Matches the functions that accept test options. */
 const DECLARES_TEST = /^Deno\.test$|\.step$/;
 
 /** Methods of a command that accept any option name, and their typed replacements. */

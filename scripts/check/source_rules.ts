@@ -1,6 +1,6 @@
 /**
- * What no file of the product may have: an outside world inside core, more lines
- * than one job needs, swallowed errors, promises to do it later. Pure.
+ * Checks source files for I/O and nondeterminism in core, use of `Deno` outside
+ * net/os, empty catch blocks, to-do markers and excessive length.
  */
 import {
   blank,
@@ -11,23 +11,30 @@ import {
 
 const LINES_MAX = 800;
 
-/** Time, chance, input and output are arguments in core. */
+/**
+ * Globals that core must not use. It receives time, randomness and I/O as
+ * arguments.
+ */
 const OUTSIDE =
   /\b(Deno|Date|Math\s*\.\s*random|performance|crypto|console|process|setTimeout|setInterval|setImmediate|queueMicrotask|fetch)\b(?!\s*[?]?:)/g;
 
-/** The runtime has one door: net/os. Scripts are of this runtime themselves. */
+/** Matches uses of the `Deno` global, which only net/os and scripts may use. */
 const RUNTIME = /\bDeno\b(?!\s*[?]?:)/g;
 const RUNTIME_DOOR = "net/os/";
 
 const EMPTY_CATCH =
   /\bcatch\s*(\([^)]*\)\s*)?\{\s*\}|\.catch\(\s*\(?\w*\)?\s*=>\s*\{\s*\}\s*\)/g;
 
-/** Spelt so that this file passes its own check. */
+/**
+ * Matches to-do markers. They are split up so that this file passes its own
+ * check.
+ */
 const LATER = new RegExp(
   `\\b(${["TO" + "DO", "FIX" + "ME", "X" + "XX"].join("|")})\\b`,
   "g",
 );
 
+/** Returns the violations of these rules in the given files. */
 export function checkCode(files: readonly SourceFile[]): Violation[] {
   return files.flatMap((file) => {
     const code = blank(file.text, { strings: "blank" });
@@ -56,7 +63,10 @@ export function checkCode(files: readonly SourceFile[]): Violation[] {
   });
 }
 
-/** Of core it is said above, with all else that it may not have. */
+/**
+ * Reports whether a file is exempt from the `Deno` rule. Core is exempt because
+ * its own, stricter rule already reports such uses.
+ */
 function mayNameRuntime(path: string): boolean {
   return path.startsWith(RUNTIME_DOOR) || path.startsWith("scripts/") ||
     path.startsWith("core/");
@@ -76,7 +86,10 @@ function found(
     }));
 }
 
-/** `message.process` is a field of ours, not the global. */
+/**
+ * Reports whether a match is a property, as in `message.process`, and not a
+ * global.
+ */
 function isMember(code: string, at: number): boolean {
   return /[\w)\]?]\s*\.\s*$/.test(code.slice(Math.max(0, at - 8), at)) ||
     code[at - 1] === "#";

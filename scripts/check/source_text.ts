@@ -1,31 +1,42 @@
 /**
- * Looks at TypeScript as text: without comments, without the contents of
- * strings, and which modules it imports. Line numbers stay as they are. Good
- * enough for rules, not a parser. Pure.
+ * Regular expression helpers that find imports in TypeScript source and blank
+ * out comments and strings, preserving line numbers. They are accurate enough
+ * for the source checks, but are not a parser.
  */
 
-/** A file of the product, its path relative to the root, with forward slashes. */
+/**
+ * A source file. Its path is relative to the repository and uses forward
+ * slashes.
+ */
 export interface SourceFile {
   readonly path: string;
   readonly text: string;
 }
 
+/** A broken rule and its location. */
 export interface Violation {
   readonly path: string;
-  /** From 1. */
+  /** The line number, starting at 1. */
   readonly line: number;
   readonly text: string;
 }
 
+/** An import or re-export in a source file. */
 export interface Import {
   readonly specifier: string;
-  /** `import type` and `export type`: nothing of it is there at run time. */
+  /**
+   * Whether it is an `import type` or `export type`, which is erased at run
+   * time.
+   */
   readonly typeOnly: boolean;
-  /** From 1. */
+  /** The line number, starting at 1. */
   readonly line: number;
 }
 
-/** Static imports, re-exports and dynamic imports with a constant. */
+/**
+ * Returns the static imports, the re-exports, and the dynamic imports of string
+ * literals.
+ */
 export function importsOf(source: string): Import[] {
   const text = blank(source, { strings: "keep" });
   const pattern =
@@ -37,12 +48,15 @@ export function importsOf(source: string): Import[] {
   }));
 }
 
-/** From 1. */
+/** Returns the line number of a position in the text, starting at 1. */
 export function lineAt(text: string, position: number): number {
   return text.slice(0, position).split("\n").length;
 }
 
-/** Code with comments, and string contents if asked, turned into blanks. */
+/**
+ * Replaces comments, and optionally string and regular expression literals,
+ * with spaces.
+ */
 export function blank(
   source: string,
   options: { strings: "keep" | "blank" },

@@ -14,7 +14,7 @@ const SUITES = {
   unit: "tests/{bench,certs,cli,core,net,scripts,sim}/**/*_test.ts",
   /** Tests with real processes and other programs. */
   integration: "tests/{combinations,compat,e2e,formats,interop}/**/*_test.ts",
-  /** Quick hostile-client tests that check what a client must never be able to do. */
+  /** Fast tests that check that a hostile client cannot bypass security. */
   security:
     "tests/attacks/{identities,planted_cache,raft_frames,smuggled_requests,tls_resumption,weak_tls}_test.ts",
   /** Floods, fuzzers and fault campaigns. Each needs the whole machine. */

@@ -1,7 +1,8 @@
 /**
- * Writes docs/calls.md, the reference of calls, messages and errors, from the
- * protos and the table of errors: `deno run -A scripts/gen/calls_page.ts`. A test
- * compares it with them.
+ * Generates docs/calls.md, the reference of calls, messages and errors, from
+ * the proto files and the error codes. A test checks that the page is current.
+ *
+ * Usage: `deno run -A scripts/gen/calls_page.ts`.
  */
 import { join } from "node:path";
 import { outcomeOf, ProglogError } from "../../core/errors.ts";
@@ -9,10 +10,7 @@ import { httpStatusOf } from "../../net/gateway/connect/connect_errors.ts";
 import { STATUS } from "../../net/protocol/grpc/status.ts";
 import { ERROR_CODES, toStatusError } from "../../net/rpc/error_status.ts";
 
-/**
- * Reads our protos as text, for their comments: one declaration a line, its
- * comment above it, as buf lint and our habits have them. Pure.
- */
+/** The declarations of a proto file, with their comments. */
 interface ProtoFile {
   readonly about: string;
   readonly packageName: string;
@@ -27,7 +25,9 @@ interface Declaration {
   readonly inner: readonly Declaration[];
 }
 
-/** A field, a value of an enum, or a call, whose type is what goes in and out. */
+/**
+ * A field, an enum value or an RPC. The type of an RPC is "Request → Response".
+ */
 interface Member {
   readonly name: string;
   readonly type: string;
@@ -40,6 +40,10 @@ const FIELD = /^(?:(.+) )?(\w+) = \d+;$/;
 
 type Open = Declaration & { members: Member[]; inner: Declaration[] };
 
+/**
+ * Parses a proto file and keeps its comments. It supports only the style of
+ * this repository: one declaration per line, with its comment above it.
+ */
 export function parseProto(text: string): ProtoFile {
   const [head = "", body = ""] = text.split(/^syntax = .*$/m);
   const packageName = /^package (.+);$/m.exec(body)?.[1] ?? "";
@@ -61,7 +65,7 @@ export function parseProto(text: string): ProtoFile {
       if (isEmpty === undefined) open.push(one);
     } else if (line.startsWith("oneof ")) {
       open.push("oneof");
-      // For what it holds.
+      // The comment of a oneof applies to its first field.
       about = said.split("\n");
     } else if (line === "}") open.pop();
     else if (outer !== undefined && line !== "") {
@@ -82,14 +86,14 @@ function memberIn(line: string): { name: string; type: string } {
   }
   const [, type = "", name] = FIELD.exec(line) ?? [];
   if (name === undefined) {
-    throw new Error(`Cannot read this line of a proto: ${line}`);
+    throw new Error(`Cannot parse this line of a proto file: ${line}`);
   }
   return { name, type: type.replaceAll("<", "&lt;") };
 }
 
 /**
- * What is indented behind its "//" stays as it is, as code does in Markdown; a
- * line of its own without a point is a title.
+ * Converts comment lines to Markdown. Indented lines become code blocks, and a
+ * one-line paragraph without final punctuation becomes a bold title.
  */
 function prose(lines: readonly string[]): string {
   return lines.map((line) => line.startsWith("   ") ? `  ${line}` : line.trim())
@@ -101,7 +105,7 @@ function prose(lines: readonly string[]): string {
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const PAGE = join(ROOT, "docs/calls.md");
 const PROTOS = "net/rpc/proto";
-/** For most readers first. */
+/** The proto files in page order, most commonly used first. */
 const FILES = [
   "log/v1/log",
   "logs",
@@ -122,10 +126,12 @@ are text. Any agent accepts any call, and forwards it to the leader if necessary
 \`deno task gen\` writes this page from the protos.
 `;
 
+/** Returns the current content of docs/calls.md. */
 export function readCallsPage(): string {
   return Deno.readTextFileSync(PAGE);
 }
 
+/** Returns the content that docs/calls.md should have. */
 export async function callsPage(): Promise<string> {
   const files = FILES.map((name) => {
     const path = name.includes("/") ? name : `proglog/v1/${name}`;
@@ -160,7 +166,7 @@ The code is the \`code\` of a \`ProglogError\` in JavaScript, and in capitals th
 ${table([head, ...rows])}`;
 }
 
-/** The calls of a file, then its messages. */
+/** Renders the section of one file: its calls, then its messages. */
 function section({ about, packageName, declarations }: ProtoFile): string {
   const services = declarations.filter(({ kind }) => kind === "service");
   const others = declarations.filter(({ kind }) => kind !== "service");
@@ -173,7 +179,7 @@ function section({ about, packageName, declarations }: ProtoFile): string {
   ].join("\n\n");
 }
 
-/** Those inside of it follow it, as "Outer.Inner". */
+/** Renders a message or enum, followed by its nested types as "Outer.Inner". */
 function message(one: Declaration, outer: string): string[] {
   const name = `${outer}${one.name}`;
   return [

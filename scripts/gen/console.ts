@@ -1,6 +1,6 @@
 /**
- * Writes `cli/console/gen/page.ts`: the page of `proglog console` as one file of
- * HTML, from the sources in `cli/console/ui`. A test compares the two.
+ * Bundles cli/console/ui into a single HTML page, and writes it compressed to
+ * cli/console/gen/page.ts. A test checks that the generated file is current.
  */
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
@@ -9,7 +9,7 @@ const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const SOURCES = join(ROOT, "cli/console/ui");
 const TARGET = join(ROOT, "cli/console/gen/page.ts");
 
-/** The page as it is served, before compression. */
+/** Returns the uncompressed HTML page, with its styles and script inlined. */
 export async function buildPage(): Promise<string> {
   const read = (name: string) => Deno.readTextFile(join(SOURCES, name));
   const page = await read("page.html");
@@ -22,7 +22,7 @@ export async function buildPage(): Promise<string> {
     .replace("/*SCRIPT*/", () => script);
 }
 
-/** What uPlot needs of its own style sheet for a curve alone. */
+/** The subset of uPlot's style sheet that a chart without a legend needs. */
 const CHART_STYLE =
   ".uplot,.uplot *{box-sizing:border-box}.u-wrap{position:relative}.u-over,.u-under{position:absolute}.u-under{overflow:hidden}.uplot canvas{display:block;position:relative;width:100%;height:100%}.u-axis{position:absolute}";
 

@@ -1,12 +1,12 @@
 /**
- * `deno task docs`: the pages of this repository as a site in `dist/site`, one
- * HTML file for each, with the index of docs/README.md at the side. It needs no
- * server. Links to sources lead into the clone. The one door to `marked`.
+ * Implements `deno task docs`. It renders the Markdown pages as a static site
+ * in dist/site, with a sidebar built from docs/README.md. The site works
+ * without a server, and links to source files point into the checkout.
  */
 import { dirname, join, normalize, relative } from "node:path";
 import { Marked, type Token, type Tokens } from "marked";
 
-/** How the pages of the site look. */
+/** The style sheet of every page. */
 const STYLE = `
 :root { color-scheme: light dark; --ink: light-dark(#1f2328, #f0f6fc);
   --soft: light-dark(#59636e, #9198a1); --line: light-dark(#d1d9e0, #3d444d);
@@ -45,15 +45,17 @@ th { background: var(--raised) }
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const SITE = join(ROOT, "dist/site");
 const INDEX = "docs/README.md";
-/** Where pages are, besides the root. */
+/** The directories that contain pages, in addition to the root. */
 const DIRECTORIES = ["docs", "net/client"];
 
+/** A rendered page. */
 export interface SitePage {
-  /** From the root of the site: "docs/files.html". */
+  /** The path relative to the site's root, such as "docs/files.html". */
   readonly path: string;
   readonly html: string;
 }
 
+/** Renders all pages of the site. */
 export function sitePages(): SitePage[] {
   const sources = ["", ...DIRECTORIES].flatMap((directory) =>
     [...Deno.readDirSync(join(ROOT, directory))]
@@ -69,18 +71,21 @@ export function sitePages(): SitePage[] {
 }
 
 interface Site {
-  /** Markdown files that become pages. */
+  /** The paths of the Markdown files that become pages. */
   readonly pages: ReadonlySet<string>;
   readonly index: readonly Link[];
 }
 
 interface Link {
   readonly text: string;
-  /** A page, from the root; none for a heading. */
+  /** The page's path relative to the repository, or undefined for a heading. */
   readonly target?: string;
 }
 
-/** The headings of the index, and the page of each row below them. */
+/**
+ * Returns the sidebar entries: the headings of the index and the pages listed
+ * under them.
+ */
 function indexLinks(): Link[] {
   const text = Deno.readTextFileSync(join(ROOT, INDEX));
   const lines = text.matchAll(/^## (.*)$|^\| \[(.+?)\]\((.+?\.md)\)/gm);
@@ -125,7 +130,10 @@ ${
 `;
 }
 
-/** `target` is from the root, and may have a heading behind a "#". */
+/**
+ * Returns the relative URL from one page to `target`, which is relative to the
+ * repository and may end in a "#" fragment.
+ */
 function hrefFrom(source: string, target: string, { pages }: Site): string {
   const [path = "", heading] = normalize(target).split("#");
   const here = dirname(join(SITE, source));
@@ -160,7 +168,10 @@ function bodyOf(text: string, href: (from: string) => string): string {
     .replaceAll("</table>", "</table></div>");
 }
 
-/** As GitHub names headings: a second one of a name gets a number. */
+/**
+ * Returns the anchor of a heading, following GitHub's rules. `seen` counts the
+ * anchors of the page, so that duplicates get a numeric suffix.
+ */
 export function anchorOf(heading: string, seen: Map<string, number>): string {
   const name = heading.toLowerCase().replace(/[^\p{L}\p{N}\s_-]/gu, "")
     .replaceAll(" ", "-");

@@ -1,7 +1,8 @@
 /**
- * Writes the tables of options in docs/options.md from the commands
- * themselves: `deno run -A scripts/gen/flags_table.ts`. With `--check` it changes
- * nothing and exits 1 when the page is old. A test does the same.
+ * Generates the option tables in docs/options.md from the command definitions.
+ *
+ * Usage: `deno run -A scripts/gen/flags_table.ts [--check]`. With `--check` it
+ * writes nothing, and exits with status 1 if the page is out of date.
  */
 import { join } from "node:path";
 import { buildProgram } from "../../cli/main.ts";
@@ -20,13 +21,16 @@ type Row = readonly string[];
 
 const STATE = ".local/state";
 
-/** A verb with options, by its full name, such as "certs init". */
+/** A command's options and its full name, such as "certs init". */
 interface Verb {
   readonly name: string;
   readonly options: readonly Option[];
 }
 
-/** The page with its tables made anew. Throws when it has no place for them. */
+/**
+ * Returns the page with regenerated tables. Throws if the begin or end marker
+ * is missing.
+ */
 export async function withFlagsTables(page: string): Promise<string> {
   const begin = page.indexOf(BEGIN);
   const end = page.indexOf(END);
@@ -38,6 +42,7 @@ export async function withFlagsTables(page: string): Promise<string> {
   }`;
 }
 
+/** Returns the current content of docs/options.md. */
 export function readOptionsPage(): string {
   return Deno.readTextFileSync(PAGE);
 }
@@ -69,7 +74,7 @@ function verbsOf(command: Command, path: readonly string[] = []): Verb[] {
   return [{ name: path.join(" "), options: command.options }, ...below];
 }
 
-/** Flags that every verb that talks to an agent has. */
+/** Returns the flags that all client commands share. */
 function sharedOptions(verbs: readonly Verb[]): ReadonlySet<string> {
   const [first, ...others] = verbs.filter(isClient).map(flagsOf);
   return others.reduce<ReadonlySet<string>>(
@@ -101,7 +106,10 @@ function section(title: string, options: readonly Option[]): string {
   return `### ${title}\n\n${table}`;
 }
 
-/** In words; empty where there is none. */
+/**
+ * Describes the default value of an option. Returns an empty string if it has
+ * none.
+ */
 export function defaultOf(option: Option): string {
   const { defaultValue, defaultValueDescription, argChoices } = option;
   const value = defaultValueDescription ??
@@ -112,7 +120,10 @@ export function defaultOf(option: Option): string {
   return value === "" ? "" : `${value}${choices}`;
 }
 
-/** Paths that do not depend on the user who runs this. */
+/**
+ * Replaces the current user's directories with "~" paths, so that the output is
+ * the same for everyone.
+ */
 function portable(text: string): string {
   const state = environment("XDG_STATE_HOME") ||
     join(environment("HOME") || "/", STATE);
@@ -120,7 +131,7 @@ function portable(text: string): string {
     .replace(join(state, "proglog"), `~/${STATE}/proglog`);
 }
 
-/** As the formatter wants it: each column as wide as its widest cell. */
+/** Renders a Markdown table with padded columns, as `deno fmt` would. */
 function alignedTable([head = [], ...rows]: readonly Row[]): string {
   const widths = head.map((_, column) =>
     Math.max(...[head, ...rows].map((row) => row[column]?.length ?? 0))

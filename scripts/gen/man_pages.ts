@@ -1,6 +1,6 @@
 /**
- * Pages of the manual, one for the program and one for each verb, from the
- * commands themselves like the help and the tables of options.
+ * Generates man pages for the program, each command and each help topic from
+ * the command definitions.
  */
 import { buildProgram } from "../../cli/main.ts";
 import { environmentVariableName } from "../../cli/options/environment.ts";
@@ -10,17 +10,19 @@ import { defaultOf } from "./flags_table.ts";
 
 type Command = Awaited<ReturnType<typeof buildProgram>>;
 
+/** A man page in roff format. */
 export interface ManPage {
-  /** "proglog-certs-init.1" */
+  /** The file name, such as "proglog-certs-init.1". */
   readonly file: string;
   readonly text: string;
 }
 
+/** Returns all man pages. */
 export async function manPages(): Promise<ManPage[]> {
   return [...pagesOf(await buildProgram(), []), ...topicPages()];
 }
 
-/** `proglog help offsets` as proglog-offsets(7). */
+/** Returns a section 7 page for each help topic, such as proglog-offsets(7). */
 function topicPages(): ManPage[] {
   return [...TOPICS].map(([topic, { summary, text }]) => {
     const name = `proglog-${topic}`;
@@ -61,7 +63,8 @@ function page(command: Command, path: readonly string[]): string {
   ];
   return [
     `.TH ${quoted(name.toUpperCase())} 1 "" ${quoted(`proglog ${VERSION}`)}`,
-    // Words are neither cut nor stretched: names of variables are in them.
+    // Disable hyphenation and justification, which would break up variable
+    // names.
     ".nh",
     ".ad l",
     ".SH NAME",
@@ -72,7 +75,7 @@ function page(command: Command, path: readonly string[]): string {
     ...command.options.flatMap(option),
     ...examplesOf(command),
     ".SH EXIT STATUS",
-    "0: done. 1: failed. 2: wrongly called. 3: it works, and needs care.",
+    "0: success. 1: failure. 2: usage error. 3: working, but needs attention.",
     ...related.length > 0 ? [".SH SEE ALSO", related.map(link).join(", ")] : [],
     "",
   ].join("\n");
@@ -89,7 +92,10 @@ function option(one: Command["options"][number]): string[] {
   ];
 }
 
-/** What the help has after the options; it can only be had as a whole. */
+/**
+ * Returns the EXAMPLES section. Commander exposes the examples only as part of
+ * the full help text.
+ */
 function examplesOf(command: Command): string[] {
   let help = "";
   command.configureOutput({ writeOut: (text) => void (help += text) });
@@ -104,7 +110,9 @@ function link(name: string): string {
   return `\\fB${escaped(name)}\\fR(1)`;
 }
 
-/** A point or quote at the beginning of a line would be an instruction. */
+/**
+ * Escapes text for roff, in which a leading period or quote starts a request.
+ */
 function escaped(text: string): string {
   return text.replaceAll("\\", "\\e").replaceAll("-", "\\-")
     .replace(/^(?=[.'])/, "\\&");

@@ -1,8 +1,10 @@
 /**
- * Writes `net/rpc/gen` from `net/rpc/proto`: message code by protoc-gen-es and
- * the descriptor set that server reflection answers from. With `--check` it
- * writes nothing and exits 1 if the files in the tree differ. Refuses protos that
- * would break the clients of a released version (released.ts).
+ * Generates net/rpc/gen from net/rpc/proto: the message code, and the
+ * descriptor set for server reflection. It fails if a change would break the
+ * clients of a released version.
+ *
+ * With `--check` it writes nothing, and exits with status 1 if the generated
+ * files are out of date.
  */
 import { join, relative } from "node:path";
 import {
@@ -16,7 +18,10 @@ const PROTOS = "net/rpc/proto";
 const PROTO_DIRECTORY = join(ROOT, PROTOS);
 const GEN_DIRECTORY = join(ROOT, "net/rpc/gen");
 
-/** The names of deno.json would resolve to their libraries, not their programs. */
+/**
+ * Full specifiers, because the names in deno.json resolve to the libraries and
+ * not to the executables.
+ */
 const BUF = "npm:@bufbuild/buf@1.74.0";
 const PROTOC_GEN_ES = "npm:@bufbuild/protoc-gen-es@2.17.0";
 
@@ -62,7 +67,7 @@ async function generate(into: string): Promise<void> {
     }],
   };
   await buf(["generate", ".", "--template", JSON.stringify(template)]);
-  // Its messages are those of v1.
+  // The v1alpha reflection service reuses the messages of v1.
   await Deno.remove(join(into, "grpc/reflection/v1alpha"), { recursive: true });
   for (const path of await filesIn(into)) {
     const text = await Deno.readTextFile(join(into, path));
@@ -82,10 +87,14 @@ async function generate(into: string): Promise<void> {
   await Deno.writeTextFile(join(into, "descriptor_set.ts"), setModule(set));
 }
 
-/** Types that the client exports keep their comments: editors show them. */
+/**
+ * Generated files whose types the client exports. They keep their comments,
+ * which editors display.
+ */
 const OF_CLIENT = ["log/v1/log", "proglog/v1/admin", "proglog/v1/plan"]
   .map((name) => `${name}_pb.ts`);
 
+/** Removes boilerplate comments and blank lines from a generated file. */
 function shortened(path: string, code: string): string {
   const comment = /^( *)\/\*\*\n(.*?) *\*\/\n/gms;
   return code.slice(code.indexOf("// @generated"))
@@ -121,7 +130,7 @@ async function buf(args: string[]): Promise<void> {
   );
 }
 
-/** A TypeScript module with the set as base64 in lines of 100. */
+/** Returns a TypeScript module that exports the descriptor set as base64. */
 function setModule(set: Uint8Array): string {
   const lines = set.toBase64().match(/.{1,100}/g) ?? [];
   const literal = lines.map((line) => `  "${line}"`).join(" +\n");
@@ -138,7 +147,7 @@ interface Trees {
   readonly current: string;
 }
 
-/** Paths that differ or are in one tree only, sorted. */
+/** Returns the sorted paths of files that differ or exist in only one tree. */
 async function compareTrees({ fresh, current }: Trees): Promise<string[]> {
   const paths = new Set([...await filesIn(fresh), ...await filesIn(current)]);
   const different: string[] = [];

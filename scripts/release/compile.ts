@@ -1,8 +1,10 @@
 /**
- * Makes `dist/proglog`, one executable that needs nothing installed:
- * `deno task compile [--kind native|self-extracting] [--output PATH]`.
- * Native is `deno compile`, which fetches its runtime unless DENORT_BIN names
- * one; where that cannot be had the result unpacks itself (self_extracting.ts).
+ * Builds dist/proglog, a single executable with no dependencies.
+ *
+ * Usage: `deno task compile [--kind native|self-extracting] [--output PATH]`. A
+ * native build uses `deno compile`, which downloads its runtime unless
+ * DENORT_BIN is set. If that fails, the build falls back to a self-extracting
+ * executable (see self_extracting.ts).
  */
 import { dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
@@ -16,7 +18,10 @@ const CONFIG = new URL("../../deno.json", import.meta.url).pathname;
 
 type Kind = "native" | "self-extracting";
 
-/** Builds at `output` and answers which kind it became. Throws when it cannot. */
+/**
+ * Builds the executable at `output` and returns its kind. Throws if the build
+ * fails.
+ */
 export async function compile(
   options: { output: string; kind?: Kind },
 ): Promise<Kind> {
@@ -68,12 +73,12 @@ async function compileSelfExtracting(output: string): Promise<void> {
   }
 }
 
-/** Paths of packages in a bundle, as they are on the machine that made it. */
+/** Matches the machine-specific prefix of package paths in a bundle. */
 const PACKAGE_PATH = /^(\/\/ | {2}")\S*?\/npm\/[^/\s]+\//gm;
 
 /**
- * Writes the whole program as one JavaScript module: the same wherever the
- * sources and the packages are.
+ * Bundles the program into one JavaScript module. The output does not depend on
+ * the location of the sources or packages.
  */
 export async function bundle(output: string): Promise<void> {
   const to = ["--config", CONFIG, "--output", output, MAIN];
@@ -110,7 +115,7 @@ async function main(): Promise<void> {
   const { kind, output } = values;
   if (kind !== undefined && kind !== "native" && kind !== "self-extracting") {
     throw new Error(
-      `Cannot make the kind ${kind}: it is native or self-extracting`,
+      `Invalid kind "${kind}": expected native or self-extracting`,
     );
   }
   const made = await compile({

@@ -1,8 +1,8 @@
 /**
- * Makes the npm packages in `dist`: `proglog.tgz` (pack_program.ts), and
- * `proglog-client.tgz`: JavaScript and types of the client and of the cores, for
- * Node, Deno and other runtimes with `node:` modules. `deno pack` does the work of
- * the second; this adds what it does not know. Wants `tar`.
+ * Builds the npm packages in dist: proglog.tgz with the program (see
+ * pack_program.ts), and proglog-client.tgz with the client and the embeddable
+ * libraries. The latter is the output of `deno pack` with additional metadata,
+ * and runs on any runtime with `node:` modules.
  */
 import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
@@ -38,7 +38,7 @@ export async function writeClient(directory: string): Promise<void> {
   await Deno.remove(archive);
   if (!existsSync(join(directory, "net/client/mod.d.ts"))) {
     throw new Error(
-      "The package has no types: `deno pack --allow-dirty` names the cause",
+      "The package has no types: run `deno pack --allow-dirty` to see why",
     );
   }
   await complete(join(directory, "package.json"));

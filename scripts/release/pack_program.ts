@@ -1,7 +1,7 @@
 /**
- * The npm package `proglog`, for `npx proglog dev`: the program as one module, and
- * a shell script that becomes the Deno of npm's package for the platform. The
- * runtime is not in it: npm takes it from `optionalDependencies`, for the platform.
+ * Builds the npm package `proglog`. It contains the bundled program and a shell
+ * launcher. The Deno runtime is not included: npm installs the one for the
+ * platform from `optionalDependencies`.
  */
 import { join } from "node:path";
 import { VERSION } from "../../net/version.ts";
@@ -9,7 +9,7 @@ import { bundle } from "./compile.ts";
 import { RUN_ARGUMENTS } from "./self_extracting.ts";
 import { createTarball } from "./tarball.ts";
 
-/** Packages with the runtime, by what `uname -sm` says. */
+/** The runtime package of each platform, keyed by the output of `uname -sm`. */
 const PLATFORMS = {
   "Linux x86_64": "linux-x64-glibc",
   "Linux aarch64": "linux-arm64-glibc",
@@ -20,7 +20,7 @@ const PLATFORMS = {
 const README = new URL("npm_readme.md", import.meta.url);
 const LICENSE = new URL("../../LICENSE", import.meta.url);
 
-/** Writes the package to `target`. */
+/** Writes the package to the tarball `target`. */
 export async function packProgram(target: string): Promise<void> {
   const work = await Deno.makeTempDir({ prefix: "proglog_pack_" });
   try {
@@ -31,7 +31,7 @@ export async function packProgram(target: string): Promise<void> {
   }
 }
 
-/** Writes the files of the package into this directory. */
+/** Writes the files of the package into `directory`. */
 export async function writeProgram(directory: string): Promise<void> {
   await Deno.mkdir(join(directory, "bin"), { recursive: true });
   await bundle(join(directory, "proglog.mjs"));
@@ -67,14 +67,17 @@ function manifest() {
   };
 }
 
-/** Looks for the runtime as Node looks for packages: upwards from its own place. */
+/**
+ * Returns the launcher script. Like Node, it searches for the runtime in the
+ * node_modules directories above its own location.
+ */
 function launcher(): string {
   const cases = Object.entries(PLATFORMS)
     .map(([system, platform]) =>
       `  "${system}") _proglog_platform=${platform} ;;\n`
     );
   return `#!/bin/sh
-# proglog ${VERSION}: becomes Deno with the program beside this file.
+# proglog ${VERSION}: runs the program in this package with Deno.
 # The prefix keeps variables that the caller has exported from being overwritten.
 _proglog_me=$0
 while [ -L "$_proglog_me" ]; do

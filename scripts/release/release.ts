@@ -1,9 +1,10 @@
 /**
- * `deno task release`: all files of one version in `dist/release`: executables, npm
- * packages, the Helm chart and other files for operators, protos, completion scripts,
- * pages of the manual, what is inside, the licence, and checksums. The
- * same sources make the same bytes, wherever they are. The runtimes are those of
- * npm, so that one machine makes all executables.
+ * Implements `deno task release`. It writes all release artifacts to
+ * dist/release: executables, npm packages, the Helm chart, deployment files,
+ * protos, shell completions, man pages, an SBOM, the license and checksums.
+ *
+ * The build is reproducible. It downloads the runtimes from npm, so one machine
+ * can build the executables for all platforms.
  */
 import { createHash } from "node:crypto";
 import { dirname, join } from "node:path";
@@ -23,27 +24,33 @@ const LOCK = new URL("../../deno.lock", import.meta.url);
 const PAGE = new URL("../../cli/console/ui/", import.meta.url);
 const LICENSE = new URL("../../LICENSE", import.meta.url);
 const DEPLOY = new URL("../../deploy", import.meta.url).pathname;
-/** Beside the chart, which is an archive of its own. */
+/** The folders in the deploy archive. The Helm chart has its own archive. */
 const FOR_OPERATORS = ["grafana", "haproxy", "nginx", "prometheus", "systemd"];
 const PROTOS = new URL("../../net/rpc/proto", import.meta.url).pathname;
-/** Of our own services, without those that every gRPC library has. */
+/**
+ * The folders of proglog's own protos. The standard gRPC protos are left out.
+ */
 const OWN_PROTOS = ["log", "proglog"];
 
-/** By the names of platforms that containers have. */
+/** The npm package of each runtime, keyed by container platform name. */
 const RUNTIMES = {
   "linux-amd64": "@deno/linux-x64-glibc",
   "linux-arm64": "@deno/linux-arm64-glibc",
 } as const;
 
+/** A platform for which an executable is built. */
 export type Target = keyof typeof RUNTIMES;
 
+/** The output directory and the inputs of a release. */
 export interface ReleaseOptions {
   readonly directory: string;
-  /** The runtime of each platform that is wanted. */
+  /** The Deno executable of each platform to build for. */
   readonly runtimes: ReadonlyMap<Target, Uint8Array>;
 }
 
-/** Answers the names of the files that it wrote, without the checksums. */
+/**
+ * Writes the release artifacts and returns their names, excluding SHA256SUMS.
+ */
 export async function release(
   { directory, runtimes }: ReleaseOptions,
 ): Promise<string[]> {
@@ -124,7 +131,7 @@ function sbom(program: Uint8Array): string {
   return `${JSON.stringify(bill, undefined, 2)}\n`;
 }
 
-/** The version that runs this, for another platform. */
+/** Downloads the running version of Deno for the given platform. */
 async function fetchRuntime(target: Target): Promise<Uint8Array> {
   const directory = Deno.makeTempDirSync();
   try {

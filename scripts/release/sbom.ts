@@ -1,24 +1,32 @@
 /**
- * What is in the executable besides our own code, as CycloneDX has it: the
- * packages that the bundle names, those of the console's page, and the runtime.
- * Their hashes are those of deno.lock. Pure.
+ * Builds a software bill of materials in CycloneDX format. It lists the runtime
+ * and the packages in the bundle and the console page, with their hashes from
+ * deno.lock.
  */
 import { Buffer } from "node:buffer";
 import { importsOf } from "../check/source_text.ts";
 
+/** The parts of deno.lock that the SBOM needs. */
 export interface Lock {
-  /** By "name@version", or that and what it was resolved with after a "_". */
+  /**
+   * The packages, keyed by "name@version" with an optional "_" suffix for peer
+   * dependencies.
+   */
   readonly npm: Readonly<Record<string, { readonly integrity?: string }>>;
-  /** By "npm:name@version". */
+  /** The resolved versions, keyed by "npm:name@version". */
   readonly specifiers: Readonly<Record<string, string>>;
 }
 
+/** The contents of the executable that the SBOM describes. */
 export interface Contents {
   readonly version: string;
   readonly runtimeVersion: string;
-  /** The bundle: each module has its path above it. */
+  /** The bundled program, in which a comment gives the path of each module. */
   readonly program: string;
-  /** Sources of the page, which is in the bundle as text. */
+  /**
+   * The sources of the console page. The bundle contains the page only in
+   * compressed form.
+   */
   readonly page: readonly string[];
   readonly lock: Lock;
 }
@@ -28,6 +36,10 @@ interface Package {
   readonly version: string;
 }
 
+/**
+ * Returns the CycloneDX document. Throws if a package is missing from the lock
+ * file.
+ */
 export function billOfMaterials(contents: Contents): Record<string, unknown> {
   const { version, runtimeVersion, lock } = contents;
   const found = [...packagesIn(contents.program), ...packagesOf(contents)];

@@ -1,10 +1,13 @@
 /**
- * An executable without a compiler: a shell script that carries the deno binary
- * and the bundled program, unpacks them once into a cache directory and then
- * becomes deno by `exec`, so that signals, pid and exit code are deno's own.
- * Each start checks owner and mode of the directory and of all above it, and
- * executes nothing that another user can change.
- * Needs on the target: sh, ls, id, tail, head, gzip, mktemp.
+ * Builds a self-extracting executable: a shell script followed by the
+ * compressed Deno binary and the bundled program.
+ *
+ * The script unpacks both into a cache directory once, then replaces itself
+ * with Deno using `exec`, which preserves signals, the pid and the exit code.
+ * On every start it checks the owner and mode of that directory and its
+ * parents, and it never runs a file that another user could modify.
+ *
+ * The target system needs sh, ls, id, tail, head, gzip and mktemp.
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
@@ -12,24 +15,33 @@ import { gzipSync } from "node:zlib";
 import { V8_FLAGS } from "../../cli/shared/v8_flags.ts";
 import { SAVED_VARIABLES } from "../../net/os/process.ts";
 
-/** How Deno runs the bundled program, whatever lies around it. */
+/**
+ * The arguments with which Deno runs the bundle. They ignore any config or lock
+ * file in the working directory.
+ */
 export const RUN_ARGUMENTS =
   `run ${V8_FLAGS} --allow-all --no-prompt --no-config --no-lock --no-remote --no-npm --no-check`;
 
+/** The payload of a self-extracting executable. */
 export interface Contents {
-  /** The deno executable of the platform that the result is for. */
+  /** The Deno executable for the target platform. */
   readonly runtime: Uint8Array;
-  /** One JavaScript module with everything in it. */
+  /** The program, bundled into one JavaScript module. */
   readonly program: Uint8Array;
   readonly version: string;
 }
 
-/** Level 9 takes twice as long and saves 0.4 %. */
+/** The compression level. Level 9 takes twice as long and saves only 0.4%. */
 const GZIP_LEVEL = 6;
-/** The cache directory is named after this many hex digits of the contents. */
+/**
+ * The number of hex digits of the content hash in the cache directory's name.
+ */
 const KEY_LENGTH = 16;
 
-/** The bytes of the executable: the script, then both payloads. */
+/**
+ * Returns the bytes of the executable: the script, then the runtime, then the
+ * program.
+ */
 export function selfExtracting(contents: Contents): Uint8Array {
   const runtime = gzipSync(contents.runtime, { level: GZIP_LEVEL });
   const program = gzipSync(contents.program, { level: GZIP_LEVEL });
@@ -45,7 +57,8 @@ export function selfExtracting(contents: Contents): Uint8Array {
       runtimeSize: contents.runtime.length,
       programSize: contents.program.length,
     }));
-  // The script contains its own length: fixed width makes that possible.
+  // The script contains its own length. Fixed-width numbers keep that length
+  // stable.
   const head = scriptWith(scriptWith(0).length);
   return Buffer.concat([head, runtime, program]);
 }
@@ -63,7 +76,10 @@ interface Layout {
 
 const WIDTH = 10;
 
-/** The functions of the script. One that fails leaves the cause in `$reason`. */
+/**
+ * The script's shell functions. On failure, a function stores the cause in
+ * `$reason`.
+ */
 const SHELL_FUNCTIONS = `\
 # Succeeds if only this user and root can change the directory $1, its parents, and
 # the files in it that follow, and if these files are complete. Sets $real.

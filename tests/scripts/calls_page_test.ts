@@ -1,3 +1,4 @@
+/** Tests the generator of docs/calls.md, and that the page is current. */
 import assert from "node:assert/strict";
 import { JsonCodec } from "../../net/rpc/json_codec.ts";
 import {
@@ -6,7 +7,7 @@ import {
   readCallsPage,
 } from "../../scripts/gen/calls_page.ts";
 
-Deno.test("docs/calls.md says what the protos say (else: deno task gen)", async () => {
+Deno.test("docs/calls.md matches the protos (to update: deno task gen)", async () => {
   assert.equal(readCallsPage(), await callsPage());
 });
 
@@ -21,7 +22,7 @@ Deno.test("docs/calls.md has every service and call that an agent serves", () =>
   }
 });
 
-Deno.test("parseProto() keeps comments with what they are about, also through a oneof", () => {
+Deno.test("parseProto() attaches comments to their declarations, including in a oneof", () => {
   const { about, packageName, declarations } = parseProto(`// A file.
 syntax = "proto3";
 package a.v1;

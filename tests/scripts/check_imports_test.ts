@@ -1,3 +1,4 @@
+/** Tests the import and source rules against small temporary source trees. */
 import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
 import {
@@ -5,7 +6,7 @@ import {
   formatViolation,
 } from "../../scripts/check/check_imports.ts";
 
-/** Violations in a tree with these files. */
+/** Returns the violations in a temporary tree that contains the given files. */
 function violationsOf(files: Record<string, string>): string[] {
   const root = Deno.makeTempDirSync();
   try {
@@ -23,7 +24,7 @@ interface Row {
   readonly name: string;
   readonly path: string;
   readonly text: string;
-  /** Nothing: the file is allowed. */
+  /** The expected violation, or undefined if the file is allowed. */
   readonly violation?: string;
 }
 
@@ -64,32 +65,32 @@ const ROWS: readonly Row[] = [
     violation: "core/log/a.ts:3 imports ../raft/x.ts, which core/log may not",
   },
   {
-    name: "cluster joins log, raft and swim",
+    name: "cluster imports log, raft and swim",
     path: "core/cluster/a.ts",
     text:
       'import "../log/x.ts";\nimport "../raft/x.ts";\nexport * from "../swim/x.ts";',
   },
   {
-    name: "a part of net reaches for another",
+    name: "a part of net dynamically imports another part",
     path: "net/transport/a.ts",
     text: 'const { x } = await import("../rpc/x.ts");',
     violation:
       "net/transport/a.ts:1 imports ../rpc/x.ts, which net/transport may not",
   },
   {
-    name: "a part of net meets another in its interfaces",
+    name: "a part of net imports a type from another part's types.ts",
     path: "net/auth/a.ts",
     text: 'import type { X } from "../gossip/types.ts";',
   },
   {
-    name: "and takes nothing but types from there",
+    name: "a part of net imports a value from another part's types.ts",
     path: "net/auth/a.ts",
     text: 'import { x } from "../gossip/types.ts";',
     violation:
       "net/auth/a.ts:1 imports ../gossip/types.ts, which net/auth may not",
   },
   {
-    name: "the agent joins all parts of net",
+    name: "the agent imports any part of net",
     path: "net/agent/a.ts",
     text:
       'import "../rpc/x.ts";\nimport "../transport/x.ts";\nimport "../auth/x.ts";',
@@ -107,78 +108,79 @@ const ROWS: readonly Row[] = [
     violation: "core/a.ts:1 imports npm:casbin@5, which core may not",
   },
   {
-    name: "crc32.ts is the exception",
+    name: "crc32.ts imports node:zlib",
     path: "core/crc32.ts",
     text: 'export { crc32 } from "node:zlib";',
   },
   {
-    name: "and for zlib only",
+    name: "crc32.ts imports another node module",
     path: "core/crc32.ts",
     text: 'export { x } from "node:fs";',
     violation: "core/crc32.ts:1 imports node:fs, which core may not",
   },
   {
-    name: "a package through its door",
+    name: "the allowed file imports a package",
     path: "net/auth/authorizer.ts",
     text: 'import { newEnforcer } from "casbin";',
   },
   {
-    name: "a package through a wall",
+    name: "another file imports a package",
     path: "net/rpc/a.ts",
     text: 'import { newEnforcer } from "casbin";',
     violation:
       "net/rpc/a.ts:1 imports casbin, which only net/auth/authorizer.ts may",
   },
   {
-    name: "a folder as a door",
+    name: "a file in the allowed folder imports a package",
     path: "cli/console/ui/a.ts",
     text: 'import { h } from "preact";',
   },
   {
-    name: "a path inside a package, beside its folder",
+    name: "a file outside the allowed folder imports a package subpath",
     path: "net/client/a.ts",
     text: 'import { x } from "@bufbuild/protobuf/wkt";',
     violation:
       "net/client/a.ts:1 imports @bufbuild/protobuf/wkt, which only net/rpc/ may",
   },
   {
-    name: "imports in comments and strings do not count",
+    name: "imports and globals appear only in comments and strings",
     path: "core/a.ts",
     text:
       '/* import "node:fs"; */\n// import "node:fs";\nconst s = `\nDate.now()`;',
   },
   {
-    name: "core asks for the time",
+    name: "core uses Date",
     path: "core/a.ts",
     text: "function f() {\n  return Date.now();\n}",
     violation: "core/a.ts:2 uses Date, which core may not",
   },
   {
-    name: "core rolls dice",
+    name: "core uses Math.random",
     path: "core/a.ts",
     text: "const x = Math.random();",
     violation: "core/a.ts:1 uses Math.random, which core may not",
   },
   {
-    name: "core sets a timer behind a regular expression with a quote",
+    name:
+      "core uses setTimeout after a regular expression that contains quotes",
     path: "core/a.ts",
     text: "const r = /\"'/;\nsetTimeout(f, 1);",
     violation: "core/a.ts:2 uses setTimeout, which core may not",
   },
   {
-    name: "core prints",
+    name: "core uses console",
     path: "core/a.ts",
     text: "console.log(1);",
     violation: "core/a.ts:1 uses console, which core may not",
   },
   {
-    name: "fields of ours with the name of a global",
+    name: "core has properties named like globals",
     path: "core/a.ts",
     text:
       "const y = { process: 1, performance: 2 };\nuse(y.process, this.fetch());",
   },
   {
-    name: "net may use the world",
+    name: "net uses Date",
     path: "net/os/a.ts",
     text: "export const now = Date.now();",
   },
@@ -195,7 +197,7 @@ const ROWS: readonly Row[] = [
     violation: "net/os/a.ts:1 has an empty catch",
   },
   {
-    name: "a promise to do it later",
+    name: "a to-do marker",
     path: "cli/a.ts",
     text: `// ${"TO" + "DO"}: later`,
     violation: `cli/a.ts:1 has a ${"TO" + "DO"}`,
@@ -210,13 +212,13 @@ const ROWS: readonly Row[] = [
 ];
 
 for (const { name, path, text, violation } of ROWS) {
-  Deno.test(`checkTree() judges: ${name}`, () => {
+  Deno.test(`checkTree() ${violation ? "rejects" : "accepts"}: ${name}`, () => {
     const expected = violation === undefined ? [] : [violation];
     assert.deepEqual(violationsOf({ [path]: text }), expected);
   });
 }
 
-Deno.test("checkTree() lets a package without a door in by one file only", () => {
+Deno.test("checkTree() allows only one file to import an unlisted package", () => {
   const violations = violationsOf({
     "cli/a.ts": 'import x from "cli-progress";',
     "cli/b.ts": 'import x from "cli-progress";',
@@ -226,19 +228,19 @@ Deno.test("checkTree() lets a package without a door in by one file only", () =>
   ]);
 });
 
-Deno.test("checkTree() leaves generated code alone", () => {
+Deno.test("checkTree() ignores generated code", () => {
   assert.deepEqual(
     violationsOf({ "net/rpc/gen/a_pb.ts": 'import "casbin";\n'.repeat(500) }),
     [],
   );
 });
 
-Deno.test("checkTree() finds nothing in proglog itself", () => {
+Deno.test("checkTree() finds no violations in this repository", () => {
   const root = new URL("../..", import.meta.url).pathname;
   assert.deepEqual(checkTree(root).map(formatViolation), []);
 });
 
-Deno.test("the runtime is named in net/os, and in scripts, alone", () => {
+Deno.test("checkTree() allows the Deno global only in net/os and scripts", () => {
   const text = "export const x = Deno.hostname();";
   assert.deepEqual(
     violationsOf({
@@ -254,7 +256,7 @@ Deno.test("the runtime is named in net/os, and in scripts, alone", () => {
   );
 });
 
-Deno.test("files that import each other are a circle, also by types and detours", () => {
+Deno.test("checkTree() reports indirect import cycles, including type-only imports", () => {
   assert.deepEqual(
     violationsOf({
       "core/log/a.ts": 'import { b } from "./b.ts";',
@@ -263,7 +265,7 @@ Deno.test("files that import each other are a circle, also by types and detours"
       "core/log/d.ts": 'import { a } from "./a.ts";',
     }),
     [
-      "core/log/a.ts:1 is in a circle of imports with core/log/b.ts, core/log/c.ts",
+      "core/log/a.ts:1 is in an import cycle with core/log/b.ts, core/log/c.ts",
     ],
   );
 });

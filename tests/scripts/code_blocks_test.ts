@@ -1,6 +1,6 @@
 /**
- * Every block of code in a page is run by a test, or is of a kind that cannot be.
- * A new page with a program needs a line here, and the test that it names.
+ * Checks that every code block in the documentation is either run by a test or
+ * exempt. A new page with code needs a test and an entry in `RUN_BY`.
  */
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
@@ -17,7 +17,7 @@ const PAGES = [
   "scripts/release/npm_readme.md",
 ];
 
-/** Which tests run the programs and commands of a page. */
+/** The tests that run the code blocks of each page. */
 const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "CONTRIBUTING.md": ["e2e/pages_test.ts"],
   "README.md": ["e2e/pages_test.ts"],
@@ -41,13 +41,13 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
   "scripts/release/npm_readme.md": ["e2e/pages_test.ts"],
 };
 
-/** What no test runs, and why. */
+/** The kinds of code block that no test runs, each with the reason. */
 const NOT_RUN: readonly {
   readonly why: string;
   readonly is: (block: CodeBlock, page: string) => boolean;
 }[] = [
   {
-    why: "a picture, or what a program prints",
+    why: "a diagram or program output",
     is: ({ language }) => language === "",
   },
   {
@@ -55,7 +55,7 @@ const NOT_RUN: readonly {
     is: ({ code }) => /^(docker|kubectl|service\.beta\.kubernetes)/m.test(code),
   },
   {
-    why: "runs the tests itself, or what they show in parts",
+    why: "only runs tasks from deno.json",
     is: ({ code }) =>
       code.trim().split("\n").every((line) =>
         (/^npx --yes deno@\S+ task (\w+)/.exec(line)?.[1] ?? "") in
@@ -64,7 +64,7 @@ const NOT_RUN: readonly {
   },
 ];
 
-Deno.test("every block of code in a page is run, or cannot be", async () => {
+Deno.test("every code block in the documentation is tested or exempt", async () => {
   const left: string[] = [];
   for (const page of PAGES) {
     for (const block of await blocksOf(page)) {
@@ -76,7 +76,7 @@ Deno.test("every block of code in a page is run, or cannot be", async () => {
   assert.deepEqual(left, []);
 });
 
-Deno.test("the tests that run pages are there, and name them", () => {
+Deno.test("each test in RUN_BY exists and mentions its page", () => {
   const missing = Object.entries(RUN_BY).flatMap(([page, tests]) =>
     tests.filter((test) => {
       const path = join(ROOT, "tests", test);

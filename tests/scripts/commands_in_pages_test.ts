@@ -1,6 +1,6 @@
 /**
- * Commands that pages, alerts and the chart name are there, with their options:
- * nobody who is paged shall be told to run what does not exist.
+ * Checks that the commands and options mentioned in the documentation, the
+ * alerts and the Helm chart exist.
  */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
@@ -18,7 +18,7 @@ const FILES = [
 
 type Command = Awaited<ReturnType<typeof buildProgram>>;
 
-Deno.test("every command that a page names is there, with the options it is given", async () => {
+Deno.test("every documented command exists and accepts the options shown", async () => {
   const program = await buildProgram();
   const all = FILES.flatMap((file) =>
     commandsIn(readFileSync(join(ROOT, file), "utf8"))
@@ -32,7 +32,10 @@ Deno.test("every command that a page names is there, with the options it is give
   assert.deepEqual(wrong, []);
 });
 
-/** In code of a line or a block; each as its words after "proglog". */
+/**
+ * Returns the arguments of each `proglog` command in inline code and code
+ * blocks.
+ */
 function commandsIn(text: string): string[][] {
   const joined = text.replace(/\\\n/g, " ");
   const blocks = [...joined.matchAll(/```(?:sh|console)?\n([^]*?)```/g)]
@@ -46,7 +49,7 @@ function commandsIn(text: string): string[][] {
     .map((words) => words.replace(/ #.*| [|<>&;].*/s, "").trim().split(/\s+/));
 }
 
-/** Undefined where it could be run. */
+/** Returns why a command line is invalid, or undefined if it is valid. */
 function problemOf(
   program: Command,
   words: readonly string[],
@@ -63,7 +66,7 @@ function problemOf(
     const [first = ""] = words;
     const isFree = first.startsWith("-") || !/^[a-z]/.test(first) ||
       ["help", "version"].includes(first);
-    return isFree ? undefined : "no such verb";
+    return isFree ? undefined : "unknown command";
   }
   const unknown = words.filter((word) => /^--?[a-z]/.test(word))
     .map((word) => word.replace(/=.*/, ""))
@@ -76,7 +79,10 @@ function problemOf(
   return unknown.length === 0 ? undefined : `no option ${unknown.join(", ")}`;
 }
 
-/** A command without a verb may be one: `backup FILE` is `backup take FILE`. */
+/**
+ * Returns the options of a command and its subcommands, because a subcommand
+ * can be implicit: `backup FILE` means `backup take FILE`.
+ */
 function optionsOf(command: Command): Command["options"][number][] {
   return [command, ...command.commands].flatMap(({ options }) => options);
 }

@@ -1,4 +1,4 @@
-/** The pages as a site: every link leads to a page, a heading or a file. */
+/** Tests the links and anchors of the generated documentation site. */
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -7,7 +7,7 @@ import { anchorOf, sitePages } from "../../scripts/gen/docs_site.ts";
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const SITE = join(ROOT, "dist/site");
 
-Deno.test("the site has no link to a page, heading or file that is not there", () => {
+Deno.test("the site has no broken links to pages, headings or files", () => {
   const pages = new Map(sitePages().map(({ path, html }) => [path, html]));
   const broken: string[] = [];
   for (const [path, html] of pages) {
@@ -27,7 +27,7 @@ Deno.test("the site has no link to a page, heading or file that is not there", (
   assert.deepEqual(broken, []);
 });
 
-Deno.test("anchorOf() names headings as GitHub does", () => {
+Deno.test("anchorOf() generates the same anchors as GitHub", () => {
   const seen = new Map<string, number>();
   const names = ["What a `Ready` says", "log.v1.Log", "A, b & c", "log.v1.Log"];
   assert.deepEqual(names.map((name) => anchorOf(name, seen)), [

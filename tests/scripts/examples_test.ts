@@ -1,8 +1,9 @@
+/** Runs the examples that embed the log engine and Raft. */
 import assert from "node:assert/strict";
 import { appendAndRead } from "../../examples/embedded_log.ts";
 import { agreeOn } from "../../examples/embedded_raft.ts";
 
-Deno.test("examples/embedded_log.ts appends, syncs and reads, and finds its records again", async () => {
+Deno.test("examples/embedded_log.ts keeps its records when it reopens the log", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_example_" });
   try {
     assert.deepEqual(await appendAndRead(directory, ["a", "b"]), ["a", "b"]);
@@ -12,7 +13,7 @@ Deno.test("examples/embedded_log.ts appends, syncs and reads, and finds its reco
   }
 });
 
-Deno.test("examples/embedded_raft.ts elects a leader, and all nodes agree", async () => {
+Deno.test("examples/embedded_raft.ts replicates the same values to all nodes", async () => {
   const values = ["one", "two", "three"];
   assert.deepEqual(await agreeOn(values), [values, values, values]);
 });

@@ -1,14 +1,18 @@
+/**
+ * Tests the generator of the option tables, and that docs/options.md is
+ * current.
+ */
 import assert from "node:assert/strict";
 import {
   readOptionsPage,
   withFlagsTables,
 } from "../../scripts/gen/flags_table.ts";
 
-Deno.test("docs/options.md lists every option there is (else: deno run -A scripts/gen/flags_table.ts)", async () => {
+Deno.test("docs/options.md lists every option (to update: deno run -A scripts/gen/flags_table.ts)", async () => {
   const page = readOptionsPage();
   assert.equal(page, await withFlagsTables(page));
 });
 
-Deno.test("withFlagsTables() needs its two marks", async () => {
+Deno.test("withFlagsTables() rejects a page without the begin and end markers", async () => {
   await assert.rejects(withFlagsTables("# Options\n"), /lacks the lines/);
 });

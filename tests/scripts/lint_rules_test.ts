@@ -1,3 +1,4 @@
+/** Tests the project's lint rules against short code samples. */
 import assert from "node:assert/strict";
 import plugin from "../../scripts/check/lint_rules.ts";
 

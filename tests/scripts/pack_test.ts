@@ -1,8 +1,9 @@
+/** Tests the npm package of the client and its manifest. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { packClient } from "../../scripts/release/pack.ts";
 
-Deno.test("package.json exports the client with the dependency version of deno.json", () => {
+Deno.test("package.json has the same exports and dependency versions as deno.json", () => {
   const read = (name: string) =>
     JSON.parse(
       Deno.readTextFileSync(new URL(`../../${name}`, import.meta.url)),
@@ -17,7 +18,7 @@ Deno.test("package.json exports the client with the dependency version of deno.j
   }
 });
 
-Deno.test("packClient() makes a package with types", async () => {
+Deno.test("packClient() builds a package with type declarations", async () => {
   const folder = await Deno.makeTempDir({ prefix: "proglog-pack-" });
   try {
     const target = join(folder, "client.tgz");

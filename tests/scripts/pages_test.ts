@@ -1,4 +1,6 @@
-/** Pages that say what code does are compared with the code. */
+/**
+ * Checks that the tasks, paths, symbols and links in the documentation exist.
+ */
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
@@ -8,7 +10,7 @@ import { anchorOf } from "../../scripts/gen/docs_site.ts";
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
 
-Deno.test("CONTRIBUTING's table of tasks says what deno.json says", () => {
+Deno.test("the task table in CONTRIBUTING.md matches deno.json", () => {
   const rows = read("CONTRIBUTING.md").matchAll(
     /^\| `deno task (\S+)`\s*\| (.*?)\s*\|$/gm,
   );
@@ -18,12 +20,15 @@ Deno.test("CONTRIBUTING's table of tasks says what deno.json says", () => {
   assert.deepEqual(inPage, tasks);
 });
 
-/** "`core/log/log.ts: append`": a file and what is declared in it. */
+/**
+ * Matches a reference to a symbol in a file, such as "`core/log/log.ts:
+ * append`".
+ */
 const PLACE = /`([\w/.]+\.(?:ts|proto)):\s+(#?\w+)`/g;
 const PAGES_WITH_PLACES = ["ARCHITECTURE.md", "CONTRIBUTING.md"];
 
 for (const page of PAGES_WITH_PLACES) {
-  Deno.test(`every file and function that ${page} names is there`, () => {
+  Deno.test(`every file and symbol mentioned in ${page} exists`, () => {
     const places = [...read(page).matchAll(PLACE)];
     assert.ok(places.length >= 10, `${places.length} places`);
     const missing = places
@@ -43,14 +48,14 @@ for (
     "docs/protocols.md",
   ]
 ) {
-  Deno.test(`every path that ${page} names is there`, () => {
+  Deno.test(`every path mentioned in ${page} exists`, () => {
     const paths = [...read(page).matchAll(PATH)].map(([, path = ""]) => path);
     assert.ok(paths.length >= 5, `${paths.length} paths`);
     assert.deepEqual(paths.filter((path) => !existsSync(join(ROOT, path))), []);
   });
 }
 
-Deno.test("each invariant in CONTRIBUTING.md names its tests, which are there", () => {
+Deno.test("each invariant in CONTRIBUTING.md lists tests that exist", () => {
   const [, section = ""] = read("CONTRIBUTING.md").split(
     /^## Invariants$|^## Tasks$/m,
   );
@@ -66,7 +71,10 @@ Deno.test("each invariant in CONTRIBUTING.md names its tests, which are there", 
   assert.deepEqual(unguarded, []);
 });
 
-/** A function, method, type or constant of this name; not a mere call of it. */
+/**
+ * Reports whether a file declares a function, method, type or constant with
+ * this name.
+ */
 function isDeclared(file: string, name: string): boolean {
   if (!existsSync(join(ROOT, file))) return false;
   const before =
@@ -86,7 +94,7 @@ Deno.test("docs/README.md lists every page of docs/", () => {
   assert.deepEqual(missing, []);
 });
 
-Deno.test("links between pages lead to files and headings", () => {
+Deno.test("links between pages point to existing files and headings", () => {
   const pages = ["", "docs", "net/client"].flatMap((directory) =>
     readdirSync(join(ROOT, directory)).filter((name) => name.endsWith(".md"))
       .map((name) => join(directory, name))
@@ -98,7 +106,10 @@ Deno.test("links between pages lead to files and headings", () => {
   assert.deepEqual(broken, []);
 });
 
-/** Those within the repository: "cluster.md#members", "#members", "../LICENSE". */
+/**
+ * Returns the relative links of a page, such as "cluster.md#members" or
+ * "../LICENSE".
+ */
 function linksIn(page: string): string[] {
   const links = withoutCode(page)
     .matchAll(/\]\(([^)\s]+)\)|^\[[^\]]+\]: +(\S+)$/gm);

@@ -1,4 +1,4 @@
-/** What `deno task gen`, and so the gate, refuses in the protos. */
+/** Tests that breaking changes to the released protos are detected. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { testWithEachRelease } from "../compat/support/released_program.ts";

@@ -1,4 +1,4 @@
-/** The test runner reports every failure, leak and skip. */
+/** Tests that the test runner reports every failure, leak and skip. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import {

@@ -1,3 +1,4 @@
+/** Tests the assignment of test files to suites and shards. */
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -5,7 +5,7 @@
  * but first downloads the much larger set of test and build dependencies.
  */
 import { join } from "node:path";
-import { importsOf } from "./check/source_text.ts";
+import { findImports } from "./check/source_text.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..");
 /**
@@ -29,8 +29,10 @@ try {
   const options = ["run", "-A", "--quiet", "--config", config, "--lock", lock];
   const program = join(directory, "proglog");
   const main = join(ROOT, "cli/main.ts");
-  const words = [Deno.execPath(), ...options, main].map(quoted).join(" ");
-  await Deno.writeTextFile(program, `#!/bin/sh\nexec ${words} "$@"\n`, {
+  const commandLine = [Deno.execPath(), ...options, main].map(shellQuote).join(
+    " ",
+  );
+  await Deno.writeTextFile(program, `#!/bin/sh\nexec ${commandLine} "$@"\n`, {
     mode: 0o700,
   });
   const { code } = await new Deno.Command(Deno.execPath(), {
@@ -48,8 +50,8 @@ async function usedImports(): Promise<Record<string, string>> {
   const imports: Record<string, string> = JSON.parse(config).imports;
   const used = new Set<string>();
   for (const layer of ["certs", "cli", "core", "net"]) {
-    for await (const path of sourcesIn(join(ROOT, layer))) {
-      for (const { specifier } of importsOf(await Deno.readTextFile(path))) {
+    for await (const path of walkSources(join(ROOT, layer))) {
+      for (const { specifier } of findImports(await Deno.readTextFile(path))) {
         used.add(specifier);
       }
     }
@@ -59,15 +61,15 @@ async function usedImports(): Promise<Record<string, string>> {
   );
 }
 
-async function* sourcesIn(directory: string): AsyncGenerator<string> {
+async function* walkSources(directory: string): AsyncGenerator<string> {
   if (directory === CONSOLE_PAGE) return;
   for await (const { name, isDirectory } of Deno.readDir(directory)) {
     const path = join(directory, name);
-    if (isDirectory) yield* sourcesIn(path);
+    if (isDirectory) yield* walkSources(path);
     else if (name.endsWith(".ts")) yield path;
   }
 }
 
-function quoted(word: string): string {
+function shellQuote(word: string): string {
   return `'${word.replaceAll("'", "'\\''")}'`;
 }

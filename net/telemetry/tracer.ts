@@ -61,7 +61,7 @@ const U32 = 2 ** 32;
 
 /** Makes sampling decisions and starts spans. */
 export class Tracer {
-  readonly options: TracerOptions;
+  readonly #options: TracerOptions;
   /**
    * The offset from the monotonic clock to Unix time. It is fixed at start-up,
    * so that wall clock steps do not distort spans.
@@ -69,7 +69,7 @@ export class Tracer {
   readonly #epochMs: number;
 
   constructor(options: TracerOptions) {
-    this.options = options;
+    this.#options = options;
     const { clock } = options;
     this.#epochMs = clock.wallMs() - clock.monotonicMs();
   }
@@ -86,14 +86,14 @@ export class Tracer {
       readonly kind?: SpanKind;
     },
   ): Span | undefined {
-    const { random, ratio } = this.options;
+    const { random, ratio } = this.#options;
     const isSampled = parent?.isSampled ??
       (ratio > 0 && random.nextU32() / U32 < ratio);
     if (!isSampled) return undefined;
     return new Span(this, {
       kind: "server",
       ...span,
-      traceId: parent?.traceId ?? this.drawId(4),
+      traceId: parent?.traceId ?? this.randomId(4),
       parentId: parent?.spanId ?? "",
       tracestate: parent?.tracestate ?? "",
     });
@@ -103,13 +103,18 @@ export class Tracer {
    * Converts a monotonic time, by default the current time, to Unix time in
    * milliseconds.
    */
-  timeOf(monotonicMs = this.options.clock.monotonicMs()): number {
+  toUnixMs(monotonicMs = this.#options.clock.monotonicMs()): number {
     return this.#epochMs + monotonicMs;
   }
 
+  /** Passes a span that has ended to the exporter. */
+  finish(span: EndedSpan): void {
+    this.#options.take(span);
+  }
+
   /** Returns a random hex ID made of the given number of 32-bit words. */
-  drawId(words: number): string {
-    const { random } = this.options;
+  randomId(words: number): string {
+    const { random } = this.#options;
     return Array.from(
       { length: words },
       () => random.nextU32().toString(16).padStart(8, "0"),
@@ -117,14 +122,14 @@ export class Tracer {
   }
 }
 
-type About = Pick<
+type SpanInfo = Pick<
   EndedSpan,
   "name" | "kind" | "traceId" | "parentId" | "tracestate" | "attributes"
 >;
 
 class Span implements Trace {
   readonly #tracer: Tracer;
-  readonly #about: About;
+  readonly #info: SpanInfo;
   readonly #id: string;
   readonly #startMs: number;
   #attributes: TraceFields;
@@ -133,62 +138,62 @@ class Span implements Trace {
 
   constructor(
     tracer: Tracer,
-    about: About,
+    info: SpanInfo,
     { startMs, links = [] }: TraceOptions = {},
   ) {
     this.#tracer = tracer;
-    this.#about = about;
-    this.#id = tracer.drawId(2);
-    this.#startMs = tracer.timeOf(startMs);
-    this.#attributes = about.attributes;
-    this.#links = linksOf(links);
+    this.#info = info;
+    this.#id = tracer.randomId(2);
+    this.#startMs = tracer.toUnixMs(startMs);
+    this.#attributes = info.attributes;
+    this.#links = parseLinks(links);
   }
 
   get traceparent(): string {
-    return `00-${this.#about.traceId}-${this.#id}-01`;
+    return `00-${this.#info.traceId}-${this.#id}-01`;
   }
 
   get tracestate(): string {
-    return this.#about.tracestate;
+    return this.#info.tracestate;
   }
 
   begin(name: string, options: TraceOptions = {}): Span {
     const { kind = "internal", fields: attributes = {} } = options;
-    const about = {
-      ...this.#about,
+    const info = {
+      ...this.#info,
       name,
       kind,
       attributes,
       parentId: this.#id,
     };
-    return new Span(this.#tracer, about, options);
+    return new Span(this.#tracer, info, options);
   }
 
   annotate(
     { fields, links = [] }: Pick<TraceOptions, "fields" | "links">,
   ): void {
     this.#attributes = { ...this.#attributes, ...fields };
-    this.#links = [...this.#links, ...linksOf(links)];
+    this.#links = [...this.#links, ...parseLinks(links)];
   }
 
   end(failure?: string): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
-    this.#tracer.options.take({
-      ...this.#about,
+    this.#tracer.finish({
+      ...this.#info,
       attributes: this.#attributes,
       links: this.#links,
       id: this.#id,
       startMs: this.#startMs,
-      endMs: this.#tracer.timeOf(),
+      endMs: this.#tracer.toUnixMs(),
       failure,
     });
   }
 }
 
-function linksOf(traceparents: readonly string[]): SpanLink[] {
-  return traceparents.flatMap((one) => {
-    const span = readTraceContext(one);
+function parseLinks(traceparents: readonly string[]): SpanLink[] {
+  return traceparents.flatMap((traceparent) => {
+    const span = readTraceContext(traceparent);
     return span === undefined
       ? []
       : [{ traceId: span.traceId, spanId: span.spanId }];

@@ -21,7 +21,7 @@ export function checkTree(root: string): Violation[] {
 }
 
 function readSources(root: string, directory: string): SourceFile[] {
-  return entriesOf(join(root, directory)).flatMap((entry) => {
+  return listEntries(join(root, directory)).flatMap((entry) => {
     const path = `${directory}/${entry.name}`;
     if (path === EXCLUDED) return [];
     if (entry.isDirectory) return readSources(root, path);
@@ -30,7 +30,7 @@ function readSources(root: string, directory: string): SourceFile[] {
   });
 }
 
-function entriesOf(path: string): Deno.DirEntry[] {
+function listEntries(path: string): Deno.DirEntry[] {
   try {
     return [...Deno.readDirSync(path)].sort((a, b) => a.name < b.name ? -1 : 1);
   } catch (error) {
@@ -46,7 +46,8 @@ export function formatViolation({ path, line, text }: Violation): string {
 
 if (import.meta.main) {
   const violations = checkTree(Deno.args[0] ?? ".");
-  const lines = violations.map((one) => `${formatViolation(one)}\n`).join("");
+  const lines = violations.map((violation) => `${formatViolation(violation)}\n`)
+    .join("");
   Deno.stderr.writeSync(new TextEncoder().encode(lines));
   Deno.exit(violations.length === 0 ? 0 : 1);
 }

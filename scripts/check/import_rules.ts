@@ -5,8 +5,8 @@
 import { posix } from "node:path";
 import { checkCycles } from "./cycle_rules.ts";
 import {
+  findImports,
   type Import,
-  importsOf,
   type SourceFile,
   type Violation,
 } from "./source_text.ts";
@@ -77,7 +77,7 @@ const CORE_EXCEPTION = { path: "core/crc32.ts", specifier: "node:zlib" };
  * The file, or folder (ending in "/"), that may import each package. A package
  * that is not listed may be imported by any one file.
  */
-const DOORS: Readonly<Record<string, string>> = {
+const ALLOWED_IMPORTERS: Readonly<Record<string, string>> = {
   "@bufbuild/protobuf": "net/rpc/",
   "@opentelemetry/api": "net/telemetry/otel_sdk.ts",
   "@opentelemetry/core": "net/telemetry/otel_sdk.ts",
@@ -101,27 +101,27 @@ export function checkImports(files: readonly SourceFile[]): Violation[] {
 }
 
 function checkEach(files: readonly SourceFile[]): Violation[] {
-  const doors = new Map<string, string>();
+  const importers = new Map<string, string>();
   return files.flatMap((file) =>
-    importsOf(file.text).flatMap((found) => {
-      const reason = found.specifier.startsWith(".")
-        ? internalReason(file.path, found)
-        : externalReason(file.path, found, doors);
+    findImports(file.text).flatMap((imported) => {
+      const reason = imported.specifier.startsWith(".")
+        ? internalReason(file.path, imported)
+        : externalReason(file.path, imported, importers);
       if (reason === undefined) return [];
-      const text = `imports ${found.specifier}, ${reason}`;
-      return [{ path: file.path, line: found.line, text }];
+      const text = `imports ${imported.specifier}, ${reason}`;
+      return [{ path: file.path, line: imported.line, text }];
     })
   );
 }
 
-function internalReason(path: string, found: Import): string | undefined {
-  const target = posix.join(posix.dirname(path), found.specifier);
-  const [layer, targetLayer] = [layerOf(path), layerOf(target)];
+function internalReason(path: string, imported: Import): string | undefined {
+  const target = posix.join(posix.dirname(path), imported.specifier);
+  const [layer, targetLayer] = [getLayer(path), getLayer(target)];
   if (!(LAYERS[layer] ?? []).includes(targetLayer)) {
     // Top-level data files, such as deno.json, belong to no layer.
     return targetLayer.includes(".") ? undefined : `which ${layer} may not`;
   }
-  const [part, targetPart] = [partOf(path), partOf(target)];
+  const [part, targetPart] = [getPart(path), getPart(target)];
   if (
     layer !== targetLayer || targetPart === undefined || part === targetPart
   ) {
@@ -129,7 +129,7 @@ function internalReason(path: string, found: Import): string | undefined {
   }
   if (layer === "cli" || layer === "scripts") return undefined;
   if (part === undefined) return `which files in ${layer}/ itself may not`;
-  if (ROOTS.includes(part) || isContract(target, found)) return undefined;
+  if (ROOTS.includes(part) || isContract(target, imported)) return undefined;
   return (PARTS[part] ?? []).includes(targetPart)
     ? undefined
     : `which ${part} may not`;
@@ -139,32 +139,37 @@ function internalReason(path: string, found: Import): string | undefined {
  * Reports whether an import is a type-only import from a `types.ts` in net.
  * Those files declare the interfaces between parts.
  */
-function isContract(target: string, found: Import): boolean {
-  return found.typeOnly && layerOf(target) === "net" &&
+function isContract(target: string, imported: Import): boolean {
+  return imported.typeOnly && getLayer(target) === "net" &&
     posix.basename(target) === "types.ts";
 }
 
 function externalReason(
   path: string,
-  found: Import,
-  doors: Map<string, string>,
+  imported: Import,
+  importers: Map<string, string>,
 ): string | undefined {
-  const { specifier } = found;
-  if (layerOf(path) === "core") {
+  const { specifier } = imported;
+  if (getLayer(path) === "core") {
     const excepted = path === CORE_EXCEPTION.path &&
       specifier === CORE_EXCEPTION.specifier;
     return excepted ? undefined : "which core may not";
   }
   if (specifier.startsWith("node:")) return undefined;
-  const name = packageOf(specifier);
-  const door = (Object.hasOwn(DOORS, name) ? DOORS[name] : doors.get(name)) ??
-    path;
-  doors.set(name, door);
-  const inside = door.endsWith("/") ? path.startsWith(door) : path === door;
-  return inside ? undefined : `which only ${door} may`;
+  const name = getPackageName(specifier);
+  const importer =
+    (Object.hasOwn(ALLOWED_IMPORTERS, name)
+      ? ALLOWED_IMPORTERS[name]
+      : importers.get(name)) ??
+      path;
+  importers.set(name, importer);
+  const inside = importer.endsWith("/")
+    ? path.startsWith(importer)
+    : path === importer;
+  return inside ? undefined : `which only ${importer} may`;
 }
 
-function layerOf(path: string): string {
+function getLayer(path: string): string {
   return path.split("/")[0] ?? "";
 }
 
@@ -172,14 +177,14 @@ function layerOf(path: string): string {
  * Returns the part that contains a file: "core/log" for "core/log/entry.ts",
  * and undefined for "core/errors.ts".
  */
-function partOf(path: string): string | undefined {
+function getPart(path: string): string | undefined {
   const [layer, part, ...rest] = path.split("/");
   if (rest.length === 0) return undefined;
   const name = `${layer}/${part}`;
   return GROUPS.includes(name) ? `${name}/${rest[0]}` : name;
 }
 
-function packageOf(specifier: string): string {
+function getPackageName(specifier: string): string {
   const bare = specifier.replace(/^(npm|jsr):\/?/, "");
   const parts = bare.split("/");
   const name = bare.startsWith("@")

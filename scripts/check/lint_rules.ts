@@ -33,17 +33,17 @@ const plugin: Deno.lint.Plugin = {
   rules: {
     "no-hidden-failure": {
       create(context) {
-        const textOf = (node: Deno.lint.Node): string =>
+        const getText = (node: Deno.lint.Node): string =>
           context.sourceCode.getText(node);
         return {
           CallExpression({ callee, arguments: args }) {
-            if (!DECLARES_TEST.test(textOf(callee))) return;
+            if (!DECLARES_TEST.test(getText(callee))) return;
             const options = args.flatMap((arg) =>
               arg.type === "ObjectExpression" ? arg.properties : []
             );
             for (const node of options) {
               if (node.type !== "Property") continue;
-              const name = textOf(node.key);
+              const name = getText(node.key);
               const hint = FORBIDDEN_TEST_OPTIONS.get(name);
               if (hint === undefined) continue;
               context.report({

@@ -38,8 +38,8 @@ export async function releasedSources(
     const archive = join(work, "sources.tar");
     const sources = join(work, "sources");
     await Deno.mkdir(sources);
-    await must("git", ["archive", "--output", archive, commit]);
-    await must("tar", ["-xf", archive, "-C", sources]);
+    await runOrThrow("git", ["archive", "--output", archive, commit]);
+    await runOrThrow("tar", ["-xf", archive, "-C", sources]);
     await renameUnlessExists(sources, target);
   } finally {
     await Deno.remove(work, { recursive: true });
@@ -65,7 +65,10 @@ async function isDirectory(path: string): Promise<boolean> {
   }
 }
 
-async function must(program: string, args: readonly string[]): Promise<void> {
+async function runOrThrow(
+  program: string,
+  args: readonly string[],
+): Promise<void> {
   if (await run(program, args)) return;
   throw new Error(`Cannot run ${program} ${args.join(" ")}`);
 }

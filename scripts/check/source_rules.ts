@@ -15,12 +15,12 @@ const LINES_MAX = 800;
  * Globals that core must not use. It receives time, randomness and I/O as
  * arguments.
  */
-const OUTSIDE =
+const IMPURE_GLOBALS =
   /\b(Deno|Date|Math\s*\.\s*random|performance|crypto|console|process|setTimeout|setInterval|setImmediate|queueMicrotask|fetch)\b(?!\s*[?]?:)/g;
 
 /** Matches uses of the `Deno` global, which only net/os and scripts may use. */
 const RUNTIME = /\bDeno\b(?!\s*[?]?:)/g;
-const RUNTIME_DOOR = "net/os/";
+const RUNTIME_FOLDER = "net/os/";
 
 const EMPTY_CATCH =
   /\bcatch\s*(\([^)]*\)\s*)?\{\s*\}|\.catch\(\s*\(?\w*\)?\s*=>\s*\{\s*\}\s*\)/g;
@@ -29,7 +29,7 @@ const EMPTY_CATCH =
  * Matches to-do markers. They are split up so that this file passes its own
  * check.
  */
-const LATER = new RegExp(
+const PENDING_WORK_MARKER = new RegExp(
   `\\b(${["TO" + "DO", "FIX" + "ME", "X" + "XX"].join("|")})\\b`,
   "g",
 );
@@ -41,24 +41,28 @@ export function checkCode(files: readonly SourceFile[]): Violation[] {
     const inCore = file.path.startsWith("core/");
     return [
       ...(inCore
-        ? found(file, {
+        ? findMatches(file, {
           in: code,
-          pattern: OUTSIDE,
+          pattern: IMPURE_GLOBALS,
           text: "uses $, which core may not",
         })
         : []),
-      ...(mayNameRuntime(file.path) ? [] : found(file, {
+      ...(mayNameRuntime(file.path) ? [] : findMatches(file, {
         in: code,
         pattern: RUNTIME,
-        text: `uses $, which only ${RUNTIME_DOOR} may`,
+        text: `uses $, which only ${RUNTIME_FOLDER} may`,
       })),
-      ...found(file, {
+      ...findMatches(file, {
         in: code,
         pattern: EMPTY_CATCH,
         text: "has an empty catch",
       }),
-      ...found(file, { in: file.text, pattern: LATER, text: "has a $" }),
-      ...lengthOf(file),
+      ...findMatches(file, {
+        in: file.text,
+        pattern: PENDING_WORK_MARKER,
+        text: "has a $",
+      }),
+      ...checkLength(file),
     ];
   });
 }
@@ -68,11 +72,11 @@ export function checkCode(files: readonly SourceFile[]): Violation[] {
  * its own, stricter rule already reports such uses.
  */
 function mayNameRuntime(path: string): boolean {
-  return path.startsWith(RUNTIME_DOOR) || path.startsWith("scripts/") ||
+  return path.startsWith(RUNTIME_FOLDER) || path.startsWith("scripts/") ||
     path.startsWith("core/");
 }
 
-function found(
+function findMatches(
   file: SourceFile,
   search: { in: string; pattern: RegExp; text: string },
 ): Violation[] {
@@ -90,12 +94,14 @@ function found(
  * Reports whether a match is a property, as in `message.process`, and not a
  * global.
  */
-function isMember(code: string, at: number): boolean {
-  return /[\w)\]?]\s*\.\s*$/.test(code.slice(Math.max(0, at - 8), at)) ||
-    code[at - 1] === "#";
+function isMember(code: string, position: number): boolean {
+  return /[\w)\]?]\s*\.\s*$/.test(
+    code.slice(Math.max(0, position - 8), position),
+  ) ||
+    code[position - 1] === "#";
 }
 
-function lengthOf(file: SourceFile): Violation[] {
+function checkLength(file: SourceFile): Violation[] {
   const lines = file.text.trimEnd().split("\n").length;
   if (lines <= LINES_MAX) return [];
   const text = `has ${lines} lines; the limit is ${LINES_MAX}`;

@@ -37,7 +37,7 @@ export interface Import {
  * Returns the static imports, the re-exports, and the dynamic imports of string
  * literals.
  */
-export function importsOf(source: string): Import[] {
+export function findImports(source: string): Import[] {
   const text = blank(source, { strings: "keep" });
   const pattern =
     /(?:^|[\n;}])\s*(?:import|export)\b[^;"'`()]*?\bfrom\s*["']([^"']+)["']|(?:^|[\n;}])\s*import\s*["']([^"']+)["']|\bimport\s*\(\s*["']([^"']+)["']/g;

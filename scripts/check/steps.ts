@@ -108,13 +108,13 @@ const TEST_CASE =
 /** Reads the JUnit report of `deno test`, which lists tests and their steps. */
 function parseJUnit(xml: string): Outcomes {
   const cases = [...xml.matchAll(TEST_CASE)];
-  const namesOf = (...kinds: (string | undefined)[]) =>
+  const namesWith = (...kinds: (string | undefined)[]) =>
     cases.filter(([, , kind]) => kinds.includes(kind))
       .map(([, name = ""]) => unescapeXml(name));
   return {
-    passedCount: namesOf(undefined).length,
-    failed: namesOf("failure", "error"),
-    skipped: namesOf("skipped"),
+    passedCount: namesWith(undefined).length,
+    failed: namesWith("failure", "error"),
+    skipped: namesWith("skipped"),
   };
 }
 
@@ -131,7 +131,10 @@ export function summarize(
 ): { ok: boolean; text: string } {
   const failed = results.flatMap((result) => result.failed);
   const skipped = results.flatMap((result) => result.skipped);
-  const passedCount = results.reduce((sum, one) => sum + one.passedCount, 0);
+  const passedCount = results.reduce(
+    (sum, result) => sum + result.passedCount,
+    0,
+  );
   const hasForbiddenSkips = skips === "forbidden" && skipped.length > 0;
   const lines = [
     ...results.map(({ step, ok, seconds }) =>

@@ -12,7 +12,7 @@ import { ERROR_CODES, toStatusError } from "../../net/rpc/error_status.ts";
 
 /** The declarations of a proto file, with their comments. */
 interface ProtoFile {
-  readonly about: string;
+  readonly comment: string;
   readonly packageName: string;
   readonly declarations: readonly Declaration[];
 }
@@ -20,7 +20,7 @@ interface ProtoFile {
 interface Declaration {
   readonly kind: "service" | "message" | "enum";
   readonly name: string;
-  readonly about: string;
+  readonly comment: string;
   readonly members: readonly Member[];
   readonly inner: readonly Declaration[];
 }
@@ -31,7 +31,7 @@ interface Declaration {
 interface Member {
   readonly name: string;
   readonly type: string;
-  readonly about: string;
+  readonly comment: string;
 }
 
 const BLOCK = /^(service|message|enum) (\w+) \{(\})?$/;
@@ -49,31 +49,31 @@ export function parseProto(text: string): ProtoFile {
   const packageName = /^package (.+);$/m.exec(body)?.[1] ?? "";
   const declarations: Declaration[] = [];
   const open: (Open | "oneof")[] = [];
-  let about: string[] = [];
+  let comment: string[] = [];
   for (const line of body.split("\n").map((line) => line.trim())) {
     if (line.startsWith("//")) {
-      about.push(line.slice(2));
+      comment.push(line.slice(2));
       continue;
     }
-    const said = prose(about);
-    about = [];
+    const said = prose(comment);
+    comment = [];
     const outer = open.findLast((one) => one !== "oneof");
     const [, kind, name = "", isEmpty] = BLOCK.exec(line) ?? [];
     if (kind !== undefined) {
-      const one = { kind, name, about: said, members: [], inner: [] } as Open;
+      const one = { kind, name, comment: said, members: [], inner: [] } as Open;
       (outer?.inner ?? declarations).push(one);
       if (isEmpty === undefined) open.push(one);
     } else if (line.startsWith("oneof ")) {
       open.push("oneof");
       // The comment of a oneof applies to its first field.
-      about = said.split("\n");
+      comment = said.split("\n");
     } else if (line === "}") open.pop();
     else if (outer !== undefined && line !== "") {
-      outer.members.push({ ...memberIn(line), about: said });
+      outer.members.push({ ...memberIn(line), comment: said });
     }
   }
   return {
-    about: prose(head.split("\n").map((line) => line.replace(/^\/\//, ""))),
+    comment: prose(head.split("\n").map((line) => line.replace(/^\/\//, ""))),
     packageName,
     declarations,
   };
@@ -167,13 +167,13 @@ ${table([head, ...rows])}`;
 }
 
 /** Renders the section of one file: its calls, then its messages. */
-function section({ about, packageName, declarations }: ProtoFile): string {
+function section({ comment, packageName, declarations }: ProtoFile): string {
   const services = declarations.filter(({ kind }) => kind === "service");
   const others = declarations.filter(({ kind }) => kind !== "service");
   const heading = services[0]?.name ?? others[0]?.name;
   return [
     `## ${packageName}.${heading}`,
-    about,
+    comment,
     ...services.map(({ members }) => list(members)),
     ...others.flatMap((one) => message(one, "")),
   ].join("\n\n");
@@ -184,15 +184,15 @@ function message(one: Declaration, outer: string): string[] {
   const name = `${outer}${one.name}`;
   return [
     `### ${name}`,
-    one.about,
+    one.comment,
     one.members.length === 0 ? "No fields." : list(one.members),
     ...one.inner.flatMap((inner) => message(inner, `${name}.`)),
   ].filter((part) => part !== "");
 }
 
 function list(members: readonly Member[]): string {
-  return members.map(({ name, type, about }) =>
-    `- \`${name}\`${type && ` (${type})`}${about && `: ${about}`}`
+  return members.map(({ name, type, comment }) =>
+    `- \`${name}\`${type && ` (${type})`}${comment && `: ${comment}`}`
   ).join("\n");
 }
 

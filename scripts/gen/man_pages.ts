@@ -81,14 +81,14 @@ function page(command: Command, path: readonly string[]): string {
   ].join("\n");
 }
 
-function option(one: Command["options"][number]): string[] {
-  const value = defaultOf(one);
-  const words = [one.description, value === "" ? "" : `Default: ${value}`];
+function option(option: Command["options"][number]): string[] {
+  const value = defaultOf(option);
+  const words = [option.description, value === "" ? "" : `Default: ${value}`];
   const text = words.filter((word) => word !== "").join(". ");
   return [
     ".TP",
-    `.B ${escaped(one.flags)}`,
-    `${escaped(text)}. ${escaped(environmentVariableName(one))}`,
+    `.B ${escaped(option.flags)}`,
+    `${escaped(text)}. ${escaped(environmentVariableName(option))}`,
   ];
 }
 

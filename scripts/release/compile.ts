@@ -118,13 +118,13 @@ async function main(): Promise<void> {
       `Invalid kind "${kind}": expected native or self-extracting`,
     );
   }
-  const made = await compile({
+  const builtKind = await compile({
     output,
     ...(kind === undefined ? {} : { kind }),
   });
   const megabytes = (Deno.statSync(output).size / 1e6).toFixed(1);
   const line =
-    `${output}: ${made} executable, ${megabytes} MB, proglog ${VERSION}\n`;
+    `${output}: ${builtKind} executable, ${megabytes} MB, proglog ${VERSION}\n`;
   Deno.stdout.writeSync(new TextEncoder().encode(line));
 }
 

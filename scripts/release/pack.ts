@@ -41,14 +41,14 @@ export async function writeClient(directory: string): Promise<void> {
       "The package has no types: run `deno pack --allow-dirty` to see why",
     );
   }
-  await complete(join(directory, "package.json"));
+  await completeManifest(join(directory, "package.json"));
   await Deno.rename(
     join(directory, "net/client/README.md"),
     join(directory, "README.md"),
   );
 }
 
-async function complete(path: string): Promise<void> {
+async function completeManifest(path: string): Promise<void> {
   const manifest = JSON.parse(await Deno.readTextFile(path));
   const complete = {
     ...manifest,
@@ -67,15 +67,20 @@ async function main(): Promise<void> {
   await Deno.mkdir(dist, { recursive: true });
   const program = join(dist, "proglog.tgz");
   await packProgram(program);
-  tell(program, "the program: npm install -g, or npx in a project that has it");
+  printArtifact(
+    program,
+    "the program: npm install -g, or npx in a project that has it",
+  );
   const client = join(dist, "proglog-client.tgz");
   await packClient(client);
-  tell(client, "the client for Node and Deno");
+  printArtifact(client, "the client for Node and Deno");
 }
 
-function tell(path: string, what: string): void {
+function printArtifact(path: string, description: string): void {
   const megabytes = (Deno.statSync(path).size / 1e6).toFixed(1);
-  const line = `${relative(Deno.cwd(), path)}: ${megabytes} MB, ${what}\n`;
+  const line = `${
+    relative(Deno.cwd(), path)
+  }: ${megabytes} MB, ${description}\n`;
   Deno.stdout.writeSync(new TextEncoder().encode(line));
 }
 

@@ -25,7 +25,7 @@ const PAGE = new URL("../../cli/console/ui/", import.meta.url);
 const LICENSE = new URL("../../LICENSE", import.meta.url);
 const DEPLOY = new URL("../../deploy", import.meta.url).pathname;
 /** The folders in the deploy archive. The Helm chart has its own archive. */
-const FOR_OPERATORS = ["grafana", "haproxy", "nginx", "prometheus", "systemd"];
+const DEPLOY_FOLDERS = ["grafana", "haproxy", "nginx", "prometheus", "systemd"];
 const PROTOS = new URL("../../net/rpc/proto", import.meta.url).pathname;
 /**
  * The folders of proglog's own protos. The standard gRPC protos are left out.
@@ -65,7 +65,7 @@ export async function release(
     const sum = createHash("sha256").update(data).digest("hex");
     checksums.push([name, sum]);
   };
-  const program = await bundled();
+  const program = await bundleToBytes();
   for (const [target, runtime] of runtimes) {
     const bytes = selfExtracting({ runtime, program, version: VERSION });
     write(`proglog-${VERSION}-${target}`, bytes, 0o755);
@@ -84,10 +84,10 @@ export async function release(
   write(`proglog-${VERSION}-protos.tar.gz`, protos);
   const chart = await createTarball(join(DEPLOY, "helm"), ["proglog"]);
   write(`proglog-${VERSION}-chart.tgz`, chart);
-  const files = await createTarball(DEPLOY, FOR_OPERATORS);
+  const files = await createTarball(DEPLOY, DEPLOY_FOLDERS);
   write(`proglog-${VERSION}-deploy.tar.gz`, files);
-  write(`proglog-${VERSION}-npm.tgz`, await packed(packProgram));
-  write(`proglog-client-${VERSION}-npm.tgz`, await packed(packClient));
+  write(`proglog-${VERSION}-npm.tgz`, await packToBytes(packProgram));
+  write(`proglog-client-${VERSION}-npm.tgz`, await packToBytes(packClient));
   write(`proglog-${VERSION}.cdx.json`, sbom(program));
   write("LICENSE", Deno.readTextFileSync(LICENSE));
   const lines = checksums.map(([name, sum]) => `${sum}  ${name}\n`);
@@ -95,7 +95,7 @@ export async function release(
   return checksums.map(([name]) => name);
 }
 
-async function packed(
+async function packToBytes(
   pack: (target: string) => Promise<void>,
 ): Promise<Uint8Array> {
   const file = Deno.makeTempFileSync({ suffix: ".tgz" });
@@ -107,7 +107,7 @@ async function packed(
   }
 }
 
-async function bundled(): Promise<Uint8Array> {
+async function bundleToBytes(): Promise<Uint8Array> {
   const file = Deno.makeTempFileSync({ suffix: ".js" });
   try {
     await bundle(file);

@@ -4,7 +4,7 @@
  * deno.lock.
  */
 import { Buffer } from "node:buffer";
-import { importsOf } from "../check/source_text.ts";
+import { findImports } from "../check/source_text.ts";
 
 /** The parts of deno.lock that the SBOM needs. */
 export interface Lock {
@@ -42,10 +42,13 @@ interface Package {
  */
 export function billOfMaterials(contents: Contents): Record<string, unknown> {
   const { version, runtimeVersion, lock } = contents;
-  const found = [...packagesIn(contents.program), ...packagesOf(contents)];
-  const ids = new Map(found.map((one) => [`${one.name}@${one.version}`, one]));
+  const found = [
+    ...findBundledPackages(contents.program),
+    ...findConsolePackages(contents),
+  ];
+  const ids = new Map(found.map((pkg) => [`${pkg.name}@${pkg.version}`, pkg]));
   const libraries = [...ids].sort(([a], [b]) => a < b ? -1 : 1)
-    .map(([id, one]) => component(one, integrityOf(id, lock)));
+    .map(([id, pkg]) => component(pkg, findIntegrity(id, lock)));
   const runtime = { name: "deno", version: runtimeVersion };
   return {
     bomFormat: "CycloneDX",
@@ -61,16 +64,16 @@ export function billOfMaterials(contents: Contents): Record<string, unknown> {
   };
 }
 
-function packagesIn(program: string): Package[] {
+function findBundledPackages(program: string): Package[] {
   const path = /^\/\/ npm\/((?:@[^/\s]+\/)?[^/\s]+)\/([^/\s]+)\//gm;
   return [...program.matchAll(path)]
     .map(([, name = "", version = ""]) => ({ name, version }));
 }
 
-function packagesOf({ page, lock }: Contents): Package[] {
+function findConsolePackages({ page, lock }: Contents): Package[] {
   const names = new Set(
     page.flatMap((source) =>
-      importsOf(source).map(({ specifier }) => specifier.split("/")[0] ?? "")
+      findImports(source).map(({ specifier }) => specifier.split("/")[0] ?? "")
     ),
   );
   return Object.keys(lock.specifiers).flatMap((specifier) => {
@@ -80,7 +83,7 @@ function packagesOf({ page, lock }: Contents): Package[] {
   });
 }
 
-function integrityOf(id: string, { npm }: Lock): string {
+function findIntegrity(id: string, { npm }: Lock): string {
   const key = Object.keys(npm).find((key) => key.split("_")[0] === id);
   const integrity = key === undefined ? undefined : npm[key]?.integrity;
   if (integrity === undefined) throw new Error(`deno.lock has no ${id}`);

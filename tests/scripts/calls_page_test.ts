@@ -23,7 +23,7 @@ Deno.test("docs/calls.md has every service and call that an agent serves", () =>
 });
 
 Deno.test("parseProto() attaches comments to their declarations, including in a oneof", () => {
-  const { about, packageName, declarations } = parseProto(`// A file.
+  const { comment, packageName, declarations } = parseProto(`// A file.
 syntax = "proto3";
 package a.v1;
 
@@ -41,15 +41,15 @@ message X {
   message Empty {}
 }
 `);
-  assert.equal(`${about} ${packageName}`, "A file. a.v1");
+  assert.equal(`${comment} ${packageName}`, "A file. a.v1");
   const [service, message] = declarations;
   assert.deepEqual(service?.members, [
-    { name: "Do", type: "stream X → X", about: "Does it." },
+    { name: "Do", type: "stream X → X", comment: "Does it." },
   ]);
-  assert.equal(message?.about, "Some X.");
+  assert.equal(message?.comment, "Some X.");
   assert.deepEqual(message?.members, [
-    { name: "n", type: "uint32", about: "One of these." },
-    { name: "labels", type: "map&lt;string, string>", about: "" },
+    { name: "n", type: "uint32", comment: "One of these." },
+    { name: "labels", type: "map&lt;string, string>", comment: "" },
   ]);
   assert.deepEqual(message?.inner.map(({ name }) => name), ["Empty"]);
 });

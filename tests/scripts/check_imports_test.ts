@@ -7,7 +7,7 @@ import {
 } from "../../scripts/check/check_imports.ts";
 
 /** Returns the violations in a temporary tree that contains the given files. */
-function violationsOf(files: Record<string, string>): string[] {
+function findViolations(files: Record<string, string>): string[] {
   const root = Deno.makeTempDirSync();
   try {
     for (const [path, text] of Object.entries(files)) {
@@ -214,12 +214,12 @@ const ROWS: readonly Row[] = [
 for (const { name, path, text, violation } of ROWS) {
   Deno.test(`checkTree() ${violation ? "rejects" : "accepts"}: ${name}`, () => {
     const expected = violation === undefined ? [] : [violation];
-    assert.deepEqual(violationsOf({ [path]: text }), expected);
+    assert.deepEqual(findViolations({ [path]: text }), expected);
   });
 }
 
 Deno.test("checkTree() allows only one file to import an unlisted package", () => {
-  const violations = violationsOf({
+  const violations = findViolations({
     "cli/a.ts": 'import x from "cli-progress";',
     "cli/b.ts": 'import x from "cli-progress";',
   });
@@ -230,7 +230,7 @@ Deno.test("checkTree() allows only one file to import an unlisted package", () =
 
 Deno.test("checkTree() ignores generated code", () => {
   assert.deepEqual(
-    violationsOf({ "net/rpc/gen/a_pb.ts": 'import "casbin";\n'.repeat(500) }),
+    findViolations({ "net/rpc/gen/a_pb.ts": 'import "casbin";\n'.repeat(500) }),
     [],
   );
 });
@@ -243,7 +243,7 @@ Deno.test("checkTree() finds no violations in this repository", () => {
 Deno.test("checkTree() allows the Deno global only in net/os and scripts", () => {
   const text = "export const x = Deno.hostname();";
   assert.deepEqual(
-    violationsOf({
+    findViolations({
       "net/os/a.ts": text,
       "net/auth/a.ts": text,
       "cli/a.ts": text,
@@ -258,7 +258,7 @@ Deno.test("checkTree() allows the Deno global only in net/os and scripts", () =>
 
 Deno.test("checkTree() reports indirect import cycles, including type-only imports", () => {
   assert.deepEqual(
-    violationsOf({
+    findViolations({
       "core/log/a.ts": 'import { b } from "./b.ts";',
       "core/log/b.ts": 'import type { C } from "./c.ts";',
       "core/log/c.ts": 'import { a } from "./a.ts";',

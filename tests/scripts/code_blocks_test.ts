@@ -43,20 +43,21 @@ const RUN_BY: Readonly<Record<string, readonly string[]>> = {
 
 /** The kinds of code block that no test runs, each with the reason. */
 const NOT_RUN: readonly {
-  readonly why: string;
-  readonly is: (block: CodeBlock, page: string) => boolean;
+  readonly reason: string;
+  readonly matches: (block: CodeBlock, page: string) => boolean;
 }[] = [
   {
-    why: "a diagram or program output",
-    is: ({ language }) => language === "",
+    reason: "a diagram or program output",
+    matches: ({ language }) => language === "",
   },
   {
-    why: "needs Docker, Kubernetes or AWS",
-    is: ({ code }) => /^(docker|kubectl|service\.beta\.kubernetes)/m.test(code),
+    reason: "needs Docker, Kubernetes or AWS",
+    matches: ({ code }) =>
+      /^(docker|kubectl|service\.beta\.kubernetes)/m.test(code),
   },
   {
-    why: "only runs tasks from deno.json",
-    is: ({ code }) =>
+    reason: "only runs tasks from deno.json",
+    matches: ({ code }) =>
       code.trim().split("\n").every((line) =>
         (/^npx --yes deno@\S+ task (\w+)/.exec(line)?.[1] ?? "") in
           configuration.tasks
@@ -65,15 +66,15 @@ const NOT_RUN: readonly {
 ];
 
 Deno.test("every code block in the documentation is tested or exempt", async () => {
-  const left: string[] = [];
+  const untested: string[] = [];
   for (const page of PAGES) {
     for (const block of await blocksOf(page)) {
-      if (NOT_RUN.some(({ is }) => is(block, page))) continue;
+      if (NOT_RUN.some(({ matches }) => matches(block, page))) continue;
       if (page in RUN_BY) continue;
-      left.push(`${page}:${block.line}: ${block.language} ${block.name}`);
+      untested.push(`${page}:${block.line}: ${block.language} ${block.name}`);
     }
   }
-  assert.deepEqual(left, []);
+  assert.deepEqual(untested, []);
 });
 
 Deno.test("each test in RUN_BY exists and mentions its page", () => {

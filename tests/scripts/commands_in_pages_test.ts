@@ -21,13 +21,13 @@ type Command = Awaited<ReturnType<typeof buildProgram>>;
 Deno.test("every documented command exists and accepts the options shown", async () => {
   const program = await buildProgram();
   const all = FILES.flatMap((file) =>
-    commandsIn(readFileSync(join(ROOT, file), "utf8"))
-      .map((words) => ({ file, words }))
+    findCommands(readFileSync(join(ROOT, file), "utf8"))
+      .map((args) => ({ file, args }))
   );
   assert.ok(all.length > 100, `${all.length} commands`);
-  const wrong = all.map(({ file, words }) => {
-    const problem = problemOf(program, words);
-    return problem && `${file}: proglog ${words.join(" ")}: ${problem}`;
+  const wrong = all.map(({ file, args }) => {
+    const problem = validateCommand(program, args);
+    return problem && `${file}: proglog ${args.join(" ")}: ${problem}`;
   }).filter((problem) => problem !== undefined);
   assert.deepEqual(wrong, []);
 });
@@ -36,7 +36,7 @@ Deno.test("every documented command exists and accepts the options shown", async
  * Returns the arguments of each `proglog` command in inline code and code
  * blocks.
  */
-function commandsIn(text: string): string[][] {
+function findCommands(text: string): string[][] {
   const joined = text.replace(/\\\n/g, " ");
   const blocks = [...joined.matchAll(/```(?:sh|console)?\n([^]*?)```/g)]
     .flatMap(([, block = ""]) => block.split("\n"))
@@ -44,35 +44,35 @@ function commandsIn(text: string): string[][] {
   const inline = [
     ...joined.replace(/```[^]*?```/g, "")
       .matchAll(/`proglog\s+([^`]*)`/g),
-  ].map(([, words]) => words);
-  return [...blocks, ...inline].filter((words) => words !== undefined)
-    .map((words) => words.replace(/ #.*| [|<>&;].*/s, "").trim().split(/\s+/));
+  ].map(([, args]) => args);
+  return [...blocks, ...inline].filter((args) => args !== undefined)
+    .map((args) => args.replace(/ #.*| [|<>&;].*/s, "").trim().split(/\s+/));
 }
 
 /** Returns why a command line is invalid, or undefined if it is valid. */
-function problemOf(
+function validateCommand(
   program: Command,
-  words: readonly string[],
+  args: readonly string[],
 ): string | undefined {
   let command = program;
-  for (const word of words) {
-    const next = command.commands.find((one) =>
-      one.name() === word || one.aliases().includes(word)
+  for (const arg of args) {
+    const next = command.commands.find((child) =>
+      child.name() === arg || child.aliases().includes(arg)
     );
     if (next === undefined) break;
     command = next;
   }
   if (command === program) {
-    const [first = ""] = words;
-    const isFree = first.startsWith("-") || !/^[a-z]/.test(first) ||
+    const [first = ""] = args;
+    const isExempt = first.startsWith("-") || !/^[a-z]/.test(first) ||
       ["help", "version"].includes(first);
-    return isFree ? undefined : "unknown command";
+    return isExempt ? undefined : "unknown command";
   }
-  const unknown = words.filter((word) => /^--?[a-z]/.test(word))
-    .map((word) => word.replace(/=.*/, ""))
+  const unknown = args.filter((arg) => /^--?[a-z]/.test(arg))
+    .map((arg) => arg.replace(/=.*/, ""))
     .filter((flag) =>
       !["--help", "-h"].includes(flag) &&
-      !optionsOf(command).some(({ long, short }) =>
+      !acceptedOptions(command).some(({ long, short }) =>
         flag === long || flag === short
       )
     );
@@ -83,6 +83,6 @@ function problemOf(
  * Returns the options of a command and its subcommands, because a subcommand
  * can be implicit: `backup FILE` means `backup take FILE`.
  */
-function optionsOf(command: Command): Command["options"][number][] {
+function acceptedOptions(command: Command): Command["options"][number][] {
   return [command, ...command.commands].flatMap(({ options }) => options);
 }

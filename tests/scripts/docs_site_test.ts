@@ -17,10 +17,10 @@ Deno.test("the site has no broken links to pages, headings or files", () => {
       const full = join(SITE, dirname(path), file);
       const page = file === "" ? html : pages.get(full.slice(SITE.length + 1));
       const source = full.replace(SITE, ROOT);
-      const isThere = page === undefined
+      const exists = page === undefined
         ? existsSync(source)
         : heading === undefined || page.includes(`id="${heading}"`);
-      if (!isThere) broken.push(`${path}: ${href}`);
+      if (!exists) broken.push(`${path}: ${href}`);
     }
   }
   assert.ok(pages.size > 15, `${pages.size} pages`);

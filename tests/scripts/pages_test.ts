@@ -24,16 +24,16 @@ Deno.test("the task table in CONTRIBUTING.md matches deno.json", () => {
  * Matches a reference to a symbol in a file, such as "`core/log/log.ts:
  * append`".
  */
-const PLACE = /`([\w/.]+\.(?:ts|proto)):\s+(#?\w+)`/g;
-const PAGES_WITH_PLACES = ["ARCHITECTURE.md", "CONTRIBUTING.md"];
+const SYMBOL_REFERENCE = /`([\w/.]+\.(?:ts|proto)):\s+(#?\w+)`/g;
+const PAGES_WITH_SYMBOLS = ["ARCHITECTURE.md", "CONTRIBUTING.md"];
 
-for (const page of PAGES_WITH_PLACES) {
+for (const page of PAGES_WITH_SYMBOLS) {
   Deno.test(`every file and symbol mentioned in ${page} exists`, () => {
-    const places = [...read(page).matchAll(PLACE)];
-    assert.ok(places.length >= 10, `${places.length} places`);
-    const missing = places
+    const references = [...read(page).matchAll(SYMBOL_REFERENCE)];
+    assert.ok(references.length >= 10, `${references.length} references`);
+    const missing = references
       .filter(([, file = "", name = ""]) => !isDeclared(file, name))
-      .map(([place]) => place);
+      .map(([reference]) => reference);
     assert.deepEqual(missing, []);
   });
 }
@@ -100,7 +100,7 @@ Deno.test("links between pages point to existing files and headings", () => {
       .map((name) => join(directory, name))
   );
   const broken = pages.flatMap((page) =>
-    linksIn(page).filter((link) => !isThere(page, link))
+    findLinks(page).filter((link) => !linkTargetExists(page, link))
       .map((link) => `${page}: ${link}`)
   );
   assert.deepEqual(broken, []);
@@ -110,21 +110,21 @@ Deno.test("links between pages point to existing files and headings", () => {
  * Returns the relative links of a page, such as "cluster.md#members" or
  * "../LICENSE".
  */
-function linksIn(page: string): string[] {
+function findLinks(page: string): string[] {
   const links = withoutCode(page)
     .matchAll(/\]\(([^)\s]+)\)|^\[[^\]]+\]: +(\S+)$/gm);
   return [...links].map(([, inline, reference]) => inline ?? reference ?? "")
     .filter((link) => !/^\w+:/.test(link));
 }
 
-function isThere(page: string, link: string): boolean {
+function linkTargetExists(page: string, link: string): boolean {
   const [path = "", heading] = link.split("#");
   const target = path === "" ? page : normalize(join(dirname(page), path));
   if (!existsSync(join(ROOT, target))) return false;
-  return heading === undefined || anchorsIn(target).includes(heading);
+  return heading === undefined || findAnchors(target).includes(heading);
 }
 
-function anchorsIn(page: string): string[] {
+function findAnchors(page: string): string[] {
   const seen = new Map<string, number>();
   return [...withoutCode(page).matchAll(/^#+ (.*)$/gm)]
     .map(([, heading = ""]) => anchorOf(heading, seen));

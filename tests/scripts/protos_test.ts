@@ -13,12 +13,12 @@ testWithEachRelease(
     try {
       const copy = ["-r", `${join(ROOT, PROTOS)}/.`, directory];
       await new Deno.Command("cp", { args: copy }).output();
-      assert.equal(await breaks({ directory, sources }), "");
+      assert.equal(await findBreakingChanges({ directory, sources }), "");
       change(directory, "log/v1/log.proto", "uint64 producer_epoch = 14;");
       change(directory, "proglog/v1/logs.proto", "rpc Alter(", "rpc Change(");
-      const words = await breaks({ directory, sources });
-      assert.match(words, /field "14".*"producer_epoch"/);
-      assert.match(words, /RPC "Alter".* was deleted/);
+      const report = await findBreakingChanges({ directory, sources });
+      assert.match(report, /field "14".*"producer_epoch"/);
+      assert.match(report, /RPC "Alter".* was deleted/);
     } finally {
       Deno.removeSync(directory, { recursive: true });
     }
@@ -33,7 +33,7 @@ function change(directory: string, file: string, from: string, to = ""): void {
 }
 
 /** Returns the breaking changes that buf reports against a release's protos. */
-async function breaks(
+async function findBreakingChanges(
   { directory, sources }: { directory: string; sources: string },
 ): Promise<string> {
   const buf = ["run", "-A", "npm:@bufbuild/buf@1.74.0"];

@@ -1,16 +1,20 @@
 /**
- * What the examples take from the command line: where agents are, and which
- * certificate the client shows.
+ * Parses the command-line arguments that the examples share: the agents'
+ * addresses and the client certificate.
  */
 import { parseArgs } from "node:util";
 import type { ConnectOptions } from "../net/client/mod.ts";
 
+/** The connection options and the positional arguments. */
 export interface ExampleArguments {
   readonly connect: ConnectOptions;
   readonly words: readonly string[];
 }
 
-/** `--addr host:port` may be repeated; without certificates it is plain text. */
+/**
+ * Parses the arguments. `--addr host:port` may be repeated. TLS is used only if
+ * `--cert`, `--key` and `--ca` are all given.
+ */
 export function exampleArguments(args: string[]): ExampleArguments {
   const { values, positionals } = parseArgs({
     args,

@@ -1,7 +1,7 @@
 // deno-lint-ignore-file no-console
 /**
- * Prints every record of the log, from the first that is still there to the end;
- * with the word "follow" it waits for more:
+ * Prints every record of the default log, from the oldest to the newest. With
+ * the argument "follow", it then waits for new records:
  *
  *   deno run -A examples/consumer.ts --addr 127.0.0.1:8400 \
  *     --cert root-client.pem --key root-client-key.pem --ca ca.pem follow
@@ -14,7 +14,7 @@ const { connect, words } = exampleArguments(process.argv.slice(2));
 const client = createClient(connect);
 const text = new TextDecoder();
 
-// After a broken connection the iterator goes on, without gap or repetition.
+// If the connection is lost, the iterator resumes without gaps or duplicates.
 const batches = client.consume({
   start: "earliest",
   follow: words.includes("follow"),

@@ -1,7 +1,7 @@
 // deno-lint-ignore-file no-console
 /**
- * The log engine alone, inside of a program: no agent, no network, no Raft. One
- * file lock keeps other processes out of the directory.
+ * Uses the log engine as a library, without an agent, a network or Raft. A file
+ * lock keeps other processes out of the directory.
  *
  *   deno run -A examples/embedded_log.ts DIRECTORY
  */
@@ -18,7 +18,7 @@ import {
   term,
 } from "../net/embed/log.ts";
 
-/** Appends one entry with these values, and returns all values of the log. */
+/** Appends the values as one entry, and returns all values in the log. */
 export async function appendAndRead(
   directory: string,
   values: readonly string[],
@@ -30,7 +30,7 @@ export async function appendAndRead(
   });
   try {
     append(log, values);
-    // Only now does it survive a loss of power.
+    // The entry is durable only after the sync.
     await log.sync();
     return readAll(log);
   } finally {
@@ -38,7 +38,10 @@ export async function appendAndRead(
   }
 }
 
-/** An entry is a batch of one of many logs: its records get offsets in a row. */
+/**
+ * Appends one entry: a batch of records that get consecutive offsets in one
+ * log.
+ */
 function append(log: Log, values: readonly string[]): void {
   log.append({
     index: logIndex(log.lastIndex + 1),

@@ -1,7 +1,8 @@
 // deno-lint-ignore-file no-console
 /**
- * Who is there: gossip as HashiCorp's memberlist and Serf speak it, inside of a
- * program. Start it in several terminals, each with a name of its own:
+ * Discovers cluster members by gossip, using the protocol of HashiCorp's
+ * memberlist and Serf as a library. Start it in several terminals, each with a
+ * different name:
  *
  *   deno run -A examples/embedded_memberlist.ts web1 127.0.0.1:7946
  *   deno run -A examples/embedded_memberlist.ts web2 127.0.0.1:7947 127.0.0.1:7946
@@ -24,7 +25,7 @@ const list = await createMemberlist({
 if (seeds.length > 0) await list.join(seeds);
 
 process.once("SIGINT", async () => {
-  // The others learn at once that it went, and need not find out.
+  // Leave gracefully, so that the other members need not detect a failure.
   await list.leave();
   await list.stop();
 });

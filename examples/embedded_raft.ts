@@ -1,8 +1,8 @@
 // deno-lint-ignore-file no-console
 /**
- * Raft inside of a program: three nodes in one process, which elect a leader and
- * agree on values. The state machine is the library's; log, network and clock are
- * here, in memory, to be exchanged for real ones:
+ * Uses Raft as a library: three nodes in one process elect a leader and
+ * replicate values. The library supplies the protocol. This file supplies an
+ * in-memory log and network, which a real program would replace:
  *
  *   deno run -A examples/embedded_raft.ts one two three
  */
@@ -26,7 +26,7 @@ interface Value extends Proposal {
   readonly value: string;
 }
 
-/** An entry as it is kept, and as it travels: `raw` is its JSON. */
+/** An entry as it is stored and sent. `raw` is its JSON encoding. */
 type Entry = ReceivedEntry & { readonly value?: string };
 
 const utf8 = new TextEncoder();
@@ -35,7 +35,10 @@ const parse = (raw: Uint8Array): Entry => ({
   raw,
 });
 
-/** A log that forgets all when the process ends: a real one writes and syncs. */
+/**
+ * An in-memory Raft log. A real one must write its entries to disk and sync
+ * them.
+ */
 class MemoryLog implements LogView {
   readonly start = LOG_START;
   entries: Entry[] = [];
@@ -67,12 +70,13 @@ class MemoryLog implements LogView {
   }
 }
 
+/** A Raft node with its log and its state machine, a list of values. */
 class Node {
   readonly id: string;
   readonly log = new MemoryLog();
   readonly raft: Raft<Value>;
   readonly #send: (message: Message) => void;
-  /** Values that a majority has, in order. */
+  /** The committed values, in order. */
   readonly agreed: string[] = [];
   #appliedIndex = 0;
 
@@ -106,7 +110,10 @@ class Node {
     });
   }
 
-  /** After each input: write, send, sync, send, apply (core/raft/ready.ts). */
+  /**
+   * Performs the work that Raft requests, in the required order: write, send,
+   * sync, send, apply. It must be called after every input.
+   */
   work(): void {
     for (let ready = this.raft.ready(); ready; ready = this.raft.ready()) {
       if (ready.persist !== undefined) this.log.write(ready.persist);
@@ -121,9 +128,12 @@ class Node {
     }
   }
 
-  /** An order names the entries; the message has them. */
+  /**
+   * Sends a message. For an append, Raft supplies only an index range, and the
+   * entries are attached here.
+   */
   #attach(order: Outgoing): void {
-    if (order.kind === "snapshot") return; // Nothing is ever trimmed here.
+    if (order.kind === "snapshot") return; // This example never compacts its log.
     if (order.kind !== "append") return this.#send(order);
     const { range, ...head } = order;
     const entries = range === undefined
@@ -133,7 +143,9 @@ class Node {
   }
 }
 
-/** Proposes the values one after another; resolves with what all nodes have. */
+/**
+ * Proposes the values in order, and resolves to each node's committed values.
+ */
 export async function agreeOn(values: readonly string[]): Promise<string[][]> {
   const ids = ["a", "b", "c"];
   const nodes: Node[] = ids.map((id) =>

@@ -1,7 +1,8 @@
 // deno-lint-ignore-file no-console
 /**
- * Appends its words as records, one after another, each once whatever happens to
- * connections and leaders meanwhile, and prints their offsets:
+ * Appends each argument as a record and prints its offset. The records are
+ * appended in order and exactly once, even across reconnects and leader
+ * changes:
  *
  *   deno run -A examples/producer.ts --addr 127.0.0.1:8400 \
  *     --cert root-client.pem --key root-client-key.pem --ca ca.pem hello world
@@ -18,7 +19,7 @@ const builder = new RecordBuilder();
 const answers: Promise<void>[] = [];
 for (const word of words) {
   builder.add({ value: word, key: "example" });
-  // Many requests are under way at once; `room` waits when they are too many.
+  // Requests are pipelined. Wait if too many are in flight.
   await producer.waitForCapacity();
   const answer = producer.send(builder.take());
   answers.push(answer.then(({ offset }) => console.log(offset, word)));

@@ -1,7 +1,9 @@
 // deno-lint-ignore-file no-console
 /**
- * Three logs, and two readers on one cursor of which one dies: the other goes on
- * where it was. Shows the lag, and how long until records are lost.
+ * Creates three logs, and runs two subscribers on one cursor. When the first
+ * crashes, the second continues from its committed offset. The program also
+ * prints the lag, and the time until retention would delete unprocessed
+ * records.
  *
  *   deno run -A examples/readers.ts --addr 127.0.0.1:8400 \
  *     --cert root-client.pem --key root-client-key.pem --ca ca.pem
@@ -30,7 +32,10 @@ async function showLag(): Promise<void> {
   console.log(`${lagRecords} orders to do, ${loss}`);
 }
 
-/** The second reader: waits in line, and does the rest. */
+/**
+ * Runs the second subscriber, which waits for the lease and processes the
+ * remaining orders.
+ */
 async function readAsBob(onWaiting: () => void): Promise<void> {
   const records = client.subscribe({ ...billing, clientId: "bob", onWaiting });
   for await (const { value, offset, ack } of records) {
@@ -40,7 +45,7 @@ async function readAsBob(onWaiting: () => void): Promise<void> {
   }
 }
 
-// The first reader has a connection of its own, which ends as that of a killed process.
+// The first subscriber has its own client, which is closed to simulate a crash.
 const annsClient = createClient(connect);
 const anns = annsClient.subscribe({ ...billing, clientId: "ann" });
 let bob: Promise<void> | undefined;

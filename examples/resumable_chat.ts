@@ -35,7 +35,9 @@ function writeAnswer(): ReadableStream<Uint8Array> {
     .pipeThrough(new TextEncoderStream());
 }
 
-/** Reads from `cursor` until the end, or until `wordsMax` words are there. */
+/**
+ * Reads from `cursor` until the answer ends or `wordsMax` words have arrived.
+ */
 async function read(cursor: string, wordsMax = Infinity) {
   const leaving = new AbortController();
   const decoder = new TextDecoder();

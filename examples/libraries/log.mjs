@@ -1,6 +1,7 @@
 // deno-lint-ignore-file no-console
 /**
- * The log engine in a directory: append, sync, read. Needs Node 22.13 or Deno:
+ * Appends to a log in a directory, syncs it and reads it back. Requires Node
+ * 22.13 or later, or Deno:
  *
  *   npm install @proglog/client && node log.mjs
  */
@@ -32,7 +33,7 @@ log.append({
   recordCount: records.length,
   records: encodeRecords(records),
 });
-await log.sync(); // Only now does it survive a loss of power.
+await log.sync(); // The entry is durable only after the sync.
 
 const { start } = log.records.boundsOf(logId);
 const batch = log.records.read({ logId, offset: start, bytesMax: 65_536 });

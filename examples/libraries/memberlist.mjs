@@ -1,6 +1,6 @@
 // deno-lint-ignore-file no-console
 /**
- * Two nodes that find each other by gossip:
+ * Starts two nodes that discover each other by gossip:
  *
  *   npm install @proglog/client && node memberlist.mjs
  */

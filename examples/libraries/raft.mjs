@@ -1,6 +1,6 @@
 // deno-lint-ignore-file no-console
 /**
- * The loop around Raft, on a node that is alone and so needs no network:
+ * Runs the Raft event loop on a single node, which needs no network:
  *
  *   npm install @proglog/client && node raft.mjs
  *
@@ -16,7 +16,7 @@ import {
 
 const members = [{ id: "a", name: "a", address: "a" }];
 const { hardState, entry: first } = makeBootstrap(members);
-const entries = [first]; // A real one is on disk.
+const entries = [first]; // A real log is stored on disk.
 const log = {
   start: LOG_START,
   get lastIndex() {
@@ -39,14 +39,14 @@ const raft = Raft.create({
 });
 
 let applied = 0;
-// Entry 1 names the members, entry 2 begins the term of the leader.
+// Entry 1 is the configuration, and entry 2 starts the leader's term.
 while (applied < 3) {
   raft.tick(performance.now());
   if (entries.length < 3) {
     raft.propose({ value: "hello", sizeBytes: 5 }, performance.now());
   }
   for (let ready = raft.ready(); ready; ready = raft.ready()) {
-    entries.push(...ready.persist?.entries ?? []); // Write and sync, then:
+    entries.push(...ready.persist?.entries ?? []); // A real log syncs here.
     raft.persisted(ready.number, performance.now());
     while (applied < ready.committedIndex) {
       const { proposal } = entries[applied++];

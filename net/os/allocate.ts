@@ -1,12 +1,15 @@
-/** Reserves disk blocks for a file, on any file system. */
+/** Preallocates disk blocks for a file, on any file system. */
 import { randomFillSync } from "node:crypto";
 import * as fs from "node:fs";
 import { openLibc } from "./libc.ts";
 
-/** File system types as statfs reports them. */
+/** File system magic numbers, as reported by statfs(2). */
 const BTRFS = 0x9123683e;
 const ZFS = 0x2fc12fc1;
-/** btrfs frees an extent only as a whole, so a truncation needs small ones. */
+/**
+ * Extent size to use on btrfs. It frees only whole extents, so they must be
+ * small for a truncation to free space.
+ */
 const BTRFS_EXTENT_BYTES = 256 * 1024;
 
 /**
@@ -23,18 +26,22 @@ export function allocate(
     const stepBytes = BTRFS_EXTENT_BYTES;
     fallocate(descriptor, { fromBytes, sizeBytes, stepBytes });
   } else if (type !== ZFS) {
-    // From the start of the file, which a copy may have made sparse.
+    // Start at position 0, because copying the file may have made it sparse.
     fallocate(descriptor, { fromBytes: 0, sizeBytes, stepBytes: sizeBytes });
   }
-  // Where fallocate is missing or reserves nothing, random bytes take the space:
-  // compression cannot shrink them. If it has failed, the write reports why.
+  // If fallocate is unavailable or reserves nothing, fill the file with random
+  // bytes, which compression cannot shrink. If fallocate failed, this write
+  // reports the reason.
   for (let at = fs.fstatSync(descriptor).size; at < sizeBytes;) {
     const bytes = randomFillSync(new Uint8Array(sizeBytes - at));
     at += fs.writeSync(descriptor, bytes, 0, bytes.length, at);
   }
 }
 
-/** Allocates a range in steps, up to the first failure, if the system has the call. */
+/**
+ * Calls fallocate(2) on a range in steps, and stops at the first failure. Does
+ * nothing if the call is unavailable.
+ */
 function fallocate(
   descriptor: number,
   { fromBytes, sizeBytes, stepBytes }: {

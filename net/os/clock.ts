@@ -1,12 +1,14 @@
-/**
- * The real clocks and timers.
- */
+/** The system's implementations of `Clock` and `Scheduler`. */
 
 import type { Clock, Scheduler } from "../../core/env.ts";
 
-/** 2^31 - 1, nearly 25 days: a timer of the runtime with more runs at once. */
+/**
+ * Maximum delay of a runtime timer, almost 25 days. A longer delay would fire
+ * immediately.
+ */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
+/** Returns the system's wall clock and monotonic clock. */
 export function createClock(): Clock {
   return {
     wallMs: () => Date.now(),
@@ -15,8 +17,8 @@ export function createClock(): Clock {
 }
 
 /**
- * Timers that keep the process alive until they ran or were cancelled. Any delay
- * works, also one too long for a timer of the runtime.
+ * Returns a scheduler whose pending timers keep the process alive. It supports
+ * delays beyond the runtime's maximum.
  */
 export function createScheduler(): Scheduler {
   return {
@@ -33,7 +35,10 @@ export function createScheduler(): Scheduler {
   };
 }
 
-/** Aborts after `delayMs`, or after 25 days; does not keep the process alive. */
+/**
+ * Returns a signal that aborts after `delayMs`, capped at almost 25 days. It
+ * does not keep the process alive.
+ */
 export function timeoutSignal(delayMs: number): AbortSignal {
   return AbortSignal.timeout(Math.min(delayMs, TIMER_MS_MAX));
 }

@@ -1,6 +1,6 @@
 /**
- * Random access to the content of a log file, plain or compressed with gzip, and the
- * comparisons that identify a file by its content.
+ * Random access to a plain or gzip-compressed log file, and the comparisons
+ * that identify a file by its content.
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
@@ -25,12 +25,14 @@ export interface FileInfo {
 export interface FileContent {
   /** Size of the decompressed copy in memory; 0 for an open file. */
   readonly memoryBytes: number;
+  /** Returns the current metadata. */
   info(): FileInfo;
   /** Returns up to `length` bytes; fewer only at the end of the file. */
   read(range: ByteRange): Uint8Array;
   close(): void;
 }
 
+/** A range of bytes in a file. */
 export interface ByteRange {
   readonly position: number;
   readonly length: number;
@@ -45,6 +47,7 @@ export interface Fingerprint {
   readonly before: string;
 }
 
+/** Extracts the metadata from a stat result. */
 export function infoOf(stats: fs.Stats): FileInfo {
   const { dev, ino, size, mtimeMs, nlink } = stats;
   const id = `${dev}:${ino}`;
@@ -127,7 +130,7 @@ export function hasFingerprint(
   return start === head || (hasOnlyNuls(start) && !hasOnlyNuls(before));
 }
 
-/** Returns a hash of the first and last bytes of the first `size` bytes. */
+/** Returns a hash of the start and the end of the file's first `size` bytes. */
 export function digestOf(content: FileContent, size: number): string {
   const length = Math.min(size, HEAD_BYTES);
   return createHash("sha256")
@@ -136,7 +139,10 @@ export function digestOf(content: FileContent, size: number): string {
     .digest("base64url").slice(0, 22);
 }
 
-/** Reports whether `whole` starts with `part`, judged by the ends of `part`. */
+/**
+ * Reports whether `full` starts with `part`, comparing only the start and the
+ * end of `part`.
+ */
 export function isPrefixOf(
   { part, whole }: { readonly part: FileContent; readonly whole: FileContent },
 ): boolean {
@@ -144,6 +150,7 @@ export function isPrefixOf(
   return digestOf(part, size) === digestOf(whole, size);
 }
 
+/** Decodes bytes as Latin-1, one character per byte. */
 export function latin1Of({ buffer, byteOffset, length }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, length).toString("latin1");
 }

@@ -1,12 +1,15 @@
-/** The limit on open files of this process. */
+/** Determines this process's limit on open files. */
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { systemCodeOf } from "./system_error.ts";
 
-/** Assumed if neither /proc nor a shell reports the limit. */
+/** The limit to assume if neither /proc nor a shell reports one. */
 const FILES_MAX_UNKNOWN = 1_024;
 
-/** Returns the limit, or Infinity. Without /proc, each call starts a shell. */
+/**
+ * Returns the maximum number of open files, which may be Infinity. Without
+ * /proc, each call starts a shell.
+ */
 export function openFilesMax(): number {
   const limit = limitFromProc() ?? limitFromShell();
   if (limit === "unlimited") return Infinity;

@@ -1,16 +1,20 @@
 /**
- * An exclusive lock on a file that stays in place: removing it would let two
- * processes hold locks on two files of one name.
+ * Exclusive file locks for Deno and Node. The lock file is never removed,
+ * because two processes could then lock different files with the same name.
  */
 import { existsSync } from "node:fs";
 import process from "node:process";
 import { systemCodeOf } from "./system_error.ts";
 
+/** A lock that this process holds. */
 export interface FileLock {
   release(): void;
 }
 
-/** Undefined where another process holds it. */
+/**
+ * Takes an exclusive lock on a file, creating it if necessary. Returns
+ * undefined if another process holds the lock.
+ */
 export function tryLock(path: string, mode: number): FileLock | undefined {
   return typeof Deno === "undefined" ? lockByDatabase(path) : lock(path, mode);
 }
@@ -22,7 +26,10 @@ function lock(path: string, mode: number): FileLock | undefined {
   return undefined;
 }
 
-/** A mount that is read-only may be so here alone. */
+/**
+ * Opens the lock file. On a read-only mount it is still locked, because another
+ * process may have the same directory mounted for writing.
+ */
 function openForLock(path: string, mode: number): Deno.FsFile {
   try {
     return Deno.openSync(path, { create: true, write: true, mode });
@@ -35,11 +42,12 @@ function openForLock(path: string, mode: number): Deno.FsFile {
 const SQLITE_BUSY = 5;
 
 /**
- * Node has no file locks of its own, but its SQLite takes one of the system for
- * a transaction. Nothing is written. Deno and Node do not see each other's lock.
+ * Takes a lock on Node, which has no file locking API, by starting an exclusive
+ * SQLite transaction. Nothing is written. This lock and Deno's do not exclude
+ * each other.
  */
 function lockByDatabase(path: string): FileLock | undefined {
-  // Node 20 has neither the function nor the module.
+  // Node 20 has neither `getBuiltinModule` nor `node:sqlite`.
   const sqlite = process.getBuiltinModule?.("node:sqlite");
   if (sqlite === undefined) {
     throw new Error("the log engine needs Node 22.13 or later, or Deno");
@@ -47,7 +55,8 @@ function lockByDatabase(path: string): FileLock | undefined {
   const { DatabaseSync } = sqlite;
   const database = new DatabaseSync(path);
   try {
-    // No journal beside it: the directory holds what is known, and nothing else.
+    // Keep the journal in memory, so that no unexpected file appears in the
+    // data directory.
     database.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
     return { release: () => database.close() };
   } catch (error) {

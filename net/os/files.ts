@@ -1,7 +1,7 @@
 /**
- * Small files as a whole: configuration, certificates, policies. What lies in
- * the data directory goes through disk.ts, which knows durability. The client
- * reads its certificates by it, on Node too.
+ * Reads and writes small files in one piece, such as configuration,
+ * certificates and policies. It also runs on Node, for the client. Files in the
+ * data directory go through disk.ts instead.
  */
 import * as fs from "node:fs";
 import { dirname } from "node:path";
@@ -18,24 +18,28 @@ import {
 } from "./replacement.ts";
 import { systemCodeOf } from "./system_error.ts";
 
-/** Default limit of `readBytes`. It stops a wrong path from filling the memory. */
+/**
+ * Default size limit of `readBytes`. It keeps a wrong path from exhausting
+ * memory.
+ */
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 const READ_BYTES = 4096;
 
+/** Describes a file in error messages. */
 export interface TextFileWords {
-  /** "certificate file": for the message. */
+  /** A noun for the file, such as "certificate file". */
   readonly what: string;
-  /** `details.kind` of the error. */
+  /** The value of `details.kind` in errors. */
   readonly kind: string;
-  /** Said behind the path, such as " that signs certificates". */
+  /** Text to append after the path, such as " that signs certificates". */
   readonly why?: string;
 }
 
 /**
- * The one way to read a text file that people write or edit: without a byte order
- * mark, with "\n" between lines, without blanks at their ends. Throws `not_found`,
- * `permission_denied`, or `invalid_argument` for a directory and for what is not
- * UTF-8, with the line and the command that converts the file.
+ * Reads a text file that people may have edited. It removes a byte order mark
+ * and trailing whitespace, and normalizes line endings to "\n". Throws the
+ * errors of {@link readBytes}, and `invalid_argument` with a suggested fix if
+ * the file is not UTF-8.
  */
 export function readText(path: string, words: TextFileWords): string {
   const reading = readUtf8(readBytes(path, words));
@@ -51,8 +55,9 @@ export function readText(path: string, words: TextFileWords): string {
 }
 
 /**
- * Reads a whole file. Throws as `cannotRead`, or `too_large` if the file has more than
- * `bytesMax` bytes. It stops reading at the limit, also for a pipe or a device.
+ * Reads a file. Throws the errors of {@link readError}, or `too_large` if it
+ * has more than `bytesMax` bytes. Reading stops at the limit, even for a pipe
+ * or a device.
  */
 export function readBytes(
   path: string,
@@ -95,7 +100,10 @@ function readUpTo(path: string, bytesMax: number): Uint8Array | undefined {
   }
 }
 
-/** Returns the error for a failed system call on a file, with the cause in its message. */
+/**
+ * Converts a system error from reading a file to `not_found`,
+ * `permission_denied`, `invalid_argument` or `disk_failed`.
+ */
 export function cannotRead(
   path: string,
   { what, kind, why = "" }: TextFileWords,
@@ -129,12 +137,17 @@ function problemOf(systemCode: string): readonly [ErrorCode, string] {
   }
 }
 
-/** Of files and directories in it, sorted; undefined when it is no directory. */
+/**
+ * Returns the sorted names of a directory's entries; undefined if it does not
+ * exist or is not a directory.
+ */
 export function namesIn(directory: string): string[] | undefined {
   return unlessGone(() => fs.readdirSync(directory).sort());
 }
 
-/** Also a symbolic link that leads nowhere is there. */
+/**
+ * Reports whether a path exists. A dangling symbolic link counts as existing.
+ */
 export function isThere(path: string): boolean {
   return unlessGone(() => fs.lstatSync(path)) !== undefined;
 }
@@ -149,21 +162,25 @@ function unlessGone<T>(look: () => T): T | undefined {
   }
 }
 
-/** For its owner alone, whatever it was before. */
+/** Creates a directory if necessary, and restricts it to its owner. */
 export function makePrivateDirectory(directory: string): void {
   fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
   fs.chmodSync(directory, 0o700);
 }
 
-/** Others may read it; it may be there. */
+/**
+ * Creates a directory and its parents with default permissions, unless it
+ * exists.
+ */
 export function makeDirectory(directory: string): void {
   fs.mkdirSync(directory, { recursive: true });
 }
 
+/** A file for {@link writeAtomically}. */
 export interface TextFile {
   readonly path: string;
   readonly text: string;
-  /** Applies to a new file. An existing file keeps its mode. */
+  /** The permissions of a new file. An existing file keeps its own. */
   readonly mode: number;
 }
 
@@ -235,13 +252,16 @@ export function copyPermissions({ existing }: Target, path: string): void {
   });
 }
 
-/** Removes a file for good; it may be gone already. */
+/** Removes a file durably. It does nothing if the file does not exist. */
 export function removeFile(path: string): void {
   fs.rmSync(path, { force: true });
   syncNamesIn(dirname(path));
 }
 
-/** Some mounts know no sync of a directory: what they keep, they keep without. */
+/**
+ * Syncs a directory. It ignores the errors of file systems that do not support
+ * that.
+ */
 function syncNamesIn(directory: string): void {
   const descriptor = fs.openSync(directory, "r");
   try {
@@ -254,13 +274,17 @@ function syncNamesIn(directory: string): void {
   }
 }
 
-/** Changes with every write, rename, creation and removal, and with other rights. */
+/**
+ * Returns a string that changes whenever the file is written, replaced, created
+ * or removed, or its permissions change.
+ */
 export function fileSignature(path: string): string {
   try {
     const { dev, ino, size, mtimeMs, ctimeMs } = fs.statSync(path);
     return `${dev}:${ino}:${size}:${mtimeMs}:${ctimeMs}`;
   } catch (error) {
-    // A file that cannot be read has a signature too: it will change back.
+    // Use the error as the signature, so that the file's recovery counts as a
+    // change.
     return systemCodeOf(error) || "unreadable";
   }
 }

@@ -28,12 +28,14 @@ const libc = openSystemLibrary({
   },
 })?.symbols;
 
-/** An object, so that tests that capture the output can replace its method. */
+/**
+ * Holds `write` as a method, so that tests that capture output can replace it.
+ */
 export const nonBlocking = {
   /**
-   * Writes to a non-blocking descriptor, waiting whenever it is full, and returns the
-   * bytes that are left. That is all of them if the descriptor is blocking. After an
-   * error it is the unwritten rest, so that the caller's write reports the error.
+   * Writes to a non-blocking descriptor, waiting whenever it is full, and
+   * returns the unwritten bytes. It writes nothing to a blocking descriptor.
+   * After an error, the caller's own write of the remainder reports that error.
    */
   write(descriptor: number, bytes: Uint8Array): Uint8Array {
     if (libc === undefined) return bytes;

@@ -17,7 +17,10 @@ const WARNINGS_MAX = 100;
 const emitted = new Set<string>();
 let warningHandler: ((message: string) => void) | undefined;
 
-/** Returns the checked options in `value`. Throws `invalid_argument`. */
+/**
+ * Validates an options object, and warns about unknown options. Throws
+ * `invalid_argument`.
+ */
 export function readOptions<C extends OptionChecks>(
   value: unknown,
   checks: C,
@@ -39,7 +42,10 @@ export function warnOnce(
   emitWarning(message, code);
 }
 
-/** Emits a process warning, or writes to the console where there is no process. */
+/**
+ * Emits a process warning, or writes to the console if the runtime has no
+ * `process`.
+ */
 export function emitWarning(message: string, code: string): void {
   if (warningHandler !== undefined) warningHandler(message);
   else if (typeof globalThis.process?.emitWarning === "function") {

@@ -1,32 +1,39 @@
 /**
- * This process and its surroundings: arguments, environment, signals, other
+ * Access to this process's arguments, environment and signals, and to child
  * processes.
  */
 import { homedir } from "node:os";
 import { fileURLToPath } from "node:url";
 import { openSystemLibrary } from "./libc.ts";
 
+/** The signals that proglog handles. */
 export type Signal = "SIGHUP" | "SIGINT" | "SIGTERM" | "SIGWINCH";
 
+/** Returns the command-line arguments, without the program name. */
 export function programArguments(): readonly string[] {
   return Deno.args;
 }
 
-/** Services may have no HOME: then it is what the system's list of users says. */
+/**
+ * Returns an environment variable. If HOME is unset, as it may be for a
+ * service, it falls back to the user database.
+ */
 export function environment(name: string): string | undefined {
   const value = Deno.env.get(name);
   return name === "HOME" && !value ? homedir() ?? undefined : value;
 }
 
-/** All variables, by their names. */
+/** Returns all environment variables. */
 export function allVariables(): Readonly<Record<string, string>> {
   return Deno.env.toObject();
 }
 
+/** Returns this machine's host name. */
 export function hostName(): string {
   return Deno.hostname();
 }
 
+/** Exits immediately with the given status. */
 export function exitProcess(code: number): never {
   Deno.exit(code);
 }
@@ -50,7 +57,8 @@ export function onSignal(
     Deno.addSignalListener(signal, handle);
     return () => Deno.removeSignalListener(signal, handle);
   });
-  // With the first listener for any signal, the runtime makes SIGHUP fatal again.
+  // Adding the first listener for any signal makes the runtime stop ignoring
+  // SIGHUP.
   if (keepsIgnoring) ignoreHangup();
   return () => {
     for (const remove of removals) remove();
@@ -59,7 +67,10 @@ export function onSignal(
 
 const SIGHUP = 1;
 const SIG_IGN = 1n;
-/** At least the size of struct sigaction, whose first field is the handler. */
+/**
+ * The number of 64-bit words that covers struct sigaction, whose first field is
+ * the handler.
+ */
 const SIGACTION_WORDS = 32;
 
 function isHangupIgnored(): boolean {
@@ -80,21 +91,31 @@ function ignoreHangup(): void {
   libc?.close();
 }
 
-/** How to start this program again: the executable, or Deno with the source. */
+/**
+ * Returns the command that starts this program: the executable, or Deno with
+ * the main module and `runFlags`.
+ */
 export function programCommand(runFlags: readonly string[]): string[] {
   if (Deno.build.standalone) return [Deno.execPath()];
   const main = fileURLToPath(Deno.mainModule);
   return [Deno.execPath(), "run", "-A", ...runFlags, main];
 }
 
+/** A process started by {@link startProcess}. */
 export interface ChildProcess {
-  /** Resolves when it has ended. */
+  /** Resolves when the process has exited and its stderr has been read. */
   readonly ended: Promise<void>;
-  /** No error where it has ended already. */
+  /**
+   * Sends a signal, by default SIGTERM. It does nothing if the process has
+   * exited.
+   */
   end(signal?: "SIGTERM" | "SIGKILL"): void;
 }
 
-/** Without input; each line of its stderr goes to `onLine`, its stdout where ours goes. */
+/**
+ * Starts a process without stdin. It inherits stdout, and each line of its
+ * stderr is passed to `onLine`.
+ */
 export function startProcess(
   command: readonly string[],
   { env, onLine }: {
@@ -116,7 +137,7 @@ export function startProcess(
       try {
         child.kill(signal);
       } catch (error) {
-        if (!(error instanceof TypeError)) throw error; // It has ended already.
+        if (!(error instanceof TypeError)) throw error; // It has already exited.
       }
     },
   };

@@ -24,7 +24,9 @@ export function* ancestry(): Generator<ProcessInfo, void, undefined> {
   }
 }
 
-/** Returns undefined if the process has exited or /proc hides it. */
+/**
+ * Looks up a process in /proc. Returns undefined if it has exited or is hidden.
+ */
 export function lookUpInProc(pid: number): ProcessInfo | undefined {
   try {
     const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
@@ -46,7 +48,10 @@ export function lookUpInProc(pid: number): ProcessInfo | undefined {
   }
 }
 
-/** Returns undefined if the process has exited or ps cannot run. */
+/**
+ * Looks up a process with ps(1). Returns undefined if it has exited or ps
+ * cannot run.
+ */
 export function lookUpWithPs(pid: number): ProcessInfo | undefined {
   const columns = ["ppid", "pgid", "tpgid", "tty", "args"];
   const args = [
@@ -76,11 +81,13 @@ export function lookUpWithPs(pid: number): ProcessInfo | undefined {
 /** A row of the process table. */
 export interface ProcessEntry
   extends Pick<ProcessInfo, "pid" | "parentPid" | "groupId"> {
-  /** It has exited, and its parent has not reaped it. */
+  /** Whether the process has exited but has not been reaped. */
   readonly isZombie: boolean;
 }
 
-/** Lists all processes. Returns none if the process table cannot be read. */
+/**
+ * Lists all processes. The list is empty if the process table cannot be read.
+ */
 export function listProcesses(): ProcessEntry[] {
   return Deno.build.os === "linux" ? listInProc() : listWithPs();
 }
@@ -98,7 +105,7 @@ export function listInProc(): ProcessEntry[] {
       const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
       return parseEntry(`${pid} ${stat.slice(stat.lastIndexOf(")") + 2)}`);
     } catch {
-      return []; // It has exited meanwhile.
+      return []; // It exited after the listing.
     }
   });
 }

@@ -1,11 +1,11 @@
-/**
- * Chance from the operating system, drawn a block at a time.
- */
+/** The system's implementation of `Random`. */
 
 import type { Random } from "../../core/env.ts";
 
+/** Number of values fetched at a time, to amortize the cost of the call. */
 const BLOCK_NUMBERS = 256;
 
+/** Returns a source of cryptographically secure random numbers. */
 export function createRandom(): Random {
   const block = new Uint32Array(BLOCK_NUMBERS);
   let used = BLOCK_NUMBERS;

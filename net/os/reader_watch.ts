@@ -1,15 +1,18 @@
 /**
- * Notices that the reader of our stdout has gone, before there is anything to write:
- * a pipe says so only to a write, or to poll(2).
+ * Detects that the reader of stdout has closed its pipe while this process has
+ * nothing to write. A pipe reports that only to a write or to poll(2).
  */
 import { openLibc } from "./libc.ts";
 
 const INTERVAL_MS = 1_000;
 const STDOUT = 1;
-/** POLLERR and POLLHUP. */
+/** The poll events for a closed reader: POLLERR and POLLHUP. */
 const GONE = 8 | 16;
 
-/** Calls `listener` once, where this system can tell. Returns how to stop watching. */
+/**
+ * Calls `listener` once when the reader closes stdout, and returns a function
+ * that stops watching. It works only on Linux.
+ */
 export function onReaderGone(listener: () => void): () => void {
   const libc = openLibc({
     poll: { parameters: ["buffer", "usize", "i32"], result: "i32" },

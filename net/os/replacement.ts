@@ -1,6 +1,7 @@
 /**
- * Replacing a file by renaming a new one over it. A plain rename would replace a
- * symbolic link instead of its target, and would lose the mode and the owner.
+ * Helpers for replacing a file by renaming a new one over it. A plain rename
+ * would replace a symbolic link instead of its target, and would lose the mode
+ * and the owner.
  */
 import * as fs from "node:fs";
 import { basename, dirname, isAbsolute, join } from "node:path";
@@ -9,20 +10,24 @@ import { systemCodeOf } from "./system_error.ts";
 
 /** The file that a write to some path replaces or creates. */
 export interface Target {
-  /** Absolute, without symbolic links. */
+  /** The absolute path, with symbolic links resolved. */
   readonly path: string;
-  /** Undefined if the file does not exist. */
+  /** The file's current metadata; undefined if it does not exist. */
   readonly existing: fs.Stats | undefined;
 }
 
-/** Linux follows no more links than this. */
+/** Maximum number of symbolic links to follow, as in Linux. */
 const LINKS_MAX = 40;
 const GROUP_BITS = 0o070;
 
-/** Follows symbolic links, also to a file that does not exist yet. */
+/**
+ * Resolves the symbolic links in `path`, even if the final target does not
+ * exist yet. Throws `invalid_argument` if it is not a regular file.
+ */
 export function resolveTarget(path: string): Target {
   return writing(path, () => {
-    // The kernel follows the links first, so its rules for shared directories apply.
+    // Let the kernel follow the links first, so that its protections for shared
+    // directories apply.
     const existing = unlessMissing(() => fs.statSync(path));
     if (existing?.isFile() === false) {
       throw cannotWrite(path, "it is not a regular file");
@@ -34,7 +39,8 @@ export function resolveTarget(path: string): Target {
       if (!unlessMissing(() => fs.lstatSync(current))?.isSymbolicLink()) {
         return { path: current, existing };
       }
-      // Not `join`: it would resolve ".." before the links in front of it.
+      // Avoid `join`, which would collapse ".." before the preceding links are
+      // resolved.
       const next = fs.readlinkSync(current);
       current = isAbsolute(next) ? next : `${directory}/${next}`;
     }

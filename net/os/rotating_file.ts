@@ -1,7 +1,8 @@
 /**
- * Reads a log file that other programs write and rotate. The reader keeps a position in
- * each recent file, and its state lets another process continue, also after rotations
- * that no process saw. rotation_match.ts decides which file is which.
+ * Follows a log file that another program writes and rotates. The reader keeps
+ * a position in each recent file. Its saved state lets a later process resume,
+ * even if the file was rotated in between. rotation_match.ts identifies the
+ * files.
  */
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
@@ -36,40 +37,50 @@ import { systemCodeOf } from "./system_error.ts";
 
 /** Interval between directory scans while the log file is not rotated. */
 const SCAN_INTERVAL_MS = 5_000;
-/** A rotated file stays open until it has been idle for this long. */
+/** Idle time after which a rotated file is closed. */
 const CLOSE_AFTER_MS = 60_000;
-/** How long the unterminated last line of a rotated file waits for its end. */
+/** How long to wait for a newline after the last line of a rotated file. */
 const LAST_LINE_WAIT_MS = 2_000;
 const OPEN_FILES_MAX = 256;
 const CLOSED_FILES_MAX = 16;
 const DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024;
 const INPUT = { what: "file", kind: "input" };
 
-/** The state of a reader, as plain data. */
+/** The serializable state of a reader. */
 export interface RotationState {
   /** The tracked files, in the order in which they are read. */
   readonly files: readonly FileState[];
   readonly ignored: readonly IgnoredFile[];
-  /** The key of the next file. */
+  /** The key to assign to the next tracked file. */
   readonly nextKey: number;
-  /** No unseen rotation is older than this. Undefined before the first scan. */
+  /**
+   * A lower bound on the modification time of rotations that have not been
+   * seen. It is undefined before the first scan.
+   */
   readonly watermarkMs?: number | undefined;
   /** The name pattern of the last rotation. */
   readonly scheme?: string | undefined;
 }
 
+/** The state of a reader that has not read anything. */
 export const INITIAL_ROTATION_STATE: RotationState = {
   files: [],
   ignored: [],
   nextKey: 1,
 };
 
-/** A file with bytes after its position. It is valid until the next poll. */
+/** A file with unread bytes. It is valid until the next poll. */
 export interface UnreadFile {
   readonly state: FileState;
-  /** No more bytes are expected, so an unterminated last line is complete. */
+  /**
+   * Whether no more bytes are expected, so that an unterminated last line
+   * counts as complete.
+   */
   readonly isFinished: boolean;
-  /** It was just rotated: newer files should wait for the end of its last line. */
+  /**
+   * Whether the file was just rotated, so that newer files should wait for its
+   * last line.
+   */
   readonly isSettling: boolean;
   /**
    * Returns up to `length` bytes from `position`, but none that were written after the
@@ -80,6 +91,7 @@ export interface UnreadFile {
   advance(bytes: Uint8Array, partialLine?: FileState["partialLine"]): void;
 }
 
+/** The options of {@link RotatingFile}. */
 export interface RotatingFileOptions {
   readonly state: RotationState;
   readonly clock: Clock;
@@ -87,6 +99,7 @@ export interface RotatingFileOptions {
   readonly warn: (message: string) => void;
 }
 
+/** The mutable, in-memory state of a tracked file. */
 type Tracked = { -readonly [K in keyof FileState]: FileState[K] } & {
   content: FileContent | undefined;
   isDeleted: boolean;
@@ -101,7 +114,10 @@ export function checkFollowable(path: string): void {
   openLive(path)?.close();
 }
 
-/** A log file and its rotations. Call `poll`, then read the `unread` files in order. */
+/**
+ * A log file and its rotations. Call `poll`, then read the files that `unread`
+ * returns, in order.
+ */
 export class RotatingFile {
   readonly #path: string;
   readonly #clock: Clock;
@@ -110,7 +126,7 @@ export class RotatingFile {
   #rest: Omit<RotationState, "files">;
   /** Monotonic time of the last scan. */
   #scannedAtMs: number | undefined;
-  /** The read error that was reported last. */
+  /** The most recently reported read error. */
   #problem: string | undefined;
 
   constructor(path: string, { state, clock, warn }: RotatingFileOptions) {
@@ -122,6 +138,7 @@ export class RotatingFile {
     this.#rest = rest;
   }
 
+  /** The current state, from which a new reader can resume. */
   get state(): RotationState {
     const files = this.#files.map((file) => {
       const {
@@ -131,18 +148,23 @@ export class RotatingFile {
         isDeleted,
         ...state
       } = file;
-      // The next process cannot open a deleted file, and must not miss it.
+      // Save a finished, deleted file as closed: the next process cannot open
+      // it, and must not report it as lost.
       const isDone = isDeleted && file.status === "rotated" && !hasUnread(file);
       return isDone ? { ...state, status: "closed" as const } : state;
     });
     return { ...this.#rest, files };
   }
 
-  /** Detects new bytes and rotations. It reports a read error once, and keeps trying. */
+  /**
+   * Detects new bytes and rotations. A read error is reported once, and retried
+   * at each poll.
+   */
   poll(): void {
     try {
       if (this.#needsScan() && !this.#scan()) return;
-      // Newest first: every line that precedes a visible line is then visible too.
+      // Refresh the newest file first, so that every line before a visible line
+      // is also visible.
       for (const file of this.#files.toReversed()) this.#refresh(file);
       this.#problem = undefined;
     } catch (error) {
@@ -175,6 +197,7 @@ export class RotatingFile {
     });
   }
 
+  /** Closes all open files. */
   close(): void {
     for (const file of this.#files) release(file);
   }
@@ -193,7 +216,8 @@ export class RotatingFile {
     const length = Math.min(range.length, file.size - position);
     try {
       const bytes = file.content?.read({ position, length });
-      // Checked after the read, so that the bytes cannot be from after a truncation.
+      // Check after the read, to rule out bytes that were written after a
+      // truncation.
       return isUnchanged(file) ? bytes : undefined;
     } catch (error) {
       this.#report(error);
@@ -351,7 +375,10 @@ export class RotatingFile {
     }
   }
 
-  /** Moves a tracked file to where the scan found it. Returns false if it is gone. */
+  /**
+   * Updates a tracked file with the result of a scan. Returns false if it is no
+   * longer tracked.
+   */
   #update(
     file: Tracked,
     match: RotationMatch<Tracked>,
@@ -381,7 +408,10 @@ export class RotatingFile {
     return this.#closeIfDone(file, found);
   }
 
-  /** Closes a rotated file that is read and idle. Returns false if it can be forgotten. */
+  /**
+   * Closes a rotated file that is fully read and idle. Returns false if it no
+   * longer needs to be tracked.
+   */
   #closeIfDone(file: Tracked, found: Candidate | undefined): boolean {
     const { content } = file;
     if (content === undefined || file.status === "current") return true;
@@ -428,7 +458,10 @@ export class RotatingFile {
   }
 }
 
-/** Gives a file its content, and moves a position that lies beyond it or is rewound. */
+/**
+ * Attaches content to a tracked file. It applies a pending rewind, and clamps
+ * the position to the size.
+ */
 function attach(file: Tracked, content: FileContent | undefined): void {
   file.content = content;
   if (content === undefined) return;
@@ -479,7 +512,7 @@ function realPathOf(path: string): string {
   return ignoringSystemErrors(() => fs.realpathSync(path)) ?? path;
 }
 
-/** Returns the target of a dangling link, or `path` if it is no link. */
+/** Returns the target of a dangling link, or `path` if it is not a link. */
 function linkTargetOf(path: string): string {
   const target = ignoringSystemErrors(() => fs.readlinkSync(path));
   if (target === undefined) return path;

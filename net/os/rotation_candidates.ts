@@ -1,4 +1,6 @@
-/** Lists the files that may be rotations of a log file, judged by their names. */
+/**
+ * Finds the files that may be rotations of a log file, based on their names.
+ */
 import * as fs from "node:fs";
 import { basename, dirname, extname, join } from "node:path";
 import {
@@ -18,10 +20,11 @@ const COUNTER = /[^\d][._-]\d{1,3}(\.[a-z]+)?$/;
 const SUBDIRECTORIES_MAX = 256;
 
 /**
- * What a name says about a file, with `app.log` as the log file:
+ * The classification of a file name, with `app.log` as the log file:
  *
- * - "rotation": `app.log.1`, `app.log-20260131`, `app-2026-01-31T08-30-00.000.log`.
- * - "ambiguous": `app-2.log`, which may also be the file of another process.
+ * - "rotation": `app.log.1`, `app.log-20260131`,
+ *   `app-2026-01-31T08-30-00.000.log`.
+ * - "ambiguous": `app-2.log`, which may also belong to another process.
  * - "unrelated": `app.log.bak`, `app-error.log`.
  */
 export type Naming = "rotation" | "ambiguous" | "unrelated";
@@ -40,7 +43,9 @@ export class Candidate {
     { path, info, naming, file }:
       & Pick<Candidate, "path" | "info" | "naming">
       & {
-        /** The open file. Its bytes are used as they are, whatever its name. */
+        /**
+         * The file, if it is already open. It is never treated as compressed.
+         */
         readonly file?: FileContent;
       },
   ) {
@@ -71,24 +76,27 @@ export class Candidate {
     return this.#decompressed.value;
   }
 
-  /** Returns the content that `content` has loaded. The caller must close it. */
+  /**
+   * Transfers ownership of the loaded content to the caller, who must close it.
+   */
   take(): FileContent | undefined {
     this.#isTaken = !this.isCompressed;
     return this.isCompressed ? this.#decompressed?.value : this.file();
   }
 
+  /** Closes the file, unless its ownership was transferred. */
   close(): void {
     if (!this.#isTaken) this.#file?.value?.close();
     this.#file = { value: undefined };
   }
 }
 
-/** The memory that is left for decompressed files. */
+/** The memory that remains available for decompressed files. */
 export interface MemoryBudget {
   bytes: number;
 }
 
-/** Where to look for the rotations of a log file. */
+/** The paths and directories to search for the rotations of a log file. */
 export interface Search {
   readonly path: string;
   /** `path` with its symbolic links resolved. */
@@ -148,9 +156,10 @@ export function schemeOf(path: string): string {
 }
 
 /**
- * Sorts rotations with one scheme, the oldest first. Names are more reliable than times,
- * which a late write changes. A counter may run in either direction, so it needs `older`,
- * the earlier rotations, for comparison. If the names do not decide, the order stays.
+ * Sorts rotations of one scheme in place, oldest first. Names are more reliable
+ * than modification times, which a late write changes. A counter can run in
+ * either direction, which is inferred from `older`, the earlier rotations. If
+ * the names are inconclusive, the order is unchanged.
  */
 export function sortRotations(
   rotations: Candidate[],

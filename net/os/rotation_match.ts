@@ -1,6 +1,7 @@
 /**
- * Matches the files that a reader tracks with the files on disk. Content decides: a
- * name or an inode only selects the candidates. Matching does not change the reader.
+ * Matches the files that a reader tracks with the files on disk. Files are
+ * identified by content; names and inodes only select the candidates. Matching
+ * does not modify the reader.
  */
 import { dirname } from "node:path";
 import {
@@ -19,9 +20,12 @@ import {
   sortRotations,
 } from "./rotation_candidates.ts";
 
-/** Number of untracked files that a reader remembers. */
+/** Maximum number of ignored files that a reader remembers. */
 const IGNORED_MAX = 128;
-/** Some compressors round the modification time down to the second. */
+/**
+ * Tolerance for modification times, which some compressors round down to the
+ * second.
+ */
 const TIME_SLACK_MS = 1_000;
 /** How much of a replaced file is searched for the first line of its replacement. */
 const OVERLAP_BYTES = 4 * 1024 * 1024;
@@ -30,16 +34,21 @@ const OVERLAP_BYTES = 4 * 1024 * 1024;
 export interface FileState extends Fingerprint {
   /** A serial number that stays the same when the file is renamed or copied. */
   readonly key: number;
-  /** Device and inode. */
+  /** The device and inode, as "DEVICE:INODE". */
   readonly id: string;
   /** The last known path. */
   readonly path: string;
   /** The last known size. */
   readonly size: number;
   readonly modifiedMs: number;
-  /** "closed" is a rotated file that was read to its end and has been idle since. */
+  /**
+   * The file's status. "closed" is a rotated file that was read to its end and
+   * has been idle since.
+   */
   readonly status: "current" | "rotated" | "closed";
-  /** Set if the position is inside a line: what happened to the start of that line. */
+  /**
+   * If the position is inside a line, what happened to the start of that line.
+   */
   readonly partialLine?: "skipped" | "appended" | undefined;
   /** An earlier position to return to once the file is found. */
   readonly rewindTo?: number | undefined;
@@ -50,43 +59,53 @@ export interface OpenFileState extends FileState {
   readonly content: FileContent | undefined;
 }
 
-/** A file with the name of a rotation that must not be read: an old one, or a neighbor. */
+/**
+ * A file that is named like a rotation but must not be read, because it is old
+ * or belongs to another log.
+ */
 export interface IgnoredFile {
   readonly id: string;
   readonly size: number;
-  /** `digestOf` the first `size` bytes. */
+  /** The digest of the first `size` bytes. */
   readonly digest: string;
-  /** It was a copy of the log file, which may be truncated next. */
+  /**
+   * Whether it was a copy of the log file, which may be about to be truncated.
+   */
   readonly isCopy: boolean;
 }
 
-/** What a reader knows, and what a scan found. */
+/** The reader's state and the files that a scan found. */
 export interface MatchInput<T extends OpenFileState> {
   readonly path: string;
   readonly files: readonly T[];
   readonly ignored: readonly IgnoredFile[];
-  /** No unseen rotation is older than this. Undefined before the first scan. */
+  /**
+   * A lower bound on the modification time of rotations that have not been
+   * seen. It is undefined before the first scan.
+   */
   readonly watermarkMs: number | undefined;
-  /** The `schemeOf` the last rotation. */
+  /** The name pattern of the last rotation. */
   readonly scheme: string | undefined;
   /** The file at the followed path. */
   readonly live: Candidate | undefined;
   /** All other files, the oldest first. */
   readonly candidates: readonly Candidate[];
   readonly budget: MemoryBudget;
-  /** The reader was not running before this scan. */
+  /** Whether this is the first scan since the reader started. */
   readonly isRestart: boolean;
 }
 
-/** The result of one scan. */
+/** The result of matching one scan against the tracked files. */
 export class RotationMatch<T extends OpenFileState> {
-  /** Where each tracked file is now. A file that is missing here was not found. */
+  /** The current location of each tracked file that was found. */
   readonly found = new Map<T, Candidate>();
   /** Tracked files that are open and unchanged, whether they were found or not. */
   readonly intact = new Set<T>();
   /** Files that were written and rotated since the last scan, the oldest first. */
   readonly missed: Candidate[] = [];
+  /** Messages about lines that may be missing or repeated. */
   readonly warnings: string[] = [];
+  /** The name pattern of the latest rotation, if it is known. */
   scheme: string | undefined;
   readonly #input: MatchInput<T>;
   readonly #current: T | undefined;
@@ -124,7 +143,10 @@ export class RotationMatch<T extends OpenFileState> {
     );
   }
 
-  /** Returns the files to ignore from now on: all but `tracked`, and all archives. */
+  /**
+   * Returns the files to ignore from now on: all untracked candidates and all
+   * compressed ones.
+   */
   ignoredFiles(tracked: ReadonlySet<Candidate>): IgnoredFile[] {
     return this.#input.candidates
       .filter((one) => one.naming !== "unrelated" && one.info.size > 0)
@@ -276,7 +298,10 @@ export class RotationMatch<T extends OpenFileState> {
     return true;
   }
 
-  /** Warns if a deleted file was replaced by its own end, as `tail` and `mv` do it. */
+  /**
+   * Warns if a deleted file was replaced by its own tail, as with `tail`
+   * followed by `mv`.
+   */
   #checkForOverlap({ content, position }: T): void {
     const { live, path } = this.#input;
     const replacement = live?.file();
@@ -339,7 +364,10 @@ export class RotationMatch<T extends OpenFileState> {
     sortRotations(this.missed, older);
   }
 
-  /** Returns the files that have appeared since the last scan and are not explained. */
+  /**
+   * Returns the files that have appeared since the last scan and are neither
+   * claimed nor ignored.
+   */
   #newFiles(): Candidate[] {
     const { candidates, watermarkMs = Infinity } = this.#input;
     return candidates.filter((one) =>
@@ -362,7 +390,10 @@ export class RotationMatch<T extends OpenFileState> {
     return isKnown;
   }
 
-  /** Reports whether `candidate` is a copy of the log file that awaits the truncation. */
+  /**
+   * Reports whether `candidate` is a copy of the log file that has not been
+   * truncated yet.
+   */
   #isCopyOfLive(candidate: Candidate): boolean {
     const { live, watermarkMs } = this.#input;
     if (candidate.isCompressed || this.#claimed.has(candidate)) return false;

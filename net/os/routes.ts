@@ -5,7 +5,7 @@ import { openSystemLibrary } from "./libc.ts";
 
 const IS_MACOS = Deno.build.os === "darwin";
 const SOCK_DGRAM = 2;
-/** Any port will do: connecting a UDP socket sends nothing. */
+/** An arbitrary port. Connecting a UDP socket sends no packet. */
 const DISCARD_PORT = 9;
 /** The layouts of sockaddr_in and sockaddr_in6. */
 const IPV4 = { family: 2, size: 16, addressAt: 4 };

@@ -1,10 +1,12 @@
 /**
- * Runs a user's shell command, by the conventions of Unix:
+ * Runs a user's shell command with the usual Unix semantics:
  *
- * 1. The shell's exit ends the command, even if a background process keeps its pipes.
+ * 1. The command ends when the shell exits, even if a background process keeps
+ *    its pipes open.
  * 2. Its output passes through unchanged.
- * 3. Termination is SIGTERM to all of its processes, then SIGKILL after a grace period.
- * 4. It gets the environment of proglog's caller.
+ * 3. Termination sends SIGTERM to all of its processes, then SIGKILL after a
+ *    grace period.
+ * 4. It inherits the environment of proglog's caller.
  */
 import { ProglogError } from "../../core/errors.ts";
 import { restoreCallerVariables } from "./process.ts";
@@ -16,23 +18,25 @@ import {
   type TerminationOptions,
 } from "./termination.ts";
 
-/** The exit status of a shell that cannot execute, or cannot find, a program. */
+/**
+ * The exit statuses of a shell that cannot execute, or cannot find, a program.
+ */
 const CANNOT_EXECUTE = 126;
 const NOT_FOUND = 127;
 
 /** Configures `runShell`. */
 export interface ShellOptions extends TerminationOptions {
-  /** The command's stdin. It need not read all of it. */
+  /** The data for the command's stdin. The command need not read all of it. */
   readonly input: Uint8Array;
   /** Variables to add to its environment. */
   readonly env: Readonly<Record<string, string>>;
   /**
-   * Runs it in its own session and process group, where Ctrl-C does not reach it,
-   * and records the last line of its stderr. By default it shares this process's
-   * group, terminal and stderr.
+   * Whether to run the command in its own session and process group, out of
+   * reach of Ctrl-C, and to record the last line of its stderr. By default it
+   * shares this process's group, terminal and stderr.
    */
   readonly isDetached?: boolean;
-  /** Terminates the command and the processes that it has started. */
+  /** Terminates the command and its descendants when aborted. */
   readonly terminate?: AbortSignal;
 }
 
@@ -42,7 +46,7 @@ export interface ShellResult {
   readonly code: number;
   /** The signal that killed the shell, if any. */
   readonly signal: string | undefined;
-  /** `terminate` was aborted before the shell exited. */
+  /** Whether `terminate` was aborted before the shell exited. */
   readonly wasTerminated: boolean;
   /** The last non-blank line of a detached command's stderr, or "". */
   readonly lastErrorLine: string;

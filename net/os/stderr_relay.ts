@@ -9,7 +9,10 @@ import { tryWriteStderr } from "./terminal.ts";
 
 const STDERR = 2;
 const TAIL_BYTES = 4096;
-/** PIPE_BUF on Linux: a pipe that is ready takes this much without blocking. */
+/**
+ * Maximum size of one write: PIPE_BUF on Linux, which a writable pipe accepts
+ * without blocking.
+ */
 const WRITE_BYTES_MAX = 4096;
 const POLL_MS = 10;
 /** How many polls `drain` waits for a pipe that a background process keeps open. */

@@ -1,14 +1,18 @@
-/** Size of the file system of a directory. */
+/** Reads the capacity and the free space of a file system. */
 import { statfsSync } from "node:fs";
 import { openLibc } from "./libc.ts";
 import { systemCodeOf } from "./system_error.ts";
 
+/** The size of a file system, and the space available to this user. */
 export interface Storage {
   readonly freeBytes: number;
   readonly totalBytes: number;
 }
 
-/** Undefined where the disk does not answer, or the directory is gone. */
+/**
+ * Like {@link getStorage}, but returns undefined after a system error, such as
+ * a missing directory.
+ */
 export function storageIfKnown(directory: string): Storage | undefined {
   try {
     return storageOf(directory);
@@ -18,6 +22,10 @@ export function storageIfKnown(directory: string): Storage | undefined {
   }
 }
 
+/**
+ * Returns the size and the free space of the file system that contains
+ * `directory`.
+ */
 export function storageOf(directory: string): Storage {
   const facts = statfsSync(directory);
   const { bavail, blocks, bsize } = facts;
@@ -29,13 +37,16 @@ export function storageOf(directory: string): Storage {
 }
 
 const PAGE_BYTES = 4096;
-/** Of struct statvfs on 64-bit Linux: f_bsize, f_frsize and what follows. */
+/**
+ * The size of struct statvfs on 64-bit Linux, in words. Its first fields are
+ * f_bsize and f_frsize.
+ */
 const STATVFS_WORDS = 14;
 
 /**
- * The system counts blocks in units of f_frsize. Mounts of FUSE often have a
- * larger f_bsize, the best size of a read, and Deno gives that for both. Loading
- * the library takes a millisecond, so it is asked only where they can differ.
+ * Returns f_frsize, the unit in which blocks are counted. Deno reports f_bsize
+ * for both fields, and that is often larger on FUSE mounts. Loading libc takes
+ * a millisecond, so this is called only if the two may differ.
  */
 function blockBytesOf(directory: string): number | undefined {
   const libc = openLibc({

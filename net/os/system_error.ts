@@ -1,10 +1,18 @@
-/** Errors of Linux that libuv, and so Node and Deno, have no name for. */
+// Extracts the errno name from the errors that Deno and Node throw.
+
+/**
+ * The Linux error numbers that libuv, and therefore Node and Deno, have no name
+ * for.
+ */
 const UNNAMED: Readonly<Record<number, string>> = {
   116: "ESTALE",
   122: "EDQUOT",
 };
 
-/** What the system calls an error, such as "ENOENT"; empty for other errors. */
+/**
+ * Returns the errno name of a system error, such as "ENOENT", or "" for any
+ * other error.
+ */
 export function systemCodeOf(cause: unknown): string {
   if (!(cause instanceof Error)) return "";
   const { code } = cause as { readonly code?: unknown };
@@ -13,7 +21,10 @@ export function systemCodeOf(cause: unknown): string {
   return number === undefined ? "" : UNNAMED[number] ?? `errno ${number}`;
 }
 
-/** Node has it negated as `errno`, Deno in its message: "... (os error 122)". */
+/**
+ * Returns the error number. Node stores it negated in `errno`, and Deno appends
+ * it to the message, as in "(os error 122)".
+ */
 function systemNumberOf(error: Error): number | undefined {
   const { errno } = error as { readonly errno?: unknown };
   if (typeof errno === "number") return Math.abs(errno);

@@ -3,20 +3,24 @@ import { listProcesses, type ProcessEntry } from "./process_table.ts";
 
 /** The default time from SIGTERM to SIGKILL. */
 export const KILL_GRACE_MS = 5_000;
-/** Bounds the wait after SIGKILL, which a process in uninterruptible I/O outlasts. */
+/**
+ * Maximum wait after SIGKILL, which a process in uninterruptible I/O can
+ * survive.
+ */
 const KILLED_WAIT_MS = 1_000;
 const POLL_MS = 50;
 
 /** Configures `terminateAll`. */
 export interface TerminationOptions {
-  /** The time from SIGTERM to SIGKILL; default `KILL_GRACE_MS`. */
+  /** The time from SIGTERM to SIGKILL. Defaults to `KILL_GRACE_MS`. */
   readonly graceMs?: number;
-  /** Ends the grace period early. */
+  /** Ends the grace period early when aborted. */
   readonly kill?: AbortSignal;
 }
 
 /** The processes of one command. */
 export interface Processes {
+  /** Sends a signal to all of the processes. */
   signal(signal: Deno.Signal): void;
   /**
    * Reports whether any of them runs. Zombies do not count: in a container without
@@ -69,12 +73,16 @@ export async function terminateAll(
   // A stopped process handles SIGTERM only after it continues.
   processes.signal("SIGCONT");
   const haveExited = await waitForExit(processes, graceMs, kill);
-  // Also after an exit, because the table misses a process that forked during the scan.
+  // Send SIGKILL even if all have exited, because the scan can miss a process
+  // that forked during it.
   processes.signal("SIGKILL");
   if (!haveExited) await waitForExit(processes, KILLED_WAIT_MS);
 }
 
-/** Returns false if the time is up, or `cancel` is aborted, before all have exited. */
+/**
+ * Waits until all processes have exited. Returns false on a timeout or if
+ * `cancel` is aborted.
+ */
 async function waitForExit(
   processes: Processes,
   timeoutMs: number,
@@ -87,7 +95,10 @@ async function waitForExit(
   return true;
 }
 
-/** The next scan. All terminations share it, as a worker may end 1,000 commands at once. */
+/**
+ * The pending scan of the process table. All terminations share it, because a
+ * worker may stop 1,000 commands at once.
+ */
 let nextScan: Promise<ProcessEntry[]> | undefined;
 
 function nextProcessTable(): Promise<ProcessEntry[]> {
@@ -99,7 +110,10 @@ function nextProcessTable(): Promise<ProcessEntry[]> {
   });
 }
 
-/** Returns false if the process has exited or belongs to another user. */
+/**
+ * Sends a signal. Returns false if the process has exited or belongs to another
+ * user.
+ */
 function trySignal(pid: number, signal: Deno.Signal | 0): boolean {
   try {
     Deno.kill(pid, signal);

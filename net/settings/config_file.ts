@@ -1,14 +1,14 @@
 /**
- * Reads a config file, YAML or JSON (which is YAML), as option names with plain
- * values. The one door to the yaml package.
+ * Parses a YAML or JSON config file into option names and values. This is the
+ * only file that imports the yaml package.
  */
 import { readText } from "../os/files.ts";
 import { parseDocument, visit } from "yaml";
 import { ProglogError } from "../../core/errors.ts";
 
 /**
- * An unquoted value whose text differs from its YAML value, such as 1e3 or True. Only
- * the option knows which of the two is meant.
+ * An unquoted value whose source text differs from its YAML value, such as 1e3
+ * or True. The option's type determines which of the two applies.
  */
 export class AmbiguousScalar {
   constructor(readonly source: string, readonly resolved: string) {}
@@ -19,19 +19,25 @@ export class AmbiguousScalar {
 }
 
 type Scalar = string | number | boolean | AmbiguousScalar;
+/** The value of a setting: a scalar or a list of scalars. */
 export type ConfigValue = Scalar | readonly Scalar[];
+/** Setting values by option name. */
 export type ConfigValues = ReadonlyMap<string, ConfigValue>;
 
+/** A parsed config file. */
 export interface ConfigFile {
   readonly path: string;
   readonly values: ConfigValues;
-  /** Clusters and users by a name of one's own, for --context. */
+  /** The named groups of settings that --context selects. */
   readonly contexts: ReadonlyMap<string, ConfigValues>;
 }
 
 const CONTEXTS = "contexts";
 
-/** Throws `not_found`, `permission_denied` or `invalid_argument`, naming the file. */
+/**
+ * Reads and parses a config file. Throws `not_found`, `permission_denied` or
+ * `invalid_argument`.
+ */
 export function readConfigFile(path: string): ConfigFile {
   return parseConfig(
     readText(path, { what: "config file", kind: "config" }),
@@ -39,7 +45,10 @@ export function readConfigFile(path: string): ConfigFile {
   );
 }
 
-/** A file without keys is a good one. `path` is for messages only. */
+/**
+ * Parses the text of a config file, which may be empty. `path` is used only in
+ * error messages.
+ */
 export function parseConfig(text: string, path: string): ConfigFile {
   const { [CONTEXTS]: contexts, ...rest } = mapIn(parseYaml(text, path), {
     path,
@@ -66,7 +75,7 @@ function mapIn(
   if (!isScalar(map) && !Array.isArray(map)) {
     return map as Record<string, unknown>;
   }
-  throw invalid(path, `is not a list of keys and values${what}`);
+  throw invalid(path, `does not contain a mapping of keys to values${what}`);
 }
 
 function valuesIn(map: Record<string, unknown>, path: string): ConfigValues {
@@ -80,7 +89,11 @@ function parseYaml(text: string, path: string): unknown {
   const document = parseDocument(withPlainBlanks(text));
   const [error] = document.errors;
   if (error !== undefined) {
-    throw invalid(path, `is not YAML: ${error.message.split("\n")[0]}`, error);
+    throw invalid(
+      path,
+      `is not valid YAML: ${error.message.split("\n")[0]}`,
+      error,
+    );
   }
   visit(document, {
     Scalar(position, node) {
@@ -100,13 +113,16 @@ function parseYaml(text: string, path: string): unknown {
     if (!(cause instanceof ReferenceError)) throw cause;
     throw invalid(
       path,
-      `is not YAML: ${cause.message}; put a value that starts with * in quotes`,
+      `is not valid YAML: ${cause.message}; put a value that starts with * in quotes`,
       cause,
     );
   }
 }
 
-/** Web pages and word processors put no-break spaces before keys and values. */
+/**
+ * Replaces no-break spaces before keys and values, which come from text copied
+ * out of web pages and word processors.
+ */
 function withPlainBlanks(text: string): string {
   return text.replace(
     /^[ \u00a0]*(?:-[ \u00a0]+)?(?:[\w.-]+:)?[ \u00a0]*/gm,
@@ -120,7 +136,10 @@ function checkValue(
 ): ConfigValue {
   if (isScalar(value)) return value;
   if (Array.isArray(value) && value.every(isScalar)) return value;
-  throw invalid(at.path, `has no plain value or list at the key ${at.key}`);
+  throw invalid(
+    at.path,
+    `has an invalid value for the key ${at.key}: expected a scalar or a list of scalars`,
+  );
 }
 
 function isScalar(value: unknown): value is Scalar {

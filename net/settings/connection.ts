@@ -1,6 +1,6 @@
 /**
- * The rules that turn connection settings into addresses and certificate files,
- * for the command line and the client library.
+ * Resolves connection settings to addresses and certificate files. The command
+ * line and the client library share these rules.
  */
 import { dirname, join } from "node:path";
 import { type Endpoint, parseEndpoint } from "../../core/address.ts";
@@ -10,7 +10,7 @@ import { isLoopback } from "../auth/loopback.ts";
 import { clientFiles, SECURITY_FILES } from "../auth/security_files.ts";
 import { isThere, readText } from "../os/files.ts";
 
-/** The address of the agent if no setting names one. */
+/** The agent address to use if none is configured. */
 export const DEFAULT_ADDRESS: Endpoint = { host: "127.0.0.1", port: 8400 };
 
 /**
@@ -25,12 +25,17 @@ export function parseAgentAddress(text: string): Endpoint | undefined {
   return parse(text) ?? parse(`${text}:${DEFAULT_ADDRESS.port}`);
 }
 
-/** Returns an address that must not be used without TLS, if there is one. */
+/**
+ * Returns the first address that is not loopback, and therefore requires TLS.
+ */
 export function findRemote(addrs: readonly Endpoint[]): Endpoint | undefined {
   return addrs.find(({ host }) => !isLoopback(host));
 }
 
-/** Returns the files of a client in a config directory; by default those of root. */
+/**
+ * Returns the paths of a client's TLS files in a config directory. The default
+ * client is root.
+ */
 export function certificateFilesIn(
   directory: string,
   name?: string,
@@ -51,7 +56,7 @@ export interface CertificateSettings {
   readonly files: CertificateFiles;
   /** Whether `files.certFile` is a default. */
   readonly isDefault: boolean;
-  /** The setting `as`. */
+  /** The client name from the `as` setting. */
   readonly name: string | undefined;
   readonly configDirectory: string;
 }
@@ -74,20 +79,23 @@ export function selectCertificate(
   return files;
 }
 
-/** A directory from `certs bundle` has a CA but no client certificate. */
+/**
+ * Throws `not_found` for a directory from `certs bundle`, which has a CA but no
+ * client certificate.
+ */
 function rejectAgentDirectory(certFile: string): void {
   const directory = dirname(certFile);
   try {
     readText(certFile, { what: "certificate file", kind: "certificate" });
     return;
   } catch (error) {
-    // The client reports a file that exists but cannot be used.
+    // Any other error is reported when the client loads the file.
     if (!isProglogError(error, "not_found")) return;
   }
   if (!isThere(certificateFilesIn(directory).caFile)) return;
   throw new ProglogError(
     "not_found",
-    `Cannot find a client certificate: ${directory} has those of an agent only`,
+    `Cannot find a client certificate: ${directory} contains only an agent's certificates`,
     { details: { path: certFile, kind: "client_certificate" } },
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Finds a cluster for a program that names no address. It applies the connection
- * settings of the command line, with the same precedence.
+ * Discovers the cluster for a client that is given no address. It applies the
+ * command line's connection settings with the same precedence.
  */
 import { homedir } from "node:os";
 import process from "node:process";
@@ -35,7 +35,7 @@ import {
 export interface DiscoveredCluster {
   readonly addrs: readonly string[];
   readonly clusterId: string | undefined;
-  /** Undefined if the setting `insecure` is on, or if the caller has its own. */
+  /** The TLS files; undefined if `insecure` is set or the caller needs none. */
   readonly tls: CertificateFiles | Pick<CertificateFiles, "caFile"> | undefined;
 }
 
@@ -49,7 +49,7 @@ export interface DiscoverOptions {
 
 interface Setting {
   readonly texts: readonly string[];
-  /** Where it is set, for errors. */
+  /** The variable or config key that set the value, for error messages. */
   readonly origin: string;
 }
 
@@ -109,7 +109,8 @@ async function readFile(
 ): Promise<ConfigFile | undefined> {
   const path = named ?? defaultConfigFile(env);
   if (named === undefined && !isThere(path)) return undefined;
-  // Programs without a config file do not load the YAML parser.
+  // Import lazily, so that programs without a config file do not load the YAML
+  // parser.
   const { readConfigFile } = await import("./config_file.ts");
   return readConfigFile(path);
 }
@@ -176,7 +177,7 @@ function singleText(setting: Setting | undefined): string | undefined {
   if (setting === undefined || setting.texts.length === 1) {
     return setting?.texts[0];
   }
-  throw invalid(setting, "is a list, and takes one value");
+  throw invalid(setting, "must be a single value, not a list");
 }
 
 function invalid({ origin }: Setting, problem: string): ProglogError {

@@ -1,7 +1,7 @@
 /**
- * Finds the agent of this machine for clients whose settings name none. Each agent
- * records its address and its config directory in a runtime directory. Whatever
- * listens at the default address takes precedence, with or without a record.
+ * Finds the agent on this machine for clients that are given no address. Each
+ * agent records its address and its config directory in a runtime directory. A
+ * server at the default address takes precedence, with or without a record.
  */
 import { networkInterfaces } from "node:os";
 import { join } from "node:path";
@@ -30,18 +30,21 @@ import { type Environment, stateDirectory } from "./sources.ts";
 /** The record of an agent on this machine. */
 export interface LocalAgent {
   readonly name: string;
-  /** Where it listens; 0.0.0.0 and :: are all addresses of the machine. */
+  /** The listen address. The hosts 0.0.0.0 and :: mean all interfaces. */
   readonly listensAt: Endpoint;
-  /** Where others reach it: its certificate has this host. */
+  /** The advertised address, whose host appears in the agent's certificate. */
   readonly address: Endpoint;
-  /** Of certificates and keys. */
+  /** The directory with the agent's certificates and keys. */
   readonly configDirectory: string;
 }
 
-/** Of systems with systemd, and with its units. */
+/** The runtime directory of the systemd service. */
 const SYSTEM_DIRECTORY = "/run/proglog";
 
-/** Throws where no directory can be written. Answers how to remove the record. */
+/**
+ * Writes the agent's record to the first writable runtime directory, and
+ * returns a function that removes it. Throws if none is writable.
+ */
 export function recordAgent(
   agent: Omit<LocalAgent, "configDirectory"> & {
     readonly dataDirectory: string;
@@ -88,9 +91,10 @@ function directoriesOf(env: Environment): string[] {
 }
 
 /**
- * Returns the recorded agent to use and its address, which is `usual` itself if that
- * is reachable. Throws `invalid_argument` if several agents run and none is at
- * `usual`; the message tells the user to choose one with `setting`.
+ * Returns the recorded agent to use and its address, which is `defaultAddress`
+ * if that is reachable. Throws `invalid_argument` if several agents are running
+ * and none is at that address; the message tells the user to choose one with
+ * `setting`.
  */
 export async function findLocalAgent(
   usual: Endpoint,
@@ -109,7 +113,7 @@ export async function findLocalAgent(
   const addresses = running.map(({ address }) => formatEndpoint(address));
   throw new ProglogError(
     "invalid_argument",
-    `${running.length} agents run on this machine: name one with ${setting}, of ${
+    `${running.length} agents are running on this machine: use ${setting} to choose one of ${
       addresses.join(", ")
     }`,
   );
@@ -126,7 +130,10 @@ function recordedAgents(env: Environment): LocalAgent[] {
   return agents.filter((_, n) => addresses.indexOf(addresses[n]!) === n);
 }
 
-/** An agent of another user may have made the directory for itself alone. */
+/**
+ * Lists a directory. Returns undefined if it is missing, or is private to
+ * another user.
+ */
 function readableNamesIn(directory: string): string[] | undefined {
   try {
     return namesIn(directory);
@@ -157,7 +164,10 @@ function objectIn(text: string): Record<string, unknown> {
   }
 }
 
-/** A record outlives an agent that was killed, and a machine may lose an address. */
+/**
+ * Returns the agents that accept connections. A record is stale if its agent
+ * was killed or the machine no longer has its address.
+ */
 async function whichRun(agents: readonly LocalAgent[]): Promise<LocalAgent[]> {
   const own = Object.values(networkInterfaces()).flat()
     .map((one) => one?.address);
@@ -186,7 +196,10 @@ export interface AgentCertificates {
   readonly files: CertificateFiles;
   /** Whether the user can read all three files. */
   readonly isComplete: boolean;
-  /** Whether the user's own config directory has another CA. */
+  /**
+   * Whether these files take precedence over a different CA in the user's own
+   * config directory.
+   */
   readonly overridesOwn: boolean;
 }
 
@@ -211,7 +224,7 @@ export function agentCertificates(
   return { files, isComplete, overridesOwn };
 }
 
-/** Undefined where this user may not read it, or it is not there. */
+/** Reads a file; undefined if it is missing or unreadable. */
 function textOf(path: string): string | undefined {
   try {
     return readText(path, { what: "file", kind: "file" });

@@ -1,10 +1,13 @@
-/** Whether anything listens at an address. */
+/** Checks whether an address accepts TCP connections. */
 import { connect } from "node:net";
 import type { Endpoint } from "../../core/address.ts";
 
 const CONNECT_MS_MAX = 2_000;
 
-/** Why no connection comes about; undefined when one does. */
+/**
+ * Tries to connect. Resolves to the reason for a failure, or to undefined on
+ * success.
+ */
 export function unreachableAt(
   { host, port }: Endpoint,
 ): Promise<string | undefined> {
@@ -16,7 +19,7 @@ export function unreachableAt(
       resolve(failure);
     };
     const timer = setTimeout(
-      () => end(`no answer within ${CONNECT_MS_MAX} ms`),
+      () => end(`no response within ${CONNECT_MS_MAX} ms`),
       CONNECT_MS_MAX,
     );
     socket.once("connect", () => end(undefined));

@@ -13,7 +13,10 @@ export type Environment = (name: string) => string | undefined;
 /** The prefix of the environment variables that are settings. */
 export const VARIABLE_PREFIX = "PROGLOG_";
 
-/** Returns the variable of a setting: PROGLOG_TLS_CA_FILE for "tls-ca-file". */
+/**
+ * Returns the environment variable for a setting, such as PROGLOG_TLS_CA_FILE
+ * for "tls-ca-file".
+ */
 export function variableOf(setting: string): string {
   return `${VARIABLE_PREFIX}${setting.toUpperCase().replaceAll("-", "_")}`;
 }
@@ -49,7 +52,7 @@ export function selectContext(
   );
 }
 
-/** Parses the value of a switch. Returns undefined if it is not valid. */
+/** Parses a boolean setting. Returns undefined if it is not valid. */
 export function parseSwitch(text: string): boolean | undefined {
   if (/^(true|yes|1)$/i.test(text)) return true;
   return /^(false|no|0)$/i.test(text) ? false : undefined;

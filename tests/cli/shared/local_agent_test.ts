@@ -114,7 +114,7 @@ Deno.test("useLocalAgent() reports the agent's directory if there is no client c
   const command = await machine.command();
   assert.throws(() => readClientOptions(command), {
     code: "not_found",
-    message: /agents has those of an agent only/,
+    message: /agents contains only an agent's certificates/,
   });
 });
 
@@ -141,7 +141,7 @@ Deno.test("useLocalAgent() fails if several local agents are running", async () 
   machine.registerAgent("log2", machine.listen("127.0.0.3"));
   await assert.rejects(
     machine.resolveOptions(),
-    /2 agents run on this machine: name one/,
+    /2 agents are running on this machine: use .* to choose one/,
   );
 });
 
@@ -156,6 +156,6 @@ Deno.test("readClientOptions() reports a config directory that has no client cer
   command.setOptionValueWithSource("tlsCertFile", path, "default");
   assert.throws(() => readClientOptions(command), {
     code: "not_found",
-    message: /has those of an agent only/,
+    message: /contains only an agent's certificates/,
   });
 });

@@ -1,6 +1,4 @@
-/**
- * The real clocks, timers and chance.
- */
+/** Tests the system clock, scheduler and random number source. */
 
 import assert from "node:assert/strict";
 import {
@@ -10,14 +8,14 @@ import {
 } from "../../../net/os/clock.ts";
 import { createRandom } from "../../../net/os/random.ts";
 
-Deno.test("Clock.monotonicMs() never goes back and wallMs() is of this century", () => {
+Deno.test("Clock.monotonicMs() never decreases, and wallMs() is a recent time", () => {
   const clock = createClock();
   const first = clock.monotonicMs();
   assert.ok(clock.monotonicMs() >= first);
   assert.ok(clock.wallMs() > Date.UTC(2020));
 });
 
-Deno.test("Scheduler.after() runs once, not at once, and not when cancelled", async () => {
+Deno.test("Scheduler.after() runs a callback asynchronously, unless it is cancelled", async () => {
   const scheduler = createScheduler();
   const ran: string[] = [];
   const cancel = scheduler.after(0, () => ran.push("cancelled"));
@@ -35,12 +33,12 @@ Deno.test("Scheduler.after() runs once, not at once, and not when cancelled", as
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 
-Deno.test("Scheduler.after() waits for months, which no timer of the runtime does", async () => {
+Deno.test("Scheduler.after() splits a delay that exceeds the runtime's maximum", async () => {
   const scheduler = createScheduler();
   const { setTimeout } = globalThis;
   const waited: number[] = [];
   const done = Promise.withResolvers<void>();
-  // Each part is over at once.
+  // Record each delay, and fire the timer immediately.
   Object.assign(globalThis, {
     setTimeout: (callback: () => void, delayMs: number) => {
       waited.push(delayMs);
@@ -58,7 +56,7 @@ Deno.test("Scheduler.after() waits for months, which no timer of the runtime doe
   assert.equal(waited.reduce((sum, ms) => sum + ms), 60 * DAY_MS);
 });
 
-Deno.test("Scheduler.after() can be cancelled in any part of a long wait", async () => {
+Deno.test("Scheduler.after() can be cancelled during a long delay", async () => {
   const scheduler = createScheduler();
   const ran: string[] = [];
   const cancel = scheduler.after(30 * DAY_MS, () => ran.push("long"));
@@ -69,7 +67,7 @@ Deno.test("Scheduler.after() can be cancelled in any part of a long wait", async
   assert.deepEqual(ran, []);
 });
 
-Deno.test("timeoutSignal() of a month does not abort at once", async () => {
+Deno.test("timeoutSignal() with a 30-day delay does not abort immediately", async () => {
   const signal = timeoutSignal(30 * DAY_MS);
   await new Promise<void>((resolve) => {
     createScheduler().after(5, resolve);
@@ -77,7 +75,7 @@ Deno.test("timeoutSignal() of a month does not abort at once", async () => {
   assert.equal(signal.aborted, false);
 });
 
-Deno.test("Random.nextU32() fills 32 bits and does not repeat itself", () => {
+Deno.test("Random.nextU32() uses all 32 bits and rarely repeats a value", () => {
   const random = createRandom();
   const drawn = Array.from({ length: 1_000 }, () => random.nextU32());
   assert.ok(drawn.every((n) => Number.isInteger(n) && n >= 0 && n < 2 ** 32));

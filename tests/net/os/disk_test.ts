@@ -1,6 +1,4 @@
-/**
- * The real disk: what it reads it wrote, and how it names the system's errors.
- */
+/** Tests the real `Disk`: reads, writes, locks, syncs and error codes. */
 
 import assert from "node:assert/strict";
 import process from "node:process";
@@ -23,7 +21,7 @@ async function inDirectory(
   }
 }
 
-Deno.test("DiskFile reads what it wrote, at any position, and short at the end", async () => {
+Deno.test("DiskFile reads and writes at any position, with a short read at the end", async () => {
   await inDirectory(async (directory) => {
     const disk = createDisk();
     const file = disk.open(`${directory}/a`, "create");
@@ -41,7 +39,7 @@ Deno.test("DiskFile reads what it wrote, at any position, and short at the end",
   });
 });
 
-Deno.test("Disk lists, renames and removes by name", async () => {
+Deno.test("Disk lists, renames and removes files", async () => {
   await inDirectory((directory) => {
     const disk = createDisk();
     disk.makeDirectory(`${directory}/x/y`);
@@ -60,7 +58,7 @@ Deno.test("Disk lists, renames and removes by name", async () => {
   });
 });
 
-Deno.test("Disk names the errors of the system", async () => {
+Deno.test("Disk maps system errors to error codes", async () => {
   await inDirectory(async (directory) => {
     const disk = createDisk();
     const missing = `${directory}/missing`;
@@ -83,7 +81,7 @@ Deno.test("Disk names the errors of the system", async () => {
   });
 });
 
-Deno.test("Disk.lock() keeps others out until it is released", async () => {
+Deno.test("Disk.lock() is exclusive until it is released", async () => {
   await inDirectory((directory) => {
     const disk = createDisk();
     const path = `${directory}/lock`;
@@ -94,7 +92,7 @@ Deno.test("Disk.lock() keeps others out until it is released", async () => {
   });
 });
 
-Deno.test("Disk.lock() of another process is respected, and ends with that process", async () => {
+Deno.test("Disk.lock() excludes other processes, and is released when its holder exits", async () => {
   await inDirectory(async (directory) => {
     const path = `${directory}/lock`;
     const module = new URL("../../../net/os/disk.ts", import.meta.url).href;
@@ -118,7 +116,7 @@ Deno.test("Disk.lock() of another process is respected, and ends with that proce
   });
 });
 
-Deno.test("DiskFile.sync() leaves the event loop free", async () => {
+Deno.test("DiskFile.sync() of a large write does not block the event loop", async () => {
   await inDirectory(async (directory) => {
     const file = createDisk().open(`${directory}/big`, "create");
     file.writeAt(new Uint8Array(16 * 1024 * 1024), 0);
@@ -135,13 +133,14 @@ Deno.test("DiskFile.sync() leaves the event loop free", async () => {
   });
 });
 
-Deno.test("DiskFile.sync() lets out first what the turn has for sockets", async () => {
+Deno.test("DiskFile.sync() lets pending socket writes go out first", async () => {
   await inDirectory(async (directory) => {
     const file = createDisk().open(`${directory}/file`, "create");
     file.writeAt(Uint8Array.of(1), 0);
     const order: string[] = [];
     const sync = file.sync().then(() => order.push("synced"));
-    // An answer is ready some promises later, and is written as a tick.
+    // Simulate a response that is ready a few microtasks later and is written
+    // in a tick.
     for (let n = 0; n < 10; n++) await Promise.resolve();
     process.nextTick(() => order.push("output"));
     await sync;
@@ -150,7 +149,7 @@ Deno.test("DiskFile.sync() lets out first what the turn has for sockets", async 
   });
 });
 
-Deno.test("Log works on the real disk and is found again", async () => {
+Deno.test("a Log on the real disk can be reopened", async () => {
   await inDirectory(async (root) => {
     const options = {
       disk: createDisk(),

@@ -1,3 +1,5 @@
+// Tests the detection of the open file limit.
+
 import assert from "node:assert/strict";
 import { testWith, tmpfsMounts } from "../../support/requirements.ts";
 

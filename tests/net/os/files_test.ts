@@ -1,3 +1,5 @@
+// Tests the durability of small-file operations under simulated power loss.
+
 import assert from "node:assert/strict";
 import {
   buildFaultyMachine,
@@ -17,7 +19,7 @@ addEventListener("unload", () => {
 
 testWith(
   gcc(),
-  "writeAtomically() leaves whole files after a loss of power, and removeFile() none of the old ones",
+  "writeAtomically() and removeFile() survive a power loss",
   () => {
     for (let seed = 1; seed <= 5; seed++) {
       const machine = new FaultyMachine({

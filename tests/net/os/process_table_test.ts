@@ -1,3 +1,5 @@
+// Tests looking up processes through /proc and ps.
+
 import assert from "node:assert/strict";
 import {
   ancestry,
@@ -24,7 +26,7 @@ Deno.test("ancestry() starts with this process", () => {
 
 testWith(
   allOf(LINUX, PS),
-  "/proc and ps describe a process alike",
+  "lookUpInProc() and lookUpWithPs() return the same result",
   async () => {
     const child = new Deno.Command("cat", {
       args: ["-u", "-"],

@@ -1,8 +1,10 @@
+// Tests access to the process environment.
+
 import assert from "node:assert/strict";
 
 const PROCESS = new URL("../../../net/os/process.ts", import.meta.url);
 
-Deno.test("environment() knows a home where there is no HOME", async () => {
+Deno.test("environment() falls back to the user's home directory if HOME is empty", async () => {
   const program = `import { environment } from "${PROCESS}";
     console.log(environment("HOME") === environment("OLD_HOME"));`;
   const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
@@ -13,7 +15,7 @@ Deno.test("environment() knows a home where there is no HOME", async () => {
   assert.equal(text.decode(stdout), "true\n", text.decode(stderr));
 });
 
-/** As the system's list of users has it. */
+/** Returns the current user's home directory from /etc/passwd. */
 async function homeOfUser(): Promise<string> {
   const uid = `${Deno.uid()}`;
   const users = await Deno.readTextFile("/etc/passwd");

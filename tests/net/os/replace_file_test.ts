@@ -1,4 +1,7 @@
-/** Replacing a file follows symbolic links and keeps the mode and the owner. */
+/**
+ * Tests that replacing a file follows symbolic links and keeps the mode and the
+ * owner.
+ */
 import assert from "node:assert/strict";
 import {
   issueToken,

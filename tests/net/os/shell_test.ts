@@ -1,4 +1,4 @@
-/** runShell() and the signals of the process that calls it. */
+/** Tests `runShell`, and the signal handling of the process that calls it. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { existsSync } from "node:fs";
@@ -35,10 +35,13 @@ async function readPid(path) {
   return Number(read());
 }
 
-/** A zombie has no command line. */
+/** Reports whether a process is running. A zombie has no command line. */
 const isRunning = (pid) => Boolean(lookUpInProc(pid)?.commandLine);
 
-/** Starts a program that has `run(command, options)` and `onSignal`. */
+/**
+ * Runs `source` in a new process, with `run(command, options)` and `onSignal`
+ * in scope.
+ */
 function spawnProgram(source, wrapper = []) {
   const program = `import { runShell } from "${OS}/shell.ts";
     import { onSignal } from "${OS}/process.ts";
@@ -130,7 +133,7 @@ for (const isDetached of [true, false]) {
   );
 }
 
-Deno.test("runShell() returns at the exit, and keeps relaying for a background process", () =>
+Deno.test("runShell() returns when the shell exits, and keeps relaying a background process's stderr", () =>
   inDirectory(async (path) => {
     // The background process holds stderr and a full stdin until the run has returned.
     const command =

@@ -1,10 +1,12 @@
 /**
- * Where syncs wait: on the loop while the device is fast, and rarely otherwise.
+ * Tests the choice between syncing on the event loop and on the thread pool.
  */
 import assert from "node:assert/strict";
 import { createDisk, SyncPace } from "../../../net/os/disk.ts";
 
-/** Syncs a device `count` times; returns how often it kept the loop waiting. */
+/**
+ * Simulates `count` syncs, and returns how many of them ran on the event loop.
+ */
 function syncs(
   pace: SyncPace,
   { count, takesMs }: { readonly count: number; readonly takesMs: number },
@@ -18,13 +20,13 @@ function syncs(
   return onLoop;
 }
 
-Deno.test("SyncPace syncs a fast device on the loop", () => {
+Deno.test("SyncPolicy syncs a fast device on the event loop", () => {
   const pace = new SyncPace();
   assert.equal(syncs(pace, { count: 100, takesMs: 0.2 }), 100);
   assert.deepEqual(pace.facts, { onLoop: 100, onPool: 0 });
 });
 
-Deno.test("SyncPace tries a slow device on the loop now and then, a stalled one never again", () => {
+Deno.test("SyncPolicy retries the event loop periodically for a slow device, but not for a stalled one", () => {
   const slow = new SyncPace();
   assert.equal(syncs(slow, { count: 170, takesMs: 8 }), 10);
   const stalled = new SyncPace();
@@ -32,14 +34,14 @@ Deno.test("SyncPace tries a slow device on the loop now and then, a stalled one 
   assert.deepEqual(stalled.facts, { onLoop: 1, onPool: 169 });
 });
 
-Deno.test("SyncPace comes back to the loop when the device is fast again", () => {
+Deno.test("SyncPolicy returns to the event loop when the device recovers", () => {
   const pace = new SyncPace();
   syncs(pace, { count: 50, takesMs: 50 });
   assert.equal(syncs(pace, { count: 16, takesMs: 0.2 }), 0);
   assert.equal(syncs(pace, { count: 50, takesMs: 0.2 }), 50);
 });
 
-Deno.test("sync() has much data written on the pool", async () => {
+Deno.test("DiskFile.sync() uses the thread pool after a large write", async () => {
   const path = await Deno.makeTempFile({ prefix: "proglog-pace-" });
   const disk = createDisk();
   const file = disk.open(path, "existing");

@@ -1,11 +1,11 @@
-/** What a terminal says of itself, in one that `script` makes. */
+/** Tests the terminal size in a pseudo-terminal created by script(1). */
 import assert from "node:assert/strict";
 import { scriptProgram } from "../../interop/programs.ts";
 import { testWith } from "../../support/requirements.ts";
 
 testWith(
   scriptProgram(),
-  "terminalSize() is the usual one where a terminal has none",
+  "terminalSize() falls back to 80 by 24 if the terminal reports no size",
   async () => {
     const module = new URL("../../../net/os/terminal.ts", import.meta.url).href;
     const code = `import { terminalSize } from "${module}";

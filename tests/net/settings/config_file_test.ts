@@ -1,3 +1,5 @@
+// Tests parsing config files.
+
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import {
@@ -23,13 +25,17 @@ Deno.test("parseConfig() reads YAML and JSON", () => {
   assert.deepEqual([...contexts.get("x") ?? []], [["as", "alice"]]);
 });
 
-Deno.test("parseConfig() names the file and what is wrong", () => {
+Deno.test("parseConfig() reports the file and the problem", () => {
   const rows: [string, string, RegExp][] = [
-    ["no YAML", "a: [", /^The config file f is not YAML/],
-    ["a list", "- a", /is not a list of keys and values/],
-    ["a word", "hello", /is not a list of keys and values/],
-    ["a context that is a word", "contexts: {x: y}", /keys and values under x/],
-    ["a tree", "a:\n  b: 1", /no plain value or list at the key a/],
+    ["invalid YAML", "a: [", /^The config file f is not valid YAML/],
+    ["a list", "- a", /does not contain a mapping of keys to values/],
+    ["a scalar", "hello", /does not contain a mapping of keys to values/],
+    ["a scalar as a context", "contexts: {x: y}", /keys to values under x/],
+    [
+      "a nested mapping",
+      "a:\n  b: 1",
+      /invalid value for the key a: expected a scalar/,
+    ],
   ];
   for (const [name, text, message] of rows) {
     assert.throws(
@@ -49,13 +55,15 @@ Deno.test("readConfigFile() reports a missing file", () => {
   );
 });
 
-Deno.test("readConfigFile() reads a file as editors save it, and names of digits as they stand", () => {
+Deno.test("readConfigFile() accepts common editor formats, and keeps numeric-looking names as written", () => {
   const clean =
     "# one agent\nnode-name: log1\nretention-age: 7d\njoin:\n  - a:1\n";
   const rows = {
     clean,
-    "line ends of Windows": `\ufeff${clean.replaceAll("\n", "\r\n")}`,
-    "line ends of old Macs": clean.replaceAll("\n", "\r"),
+    "CRLF line endings and a byte order mark": `\ufeff${
+      clean.replaceAll("\n", "\r\n")
+    }`,
+    "CR line endings": clean.replaceAll("\n", "\r"),
     "no-break spaces": clean.replaceAll(/(?<=[^#a-z]) |$/gm, "\u00a0"),
   };
   const path = Deno.makeTempFileSync({ suffix: ".yaml" });
@@ -84,7 +92,7 @@ Deno.test("readConfigFile() reads a file as editors save it, and names of digits
   }
 });
 
-Deno.test("parseConfig() takes context names and list items as written", () => {
+Deno.test("parseConfig() keeps context names and list items as written", () => {
   const { values, contexts } = parseConfig(
     "context: 1e3\nlog: [0x1F, 2]\ncontexts:\n  1e3: {}\n  007: {}\n",
     "f",
@@ -93,9 +101,9 @@ Deno.test("parseConfig() takes context names and list items as written", () => {
   assert.deepEqual([...contexts.keys()], ["1e3", "007"]);
 });
 
-Deno.test("parseConfig() explains a value that YAML takes for an alias", () => {
+Deno.test("parseConfig() explains a value that YAML parses as an alias", () => {
   assert.throws(() => parseConfig("host: *.example.net\n", "f"), {
     name: "ProglogError",
-    message: /is not YAML: .*alias/,
+    message: /is not valid YAML: .*alias/,
   });
 });

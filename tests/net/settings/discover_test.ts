@@ -1,4 +1,7 @@
-/** The client library and the command line read connection settings alike. */
+/**
+ * Tests that the client library and the command line resolve connection
+ * settings identically.
+ */
 import assert from "node:assert/strict";
 import { Command } from "commander";
 import { useLocalAgent } from "../../../cli/shared/local_agent.ts";
@@ -73,7 +76,7 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
       clusterId: "c1",
       tls: undefined,
     }],
-    "variables over the file": [
+    "variables override the file": [
       { ...file, PROGLOG_ADDR: "c", PROGLOG_AS: "bob" },
       { addrs: ["c:8400"], clusterId: "c1", tls: files("own", "bob") },
     ],

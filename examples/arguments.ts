@@ -8,14 +8,14 @@ import type { ConnectOptions } from "../net/client/mod.ts";
 /** The connection options and the positional arguments. */
 export interface ExampleArguments {
   readonly connect: ConnectOptions;
-  readonly words: readonly string[];
+  readonly positionals: readonly string[];
 }
 
 /**
  * Parses the arguments. `--addr host:port` may be repeated. TLS is used only if
  * `--cert`, `--key` and `--ca` are all given.
  */
-export function exampleArguments(args: string[]): ExampleArguments {
+export function parseExampleArguments(args: string[]): ExampleArguments {
   const { values, positionals } = parseArgs({
     args,
     allowPositionals: true,
@@ -32,6 +32,6 @@ export function exampleArguments(args: string[]): ExampleArguments {
     : { certFile: cert, keyFile: key, caFile: ca };
   return {
     connect: { addrs: addr, tls, timeoutMs: 10_000 },
-    words: positionals,
+    positionals,
   };
 }

@@ -8,16 +8,16 @@
  */
 import process from "node:process";
 import { createClient, decodeRecords } from "../net/client/mod.ts";
-import { exampleArguments } from "./arguments.ts";
+import { parseExampleArguments } from "./arguments.ts";
 
-const { connect, words } = exampleArguments(process.argv.slice(2));
+const { connect, positionals } = parseExampleArguments(process.argv.slice(2));
 const client = createClient(connect);
 const text = new TextDecoder();
 
 // If the connection is lost, the iterator resumes without gaps or duplicates.
 const batches = client.consume({
   start: "earliest",
-  follow: words.includes("follow"),
+  follow: positionals.includes("follow"),
 });
 for await (const { baseOffset, records } of batches) {
   for (const [index, { value }] of decodeRecords(records).entries()) {

@@ -63,8 +63,8 @@ class MemoryLog implements LogView {
       if (entry.kind === "raw") this.entries.push(parse(entry.raw));
       else {
         const { proposal, ...rest } = { proposal: undefined, ...entry };
-        const kept = { ...rest, value: proposal?.value };
-        this.entries.push(parse(utf8.encode(JSON.stringify(kept))));
+        const stored = { ...rest, value: proposal?.value };
+        this.entries.push(parse(utf8.encode(JSON.stringify(stored))));
       }
     }
   }
@@ -77,7 +77,7 @@ class Node {
   readonly raft: Raft<Value>;
   readonly #send: (message: Message) => void;
   /** The committed values, in order. */
-  readonly agreed: string[] = [];
+  readonly committed: string[] = [];
   #appliedIndex = 0;
 
   constructor(
@@ -114,15 +114,15 @@ class Node {
    * Performs the work that Raft requests, in the required order: write, send,
    * sync, send, apply. It must be called after every input.
    */
-  work(): void {
+  processReady(): void {
     for (let ready = this.raft.ready(); ready; ready = this.raft.ready()) {
       if (ready.persist !== undefined) this.log.write(ready.persist);
-      ready.sendNow.forEach((order) => this.#attach(order));
+      ready.sendNow.forEach((message) => this.#dispatch(message));
       this.raft.persisted(ready.number, performance.now());
-      ready.sendAfterPersist.forEach((order) => this.#attach(order));
+      ready.sendAfterPersist.forEach((message) => this.#dispatch(message));
       while (this.#appliedIndex < ready.committedIndex) {
         const { value } = this.log.entries[this.#appliedIndex++]!;
-        if (value !== undefined) this.agreed.push(value);
+        if (value !== undefined) this.committed.push(value);
       }
       this.raft.applied(ready.committedIndex);
     }
@@ -132,10 +132,10 @@ class Node {
    * Sends a message. For an append, Raft supplies only an index range, and the
    * entries are attached here.
    */
-  #attach(order: Outgoing): void {
-    if (order.kind === "snapshot") return; // This example never compacts its log.
-    if (order.kind !== "append") return this.#send(order);
-    const { range, ...head } = order;
+  #dispatch(message: Outgoing): void {
+    if (message.kind === "snapshot") return; // This example never compacts its log.
+    if (message.kind !== "append") return this.#send(message);
+    const { range, ...head } = message;
     const entries = range === undefined
       ? []
       : this.log.entries.slice(range.from - 1, range.to);
@@ -146,31 +146,33 @@ class Node {
 /**
  * Proposes the values in order, and resolves to each node's committed values.
  */
-export async function agreeOn(values: readonly string[]): Promise<string[][]> {
+export async function replicate(
+  values: readonly string[],
+): Promise<string[][]> {
   const ids = ["a", "b", "c"];
   const nodes: Node[] = ids.map((id) =>
     new Node(id, ids, (message) =>
       setTimeout(() => {
         const to = nodes.find(({ id }) => id === message.to);
         to?.raft.step(message, performance.now());
-        to?.work();
+        to?.processReady();
       }))
   );
-  const left = [...values];
-  while (nodes.some(({ agreed }) => agreed.length < values.length)) {
+  const remaining = [...values];
+  while (nodes.some(({ committed: agreed }) => agreed.length < values.length)) {
     for (const node of nodes) {
       node.raft.tick(performance.now());
-      const [value] = left;
+      const [value] = remaining;
       const result = value === undefined ? undefined : node.raft.propose(
         { value, sizeBytes: value.length },
         performance.now(),
       );
-      if (result?.ok) left.shift();
-      node.work();
+      if (result?.ok) remaining.shift();
+      node.processReady();
     }
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
-  return nodes.map(({ agreed }) => agreed);
+  return nodes.map(({ committed: agreed }) => agreed);
 }
 
-if (import.meta.main) console.log(await agreeOn(process.argv.slice(2)));
+if (import.meta.main) console.log(await replicate(process.argv.slice(2)));

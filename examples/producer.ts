@@ -9,21 +9,21 @@
  */
 import process from "node:process";
 import { createClient, RecordBuilder } from "../net/client/mod.ts";
-import { exampleArguments } from "./arguments.ts";
+import { parseExampleArguments } from "./arguments.ts";
 
-const { connect, words } = exampleArguments(process.argv.slice(2));
+const { connect, positionals } = parseExampleArguments(process.argv.slice(2));
 const client = createClient(connect);
 const producer = client.producer();
 const builder = new RecordBuilder();
 
-const answers: Promise<void>[] = [];
-for (const word of words) {
+const results: Promise<void>[] = [];
+for (const word of positionals) {
   builder.add({ value: word, key: "example" });
   // Requests are pipelined. Wait if too many are in flight.
   await producer.waitForCapacity();
-  const answer = producer.send(builder.take());
-  answers.push(answer.then(({ offset }) => console.log(offset, word)));
+  const result = producer.send(builder.take());
+  results.push(result.then(({ offset }) => console.log(offset, word)));
 }
-await Promise.all(answers);
+await Promise.all(results);
 await producer.close();
 await client.close();

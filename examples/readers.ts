@@ -10,9 +10,9 @@
  */
 import process from "node:process";
 import { createClient } from "../net/client/mod.ts";
-import { exampleArguments } from "./arguments.ts";
+import { parseExampleArguments } from "./arguments.ts";
 
-const { connect } = exampleArguments(process.argv.slice(2));
+const { connect } = parseExampleArguments(process.argv.slice(2));
 const text = new TextDecoder();
 const client = createClient(connect);
 

@@ -39,13 +39,13 @@ function writeAnswer(): ReadableStream<Uint8Array> {
  * Reads from `cursor` until the answer ends or `wordsMax` words have arrived.
  */
 async function read(cursor: string, wordsMax = Infinity) {
-  const leaving = new AbortController();
+  const controller = new AbortController();
   const decoder = new TextDecoder();
   let text = "";
-  for await (const entry of store.read(id, cursor, leaving.signal)) {
+  for await (const entry of store.read(id, cursor, controller.signal)) {
     text += decoder.decode(entry.chunk, { stream: true });
     cursor = entry.cursor;
-    if (text.split(" ").length >= wordsMax) leaving.abort();
+    if (text.split(" ").length >= wordsMax) controller.abort();
   }
   return { text, cursor };
 }

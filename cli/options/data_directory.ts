@@ -5,7 +5,7 @@
 import { join } from "node:path";
 import { isProglogError } from "../../core/errors.ts";
 import { createDisk } from "../../net/os/disk.ts";
-import { isThere } from "../../net/os/files.ts";
+import { pathExists } from "../../net/os/files.ts";
 import { readIdentity } from "../../core/node/node_file.ts";
 import {
   type Environment,
@@ -68,5 +68,5 @@ export function checkDataFormat(env: Environment): void {
 }
 
 function hasData(directory: string): boolean {
-  return DATA_MARKERS.some((name) => isThere(join(directory, name)));
+  return DATA_MARKERS.some((name) => pathExists(join(directory, name)));
 }

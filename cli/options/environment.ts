@@ -6,8 +6,8 @@
 import type { Option } from "./commander.ts";
 import { nearest } from "../../core/nearest.ts";
 import {
+  toVariableName,
   VARIABLE_PREFIX as PREFIX,
-  variableOf,
 } from "../../net/settings/sources.ts";
 
 /**
@@ -34,7 +34,7 @@ const DIRECTORY_VARIABLES = ["PROGLOG_CACHE_DIR", "PROGLOG_RUNTIME_DIR"];
  * for --tls-cert-file.
  */
 export function environmentVariableName(option: Pick<Option, "name">): string {
-  return variableOf(option.name());
+  return toVariableName(option.name());
 }
 
 /**
@@ -74,7 +74,7 @@ export function findMisspelledVariables(
   knownOptions: Iterable<string>,
 ): { readonly name: string; readonly intended: string }[] {
   const known = new Set(
-    [...knownOptions].map(variableOf).concat(NON_OPTION_VARIABLES),
+    [...knownOptions].map(toVariableName).concat(NON_OPTION_VARIABLES),
   );
   // Compare without the common prefix, which would make all names look similar.
   const normalize = (name: string) =>

@@ -19,7 +19,7 @@ import { type Endpoint, formatEndpoint } from "../../core/address.ts";
 import type { CertificateFiles } from "../../net/auth/certificate_files.ts";
 import { configDirectory } from "../../net/auth/security_files.ts";
 import {
-  certificateFilesIn,
+  clientCertificatePaths,
   DEFAULT_ADDRESS,
   findRemote,
   parseAgentAddress,
@@ -174,7 +174,7 @@ export function addClientOptions<
 }
 
 function connectionOptions() {
-  const defaults = certificateFilesIn(configDirectory(environment));
+  const defaults = clientCertificatePaths(configDirectory(environment));
   const group = new Command()
     .addOption(
       listOption(

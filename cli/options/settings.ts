@@ -12,7 +12,7 @@ import {
 } from "./commander.ts";
 import { resolve } from "node:path";
 import { isProglogError } from "../../core/errors.ts";
-import { isThere } from "../../net/os/files.ts";
+import { pathExists } from "../../net/os/files.ts";
 import {
   AmbiguousScalar,
   type ConfigFile,
@@ -126,7 +126,7 @@ export function loadConfigFile(
 
 /** Reports whether the config directory contains a config file. */
 export function hasDefaultConfigFile(env: Environment): boolean {
-  return isThere(defaultConfigFile(env));
+  return pathExists(defaultConfigFile(env));
 }
 
 /**
@@ -202,7 +202,7 @@ function formatShellProblem(
   before = "",
 ): string {
   if (intended === undefined) return problem;
-  const both = isThere(value) && isThere(intended)
+  const both = pathExists(value) && pathExists(intended)
     ? "; both paths exist, so check which one has your data"
     : "";
   return `${problem}: use ${before}${intended}${both}`;
@@ -218,8 +218,8 @@ function isExistingPath(
   value: string,
   { intended }: ShellSyntax,
 ): boolean {
-  return isPathOption(option) && isThere(value) &&
-    (intended === undefined || !isThere(intended));
+  return isPathOption(option) && pathExists(value) &&
+    (intended === undefined || !pathExists(intended));
 }
 
 function isPathOption({ flags }: Option): boolean {

@@ -20,7 +20,7 @@ import type {
 } from "../../net/client/mod.ts";
 import { programArguments } from "../../net/os/process.ts";
 import { ancestry } from "../../net/os/process_table.ts";
-import { askAtTerminal, isTerminal } from "../../net/os/terminal.ts";
+import { isTerminal, promptLine } from "../../net/os/terminal.ts";
 import { withClient } from "./connection.ts";
 import { type ClientValues, readClientOptions } from "../options/options.ts";
 import { printEscaped, printJson, toPlainJson } from "../terminal/output.ts";
@@ -87,7 +87,7 @@ const TERMINAL_PROMPTER: Prompter = {
     return isTerminal("stdin") && isTerminal("stderr") &&
       isInteractiveCommand(ancestry(), programArguments());
   },
-  prompt: askAtTerminal,
+  prompt: promptLine,
 };
 
 /**

@@ -1,7 +1,7 @@
 /** Reads single key presses from the terminal. */
 import {
   isTerminal,
-  readKeysAs,
+  setInputMode,
   standardInput,
 } from "../../net/os/terminal.ts";
 
@@ -11,7 +11,7 @@ import {
  */
 export function listenToKeys(onKey: (key: string) => void): () => void {
   if (!isTerminal("stdin")) return () => undefined;
-  readKeysAs("keys");
+  setInputMode("keys");
   const keys = standardInput().getReader();
   const decoder = new TextDecoder();
   const read = async () => {
@@ -23,5 +23,5 @@ export function listenToKeys(onKey: (key: string) => void): () => void {
   };
   // A read fails if the terminal is closed. SIGHUP then ends the command.
   read().catch(() => undefined);
-  return () => readKeysAs("lines");
+  return () => setInputMode("lines");
 }

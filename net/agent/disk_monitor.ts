@@ -17,7 +17,7 @@ import type { Histogram } from "../../core/histogram.ts";
 import type { MemberView } from "../../core/swim/serf/events.ts";
 import type { Tags } from "../../core/swim/wire/tags.ts";
 import { toWholeSecond } from "../../core/whole_second.ts";
-import { storageIfKnown } from "../os/storage.ts";
+import { tryGetStorage } from "../os/storage.ts";
 import type { Replica } from "../../core/replica/replica.ts";
 import { LOG_MESSAGES } from "../telemetry/log_messages.ts";
 import type { Metric } from "../telemetry/metrics.ts";
@@ -156,7 +156,7 @@ export class DiskMonitor implements Part {
 
   #detectProblem(replica: MonitoredReplica): DiskProblem | undefined {
     const { directory, host } = this.#options;
-    const storage = storageIfKnown(directory);
+    const storage = tryGetStorage(directory);
     if (storage === undefined) return this.#problem;
     const { freeBytes, totalBytes } = storage;
     const keptBytes = this.#freeBytesMin ??

@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { parentDirectory } from "../../core/directories.ts";
 import { Reserve } from "../../core/reserve.ts";
 import { createDisk } from "../os/disk.ts";
-import { storageIfKnown } from "../os/storage.ts";
+import { tryGetStorage } from "../os/storage.ts";
 
 /** Maximum size of the reserve, as a fraction of the file system. */
 const DISK_SHARE_MAX = 1 / 20;
@@ -18,7 +18,7 @@ export function openReserve(directory: string): Reserve {
     existing = parentDirectory(existing);
   }
   // Some network file systems report a size of 0.
-  const totalBytes = storageIfKnown(existing)?.totalBytes || Infinity;
+  const totalBytes = tryGetStorage(existing)?.totalBytes || Infinity;
   return new Reserve({
     disk: createDisk(),
     path: `${directory}/reserve`,

@@ -84,7 +84,7 @@ export class MemoryManager implements Part {
       this.#memory.collectYoung();
       this.#cancel = this.#scheduler.after(FREE_DELAY_MS, () => {
         this.#cancel = undefined;
-        this.#memory.giveBackPages();
+        this.#memory.releaseFreePages();
       });
     });
   }
@@ -103,7 +103,7 @@ export const COLLECT_MS = 200;
 /** The number of checks that follow the most recent activity. */
 const CHECK_COUNT = 20;
 
-type Memory = Pick<ProcessMemory, "residentBytes" | "collectInSteps">;
+type Memory = Pick<ProcessMemory, "residentBytes" | "collectIncrementally">;
 
 /**
  * Starts incremental collections while a large process keeps growing.
@@ -145,7 +145,7 @@ export class GrowthMonitor {
     this.#cancel = this.#scheduler.after(delayMs, () => {
       this.#cancel = undefined;
       const hasGrown = this.#hasGrown();
-      if (hasGrown) this.#memory.collectInSteps();
+      if (hasGrown) this.#memory.collectIncrementally();
       this.#checksLeft -= 1;
       if (this.#checksLeft <= 0) return;
       this.#scheduleCheck(hasGrown ? COLLECT_MS : CHECK_INTERVAL_MS);

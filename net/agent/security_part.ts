@@ -33,7 +33,7 @@ import type { Part } from "./parts.ts";
 import { X509Certificate } from "node:crypto";
 import { dirname, join } from "node:path";
 import { SECURITY_FILES } from "../auth/security_files.ts";
-import { isThere } from "../os/files.ts";
+import { pathExists } from "../os/files.ts";
 import { environment } from "../os/process.ts";
 import type { Logger } from "../telemetry/logger.ts";
 
@@ -351,7 +351,7 @@ export function checkAdvertisedHost(
 function renewalAdvice(directory: string, host: string): string {
   const isDefault = directory === join(environment("HOME") || "/", ".proglog");
   const envPrefix = isDefault ? "" : `CONFIG_DIR=${directory} `;
-  if (isThere(join(directory, SECURITY_FILES.ca.key))) {
+  if (pathExists(join(directory, SECURITY_FILES.ca.key))) {
     return `run \`${envPrefix}proglog certs renew --host ${host}\``;
   }
   const { certificate, key } = SECURITY_FILES.server;

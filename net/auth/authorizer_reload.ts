@@ -74,5 +74,5 @@ function readAcl(files: AclFiles): AclText {
 }
 
 function readAclText(path: string): string {
-  return readText(path, { what: "ACL file", kind: "acl" });
+  return readText(path, { noun: "ACL file", kind: "acl" });
 }

@@ -68,7 +68,7 @@ export function writeBundle(options: BundleOptions): WrittenFile[] {
   const issuer = readCa(directory);
   const files: PlannedFile[] = COPIED_FILES.map(([name, mode, read]) => ({
     path: join(out, name),
-    text: read(join(directory, name), { what: "file", kind: "certificate" }),
+    text: read(join(directory, name), { noun: "file", kind: "certificate" }),
     mode,
   }));
   for (const role of ["server", "peer"] as const) {

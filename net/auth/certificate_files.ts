@@ -50,7 +50,7 @@ export function readCertificateFiles(
 
 function readAll({ certFile, keyFile, caFile }: CertificateFiles) {
   const read = (path: string) =>
-    readPem(path, { what: "certificate file", kind: "certificate" });
+    readPem(path, { noun: "certificate file", kind: "certificate" });
   return { cert: read(certFile), key: read(keyFile), ca: read(caFile) };
 }
 

@@ -9,7 +9,7 @@ import {
 } from "../../certs/description.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { isSystemName } from "../../core/system_files.ts";
-import { namesIn } from "../os/files.ts";
+import { listNames } from "../os/files.ts";
 import { readPem } from "./pem_file.ts";
 
 /** Number of remaining days below which a certificate should be renewed. */
@@ -23,13 +23,13 @@ export function describeCertificates(
   directory: string,
   nowMs: number,
 ): CertificateDescription[] {
-  const descriptions = (namesIn(directory) ?? [])
+  const descriptions = (listNames(directory) ?? [])
     .filter((name) =>
       name.endsWith(".pem") && !name.endsWith("-key.pem") && !isSystemName(name)
     )
     .flatMap((file) => {
       const pem = readPem(join(directory, file), {
-        what: "certificate file",
+        noun: "certificate file",
         kind: "certificate",
       });
       return describeCertificate(pem, { file, nowMs }) ?? [];

@@ -4,7 +4,7 @@
  * themselves.
  */
 import { ProglogError } from "../../core/errors.ts";
-import { isThere, readText, writeAtomically } from "../os/files.ts";
+import { pathExists, readText, writeAtomically } from "../os/files.ts";
 
 /** The contents of a gossip key file. */
 export interface KeyFile {
@@ -18,8 +18,8 @@ export interface KeyFile {
  * for invalid JSON, and the errors of `readText`.
  */
 export function readGossipKeys(path: string): KeyFile | undefined {
-  if (!isThere(path)) return undefined;
-  const text = readText(path, { what: "gossip key file", kind: "gossip_key" });
+  if (!pathExists(path)) return undefined;
+  const text = readText(path, { noun: "gossip key file", kind: "gossip_key" });
   return { path, keys: parseKeys(text, path) };
 }
 

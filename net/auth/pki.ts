@@ -77,8 +77,8 @@ function planFiles(options: InitOptions): PlannedFile[] {
     request: Omit<LeafRequest, "nowMs" | "notAfterMs">,
   ) =>
     planKeyPairFiles(options.directory, names, {
-      pair: issueLeaf({ ...request, nowMs, notAfterMs: notAfterMs }, ca),
-      notAfterMs: notAfterMs,
+      pair: issueLeaf({ ...request, nowMs, notAfterMs }, ca),
+      notAfterMs,
     });
   return [
     ...planKeyPairFiles(options.directory, SECURITY_FILES.ca, {
@@ -190,9 +190,9 @@ export function readCa(directory: string): Issuer {
 
 function readCaFile(path: string): PemText {
   return readPem(path, {
-    what: "file",
+    noun: "file",
     kind: "certificate",
-    why: " that signs certificates",
+    suffix: " that signs certificates",
   });
 }
 

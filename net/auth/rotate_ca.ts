@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { createCa, issueLeaf } from "../../certs/issue.ts";
 import { concatPem, removePem } from "../../certs/pem.ts";
 import { DAY_MS, VALIDITY_DAYS_DEFAULT } from "../../certs/validation.ts";
-import { isThere, removeFile, writeAtomically } from "../os/files.ts";
+import { pathExists, removeFile, writeAtomically } from "../os/files.ts";
 import { readPem } from "./pem_file.ts";
 import { planKeyPairFiles } from "./pki.ts";
 import { renewCertificates } from "./renew.ts";
@@ -42,8 +42,8 @@ export interface ProbeMaterial {
  * step is repeated.
  */
 export function nextStep(directory: string): RotationStep {
-  if (isThere(join(directory, NEXT.key))) return "sign";
-  return isThere(join(directory, FORMER)) ? "finish" : "begin";
+  if (pathExists(join(directory, NEXT.key))) return "sign";
+  return pathExists(join(directory, FORMER)) ? "finish" : "begin";
 }
 
 /** Creates the new CA, and adds it to the trusted CAs. */
@@ -130,7 +130,7 @@ export function finishRotation(directory: string): void {
 }
 
 function read(directory: string, name: string): string {
-  const description = { what: "file", kind: "certificate" };
+  const description = { noun: "file", kind: "certificate" };
   return readPem(join(directory, name), description).text;
 }
 

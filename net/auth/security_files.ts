@@ -2,7 +2,7 @@
  * The location of the config directory, and the names and modes of the security
  * files in it.
  */
-import { isThere } from "../os/files.ts";
+import { pathExists } from "../os/files.ts";
 import { basename, join } from "node:path";
 import { ProglogError } from "../../core/errors.ts";
 import { findShellSyntax } from "../../core/shell_syntax.ts";
@@ -76,7 +76,7 @@ export function checkNoneExist(
   directory: string,
   plan: readonly PlannedFile[],
 ): void {
-  const existing = plan.filter(({ path }) => isThere(path))
+  const existing = plan.filter(({ path }) => pathExists(path))
     .map(({ path }) => basename(path));
   if (existing.length === 0) return;
   throw new ProglogError(

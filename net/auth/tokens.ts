@@ -9,7 +9,7 @@ import { checkDate } from "../../core/calendar.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import { isPlainName, normalizeName, quoteName } from "../../core/names.ts";
-import { isThere, readText, writeAtomically } from "../os/files.ts";
+import { pathExists, readText, writeAtomically } from "../os/files.ts";
 import { type CsvLine, formatCsvLine, parseCsv } from "./csv_lines.ts";
 import { type Watch, watchFiles } from "./file_watch.ts";
 
@@ -52,7 +52,7 @@ export function readTokens(path: string): TokenEntry[] {
 }
 
 function readFile(path: string): string {
-  return readText(path, { what: "token file", kind: "tokens" });
+  return readText(path, { noun: "token file", kind: "tokens" });
 }
 
 /** Parses a token file, and throws if any line is invalid. */
@@ -126,7 +126,7 @@ export function issueToken(
     );
   }
   const token = createToken();
-  const text = isThere(path) ? readFile(path).trimEnd() : "";
+  const text = pathExists(path) ? readFile(path).trimEnd() : "";
   parseTokensStrictly(path, text);
   const until = new Date(untilMs).toISOString();
   write(path, [

@@ -165,7 +165,7 @@ export async function* consumeBatches(
     const offsetBefore = progress.offset;
     const request = encodeRequest(progress, options);
     const responses = streamResponses({ ...options, retry }, {
-      kind: kind,
+      kind,
       mayBeIdle: options.follow,
       open: (client) => client.serverStream(PATH, request, callOptions),
     });

@@ -95,7 +95,7 @@ export function loadCredentials(
   if (tls !== undefined && !("cert" in tls || "certFile" in tls)) {
     const caPem = "ca" in tls
       ? { path: "tls.ca", text: tls.ca }
-      : readPem(tls.caFile, { what: "certificate file", kind: "certificate" });
+      : readPem(tls.caFile, { noun: "certificate file", kind: "certificate" });
     return {
       tls: { ca: formatCertificates(parseCertificates(caPem)) },
       token: token === undefined ? undefined : checkToken(token),

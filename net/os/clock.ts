@@ -24,10 +24,10 @@ export function createScheduler(): Scheduler {
   return {
     after(delayMs, callback) {
       let timer: ReturnType<typeof setTimeout>;
-      const wait = (leftMs: number) => {
-        timer = leftMs <= TIMER_MS_MAX
-          ? setTimeout(callback, leftMs)
-          : setTimeout(() => wait(leftMs - TIMER_MS_MAX), TIMER_MS_MAX);
+      const wait = (remainingMs: number) => {
+        timer = remainingMs <= TIMER_MS_MAX
+          ? setTimeout(callback, remainingMs)
+          : setTimeout(() => wait(remainingMs - TIMER_MS_MAX), TIMER_MS_MAX);
       };
       wait(delayMs);
       return () => clearTimeout(timer);

@@ -48,7 +48,7 @@ export interface Fingerprint {
 }
 
 /** Extracts the metadata from a stat result. */
-export function infoOf(stats: fs.Stats): FileInfo {
+export function toFileInfo(stats: fs.Stats): FileInfo {
   const { dev, ino, size, mtimeMs, nlink } = stats;
   const id = `${dev}:${ino}`;
   return { id, size, modifiedMs: mtimeMs, isDeleted: nlink === 0 };
@@ -60,7 +60,7 @@ export function openContent(path: string): FileContent {
   const descriptor = fs.openSync(path, flags);
   return {
     memoryBytes: 0,
-    info: () => infoOf(fs.fstatSync(descriptor)),
+    info: () => toFileInfo(fs.fstatSync(descriptor)),
     read: (range) => readRange(descriptor, range),
     close: () => fs.closeSync(descriptor),
   };
@@ -105,15 +105,18 @@ export function decompress(
 }
 
 /** Returns the first bytes, without trailing NULs: a writer may preallocate its file. */
-export function headOf(content: FileContent): string {
+export function readHead(content: FileContent): string {
   const bytes = content.read({ position: 0, length: HEAD_BYTES });
-  return latin1Of(bytes.subarray(0, bytes.findLastIndex(Boolean) + 1));
+  return decodeLatin1(bytes.subarray(0, bytes.findLastIndex(Boolean) + 1));
 }
 
 /** Returns the last bytes before `position`. */
-export function bytesBefore(content: FileContent, position: number): string {
+export function readBytesBefore(
+  content: FileContent,
+  position: number,
+): string {
   const length = Math.min(position, BEFORE_BYTES);
-  return textAt(content, { position: position - length, length });
+  return readLatin1(content, { position: position - length, length });
 }
 
 /** Reports whether `content` has the bytes of the fingerprint. */
@@ -122,16 +125,16 @@ export function hasFingerprint(
   { head, position, before }: Fingerprint,
 ): boolean {
   const { length } = before;
-  if (textAt(content, { position: position - length, length }) !== before) {
+  if (readLatin1(content, { position: position - length, length }) !== before) {
     return false;
   }
-  const start = textAt(content, { position: 0, length: head.length });
+  const start = readLatin1(content, { position: 0, length: head.length });
   // `fallocate --punch-hole` frees the start of a file and keeps the positions.
   return start === head || (hasOnlyNuls(start) && !hasOnlyNuls(before));
 }
 
 /** Returns a hash of the start and the end of the file's first `size` bytes. */
-export function digestOf(content: FileContent, size: number): string {
+export function computeDigest(content: FileContent, size: number): string {
   const length = Math.min(size, HEAD_BYTES);
   return createHash("sha256")
     .update(content.read({ position: 0, length }))
@@ -143,15 +146,17 @@ export function digestOf(content: FileContent, size: number): string {
  * Reports whether `full` starts with `part`, comparing only the start and the
  * end of `part`.
  */
-export function isPrefixOf(
-  { part, whole }: { readonly part: FileContent; readonly whole: FileContent },
+export function isPrefix(
+  { part, full }: { readonly part: FileContent; readonly full: FileContent },
 ): boolean {
   const { size } = part.info();
-  return digestOf(part, size) === digestOf(whole, size);
+  return computeDigest(part, size) === computeDigest(full, size);
 }
 
 /** Decodes bytes as Latin-1, one character per byte. */
-export function latin1Of({ buffer, byteOffset, length }: Uint8Array): string {
+export function decodeLatin1(
+  { buffer, byteOffset, length }: Uint8Array,
+): string {
   return Buffer.from(buffer, byteOffset, length).toString("latin1");
 }
 
@@ -159,6 +164,6 @@ function hasOnlyNuls(text: string): boolean {
   return text.replaceAll("\0", "") === "";
 }
 
-function textAt(content: FileContent, range: ByteRange): string {
-  return latin1Of(content.read(range));
+function readLatin1(content: FileContent, range: ByteRange): string {
+  return decodeLatin1(content.read(range));
 }

@@ -1,10 +1,10 @@
 /** Determines this process's limit on open files. */
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { systemCodeOf } from "./system_error.ts";
+import { getSystemCode } from "./system_error.ts";
 
 /** The limit to assume if neither /proc nor a shell reports one. */
-const FILES_MAX_UNKNOWN = 1_024;
+const FILES_MAX_FALLBACK = 1_024;
 
 /**
  * Returns the maximum number of open files, which may be Infinity. Without
@@ -13,7 +13,7 @@ const FILES_MAX_UNKNOWN = 1_024;
 export function openFilesMax(): number {
   const limit = limitFromProc() ?? limitFromShell();
   if (limit === "unlimited") return Infinity;
-  return limit === undefined ? FILES_MAX_UNKNOWN : Number(limit);
+  return limit === undefined ? FILES_MAX_FALLBACK : Number(limit);
 }
 
 /** Reads the hard limit, to which the runtime raises the soft one. */
@@ -22,7 +22,7 @@ function limitFromProc(): string | undefined {
     const text = readFileSync("/proc/self/limits", "utf8");
     return /^Max open files +\S+ +(\d+|unlimited)/m.exec(text)?.[1];
   } catch (error) {
-    if (systemCodeOf(error) === "") throw error;
+    if (getSystemCode(error) === "") throw error;
     return undefined;
   }
 }

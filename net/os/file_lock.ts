@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import process from "node:process";
-import { systemCodeOf } from "./system_error.ts";
+import { getSystemCode } from "./system_error.ts";
 
 /** A lock that this process holds. */
 export interface FileLock {
@@ -34,7 +34,7 @@ function openForLock(path: string, mode: number): Deno.FsFile {
   try {
     return Deno.openSync(path, { create: true, write: true, mode });
   } catch (error) {
-    if (systemCodeOf(error) !== "EROFS" || !existsSync(path)) throw error;
+    if (getSystemCode(error) !== "EROFS" || !existsSync(path)) throw error;
     return Deno.openSync(path, { read: true });
   }
 }

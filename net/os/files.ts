@@ -10,13 +10,13 @@ import { concatBytes } from "../../core/bytes.ts";
 import { type ErrorCode, ProglogError } from "../../core/errors.ts";
 import { normalizeLines, readUtf8 } from "../../core/text_format.ts";
 import {
-  cannotWrite,
   inheritPermissions,
   resolveTarget,
   type Target,
-  writing,
+  withWriteErrors,
+  writeError,
 } from "./replacement.ts";
-import { systemCodeOf } from "./system_error.ts";
+import { getSystemCode } from "./system_error.ts";
 
 /**
  * Default size limit of `readBytes`. It keeps a wrong path from exhausting
@@ -26,13 +26,13 @@ const FILE_BYTES_MAX = 256 * 1024 * 1024;
 const READ_BYTES = 4096;
 
 /** Describes a file in error messages. */
-export interface TextFileWords {
+export interface FileDescription {
   /** A noun for the file, such as "certificate file". */
-  readonly what: string;
+  readonly noun: string;
   /** The value of `details.kind` in errors. */
   readonly kind: string;
   /** Text to append after the path, such as " that signs certificates". */
-  readonly why?: string;
+  readonly suffix?: string;
 }
 
 /**
@@ -41,14 +41,14 @@ export interface TextFileWords {
  * errors of {@link readBytes}, and `invalid_argument` with a suggested fix if
  * the file is not UTF-8.
  */
-export function readText(path: string, words: TextFileWords): string {
-  const reading = readUtf8(readBytes(path, words));
-  if (reading.ok) return normalizeLines(reading.text);
-  const { what, kind } = words;
+export function readText(path: string, description: FileDescription): string {
+  const decoded = readUtf8(readBytes(path, description));
+  if (decoded.ok) return normalizeLines(decoded.text);
+  const { noun, kind } = description;
   throw new ProglogError(
     "invalid_argument",
-    `Cannot read the ${what} ${path}: ${reading.problem}; ${
-      reading.remedy(path)
+    `Cannot read the ${noun} ${path}: ${decoded.problem}; ${
+      decoded.remedy(path)
     }`,
     { details: { path, kind } },
   );
@@ -61,20 +61,20 @@ export function readText(path: string, words: TextFileWords): string {
  */
 export function readBytes(
   path: string,
-  words: TextFileWords,
+  description: FileDescription,
   bytesMax: number = FILE_BYTES_MAX,
 ): Uint8Array {
   let bytes: Uint8Array | undefined;
   try {
     bytes = readUpTo(path, bytesMax);
   } catch (cause) {
-    throw cannotRead(path, words, cause);
+    throw readError(path, description, cause);
   }
   if (bytes !== undefined) return bytes;
   throw new ProglogError(
     "too_large",
-    `Cannot read the ${words.what} ${path}: it is larger than ${bytesMax} bytes`,
-    { details: { path, kind: words.kind } },
+    `Cannot read the ${description.noun} ${path}: it is larger than ${bytesMax} bytes`,
+    { details: { path, kind: description.kind } },
   );
 }
 
@@ -89,8 +89,8 @@ function readUpTo(path: string, bytesMax: number): Uint8Array | undefined {
       if (length === bytes.length) {
         bytes = concatBytes([bytes, new Uint8Array(length)]);
       }
-      const room = bytes.length - length;
-      const count = fs.readSync(file, bytes, length, room, null);
+      const freeBytes = bytes.length - length;
+      const count = fs.readSync(file, bytes, length, freeBytes, null);
       if (count === 0) return bytes.slice(0, length);
       length += count;
     }
@@ -104,20 +104,20 @@ function readUpTo(path: string, bytesMax: number): Uint8Array | undefined {
  * Converts a system error from reading a file to `not_found`,
  * `permission_denied`, `invalid_argument` or `disk_failed`.
  */
-export function cannotRead(
+export function readError(
   path: string,
-  { what, kind, why = "" }: TextFileWords,
+  { noun, kind, suffix = "" }: FileDescription,
   cause: unknown,
 ): ProglogError {
-  const [code, problem] = problemOf(systemCodeOf(cause));
+  const [code, problem] = classifyError(getSystemCode(cause));
   return new ProglogError(
     code,
-    `Cannot read the ${what} ${path}${why}: ${problem}`,
+    `Cannot read the ${noun} ${path}${suffix}: ${problem}`,
     { details: { path, kind }, cause },
   );
 }
 
-function problemOf(systemCode: string): readonly [ErrorCode, string] {
+function classifyError(systemCode: string): readonly [ErrorCode, string] {
   switch (systemCode) {
     case "ENOENT":
       return ["not_found", "it does not exist"];
@@ -141,22 +141,22 @@ function problemOf(systemCode: string): readonly [ErrorCode, string] {
  * Returns the sorted names of a directory's entries; undefined if it does not
  * exist or is not a directory.
  */
-export function namesIn(directory: string): string[] | undefined {
-  return unlessGone(() => fs.readdirSync(directory).sort());
+export function listNames(directory: string): string[] | undefined {
+  return unlessMissing(() => fs.readdirSync(directory).sort());
 }
 
 /**
  * Reports whether a path exists. A dangling symbolic link counts as existing.
  */
-export function isThere(path: string): boolean {
-  return unlessGone(() => fs.lstatSync(path)) !== undefined;
+export function pathExists(path: string): boolean {
+  return unlessMissing(() => fs.lstatSync(path)) !== undefined;
 }
 
-function unlessGone<T>(look: () => T): T | undefined {
+function unlessMissing<T>(operation: () => T): T | undefined {
   try {
-    return look();
+    return operation();
   } catch (error) {
-    const code = systemCodeOf(error);
+    const code = getSystemCode(error);
     if (code === "ENOENT" || code === "ENOTDIR") return undefined;
     throw error;
   }
@@ -195,16 +195,16 @@ export function writeAtomically(...files: readonly TextFile[]): void {
     const target = resolveTarget(file.path);
     const other = byTarget.get(target.path);
     if (other !== undefined && other.text !== file.text) {
-      throw cannotWrite(file.path, `it is the same file as ${other.path}`);
+      throw writeError(file.path, `it is the same file as ${other.path}`);
     }
     byTarget.set(target.path, { ...file, target });
   }
   try {
     for (const file of byTarget.values()) {
-      writing(file.path, () => writeTemporary(file, file.target));
+      withWriteErrors(file.path, () => writeTemporary(file, file.target));
     }
     for (const path of byTarget.keys()) {
-      writing(path, () => fs.renameSync(temporaryPath(path), path));
+      withWriteErrors(path, () => fs.renameSync(temporaryPath(path), path));
     }
   } catch (error) {
     for (const path of [...byTarget.keys()].map(temporaryPath)) {
@@ -215,7 +215,7 @@ export function writeAtomically(...files: readonly TextFile[]): void {
   const directories = new Set(
     [...byTarget.keys()].map((path) => dirname(path)),
   );
-  for (const directory of directories) syncNamesIn(directory);
+  for (const directory of directories) syncDirectory(directory);
 }
 
 function temporaryPath(path: string): string {
@@ -239,7 +239,7 @@ function writeTemporary({ text, mode }: TextFile, target: Target): void {
 /** Gives the file at `path` the mode and the owner of the target that it will replace. */
 export function copyPermissions({ existing }: Target, path: string): void {
   if (existing === undefined) return;
-  writing(path, () => {
+  withWriteErrors(path, () => {
     const file = fs.openSync(
       path,
       fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW,
@@ -255,20 +255,22 @@ export function copyPermissions({ existing }: Target, path: string): void {
 /** Removes a file durably. It does nothing if the file does not exist. */
 export function removeFile(path: string): void {
   fs.rmSync(path, { force: true });
-  syncNamesIn(dirname(path));
+  syncDirectory(dirname(path));
 }
 
 /**
  * Syncs a directory. It ignores the errors of file systems that do not support
  * that.
  */
-function syncNamesIn(directory: string): void {
+function syncDirectory(directory: string): void {
   const descriptor = fs.openSync(directory, "r");
   try {
     fs.fsyncSync(descriptor);
   } catch (error) {
-    const isUnknown = /^(EINVAL|ENOSYS|ENOTSUP)$/.test(systemCodeOf(error));
-    if (!isUnknown) throw error;
+    const isUnsupported = /^(EINVAL|ENOSYS|ENOTSUP)$/.test(
+      getSystemCode(error),
+    );
+    if (!isUnsupported) throw error;
   } finally {
     fs.closeSync(descriptor);
   }
@@ -285,6 +287,6 @@ export function fileSignature(path: string): string {
   } catch (error) {
     // Use the error as the signature, so that the file's recovery counts as a
     // change.
-    return systemCodeOf(error) || "unreadable";
+    return getSystemCode(error) || "unreadable";
   }
 }

@@ -51,7 +51,9 @@ export function onSignal(
   { handlesIgnoredHangup = false } = {},
 ): () => void {
   const keepsIgnoring = !handlesIgnoredHangup && isHangupIgnored();
-  const handled = signals.filter((one) => one !== "SIGHUP" || !keepsIgnoring);
+  const handled = signals.filter((signal) =>
+    signal !== "SIGHUP" || !keepsIgnoring
+  );
   const removals = handled.map((signal) => {
     const handle = () => listener(signal);
     Deno.addSignalListener(signal, handle);

@@ -6,7 +6,7 @@
 import * as fs from "node:fs";
 import { basename, dirname, isAbsolute, join } from "node:path";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
-import { systemCodeOf } from "./system_error.ts";
+import { getSystemCode } from "./system_error.ts";
 
 /** The file that a write to some path replaces or creates. */
 export interface Target {
@@ -25,12 +25,12 @@ const GROUP_BITS = 0o070;
  * exist yet. Throws `invalid_argument` if it is not a regular file.
  */
 export function resolveTarget(path: string): Target {
-  return writing(path, () => {
+  return withWriteErrors(path, () => {
     // Let the kernel follow the links first, so that its protections for shared
     // directories apply.
     const existing = unlessMissing(() => fs.statSync(path));
     if (existing?.isFile() === false) {
-      throw cannotWrite(path, "it is not a regular file");
+      throw writeError(path, "it is not a regular file");
     }
     let current = path;
     for (let count = 0; count <= LINKS_MAX; count++) {
@@ -44,7 +44,7 @@ export function resolveTarget(path: string): Target {
       const next = fs.readlinkSync(current);
       current = isAbsolute(next) ? next : `${directory}/${next}`;
     }
-    throw cannotWrite(path, "too many levels of symbolic links");
+    throw writeError(path, "too many levels of symbolic links");
   });
 }
 
@@ -52,7 +52,7 @@ function unlessMissing(stat: () => fs.Stats): fs.Stats | undefined {
   try {
     return stat();
   } catch (error) {
-    if (systemCodeOf(error) === "ENOENT") return undefined;
+    if (getSystemCode(error) === "ENOENT") return undefined;
     throw error;
   }
 }
@@ -79,17 +79,17 @@ function tryChown(
     return true;
   } catch (error) {
     // EINVAL: the ID is not mapped in this user namespace.
-    if (/^(EPERM|EINVAL|ENOTSUP)$/.test(systemCodeOf(error))) return false;
+    if (/^(EPERM|EINVAL|ENOTSUP)$/.test(getSystemCode(error))) return false;
     throw error;
   }
 }
 
 /** Runs a step of writing `path`, and turns a system error into a ProglogError. */
-export function writing<T>(path: string, step: () => T): T {
+export function withWriteErrors<T>(path: string, step: () => T): T {
   try {
     return step();
   } catch (cause) {
-    const systemCode = systemCodeOf(cause);
+    const systemCode = getSystemCode(cause);
     if (isProglogError(cause) || systemCode === "") throw cause;
     const isFull = systemCode === "ENOSPC" || systemCode === "EDQUOT";
     throw new ProglogError(
@@ -104,7 +104,7 @@ export function writing<T>(path: string, step: () => T): T {
 }
 
 /** Returns the error for a path that cannot be replaced. */
-export function cannotWrite(path: string, reason: string): ProglogError {
+export function writeError(path: string, reason: string): ProglogError {
   return new ProglogError(
     "invalid_argument",
     `Cannot write ${path}: ${reason}`,

@@ -10,21 +10,21 @@ import type { Clock } from "../../core/env.ts";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
 import {
   BEFORE_BYTES,
-  bytesBefore,
+  decodeLatin1,
   type FileContent,
   HEAD_BYTES,
-  headOf,
-  infoOf,
-  latin1Of,
   openContent,
+  readBytesBefore,
+  readHead,
+  toFileInfo,
 } from "./file_content.ts";
-import { cannotRead } from "./files.ts";
+import { readError } from "./files.ts";
 import {
   Candidate,
   ignoringSystemErrors,
   listCandidates,
+  listSubdirectories,
   type Search,
-  subdirectoriesOf,
 } from "./rotation_candidates.ts";
 import {
   type FileState,
@@ -33,7 +33,7 @@ import {
   isUnchanged,
   RotationMatch,
 } from "./rotation_match.ts";
-import { systemCodeOf } from "./system_error.ts";
+import { getSystemCode } from "./system_error.ts";
 
 /** Interval between directory scans while the log file is not rotated. */
 const SCAN_INTERVAL_MS = 5_000;
@@ -44,7 +44,7 @@ const LAST_LINE_WAIT_MS = 2_000;
 const OPEN_FILES_MAX = 256;
 const CLOSED_FILES_MAX = 16;
 const DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024;
-const INPUT = { what: "file", kind: "input" };
+const INPUT = { noun: "file", kind: "input" };
 
 /** The serializable state of a reader. */
 export interface RotationState {
@@ -123,11 +123,11 @@ export class RotatingFile {
   readonly #clock: Clock;
   readonly #warn: (message: string) => void;
   #files: Tracked[];
-  #rest: Omit<RotationState, "files">;
+  #scanState: Omit<RotationState, "files">;
   /** Monotonic time of the last scan. */
   #scannedAtMs: number | undefined;
   /** The most recently reported read error. */
-  #problem: string | undefined;
+  #lastError: string | undefined;
 
   constructor(path: string, { state, clock, warn }: RotatingFileOptions) {
     this.#path = path;
@@ -135,7 +135,7 @@ export class RotatingFile {
     this.#warn = warn;
     const { files, ...rest } = state;
     this.#files = files.map((file) => this.#track(file));
-    this.#rest = rest;
+    this.#scanState = rest;
   }
 
   /** The current state, from which a new reader can resume. */
@@ -153,7 +153,7 @@ export class RotatingFile {
       const isDone = isDeleted && file.status === "rotated" && !hasUnread(file);
       return isDone ? { ...state, status: "closed" as const } : state;
     });
-    return { ...this.#rest, files };
+    return { ...this.#scanState, files };
   }
 
   /**
@@ -166,7 +166,7 @@ export class RotatingFile {
       // Refresh the newest file first, so that every line before a visible line
       // is also visible.
       for (const file of this.#files.toReversed()) this.#refresh(file);
-      this.#problem = undefined;
+      this.#lastError = undefined;
     } catch (error) {
       this.#report(error);
     }
@@ -188,7 +188,7 @@ export class RotatingFile {
         isSettling: isRotated && nowMs - file.rotatedAtMs < LAST_LINE_WAIT_MS,
         read: (position, length) => this.#read(file, { position, length }),
         advance: (bytes, partialLine) => {
-          const last = latin1Of(bytes.subarray(-BEFORE_BYTES));
+          const last = decodeLatin1(bytes.subarray(-BEFORE_BYTES));
           file.before = (file.before + last).slice(-BEFORE_BYTES);
           file.position += bytes.length;
           file.partialLine = partialLine;
@@ -226,23 +226,25 @@ export class RotatingFile {
   }
 
   #report(error: unknown): void {
-    const code = systemCodeOf(error);
+    const code = getSystemCode(error);
     if (code === "" && !isProglogError(error)) throw error;
     // After ESTALE a descriptor is useless. The next scan finds the files again.
     if (code === "ESTALE") this.close();
     const { message } = isProglogError(error)
       ? error
-      : cannotRead(this.#path, INPUT, error);
-    if (message !== this.#problem) this.#warn(`${message}. Trying again`);
-    this.#problem = message;
+      : readError(this.#path, INPUT, error);
+    if (message !== this.#lastError) this.#warn(`${message}. Trying again`);
+    this.#lastError = message;
   }
 
   #needsScan(): boolean {
     const sinceMs = this.#clock.monotonicMs() -
       (this.#scannedAtMs ?? -Infinity);
-    if (sinceMs >= SCAN_INTERVAL_MS || this.#problem !== undefined) return true;
+    if (sinceMs >= SCAN_INTERVAL_MS || this.#lastError !== undefined) {
+      return true;
+    }
     const stats = ignoringSystemErrors(() => fs.statSync(this.#path));
-    const live = stats && infoOf(stats);
+    const live = stats && toFileInfo(stats);
     const current = this.#files.find(({ status }) => status === "current");
     if (live?.id !== current?.id) return true;
     // An empty file may have been filled, copied and truncated.
@@ -269,10 +271,10 @@ export class RotatingFile {
       let scan = match(this.#searchFor(live));
       if (this.#needsWiderSearch(scan.result, live)) {
         const { directories } = scan.search;
-        const below = subdirectoriesOf(dirname(scan.search.target));
+        const subdirectories = listSubdirectories(dirname(scan.search.target));
         scan = match({
           ...scan.search,
-          directories: [...directories, ...below],
+          directories: [...directories, ...subdirectories],
         });
       }
       const { search, candidates, result } = scan;
@@ -284,14 +286,16 @@ export class RotatingFile {
       const tracked = [...kept.map(([, found]) => found), ...result.missed];
       const ignored = result.ignoredFiles(new Set(tracked));
       const isStable = [...result.intact].every(isUnchanged) &&
-        signatureOf(listCandidates(search)) === signatureOf(candidates);
+        computeSignature(listCandidates(search)) ===
+          computeSignature(candidates);
       if (!isStable) return false;
       this.#files = this.#files.filter((file) => !evicted.includes(file));
       this.#apply(result, live);
       const { scheme } = result;
-      const watermarkMs = live?.info.modifiedMs ?? this.#rest.watermarkMs ??
+      const watermarkMs = live?.info.modifiedMs ??
+        this.#scanState.watermarkMs ??
         candidates.at(-1)?.info.modifiedMs ?? 0;
-      this.#rest = { ...this.#rest, ignored, scheme, watermarkMs };
+      this.#scanState = { ...this.#scanState, ignored, scheme, watermarkMs };
       this.#scannedAtMs = this.#clock.monotonicMs();
       return true;
     } finally {
@@ -302,15 +306,15 @@ export class RotatingFile {
   #openLive(): Candidate | undefined {
     const file = openLive(this.#path);
     if (file === undefined) return undefined;
-    const path = realPathOf(this.#path);
+    const path = resolveRealPath(this.#path);
     return new Candidate({ path, info: file.info(), naming: "rotation", file });
   }
 
   #searchFor(live: Candidate | undefined): Search {
     const path = this.#realPath();
     const knownPaths = this.#files.map((file) => file.path);
-    const target = live?.path ?? linkTargetOf(path);
-    const { scheme = path } = this.#rest;
+    const target = live?.path ?? readLinkTarget(path);
+    const { scheme = path } = this.#scanState;
     const directories = [path, target, scheme, ...knownPaths].map(dirname);
     return { path, target, knownPaths, directories };
   }
@@ -318,14 +322,14 @@ export class RotatingFile {
   /** Returns the followed path with the links in its directory part resolved. */
   #realPath(): string {
     const directory = dirname(this.#path);
-    return join(realPathOf(directory), this.#path.slice(directory.length));
+    return join(resolveRealPath(directory), this.#path.slice(directory.length));
   }
 
   #match(
     live: Candidate | undefined,
     candidates: readonly Candidate[],
   ): RotationMatch<Tracked> {
-    const { ignored, watermarkMs, scheme } = this.#rest;
+    const { ignored, watermarkMs, scheme } = this.#scanState;
     const usedBytes = this.#files
       .reduce((sum, { content }) => sum + (content?.memoryBytes ?? 0), 0);
     return new RotationMatch({
@@ -350,7 +354,7 @@ export class RotatingFile {
     const isRestart = this.#scannedAtMs === undefined;
     if (current !== undefined && !match.found.has(current)) return true;
     if (isRestart && match.isIncomplete) return true;
-    const { watermarkMs } = this.#rest;
+    const { watermarkMs } = this.#scanState;
     return match.scheme === undefined && match.mayHaveRotated &&
       live !== undefined && live.info.modifiedMs !== watermarkMs;
   }
@@ -359,7 +363,9 @@ export class RotatingFile {
     for (const warning of match.warnings) this.#warn(warning);
     const kept = this.#files.filter((file) => this.#update(file, match, live));
     const older = kept.filter(({ status }) => status !== "current");
-    const missed = match.missed.map((one) => this.#add(one, "rotated"));
+    const missed = match.missed.map((candidate) =>
+      this.#add(candidate, "rotated")
+    );
     const current = kept.find(({ status }) => status === "current") ??
       (live && this.#add(live, "current"));
     this.#files = [...older, ...missed, ...current ? [current] : []];
@@ -438,8 +444,8 @@ export class RotatingFile {
 
   #add(candidate: Candidate, status: FileState["status"]): Tracked {
     const { path, info: { id, modifiedMs } } = candidate;
-    const key = this.#rest.nextKey;
-    this.#rest = { ...this.#rest, nextKey: key + 1 };
+    const key = this.#scanState.nextKey;
+    this.#scanState = { ...this.#scanState, nextKey: key + 1 };
     const start = { head: "", position: 0, before: "", size: 0 };
     const file = this.#track({ key, id, path, modifiedMs, status, ...start });
     attach(file, candidate.take());
@@ -451,7 +457,7 @@ export class RotatingFile {
     const { content } = file;
     if (content === undefined) return;
     const { size, modifiedMs, isDeleted } = content.info();
-    const head = file.head.length < HEAD_BYTES ? headOf(content) : file.head;
+    const head = file.head.length < HEAD_BYTES ? readHead(content) : file.head;
     if (!isUnchanged(file)) return;
     if (size !== file.size) file.changedAtMs = this.#clock.monotonicMs();
     Object.assign(file, { size, modifiedMs, isDeleted, head });
@@ -469,8 +475,8 @@ function attach(file: Tracked, content: FileContent | undefined): void {
   const position = Math.min(file.rewindTo ?? file.position, size);
   if (position !== file.position) {
     file.position = position;
-    file.before = bytesBefore(content, position);
-    file.head = headOf(content);
+    file.before = readBytesBefore(content, position);
+    file.head = readHead(content);
     file.partialLine = undefined;
   }
   file.rewindTo = undefined;
@@ -493,8 +499,8 @@ function openLive(path: string): FileContent | undefined {
     stats = fs.statSync(path);
     if (stats.isFile()) return openContent(path);
   } catch (cause) {
-    if (systemCodeOf(cause) === "ENOENT") return undefined;
-    throw cannotRead(path, INPUT, cause);
+    if (getSystemCode(cause) === "ENOENT") return undefined;
+    throw readError(path, INPUT, cause);
   }
   const isDirectory = stats.isDirectory();
   throw new ProglogError(
@@ -508,17 +514,17 @@ function openLive(path: string): FileContent | undefined {
   );
 }
 
-function realPathOf(path: string): string {
+function resolveRealPath(path: string): string {
   return ignoringSystemErrors(() => fs.realpathSync(path)) ?? path;
 }
 
 /** Returns the target of a dangling link, or `path` if it is not a link. */
-function linkTargetOf(path: string): string {
+function readLinkTarget(path: string): string {
   const target = ignoringSystemErrors(() => fs.readlinkSync(path));
   if (target === undefined) return path;
   return target.startsWith("/") ? target : join(dirname(path), target);
 }
 
-function signatureOf(candidates: readonly Candidate[]): string {
+function computeSignature(candidates: readonly Candidate[]): string {
   return candidates.map(({ path, info }) => `${info.id} ${path}`).sort().join();
 }

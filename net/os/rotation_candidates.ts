@@ -7,10 +7,10 @@ import {
   decompress,
   type FileContent,
   type FileInfo,
-  infoOf,
   openContent,
+  toFileInfo,
 } from "./file_content.ts";
-import { systemCodeOf } from "./system_error.ts";
+import { getSystemCode } from "./system_error.ts";
 
 const COMPRESSED = /\.(gz|bz2|xz|zst|lz4|zip|Z)$/;
 const NUMBERED = /^[._-]\d[\d._:TZ+-]*$/;
@@ -112,7 +112,7 @@ export function listCandidates(search: Search): Candidate[] {
   const stems = names.map((name) => basename(name, extname(name)));
   const linkScheme = names[0] === names[1]
     ? undefined
-    : schemeOf(search.target);
+    : toScheme(search.target);
   const found: Candidate[] = [];
   for (const directory of new Set(search.directories)) {
     const listed = new Set(
@@ -121,7 +121,7 @@ export function listCandidates(search: Search): Candidate[] {
     for (const name of listed) {
       const path = join(directory, name);
       const isLikeTarget = linkScheme !== undefined &&
-        schemeOf(path) === linkScheme;
+        toScheme(path) === linkScheme;
       const isRelevant = isLikeTarget || search.knownPaths.includes(path) ||
         stems.some((stem) => name.startsWith(stem));
       const plain = name.replace(COMPRESSED, "");
@@ -129,18 +129,20 @@ export function listCandidates(search: Search): Candidate[] {
       if (!isRelevant || (plain !== name && listed.has(plain))) continue;
       const stats = ignoringSystemErrors(() => fs.lstatSync(path));
       if (!stats?.isFile()) continue;
-      const namings = names.map((original) => namingOf(plain, { original }));
+      const namings = names.map((original) =>
+        classifyName(plain, { original })
+      );
       if (isLikeTarget) namings.push("ambiguous");
       const naming = (["rotation", "ambiguous"] as const)
         .find((naming) => namings.includes(naming)) ?? "unrelated";
-      found.push(new Candidate({ path, info: infoOf(stats), naming }));
+      found.push(new Candidate({ path, info: toFileInfo(stats), naming }));
     }
   }
   return found.sort(byAge);
 }
 
 /** Lists the subdirectories of `directory`, where `olddir` of logrotate may point. */
-export function subdirectoriesOf(directory: string): string[] {
+export function listSubdirectories(directory: string): string[] {
   const entries = ignoringSystemErrors(() =>
     fs.readdirSync(directory, { withFileTypes: true })
   );
@@ -149,7 +151,7 @@ export function subdirectoriesOf(directory: string): string[] {
 }
 
 /** Returns the pattern that all rotations by one program share: `/logs/app.log.#`. */
-export function schemeOf(path: string): string {
+export function toScheme(path: string): string {
   const name = basename(path).replace(COMPRESSED, "");
   const pattern = name.replace(/\d+/g, (run) => run.length < 4 ? "#" : "####");
   return join(dirname(path), pattern);
@@ -165,15 +167,17 @@ export function sortRotations(
   rotations: Candidate[],
   older: readonly Candidate[],
 ): void {
-  const nameOf = ({ path }: Candidate) =>
+  const plainName = ({ path }: Candidate) =>
     basename(path).replace(COMPRESSED, "");
   const byName = (a: Candidate, b: Candidate) =>
-    nameOf(a).localeCompare(nameOf(b), "en", { numeric: true });
-  if (rotations.every((one) => YEAR_FIRST.test(nameOf(one)))) {
+    plainName(a).localeCompare(plainName(b), "en", { numeric: true });
+  if (rotations.every((rotation) => YEAR_FIRST.test(plainName(rotation)))) {
     rotations.sort(byName);
-  } else if (rotations.every((one) => COUNTER.test(nameOf(one)))) {
+  } else if (rotations.every((rotation) => COUNTER.test(plainName(rotation)))) {
     const signs = new Set(
-      rotations.flatMap((one) => older.map((old) => byName(one, old))),
+      rotations.flatMap((rotation) =>
+        older.map((old) => byName(rotation, old))
+      ),
     );
     const [sign = 0] = signs;
     if (signs.size === 1) rotations.sort((a, b) => sign * byName(a, b));
@@ -185,12 +189,12 @@ export function ignoringSystemErrors<T>(call: () => T): T | undefined {
   try {
     return call();
   } catch (error) {
-    if (systemCodeOf(error) === "") throw error;
+    if (getSystemCode(error) === "") throw error;
     return undefined;
   }
 }
 
-function namingOf(
+function classifyName(
   name: string,
   { original }: { readonly original: string },
 ): Naming {

@@ -5,19 +5,19 @@
  */
 import { dirname } from "node:path";
 import {
-  digestOf,
+  computeDigest,
+  decodeLatin1,
   type FileContent,
   type Fingerprint,
   hasFingerprint,
-  headOf,
-  isPrefixOf,
-  latin1Of,
+  isPrefix,
+  readHead,
 } from "./file_content.ts";
 import {
   type Candidate,
   type MemoryBudget,
-  schemeOf,
   sortRotations,
+  toScheme,
 } from "./rotation_candidates.ts";
 
 /** Maximum number of ignored files that a reader remembers. */
@@ -149,10 +149,12 @@ export class RotationMatch<T extends OpenFileState> {
    */
   ignoredFiles(tracked: ReadonlySet<Candidate>): IgnoredFile[] {
     return this.#input.candidates
-      .filter((one) => one.naming !== "unrelated" && one.info.size > 0)
-      .filter((one) => one.isCompressed || !tracked.has(one))
+      .filter((entry) => entry.naming !== "unrelated" && entry.info.size > 0)
+      .filter((entry) => entry.isCompressed || !tracked.has(entry))
       .slice(-IGNORED_MAX)
-      .flatMap((one) => this.#ignored.get(one) ?? this.#describe(one) ?? []);
+      .flatMap((entry) =>
+        this.#ignored.get(entry) ?? this.#describe(entry) ?? []
+      );
   }
 
   #describe(candidate: Candidate): IgnoredFile | undefined {
@@ -160,7 +162,7 @@ export class RotationMatch<T extends OpenFileState> {
     if (file === undefined) return undefined;
     const { id, size } = candidate.info;
     const isCopy = this.#isCopyOfLive(candidate);
-    return { id, size, digest: digestOf(file, size), isCopy };
+    return { id, size, digest: computeDigest(file, size), isCopy };
   }
 
   #claim(file: T, candidate: Candidate): void {
@@ -168,12 +170,12 @@ export class RotationMatch<T extends OpenFileState> {
     this.#claimed.add(candidate);
   }
 
-  #contentOf(candidate: Candidate): FileContent | undefined {
+  #loadContent(candidate: Candidate): FileContent | undefined {
     return candidate.content(this.#input.budget);
   }
 
-  #holds(candidate: Candidate, file: T): boolean {
-    const content = this.#contentOf(candidate);
+  #matchesFingerprint(candidate: Candidate, file: T): boolean {
+    const content = this.#loadContent(candidate);
     return content !== undefined && hasFingerprint(content, file);
   }
 
@@ -182,25 +184,28 @@ export class RotationMatch<T extends OpenFileState> {
     const isIntact = file.content !== undefined && isUnchanged(file);
     if (isIntact) this.intact.add(file);
     else if (file.content !== undefined) return;
-    const same = [live, ...candidates].find((one) => one?.info.id === file.id);
+    const same = [live, ...candidates].find((entry) =>
+      entry?.info.id === file.id
+    );
     if (same === undefined || this.#claimed.has(same)) return;
     if (isIntact) return this.#claim(file, same);
     // An empty file has no content that would expose a reused inode. After a rotation
     // it is found again as a missed file.
     const isPlausible = !isBlank(file) ||
-      (file === this.#current
-        ? same === live
-        : this.#isOurs(same) && (same.info.size === 0 || !this.mayHaveRotated));
-    if (isPlausible && this.#holds(same, file)) this.#claim(file, same);
+      (file === this.#current ? same === live : this.#isOwnRotation(same) &&
+        (same.info.size === 0 || !this.mayHaveRotated));
+    if (isPlausible && this.#matchesFingerprint(same, file)) {
+      this.#claim(file, same);
+    }
   }
 
   #matchIgnoredByInode(): void {
-    const byId = new Map(this.#input.ignored.map((one) => [one.id, one]));
+    const byId = new Map(this.#input.ignored.map((entry) => [entry.id, entry]));
     for (const candidate of this.#input.candidates) {
       const known = byId.get(candidate.info.id);
       const file = known && candidate.file();
       if (known === undefined || file === undefined) continue;
-      if (digestOf(file, known.size) === known.digest) {
+      if (computeDigest(file, known.size) === known.digest) {
         this.#ignored.set(candidate, known);
       }
     }
@@ -214,14 +219,14 @@ export class RotationMatch<T extends OpenFileState> {
     const { live, path, isRestart } = this.#input;
     const current = this.#current;
     if (current === undefined || current.position === 0) return;
-    const whole = live?.file();
-    if (whole === undefined || this.found.get(current) !== live) return;
-    const copy = this.#newFiles().find((one) =>
-      this.#isOurs(one) && this.#holds(one, current)
+    const full = live?.file();
+    if (full === undefined || this.found.get(current) !== live) return;
+    const copy = this.#newFiles().find((entry) =>
+      this.#isOwnRotation(entry) && this.#matchesFingerprint(entry, current)
     );
-    const part = copy && this.#contentOf(copy);
+    const part = copy && this.#loadContent(copy);
     if (copy === undefined || part === undefined) return;
-    if (isPrefixOf({ part, whole })) {
+    if (isPrefix({ part, full })) {
       const mayBeTruncated = isRepetitive(current.head);
       if (!isRestart && !mayBeTruncated) return;
       const isAssumed = isRestart && mayBeTruncated;
@@ -245,25 +250,27 @@ export class RotationMatch<T extends OpenFileState> {
     if (isBlank(file) || (isOpen && !file.content?.info().isDeleted)) return;
     const isRecent = ({ info }: Candidate) =>
       info.modifiedMs >= file.modifiedMs - TIME_SLACK_MS;
-    const eligible = this.#input.candidates.filter((one) =>
-      !this.#claimed.has(one) && one.naming !== "unrelated" &&
-      (one.isCompressed
-        ? isRecent(one)
-        : this.#ignored.get(one)?.isCopy ?? true)
+    const eligible = this.#input.candidates.filter((entry) =>
+      !this.#claimed.has(entry) && entry.naming !== "unrelated" &&
+      (entry.isCompressed
+        ? isRecent(entry)
+        : this.#ignored.get(entry)?.isCopy ?? true)
     );
     // An open file needs no copy. Its archive only has to be recognized once.
-    const usable = eligible.filter((one) => !isOpen || !this.#ignored.has(one));
+    const usable = eligible.filter((entry) =>
+      !isOpen || !this.#ignored.has(entry)
+    );
     const recent = usable.filter(isRecent);
-    const copy = [...recent, ...usable.filter((one) => !isRecent(one))]
-      .find((one) => this.#holds(one, file)) ??
-      recent.find((one) => isOpen && this.#contentOf(one) === undefined);
+    const copy = [...recent, ...usable.filter((entry) => !isRecent(entry))]
+      .find((entry) => this.#matchesFingerprint(entry, file)) ??
+      recent.find((entry) => isOpen && this.#loadContent(entry) === undefined);
     if (copy !== undefined) {
       if (isOpen && this.#supersedes(copy, file)) this.intact.delete(file);
       return this.#claim(file, copy);
     }
     if (file !== this.#current || this.#matchReplacement(file)) return;
     if (isOpen) return this.#checkForOverlap(file);
-    const short = recent.find((one) => this.#isShortCopy(one, file));
+    const short = recent.find((entry) => this.#isShortCopy(entry, file));
     if (short === undefined) return;
     this.#claim(file, short);
     this.warnings.push(
@@ -273,24 +280,24 @@ export class RotationMatch<T extends OpenFileState> {
 
   /** Reports whether a copy of an open, deleted file has more lines or may get more. */
   #supersedes(copy: Candidate, { content: part }: T): boolean {
-    const whole = this.#contentOf(copy);
-    if (part === undefined || whole === undefined) return false;
-    return isPrefixOf({ part, whole }) &&
-      (!copy.isCompressed || whole.info().size > part.info().size);
+    const full = this.#loadContent(copy);
+    if (part === undefined || full === undefined) return false;
+    return isPrefix({ part, full }) &&
+      (!copy.isCompressed || full.info().size > part.info().size);
   }
 
   /** Continues in a file that has replaced `file` and starts with the same bytes. */
   #matchReplacement(file: T): boolean {
     const { live, path } = this.#input;
-    const whole = live?.file();
-    if (live === undefined || whole === undefined) return false;
-    if (this.#claimed.has(live) || !hasFingerprint(whole, file)) return false;
+    const full = live?.file();
+    if (live === undefined || full === undefined) return false;
+    if (this.#claimed.has(live) || !hasFingerprint(full, file)) return false;
     const part = this.intact.has(file) ? file.content : undefined;
-    if (part !== undefined && !isPrefixOf({ part, whole })) return false;
+    if (part !== undefined && !isPrefix({ part, full })) return false;
     this.intact.delete(file);
     this.#claim(file, live);
     // Device numbers can change at a reboot.
-    if (inodeOf(live.info.id) !== inodeOf(file.id)) {
+    if (parseInode(live.info.id) !== parseInode(file.id)) {
       this.warnings.push(
         `${path} was replaced by a file that starts with the same bytes; continuing at byte ${file.position}`,
       );
@@ -306,9 +313,11 @@ export class RotationMatch<T extends OpenFileState> {
     const { live, path } = this.#input;
     const replacement = live?.file();
     if (content === undefined || replacement === undefined) return;
-    const line = firstLineOf(headOf(replacement));
+    const line = firstLine(readHead(replacement));
     const length = Math.min(position, OVERLAP_BYTES);
-    const end = latin1Of(content.read({ position: position - length, length }));
+    const end = decodeLatin1(
+      content.read({ position: position - length, length }),
+    );
     if (line === "" || !end.includes(`\n${line}`)) return;
     this.warnings.push(
       `lines may be repeated: ${path} was replaced by a file that starts with one of its lines; starting at the beginning`,
@@ -317,9 +326,9 @@ export class RotationMatch<T extends OpenFileState> {
 
   /** Reports whether `candidate` is a copy of `file` that ends before the position. */
   #isShortCopy(candidate: Candidate, file: T): boolean {
-    const content = this.#contentOf(candidate);
+    const content = this.#loadContent(candidate);
     if (content === undefined) return false;
-    const head = headOf(content);
+    const head = readHead(content);
     return head !== "" && file.head.startsWith(head) &&
       content.info().size < file.position;
   }
@@ -327,7 +336,7 @@ export class RotationMatch<T extends OpenFileState> {
   #learnScheme(): void {
     const moved = this.#current && this.found.get(this.#current);
     if (moved === undefined || moved === this.#input.live) return;
-    this.scheme = schemeOf(moved.path);
+    this.scheme = toScheme(moved.path);
   }
 
   /** Reports whether the log file may have been rotated since the last scan. */
@@ -344,7 +353,7 @@ export class RotationMatch<T extends OpenFileState> {
     for (const candidate of this.#newFiles()) {
       if (this.#isArchiveOfIgnored(candidate)) continue;
       if (this.#isCopyOfLive(candidate)) continue;
-      if (!this.#isOurs(candidate)) {
+      if (!this.#isOwnRotation(candidate)) {
         const isSuspect = this.scheme === undefined
           ? candidate.naming === "rotation"
           : this.#hasRotationName(candidate);
@@ -352,14 +361,15 @@ export class RotationMatch<T extends OpenFileState> {
         this.warnings.push(
           `lines may be missing: skipped ${candidate.path}, because it cannot be identified as a rotation of ${path}`,
         );
-      } else if (this.#contentOf(candidate) === undefined) {
+      } else if (this.#loadContent(candidate) === undefined) {
         this.warnings.push(
           `lines may be missing: cannot read ${candidate.path}, a rotation of ${path}`,
         );
       } else this.missed.push(candidate);
     }
-    const older = this.#input.candidates.filter((one) =>
-      this.#isOurs(one) && (this.#claimed.has(one) || this.#ignored.has(one))
+    const older = this.#input.candidates.filter((entry) =>
+      this.#isOwnRotation(entry) &&
+      (this.#claimed.has(entry) || this.#ignored.has(entry))
     );
     sortRotations(this.missed, older);
   }
@@ -370,22 +380,24 @@ export class RotationMatch<T extends OpenFileState> {
    */
   #newFiles(): Candidate[] {
     const { candidates, watermarkMs = Infinity } = this.#input;
-    return candidates.filter((one) =>
-      one.naming !== "unrelated" && !this.#claimed.has(one) &&
-      !this.#ignored.has(one) &&
-      one.info.modifiedMs >=
-        watermarkMs - (one.isCompressed ? TIME_SLACK_MS : 0)
+    return candidates.filter((entry) =>
+      entry.naming !== "unrelated" && !this.#claimed.has(entry) &&
+      !this.#ignored.has(entry) &&
+      entry.info.modifiedMs >=
+        watermarkMs - (entry.isCompressed ? TIME_SLACK_MS : 0)
     );
   }
 
   /** Reports whether `candidate` has the content of an ignored file that is gone. */
   #isArchiveOfIgnored(candidate: Candidate): boolean {
     const present = new Set(this.#ignored.values());
-    const gone = this.#input.ignored.filter((one) => !present.has(one));
-    if (this.#archives.size >= gone.length) return false;
-    const content = this.#contentOf(candidate);
+    const removed = this.#input.ignored.filter((entry) => !present.has(entry));
+    if (this.#archives.size >= removed.length) return false;
+    const content = this.#loadContent(candidate);
     const isKnown = content !== undefined &&
-      gone.some(({ size, digest }) => digestOf(content, size) === digest);
+      removed.some(({ size, digest }) =>
+        computeDigest(content, size) === digest
+      );
     if (isKnown) this.#archives.add(candidate);
     return isKnown;
   }
@@ -399,16 +411,16 @@ export class RotationMatch<T extends OpenFileState> {
     if (candidate.isCompressed || this.#claimed.has(candidate)) return false;
     const isFirstScan = watermarkMs === undefined;
     if (!isFirstScan && this.#current?.id !== live?.info.id) return false;
-    const [part, whole] = [candidate.file(), live?.file()];
-    return part !== undefined && whole !== undefined &&
-      isPrefixOf({ part, whole });
+    const [part, full] = [candidate.file(), live?.file()];
+    return part !== undefined && full !== undefined &&
+      isPrefix({ part, full });
   }
 
   /** Reports whether the name of `candidate` marks it as a rotation of the log file. */
-  #isOurs(candidate: Candidate): boolean {
+  #isOwnRotation(candidate: Candidate): boolean {
     if (this.scheme === undefined) return this.#hasRotationName(candidate);
     return candidate.naming !== "unrelated" &&
-      schemeOf(candidate.path) === this.scheme;
+      toScheme(candidate.path) === this.scheme;
   }
 
   #hasRotationName({ naming, path }: Candidate): boolean {
@@ -430,16 +442,16 @@ export function isBlank({ head, position }: Fingerprint): boolean {
 
 /** Reports whether the first line of a file occurs again in its first bytes. */
 function isRepetitive(head: string): boolean {
-  const line = firstLineOf(head);
+  const line = firstLine(head);
   return line !== "" && head.includes(`\n${line}`);
 }
 
 /** Returns the first line with its newline, or "" if it is blank or incomplete. */
-function firstLineOf(head: string): string {
+function firstLine(head: string): string {
   const line = head.slice(0, head.indexOf("\n") + 1);
   return line.trim() === "" ? "" : line;
 }
 
-function inodeOf(id: string): string {
+function parseInode(id: string): string {
   return id.slice(id.indexOf(":") + 1);
 }

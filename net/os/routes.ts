@@ -46,8 +46,8 @@ export function sourceAddress(destination: string): string | undefined {
 
 function isOwnAddress(address: string): boolean {
   try {
-    return Object.values(networkInterfaces()).flat().some((one) =>
-      one?.address === address
+    return Object.values(networkInterfaces()).flat().some((entry) =>
+      entry?.address === address
     );
   } catch (error) {
     // A sandbox may forbid the netlink socket that lists the interfaces.

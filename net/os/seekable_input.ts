@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import { createGunzip } from "node:zlib";
 import { isProglogError, ProglogError } from "../../core/errors.ts";
-import { systemCodeOf } from "./system_error.ts";
+import { getSystemCode } from "./system_error.ts";
 import { standardInput } from "./terminal.ts";
 
 /** A read-only file with random access. */
@@ -79,12 +79,15 @@ async function spool(
   const plain = isGzip(raw.prefix) ? await peek(gunzip(raw.chunks)) : raw;
   checkPrefix(plain.prefix);
   const path = join(tmpdir(), `proglog-input-${randomUUID()}`);
-  const descriptor = spooling(name, () => fs.openSync(path, "wx+", 0o600));
+  const descriptor = withSpoolErrors(
+    name,
+    () => fs.openSync(path, "wx+", 0o600),
+  );
   try {
-    spooling(name, () => fs.unlinkSync(path));
+    withSpoolErrors(name, () => fs.unlinkSync(path));
     for await (const chunk of plain.chunks) {
       for (let at = 0; at < chunk.length;) {
-        at += spooling(name, () => fs.writeSync(descriptor, chunk, at));
+        at += withSpoolErrors(name, () => fs.writeSync(descriptor, chunk, at));
       }
     }
     return new InputFile(descriptor, name);
@@ -161,15 +164,15 @@ class InputFile implements SeekableInput {
 }
 
 /** Runs an operation on the temporary file, and names TMPDIR if it fails. */
-function spooling<T>(name: string, operation: () => T): T {
+function withSpoolErrors<T>(name: string, operation: () => T): T {
   try {
     return operation();
   } catch (cause) {
-    const isFull = /^(ENOSPC|EDQUOT)$/.test(systemCodeOf(cause));
+    const isFull = /^(ENOSPC|EDQUOT)$/.test(getSystemCode(cause));
     throw new ProglogError(
       isFull ? "disk_full" : "disk_failed",
       `Cannot copy ${name} to a temporary file in ${tmpdir()}: ${
-        isFull ? "the disk is full" : messageOf(cause)
+        isFull ? "the disk is full" : errorMessage(cause)
       }`,
       { details: { kind: "temporary_file" }, cause },
     );
@@ -186,9 +189,9 @@ function readError(name: string, cause: unknown): ProglogError {
 }
 
 function classify(cause: unknown): [ProglogError["code"], string, string] {
-  const code = systemCodeOf(cause);
+  const code = getSystemCode(cause);
   if (code.startsWith("Z_")) {
-    return ["corrupt", "gzip", `invalid gzip data: ${messageOf(cause)}`];
+    return ["corrupt", "gzip", `invalid gzip data: ${errorMessage(cause)}`];
   }
   switch (code) {
     case "ENOENT":
@@ -199,10 +202,10 @@ function classify(cause: unknown): [ProglogError["code"], string, string] {
     case "EACCES":
       return ["permission_denied", "input_file", "permission denied"];
     default:
-      return ["disk_failed", "input_file", messageOf(cause)];
+      return ["disk_failed", "input_file", errorMessage(cause)];
   }
 }
 
-function messageOf(error: unknown): string {
+function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

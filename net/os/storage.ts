@@ -1,7 +1,7 @@
 /** Reads the capacity and the free space of a file system. */
 import { statfsSync } from "node:fs";
 import { openLibc } from "./libc.ts";
-import { systemCodeOf } from "./system_error.ts";
+import { getSystemCode } from "./system_error.ts";
 
 /** The size of a file system, and the space available to this user. */
 export interface Storage {
@@ -13,11 +13,11 @@ export interface Storage {
  * Like {@link getStorage}, but returns undefined after a system error, such as
  * a missing directory.
  */
-export function storageIfKnown(directory: string): Storage | undefined {
+export function tryGetStorage(directory: string): Storage | undefined {
   try {
-    return storageOf(directory);
+    return getStorage(directory);
   } catch (error) {
-    if (systemCodeOf(error) === "") throw error;
+    if (getSystemCode(error) === "") throw error;
     return undefined;
   }
 }
@@ -26,13 +26,13 @@ export function storageIfKnown(directory: string): Storage | undefined {
  * Returns the size and the free space of the file system that contains
  * `directory`.
  */
-export function storageOf(directory: string): Storage {
-  const facts = statfsSync(directory);
-  const { bavail, blocks, bsize } = facts;
-  const { frsize = bsize } = facts as { readonly frsize?: number };
+export function getStorage(directory: string): Storage {
+  const stats = statfsSync(directory);
+  const { bavail, blocks, bsize } = stats;
+  const { frsize = bsize } = stats as { readonly frsize?: number };
   const blockBytes = bsize <= PAGE_BYTES
     ? bsize
-    : blockBytesOf(directory) ?? frsize;
+    : readFragmentBytes(directory) ?? frsize;
   return { freeBytes: bavail * blockBytes, totalBytes: blocks * blockBytes };
 }
 
@@ -48,15 +48,15 @@ const STATVFS_WORDS = 14;
  * for both fields, and that is often larger on FUSE mounts. Loading libc takes
  * a millisecond, so this is called only if the two may differ.
  */
-function blockBytesOf(directory: string): number | undefined {
+function readFragmentBytes(directory: string): number | undefined {
   const libc = openLibc({
     statvfs: { parameters: ["buffer", "buffer"], result: "i32" },
   });
   if (libc === undefined) return undefined;
-  const found = new BigUint64Array(STATVFS_WORDS);
+  const fields = new BigUint64Array(STATVFS_WORDS);
   const path = new TextEncoder().encode(`${directory}\0`);
-  const result = libc.symbols.statvfs(path, found);
+  const result = libc.symbols.statvfs(path, fields);
   libc.close();
-  const [, fragmentBytes = 0n] = found;
+  const [, fragmentBytes = 0n] = fields;
   return result === 0 && fragmentBytes > 0n ? Number(fragmentBytes) : undefined;
 }

@@ -4,7 +4,7 @@
  * The Linux error numbers that libuv, and therefore Node and Deno, have no name
  * for.
  */
-const UNNAMED: Readonly<Record<number, string>> = {
+const EXTRA_ERRNO_NAMES: Readonly<Record<number, string>> = {
   116: "ESTALE",
   122: "EDQUOT",
 };
@@ -13,19 +13,21 @@ const UNNAMED: Readonly<Record<number, string>> = {
  * Returns the errno name of a system error, such as "ENOENT", or "" for any
  * other error.
  */
-export function systemCodeOf(cause: unknown): string {
+export function getSystemCode(cause: unknown): string {
   if (!(cause instanceof Error)) return "";
   const { code } = cause as { readonly code?: unknown };
   if (typeof code === "string" && code !== "UNKNOWN") return code;
-  const number = systemNumberOf(cause);
-  return number === undefined ? "" : UNNAMED[number] ?? `errno ${number}`;
+  const number = getErrno(cause);
+  return number === undefined
+    ? ""
+    : EXTRA_ERRNO_NAMES[number] ?? `errno ${number}`;
 }
 
 /**
  * Returns the error number. Node stores it negated in `errno`, and Deno appends
  * it to the message, as in "(os error 122)".
  */
-function systemNumberOf(error: Error): number | undefined {
+function getErrno(error: Error): number | undefined {
   const { errno } = error as { readonly errno?: unknown };
   if (typeof errno === "number") return Math.abs(errno);
   const [, number] = /\(os error (\d+)\)$/.exec(error.message) ?? [];

@@ -40,7 +40,7 @@ const CONTEXTS = "contexts";
  */
 export function readConfigFile(path: string): ConfigFile {
   return parseConfig(
-    readText(path, { what: "config file", kind: "config" }),
+    readText(path, { noun: "config file", kind: "config" }),
     path,
   );
 }
@@ -50,35 +50,49 @@ export function readConfigFile(path: string): ConfigFile {
  * error messages.
  */
 export function parseConfig(text: string, path: string): ConfigFile {
-  const { [CONTEXTS]: contexts, ...rest } = mapIn(parseYaml(text, path), {
-    path,
-    what: "",
-  });
+  const { [CONTEXTS]: contexts, ...rest } = checkMapping(
+    parseYaml(text, path),
+    {
+      path,
+      location: "",
+    },
+  );
   return {
     path,
-    values: valuesIn(rest, path),
+    values: toConfigValues(rest, path),
     contexts: new Map(
-      Object.entries(mapIn(contexts, { path, what: ` under ${CONTEXTS}` }))
+      Object.entries(
+        checkMapping(contexts, { path, location: ` under ${CONTEXTS}` }),
+      )
         .map(([name, values]) => [
           name,
-          valuesIn(mapIn(values, { path, what: ` under ${name}` }), path),
+          toConfigValues(
+            checkMapping(values, { path, location: ` under ${name}` }),
+            path,
+          ),
         ]),
     ),
   };
 }
 
-function mapIn(
+function checkMapping(
   content: unknown,
-  { path, what }: { readonly path: string; readonly what: string },
+  { path, location }: { readonly path: string; readonly location: string },
 ): Record<string, unknown> {
   const map = content ?? {};
   if (!isScalar(map) && !Array.isArray(map)) {
     return map as Record<string, unknown>;
   }
-  throw invalid(path, `does not contain a mapping of keys to values${what}`);
+  throw configError(
+    path,
+    `does not contain a mapping of keys to values${location}`,
+  );
 }
 
-function valuesIn(map: Record<string, unknown>, path: string): ConfigValues {
+function toConfigValues(
+  map: Record<string, unknown>,
+  path: string,
+): ConfigValues {
   return new Map(
     Object.entries(map).filter(([, value]) => value !== null)
       .map(([key, value]) => [key, checkValue(value, { key, path })]),
@@ -86,10 +100,10 @@ function valuesIn(map: Record<string, unknown>, path: string): ConfigValues {
 }
 
 function parseYaml(text: string, path: string): unknown {
-  const document = parseDocument(withPlainBlanks(text));
+  const document = parseDocument(replaceNoBreakSpaces(text));
   const [error] = document.errors;
   if (error !== undefined) {
-    throw invalid(
+    throw configError(
       path,
       `is not valid YAML: ${error.message.split("\n")[0]}`,
       error,
@@ -111,7 +125,7 @@ function parseYaml(text: string, path: string): unknown {
   } catch (cause) {
     // The package throws ReferenceError for an alias that it cannot resolve.
     if (!(cause instanceof ReferenceError)) throw cause;
-    throw invalid(
+    throw configError(
       path,
       `is not valid YAML: ${cause.message}; put a value that starts with * in quotes`,
       cause,
@@ -123,7 +137,7 @@ function parseYaml(text: string, path: string): unknown {
  * Replaces no-break spaces before keys and values, which come from text copied
  * out of web pages and word processors.
  */
-function withPlainBlanks(text: string): string {
+function replaceNoBreakSpaces(text: string): string {
   return text.replace(
     /^[ \u00a0]*(?:-[ \u00a0]+)?(?:[\w.-]+:)?[ \u00a0]*/gm,
     (start) => start.replaceAll("\u00a0", " "),
@@ -136,7 +150,7 @@ function checkValue(
 ): ConfigValue {
   if (isScalar(value)) return value;
   if (Array.isArray(value) && value.every(isScalar)) return value;
-  throw invalid(
+  throw configError(
     at.path,
     `has an invalid value for the key ${at.key}: expected a scalar or a list of scalars`,
   );
@@ -147,7 +161,11 @@ function isScalar(value: unknown): value is Scalar {
     ["string", "number", "boolean"].includes(typeof value);
 }
 
-function invalid(path: string, reason: string, cause?: unknown): ProglogError {
+function configError(
+  path: string,
+  reason: string,
+  cause?: unknown,
+): ProglogError {
   return new ProglogError(
     "invalid_argument",
     `The config file ${path} ${reason}`,

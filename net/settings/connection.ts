@@ -8,7 +8,7 @@ import { isProglogError, ProglogError } from "../../core/errors.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import { isLoopback } from "../auth/loopback.ts";
 import { clientFiles, SECURITY_FILES } from "../auth/security_files.ts";
-import { isThere, readText } from "../os/files.ts";
+import { pathExists, readText } from "../os/files.ts";
 
 /** The agent address to use if none is configured. */
 export const DEFAULT_ADDRESS: Endpoint = { host: "127.0.0.1", port: 8400 };
@@ -36,7 +36,7 @@ export function findRemote(addrs: readonly Endpoint[]): Endpoint | undefined {
  * Returns the paths of a client's TLS files in a config directory. The default
  * client is root.
  */
-export function certificateFilesIn(
+export function clientCertificatePaths(
   directory: string,
   name?: string,
 ): CertificateFiles {
@@ -71,7 +71,7 @@ export function selectCertificate(
   if (!isDefault) return files;
   if (name !== undefined) {
     return {
-      ...certificateFilesIn(configDirectory, name),
+      ...clientCertificatePaths(configDirectory, name),
       caFile: files.caFile,
     };
   }
@@ -86,13 +86,13 @@ export function selectCertificate(
 function rejectAgentDirectory(certFile: string): void {
   const directory = dirname(certFile);
   try {
-    readText(certFile, { what: "certificate file", kind: "certificate" });
+    readText(certFile, { noun: "certificate file", kind: "certificate" });
     return;
   } catch (error) {
     // Any other error is reported when the client loads the file.
     if (!isProglogError(error, "not_found")) return;
   }
-  if (!isThere(certificateFilesIn(directory).caFile)) return;
+  if (!pathExists(clientCertificatePaths(directory).caFile)) return;
   throw new ProglogError(
     "not_found",
     `Cannot find a client certificate: ${directory} contains only an agent's certificates`,

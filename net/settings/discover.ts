@@ -9,10 +9,10 @@ import { ProglogError } from "../../core/errors.ts";
 import { findShellSyntax } from "../../core/shell_syntax.ts";
 import type { CertificateFiles } from "../auth/certificate_files.ts";
 import { configDirectory } from "../auth/security_files.ts";
-import { isThere } from "../os/files.ts";
+import { pathExists } from "../os/files.ts";
 import type { ConfigFile } from "./config_file.ts";
 import {
-  certificateFilesIn,
+  clientCertificatePaths,
   DEFAULT_ADDRESS,
   findRemote,
   parseAgentAddress,
@@ -28,7 +28,7 @@ import {
   type Environment,
   parseSwitch,
   selectContext,
-  variableOf,
+  toVariableName,
 } from "./sources.ts";
 
 /** The cluster that the settings select. */
@@ -63,7 +63,7 @@ export async function discoverCluster(
   const settings = await readSettings(env);
   const named = readAddresses(settings("addr"));
   const local = named === undefined
-    ? await findLocalAgent(defaultAddress, env, variableOf("addr"))
+    ? await findLocalAgent(defaultAddress, env, toVariableName("addr"))
     : undefined;
   const endpoints = named ?? [local?.address ?? defaultAddress];
   const cluster = {
@@ -82,7 +82,7 @@ function processEnvironment(name: string): string | undefined {
 }
 
 async function readSettings(env: Environment): Promise<Settings> {
-  const variable: Settings = (name) => readVariable(variableOf(name), env);
+  const variable: Settings = (name) => readVariable(toVariableName(name), env);
   const file = await readFile(singleText(variable("config-file")), env);
   if (file === undefined) return variable;
   const context = selectContext(file, singleText(variable("context")));
@@ -99,8 +99,8 @@ function readVariable(name: string, env: Environment): Setting | undefined {
   if (text === "") return undefined;
   const setting = { texts: [text], origin: `environment variable ${name}` };
   const found = findShellSyntax(text, { env, comments: "possible" });
-  if (found === undefined || isThere(text)) return setting;
-  throw invalid(setting, found.problem);
+  if (found === undefined || pathExists(text)) return setting;
+  throw settingError(setting, found.problem);
 }
 
 async function readFile(
@@ -108,7 +108,7 @@ async function readFile(
   env: Environment,
 ): Promise<ConfigFile | undefined> {
   const path = named ?? defaultConfigFile(env);
-  if (named === undefined && !isThere(path)) return undefined;
+  if (named === undefined && !pathExists(path)) return undefined;
   // Import lazily, so that programs without a config file do not load the YAML
   // parser.
   const { readConfigFile } = await import("./config_file.ts");
@@ -119,7 +119,7 @@ function readAddresses(setting: Setting | undefined): Endpoint[] | undefined {
   return setting?.texts.flatMap((text) => text.split(",")).map((text) => {
     const address = parseAgentAddress(text.trim());
     if (address !== undefined) return address;
-    throw invalid(setting, `has "${text}", which is not a valid address`);
+    throw settingError(setting, `has "${text}", which is not a valid address`);
   });
 }
 
@@ -131,11 +131,14 @@ function isInsecure(
   const text = singleText(setting) ?? "";
   const isOn = parseSwitch(text);
   if (isOn === undefined) {
-    throw invalid(setting, `is "${text}", which is not true or false`);
+    throw settingError(setting, `is "${text}", which is not true or false`);
   }
   const remote = isOn ? findRemote(addrs) : undefined;
   if (remote === undefined) return isOn;
-  throw invalid(setting, `is for loopback addresses only, not ${remote.host}`);
+  throw settingError(
+    setting,
+    `is for loopback addresses only, not ${remote.host}`,
+  );
 }
 
 function findFiles(
@@ -157,7 +160,7 @@ function findFiles(
     ? undefined
     : agent && agentCertificates(agent, name, env);
   const directory = configDirectory(env);
-  const defaults = local?.files ?? certificateFilesIn(directory);
+  const defaults = local?.files ?? clientCertificatePaths(directory);
   const files = {
     certFile: certFile ?? defaults.certFile,
     keyFile: keyFile ?? defaults.keyFile,
@@ -177,9 +180,9 @@ function singleText(setting: Setting | undefined): string | undefined {
   if (setting === undefined || setting.texts.length === 1) {
     return setting?.texts[0];
   }
-  throw invalid(setting, "must be a single value, not a list");
+  throw settingError(setting, "must be a single value, not a list");
 }
 
-function invalid({ origin }: Setting, problem: string): ProglogError {
+function settingError({ origin }: Setting, problem: string): ProglogError {
   return new ProglogError("invalid_argument", `The ${origin} ${problem}`);
 }

@@ -16,15 +16,15 @@ import type { CertificateFiles } from "../auth/certificate_files.ts";
 import { isLoopback } from "../auth/loopback.ts";
 import { configDirectory } from "../auth/security_files.ts";
 import {
+  listNames,
   makeDirectory,
-  namesIn,
   readText,
   removeFile,
   writeAtomically,
 } from "../os/files.ts";
-import { systemCodeOf } from "../os/system_error.ts";
-import { certificateFilesIn } from "./connection.ts";
-import { unreachableAt } from "./reach.ts";
+import { getSystemCode } from "../os/system_error.ts";
+import { clientCertificatePaths } from "./connection.ts";
+import { probeAddress } from "./probe.ts";
 import { type Environment, stateDirectory } from "./sources.ts";
 
 /** The record of an agent on this machine. */
@@ -52,8 +52,10 @@ export function recordAgent(
   env: Environment,
 ): () => void {
   const { name, dataDirectory } = agent;
-  const ofService = env("RUNTIME_DIRECTORY");
-  const directories = ofService ? [ofService] : directoriesOf(env);
+  const serviceDirectory = env("RUNTIME_DIRECTORY");
+  const directories = serviceDirectory
+    ? [serviceDirectory]
+    : runtimeDirectories(env);
   const id = crc32(new TextEncoder().encode(dataDirectory)).toString(16);
   const text = JSON.stringify({
     name,
@@ -79,7 +81,7 @@ export function recordAgent(
  * Returns the directories for agent records, in order of preference. The last one is
  * for a user without a runtime directory, as after `su` or on macOS.
  */
-function directoriesOf(env: Environment): string[] {
+function runtimeDirectories(env: Environment): string[] {
   const named = env("PROGLOG_RUNTIME_DIR") ?? "";
   if (named !== "") return [named];
   const own = env("XDG_RUNTIME_DIR") ?? "";
@@ -97,17 +99,19 @@ function directoriesOf(env: Environment): string[] {
  * `setting`.
  */
 export async function findLocalAgent(
-  usual: Endpoint,
+  defaultAddress: Endpoint,
   env: Environment,
   setting: string,
 ): Promise<{ agent: LocalAgent; address: Endpoint } | undefined> {
   const recorded = recordedAgents(env);
   if (recorded.length === 0) return undefined;
-  if (await unreachableAt(usual) === undefined) {
-    const agent = recorded.find(({ listensAt }) => covers(listensAt, usual));
-    return agent && { agent, address: usual };
+  if (await probeAddress(defaultAddress) === undefined) {
+    const agent = recorded.find(({ listensAt }) =>
+      covers(listensAt, defaultAddress)
+    );
+    return agent && { agent, address: defaultAddress };
   }
-  const running = await whichRun(recorded);
+  const running = await filterRunning(recorded);
   const [agent, ...others] = running;
   if (others.length === 0) return agent && { agent, address: agent.address };
   const addresses = running.map(({ address }) => formatEndpoint(address));
@@ -120,10 +124,12 @@ export async function findLocalAgent(
 }
 
 function recordedAgents(env: Environment): LocalAgent[] {
-  const agents = directoriesOf(env).flatMap((directory) =>
-    (readableNamesIn(directory) ?? [])
+  const agents = runtimeDirectories(env).flatMap((directory) =>
+    (tryListNames(directory) ?? [])
       .filter((name) => /^agent-\w+\.json$/.test(name))
-      .flatMap((name) => agentIn(textOf(join(directory, name)) ?? "") ?? [])
+      .flatMap((name) =>
+        parseRecord(tryReadText(join(directory, name)) ?? "") ?? []
+      )
   );
   // A killed agent may have left a record of the same address in another directory.
   const addresses = agents.map(({ listensAt }) => formatEndpoint(listensAt));
@@ -134,17 +140,17 @@ function recordedAgents(env: Environment): LocalAgent[] {
  * Lists a directory. Returns undefined if it is missing, or is private to
  * another user.
  */
-function readableNamesIn(directory: string): string[] | undefined {
+function tryListNames(directory: string): string[] | undefined {
   try {
-    return namesIn(directory);
+    return listNames(directory);
   } catch (error) {
-    if (systemCodeOf(error) !== "EACCES") throw error;
+    if (getSystemCode(error) !== "EACCES") throw error;
     return undefined;
   }
 }
 
-function agentIn(text: string): LocalAgent | undefined {
-  const { name, listens_at, address, config_dir } = objectIn(text);
+function parseRecord(text: string): LocalAgent | undefined {
+  const { name, listens_at, address, config_dir } = parseObject(text);
   const listensAt = parseEndpoint(`${listens_at}`);
   const reachedAt = parseEndpoint(`${address}`);
   return listensAt === undefined || reachedAt === undefined ? undefined : {
@@ -155,7 +161,7 @@ function agentIn(text: string): LocalAgent | undefined {
   };
 }
 
-function objectIn(text: string): Record<string, unknown> {
+function parseObject(text: string): Record<string, unknown> {
   try {
     return JSON.parse(text) ?? {};
   } catch (error) {
@@ -168,18 +174,20 @@ function objectIn(text: string): Record<string, unknown> {
  * Returns the agents that accept connections. A record is stale if its agent
  * was killed or the machine no longer has its address.
  */
-async function whichRun(agents: readonly LocalAgent[]): Promise<LocalAgent[]> {
+async function filterRunning(
+  agents: readonly LocalAgent[],
+): Promise<LocalAgent[]> {
   const own = Object.values(networkInterfaces()).flat()
-    .map((one) => one?.address);
-  const here = agents.filter(({ listensAt: { host } }) =>
+    .map((entry) => entry?.address);
+  const local = agents.filter(({ listensAt: { host } }) =>
     isAnyAddress(host) || isLoopback(host) || own.includes(host)
   );
   const failures = await Promise.all(
-    here.map(({ listensAt: { host, port } }) =>
-      unreachableAt({ host: isAnyAddress(host) ? "localhost" : host, port })
+    local.map(({ listensAt: { host, port } }) =>
+      probeAddress({ host: isAnyAddress(host) ? "localhost" : host, port })
     ),
   );
-  return here.filter((_, n) => failures[n] === undefined);
+  return local.filter((_, n) => failures[n] === undefined);
 }
 
 function covers(listensAt: Endpoint, { host, port }: Endpoint): boolean {
@@ -212,22 +220,24 @@ export function agentCertificates(
   name: string | undefined,
   env: Environment,
 ): AgentCertificates | undefined {
-  const ownAuthority = textOf(certificateFilesIn(configDirectory(env)).caFile);
-  const files = certificateFilesIn(agent.configDirectory, name);
-  const authority = textOf(files.caFile);
-  if (authority === undefined || authority === ownAuthority) return undefined;
-  const isComplete = [files.certFile, files.keyFile].every((path) =>
-    textOf(path) !== undefined
+  const ownCa = tryReadText(
+    clientCertificatePaths(configDirectory(env)).caFile,
   );
-  const overridesOwn = ownAuthority !== undefined;
+  const files = clientCertificatePaths(agent.configDirectory, name);
+  const agentCa = tryReadText(files.caFile);
+  if (agentCa === undefined || agentCa === ownCa) return undefined;
+  const isComplete = [files.certFile, files.keyFile].every((path) =>
+    tryReadText(path) !== undefined
+  );
+  const overridesOwn = ownCa !== undefined;
   if (!isComplete && overridesOwn) return undefined;
   return { files, isComplete, overridesOwn };
 }
 
 /** Reads a file; undefined if it is missing or unreadable. */
-function textOf(path: string): string | undefined {
+function tryReadText(path: string): string | undefined {
   try {
-    return readText(path, { what: "file", kind: "file" });
+    return readText(path, { noun: "file", kind: "file" });
   } catch (error) {
     if (!isProglogError(error)) throw error;
     return undefined;

@@ -17,7 +17,7 @@ export const VARIABLE_PREFIX = "PROGLOG_";
  * Returns the environment variable for a setting, such as PROGLOG_TLS_CA_FILE
  * for "tls-ca-file".
  */
-export function variableOf(setting: string): string {
+export function toVariableName(setting: string): string {
   return `${VARIABLE_PREFIX}${setting.toUpperCase().replaceAll("-", "_")}`;
 }
 

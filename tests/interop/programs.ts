@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import { isThere } from "../../net/os/files.ts";
+import { pathExists } from "../../net/os/files.ts";
 import { LINUX, succeeds } from "../support/requirements.ts";
 import { THREAD_ID } from "../support/thread_id.ts";
 
@@ -154,7 +154,7 @@ export function nginx() {
   const module = "/usr/lib/nginx/modules/ngx_stream_module.so";
   return {
     name: "nginx with the stream module",
-    isMet: succeeds("nginx", ["-v"]) && isThere(module),
+    isMet: succeeds("nginx", ["-v"]) && pathExists(module),
     remedy: "apt-get install nginx libnginx-mod-stream",
   };
 }
@@ -340,7 +340,7 @@ function directoryOf(name: string): string {
  */
 function installed(name: string, packages: readonly string[]): boolean {
   const directory = directoryOf(name);
-  if (isThere(directory)) return true;
+  if (pathExists(directory)) return true;
   if (!succeeds("npm", ["--version"])) return false;
   const own = `${directory}-${crypto.randomUUID()}`;
   Deno.mkdirSync(own, { recursive: true });
@@ -352,10 +352,10 @@ function installed(name: string, packages: readonly string[]): boolean {
   try {
     if (success) Deno.renameSync(own, directory);
   } catch (error) {
-    if (!isThere(directory)) throw error;
+    if (!pathExists(directory)) throw error;
   }
-  if (isThere(own)) Deno.removeSync(own, { recursive: true });
-  return isThere(directory);
+  if (pathExists(own)) Deno.removeSync(own, { recursive: true });
+  return pathExists(directory);
 }
 
 /** The directory of the interop tests, with a trailing slash. */

@@ -1,7 +1,7 @@
 /** Runs the examples that embed the log engine and Raft. */
 import assert from "node:assert/strict";
 import { appendAndRead } from "../../examples/embedded_log.ts";
-import { agreeOn } from "../../examples/embedded_raft.ts";
+import { replicate } from "../../examples/embedded_raft.ts";
 
 Deno.test("examples/embedded_log.ts keeps its records when it reopens the log", async () => {
   const directory = Deno.makeTempDirSync({ prefix: "proglog_example_" });
@@ -15,5 +15,5 @@ Deno.test("examples/embedded_log.ts keeps its records when it reopens the log", 
 
 Deno.test("examples/embedded_raft.ts replicates the same values to all nodes", async () => {
   const values = ["one", "two", "three"];
-  assert.deepEqual(await agreeOn(values), [values, values, values]);
+  assert.deepEqual(await replicate(values), [values, values, values]);
 });

@@ -9,11 +9,11 @@ import { chooseAddresses } from "../../../net/agent/addresses/choose_addresses.t
 import type { AgentOptions } from "../../../net/agent/agent_config.ts";
 import { createHost } from "../../../net/agent/host.ts";
 import { sourceAddress } from "../../../net/os/routes.ts";
-import { systemCodeOf } from "../../../net/os/system_error.ts";
+import { getSystemCode } from "../../../net/os/system_error.ts";
 import type { Logger } from "../../../net/telemetry/logger.ts";
 import { dnsResolver } from "../../../net/gossip/dns_resolver.ts";
 import type { AgentCommand } from "./agent_options.ts";
-import { unreachableAt } from "../../../net/settings/reach.ts";
+import { probeAddress } from "../../../net/settings/probe.ts";
 
 /** The offset added to the ports that are suggested for a second agent. */
 const PORT_STEP = 10;
@@ -34,7 +34,7 @@ export function resolveAgentAddresses(
     network: {
       resolver: dnsResolver,
       sourceAddress,
-      accepts: async (endpoint) => await unreachableAt(endpoint) === undefined,
+      accepts: async (endpoint) => await probeAddress(endpoint) === undefined,
     },
     isDefault: {
       bind: optionSource(command, "bindAddr") === "default",
@@ -81,5 +81,5 @@ export function withStartHint(error: unknown, options: AgentOptions): unknown {
 function findRootCauseCode(error: Error): string {
   return error.cause instanceof Error
     ? findRootCauseCode(error.cause)
-    : systemCodeOf(error);
+    : getSystemCode(error);
 }

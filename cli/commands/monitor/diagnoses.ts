@@ -18,7 +18,7 @@ import {
 } from "./cluster_snapshot.ts";
 import { withClient } from "../../shared/connection.ts";
 import type { ClientOptions } from "../../options/options.ts";
-import { unreachableAt } from "../../../net/settings/reach.ts";
+import { probeAddress } from "../../../net/settings/probe.ts";
 import { formatDuration } from "../../text/units.ts";
 
 /** The result of one check. */
@@ -194,7 +194,7 @@ async function checkPort(
   const endpoint = parseEndpoint(address ?? "");
   const failure = endpoint === undefined
     ? "its address is unknown"
-    : await unreachableAt(endpoint);
+    : await probeAddress(endpoint);
   return failure === undefined
     ? { what: `${what} is reachable at ${address}` }
     : {

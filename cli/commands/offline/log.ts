@@ -3,7 +3,7 @@
  * stopped agent.
  */
 import { isSystemName } from "../../../core/system_files.ts";
-import { namesIn } from "../../../net/os/files.ts";
+import { listNames } from "../../../net/os/files.ts";
 import type { AnyCommand, OptionsOf } from "../../options/commander.ts";
 import { basename, dirname, join, resolve } from "node:path";
 import { ProglogError } from "../../../core/errors.ts";
@@ -134,8 +134,8 @@ function dumpCommand(): AnyCommand {
  */
 function findLogDirectories(directory: string): string[] {
   const groups = join(directory, "groups");
-  const names = namesIn(groups)?.filter((name) =>
-    !isSystemName(name) && namesIn(join(groups, name)) !== undefined
+  const names = listNames(groups)?.filter((name) =>
+    !isSystemName(name) && listNames(join(groups, name)) !== undefined
   );
   if (names !== undefined) {
     return names.map((name) => join(groups, name, "log"));
@@ -145,7 +145,8 @@ function findLogDirectories(directory: string): string[] {
   const legacy = join(directory, FORMAT_1_LOG, "log");
   const current = join(directory, "log");
   return [
-    [legacy, current].find((path) => namesIn(path) !== undefined) ?? directory,
+    [legacy, current].find((path) => listNames(path) !== undefined) ??
+      directory,
   ];
 }
 

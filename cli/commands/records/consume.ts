@@ -4,7 +4,7 @@
  */
 import { createScheduler } from "../../../net/os/clock.ts";
 import { onSignal } from "../../../net/os/process.ts";
-import { onReaderGone } from "../../../net/os/reader_watch.ts";
+import { onStdoutClosed } from "../../../net/os/stdout_watch.ts";
 import {
   type AnyCommand,
   type CommandWith,
@@ -23,8 +23,8 @@ import {
   valueOption,
 } from "../../options/options.ts";
 import {
-  fileSizeOf,
   isTerminal,
+  redirectedFileSize,
   terminalSize,
 } from "../../../net/os/terminal.ts";
 import { printNotice } from "../../terminal/output.ts";
@@ -187,7 +187,7 @@ async function consume(command: ConsumeCommand): Promise<void> {
   const stop = new AbortController();
   const unlisten = onSignal(["SIGINT"], () => stop.abort());
   const unwatch = options.follow
-    ? onReaderGone(() => stop.abort())
+    ? onStdoutClosed(() => stop.abort())
     : () => undefined;
   const sinceMs = options.since;
   const from: StartPosition = sinceMs === undefined
@@ -232,7 +232,7 @@ function createProgress(
   { count }: ConsumeValues,
 ): Progress | undefined {
   const isOnTerminal = isTerminal("stderr") &&
-    fileSizeOf("stdout") !== undefined;
+    redirectedFileSize("stdout") !== undefined;
   if (!isOnTerminal) return undefined;
   return new Progress("records", count);
 }

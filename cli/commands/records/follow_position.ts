@@ -16,12 +16,12 @@ import {
 } from "../../../net/client/mod.ts";
 import { type FileLock, tryLock } from "../../../net/os/file_lock.ts";
 import {
-  isThere,
+  listNames,
   makePrivateDirectory,
-  namesIn,
+  pathExists,
   writeAtomically,
 } from "../../../net/os/files.ts";
-import { writing } from "../../../net/os/replacement.ts";
+import { withWriteErrors } from "../../../net/os/replacement.ts";
 import {
   INITIAL_ROTATION_STATE,
   type RotationState,
@@ -58,14 +58,14 @@ export class PositionFile {
     this.#directory = join(stateDirectory, "proglog-follow");
     this.#path = join(this.#directory, positionFileName(target));
     this.#target = target;
-    const lock = writing(this.#path, () => {
+    const lock = withWriteErrors(this.#path, () => {
       makePrivateDirectory(this.#directory);
       return tryLock(`${this.#path}.lock`, FILE_MODE);
     });
     if (lock === undefined) throw lockedError(target);
     this.#lock = lock;
     try {
-      this.#state = isThere(this.#path)
+      this.#state = pathExists(this.#path)
         ? readState(this.#path, target)
         : initialState();
     } catch (error) {
@@ -100,7 +100,7 @@ export class PositionFile {
     const savedMs = (path: string) =>
       statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
     const ownMs = this.#state.epoch === 0 ? 0 : savedMs(this.#path);
-    return (namesIn(this.#directory) ?? [])
+    return (listNames(this.#directory) ?? [])
       .filter((name) =>
         name.startsWith(fileNamePrefix(file)) && /\.json$/.test(name)
       )

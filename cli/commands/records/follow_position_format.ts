@@ -102,7 +102,7 @@ export function readState(
   path: string,
   { file }: Pick<FollowTarget, "file">,
 ): FollowState {
-  const text = readText(path, { what: "position file", kind: "position" });
+  const text = readText(path, { noun: "position file", kind: "position" });
   const json = parseObject(text);
   const { version = 1, place, ...fields } = json ?? {};
   if (typeof version === "number" && version > VERSION) {

@@ -8,7 +8,7 @@
 import { statSync } from "node:fs";
 import { isProglogError } from "../../../core/errors.ts";
 import { type ProglogClient, RecordBuilder } from "../../../net/client/mod.ts";
-import { infoOf } from "../../../net/os/file_content.ts";
+import { toFileInfo } from "../../../net/os/file_content.ts";
 import { encodeProduceRequest } from "../../../net/rpc/log_messages.ts";
 import { hashValue, type PositionFile } from "./follow_position.ts";
 import type { FollowState, FollowTarget } from "./follow_position_format.ts";
@@ -62,7 +62,7 @@ function belongsToFile(
 ): boolean {
   if (target !== undefined) return true;
   const stats = statSync(file, { throwIfNoEntry: false });
-  return stats !== undefined && rotation.files[0]?.id === infoOf(stats).id;
+  return stats !== undefined && rotation.files[0]?.id === toFileInfo(stats).id;
 }
 
 interface RecoveryQuery {

@@ -3,8 +3,8 @@
  * Offsets are printed only after they are acknowledged.
  */
 import {
-  fileSizeOf,
   isTerminal,
+  redirectedFileSize,
   standardInput,
 } from "../../../net/os/terminal.ts";
 import {
@@ -129,7 +129,7 @@ async function produce(
     await job.addValues(function* () {
       for (const value of values) yield utf8.encode(value);
       for (const path of files) {
-        yield readBytes(path, { what: "file", kind: "input" }, LINE_BYTES_MAX);
+        yield readBytes(path, { noun: "file", kind: "input" }, LINE_BYTES_MAX);
       }
     }());
     await job.finish();
@@ -186,7 +186,7 @@ function createJsonParser(options: ProduceValues): JsonRecords | undefined {
  * file.
  */
 function createInputProgress(): Progress {
-  const inputBytes = fileSizeOf("stdin");
+  const inputBytes = redirectedFileSize("stdin");
   return new Progress(
     "records",
     inputBytes === undefined ? undefined : { inputBytes },

@@ -17,7 +17,7 @@ import {
 } from "../../../net/client/mod.ts";
 import { clusterReplacedError } from "../../../net/client/retry.ts";
 import { createClock, createScheduler } from "../../../net/os/clock.ts";
-import { isThere } from "../../../net/os/files.ts";
+import { pathExists } from "../../../net/os/files.ts";
 import { environment } from "../../../net/os/process.ts";
 import {
   checkFollowable,
@@ -67,7 +67,7 @@ export async function followFile(
 ): Promise<void> {
   const file = resolve(options.file);
   checkFollowable(file);
-  if (!isThere(file)) {
+  if (!pathExists(file)) {
     const note = /[*?]/.test(file)
       ? " (--follow does not expand patterns)"
       : "";

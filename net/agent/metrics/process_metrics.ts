@@ -5,8 +5,8 @@
 import process from "node:process";
 import v8 from "node:v8";
 import { openFilesMax } from "../../os/file_limit.ts";
-import { namesIn } from "../../os/files.ts";
-import { storageOf } from "../../os/storage.ts";
+import { listNames } from "../../os/files.ts";
+import { getStorage } from "../../os/storage.ts";
 import type { Metric } from "../../telemetry/metrics.ts";
 import { VERSION } from "../../version.ts";
 import type { StallMonitor } from "../stall_monitor.ts";
@@ -54,7 +54,7 @@ export function processMetrics(
     gauge(
       "process_open_fds",
       "Open files and connections.",
-      () => namesIn("/proc/self/fd")?.length ?? 0,
+      () => listNames("/proc/self/fd")?.length ?? 0,
     ),
     gauge(
       "process_max_fds",
@@ -87,12 +87,12 @@ export function processMetrics(
     gauge(
       "proglog_storage_free_bytes",
       "Free space on the disk of the data directory.",
-      () => storageOf(dataDirectory).freeBytes,
+      () => getStorage(dataDirectory).freeBytes,
     ),
     gauge(
       "proglog_storage_total_bytes",
       "Size of the disk of the data directory.",
-      () => storageOf(dataDirectory).totalBytes,
+      () => getStorage(dataDirectory).totalBytes,
     ),
   ];
 }

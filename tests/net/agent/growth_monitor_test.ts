@@ -13,7 +13,7 @@ function createMonitor() {
   const process = { bytes: LARGE_BYTES - 1, collections: 0 };
   const monitor = new GrowthMonitor({
     residentBytes: () => process.bytes,
-    collectInSteps: () => void (process.collections += 1),
+    collectIncrementally: () => void (process.collections += 1),
   }, time);
   /**
    * Sets the resident size and returns the number of collections that it

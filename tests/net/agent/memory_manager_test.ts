@@ -14,10 +14,10 @@ function createManager() {
   const calls: string[] = [];
   const memory = {
     residentBytes: () => 0,
-    collectInSteps: () =>
+    collectIncrementally: () =>
       assert.fail("A small process needs no full collection"),
     collectYoung: () => void calls.push("young"),
-    giveBackPages: () => void calls.push("pages"),
+    releaseFreePages: () => void calls.push("pages"),
   };
   return { time, calls, manager: new MemoryManager(memory, time) };
 }

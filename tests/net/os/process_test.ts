@@ -9,14 +9,14 @@ Deno.test("environment() falls back to the user's home directory if HOME is empt
     console.log(environment("HOME") === environment("OLD_HOME"));`;
   const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: ["eval", program],
-    env: { HOME: "", OLD_HOME: await homeOfUser() },
+    env: { HOME: "", OLD_HOME: await readHomeDirectory() },
   }).output();
   const text = new TextDecoder();
   assert.equal(text.decode(stdout), "true\n", text.decode(stderr));
 });
 
 /** Returns the current user's home directory from /etc/passwd. */
-async function homeOfUser(): Promise<string> {
+async function readHomeDirectory(): Promise<string> {
   const uid = `${Deno.uid()}`;
   const users = await Deno.readTextFile("/etc/passwd");
   const line = users.split("\n").find((user) => user.split(":")[2] === uid);

@@ -22,7 +22,7 @@ function temporaryDirectory() {
 
 const write = (path, text = "new") =>
   writeAtomically({ path, text, mode: 0o600 });
-const modeOf = (path) => Deno.statSync(path).mode & 0o7777;
+const fileMode = (path) => Deno.statSync(path).mode & 0o7777;
 
 Deno.test("revokeTokens() revokes the token in the target of a symbolic link", () => {
   using directory = temporaryDirectory();
@@ -44,7 +44,7 @@ Deno.test("writeAtomically() follows a chain of relative links to a file that do
   Deno.symlinkSync("../alias/../target", path("a/second"));
   write(path("alias/first"));
   assert.equal(Deno.readTextFileSync(path("a/target")), "new");
-  assert.equal(modeOf(path("a/target")), 0o600);
+  assert.equal(fileMode(path("a/target")), 0o600);
   assert.ok(Deno.lstatSync(path("a/b/first")).isSymlink);
 });
 
@@ -54,7 +54,7 @@ Deno.test("writeAtomically() keeps the mode of an existing file", () => {
   write(path, "old");
   Deno.chmodSync(path, 0o640);
   write(path);
-  assert.equal(modeOf(path), 0o640);
+  assert.equal(fileMode(path), 0o640);
 });
 
 testWith(
@@ -87,9 +87,9 @@ Deno.test("writeAtomically() changes nothing and names the cause if a file canno
     directory: /Cannot write .*directory: it is not a regular file/,
   };
   for (const [name, message] of Object.entries(rows)) {
-    const files = ["first", name].map((one) => ({
-      path: path(one),
-      text: one,
+    const files = ["first", name].map((fileName) => ({
+      path: path(fileName),
+      text: fileName,
       mode: 0o600,
     }));
     assert.throws(() => writeAtomically(...files), {

@@ -1,10 +1,10 @@
 // Tests reading the size of a file system.
 
 import assert from "node:assert/strict";
-import { storageIfKnown } from "../../../net/os/storage.ts";
+import { tryGetStorage } from "../../../net/os/storage.ts";
 
 Deno.test("tryGetStorage() returns undefined for a missing directory", () => {
-  const here = storageIfKnown(import.meta.dirname ?? "");
+  const here = tryGetStorage(import.meta.dirname ?? "");
   assert.ok(here !== undefined && here.totalBytes >= here.freeBytes);
-  assert.equal(storageIfKnown("/nowhere/at/all"), undefined);
+  assert.equal(tryGetStorage("/nowhere/at/all"), undefined);
 });

@@ -1,7 +1,7 @@
 // Tests extracting errno names from the errors of Deno and Node.
 
 import assert from "node:assert/strict";
-import { systemCodeOf } from "../../../net/os/system_error.ts";
+import { getSystemCode } from "../../../net/os/system_error.ts";
 
 const ERRORS = {
   "an error that libuv names": [{ code: "ENOENT" }, "x", "ENOENT"],
@@ -18,6 +18,6 @@ const ERRORS = {
 for (const [name, [properties, message, code]] of Object.entries(ERRORS)) {
   Deno.test(`getSystemCode() handles ${name}`, () => {
     const error = Object.assign(new Error(message), properties);
-    assert.equal(systemCodeOf(error), code);
+    assert.equal(getSystemCode(error), code);
   });
 }

@@ -12,11 +12,11 @@ Deno.test("parseConfig() reads YAML and JSON", () => {
     "x",
     "y",
   ]]]);
-  const valuesIn = (text: string) => parseConfig(text, "f").values;
-  assert.deepEqual(valuesIn("a: 1\nb: true\nc: [x, y]\n"), expected);
-  assert.deepEqual(valuesIn('{"a":1,"b":true,"c":["x","y"]}'), expected);
-  assert.deepEqual(valuesIn(""), new Map());
-  assert.deepEqual(valuesIn("a:\n"), new Map());
+  const parseValues = (text: string) => parseConfig(text, "f").values;
+  assert.deepEqual(parseValues("a: 1\nb: true\nc: [x, y]\n"), expected);
+  assert.deepEqual(parseValues('{"a":1,"b":true,"c":["x","y"]}'), expected);
+  assert.deepEqual(parseValues(""), new Map());
+  assert.deepEqual(parseValues("a:\n"), new Map());
   const { values, contexts } = parseConfig(
     "context: x\ncontexts:\n  x:\n    as: alice\n",
     "f",
@@ -84,7 +84,7 @@ Deno.test("readConfigFile() accepts common editor formats, and keeps numeric-loo
     ]);
     Deno.writeFileSync(
       path,
-      Uint8Array.from("a: 1\nb: Jos\xe9\n", (one) => one.charCodeAt(0)),
+      Uint8Array.from("a: 1\nb: Jos\xe9\n", (char) => char.charCodeAt(0)),
     );
     assert.throws(() => readConfigFile(path), /line 2 is not UTF-8 but prob/);
   } finally {

@@ -34,7 +34,7 @@ import {
   type Process,
   schedulerOf,
 } from "../world/host.ts";
-import { SyncPace } from "../../../net/os/disk.ts";
+import { SyncPolicy } from "../../../net/os/disk.ts";
 import type { Random } from "../../../core/env.ts";
 
 /**
@@ -47,14 +47,14 @@ function syncTime(machine: Machine, options: {
   readonly maxMs: () => number;
   readonly saw: (sight: string) => void;
 }): () => Promise<void> {
-  const pace = new SyncPace();
+  const pace = new SyncPolicy();
   return async () => {
     const delayMs = machine.random.between({ from: 0, to: options.maxMs() });
-    const place = pace.place;
+    const place = pace.mode;
     options.saw(`sync_on_${place}`);
     if (place === "loop") machine.standStill(delayMs);
     else await new Promise<void>((resolve) => machine.after(delayMs, resolve));
-    pace.took(place, delayMs);
+    pace.record(place, delayMs);
   };
 }
 

@@ -7,20 +7,20 @@ import { openLibc } from "./libc.ts";
 const INTERVAL_MS = 1_000;
 const STDOUT = 1;
 /** The poll events for a closed reader: POLLERR and POLLHUP. */
-const GONE = 8 | 16;
+const CLOSED_EVENTS = 8 | 16;
 
 /**
  * Calls `listener` once when the reader closes stdout, and returns a function
  * that stops watching. It works only on Linux.
  */
-export function onReaderGone(listener: () => void): () => void {
+export function onStdoutClosed(listener: () => void): () => void {
   const libc = openLibc({
     poll: { parameters: ["buffer", "usize", "i32"], result: "i32" },
   });
   if (libc === undefined) return () => undefined;
   // struct pollfd: int fd, short events, short revents.
-  const polled = new Uint8Array(8);
-  const view = new DataView(polled.buffer);
+  const pollfd = new Uint8Array(8);
+  const view = new DataView(pollfd.buffer);
   view.setInt32(0, STDOUT, true);
   let isWatching = true;
   const stop = (): void => {
@@ -29,8 +29,8 @@ export function onReaderGone(listener: () => void): () => void {
     clearInterval(timer);
   };
   const timer = setInterval(() => {
-    libc.symbols.poll(polled, 1n, 0);
-    if ((view.getInt16(6, true) & GONE) === 0) return;
+    libc.symbols.poll(pollfd, 1n, 0);
+    if ((view.getInt16(6, true) & CLOSED_EVENTS) === 0) return;
     stop();
     listener();
   }, INTERVAL_MS);

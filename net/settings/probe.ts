@@ -8,7 +8,7 @@ const CONNECT_MS_MAX = 2_000;
  * Tries to connect. Resolves to the reason for a failure, or to undefined on
  * success.
  */
-export function unreachableAt(
+export function probeAddress(
   { host, port }: Endpoint,
 ): Promise<string | undefined> {
   return new Promise((resolve) => {

@@ -1,7 +1,8 @@
 /**
- * Applies claims (alive, suspect, dead, left) to the table: who wins is
- * decided in `precedence.ts`, this does what follows from it: timers, gossip,
- * refutation, and news for the layer above.
+ * Applies claims about members (alive, suspect, dead, left) to the member
+ * table. precedence.ts decides which claim wins. This module carries out the
+ * consequences: suspicion timers, broadcasts, refutations and delegate
+ * notifications.
  */
 import { equalBytes } from "../bytes.ts";
 import { isPlainName } from "../names.ts";
@@ -30,7 +31,10 @@ import {
 import { encodeAccusation } from "./wire/swim_messages.ts";
 import type { NodeStatus } from "./wire/push_pull_codec.ts";
 
-/** Whether an incarnation that others name can have come by now. */
+/**
+ * Reports whether a received incarnation is within the ceiling (ceilings.ts).
+ * Emits a notice if it is not.
+ */
 export function isPossible(
   state: SwimState,
   claim: "alive" | "accusation",
@@ -38,12 +42,15 @@ export function isPossible(
 ): boolean {
   if (incarnation <= incarnationMax(wallMs(state), claim)) return true;
   state.delegate.onNotice(
-    `Refused an incarnation that cannot be: ${incarnation}`,
+    `Rejected an implausibly high incarnation: ${incarnation}`,
   );
   return false;
 }
 
-/** A member says that it is alive, or another says so for it. */
+/**
+ * Applies a claim that a member is alive, sent by that member or relayed by
+ * another.
+ */
 export function applyAlive(state: SwimState, claim: Alive): void {
   const alive = withPort(state, claim);
   if (!isPlausible(alive) || !isPlainName(claim.node)) return;
@@ -53,7 +60,7 @@ export function applyAlive(state: SwimState, claim: Alive): void {
   if (isMoved) {
     const verdict = judgeElsewhere(state, known, alive);
     if (verdict === "refute") {
-      state.delegate.onNotice("Refuting an earlier claim of ours");
+      state.delegate.onNotice("Refuting an earlier claim about this node");
       return refute(state, alive.incarnation);
     }
     if (verdict === "ignore") return;
@@ -66,13 +73,15 @@ export function applyAlive(state: SwimState, claim: Alive): void {
   if (isNews || isMoved) acceptAlive(state, known, alive);
 }
 
-/** Someone suspects a member, or says that it is dead or left. */
+/** Applies a claim that a member is suspect, dead or has left. */
 export function applyAccusation(state: SwimState, claim: Accusation): void {
   const known = state.members.get(claim.node);
   if (known === undefined) return;
   if (claim.node === state.config.name && state.phase === "running") {
     if (judgeAccusation(known, claim.incarnation) === "refute") {
-      state.delegate.onNotice(`Refuting that we are ${claim.kind}`);
+      state.delegate.onNotice(
+        `Refuting a claim that this node is ${claim.kind}`,
+      );
       refute(state, claim.incarnation);
     }
     return;
@@ -88,12 +97,12 @@ export function applyAccusation(state: SwimState, claim: Accusation): void {
   }
 }
 
-/** Suspects whose time is over are dead. */
+/** Declares dead all suspects whose timeout has expired. */
 export function tickSuspicions(state: SwimState): void {
   for (const [name, suspicion] of state.suspicions) {
     if (suspicion.deadlineMs > state.nowMs) continue;
     const member = state.members.get(name)!;
-    state.delegate.onNotice(`Suspect ${name} has not answered in time`);
+    state.delegate.onNotice(`Suspect ${name} did not respond in time`);
     applyAccusation(state, {
       kind: "dead",
       incarnation: member.incarnation,
@@ -103,14 +112,19 @@ export function tickSuspicions(state: SwimState): void {
   }
 }
 
-/** Tells everyone that we are alive, with an incarnation that beats `accused`. */
+/**
+ * Broadcasts that this node is alive, with an incarnation higher than
+ * `accused`.
+ */
 function refute(state: SwimState, accused: number): void {
   state.incarnation = refutingIncarnation(state.incarnation, accused);
   adjustHealth(state, 1);
   announceOurselves(state);
 }
 
-/** Reads our meta data again and tells everyone, under the current incarnation. */
+/**
+ * Reloads the local metadata and broadcasts it with the current incarnation.
+ */
 export function announceOurselves(state: SwimState): void {
   const own = ownMember(state);
   const meta = state.delegate.meta();
@@ -121,7 +135,7 @@ export function announceOurselves(state: SwimState): void {
   if (isUpdate) state.delegate.onUpdate(own);
 }
 
-/** Our own leave: we are the one who may say that we are gone. */
+/** Broadcasts that this node has left, as a "dead" claim about itself. */
 export function announceLeave(state: SwimState): void {
   const name = state.config.name;
   applyAccusation(state, {
@@ -132,7 +146,7 @@ export function announceLeave(state: SwimState): void {
   });
 }
 
-/** A port of 0 means "the port that you use yourself". */
+/** Replaces port 0, which means the same port as the receiver's. */
 function withPort(state: SwimState, claim: Alive): Alive {
   if (claim.port !== 0) return claim;
   return { ...claim, port: state.config.advertisePort };
@@ -166,7 +180,10 @@ function addMember(state: SwimState, alive: Alive): void {
   acceptAlive(state, member, alive);
 }
 
-/** Others have our name and address, but perhaps from an earlier life of ours. */
+/**
+ * Handles an alive claim with this node's name and address. It may stem from
+ * before a restart, and is refuted if it differs from the current state.
+ */
 function applyOwnAlive(state: SwimState, alive: Alive): void {
   const own = ownMember(state);
   if (isGone(own.status) || alive.incarnation < own.incarnation) return;
@@ -180,7 +197,7 @@ function acceptAlive(state: SwimState, member: Member, alive: Alive): void {
   const wasGone = isGone(member.status);
   const isUpdate = isElsewhere(member, alive) ||
     !equalBytes(member.meta, alive.meta);
-  // The claim's bytes are views of its packet, which is not ours to keep.
+  // Copy the bytes, because they are views into the received packet.
   member.address = alive.address.slice();
   member.port = alive.port;
   member.endpoint = endpointOf(alive.address, alive.port)!;
@@ -221,6 +238,10 @@ function suspect(state: SwimState, member: Member, from: string): void {
   state.suspicions.set(member.name, suspicion);
 }
 
+/**
+ * Counts a claim as confirmation of a running suspicion, and rebroadcasts it if
+ * it is new.
+ */
 function confirm(state: SwimState, member: Member, claim: Accusation): void {
   const suspicion = state.suspicions.get(member.name);
   if (suspicion === undefined) return;

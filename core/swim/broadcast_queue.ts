@@ -1,7 +1,8 @@
 /**
- * Messages on their way to everyone, each sent a bounded number of times:
- * least sent first, then the longest, then the newest, as many as fit. A new
- * message with the key of an old one takes its place.
+ * Implements the queue of messages to gossip, each of which is transmitted a
+ * bounded number of times. Packets are filled with the least transmitted
+ * messages first, then the longest, then the newest. A new message replaces a
+ * queued one with the same key.
  */
 import { BROADCASTS_MAX } from "./swim_limits.ts";
 
@@ -12,22 +13,30 @@ interface Broadcast {
   sent: number;
 }
 
+/** The space available for broadcasts in one packet. */
 export interface PacketBudget {
-  /** Bytes that each message costs besides its own. */
+  /** Framing overhead per message. */
   readonly overheadBytes: number;
   readonly limitBytes: number;
   readonly countMax: number;
 }
 
-/** How often one message is sent in a cluster of `members`. */
+/**
+ * Returns how many times a message is transmitted in a cluster of `members`
+ * nodes.
+ */
 export function transmissionsMax(multiplier: number, members: number): number {
   return multiplier * Math.ceil(Math.log10(members + 1));
 }
 
+/** A bounded priority queue of broadcasts. */
 export class BroadcastQueue {
   readonly #multiplier: number;
   readonly #byKey = new Map<string, Broadcast>();
-  /** By times sent; within one, by `compare`. */
+  /**
+   * The broadcasts grouped by transmission count. Each tier is sorted by
+   * `compare`.
+   */
   readonly #tiers: Broadcast[][] = [];
   #nextId = 1;
 
@@ -35,16 +44,20 @@ export class BroadcastQueue {
     this.#multiplier = retransmitMultiplier;
   }
 
+  /** The number of queued messages. */
   get size(): number {
     return this.#byKey.size;
   }
 
-  /** Whether the message under `key` still has transmissions left. */
+  /** Reports whether the message with this key has transmissions left. */
   has(key: string): boolean {
     return this.#byKey.has(key);
   }
 
-  /** Queues `bytes` under `key`; the oldest message makes room if it is full. */
+  /**
+   * Queues a message under `key`. If the queue is full, the oldest message is
+   * dropped.
+   */
   push(key: string, bytes: Uint8Array): void {
     this.remove(key);
     if (this.#byKey.size >= BROADCASTS_MAX) {
@@ -56,6 +69,7 @@ export class BroadcastQueue {
     this.#insert(broadcast);
   }
 
+  /** Removes the message with this key, if any. */
   remove(key: string): void {
     const broadcast = this.#byKey.get(key);
     if (broadcast === undefined) return;
@@ -64,7 +78,9 @@ export class BroadcastQueue {
     tier.splice(findPlace(tier, broadcast), 1);
   }
 
-  /** Takes what fits in one packet, and counts it as sent. */
+  /**
+   * Returns the messages that fit in one packet and counts them as transmitted.
+   */
   take(budget: PacketBudget, members: number): Uint8Array[] {
     if (this.#byKey.size === 0) return [];
     const taken: Broadcast[] = [];
@@ -102,7 +118,7 @@ export class BroadcastQueue {
   }
 }
 
-/** Longest first, then newest first. No two broadcasts are equal. */
+/** Orders broadcasts longest first, then newest first. No two compare equal. */
 function compare(a: Broadcast, b: Broadcast): number {
   return b.bytes.length - a.bytes.length || b.id - a.id;
 }
@@ -115,7 +131,10 @@ function firstThatFits(tier: readonly Broadcast[], limitBytes: number): number {
   return lowestIndex(tier, (other) => other.bytes.length <= limitBytes);
 }
 
-/** The first index where `holds` is true; it must stay true from there on. */
+/**
+ * Returns the first index at which `predicate` is true, by binary search. It
+ * must also be true at all later indexes.
+ */
 function lowestIndex(
   tier: readonly Broadcast[],
   holds: (broadcast: Broadcast) => boolean,

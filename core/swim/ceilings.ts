@@ -1,19 +1,29 @@
 /**
- * How far the counters of gossip can have come by now. Incarnations and Lamport
- * times only ever grow, and the node that names the last one has the last word; so what
- * is above a ceiling that moves with the time of day is refused. A member's word
- * that it is alive may be a little above it: what is accused can be outdone at
- * once, for ever. All nodes have about one ceiling, whenever they started.
+ * Computes upper limits for incarnations and Lamport times. These counters only
+ * increase and the highest value wins, so a forged maximum could never be
+ * overridden. Values above a ceiling that rises with the wall clock are
+ * therefore rejected. The ceiling is roughly the same on all nodes, whenever
+ * they started. It is slightly higher for alive claims, so any accepted
+ * accusation can be refuted immediately.
  */
 
-/** 2020-01-01: no cluster of ours is older. */
+/** 2020-01-01, which predates every proglog cluster. */
 const EPOCH_MS = 1_577_836_800_000;
-/** For nodes whose clock is before the epoch, or shortly after it. */
+/**
+ * The minimum ceiling, for nodes whose clock is before or shortly after the
+ * epoch.
+ */
 const FLOOR = 2 ** 20;
-/** Clocks differ, and a refutation is one above what it outdoes. */
+/**
+ * Allowance for clock skew, and for a refutation being one above the
+ * accusation.
+ */
 const SLACK_MS = 60_000;
 
-/** One a second at most, for a member's whole life; 2^32 of them are 136 years. */
+/**
+ * Returns the highest acceptable incarnation. It rises by one per second, so 32
+ * bits last for 136 years.
+ */
 export function incarnationMax(
   wallMs: number,
   claim: "alive" | "accusation",
@@ -23,7 +33,10 @@ export function incarnationMax(
   return Math.max(FLOOR + slackMs / 1_000, seconds);
 }
 
-/** One a millisecond at most, over all members; far below 2^53. */
+/**
+ * Returns the highest acceptable Lamport time. It rises by one per millisecond
+ * and stays far below 2^53.
+ */
 export function lamportMax(wallMs: number): number {
   return Math.max(FLOOR, Math.floor(wallMs + SLACK_MS - EPOCH_MS));
 }

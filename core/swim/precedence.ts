@@ -1,13 +1,15 @@
 /**
- * Which of two claims about a member holds: the one rule that makes all
- * tables agree. Claims are ordered by incarnation, then by rank; the greater
- * one wins, in whatever order they come. Pure; used by `apply_claims.ts`.
+ * Defines which of two claims about a member wins. Claims are ordered by
+ * incarnation and then by status, so all nodes converge on the same state
+ * regardless of the order in which claims arrive.
  *
- * This is memberlist's rule made total: there, what is "suspect" or "left"
- * can depend on the order in which messages came (docs/protocols.md).
+ * This extends memberlist's rule to a total order. In memberlist, whether a
+ * member ends up "suspect" or "left" can depend on message order
+ * (docs/protocols.md).
  */
 import type { NodeStatus } from "./wire/push_pull_codec.ts";
 
+/** A statement about a member's status at one incarnation. */
 export interface Claim {
   readonly status: NodeStatus;
   readonly incarnation: number;
@@ -20,23 +22,28 @@ const RANK: Readonly<Record<NodeStatus, number>> = {
   left: 3,
 };
 
-/** Below 0 if `a` is weaker than `b`, above 0 if it is stronger, 0 if equal. */
+/**
+ * Returns a negative number if `b` wins over `a`, a positive number if `a`
+ * wins, and 0 if they are equal.
+ */
 export function compareClaims(a: Claim, b: Claim): number {
   return a.incarnation - b.incarnation || RANK[a.status] - RANK[b.status];
 }
 
-/** Whether a member is out of the cluster, by its own will or not. */
+/** Reports whether a status means that the member is dead or has left. */
 export function isGone(status: NodeStatus): boolean {
   return status === "dead" || status === "left";
 }
 
+/** The winning claim about a member, and when its status last changed. */
 export interface KnownMember extends Claim {
   readonly statusChangedAtMs: number;
 }
 
 /**
- * What to do with news that a known member is alive at another address:
- * "move" it there, or report a "conflict" of two nodes with one name.
+ * Decides whether another node may take over a known member's name at a new
+ * address ("move"), or the two are in "conflict". A name is released when its
+ * member leaves or has been dead for `reclaimMs`.
  */
 export function judgeMove(
   known: KnownMember,
@@ -49,7 +56,10 @@ export function judgeMove(
     : "conflict";
 }
 
-/** What to do with a claim that the node itself is not alive, or alive otherwise. */
+/**
+ * Decides whether to refute an accusation against the local node. It is ignored
+ * if it is stale or the node has left.
+ */
 export function judgeAccusation(
   own: Claim,
   accusedIncarnation: number,
@@ -60,7 +70,10 @@ export function judgeAccusation(
   return "refute";
 }
 
-/** The incarnation that outdoes both our own and the accuser's. */
+/**
+ * Returns an incarnation that is higher than both the node's own and the
+ * accused one.
+ */
 export function refutingIncarnation(own: number, accused: number): number {
   return Math.max(own, accused) + 1;
 }

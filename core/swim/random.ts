@@ -1,12 +1,12 @@
-/** Choices from the injected source of chance. */
+/** Provides random selection on top of the injected `Random` source. */
 import type { Random } from "../env.ts";
 
-/** A whole number from 0 to `count` - 1. */
+/** Returns a random integer from 0 to `count` - 1. */
 export function randomBelow(random: Random, count: number): number {
   return Math.floor(random.nextU32() / 0x1_0000_0000 * count);
 }
 
-/** Puts `items` in a random order, in place (Fisher and Yates). */
+/** Shuffles `items` in place (Fisher-Yates). */
 export function shuffle<T>(random: Random, items: T[]): void {
   for (let i = items.length - 1; i > 0; i--) {
     const j = randomBelow(random, i + 1);
@@ -15,9 +15,9 @@ export function shuffle<T>(random: Random, items: T[]): void {
 }
 
 /**
- * Up to `count` different items for which `accepts` holds. It tries three
- * draws for each item wanted and then is content with what it has, so that it
- * costs the same in a table of thousands.
+ * Returns up to `count` distinct random items that satisfy `accepts`. The
+ * number of draws is bounded, so the cost does not depend on the list's length,
+ * but fewer items may be returned than exist.
  */
 export function pickSome<T>(
   random: Random,
@@ -25,7 +25,7 @@ export function pickSome<T>(
   options: { count: number; accepts: (item: T) => boolean },
 ): T[] {
   const picked: T[] = [];
-  // A short list is looked through as a whole: no draw is wasted on it.
+  // For a short list, shuffling is cheap and finds every eligible item.
   if (items.length <= 3 * options.count) {
     const order = [...items];
     shuffle(random, order);

@@ -1,32 +1,35 @@
 /**
- * How long a suspect has to show that it is alive. Every further member that
- * suspects it too shortens the time, down to a minimum (Lifeguard, section
- * 4.2 "dynamic suspicion timeouts"). Pure: deadlines are numbers.
+ * Computes how long a suspect has to refute a suspicion. Each independent
+ * confirmation shortens the timeout, down to a minimum (Lifeguard, section 4.2,
+ * "dynamic suspicion timeouts").
  */
 
+/** The timer of a suspected member. */
 export interface Suspicion {
   readonly startedAtMs: number;
-  /** Confirmations that shorten the time fully. */
+  /** Number of confirmations at which the timeout reaches `minMs`. */
   readonly confirmationsWanted: number;
   readonly minMs: number;
   readonly maxMs: number;
-  /** The first accuser and the nodes that confirmed. */
+  /** The original accuser and the members that have confirmed the suspicion. */
   readonly accusers: Set<string>;
-  /** When the suspect is dead. */
+  /** The time at which the suspect is declared dead. */
   deadlineMs: number;
 }
 
+/** The timing parameters that determine the suspicion timeout. */
 export interface SuspicionFigures {
   readonly suspicionMultiplier: number;
   readonly suspicionMaxMultiplier: number;
   readonly probeIntervalMs: number;
 }
 
+/** Starts a suspicion raised by `from` in a cluster of `members` nodes. */
 export function startSuspicion(
   figures: SuspicionFigures,
   input: { from: string; members: number; nowMs: number },
 ): Suspicion {
-  // With too few members to confirm, the node does not wait for any.
+  // Expect no confirmations if the cluster is too small to provide them.
   const wanted = figures.suspicionMultiplier - 2;
   const confirmationsWanted = input.members - 2 < wanted ? 0 : wanted;
   const minMs = suspicionMinMs(figures, input.members);
@@ -41,7 +44,10 @@ export function startSuspicion(
   };
 }
 
-/** Counts `from`; false if it brings nothing new and is not worth gossip. */
+/**
+ * Adds a confirmation and shortens the deadline. Returns false if it is
+ * redundant and need not be rebroadcast.
+ */
 export function confirmSuspicion(suspicion: Suspicion, from: string): boolean {
   const { accusers, confirmationsWanted } = suspicion;
   if (accusers.size > confirmationsWanted || accusers.has(from)) return false;
@@ -51,7 +57,7 @@ export function confirmSuspicion(suspicion: Suspicion, from: string): boolean {
   return true;
 }
 
-/** The shortest time to live of a suspect in a cluster of `members`. */
+/** Returns the minimum suspicion timeout for a cluster of `members` nodes. */
 export function suspicionMinMs(
   figures: SuspicionFigures,
   members: number,
@@ -60,7 +66,10 @@ export function suspicionMinMs(
   return figures.suspicionMultiplier * scale * figures.probeIntervalMs;
 }
 
-/** Time from the start to the deadline after `confirmations`. */
+/**
+ * Returns the timeout, measured from the start of the suspicion, after a number
+ * of confirmations.
+ */
 export function suspicionTimeoutMs(
   suspicion: Pick<Suspicion, "confirmationsWanted" | "minMs" | "maxMs">,
   confirmations: number,

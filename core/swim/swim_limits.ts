@@ -1,58 +1,70 @@
 /**
- * Every bound of the gossip core in one place: what a peer may make us hold,
- * decode or send. The sources are Go's own limits where it has them.
+ * Defines the limits on what a peer can make the gossip core store, decode or
+ * send. Where memberlist or Serf has a corresponding limit, its name is given
+ * in parentheses.
  */
 
-/** Useful bytes of a packet that we send (memberlist UDPBufferSize). */
+/** Maximum size of an outgoing packet (memberlist UDPBufferSize). */
 export const PACKET_BYTES_MAX = 1400;
-/** Bytes of a packet after decompression. */
+/** Maximum size of a packet after decompression. */
 export const PACKET_EXPANDED_BYTES_MAX = 64 * 1024;
-/** Messages inside one packet, over all levels of compound. */
+/** Maximum number of messages in a packet, across nested compound messages. */
 export const PACKET_MESSAGES_MAX = 1024;
-/** Compound and compressed bodies inside each other. */
+/** Maximum nesting depth of compound and compressed messages. */
 export const PACKET_NESTING_MAX = 4;
-/** Parts we put in one compound: memberlist < 0.2.4 counts them in 8 bits times 2. */
+/**
+ * Maximum number of parts in an outgoing compound message. Before 0.2.4,
+ * memberlist doubles the count in 8 bits, which overflows above 127.
+ */
 export const COMPOUND_PARTS_SENT_MAX = 127;
 
-/** Bytes of one stream message, plain, sealed or decompressed. */
+/**
+ * Maximum size of a stream message, whether plain, encrypted or decompressed.
+ */
 export const STREAM_BYTES_MAX = 20 * 1024 * 1024;
-/** Bytes that all open streams together may hold back. */
+/** Maximum total size of the receive buffers of all streams. */
 export const STREAM_TOTAL_BYTES_MAX = 64 * 1024 * 1024;
-/** Streams open at once that peers opened. */
+/** Maximum number of concurrent inbound streams. */
 export const STREAMS_INBOUND_MAX = 128;
-/** Bytes of one msgpack header or node entry in a stream. */
+/** Maximum size of a msgpack header or node entry in a stream. */
 export const STREAM_STRUCT_BYTES_MAX = 64 * 1024;
-/** Entries in one push/pull. */
+/** Maximum number of nodes in a push/pull message. */
 export const PUSH_PULL_NODES_MAX = 65_536;
 
-/** Bytes of a member's meta data (memberlist MetaMaxSize). */
+/** Maximum size of a member's metadata (memberlist MetaMaxSize). */
 export const META_BYTES_MAX = 512;
-/** Characters of a member's name. */
+/** Maximum size of a member's name. */
 export const NAME_BYTES_MAX = 128;
-/** Members in the table, whatever their state. */
+/** Maximum number of members, regardless of their status. */
 export const MEMBERS_MAX = 16_384;
-/** Names of not yet known members whose intents are remembered. */
+/** Maximum number of intents buffered for members that are not known yet. */
 export const RECENT_INTENTS_MAX = 4096;
-/** Messages in one broadcast queue (serf MaxQueueDepth). */
+/** Maximum number of messages in a broadcast queue (Serf MaxQueueDepth). */
 export const BROADCASTS_MAX = 4096;
-/** Pings of others that we relay at once. */
+/** Maximum number of concurrent probes on behalf of other members. */
 export const RELAYED_PROBES_MAX = 1024;
 
-/** Arrays and maps inside each other in msgpack. */
+/** Maximum nesting depth of msgpack arrays and maps. */
 export const MSGPACK_NESTING_MAX = 16;
-/** Slots of the rings that find duplicate user events and queries. */
+/** Number of slots in the rings that deduplicate user events and queries. */
 export const EVENT_RING_SLOTS = 512;
-/** Messages with one Lamport time in a slot of these rings. */
+/** Maximum number of messages with the same Lamport time in such a ring. */
 export const EVENT_RING_SLOT_MESSAGES_MAX = 256;
-/** Name and payload of a user event (serf UserEventSizeLimit). */
+/**
+ * Maximum size of the name and payload of an outgoing user event (Serf
+ * UserEventSizeLimit).
+ */
 export const USER_EVENT_BYTES_MAX = 512;
-/** What peers may set that limit to (serf UserEventSizeLimit, hard). */
+/**
+ * Maximum size of an incoming user event, which is the highest limit that Serf
+ * allows.
+ */
 export const USER_EVENT_RECEIVED_BYTES_MAX = 9 * 1024;
-/** User events that a node hands on when it exchanges its state with another. */
+/** Maximum total size of the recent user events included in a push/pull. */
 export const RECENT_EVENTS_BYTES_MAX = 256 * 1024;
 /** Maximum number of queries waiting for the tag matcher to load. */
 export const DEFERRED_QUERIES_MAX = 64;
-/** An encoded query (serf QuerySizeLimit). */
+/** Maximum size of an encoded query (Serf QuerySizeLimit). */
 export const QUERY_BYTES_MAX = 1024;
-/** An encoded answer to a query (serf QueryResponseSizeLimit). */
+/** Maximum size of an encoded query response (Serf QueryResponseSizeLimit). */
 export const QUERY_RESPONSE_BYTES_MAX = 1024;

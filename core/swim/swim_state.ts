@@ -1,7 +1,7 @@
 /**
- * What the parts of the gossip core share: one record of state, the work it
- * has to hand out, and the interface to the layer above (Serf). The parts are
- * functions over this record; `swim.ts` is the door to them.
+ * Defines the state shared by the modules of the SWIM core, the I/O that it
+ * requests, and its delegate interface. The other modules are functions over
+ * `SwimState`, and swim.ts is their entry point.
  */
 import type { Random } from "../env.ts";
 import type { BroadcastQueue } from "./broadcast_queue.ts";
@@ -12,30 +12,35 @@ import type { Endpoint } from "../address.ts";
 import type { Envelope } from "./wire/packet.ts";
 import type { StreamReader } from "./wire/stream_reader.ts";
 
+/** The configuration of a node. */
 export interface SwimConfig {
   readonly name: string;
-  /** What others reach us at: 4 or 16 bytes. */
+  /** The IP address at which peers reach this node, as 4 or 16 bytes. */
   readonly advertiseAddress: Uint8Array;
   readonly advertisePort: number;
   readonly timings: SwimTimings;
   readonly envelope: Envelope;
-  /** Whether what we send on streams is compressed. */
+  /** The compression of outgoing stream messages. */
   readonly streamCompression: "lzw" | "none";
 }
 
-/** What the core wants done; the runtime does it in this order. */
+/** The I/O that the core requests. The host must perform it in order. */
 export interface Work {
   readonly packets: OutgoingPacket[];
   readonly streams: StreamWork[];
 }
 
+/** A UDP packet to send. */
 export interface OutgoingPacket {
   readonly to: Endpoint;
   readonly bytes: Uint8Array;
 }
 
+/** An operation on a TCP stream. */
 export type StreamWork =
-  /** Connect, then send; the answer comes back under `streamId`. */
+  /**
+   * Connect and send `bytes`. The response must be passed back with `streamId`.
+   */
   | {
     readonly kind: "open";
     readonly streamId: number;
@@ -47,55 +52,73 @@ export type StreamWork =
     readonly streamId: number;
     readonly bytes: Uint8Array;
   }
-  /** Send what is queued, then close. */
+  /** Flush queued bytes, then close the stream. */
   | { readonly kind: "close"; readonly streamId: number };
 
-/** The layer above: it gives our meta data and hears what happens. */
+/**
+ * The layer above SWIM. It supplies metadata and broadcasts, and receives
+ * notifications.
+ */
 export interface SwimDelegate {
+  /** Returns the local node's metadata. */
   meta(): Uint8Array;
-  /** Whether the meta data are of one node, which then may have moved. */
+  /**
+   * Reports whether two metadata values identify the same node, which may have
+   * moved.
+   */
   isSameNode(known: Uint8Array, claimed: Uint8Array): boolean;
+  /** Reports whether the delegate has messages to gossip. */
   hasBroadcasts(): boolean;
+  /** Returns the delegate's messages that fit in a packet. */
   broadcasts(budget: {
     overheadBytes: number;
     limitBytes: number;
     countMax: number;
   }): Uint8Array[];
+  /** Receives an application message. */
   onMessage(payload: Uint8Array): void;
+  /** Returns the delegate's state for a push/pull. */
   localState(): Uint8Array;
-  /** `isOurJoin`: we have asked for it, to join the peer. */
+  /**
+   * Merges a peer's state. `isOurJoin` is true if this node started the
+   * exchange to join the peer.
+   */
   mergeRemoteState(state: Uint8Array, options: { isOurJoin: boolean }): void;
   onJoin(member: Member): void;
   onLeave(member: Member): void;
   onUpdate(member: Member): void;
-  /** "same": the claim has the identity of the member that is known. */
+  /**
+   * Reports a conflicting claim to a member's name. `identity` is "same" if
+   * both have the same node identity.
+   */
   onConflict(
     conflict: { known: Member; claimed: Endpoint; identity: "same" | "other" },
   ): void;
   onExchange(exchange: Exchange): void;
+  /** Receives a diagnostic message for the log. */
   onNotice(notice: string): void;
 }
 
-/** How a push/pull that we began has ended. */
+/** The result of a push/pull that this node started. */
 export interface Exchange {
   readonly to: Endpoint;
   readonly isJoin: boolean;
   readonly failure: string | undefined;
 }
 
-/** The one probe of ours that is under way. */
+/** The local node's probe in flight. There is at most one. */
 export interface Probe {
   readonly seqNo: number;
   readonly target: Member;
   readonly endsAtMs: number;
   stage: "direct" | "indirect";
-  /** When the stage after this one begins. */
+  /** The time at which the current stage times out. */
   stageEndsAtMs: number;
   nacksExpected: number;
   nacks: number;
 }
 
-/** A ping that we do for another member. */
+/** A probe in flight on behalf of another member. */
 export interface RelayedProbe {
   readonly origin: Endpoint;
   readonly originSeqNo: number;
@@ -103,6 +126,7 @@ export interface RelayedProbe {
   readonly endsAtMs: number;
 }
 
+/** An open TCP stream and its purpose. */
 export interface StreamSession {
   readonly id: number;
   readonly peer: Endpoint;
@@ -114,6 +138,7 @@ export interface StreamSession {
   readonly deadlineMs: number;
 }
 
+/** The complete state of a node. */
 export interface SwimState {
   readonly config: SwimConfig;
   readonly random: Random;
@@ -124,42 +149,54 @@ export interface SwimState {
   readonly relayedProbes: Map<number, RelayedProbe>;
   readonly streams: Map<number, StreamSession>;
   work: Work;
-  /** The time of the input that is being handled. */
+  /** The time of the input being handled. */
   nowMs: number;
-  /** To be added to `nowMs` for the time of day, as it was at the start. */
+  /** The offset from `nowMs` to wall-clock time, measured at startup. */
   readonly wallOffsetMs: number;
-  /** "leaving": claims that we are dead are true, and not refuted. */
+  /** While "leaving", claims that this node is dead are not refuted. */
   phase: "running" | "leaving";
   incarnation: number;
   seqNo: number;
   nextStreamId: number;
-  /** 0 is healthy; each step makes our own probes more patient. */
+  /**
+   * Lifeguard's local health score. 0 is healthy, and each step lengthens the
+   * probe interval.
+   */
   healthScore: number;
   probe: Probe | undefined;
   probeAtMs: number;
-  /** When gossip rounds are: this time and every interval after it. */
+  /**
+   * The time of the first gossip round. Later rounds follow at fixed intervals.
+   */
   readonly gossipPhaseMs: number;
   gossipedAtMs: number;
   pushPullAtMs: number;
 }
 
+/** Returns the next 32-bit sequence number for a ping. */
 export function nextSeqNo(state: SwimState): number {
   state.seqNo = (state.seqNo + 1) >>> 0;
   return state.seqNo;
 }
 
-/** Changes the health score, from 0 (healthy) to `healthMax` - 1. */
+/**
+ * Adds `delta` to the health score, clamped to the range from 0 to `healthMax`
+ * - 1.
+ */
 export function adjustHealth(state: SwimState, delta: number): void {
   const highest = state.config.timings.healthMax - 1;
   state.healthScore = Math.min(highest, Math.max(0, state.healthScore + delta));
 }
 
-/** Milliseconds since 1970, in good enough truth for ceilings. */
+/**
+ * Returns the approximate wall-clock time, which is accurate enough for
+ * ceilings.ts.
+ */
 export function wallMs(state: SwimState): number {
   return state.nowMs + state.wallOffsetMs;
 }
 
-/** Our own entry, which is there from the start on. */
+/** Returns the local node's entry, which exists once the node has started. */
 export function ownMember(state: SwimState): Member {
   return state.members.get(state.config.name)!;
 }

@@ -4,31 +4,41 @@
  * memberlist. All nodes of a cluster should use similar values.
  */
 
+/** The timing and fan-out parameters of SWIM. */
 export interface SwimTimings {
-  /** Longest life of one stream. */
+  /** Maximum lifetime of a stream. */
   readonly streamTimeoutMs: number;
   readonly probeIntervalMs: number;
-  /** Wait for a direct answer, before others are asked to try. */
+  /** Time to wait for a direct ack before probing indirectly. */
   readonly probeTimeoutMs: number;
-  /** How many others are asked. */
+  /** Number of members that are asked to probe indirectly. */
   readonly indirectChecks: number;
-  /** Times log10(n): how often one broadcast is sent. */
+  /**
+   * A broadcast is transmitted this many times log10(cluster size), rounded up.
+   */
   readonly retransmitMultiplier: number;
+  /**
+   * The minimum suspicion timeout in probe intervals, scaled by log10(cluster
+   * size).
+   */
   readonly suspicionMultiplier: number;
+  /** The ratio of the maximum to the minimum suspicion timeout. */
   readonly suspicionMaxMultiplier: number;
   readonly pushPullIntervalMs: number;
   readonly gossipIntervalMs: number;
-  /** Nodes that each round of gossip goes to. */
+  /** Number of members that receive each gossip round. */
   readonly gossipNodes: number;
-  /** How long the dead still get gossip, and are remembered. */
+  /**
+   * Time for which a dead member still receives gossip and stays in the table.
+   */
   readonly gossipToTheDeadMs: number;
-  /** When the name of a dead node may come back at another address. */
+  /** Time after which a dead member's name may be reused at another address. */
   readonly deadNodeReclaimMs: number;
-  /** Highest health score + 1. */
+  /** Exclusive upper bound of the health score. */
   readonly healthMax: number;
 }
 
-/** One data centre. */
+/** Timings for nodes in one data center. */
 export const TIMINGS_LAN: SwimTimings = {
   streamTimeoutMs: 10_000,
   probeIntervalMs: 1000,
@@ -45,7 +55,7 @@ export const TIMINGS_LAN: SwimTimings = {
   healthMax: 8,
 };
 
-/** One machine. */
+/** Timings for nodes on one machine. */
 export const TIMINGS_LOCAL: SwimTimings = {
   ...TIMINGS_LAN,
   streamTimeoutMs: 1000,
@@ -58,12 +68,15 @@ export const TIMINGS_LOCAL: SwimTimings = {
   gossipToTheDeadMs: 15_000,
 };
 
-/** [pmin, pmax, pcur, dmin, dmax, dcur]: memberlist 2 of 1..5, serf 5 of 2..5. */
+/**
+ * The minimum, maximum and current version of the memberlist protocol, followed
+ * by those of the delegate protocol (Serf).
+ */
 export const OUR_VERSIONS: Uint8Array = Uint8Array.of(1, 5, 2, 2, 5, 5);
 
-/** From this protocol version on a peer answers pings on streams. */
+/** The first protocol version that supports pings over streams. */
 export const VERSION_STREAM_PING = 3;
-/** From this protocol version on a peer sends nacks. */
+/** The first protocol version that sends nacks. */
 export const VERSION_NACK = 4;
-/** From this protocol version on a peer checks CRCs. */
+/** The first protocol version that supports packet checksums. */
 export const VERSION_CHECKSUM = 5;

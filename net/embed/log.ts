@@ -1,7 +1,7 @@
 /**
- * The log engine alone, inside of a program: no agent, no network, no Raft. One
- * lock keeps other processes out of its directory. A whole program:
- * examples/embedded_log.ts.
+ * The log storage engine as an embeddable library, without an agent, a network
+ * or Raft. A lock keeps other processes out of the log's directory. See
+ * examples/embedded_log.ts for a complete program.
  * @module
  */
 import { encodeRecords as encode } from "../../core/log/record.ts";
@@ -21,12 +21,15 @@ export type {
 export { isProglogError, ProglogError } from "../../core/errors.ts";
 export { createRandom } from "../os/random.ts";
 
-/** Returns the disk of this machine, for `Log.open`. */
+/** Returns a `Disk` backed by the local file system, for `Log.open`. */
 export function createDisk(): OsDisk {
   return createOsDisk();
 }
 
-/** The bytes of records, for `Log.append`. Throws `invalid_argument`. */
+/**
+ * Encodes records for `Log.append`. Throws `invalid_argument` if a record is
+ * invalid.
+ */
 export function encodeRecords(
   records: readonly RecordInput[],
 ): Uint8Array<ArrayBuffer> {

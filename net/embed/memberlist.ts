@@ -1,8 +1,8 @@
 /**
- * HashiCorp's memberlist, with Serf on top, for programs that want to know who is
- * there: nodes find each other by gossip over UDP and TCP, and speak with
- * `serf agent` and other users of the Go library. A whole program:
- * examples/embedded_memberlist.ts.
+ * Cluster membership as an embeddable library, compatible with HashiCorp's
+ * memberlist and Serf. Nodes discover each other by gossip over UDP and TCP,
+ * and interoperate with `serf agent` and other users of the Go libraries. See
+ * examples/embedded_memberlist.ts for a complete program.
  *
  * ```ts
  * const list = await createMemberlist({ name: "web1", bindAddr: "10.0.0.1:7946" });
@@ -41,21 +41,34 @@ export type {
 export { GossipNode } from "../gossip/node.ts";
 export { isProglogError, ProglogError } from "../../core/errors.ts";
 
-/** Identity and addresses of a node. */
+/** Options for `createMemberlist`. */
 export interface MemberlistOptions {
-  /** Unique in the cluster; a node keeps it over restarts and moves. */
+  /**
+   * The node's name. It must be unique in the cluster and stable across
+   * restarts and address changes.
+   */
   readonly name: string;
-  /** Where to listen, "host:port"; port 0 for any. */
+  /** The "host:port" to listen on. Port 0 selects a free port. */
   readonly bindAddr: string;
-  /** Where others reach this node, if that is not `bindAddr`. */
+  /**
+   * The "host:port" at which peers reach this node. Defaults to the bound
+   * address.
+   */
   readonly advertiseAddr?: string;
-  /** Short texts that all others see. */
+  /**
+   * Key-value pairs that all members can see, at most 512 bytes when encoded.
+   */
   readonly tags?: Tags;
-  /** The figures of the protocol; default "lan". All nodes have the same. */
+  /** The timing preset, "lan" by default. All nodes should use the same one. */
   readonly network?: "lan" | "local";
-  /** Base64 of 16, 24 or 32 bytes that all nodes know; without it gossip is plain. */
+  /**
+   * The shared encryption key, as 16, 24 or 32 bytes in base64. Without it,
+   * gossip is not encrypted.
+   */
   readonly secretKey?: string;
-  /** Joins, failures, leaves, user events, queries. It must not block. */
+  /**
+   * Called for membership changes, user events and queries. It must not block.
+   */
   readonly onEvent?: (event: GossipEvent) => void;
 }
 
@@ -73,7 +86,9 @@ function tag(value: unknown, name: string): string {
   return typeof value === "number" ? `${value}` : text(value, name);
 }
 
-/** Listens, and is a cluster of one until it joins others. */
+/**
+ * Creates and starts a node. It forms a cluster of one until it joins others.
+ */
 export async function createMemberlist(
   memberlist: MemberlistOptions,
 ): Promise<GossipNode> {

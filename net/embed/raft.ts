@@ -1,7 +1,8 @@
 /**
- * Raft as a synchronous state machine: time, messages and proposals in, a `Ready`
- * with what is to be written, sent and applied out. Log, network, clock and
- * chance are yours. A whole program with its host loop: examples/embedded_raft.ts.
+ * Raft as an embeddable, synchronous state machine. Its inputs are time,
+ * messages and proposals, and its output is a `Ready` that says what to
+ * persist, send and apply. The application provides the log, the network, the
+ * clock and randomness. See examples/embedded_raft.ts for a complete program.
  * @module
  */
 export { LOG_START, logIndex, type LogPoint, term } from "../../core/ids.ts";

@@ -1,9 +1,13 @@
-/** Names to addresses by the system's resolver and DNS. */
+/** Resolves seed addresses with `node:dns`. */
 import dns from "node:dns/promises";
 import type { Endpoint } from "../../core/address.ts";
 import { parseIp } from "../../core/swim/wire/ip.ts";
 import type { Resolver } from "./types.ts";
 
+/**
+ * A `Resolver` that uses the system resolver for host names and DNS for SRV
+ * records.
+ */
 export const dnsResolver: Resolver = {
   async addresses(host: string): Promise<readonly string[]> {
     if (parseIp(host) !== undefined) return [host];

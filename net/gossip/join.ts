@@ -1,6 +1,7 @@
 /**
- * Joining: all seeds are called on, again and again with growing waits, until
- * one answers or the time is over. Each failed round is reported.
+ * Joins a cluster through seed addresses. All seeds are contacted in rounds,
+ * with exponential backoff, until one responds or the timeout expires. Each
+ * failed round is reported as a notice.
  */
 import { deferred } from "../../core/deferred.ts";
 import {
@@ -18,21 +19,23 @@ const BACKOFF: Backoff = {
   jitterFraction: 0.25,
 };
 
+/** The result of a join. `answered` lists the seed addresses that responded. */
 export type JoinOutcome =
   | { readonly ok: true; readonly answered: readonly Endpoint[] }
   | { readonly ok: false; readonly reason: "timed_out" | "stopped" };
 
-/** What calling once on every address of the seeds came to. */
+/** The result of contacting every seed address once. */
 export interface SeedRound {
   readonly failures: readonly string[];
   readonly answered: readonly Endpoint[];
 }
 
+/** The parameters and dependencies of a join. */
 export interface JoinRequest {
   readonly seeds: readonly string[];
-  /** Without it, it never gives up. */
+  /** The time limit. Without one, the join retries indefinitely. */
   readonly timeoutMs?: number;
-  /** Where we are bound; seeds without a port have the same one. */
+  /** The local bind address. Its port is the default for seeds without one. */
   readonly local: Endpoint;
   readonly environment: {
     readonly scheduler: Scheduler;
@@ -40,13 +43,19 @@ export interface JoinRequest {
     readonly resolver: Resolver;
   };
   readonly stopped: AbortSignal;
-  /** Calls on one address; the failure, or undefined if it answered. */
+  /**
+   * Contacts one address. Resolves to an error message, or to undefined on
+   * success.
+   */
   attempt(to: Endpoint): Promise<string | undefined>;
   notice(text: string): void;
   onRound?(round: SeedRound): void;
 }
 
-/** Resolves with those who answered in the first round that had any. */
+/**
+ * Contacts the seeds in rounds until at least one responds, the timeout expires
+ * or the node stops.
+ */
 export async function joinUntilAnswered(
   request: JoinRequest,
 ): Promise<JoinOutcome> {
@@ -94,7 +103,10 @@ type CallRequest = Pick<
   "seeds" | "local" | "environment" | "attempt"
 >;
 
-/** Calls once on all addresses of the seeds that are wanted; never rejects. */
+/**
+ * Contacts each seed address that satisfies `predicate` once. Failures are
+ * returned, not thrown.
+ */
 export async function callOn(
   request: CallRequest,
   isWanted: (to: Endpoint) => boolean,
@@ -130,7 +142,10 @@ async function resolveOrFail(
   }
 }
 
-/** A socket of one family of addresses reaches no other; that of "::" both. */
+/**
+ * Reports whether a socket bound to `from` can reach `to`. The address families
+ * must match, except that "::" reaches both.
+ */
 function hasWay(from: Endpoint, to: Endpoint): boolean {
   const isV6 = ({ host }: Endpoint) => host.includes(":");
   return from.host === "::" || isV6(from) === isV6(to);
@@ -148,10 +163,9 @@ const DNS_PREFIX = "dns:";
 const SRV_PREFIX = "srv:";
 
 /**
- * Where a cluster can be found: `host:port`, `dns:name[:port]` with as many
- * addresses as the name has, `srv:name` with ports of its own.
- *
- * All endpoints of one seed, in the order in which to call on them.
+ * Resolves a seed to its endpoints, in the order in which to contact them. A
+ * seed is `host[:port]`, `dns:name[:port]` for all addresses of a name, or
+ * `srv:name` for the targets and ports of SRV records.
  */
 export async function resolveSeed(
   seed: string,

@@ -1,7 +1,8 @@
 /**
- * The ring of gossip keys: AES-GCM for the core's `Cipher`, and a file in
- * Serf's format (a JSON array of base64 keys, the first one encrypts). Keys
- * change while the node runs; the file follows before the change counts.
+ * Manages the gossip encryption keys and implements the core's `Cipher` with
+ * AES-GCM. The keyring is stored in Serf's format, a JSON array of base64 keys
+ * with the primary key first. Keys can change at run time, and a change is
+ * written to the file before it takes effect.
  */
 import { Buffer } from "node:buffer";
 import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
@@ -24,21 +25,31 @@ const ALGORITHM_BY_KEY_BYTES = {
   32: "aes-256-gcm",
 } as const;
 
-/** Where keys come from; the keyring file wins if both are there. */
+/**
+ * The files that keys are loaded from. If both exist, the keyring file takes
+ * precedence.
+ */
 export interface KeySource {
-  /** A base64 key, as `serf keygen` prints it, or a keyring file of Serf. */
+  /**
+   * Path of the initial key: a base64 key as printed by `serf keygen`, or a
+   * Serf keyring file.
+   */
   readonly keyFile: string;
-  /** Serf's keyring file; it is made when keys change. */
+  /** Path of the keyring file, which is created when the keys first change. */
   readonly keyringFile: string;
 }
 
+/** The result of `openKeyring`. */
 export interface OpenedKeyring {
   readonly keyring: Keyring;
-  /** The key file has a key that the keyring file, which wins, has not. */
+  /**
+   * Whether the key file contains a key that is ignored because the keyring
+   * file lacks it.
+   */
   readonly isKeyFileIgnored: boolean;
 }
 
-/** Throws `not_found` when there is neither of the files. */
+/** Loads the keyring. Throws `not_found` if neither file exists. */
 export function openKeyring(source: KeySource): OpenedKeyring {
   const { keyFile, keyringFile } = source;
   const stored = readGossipKeys(keyringFile);
@@ -51,7 +62,10 @@ export function openKeyring(source: KeySource): OpenedKeyring {
   return { keyring: keyringOf(given, keyringFile), isKeyFileIgnored: false };
 }
 
-/** A file that is not in use may be broken: it is as another key. */
+/**
+ * Reports whether the key file has a key that the keyring lacks. An invalid
+ * file counts as such.
+ */
 function hasOtherKey(keyFile: string, keyring: Keyring): boolean {
   try {
     const keys = readGossipKeys(keyFile)?.keys ?? [];
@@ -79,62 +93,80 @@ function noKeyFile(path: string): ProglogError {
   );
 }
 
+/** A set of gossip keys. The primary key encrypts, and any key may decrypt. */
 export class Keyring implements Cipher {
   readonly #file: string | undefined;
   #keys: readonly Key[];
 
-  /** `keys` are base64 of 16, 24 or 32 bytes; the first one encrypts. */
+  /**
+   * Creates a keyring from base64 keys of 16, 24 or 32 bytes, with the primary
+   * key first. Changes are saved to `file`, if given.
+   */
   constructor(keys: readonly string[], file?: string) {
     if (keys.length === 0) {
-      throw new ProglogError("invalid_argument", "A keyring needs a key");
+      throw new ProglogError(
+        "invalid_argument",
+        "A keyring needs at least one key",
+      );
     }
     this.#keys = keys.map(parseKey);
     this.#file = file;
   }
 
-  /** All keys in base64; the first one encrypts. */
+  /** Returns all keys in base64, with the primary key first. */
   list(): readonly string[] {
     return this.#keys.map(({ text }) => text);
   }
 
-  /** False for what is no key, too. */
+  /**
+   * Reports whether the keyring contains a key. Returns false for an invalid
+   * key.
+   */
   has(text: string): boolean {
     const bytes = Buffer.from(text, "base64").toString("base64");
     return this.#has(bytes);
   }
 
-  /** Takes one more key that may decrypt. */
+  /**
+   * Installs a key for decryption. It does nothing if the key is already
+   * installed.
+   */
   async add(text: string): Promise<void> {
     const key = parseKey(text);
     if (this.#has(key.text)) return;
     if (this.#keys.length >= KEYS_MAX) {
-      throw new ProglogError("too_large", `A keyring holds ${KEYS_MAX} keys`);
+      throw new ProglogError(
+        "too_large",
+        `A keyring holds at most ${KEYS_MAX} keys`,
+      );
     }
     await this.#replace([...this.#keys, key]);
   }
 
-  /** Encrypts with a key of the ring from now on. */
+  /** Makes an installed key the primary key. */
   async use(text: string): Promise<void> {
     const key = this.#find(text);
     await this.#replace([key, ...this.#without(key)]);
   }
 
-  /** Forgets a key; the key that encrypts has to stay. */
+  /** Removes a key. The primary key cannot be removed. */
   async remove(text: string): Promise<void> {
     const key = this.#find(text);
     if (key === this.#keys[0]) {
       throw new ProglogError(
         "invalid_argument",
-        "Cannot remove the key that encrypts: use another one first",
+        "Cannot remove the primary key: use another key first",
       );
     }
     await this.#replace(this.#without(key));
   }
 
+  /** Returns a random nonce. */
   nonce(): Uint8Array {
     return randomBytes(NONCE_BYTES);
   }
 
+  /** Encrypts with the primary key and appends the authentication tag. */
   seal(input: CipherInput): Uint8Array {
     const { bytes: key, algorithm } = this.#keys[0]!;
     const cipher = createCipheriv(algorithm, key, input.nonce);
@@ -146,6 +178,7 @@ export class Keyring implements Cipher {
     ]));
   }
 
+  /** Decrypts with the first key that authenticates the input, if any. */
   open(input: CipherInput): Uint8Array | undefined {
     for (const key of this.#keys) {
       const plain = decrypt(key, input);
@@ -162,7 +195,10 @@ export class Keyring implements Cipher {
     const wanted = parseKey(text).text;
     const key = this.#keys.find((key) => key.text === wanted);
     if (key !== undefined) return key;
-    throw new ProglogError("not_found", "The keyring does not hold this key");
+    throw new ProglogError(
+      "not_found",
+      "The keyring does not contain this key",
+    );
   }
 
   #without(key: Key): Key[] {
@@ -185,7 +221,8 @@ interface Key {
 }
 
 function parseKey(text: string): Key {
-  // The decoder passes over what is not base64, and would make another key of it.
+  // `Buffer.from` skips invalid characters, which would silently yield a
+  // different key.
   const isBase64 = /^[\w+/-]+={0,2}\s*$/.test(text);
   const bytes = new Uint8Array(isBase64 ? Buffer.from(text, "base64") : []);
   const algorithm =
@@ -194,8 +231,8 @@ function parseKey(text: string): Key {
     throw new ProglogError(
       "invalid_argument",
       isBase64
-        ? `A gossip key is base64 of 16, 24 or 32 bytes, not ${bytes.length}`
-        : "A gossip key has only characters of base64",
+        ? `A gossip key must be 16, 24 or 32 bytes in base64, not ${bytes.length}`
+        : "A gossip key must contain only base64 characters",
     );
   }
   return { text: Buffer.from(bytes).toString("base64"), bytes, algorithm };
@@ -210,7 +247,7 @@ function decrypt(key: Key, input: CipherInput): Uint8Array | undefined {
   try {
     decipher.final();
   } catch (error) {
-    // The tag does not fit: another key, or bytes that someone changed.
+    // Authentication failed: the key is wrong or the message was modified.
     if (error instanceof Error) return undefined;
     throw error;
   }

@@ -1,6 +1,7 @@
 /**
- * Gossip keys for the whole cluster, by Serf's key queries: answers those of
- * others from our keyring, and asks all members and sums up their answers.
+ * Implements cluster-wide key management with Serf's key queries. It applies
+ * incoming queries to the local keyring, and aggregates the responses to
+ * outgoing ones.
  */
 import { deferred } from "../../core/deferred.ts";
 import { toBase64 } from "../../core/base64.ts";
@@ -17,7 +18,7 @@ import {
   type KeyReport,
 } from "../../core/swim/wire/serf_keys.ts";
 
-/** What a keyring does for the queries; keys are base64. */
+/** The keyring operations that key queries need. Keys are in base64. */
 export interface GossipKeys {
   list(): readonly string[];
   add(key: string): Promise<void>;
@@ -25,7 +26,10 @@ export interface GossipKeys {
   remove(key: string): Promise<void>;
 }
 
-/** Does what a key query asks for; the payload of the answer. */
+/**
+ * Applies a key query to the local keyring and returns the encoded response.
+ * Errors are reported in the response.
+ */
 export async function answerKeyQuery(
   operation: KeyOperation,
   query: ReceivedQuery,
@@ -39,7 +43,9 @@ async function changeKeys(
   payload: Uint8Array,
   keys: GossipKeys | undefined,
 ): Promise<KeyAnswer> {
-  if (keys === undefined) return refusal("gossip is not encrypted here");
+  if (keys === undefined) {
+    return refusal("gossip is not encrypted on this node");
+  }
   try {
     if (operation === "list") {
       const all = keys.list();
@@ -47,7 +53,7 @@ async function changeKeys(
       return { isDone: true, message: "", keys: all, primaryKey };
     }
     const key = decodeKeyRequest(payload);
-    if (key === undefined) return refusal("the request is damaged");
+    if (key === undefined) return refusal("the request is malformed");
     const text = toBase64(key);
     if (operation === "install") await keys.add(text);
     else if (operation === "use") await keys.use(text);
@@ -62,7 +68,7 @@ function refusal(message: string): KeyAnswer {
   return { isDone: false, message, keys: [], primaryKey: "" };
 }
 
-/** Sums up the answers to one key query. */
+/** Aggregates the responses to one key query. */
 export class KeyPoll {
   readonly #nodeCount: number;
   readonly #answers = new Map<string, KeyAnswer>();
@@ -72,17 +78,20 @@ export class KeyPoll {
     this.#nodeCount = nodeCount;
   }
 
-  /** Resolves when all have answered, or the query's time is over. */
+  /**
+   * The report, which resolves when all members have responded or the query has
+   * timed out.
+   */
   get report(): Promise<KeyReport> {
     return this.#done.promise;
   }
 
-  /** Events of this poll's query. */
+  /** Handles an event that belongs to this query. */
   take(event: GossipEvent): void {
     if (event.kind === "query_done") this.#finish();
     if (event.kind !== "query_response") return;
     const answer = decodeKeyAnswer(event.payload) ??
-      refusal("the answer is damaged");
+      refusal("the response is malformed");
     this.#answers.set(event.from, answer);
     if (this.#answers.size >= this.#nodeCount) this.#finish();
   }

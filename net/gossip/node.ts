@@ -1,7 +1,8 @@
 /**
- * Runs the gossip core on a transport: every input goes in with the time, and
- * then its packets, streams and events go out and the timer is set again. Knows
- * no sockets and no real clock, so that the simulator runs it unchanged.
+ * Drives the gossip state machine (core/swim) over a transport. After each
+ * input it sends the resulting packets and stream data, delivers the events and
+ * resets the timer. The sockets and the clock are injected, so the simulator
+ * runs this code unchanged.
  */
 import { deferred } from "../../core/deferred.ts";
 import { type Bytes, bytes, listOf, text } from "../../core/arguments.ts";
@@ -45,12 +46,22 @@ import { GossipStreams } from "./streams.ts";
 
 export type { GossipEnvironment, GossipOptions };
 
-/** How long a change of keys waits for answers (16 rounds of gossip). */
+/**
+ * Time to wait for the responses to a key query, equal to 16 gossip rounds on a
+ * LAN.
+ */
 const KEY_QUERY_TIMEOUT_MS = 3200;
 
-/** A seed that has not answered for so long is called on beside that. */
+/**
+ * Time after which `rejoin` contacts a seed again although an attempt is still
+ * in flight.
+ */
 const CALL_AGAIN_MS = 3_500;
 
+/**
+ * A member of a gossip cluster, compatible with HashiCorp's memberlist and
+ * Serf.
+ */
 export class GossipNode {
   readonly #options: GossipOptions;
   readonly #environment: GossipEnvironment;
@@ -63,7 +74,7 @@ export class GossipNode {
   });
   readonly #joinWaiters = new Set<(event: GossipEvent) => void>();
   readonly #keyPolls = new Map<number, KeyPoll>();
-  /** Seeds that are called on now, and since when. */
+  /** The start time of each `rejoin` attempt in flight, by address. */
   readonly #calling = new Map<string, number>();
   readonly #stopped = new AbortController();
   #transport: GossipTransport | undefined;
@@ -74,7 +85,10 @@ export class GossipNode {
   #isTagMatcherRequested = false;
   #leaving: { promise: Promise<void>; done: () => void } | undefined;
 
-  /** Nothing is opened before `start`. Events must be handled at once. */
+  /**
+   * Creates a node, which opens no sockets until `start`. `onEvent` is called
+   * synchronously and must not block.
+   */
   constructor(
     options: GossipOptions,
     environment: GossipEnvironment,
@@ -85,7 +99,10 @@ export class GossipNode {
     this.#onEvent = onEvent;
   }
 
-  /** Binds and is a cluster of one; throws `unavailable` if it cannot bind. */
+  /**
+   * Binds the sockets and forms a cluster of one. Throws `unavailable` if it
+   * cannot bind.
+   */
   async start(): Promise<void> {
     const { listen } = this.#environment;
     const bind = await this.#resolveOne(this.#options.bindAddr);
@@ -101,8 +118,9 @@ export class GossipNode {
   }
 
   /**
-   * Calls on seeds (`host:port`, `dns:name:port`, `srv:name`) until one of
-   * them answers, with growing waits in between that are reported as notices.
+   * Joins a cluster through seeds (`host:port`, `dns:name:port` or `srv:name`).
+   * It retries with backoff until a seed responds or `timeoutMs` expires, and
+   * reports each failed round as a notice.
    */
   async join(
     seeds: readonly string[],
@@ -120,9 +138,10 @@ export class GossipNode {
   }
 
   /**
-   * Calls once each seed that is no living member and was not called a moment ago:
-   * a starting node may leave a call unanswered. Only seeds join parts of a cluster
-   * that started apart.
+   * Contacts each seed that is not a live member once, which merges parts of a
+   * cluster that started separately. Seeds with a recent attempt in flight are
+   * skipped. An older attempt is repeated, because a starting node may never
+   * respond to it.
    */
   async rejoin(seeds: readonly string[]): Promise<SeedRound> {
     const present = this.members().filter(({ status }) => status === "alive");
@@ -134,7 +153,7 @@ export class GossipNode {
       attempt: async (to) => {
         const where = formatEndpoint(to);
         const sinceMs = this.#calling.get(where) ?? -Infinity;
-        if (this.#nowMs() - sinceMs < CALL_AGAIN_MS) return "no answer yet";
+        if (this.#nowMs() - sinceMs < CALL_AGAIN_MS) return "no response yet";
         this.#calling.set(where, this.#nowMs());
         try {
           return await this.#joinOnce(to);
@@ -145,7 +164,10 @@ export class GossipNode {
     }, (to) => !addresses.has(formatEndpoint(to)));
   }
 
-  /** Leaves in order: intent, then left; resolves when all that could know do. */
+  /**
+   * Leaves the cluster gracefully. Resolves when the departure has been
+   * broadcast.
+   */
   async leave(): Promise<void> {
     if (this.#leaving === undefined) {
       const { promise, resolve } = deferred<void>();
@@ -155,7 +177,10 @@ export class GossipNode {
     await this.#leaving.promise;
   }
 
-  /** Closes everything, left or not. */
+  /**
+   * Closes all sockets and timers. Without a preceding `leave`, peers see the
+   * node as failed.
+   */
   async stop(): Promise<void> {
     this.#stopped.abort();
     this.#cancelTimer();
@@ -166,30 +191,40 @@ export class GossipNode {
     this.#streams.clear();
   }
 
-  /** Where we are bound; the port is never 0. */
+  /** The address that the node is bound to. The port is never 0. */
   get local(): Endpoint {
     return this.#running().transport.local;
   }
 
-  /** All members known, ourselves included, sorted by name. */
+  /** Returns all known members, including this node, sorted by name. */
   members(): MemberView[] {
     return this.#running().serf.members();
   }
 
-  /** 0 is healthy; 7 is a node that hardly hears anyone. */
+  /**
+   * The local health score, from 0 (healthy) to 7 (almost no probes succeed).
+   */
   get healthScore(): number {
     return this.#running().serf.healthScore;
   }
 
+  /** Replaces this node's tags. Fails if their encoding exceeds 512 bytes. */
   setTags(tags: Tags): SendOutcome {
     return this.#call((serf, nowMs) => serf.setTags(tags, nowMs));
   }
 
-  /** Marks a failed member as left; pruning forgets it. */
+  /**
+   * Marks a failed member as left. With `isPrune`, it is also removed from the
+   * member list.
+   */
   forceLeave(node: string, options: { isPrune: boolean }): void {
     this.#call((serf, nowMs) => serf.forceLeave(node, options, nowMs));
   }
 
+  /**
+   * Broadcasts an event to all members. Fails if its name and payload exceed
+   * 512 bytes.
+   */
   userEvent(event: {
     name: string;
     payload: Bytes;
@@ -200,7 +235,10 @@ export class GossipNode {
     return this.#call((serf, nowMs) => serf.userEvent(checked, nowMs));
   }
 
-  /** Answers come as events under the number returned. */
+  /**
+   * Sends a query to all members. Responses arrive as events with the returned
+   * ID.
+   */
   query(
     request: Omit<QueryRequest, "payload"> & { readonly payload: Bytes },
   ): SendOutcome & { readonly id: number } {
@@ -208,6 +246,10 @@ export class GossipNode {
     return this.#call((serf, nowMs) => serf.query(checked, nowMs));
   }
 
+  /**
+   * Responds to a query. Fails if its deadline has passed or the response is
+   * too large.
+   */
   respond(
     query: ReceivedQuery,
     payload: Bytes,
@@ -217,8 +259,8 @@ export class GossipNode {
   }
 
   /**
-   * Changes or lists the gossip keys of all members, by Serf's key queries;
-   * `key` is raw bytes, and not looked at for "list".
+   * Changes or lists the encryption keys of all members. `key` is the raw key,
+   * and is ignored for "list".
    */
   async changeKeys(
     request: { operation: KeyOperation; key: Uint8Array },
@@ -269,7 +311,7 @@ export class GossipNode {
     if (local.host !== "0.0.0.0" && local.host !== "::") return local;
     throw new ProglogError(
       "invalid_argument",
-      `Cannot advertise ${local.host}: give an address that others can reach`,
+      `Cannot advertise ${local.host}: specify an address that other nodes can reach`,
     );
   }
 
@@ -309,14 +351,20 @@ export class GossipNode {
     return result;
   }
 
-  /** Like `#call`, for news from outside, which may come after the end. */
+  /**
+   * Passes an external input to the core. Unlike `#call`, it is ignored after
+   * `stop`.
+   */
   #input(action: (serf: Serf, nowMs: number) => void): void {
     if (this.#serf === undefined) return;
     action(this.#serf, this.#nowMs());
     this.#pump();
   }
 
-  /** Does the core's work. Events may call back in: then the loop goes on. */
+  /**
+   * Performs the core's pending work. If an event handler calls back into the
+   * node, the running loop picks up the new work.
+   */
   #pump(): void {
     if (this.#isPumping) return;
     this.#isPumping = true;
@@ -359,14 +407,17 @@ export class GossipNode {
 
   #answerKeyQuery(event: GossipEvent & { readonly kind: "key_query" }): void {
     const { operation, query } = event;
-    // What goes wrong is part of the answer: this never rejects.
+    // The promise never rejects, because errors are reported in the response.
     const answered = answerKeyQuery(operation, query, this.#options.keys);
     void answered.then((payload) =>
       this.#input((serf, nowMs) => serf.respond(query, payload, nowMs))
     );
   }
 
-  /** One timer at a time; it is left alone while it is right. */
+  /**
+   * Sets the timer to the core's next deadline, unless it is already set to
+   * that time.
+   */
   #setTimer(): void {
     const deadlineMs = this.#serf?.nextDeadlineMs();
     if (deadlineMs === this.#timerAtMs) return;
@@ -408,7 +459,10 @@ async function loadTagMatcher(clock: Clock): Promise<TagMatcher> {
   }
 }
 
-/** Others would not take us in under a name that breaks their rule. */
+/**
+ * Throws if the name is invalid. Peers would otherwise silently ignore this
+ * node.
+ */
 function checkName(name: string): void {
   const isShort = new TextEncoder().encode(name).length <= NAME_BYTES_MAX;
   if (isShort && isPlainName(name)) return;

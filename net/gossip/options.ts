@@ -1,4 +1,7 @@
-/** Settings of a gossip node, and what it needs of its host. */
+/**
+ * Defines the options of a gossip node and the services that it needs from its
+ * host.
+ */
 import type { Clock, Random, Scheduler } from "../../core/env.ts";
 import type { SwimTimings } from "../../core/swim/swim_timings.ts";
 import type { SerfTimings } from "../../core/swim/serf/context.ts";
@@ -7,28 +10,49 @@ import type { Tags } from "../../core/swim/wire/tags.ts";
 import type { GossipKeys } from "./keys.ts";
 import type { ListenGossip, Resolver } from "./types.ts";
 
+/** The configuration of a gossip node. */
 export interface GossipOptions {
-  /** Unique in the cluster; a node keeps it over restarts and moves. */
+  /**
+   * The node's name. It must be unique in the cluster and stable across
+   * restarts and address changes.
+   */
   readonly name: string;
-  /** Where to listen: `host:port`. */
+  /** The `host:port` to listen on. */
   readonly bindAddr: string;
-  /** Where others reach us, if that is not `bindAddr`. */
+  /**
+   * The `host:port` at which peers reach this node. Defaults to the bound
+   * address.
+   */
   readonly advertiseAddr?: string;
   readonly tags: Tags;
-  /** The tag that is a node's own for good: with it, moves are known at once. */
+  /**
+   * The tag that permanently identifies a node, so that an address change is
+   * accepted immediately.
+   */
   readonly identityTag?: string;
   readonly timings: SwimTimings;
   readonly serfTimings: SerfTimings;
-  /** Usually a `Keyring`; without it gossip is plain. */
+  /** The cipher, usually a `Keyring`. Without one, gossip is not encrypted. */
   readonly cipher?: Cipher;
-  /** Usually the same `Keyring`: what key queries of the cluster change. */
+  /**
+   * The keyring that key queries modify, usually the same object as `cipher`.
+   */
   readonly keys?: GossipKeys;
-  /** With a cipher: whether plain messages are refused (the default). */
+  /**
+   * Whether unencrypted input is accepted even though there is a cipher.
+   * Defaults to "refused".
+   */
   readonly plainInput?: "refused" | "accepted";
+  /**
+   * A label that all nodes of the cluster must share. Traffic with another
+   * label is dropped.
+   */
   readonly label?: string;
+  /** The compression of outgoing stream messages. Defaults to "lzw". */
   readonly streamCompression?: "lzw" | "none";
 }
 
+/** The clock, randomness and network of a gossip node. */
 export interface GossipEnvironment {
   readonly clock: Clock;
   readonly scheduler: Scheduler;

@@ -1,7 +1,8 @@
 /**
- * Gossip over real sockets: UDP and TCP on one address and port, by
- * `node:dgram` and `node:net` (Deno's own datagram API is still unstable). The
- * system's receive buffer stays as it is: Deno allocates as much for each packet.
+ * Implements the gossip transport with UDP and TCP sockets on the same address
+ * and port. It uses `node:dgram` and `node:net`, because Deno's datagram API is
+ * unstable. The UDP receive buffer keeps its default size, because Deno
+ * allocates that much for each packet.
  */
 import type { Buffer } from "node:buffer";
 import dgram from "node:dgram";
@@ -20,32 +21,47 @@ import type {
 } from "./types.ts";
 import { toUint8Array } from "./buffers.ts";
 
-/** Packets handed to the system and not yet taken by it; more are dropped. */
+/**
+ * Maximum number of packets waiting to be sent. Further packets are dropped.
+ */
 const PACKETS_IN_FLIGHT_MAX = 1024;
-/** Streams of either side; a peer that never reads keeps its stream a while. */
+/**
+ * Number of open streams at which inbound ones are rejected. A stream can
+ * linger if its peer never reads.
+ */
 const STREAMS_MAX = 256;
-/** A stream on which nothing moves is over. */
+/** Time after which an idle stream is closed. */
 const STREAM_IDLE_MS = 15_000;
-/** A peer that connects speaks at once. */
+/** Time within which an inbound stream must send its first byte. */
 const FIRST_BYTE_TIMEOUT_MS = 3_000;
-/** Streams of others: less than the core takes, which refuses the newest. */
+/**
+ * The limit on inbound streams. It is below the core's limit, so that old
+ * streams are evicted before the core rejects new ones.
+ */
 const INBOUND_LIMITS: AdmissionLimits = {
   openingMax: 96,
   admittedMax: 0,
   peersReserved: 0,
 };
-/** How often a free port of TCP may turn out to be taken in UDP. */
+/** Number of attempts to find a port that is free for both TCP and UDP. */
 const PORT_ATTEMPTS_MAX = 10;
 
+/** Options for `gossipListener`. */
 export interface GossipSocketOptions {
   readonly scheduler: Scheduler;
-  /** The port itself has a trouble, in words; it goes on when it can. */
+  /**
+   * Called with a description of a problem with the listening socket, which
+   * recovers if it can.
+   */
   readonly onTrouble: (reason: string) => void;
-  /** Called with the size of what came. */
+  /** Called with the size of each received packet or chunk. */
   readonly onBytes?: (count: number) => void;
 }
 
-/** Binds both, as ListenGossip; throws `unavailable` if the address cannot be had. */
+/**
+ * Returns a function that binds a UDP and a TCP socket to one address. That
+ * function throws `unavailable` if it cannot bind.
+ */
 export function gossipListener(options: GossipSocketOptions): ListenGossip {
   return (bind, handler) => listenGossip(bind, { ...options, handler });
 }
@@ -81,7 +97,7 @@ async function listenGossip(
 
 class SocketTransport implements GossipTransport {
   readonly #accepting: AcceptSocket;
-  /** There once it is bound. */
+  /** The UDP socket, once `bind` has created it. */
   #packets: dgram.Socket | undefined;
   readonly #handler: TransportHandler;
   readonly #onBytes: ((count: number) => void) | undefined;
@@ -118,7 +134,7 @@ class SocketTransport implements GossipTransport {
       const source = { host: from.address, port: from.port };
       this.#handler.packet(source, toUint8Array(bytes));
     });
-    // A refused packet (ICMP) is an error of the peer and nothing to us.
+    // Ignore errors such as ICMP port unreachable, which concern only the peer.
     packets.on("error", ignoreLoss);
   }
 
@@ -128,7 +144,7 @@ class SocketTransport implements GossipTransport {
     if (this.#packetsInFlight >= PACKETS_IN_FLIGHT_MAX) return;
     const { port } = to;
     const host = packetHost(to.host, { from: this.local.host });
-    // What cannot be sent anywhere throws at once: it is lost like any other.
+    // Sending to an invalid address would throw, so drop the packet instead.
     if (host === undefined || !(port > 0 && port < 65_536)) return;
     this.#packetsInFlight++;
     packets.send(packet, port, host, () => {
@@ -160,14 +176,15 @@ class SocketTransport implements GossipTransport {
       socket.destroy();
       return;
     }
-    // The oldest of the address that has most makes room: nobody is known yet.
+    // Peers are not authenticated yet. At the limit, evict the oldest stream of
+    // the address that has the most.
     this.#inbound.enter(socket, socket.remoteAddress ?? "")?.destroy();
     socket.once("close", () => this.#inbound.leave(socket));
     const from = {
       host: socket.remoteAddress ?? "",
       port: socket.remotePort ?? 0,
     };
-    // The handler is made with the stream, and the stream with the handler.
+    // The stream and its handler need each other, so the handler is bound late.
     const peer: { handler?: StreamHandler | undefined } = {};
     const stream = this.#attach(socket, {
       data: (bytes) => peer.handler?.data(bytes),
@@ -204,7 +221,7 @@ class SocketTransport implements GossipTransport {
       },
       end: () => {
         isOver = true;
-        // Bytes that still come would keep the socket open: they are read away.
+        // Discard further input, which would otherwise keep the socket open.
         socket.resume();
         socket.end(() => socket.destroySoon());
       },
@@ -213,9 +230,9 @@ class SocketTransport implements GossipTransport {
 }
 
 /**
- * The address of a peer as a socket that is bound to `from` takes it: Node sends
- * from an IPv6 socket to no IPv4 address, only to its IPv6 form. Undefined for a
- * name.
+ * Returns `host` in the form that a socket bound to `from` accepts, or
+ * undefined if it is not an IP address. An IPv6 socket needs the IPv4-mapped
+ * form of an IPv4 address.
  */
 function packetHost(
   host: string,
@@ -237,7 +254,7 @@ function bindPackets(socket: dgram.Socket, bind: Endpoint): Promise<void> {
 }
 
 /**
- * Lost packets and failed connections are what gossip is made for: the probe
- * finds out about them, so an error event has nothing to add.
+ * Ignores a socket error. Gossip tolerates packet loss, and probes detect
+ * unreachable members.
  */
 function ignoreLoss(_error: unknown): void {}

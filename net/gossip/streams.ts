@@ -1,17 +1,18 @@
 /**
- * The open streams of a gossip node, by the core's numbers: does the core's
- * work on them and takes what they bring back to it.
+ * Maps the gossip core's stream IDs to open transport streams. It performs the
+ * core's stream operations and passes received data back to it.
  */
 import { unreachable } from "../../core/assert.ts";
 import type { StreamWork } from "../../core/swim/swim_state.ts";
 import type { GossipStream, GossipTransport, StreamHandler } from "./types.ts";
 
-/** Hears of all streams. */
+/** Receives the data and close events of all streams. */
 export interface StreamsHandler {
   data(streamId: number, bytes: Uint8Array): void;
   closed(streamId: number, reason: string): void;
 }
 
+/** The open streams of a gossip node. */
 export class GossipStreams {
   readonly #handler: StreamsHandler;
   readonly #streams = new Map<number, GossipStream>();
@@ -20,12 +21,13 @@ export class GossipStreams {
     this.#handler = handler;
   }
 
-  /** Takes a stream on; the handler that its events are for. */
+  /** Registers an inbound stream and returns the handler for its events. */
   add(streamId: number, stream: GossipStream): StreamHandler {
     this.#streams.set(streamId, stream);
     return this.#handlerOf(streamId);
   }
 
+  /** Performs one stream operation that the core has requested. */
   do(work: StreamWork, transport: GossipTransport): void {
     const { streamId } = work;
     switch (work.kind) {
@@ -45,6 +47,7 @@ export class GossipStreams {
     }
   }
 
+  /** Drops all streams without closing them. */
   clear(): void {
     this.#streams.clear();
   }

@@ -1,52 +1,68 @@
 /**
- * What the gossip loop needs of a network: packets that may be lost, streams
- * that may fail, names that become addresses. `socket_transport.ts` and
- * `dns_resolver.ts` are the real ones; the simulator has its own.
+ * Defines the network interfaces of a gossip node: unreliable packets, streams
+ * and name resolution. socket_transport.ts and dns_resolver.ts implement them,
+ * and so does the simulator.
  */
 import type { Endpoint } from "../../core/address.ts";
 
-/** Packets and streams on one bound address. */
+/** Sends packets and opens streams from one bound address. */
 export interface GossipTransport {
-  /** Where it is bound; the port is never 0. */
+  /** The bound address. The port is never 0. */
   readonly local: Endpoint;
-  /** Best effort: it never throws, and tells no one what was lost. */
+  /**
+   * Sends a packet on a best-effort basis. It never throws or reports a loss.
+   */
   send(to: Endpoint, packet: Uint8Array): void;
-  /** Connects in the background; writes before that are kept. */
+  /**
+   * Opens a stream. Writes are buffered until the connection is established.
+   */
   open(to: Endpoint, handler: StreamHandler): GossipStream;
-  /** Closes sockets and streams; no handler is called any more. */
+  /** Closes all sockets and streams. No handler is called afterwards. */
   close(): Promise<void>;
 }
 
+/** The writable side of a stream. */
 export interface GossipStream {
   write(bytes: Uint8Array): void;
-  /** Sends what was written, then closes. */
+  /** Flushes buffered writes and closes the stream. */
   end(): void;
 }
 
-/** Hears of one stream; `closed` comes once, and nothing after it. */
+/**
+ * Receives the events of one stream. `closed` is called once, as the last
+ * event.
+ */
 export interface StreamHandler {
   data(bytes: Uint8Array): void;
-  /** "closed" if the peer ended it in order, else what went wrong. */
+  /**
+   * Called with "closed" if the peer closed the stream cleanly, or else with an
+   * error message.
+   */
   closed(reason: string): void;
 }
 
-/** Hears what comes from outside. */
+/** Receives incoming packets and streams. */
 export interface TransportHandler {
   packet(from: Endpoint, bytes: Uint8Array): void;
-  /** Undefined: the stream is refused. */
+  /**
+   * Returns the handler for an inbound stream, or undefined to reject the
+   * stream.
+   */
   stream(from: Endpoint, stream: GossipStream): StreamHandler | undefined;
 }
 
-/** Binds packets and streams to one address; port 0 takes any that is free. */
+/** Binds a transport to an address. Port 0 selects a free port. */
 export type ListenGossip = (
   bind: Endpoint,
   handler: TransportHandler,
 ) => Promise<GossipTransport>;
 
-/** Names to addresses; a name without any is an error of the network. */
+/** Resolves names to addresses. It throws if a name cannot be resolved. */
 export interface Resolver {
-  /** All IP addresses of a host name, or the address itself. */
+  /**
+   * Returns all IP addresses of a host name. An IP address resolves to itself.
+   */
   addresses(host: string): Promise<readonly string[]>;
-  /** All targets of an SRV record. */
+  /** Returns the targets of a name's SRV records. */
   services(name: string): Promise<readonly Endpoint[]>;
 }

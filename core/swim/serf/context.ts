@@ -1,6 +1,6 @@
 /**
- * What the parts of the Serf layer share. Like the core below it, they are
- * functions over one record; `serf.ts` is the door.
+ * Defines the state shared by the modules of the Serf layer. The other modules
+ * are functions over `SerfContext`, and serf.ts is their entry point.
  */
 import type { Random } from "../../env.ts";
 import type { BroadcastQueue } from "../broadcast_queue.ts";
@@ -21,21 +21,23 @@ import type { LamportClock } from "./lamport.ts";
 const NOTICE_WINDOW_MS = 1000;
 const NOTICES_PER_WINDOW_MAX = 20;
 
+/** The timing parameters of the Serf layer. */
 export interface SerfTimings {
-  /** How long a failed member is remembered and called on. */
+  /** Time for which a failed member is kept and reconnection is attempted. */
   readonly reconnectTimeoutMs: number;
-  /** How long a member that left is remembered. */
+  /** Time for which a member that has left is kept. */
   readonly tombstoneTimeoutMs: number;
   readonly reapIntervalMs: number;
   readonly reconnectIntervalMs: number;
-  /** How long intents of unknown members are kept. */
+  /** Time for which an intent about an unknown member is kept. */
   readonly recentIntentTimeoutMs: number;
-  /** How long a leave waits for its broadcasts to go out. */
+  /** Maximum time that a leave waits for each of its broadcasts to be sent. */
   readonly broadcastTimeoutMs: number;
-  /** How long a node that left still answers. */
+  /** Time for which a node keeps responding after it has left. */
   readonly leavePropagateDelayMs: number;
 }
 
+/** The default timings. */
 export const SERF_TIMINGS: SerfTimings = {
   reconnectTimeoutMs: 24 * 3600 * 1000,
   tombstoneTimeoutMs: 24 * 3600 * 1000,
@@ -46,6 +48,7 @@ export const SERF_TIMINGS: SerfTimings = {
   leavePropagateDelayMs: 1000,
 };
 
+/** A member as tracked by the Serf layer. */
 export interface SerfMember {
   readonly name: string;
   address: Uint8Array;
@@ -54,18 +57,18 @@ export interface SerfMember {
   versions: Uint8Array;
   status: MemberStatus;
   sinceMs: number;
-  /** Lamport time of the last intent about it. */
+  /** The Lamport time of the latest intent about the member. */
   statusTime: number;
 }
 
-/** The newest intent about a member that is not known yet. */
+/** The latest join or leave intent about a member that is not known yet. */
 export interface RecentIntent {
   readonly kind: "join" | "leave";
   readonly lamportTime: number;
   readonly atMs: number;
 }
 
-/** Our own leave, step by step. */
+/** The progress of the local node's graceful leave (leave.ts). */
 export type LeavePhase =
   | { readonly kind: "none" }
   | { readonly kind: "intent"; readonly deadlineMs: number }
@@ -84,6 +87,7 @@ export type TagMatch =
   | { readonly ok: true; readonly isMatch: boolean }
   | { readonly ok: false; readonly reason: string };
 
+/** The complete state of the Serf layer. */
 export interface SerfContext {
   readonly name: string;
   readonly advertiseAddress: Uint8Array;
@@ -103,32 +107,42 @@ export interface SerfContext {
   readonly eventRing: EventRing;
   readonly recentEvents: RecentUserEvents;
   readonly queryRing: EventRing;
-  /** Our own queries that still take answers: id to deadline. */
+  /**
+   * The deadline of each local query that still accepts responses, by query ID.
+   */
   readonly openQueries: Map<number, number>;
-  /** Members to erase, and when, after a pruning leave intent. */
+  /**
+   * The time at which to remove each leaving member that is being pruned, by
+   * name.
+   */
   readonly prunes: Map<string, number>;
   /** Queries with a tag filter that arrived before `tagMatcher` was set. */
   readonly deferredQueries: Omit<Query, "kind">[];
   tagMatcher: TagMatcher | undefined;
   tags: Tags;
   events: GossipEvent[];
-  /** Notices since a moment, for their limit. */
+  /** The start and count of the current rate limit window for notices. */
   readonly notices: { sinceMs: number; count: number };
   nowMs: number;
-  /** To be added to `nowMs` for the time of day, as it was at the start. */
+  /** The offset from `nowMs` to wall-clock time, measured at startup. */
   readonly wallOffsetMs: number;
   leave: LeavePhase;
   reapAtMs: number;
   reconnectAtMs: number;
-  /** User events older than this are from before our join. */
+  /**
+   * User events with a lower Lamport time predate this node's join and are
+   * ignored.
+   */
   eventTimeMin: number;
 }
 
+/** Returns the public view of a member. */
 export function viewOf(member: SerfMember): MemberView {
   const { name, tags, status, sinceMs } = member;
   return { name, ...member.endpoint, tags, status, sinceMs };
 }
 
+/** Queues a member event. */
 export function emit(
   context: SerfContext,
   kind: MemberEvent["kind"],
@@ -137,21 +151,27 @@ export function emit(
   context.events.push({ kind, member: viewOf(member) });
 }
 
-/** Whether a Lamport time is plausible; reports it if not. */
+/**
+ * Reports whether a received Lamport time is within the ceiling (ceilings.ts).
+ * Emits a notice if it is not.
+ */
 export function isPossible(context: SerfContext, lamportTime: number): boolean {
   const { nowMs, wallOffsetMs } = context;
   if (lamportTime <= lamportMax(nowMs + wallOffsetMs)) return true;
-  notice(context, `Refused a Lamport time that cannot be: ${lamportTime}`);
+  notice(context, `Rejected an implausibly high Lamport time: ${lamportTime}`);
   return false;
 }
 
-/** Limited per second: a flood of bad packets must not flood the log. */
+/**
+ * Queues a notice. Notices are rate limited, so that bad packets cannot flood
+ * the log.
+ */
 export function notice(context: SerfContext, text: string): void {
   const { notices, nowMs } = context;
   if (nowMs - notices.sinceMs >= NOTICE_WINDOW_MS) {
     const leftOut = notices.count - NOTICES_PER_WINDOW_MAX;
     if (leftOut > 0) {
-      const text = `${leftOut} further notices were left out`;
+      const text = `${leftOut} further notices were suppressed`;
       context.events.push({ kind: "notice", text });
     }
     notices.sinceMs = nowMs;

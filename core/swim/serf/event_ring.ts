@@ -1,6 +1,6 @@
 /**
- * Finds out whether an event was seen before: a ring of the last 512 Lamport
- * times, each with the keys that came under it. What is older is old.
+ * Tracks recent user events and queries, both to deduplicate them and to replay
+ * user events to peers that missed them.
  */
 import {
   EVENT_RING_SLOT_MESSAGES_MAX,
@@ -9,12 +9,17 @@ import {
 } from "../swim_limits.ts";
 import type { RecentEvents, UserEvent } from "../wire/serf_messages.ts";
 
+/**
+ * Deduplicates messages. It has one slot for each of the last 512 Lamport
+ * times, with the keys seen at that time.
+ */
 export class EventRing {
   readonly #slots: { time: number; keys: Set<string> }[] = [];
 
   /**
-   * Whether `key` is new under `time`, with the clock at `nowTime`; it is
-   * remembered if so. A slot that is full takes nothing more.
+   * Records `key` at Lamport time `time` and reports whether it is new.
+   * `nowTime` is the local Lamport time. Messages that are too old for the
+   * ring, or whose slot is full, count as duplicates.
    */
   isNew(key: string, time: number, nowTime: number): boolean {
     if (time + EVENT_RING_SLOTS < nowTime) return false;
@@ -33,12 +38,16 @@ export class EventRing {
 
 type KeptEvent = Pick<UserEvent, "lamportTime" | "name" | "payload">;
 
-/** The newest user events, for peers that gossip did not reach. */
+/**
+ * The most recent user events, which push/pull passes to peers that gossip did
+ * not reach.
+ */
 export class RecentUserEvents {
-  /** In the order in which they came. */
+  /** The events in arrival order. */
   readonly #events: KeptEvent[] = [];
   #bytes = 0;
 
+  /** Adds an event and evicts the oldest ones that exceed the size limit. */
   add(event: KeptEvent): void {
     this.#events.push(event);
     this.#bytes += bytesOf(event);
@@ -49,6 +58,7 @@ export class RecentUserEvents {
     }
   }
 
+  /** Returns the events grouped by Lamport time. */
   byTime(): RecentEvents[] {
     const slots = new Map<number, KeptEvent[]>();
     for (const event of this.#events) {
@@ -59,7 +69,10 @@ export class RecentUserEvents {
   }
 }
 
-/** With what the encoding and the lists take, so that empty ones count, too. */
+/**
+ * Returns the size of an event plus a fixed overhead, so that empty events also
+ * count.
+ */
 function bytesOf({ name, payload }: KeptEvent): number {
   return 64 + name.length + payload.length;
 }

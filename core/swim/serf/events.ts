@@ -1,42 +1,56 @@
-/** What the gossip core tells its user. Plain data; nothing here acts. */
+/** Defines the events that a gossip node emits. */
 import type { Endpoint } from "../../address.ts";
 import type { KeyOperation } from "../wire/serf_keys.ts";
 import type { Tags } from "../wire/tags.ts";
 
-/** "leaving" has said that it goes; "left" is gone by will, "failed" is not. */
+/**
+ * The status of a member. "leaving" has announced its departure, "left" has
+ * departed gracefully, and "failed" has stopped responding.
+ */
 export type MemberStatus = "alive" | "leaving" | "left" | "failed";
 
+/** A snapshot of one member of the cluster. */
 export interface MemberView {
   readonly name: string;
   readonly host: string;
   readonly port: number;
   readonly tags: Tags;
   readonly status: MemberStatus;
-  /** When the status began, on the clock of the inputs. */
+  /** The time of the last status change, on the node's monotonic clock. */
   readonly sinceMs: number;
 }
 
+/** A change in the membership of the cluster. */
 export interface MemberEvent {
   readonly kind:
     | "member_join"
     | "member_update"
     | "member_leave"
     | "member_failed"
-    /** Forgotten: a tombstone ran out or was pruned. */
+    /**
+     * The member was removed from the list, because it timed out or was pruned.
+     */
     | "member_reap";
   readonly member: MemberView;
 }
 
+/** Any event of a gossip node. */
 export type GossipEvent =
   | MemberEvent
   | {
-    /** Two live nodes have one name; `isOurs` if it is our own. */
+    /**
+     * Two live nodes have the same name. `isOurs` is true if it is this node's
+     * name.
+     */
     readonly kind: "name_conflict";
     readonly name: string;
     readonly isOurs: boolean;
     readonly known: Endpoint;
     readonly claimed: Endpoint;
-    /** "same": both have one identity, so that one is a copy of the other. */
+    /**
+     * "same" if both nodes also have the same identity, so that one is a copy
+     * of the other.
+     */
     readonly identity: "same" | "other";
   }
   | {
@@ -47,7 +61,10 @@ export type GossipEvent =
   }
   | { readonly kind: "query"; readonly query: ReceivedQuery }
   | {
-    /** Serf's own query about gossip keys: the runtime answers it. */
+    /**
+     * An internal Serf query about encryption keys. The node responds to it
+     * automatically.
+     */
     readonly kind: "key_query";
     readonly operation: KeyOperation;
     readonly query: ReceivedQuery;
@@ -60,17 +77,20 @@ export type GossipEvent =
   }
   | { readonly kind: "query_done"; readonly id: number }
   | {
-    /** A join that was asked for has ended. */
+    /**
+     * An attempt to join through one address has finished. `failure` is
+     * undefined on success.
+     */
     readonly kind: "join_attempt";
     readonly to: Endpoint;
     readonly failure: string | undefined;
   }
-  /** Our leave is known as far as it will be: stop now. */
+  /** The graceful leave is complete, and the node can be stopped. */
   | { readonly kind: "left" }
-  /** Worth a line in the log, nothing more. */
+  /** A diagnostic message for the log. It requires no action. */
   | { readonly kind: "notice"; readonly text: string };
 
-/** A query that waits for an answer until `deadlineMs`. */
+/** A query from a member, to which this node may respond until `deadlineMs`. */
 export interface ReceivedQuery {
   readonly name: string;
   readonly payload: Uint8Array;

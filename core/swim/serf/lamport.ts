@@ -1,16 +1,21 @@
-/** A Lamport clock: counts what is said, and never runs behind what is heard. */
+// Implements the Lamport clock with which Serf orders intents, events and
+// queries.
+
+/** A logical clock that is always ahead of every time it has witnessed. */
 export class LamportClock {
   #time = 1;
 
+  /** The current time, which starts at 1. */
   get time(): number {
     return this.#time;
   }
 
+  /** Advances the clock and returns the new time. */
   increment(): number {
     return ++this.#time;
   }
 
-  /** Someone else's clock stood at `time`. */
+  /** Advances the clock past a time received from another node. */
   witness(time: number): void {
     if (time >= this.#time) this.#time = time + 1;
   }

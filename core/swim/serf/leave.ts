@@ -1,11 +1,13 @@
 /**
- * A graceful leave, in order: the intent goes out, then memberlist's word that
- * we are gone, then we stay a moment to answer, then it is done. Each step
- * ends when its gossip was sent often enough, or at its deadline.
+ * Implements a graceful leave in three phases: broadcast Serf's leave intent,
+ * broadcast memberlist's "dead" message, and keep responding briefly while
+ * these propagate. A broadcast phase ends when its message has been fully
+ * transmitted or its deadline passes.
  */
 import type { SerfContext } from "./context.ts";
 import { announceLeaveOf } from "./serf_members.ts";
 
+/** Starts a graceful leave, unless one has already started. */
 export function beginLeave(context: SerfContext): void {
   if (context.leave.kind !== "none") return;
   const deadlineMs = context.nowMs + context.timings.broadcastTimeoutMs;
@@ -13,6 +15,7 @@ export function beginLeave(context: SerfContext): void {
   announceLeaveOf(context, { node: context.name, isPrune: false });
 }
 
+/** Advances the leave to its next phase if the current one is complete. */
 export function tickLeave(context: SerfContext): void {
   const { leave, nowMs, timings, swim, name } = context;
   const isAlone = !hasOthers(context);
@@ -34,7 +37,10 @@ export function tickLeave(context: SerfContext): void {
   }
 }
 
-/** When `tickLeave` may have something to do; gossip rounds are ticks too. */
+/**
+ * Returns the deadline of the current phase. A phase can end earlier, on the
+ * tick of a gossip round.
+ */
 export function leaveDeadlineMs(context: SerfContext): number {
   const { leave } = context;
   if (leave.kind === "none" || leave.kind === "done") {

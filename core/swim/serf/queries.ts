@@ -1,6 +1,7 @@
 /**
- * Queries: questions to all members, answered by packets to the asker. Those
- * of serf itself (`_serf_...`) are answered here, the rest by the user.
+ * Implements Serf queries. A query is gossiped to all members, which respond
+ * directly to its originator. Internal queries (`_serf_...`) are handled by the
+ * node, and all others are passed to the application as events.
  */
 import {
   DEFERRED_QUERIES_MAX,
@@ -31,18 +32,19 @@ import { EMPTY } from "../wire/msgpack_reader.ts";
 
 const INTERNAL_PREFIX = "_serf_";
 const CONFLICT_QUERY = "_serf_conflict";
-/** From this version on serf passes answers on for others. */
+/** The first Serf protocol version that relays responses. */
 const VERSION_RELAY = 5;
 
+/** A query to send to all members. */
 export interface QueryRequest {
   readonly name: string;
   readonly payload: Uint8Array;
   readonly timeoutMs: number;
-  /** Whether members also say that the query came. */
+  /** Whether members should acknowledge receipt of the query. */
   readonly wantsAcks: boolean;
 }
 
-/** Asks all members; answers come as events under the number returned. */
+/** Broadcasts a query. Responses arrive as events with the returned ID. */
 export function sendQuery(
   context: SerfContext,
   request: QueryRequest,
@@ -72,10 +74,15 @@ export function sendQuery(
   return { ok: true, id };
 }
 
+/** Queues a received query for rebroadcast. */
 export function spreadQuery(context: SerfContext, query: Query): void {
   context.queryQueue.push(queryKey(query), encodeQuery(query));
 }
 
+/**
+ * Handles a query unless it is a duplicate, and returns whether to rebroadcast
+ * it.
+ */
 export function applyQuery(
   context: SerfContext,
   query: Omit<Query, "kind">,
@@ -113,6 +120,7 @@ function filterQuery(context: SerfContext, query: Omit<Query, "kind">): void {
   }
 }
 
+/** Emits a response or ack as an event, if its query is still open. */
 export function applyQueryResponse(
   context: SerfContext,
   response: QueryResponse,
@@ -124,7 +132,10 @@ export function applyQueryResponse(
   context.events.push({ kind, id, from, payload });
 }
 
-/** The user's answer to a query that came as an event. */
+/**
+ * Sends the application's response to a query. Fails if the deadline has passed
+ * or the response is too large.
+ */
 export function respond(
   context: SerfContext,
   query: ReceivedQuery,
@@ -136,6 +147,7 @@ export function respond(
   return reply(context, query, { flags: 0, payload });
 }
 
+/** Closes the local queries whose deadline has passed. */
 export function tickQueries(context: SerfContext): void {
   for (const [id, deadlineMs] of context.openQueries) {
     if (deadlineMs > context.nowMs) continue;
@@ -171,7 +183,10 @@ function answer(context: SerfContext, query: Omit<Query, "kind">): void {
   context.events.push({ kind: "query", query: received });
 }
 
-/** Answers which node has the name here; not for our own name, which is disputed. */
+/**
+ * Responds with the member that this node knows under a disputed name, unless
+ * the name is its own.
+ */
 function answerConflict(context: SerfContext, query: ReceivedQuery): void {
   const name = new TextDecoder().decode(query.payload);
   const member = context.members.get(name);
@@ -198,7 +213,10 @@ function reply(
   return { ok: true };
 }
 
-/** The asker may want its answers by further ways, through other members. */
+/**
+ * Sends copies of a response through other members, if the originator asked for
+ * relaying.
+ */
 function relayReply(
   context: SerfContext,
   query: ReceivedQuery,

@@ -1,6 +1,6 @@
 /**
- * Takes a serf message to the part that it is for, and gossips on what is
- * news.
+ * Dispatches incoming Serf messages to their handlers and rebroadcasts the new
+ * ones.
  */
 import { unreachable } from "../../assert.ts";
 import { endpointOf } from "../members.ts";
@@ -17,6 +17,10 @@ import {
 import { applyQuery, applyQueryResponse, spreadQuery } from "./queries.ts";
 import { applyUserEvent, spreadUserEvent } from "./user_events.ts";
 
+/**
+ * Decodes and handles one Serf message. An invalid message is dropped with a
+ * notice.
+ */
 export function receiveMessage(
   context: SerfContext,
   payload: Uint8Array,
@@ -55,7 +59,10 @@ export function receiveMessage(
   }
 }
 
-/** Only to members: we are no relay for the rest of the world. */
+/**
+ * Forwards a relayed message, but only to a member, so that the node is not an
+ * open relay.
+ */
 function passOn(context: SerfContext, relay: Relay): void {
   const to = endpointOf(relay.address, relay.port);
   if (to === undefined) return;

@@ -1,7 +1,8 @@
 /**
- * The gossip core's door for everyone above it: membership with tags, events
- * and queries as Serf has them, on top of `Swim`. Pure: time comes with each
- * input, what is to be done comes from `takeWork`, news from `takeEvents`.
+ * Implements the Serf protocol on top of `Swim`: membership with tags, user
+ * events and queries. It is a deterministic state machine without I/O. Each
+ * input carries the current time, `takeWork` returns what must be sent, and
+ * `takeEvents` returns what has happened.
  */
 import { assert } from "../../assert.ts";
 import { BroadcastQueue, type PacketBudget } from "../broadcast_queue.ts";
@@ -43,29 +44,35 @@ import { receiveMessage } from "./receive.ts";
 import { tickUpkeep, upkeepDeadlineMs } from "./upkeep.ts";
 import { type SendOutcome, sendUserEvent } from "./user_events.ts";
 
+/** The configuration of a Serf node. */
 export interface SerfConfig extends SwimConfig {
   readonly tags: Tags;
   readonly serfTimings: SerfTimings;
   /**
-   * A tag that identifies a node whatever its address: a node that comes back
-   * elsewhere keeps its name at once. Without it, as Serf has it, only
-   * a name that is out of use may move.
+   * The tag that identifies a node independently of its address. With it, a
+   * node that restarts at another address keeps its name immediately. Without
+   * it, as in Serf, a name can move only after it has been released.
    */
   readonly identityTag?: string;
 }
 
+/** One node of a Serf cluster. */
 export class Serf {
   readonly #context: SerfContext;
   readonly #swim: Swim;
 
   constructor(config: SerfConfig, environment: SwimEnvironment) {
-    assert(encodeTags(config.tags) !== undefined, "Tags are over 512 bytes");
+    assert(
+      encodeTags(config.tags) !== undefined,
+      "The encoded tags exceed 512 bytes",
+    );
     const delegate = this.#delegate();
     this.#swim = new Swim(config, { ...environment, delegate });
     this.#context = newContext(config, environment, this.#swim);
     this.#swim.start();
   }
 
+  /** Runs all timers that are due. */
   tick(nowMs: number): void {
     this.#context.nowMs = nowMs;
     this.#swim.tick(nowMs);
@@ -74,7 +81,10 @@ export class Serf {
     tickLeave(this.#context);
   }
 
-  /** When `tick` is next wanted; other inputs may bring it forward. */
+  /**
+   * Returns when `tick` should next be called. Any other input may change the
+   * result.
+   */
   nextDeadlineMs(): number {
     let deadlineMs = Math.min(
       this.#swim.nextDeadlineMs(),
@@ -87,41 +97,52 @@ export class Serf {
     return deadlineMs;
   }
 
+  /** Handles an incoming packet. */
   receive(from: Endpoint, packet: Uint8Array, nowMs: number): void {
     this.#context.nowMs = nowMs;
     this.#swim.receive(from, packet, nowMs);
   }
 
-  /** A peer's stream; undefined if it must be closed at once. */
+  /**
+   * Registers an inbound stream and returns its ID, or undefined if the caller
+   * must close it.
+   */
   acceptStream(from: Endpoint, nowMs: number): number | undefined {
     this.#context.nowMs = nowMs;
     return this.#swim.acceptStream(from, nowMs);
   }
 
+  /** Handles bytes received on a stream. */
   receiveStream(streamId: number, bytes: Uint8Array, nowMs: number): void {
     this.#context.nowMs = nowMs;
     this.#swim.receiveStream(streamId, bytes, nowMs);
   }
 
-  /** `reason` is "closed" if the peer ended the stream in order. */
+  /**
+   * Handles the end of a stream. `reason` is "closed" if the peer closed it
+   * cleanly.
+   */
   endStream(streamId: number, reason: string, nowMs: number): void {
     this.#context.nowMs = nowMs;
     this.#swim.endStream(streamId, reason, nowMs);
   }
 
-  /** Asks `to` for its table; the outcome is a `join_attempt` event. */
+  /**
+   * Starts to join the cluster through the node at `to`. A `join_attempt` event
+   * reports the result.
+   */
   join(to: Endpoint, nowMs: number): void {
     this.#context.nowMs = nowMs;
     this.#swim.exchange(to, { isJoin: true }, nowMs);
   }
 
-  /** Begins a graceful leave; the event `left` says when it is done. */
+  /** Starts a graceful leave. A `left` event reports its completion. */
   leave(nowMs: number): void {
     this.#context.nowMs = nowMs;
     beginLeave(this.#context);
   }
 
-  /** Our own tags; refused if they do not fit in 512 bytes. */
+  /** Replaces the local tags. Fails if their encoding exceeds 512 bytes. */
   setTags(tags: Tags, nowMs: number): SendOutcome {
     if (encodeTags(tags) === undefined) {
       return { ok: false, reason: "too_large" };
@@ -132,12 +153,16 @@ export class Serf {
     return { ok: true };
   }
 
-  /** Marks a failed member as left; `isPrune` forgets it at once. */
+  /**
+   * Marks a failed member as left. With `isPrune`, it is also removed from the
+   * member list.
+   */
   forceLeave(node: string, options: { isPrune: boolean }, nowMs: number): void {
     this.#context.nowMs = nowMs;
     announceLeaveOf(this.#context, { node, ...options });
   }
 
+  /** Broadcasts a user event. Fails if it is too large. */
   userEvent(
     event: { name: string; payload: Uint8Array; canCoalesce: boolean },
     nowMs: number,
@@ -146,6 +171,7 @@ export class Serf {
     return sendUserEvent(this.#context, event);
   }
 
+  /** Broadcasts a query. Responses arrive as events with the returned ID. */
   query(
     request: QueryRequest,
     nowMs: number,
@@ -154,6 +180,10 @@ export class Serf {
     return sendQuery(this.#context, request);
   }
 
+  /**
+   * Responds to a query. Fails if the deadline has passed or the response is
+   * too large.
+   */
   respond(
     query: ReceivedQuery,
     payload: Uint8Array,
@@ -178,21 +208,25 @@ export class Serf {
     resumeDeferredQueries(this.#context);
   }
 
-  /** All members, sorted by name. */
+  /** Returns all members, sorted by name. */
   members(): MemberView[] {
     const views = [...this.#context.members.values()].map(viewOf);
     return views.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** 0 is healthy; 7 is a node that hardly hears anyone. */
+  /**
+   * The local health score, from 0 (healthy) to 7 (almost no probes succeed).
+   */
   get healthScore(): number {
     return this.#swim.healthScore;
   }
 
+  /** Returns and clears the pending packets and stream operations. */
   takeWork(): Work {
     return this.#swim.takeWork();
   }
 
+  /** Returns and clears the pending events. */
   takeEvents(): GossipEvent[] {
     const { events } = this.#context;
     this.#context.events = [];
@@ -235,7 +269,7 @@ export class Serf {
   }
 }
 
-/** Undefined where a node does not tell. */
+/** Returns the value of the identity tag in a member's metadata, if any. */
 function identityOf(
   { identityTag }: SerfContext,
   meta: Uint8Array,
@@ -286,12 +320,12 @@ function newContext(
   };
 }
 
-/** Serf's three broadcast queues, as one source of gossip for the core. */
+/** Reports whether any of Serf's broadcast queues has a message. */
 function hasBroadcasts(context: SerfContext): boolean {
   return queuesOf(context).some(({ size }) => size > 0);
 }
 
-/** In the order in which they are sent: intents, queries, events. */
+/** Returns the broadcast queues in order of priority. */
 function queuesOf(context: SerfContext): readonly BroadcastQueue[] {
   return [context.intentQueue, context.queryQueue, context.eventQueue];
 }

@@ -1,6 +1,7 @@
 /**
- * Serf's view of members: what memberlist says (joined, gone, changed) and
- * what members say themselves (intents) make alive, leaving, left and failed.
+ * Maintains Serf's member list. A member's status (alive, leaving, left or
+ * failed) follows from memberlist's notifications and from intents, the join
+ * and leave announcements that members broadcast.
  */
 import { MEMBERS_MAX, RECENT_INTENTS_MAX } from "../swim_limits.ts";
 import type { Member } from "../members.ts";
@@ -21,9 +22,10 @@ import {
 } from "./context.ts";
 import type { MemberStatus } from "./events.ts";
 
-/** Whether a message is news, and to be gossiped on. */
+/** Whether a received message is new and should be rebroadcast. */
 export type Spread = "spread" | "stop";
 
+/** Handles memberlist's notification that a member has joined. */
 export function memberJoined(context: SerfContext, member: Member): void {
   const known = context.members.get(member.name);
   if (known === undefined && context.members.size >= MEMBERS_MAX) {
@@ -36,7 +38,10 @@ export function memberJoined(context: SerfContext, member: Member): void {
   emit(context, "member_join", serfMember);
 }
 
-/** Gone after an intent is "left", without one it is "failed". */
+/**
+ * Handles memberlist's notification that a member is gone. It has "left" if it
+ * announced a leave intent, and has "failed" otherwise.
+ */
 export function memberGone(context: SerfContext, member: Member): void {
   const serfMember = context.members.get(member.name);
   if (serfMember === undefined) return;
@@ -49,6 +54,10 @@ export function memberGone(context: SerfContext, member: Member): void {
   }
 }
 
+/**
+ * Handles memberlist's notification that a member's address or tags have
+ * changed.
+ */
 export function memberChanged(context: SerfContext, member: Member): void {
   const serfMember = context.members.get(member.name);
   if (serfMember === undefined) return;
@@ -56,6 +65,7 @@ export function memberChanged(context: SerfContext, member: Member): void {
   emit(context, "member_update", serfMember);
 }
 
+/** Applies a join intent and returns whether to rebroadcast it. */
 export function applyJoinIntent(
   context: SerfContext,
   intent: Omit<JoinIntent, "kind">,
@@ -70,6 +80,10 @@ export function applyJoinIntent(
   return "spread";
 }
 
+/**
+ * Applies a leave intent and returns whether to rebroadcast it. An intent about
+ * the local node is refuted unless the node is leaving.
+ */
 export function applyLeaveIntent(
   context: SerfContext,
   intent: Omit<LeaveIntent, "kind">,
@@ -93,7 +107,10 @@ export function applyLeaveIntent(
   return "spread";
 }
 
-/** Tells everyone that we are here to stay, whatever was said before. */
+/**
+ * Broadcasts a join intent for this node, which overrides any earlier leave
+ * intent.
+ */
 export function announceJoin(context: SerfContext): void {
   const lamportTime = context.memberClock.time;
   const intent = { lamportTime, node: context.name };
@@ -101,7 +118,9 @@ export function announceJoin(context: SerfContext): void {
   spreadJoin(context, intent);
 }
 
-/** Tells everyone that `node` has left; its own name or a failed member's. */
+/**
+ * Broadcasts a leave intent for `node`, which is this node or a failed member.
+ */
 export function announceLeaveOf(
   context: SerfContext,
   request: { node: string; isPrune: boolean },
@@ -113,6 +132,10 @@ export function announceLeaveOf(
   spreadLeave(context, intent);
 }
 
+/**
+ * Queues a join intent for broadcast, replacing any queued intent about the
+ * same member.
+ */
 export function spreadJoin(
   context: SerfContext,
   intent: Omit<JoinIntent, "kind">,
@@ -120,7 +143,10 @@ export function spreadJoin(
   context.intentQueue.push(intent.node, encodeJoinIntent(intent));
 }
 
-/** One intent of a member is on its way at a time: the newest. */
+/**
+ * Queues a leave intent for broadcast, replacing any queued intent about the
+ * same member.
+ */
 export function spreadLeave(
   context: SerfContext,
   intent: Omit<LeaveIntent, "kind">,
@@ -138,14 +164,17 @@ function setStatus(
   member.sinceMs = context.nowMs;
 }
 
-/** Forgets a member for good. */
+/** Removes a member from the list and emits `member_reap`. */
 export function erase(context: SerfContext, member: SerfMember): void {
   context.members.delete(member.name);
   context.prunes.delete(member.name);
   emit(context, "member_reap", member);
 }
 
-/** A leaving member gets the time that a leave takes. */
+/**
+ * Removes a member. If it is still leaving, the removal is delayed until the
+ * leave can complete.
+ */
 function prune(context: SerfContext, member: SerfMember): void {
   if (member.status !== "leaving") return erase(context, member);
   const { broadcastTimeoutMs, leavePropagateDelayMs } = context.timings;

@@ -1,10 +1,14 @@
-/** Serf's part of a push/pull: clocks, intents and recent events. */
+/**
+ * Encodes and merges Serf's part of a push/pull: its Lamport clocks, intents
+ * and recent user events.
+ */
 import { decodeSerfState } from "../wire/serf_state_decoder.ts";
 import { encodeSerfState, type SerfState } from "../wire/serf_messages.ts";
 import { isPossible, notice, type SerfContext } from "./context.ts";
 import { applyJoinIntent, applyLeaveIntent } from "./serf_members.ts";
 import { mergeRecentEvents } from "./user_events.ts";
 
+/** Encodes the local Serf state for a push/pull. */
 export function encodeLocalSerfState(context: SerfContext): Uint8Array {
   const statusTimes = new Map<string, number>();
   const leftMembers: string[] = [];
@@ -22,6 +26,10 @@ export function encodeLocalSerfState(context: SerfContext): Uint8Array {
   });
 }
 
+/**
+ * Merges a peer's Serf state. `isOurJoin` is true if this node is joining
+ * through that peer.
+ */
 export function mergeRemoteSerfState(
   context: SerfContext,
   bytes: Uint8Array,
@@ -29,25 +37,28 @@ export function mergeRemoteSerfState(
 ): void {
   const remote = decodeSerfState(bytes);
   if (remote === undefined) {
-    notice(context, "Refused the serf state of a peer: it is damaged");
+    notice(context, "Rejected the Serf state of a peer: it is malformed");
     return;
   }
   const { lamportTime, eventTime, queryTime } = remote;
   const times = [lamportTime, eventTime, queryTime];
   if (!times.every((time) => isPossible(context, time))) return;
-  // What a clock shows has not been said yet: the last said is one before.
+  // A clock holds the next unused time, so the last time used is one less.
   context.memberClock.witness(Math.max(0, remote.lamportTime - 1));
   context.eventClock.witness(Math.max(0, remote.eventTime - 1));
   context.queryClock.witness(Math.max(0, remote.queryTime - 1));
   mergeIntents(context, remote);
-  // Events from before a join concern only the nodes that were there.
+  // A joining node does not replay events from before it joined.
   if (options.isOurJoin && remote.eventTime > context.eventTimeMin) {
     context.eventTimeMin = remote.eventTime;
   }
   mergeRecentEvents(context, remote.events);
 }
 
-/** Those that left come first, so that later times do not hide them. */
+/**
+ * Merges a peer's intents. Leaves are applied first, so that later times do not
+ * mask them.
+ */
 function mergeIntents(context: SerfContext, remote: SerfState): void {
   const left = new Set(remote.leftMembers);
   for (const node of left) {

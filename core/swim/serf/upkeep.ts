@@ -1,11 +1,13 @@
 /**
- * What Serf does now and then: forget those gone for a day, and call on
- * failed members, so that the two halves of a healed network find each other.
+ * Runs Serf's periodic maintenance. It reaps members that have been gone for
+ * too long, and tries to reconnect to failed members so that a cluster recovers
+ * from a network partition.
  */
 import { pickSome, randomBelow } from "../random.ts";
 import { notice, type SerfContext, type SerfMember } from "./context.ts";
 import { erase } from "./serf_members.ts";
 
+/** Runs the reaping, reconnection and pruning that are due. */
 export function tickUpkeep(context: SerfContext): void {
   if (context.reapAtMs <= context.nowMs) {
     context.reapAtMs = context.nowMs + context.timings.reapIntervalMs;
@@ -23,6 +25,7 @@ export function tickUpkeep(context: SerfContext): void {
   }
 }
 
+/** Returns when `tickUpkeep` next has work to do. */
 export function upkeepDeadlineMs(context: SerfContext): number {
   let deadlineMs = Math.min(context.reapAtMs, context.reconnectAtMs);
   for (const atMs of context.prunes.values()) {
@@ -47,7 +50,10 @@ function reap(context: SerfContext): void {
   }
 }
 
-/** The more have failed, the likelier it is that the fault is the network. */
+/**
+ * Tries to reconnect to one random failed member. The probability rises with
+ * the share of failed members, since many failures suggest a partition.
+ */
 function reconnect(context: SerfContext): void {
   const members = [...context.members.values()];
   const failed = members.filter(({ status }) => status === "failed");
@@ -60,7 +66,7 @@ function reconnect(context: SerfContext): void {
     accepts: () => true,
   });
   if (member === undefined) return;
-  notice(context, `Calling on ${member.name}, which has failed`);
+  notice(context, `Trying to reconnect to failed member ${member.name}`);
   context.swim.exchange(member.endpoint, { isJoin: false }, context.nowMs);
 }
 

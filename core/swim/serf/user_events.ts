@@ -1,4 +1,7 @@
-/** User events: a name and a payload that reach every member once. */
+/**
+ * Implements Serf's user events. An event has a name and a payload, is gossiped
+ * to all members, and is delivered at most once to each.
+ */
 import {
   encodeUserEvent,
   type RecentEvents,
@@ -14,11 +17,12 @@ import type { Spread } from "./serf_members.ts";
 
 const textEncoder = new TextEncoder();
 
+/** The result of sending a message that has a size limit. */
 export type SendOutcome =
   | { readonly ok: true }
   | { readonly ok: false; readonly reason: "too_large" };
 
-/** Sends an event to all members, ourselves included. */
+/** Broadcasts an event to all members, including this node. */
 export function sendUserEvent(
   context: SerfContext,
   event: { name: string; payload: Uint8Array; canCoalesce: boolean },
@@ -34,6 +38,10 @@ export function sendUserEvent(
   return { ok: true };
 }
 
+/**
+ * Delivers an event unless it is a duplicate, too old or too large, and returns
+ * whether to rebroadcast it.
+ */
 export function applyUserEvent(
   context: SerfContext,
   event: Omit<UserEvent, "kind" | "canCoalesce">,
@@ -51,6 +59,7 @@ export function applyUserEvent(
   return "spread";
 }
 
+/** Queues an event for broadcast. */
 export function spreadUserEvent(
   context: SerfContext,
   event: Omit<UserEvent, "kind">,
@@ -64,7 +73,10 @@ interface EventContent {
   readonly payload: Uint8Array;
 }
 
-/** Checksums and lengths: short, whatever the event holds. */
+/**
+ * Returns a short deduplication key made of the lengths and checksums of the
+ * name and payload.
+ */
 function eventKey({ name, payload }: EventContent): string {
   const nameBytes = textEncoder.encode(name);
   return [nameBytes, payload].map((bytes) => `${bytes.length}:${crc32(bytes)}`)
@@ -75,7 +87,7 @@ function eventBytes({ name, payload }: EventContent): number {
   return textEncoder.encode(name).length + payload.length;
 }
 
-/** Events that a peer remembers and that we may have missed. */
+/** Delivers the events from a peer's push/pull that this node has missed. */
 export function mergeRecentEvents(
   context: SerfContext,
   slots: readonly RecentEvents[],

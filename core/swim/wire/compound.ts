@@ -1,5 +1,6 @@
 /**
- * Several messages in one packet.
+ * Encodes and decodes compound messages, which carry several messages in one
+ * packet.
  *
  *   +------+-------+--------------------+-------+-------+---
  *   | 0x07 | count | count x u16 length | part  | part  | ...
@@ -10,11 +11,12 @@ import { assert } from "../../assert.ts";
 import { COMPOUND_PARTS_SENT_MAX } from "../swim_limits.ts";
 import { MESSAGE_TYPE } from "./swim_messages.ts";
 
-/** Bytes before the parts' lengths. */
+/** Size of the type and count bytes. */
 export const COMPOUND_HEADER_BYTES = 2;
-/** Bytes that each part costs besides its own. */
+/** Size of each part's length field. */
 export const COMPOUND_PART_BYTES = 2;
 
+/** Encodes up to COMPOUND_PARTS_SENT_MAX messages as one compound message. */
 export function encodeCompound(parts: readonly Uint8Array[]): Uint8Array {
   assert(
     parts.length <= COMPOUND_PARTS_SENT_MAX,
@@ -35,7 +37,10 @@ export function encodeCompound(parts: readonly Uint8Array[]): Uint8Array {
   return bytes;
 }
 
-/** The parts as views; those that are cut off at the end are left out. */
+/**
+ * Returns the parts of a compound message as views. Truncated parts are
+ * omitted.
+ */
 export function decodeCompound(bytes: Uint8Array): Uint8Array[] {
   const count = bytes[1] ?? 0;
   const parts: Uint8Array[] = [];

@@ -1,5 +1,6 @@
 /**
- * A compressed message: byte 9, then {Algo: 0, Buf: LZW of a whole message}.
+ * Encodes and decodes compressed messages: type byte 9, then `{Algo: 0, Buf}`,
+ * where `Buf` is a complete message compressed with LZW.
  */
 import { MESSAGE_TYPE } from "./swim_messages.ts";
 import { lzwCompress, lzwDecompress } from "./lzw.ts";
@@ -8,6 +9,7 @@ import { MsgpackWriter } from "./msgpack_writer.ts";
 
 const ALGORITHM_LZW = 0;
 
+/** Wraps a message in a compressed message. */
 export function encodeCompressed(message: Uint8Array): Uint8Array {
   return new MsgpackWriter().byte(MESSAGE_TYPE.compress).map(2)
     .text("Algo").integer(ALGORITHM_LZW)
@@ -15,8 +17,9 @@ export function encodeCompressed(message: Uint8Array): Uint8Array {
 }
 
 /**
- * Reads {Algo, Buf} and expands it to at most `lengthMax` bytes; undefined if
- * it is damaged, or not there in whole (then `reader.failure` says so).
+ * Reads the body of a compressed message and returns the message inside.
+ * Returns undefined if it is malformed, expands beyond `lengthMax` bytes, or is
+ * incomplete, which `reader.failure` indicates.
  */
 export function readCompressed(
   reader: MsgpackReader,

@@ -1,9 +1,12 @@
 /**
- * Text and byte forms of IP addresses. A peer's bytes are stored and gossiped
- * on as they came, 4 or 16 of them; only sockets see the text.
+ * Converts IP addresses between text and bytes. The core stores and gossips
+ * addresses as the 4 or 16 bytes it received, and uses the text form for
+ * sockets.
  */
 
-/** Text of 4 or 16 address bytes; undefined for any other length. */
+/**
+ * Formats a 4-byte or 16-byte address. Returns undefined for any other length.
+ */
 export function formatIp(bytes: Uint8Array): string | undefined {
   if (bytes.length === 4) return bytes.join(".");
   if (bytes.length !== 16) return undefined;
@@ -17,7 +20,10 @@ export function formatIp(bytes: Uint8Array): string | undefined {
   return compressGroups(groups);
 }
 
-/** Bytes of an IPv4 (4) or IPv6 (16) address; undefined if it is neither. */
+/**
+ * Parses an IPv4 or IPv6 address into 4 or 16 bytes. Returns undefined if it is
+ * invalid.
+ */
 export function parseIp(text: string): Uint8Array | undefined {
   return text.includes(":") ? parseIpv6(text) : parseIpv4(text);
 }
@@ -59,7 +65,10 @@ function parseGroups(text: string): number[] | undefined {
   return bytes;
 }
 
-/** Puts `::` for the longest run of two or more zero groups (RFC 5952). */
+/**
+ * Joins the groups, replacing the longest run of two or more zero groups with
+ * `::` (RFC 5952).
+ */
 function compressGroups(groups: readonly string[]): string {
   let best = { start: 0, length: 1 };
   let run = 0;

@@ -1,4 +1,8 @@
-/** A cluster label around everything else: byte 244, length u8, the label. */
+/**
+ * Encodes and checks the optional label that separates the traffic of different
+ * clusters. It precedes all other data as byte 244, a one-byte length and the
+ * label.
+ */
 import { assert } from "../../assert.ts";
 import { equalBytes } from "../../bytes.ts";
 import { MESSAGE_TYPE } from "./swim_messages.ts";
@@ -6,19 +10,29 @@ import { EMPTY } from "./msgpack_reader.ts";
 
 const LABEL_BYTES_MAX = 255;
 
-/** The label's header; no bytes at all for an empty label. */
+/** Returns the header for a label, which is empty if the label is empty. */
 export function encodeLabel(label: Uint8Array): Uint8Array {
   if (label.length === 0) return EMPTY;
-  assert(label.length <= LABEL_BYTES_MAX, `Label of ${label.length} bytes`);
+  assert(
+    label.length <= LABEL_BYTES_MAX,
+    `A label of ${label.length} bytes is too long`,
+  );
   return Uint8Array.from([MESSAGE_TYPE.hasLabel, label.length, ...label]);
 }
 
+/**
+ * The result of checking a label. `headerBytes` is the size of the header to
+ * skip.
+ */
 export type LabelPeel =
   | { readonly kind: "match"; readonly headerBytes: number }
   | { readonly kind: "incomplete" }
   | { readonly kind: "mismatch" };
 
-/** Compares the label that `bytes` begin with, or its absence, with ours. */
+/**
+ * Compares the label at the start of `bytes`, or its absence, with the expected
+ * `label`.
+ */
 export function peelLabel(bytes: Uint8Array, label: Uint8Array): LabelPeel {
   if (bytes.length === 0) return { kind: "incomplete" };
   if (bytes[0] !== MESSAGE_TYPE.hasLabel) {

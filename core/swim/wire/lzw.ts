@@ -15,14 +15,17 @@ const CODE_LAST = CODES_MAX - 1;
 const TABLE_SLOTS = 1 << 14;
 const TABLE_MASK = TABLE_SLOTS - 1;
 
-/** Compresses all of `input`. */
+/** Compresses `input`. */
 export function lzwCompress(input: Uint8Array): Uint8Array {
   const out = new BitWriter(input.length);
   const table = new Uint32Array(TABLE_SLOTS);
   let width = WIDTH_FIRST;
   let lastCode = END;
 
-  /** Counts one code given out; true means that the table was cleared. */
+  /**
+   * Allocates the next code. Returns true if the table was full and has been
+   * cleared.
+   */
   function count(): boolean {
     lastCode++;
     if (lastCode === 1 << width) width++;
@@ -35,7 +38,7 @@ export function lzwCompress(input: Uint8Array): Uint8Array {
   }
 
   if (input.length === 0) {
-    // Go writes the end alone when nothing was ever written.
+    // For empty input, Go writes only the end code.
     out.write(END, width);
     return out.finish();
   }
@@ -60,8 +63,8 @@ export function lzwCompress(input: Uint8Array): Uint8Array {
 }
 
 /**
- * The bytes that `input` stands for, or undefined if it is damaged, ends early
- * or stands for more than `lengthMax` bytes.
+ * Decompresses `input`. Returns undefined if it is malformed, is truncated, or
+ * expands to more than `lengthMax` bytes.
  */
 export function lzwDecompress(
   input: Uint8Array,
@@ -78,7 +81,10 @@ export function lzwDecompress(
   }
 }
 
-/** The table of strings, each a code and one more byte, and the output. */
+/**
+ * The decompressor's dictionary and output. Each entry is a prefix code plus
+ * one byte.
+ */
 class Decoder {
   width = WIDTH_FIRST;
   readonly #prefix = new Uint16Array(CODES_MAX);
@@ -87,7 +93,7 @@ class Decoder {
   readonly #lengthMax: number;
   #out: Uint8Array<ArrayBuffer>;
   #length = 0;
-  /** The code that the next entry will have. */
+  /** The code of the next dictionary entry. */
   #next = FIRST_FREE;
   #previous = -1;
 
@@ -106,10 +112,13 @@ class Decoder {
     this.#previous = -1;
   }
 
-  /** Puts out the string of `code`; false if there is none, or no room. */
+  /**
+   * Appends the string for `code` to the output. Returns false if the code is
+   * invalid or the output would exceed its limit.
+   */
   take(code: number): boolean {
-    // The one code that may come before its entry is the next: then its
-    // string is the previous one and that one's own first byte.
+    // Only the next code may appear before its entry exists. Its string is the
+    // previous string followed by that string's first byte.
     const isNext = code === this.#next;
     if (code > this.#next || (isNext && this.#previous < 0)) return false;
     const depth = this.#unwind(isNext ? this.#previous : code, isNext ? 1 : 0);
@@ -121,7 +130,10 @@ class Decoder {
     return true;
   }
 
-  /** Lays a string on the stack, last byte first; the height it then has. */
+  /**
+   * Pushes the string for `code` onto the stack, last byte first, and returns
+   * the new height.
+   */
   #unwind(code: number, height: number): number {
     let depth = height;
     let walk = code;
@@ -145,7 +157,10 @@ class Decoder {
     return true;
   }
 
-  /** A full table stays as it is until a clear. */
+  /**
+   * Adds a dictionary entry. A full dictionary stays unchanged until a clear
+   * code.
+   */
   #addEntry(suffix: number): void {
     if (this.#previous < 0 || this.#next === CODES_MAX) return;
     this.#prefix[this.#next] = this.#previous;
@@ -155,7 +170,10 @@ class Decoder {
   }
 }
 
-/** Where `key` is, or would be put. */
+/**
+ * Returns the hash table slot that holds `key`, or the empty slot where it
+ * belongs.
+ */
 function findSlot(table: Uint32Array, key: number): number {
   let slot = ((key >> 12) ^ key) & TABLE_MASK;
   while (table[slot] !== 0 && table[slot]! >>> WIDTH_MAX !== key + 1) {
@@ -180,7 +198,7 @@ class BitReader {
     this.#bytes = bytes;
   }
 
-  /** The next `width` bits; undefined at the end. */
+  /** Returns the next `width` bits, or undefined at the end of the input. */
   read(width: number): number | undefined {
     while (this.#bitCount < width) {
       if (this.#position === this.#bytes.length) return undefined;

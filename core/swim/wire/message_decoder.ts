@@ -1,8 +1,8 @@
 /**
- * Decodes the body of one memberlist message, after its type byte. Hostile
- * bytes give undefined, never an exception; unknown keys are stepped over and
- * missing ones are empty, as in Go. Byte fields are views of the packet: who
- * keeps one copies it.
+ * Decodes memberlist messages. Malformed input yields undefined and never
+ * throws. As in Go, unknown keys are skipped and missing keys get zero values.
+ * Byte fields are views into the packet, so callers must copy those that they
+ * keep.
  */
 import { META_BYTES_MAX, NAME_BYTES_MAX } from "../swim_limits.ts";
 import {
@@ -22,12 +22,17 @@ import {
   type MsgpackReader,
 } from "./msgpack_reader.ts";
 
+/** The largest unsigned 32-bit integer. */
 export const U32_MAX = 0xffff_ffff;
+/** The largest port number. */
 export const PORT_MAX = 0xffff;
 const ADDRESS_BYTES_MAX = 16;
 const VERSIONS_BYTES = 6;
 
-/** The message whose type byte and body `bytes` are; undefined if damaged. */
+/**
+ * Decodes a message from its type byte and body. Returns undefined if it is
+ * malformed or of an unknown type.
+ */
 export function decodeMessage(bytes: Uint8Array): PacketMessage | undefined {
   return decodeTypedMessage(bytes, readBody);
 }
@@ -58,6 +63,7 @@ function readBody(
   }
 }
 
+/** Reads the body of a ping. */
 export function readPing(reader: MsgpackReader): Ping {
   let seqNo = 0;
   let node = "";
@@ -71,6 +77,7 @@ export function readPing(reader: MsgpackReader): Ping {
   return { kind: "ping", seqNo, node, source };
 }
 
+/** Reads the body of an ack. */
 export function readAck(reader: MsgpackReader): Ack {
   let seqNo = 0;
   let payload: Uint8Array = EMPTY;
@@ -155,11 +162,14 @@ function readAlive(reader: MsgpackReader): Alive {
   };
 }
 
-/** The six version bytes; shorter if the peer sent fewer. */
+/** Reads a member's six version bytes, or fewer if the peer sent fewer. */
 export function readVersions(reader: MsgpackReader): Uint8Array {
   return reader.raw(VERSIONS_BYTES);
 }
 
+/**
+ * Reads the value of `key` if it is a source field, and reports whether it was.
+ */
 function readSource(
   reader: MsgpackReader,
   key: string,

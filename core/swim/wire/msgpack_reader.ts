@@ -1,17 +1,22 @@
 /**
- * Reads msgpack of unknown origin, old and new dialect alike. It never throws:
- * the first fault sticks in `failure`, and every later read gives an empty
- * value. "incomplete" means that more bytes may complete it (streams),
- * "corrupt" that nothing can. Byte strings are views; what is skipped is not allocated.
+ * Reads untrusted msgpack in both the old (raw) and the current (str and bin)
+ * format. The reader never throws: the first error is stored in `failure`, and
+ * all later reads return zero values. Byte strings are returned as views, and
+ * skipped values are not materialized.
  */
 import { MSGPACK_NESTING_MAX } from "../swim_limits.ts";
 
+/**
+ * A reader's error state. More input may resolve "incomplete", but not
+ * "corrupt".
+ */
 export type MsgpackFailure = "none" | "incomplete" | "corrupt";
 
 /** The shared value of an empty or missing byte field. */
 export const EMPTY = new Uint8Array(0);
 const textDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
+/** Reads msgpack values in sequence from a byte array. */
 export class MsgpackReader {
   #failure: MsgpackFailure = "none";
   readonly #bytes: Uint8Array;
@@ -33,38 +38,50 @@ export class MsgpackReader {
     return this.#failure;
   }
 
+  /** Whether all reads so far have succeeded. */
   get ok(): boolean {
     return this.#failure === "none";
   }
 
+  /** The position of the next unread byte. */
   get position(): number {
     return this.#position;
   }
 
-  /** Pairs of the map that begins here; nil is a map of none. */
+  /**
+   * Reads a map header and returns the number of pairs. Nil counts as an empty
+   * map.
+   */
   map(countMax = Number.MAX_SAFE_INTEGER): number {
     return this.#count(0x80, 0xde, countMax);
   }
 
-  /** Values of the array that begins here; nil is an array of none. */
+  /**
+   * Reads an array header and returns the number of elements. Nil counts as an
+   * empty array.
+   */
   array(countMax = Number.MAX_SAFE_INTEGER): number {
     return this.#count(0x90, 0xdc, countMax);
   }
 
-  /** Whether a nil stands here; it is taken if so. */
+  /** Consumes the next value if it is nil, and reports whether it was. */
   takeNil(): boolean {
     if (!this.ok || this.#bytes[this.#position] !== 0xc0) return false;
     this.#position++;
     return true;
   }
 
+  /** Reads a boolean. */
   boolean(): boolean {
     const tag = this.#tag();
     if (tag !== 0xc2 && tag !== 0xc3) this.#corrupt();
     return tag === 0xc3;
   }
 
-  /** A whole number from 0 to `max` (at most 2^53 - 1), in any integer form. */
+  /**
+   * Reads an integer from 0 to `max` in any encoding. `max` must be a safe
+   * integer.
+   */
   unsigned(max: number): number {
     const value = this.#integer(this.#tag());
     if (this.ok && value >= 0 && value <= max) return value;
@@ -72,6 +89,7 @@ export class MsgpackReader {
     return 0;
   }
 
+  /** Reads a floating-point number or an integer. */
   float(): number {
     const tag = this.#tag();
     if (tag === 0xcb) return this.#number(8, (at) => this.#view.getFloat64(at));
@@ -79,7 +97,7 @@ export class MsgpackReader {
     return this.#integer(tag);
   }
 
-  /** Bytes in raw, str or bin form as a view; nil is empty. */
+  /** Reads a raw, str or bin value as a view. Nil counts as empty. */
   raw(lengthMax = Number.MAX_SAFE_INTEGER): Uint8Array {
     const length = this.#rawLength(this.#tag());
     if (!this.ok) return EMPTY;
@@ -90,7 +108,7 @@ export class MsgpackReader {
     return this.#bytes.subarray(start, this.#position);
   }
 
-  /** A string in raw, str or bin form; anything but UTF-8 is corrupt. */
+  /** Reads a raw, str or bin value as a string. Invalid UTF-8 is corrupt. */
   text(lengthMax = Number.MAX_SAFE_INTEGER): string {
     const raw = this.raw(lengthMax);
     if (raw.length > 64) return this.#longText(raw);
@@ -103,9 +121,9 @@ export class MsgpackReader {
     return text;
   }
 
-  /** Steps over one value of any kind. */
+  /** Skips one value of any type, including nested values. */
   skip(): void {
-    // `pending` counts the values still to step over on each open level.
+    // `pending` holds the number of values left to skip at each nesting level.
     const pending = [1];
     while (this.ok && pending.length > 0) {
       const top = pending.length - 1;
@@ -120,7 +138,10 @@ export class MsgpackReader {
     }
   }
 
-  /** Steps over one value; answers how many values are inside of it. */
+  /**
+   * Skips a scalar or a container's header, and returns the number of nested
+   * values.
+   */
   #skipOne(): number {
     const tag = this.#peek();
     if ((tag & 0xf0) === 0x80 || tag === 0xde || tag === 0xdf) {
@@ -229,7 +250,9 @@ export class MsgpackReader {
     return false;
   }
 
-  /** A sticky fault; "incomplete" stays: more bytes may complete it. */
+  /**
+   * Marks the input as corrupt, unless an earlier failure is already recorded.
+   */
   #corrupt(): Uint8Array {
     if (this.ok) this.#failure = "corrupt";
     return EMPTY;

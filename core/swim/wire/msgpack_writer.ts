@@ -1,13 +1,14 @@
 /**
- * Writes msgpack in the old dialect that HashiCorp's tools speak: strings and
- * byte slices are both `raw` (fixraw, raw16, raw32), never `str8` or `bin`,
- * and non-negative integers take their shortest unsigned form. Packages on npm write
- * `bin`, which Go's old library refuses in a key.
+ * Writes msgpack in the old format that HashiCorp's tools use. Strings and byte
+ * slices are both `raw` (fixraw, raw16, raw32), never `str8` or `bin`, and
+ * non-negative integers use their shortest unsigned encoding. The npm packages
+ * write `bin`, which Go's old library rejects in a key.
  */
 import { assert } from "../../assert.ts";
 
 const textEncoder = new TextEncoder();
 
+/** Writes msgpack values to a growing buffer. Calls can be chained. */
 export class MsgpackWriter {
   #bytes: Uint8Array;
   #view: DataView;
@@ -18,19 +19,19 @@ export class MsgpackWriter {
     this.#view = new DataView(this.#bytes.buffer);
   }
 
-  /** What was written so far, as a copy. */
+  /** Returns a copy of the bytes written so far. */
   finish(): Uint8Array {
     return this.#bytes.slice(0, this.#length);
   }
 
-  /** One byte outside msgpack, such as a message type. */
+  /** Writes one byte without msgpack encoding, such as a message type. */
   byte(value: number): this {
     this.#reserve(1);
     this.#bytes[this.#length++] = value;
     return this;
   }
 
-  /** Bytes outside msgpack, as they are. */
+  /** Writes bytes without msgpack encoding. */
   bytes(value: Uint8Array): this {
     this.#reserve(value.length);
     this.#bytes.set(value, this.#length);
@@ -38,15 +39,17 @@ export class MsgpackWriter {
     return this;
   }
 
+  /** Writes nil. */
   nil(): this {
     return this.byte(0xc0);
   }
 
+  /** Writes a boolean. */
   boolean(value: boolean): this {
     return this.byte(value ? 0xc3 : 0xc2);
   }
 
-  /** A whole number from -2^53 to 2^53 - 1. */
+  /** Writes a safe integer. */
   integer(value: number): this {
     assert(Number.isSafeInteger(value), `Cannot encode ${value} as an integer`);
     if (value < 0) return this.#negative(value);
@@ -63,6 +66,7 @@ export class MsgpackWriter {
     return this;
   }
 
+  /** Writes a 64-bit floating-point number. */
   float(value: number): this {
     this.#reserve(9);
     this.#bytes[this.#length++] = 0xcb;
@@ -71,21 +75,26 @@ export class MsgpackWriter {
     return this;
   }
 
+  /** Writes the header of a map with `size` pairs. */
   map(size: number): this {
     return this.#header(size, 0x80, 0xde);
   }
 
+  /** Writes the header of an array with `size` elements. */
   array(size: number): this {
     return this.#header(size, 0x90, 0xdc);
   }
 
+  /** Writes bytes as a `raw` value. */
   raw(value: Uint8Array): this {
     this.#rawHeader(value.length);
     return this.bytes(value);
   }
 
+  /** Writes a string as a `raw` value in UTF-8. */
   text(value: string): this {
-    // Names and keys are short ASCII nearly always: no encoder, no copy.
+    // Fast path for names and keys, which are nearly always short ASCII
+    // strings.
     if (value.length < 32 && this.#shortAscii(value)) return this;
     return this.raw(textEncoder.encode(value));
   }

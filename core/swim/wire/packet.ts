@@ -1,10 +1,10 @@
 /**
- * Wraps and unwraps packets, outermost first:
+ * Encodes and decodes the layers of a UDP packet, from outermost to innermost:
  *
- *   label -> encryption -> CRC -> compression -> message (maybe compound)
+ *   label -> encryption -> CRC -> compression -> message (possibly compound)
  *
- * Nothing in a packet can make this throw, recurse without end or expand past
- * the limits; what cannot be read is left out and counted.
+ * Decoding never throws, and its nesting depth and expanded size are limited.
+ * Parts that cannot be decoded are dropped and reported.
  */
 import { concatBytes } from "../../bytes.ts";
 import {
@@ -26,28 +26,40 @@ import {
 } from "./seal.ts";
 import { crc32 } from "../../crc32.ts";
 
-/** What all packets and streams of a cluster have in common. */
+/**
+ * The label and encryption settings for all packets and streams of a cluster.
+ */
 export interface Envelope {
-  /** Empty for none. */
+  /** The cluster label, or empty for none. */
   readonly label: Uint8Array;
-  /** Undefined: nothing is encrypted, and what is cannot be read. */
+  /**
+   * The cipher. Without one, output is not encrypted and encrypted input cannot
+   * be read.
+   */
   readonly cipher: Cipher | undefined;
-  /** With a cipher: whether plain messages are refused. */
+  /** Whether unencrypted input is accepted even though there is a cipher. */
   readonly plainInput: "refused" | "accepted";
 }
 
+/** The messages decoded from a packet. */
 export interface OpenedPacket {
   readonly messages: readonly PacketMessage[];
-  /** Why messages are missing; empty if all could be read. */
+  /**
+   * The cause of each dropped part, such as "checksum". Empty if all parts were
+   * decoded.
+   */
   readonly faults: readonly string[];
 }
 
-/** Bytes that the envelope adds around a packet's message. */
+/**
+ * Returns the number of bytes that the label and encryption add to a packet.
+ */
 export function envelopeBytes(envelope: Envelope): number {
   const label = envelope.label.length === 0 ? 0 : 2 + envelope.label.length;
   return label + (envelope.cipher === undefined ? 0 : SEAL_BYTES);
 }
 
+/** Wraps a message in the checksum, encryption and label layers. */
 export function closePacket(
   message: Uint8Array,
   options: { envelope: Envelope; checksum: "with" | "without" },
@@ -59,6 +71,7 @@ export function closePacket(
   return label.length === 0 ? bytes : concatBytes([encodeLabel(label), bytes]);
 }
 
+/** Unwraps a packet and decodes the messages in it. */
 export function openPacket(
   packet: Uint8Array,
   envelope: Envelope,
@@ -75,7 +88,9 @@ export function openPacket(
   return opened;
 }
 
-/** What was found so far, and how many bytes compression made of it. */
+/**
+ * The results so far, and the number of bytes that decompression has produced.
+ */
 interface Opening {
   readonly messages: PacketMessage[];
   readonly faults: string[];
@@ -135,7 +150,9 @@ function openCompressed(bytes: Uint8Array, into: Opening, depth: number): void {
 
 const CHECKSUM_BYTES = 5;
 
-/** CRC-32/IEEE before a packet's message: byte 12, u32 big endian, the rest. */
+/**
+ * Prefixes a message with byte 12 and its CRC-32 (IEEE) as a big-endian u32.
+ */
 export function addChecksum(message: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(CHECKSUM_BYTES + message.length);
   bytes[0] = MESSAGE_TYPE.hasCrc;
@@ -144,7 +161,10 @@ export function addChecksum(message: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** The message behind its checksum; as it is if it has none; undefined if wrong. */
+/**
+ * Verifies and strips the checksum, if there is one. Returns undefined if it
+ * does not match.
+ */
 function checkChecksum(bytes: Uint8Array): Uint8Array | undefined {
   if (bytes[0] !== MESSAGE_TYPE.hasCrc || bytes.length < CHECKSUM_BYTES) {
     return bytes;

@@ -1,10 +1,11 @@
 /**
- * The full state that two nodes exchange over a stream:
+ * Encodes and decodes push/pull messages, in which two nodes exchange their
+ * full state over a stream:
  *
  *   | 0x06 | {Join, Nodes, UserStateLen} | Nodes x node | user state |
  *
- * Nothing tells its length in front, so the decoder takes what has come and
- * keeps its place; each node is read once. Its byte fields are views.
+ * The message has no length prefix, so the decoder is incremental and parses
+ * each node only once. Decoded byte fields are views into the input.
  */
 import {
   META_BYTES_MAX,
@@ -18,11 +19,13 @@ import { MESSAGE_TYPE } from "./swim_messages.ts";
 import { MsgpackReader } from "./msgpack_reader.ts";
 import { MsgpackWriter } from "./msgpack_writer.ts";
 
+/** The status of a node in memberlist. */
 export type NodeStatus = "alive" | "suspect" | "dead" | "left";
 
-/** The numbers on the wire, by position: permanent. */
+/** The statuses, indexed by their number on the wire. */
 const STATUSES: readonly NodeStatus[] = ["alive", "suspect", "dead", "left"];
 
+/** One node's entry in a push/pull message. */
 export interface PushPullNode {
   readonly name: string;
   readonly address: Uint8Array;
@@ -33,6 +36,7 @@ export interface PushPullNode {
   readonly versions: Uint8Array;
 }
 
+/** A node's member table, with the opaque state of its delegate. */
 export interface PushPull {
   readonly kind: "push_pull";
   readonly isJoin: boolean;
@@ -40,6 +44,7 @@ export interface PushPull {
   readonly userState: Uint8Array;
 }
 
+/** Encodes a push/pull message. */
 export function encodePushPull(state: Omit<PushPull, "kind">): Uint8Array {
   const writer = new MsgpackWriter(512 + 160 * state.nodes.length);
   writer.byte(MESSAGE_TYPE.pushPull).map(3);
@@ -61,6 +66,7 @@ function writeNode(writer: MsgpackWriter, node: PushPullNode): void {
     .text("Vsn").raw(node.versions);
 }
 
+/** The result of decoding the input received so far. */
 export type PushPullProgress =
   | { readonly kind: "incomplete" }
   | { readonly kind: "corrupt"; readonly reason: string }
@@ -68,18 +74,24 @@ export type PushPullProgress =
 
 const INCOMPLETE: PushPullProgress = { kind: "incomplete" };
 
-/** Decodes a push/pull whose bytes come in any pieces. */
+/** Decodes a push/pull message that arrives in chunks of any size. */
 export class PushPullDecoder {
   #header: { isJoin: boolean; nodes: number; userBytes: number } | undefined;
   #nodes: PushPullNode[] = [];
   #position: number;
 
-  /** `position` is where the header begins, behind the type byte. */
+  /**
+   * Creates a decoder for a header that starts at `position`, after the type
+   * byte.
+   */
   constructor(position: number) {
     this.#position = position;
   }
 
-  /** `bytes` is all that has come, from the stream's first byte on. */
+  /**
+   * Continues decoding. `bytes` must be all input so far, from the start of the
+   * message.
+   */
   decode(bytes: Uint8Array): PushPullProgress {
     if (this.#header === undefined) {
       const reader = new MsgpackReader(bytes, this.#position);
@@ -147,7 +159,7 @@ function readNode(reader: MsgpackReader): PushPullNode {
     else if (key === "Vsn") versions = readVersions(reader);
     else reader.skip();
   }
-  // A state that we do not know is a peer's later invention: not alive.
+  // Treat a state added by a later protocol version as dead.
   const status = STATUSES[state] ?? "dead";
   return { name, address, port, meta, incarnation, status, versions };
 }

@@ -1,32 +1,41 @@
 /**
- * The framing of encrypted messages; AES-GCM itself is behind `Cipher`.
+ * Implements the framing of encrypted messages. `Cipher` provides AES-GCM
+ * itself.
  *
  *   packet   | version | nonce 12B | ciphertext | tag 16B |
  *   stream   | 0x0a | u32 BE length of the blob | blob as above |
  *
- * The label is authenticated data, in streams after the five header bytes.
+ * The associated data is the label, preceded in streams by the five header
+ * bytes.
  */
 import { concatBytes } from "../../bytes.ts";
 import { STREAM_BYTES_MAX } from "../swim_limits.ts";
 import { MESSAGE_TYPE } from "./swim_messages.ts";
 
-/** AES-GCM under a ring of keys; implemented in `net`. */
+/** AES-GCM with a keyring. net/gossip/keyring.ts implements it. */
 export interface Cipher {
-  /** 12 bytes that are never used twice with a key. */
+  /** Returns a 12-byte nonce that must never repeat for a key. */
   nonce(): Uint8Array;
-  /** Ciphertext and 16-byte tag under the primary key. */
+  /**
+   * Encrypts with the primary key, and returns the ciphertext followed by the
+   * 16-byte tag.
+   */
   seal(input: CipherInput): Uint8Array;
-  /** Plain bytes if any key of the ring fits, else undefined. */
+  /**
+   * Decrypts with any key of the keyring. Returns undefined if none
+   * authenticates the input.
+   */
   open(input: CipherInput): Uint8Array | undefined;
 }
 
+/** The arguments of one encryption or decryption. */
 export interface CipherInput {
   readonly nonce: Uint8Array;
   readonly bytes: Uint8Array;
   readonly associatedData: Uint8Array;
 }
 
-/** Bytes that version 1 adds to a message: version, nonce, tag. */
+/** The overhead of encryption version 1: the version byte, nonce and tag. */
 export const SEAL_BYTES = 29;
 const SEAL_VERSION_PLAIN = 1;
 const SEAL_VERSION_PADDED = 0;
@@ -34,6 +43,7 @@ const NONCE_END = 13;
 const TAG_BYTES = 16;
 const STREAM_HEADER_BYTES = 5;
 
+/** Encrypts a packet's message. */
 export function sealPacket(
   message: Uint8Array,
   options: { cipher: Cipher; label: Uint8Array },
@@ -41,6 +51,10 @@ export function sealPacket(
   return sealBlob(message, options.cipher, options.label);
 }
 
+/**
+ * Decrypts a packet. Returns undefined if it is malformed or fails
+ * authentication.
+ */
 export function openSealedPacket(
   blob: Uint8Array,
   options: { cipher: Cipher; label: Uint8Array },
@@ -48,6 +62,7 @@ export function openSealedPacket(
   return openBlob(blob, options.cipher, options.label);
 }
 
+/** Encrypts a stream message and adds its length header. */
 export function sealStream(
   message: Uint8Array,
   options: { cipher: Cipher; label: Uint8Array },
@@ -62,12 +77,13 @@ export function sealStream(
   ]);
 }
 
+/** The result of decrypting a stream message. */
 export type StreamOpening =
   | { readonly kind: "opened"; readonly message: Uint8Array }
   | { readonly kind: "incomplete" }
   | { readonly kind: "refused"; readonly reason: string };
 
-/** Opens a sealed stream message once all of it has come. */
+/** Decrypts a stream message once it has been received completely. */
 export function openSealedStream(
   bytes: Uint8Array,
   options: { cipher: Cipher; label: Uint8Array },
@@ -76,7 +92,10 @@ export function openSealedStream(
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const length = view.getUint32(1);
   if (length > STREAM_BYTES_MAX) {
-    return { kind: "refused", reason: `sealed message of ${length} bytes` };
+    return {
+      kind: "refused",
+      reason: `message of ${length} bytes is too large`,
+    };
   }
   const end = STREAM_HEADER_BYTES + length;
   if (bytes.length < end) return { kind: "incomplete" };
@@ -119,7 +138,10 @@ function openBlob(
   return withoutPadding(plain);
 }
 
-/** PKCS#7: the last byte says how many bytes of padding there are. */
+/**
+ * Strips PKCS#7 padding, whose last byte is its length. Returns undefined if it
+ * is invalid.
+ */
 function withoutPadding(plain: Uint8Array): Uint8Array | undefined {
   const count = plain.at(-1) ?? 0;
   if (count === 0 || count > plain.length) return undefined;

@@ -1,7 +1,7 @@
 /**
- * Decodes serf's messages. As everywhere in `wire`, hostile bytes give
- * undefined, never an exception. Lamport times are below 2^53 or corrupt:
- * a larger one could only be an attempt to stop the clock.
+ * Decodes Serf messages. Malformed input yields undefined and never throws. A
+ * Lamport time of 2^53 or more is treated as malformed, since it could only be
+ * an attempt to overflow the clock.
  */
 import { NAME_BYTES_MAX } from "../swim_limits.ts";
 import { PORT_MAX, U32_MAX } from "./message_decoder.ts";
@@ -22,10 +22,17 @@ import {
   type UserEvent,
 } from "./serf_messages.ts";
 
-/** What can be read exactly; what can have come by now is less (ceilings.ts). */
+/**
+ * The largest Lamport time that is decoded. ceilings.ts applies a lower limit
+ * afterwards.
+ */
 export const LAMPORT_MAX = Number.MAX_SAFE_INTEGER - 1;
 const FILTERS_MAX = 64;
 
+/**
+ * Decodes a message from its type byte and body. Returns undefined if it is
+ * malformed or of an unknown type.
+ */
 export function decodeSerfMessage(bytes: Uint8Array): SerfMessage | undefined {
   return decodeTypedMessage(bytes, readBody);
 }

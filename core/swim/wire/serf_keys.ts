@@ -1,15 +1,17 @@
 /**
- * Serf's key queries: how a change of gossip keys reaches every member. The
- * query's payload is type 7 and {Key}, the answer type 8 and {Keys, Message,
- * PrimaryKey, Result}; the request carries raw bytes, the answer base64.
+ * Encodes and decodes the payloads of Serf's key queries, which change the
+ * encryption keys on all members. A request is type 7 and `{Key}` with the raw
+ * key. A response is type 8 and `{Keys, Message, PrimaryKey, Result}` with keys
+ * in base64.
  */
 import { MsgpackReader } from "./msgpack_reader.ts";
 import { MsgpackWriter } from "./msgpack_writer.ts";
 import { SERF_TYPE } from "./serf_messages.ts";
 
+/** An operation on a keyring. "use" makes an installed key the primary key. */
 export type KeyOperation = "install" | "use" | "remove" | "list";
 
-/** Names of the queries on the wire: permanent. */
+/** The query name that Serf uses for each operation. */
 export const KEY_QUERIES: Readonly<Record<KeyOperation, string>> = {
   install: "_serf_install-key",
   use: "_serf_use-key",
@@ -17,24 +19,34 @@ export const KEY_QUERIES: Readonly<Record<KeyOperation, string>> = {
   list: "_serf_list-keys",
 };
 
+/** One member's response to a key query. */
 export interface KeyAnswer {
   readonly isDone: boolean;
-  /** Why not, for people. */
+  /** The error message if the operation failed. */
   readonly message: string;
-  /** All keys in base64; only in answers to "list". */
+  /** All keys in base64. Set only in responses to "list". */
   readonly keys: readonly string[];
-  /** The key that encrypts, in base64; only in answers to "list". */
+  /**
+   * The primary key, which encrypts, in base64. Set only in responses to
+   * "list".
+   */
   readonly primaryKey: string;
 }
 
-/** What the members said; each of `keys` with how many hold and use it. */
+/** A summary of all members' responses to a key query. */
 export interface KeyReport {
+  /** Number of live members when the query was sent. */
   readonly nodeCount: number;
+  /** Number of members that responded. */
   readonly answerCount: number;
   readonly failures: readonly {
     readonly node: string;
     readonly message: string;
   }[];
+  /**
+   * For "list", each key with the number of members that have it installed and
+   * as primary key.
+   */
   readonly keys: readonly {
     readonly key: string;
     readonly installedCount: number;
@@ -46,7 +58,10 @@ const KEY_BYTES_MAX = 32;
 const KEYS_MAX = 64;
 const TEXT_BYTES_MAX = 512;
 
-/** The operation that a query's name asks for; undefined for other queries. */
+/**
+ * Returns the operation for a query name, or undefined if it is not a key
+ * query.
+ */
 export function keyOperationOf(queryName: string): KeyOperation | undefined {
   const operations: readonly KeyOperation[] = [
     "install",
@@ -57,12 +72,16 @@ export function keyOperationOf(queryName: string): KeyOperation | undefined {
   return operations.find((one) => KEY_QUERIES[one] === queryName);
 }
 
+/** Encodes the payload of a key query. */
 export function encodeKeyRequest(key: Uint8Array): Uint8Array {
   return new MsgpackWriter().byte(SERF_TYPE.keyRequest).map(1)
     .text("Key").raw(key).finish();
 }
 
-/** The raw key; undefined if the payload is damaged or has none. */
+/**
+ * Returns the raw key of a request, or undefined if the payload is malformed or
+ * has no key.
+ */
 export function decodeKeyRequest(payload: Uint8Array): Uint8Array | undefined {
   if (payload[0] !== SERF_TYPE.keyRequest) return undefined;
   const reader = new MsgpackReader(payload, 1);
@@ -74,6 +93,7 @@ export function decodeKeyRequest(payload: Uint8Array): Uint8Array | undefined {
   return reader.ok ? key : undefined;
 }
 
+/** Encodes the response to a key query. */
 export function encodeKeyAnswer(answer: KeyAnswer): Uint8Array {
   const writer = new MsgpackWriter().byte(SERF_TYPE.keyResponse).map(4);
   writer.text("Keys").array(answer.keys.length);
@@ -83,6 +103,9 @@ export function encodeKeyAnswer(answer: KeyAnswer): Uint8Array {
     .text("Result").boolean(answer.isDone).finish();
 }
 
+/**
+ * Decodes the response to a key query. Returns undefined if it is malformed.
+ */
 export function decodeKeyAnswer(payload: Uint8Array): KeyAnswer | undefined {
   if (payload[0] !== SERF_TYPE.keyResponse) return undefined;
   const reader = new MsgpackReader(payload, 1);

@@ -6,7 +6,7 @@
  */
 import { MsgpackWriter } from "./msgpack_writer.ts";
 
-/** First byte of a serf message. These numbers are on the wire: permanent. */
+/** The type byte of each Serf message, as defined by the protocol. */
 export const SERF_TYPE = {
   leave: 0,
   join: 1,
@@ -20,34 +20,43 @@ export const SERF_TYPE = {
   relay: 9,
 } as const;
 
-/** Bits of `Query.flags`: the asker wants to know who got it; do not gossip on. */
+/** The bits of `Query.flags`: acknowledge receipt, and do not rebroadcast. */
 export const QUERY_FLAG = { ack: 1, noBroadcast: 2 } as const;
-/** Bit of `QueryResponse.flags`: this only says that the query came. */
+/**
+ * The bit of `QueryResponse.flags` that marks an acknowledgement of receipt.
+ */
 export const QUERY_RESPONSE_FLAG = { ack: 1 } as const;
 
+/** An announcement that a node is joining. */
 export interface JoinIntent {
   readonly kind: "join";
   readonly lamportTime: number;
   readonly node: string;
 }
 
+/** An announcement that a node is leaving. */
 export interface LeaveIntent {
   readonly kind: "leave";
   readonly lamportTime: number;
   readonly node: string;
-  /** Whether the member is to be forgotten as well. */
+  /** Whether the member should also be removed from the member list. */
   readonly isPrune: boolean;
 }
 
+/** An application event for all members. */
 export interface UserEvent {
   readonly kind: "user_event";
   readonly lamportTime: number;
   readonly name: string;
   readonly payload: Uint8Array;
-  /** Whether handlers may merge several of one name. */
+  /** Whether receivers may coalesce events with the same name. */
   readonly canCoalesce: boolean;
 }
 
+/**
+ * A request to all members that pass its filters. Responses go to `address` and
+ * `port`.
+ */
 export interface Query {
   readonly kind: "query";
   readonly lamportTime: number;
@@ -63,6 +72,7 @@ export interface Query {
   readonly payload: Uint8Array;
 }
 
+/** One member's response to a query, or its acknowledgement. */
 export interface QueryResponse {
   readonly kind: "query_response";
   readonly lamportTime: number;
@@ -72,7 +82,7 @@ export interface QueryResponse {
   readonly payload: Uint8Array;
 }
 
-/** A serf message to be passed on to a node that the sender cannot reach. */
+/** A request to forward a Serf message to another node. */
 export interface Relay {
   readonly kind: "relay";
   readonly address: Uint8Array;
@@ -80,6 +90,7 @@ export interface Relay {
   readonly message: Uint8Array;
 }
 
+/** Any Serf message that can arrive in a packet. */
 export type SerfMessage =
   | JoinIntent
   | LeaveIntent
@@ -88,10 +99,10 @@ export type SerfMessage =
   | QueryResponse
   | Relay;
 
-/** Serf's part of a push/pull. */
+/** Serf's part of a push/pull message. */
 export interface SerfState {
   readonly lamportTime: number;
-  /** Each member's status time. */
+  /** The Lamport time of the latest intent about each member. */
   readonly statusTimes: ReadonlyMap<string, number>;
   readonly leftMembers: readonly string[];
   readonly eventTime: number;
@@ -99,7 +110,7 @@ export interface SerfState {
   readonly queryTime: number;
 }
 
-/** All user events of one Lamport time. */
+/** All user events with the same Lamport time. */
 export interface RecentEvents {
   readonly lamportTime: number;
   readonly events: readonly {
@@ -111,12 +122,14 @@ export interface RecentEvents {
 /** Converts query timeouts, which are nanoseconds on the wire. */
 export const NANOSECONDS_PER_MS = 1_000_000;
 
+/** Encodes a join intent. */
 export function encodeJoinIntent(intent: Omit<JoinIntent, "kind">): Uint8Array {
   return new MsgpackWriter().byte(SERF_TYPE.join).map(2)
     .text("LTime").integer(intent.lamportTime)
     .text("Node").text(intent.node).finish();
 }
 
+/** Encodes a leave intent. */
 export function encodeLeaveIntent(
   intent: Omit<LeaveIntent, "kind">,
 ): Uint8Array {
@@ -126,6 +139,7 @@ export function encodeLeaveIntent(
     .text("Prune").boolean(intent.isPrune).finish();
 }
 
+/** Encodes a user event. */
 export function encodeUserEvent(event: Omit<UserEvent, "kind">): Uint8Array {
   return new MsgpackWriter().byte(SERF_TYPE.userEvent).map(4)
     .text("CC").boolean(event.canCoalesce)
@@ -134,6 +148,7 @@ export function encodeUserEvent(event: Omit<UserEvent, "kind">): Uint8Array {
     .text("Payload").raw(event.payload).finish();
 }
 
+/** Encodes a query. */
 export function encodeQuery(query: Omit<Query, "kind">): Uint8Array {
   const writer = new MsgpackWriter().byte(SERF_TYPE.query).map(11);
   writer.text("Addr").raw(query.address);
@@ -150,6 +165,7 @@ export function encodeQuery(query: Omit<Query, "kind">): Uint8Array {
     .text("Timeout").integer(query.timeoutMs * NANOSECONDS_PER_MS).finish();
 }
 
+/** Encodes a query response. */
 export function encodeQueryResponse(
   response: Omit<QueryResponse, "kind">,
 ): Uint8Array {
@@ -161,7 +177,10 @@ export function encodeQueryResponse(
     .text("Payload").raw(response.payload).finish();
 }
 
-/** `message` behind the address of the node it is for. */
+/**
+ * Encodes a relay header with the destination, followed by the message to
+ * forward.
+ */
 export function encodeRelay(
   relay: Omit<Relay, "kind"> & { readonly node: string },
 ): Uint8Array {
@@ -172,6 +191,7 @@ export function encodeRelay(
   return writer.text("DestName").text(relay.node).bytes(relay.message).finish();
 }
 
+/** Encodes Serf's part of a push/pull message. */
 export function encodeSerfState(state: SerfState): Uint8Array {
   const writer = new MsgpackWriter().byte(SERF_TYPE.pushPull).map(6);
   writer.text("EventLTime").integer(state.eventTime);
@@ -195,7 +215,7 @@ function writeRecentEvents(writer: MsgpackWriter, slot: RecentEvents): void {
   writer.text("LTime").integer(slot.lamportTime);
 }
 
-/** What serf tells about itself when two nodes have one name. */
+/** The member that a node knows under a disputed name. */
 export interface ConflictAnswer {
   readonly name: string;
   readonly address: Uint8Array;
@@ -204,7 +224,10 @@ export interface ConflictAnswer {
   readonly versions: Uint8Array;
 }
 
-/** Serf's member record; status 1 is alive. */
+/**
+ * Encodes the response to a name conflict query as Serf's member record, with
+ * status 1 (alive).
+ */
 export function encodeConflictAnswer(member: ConflictAnswer): Uint8Array {
   const [pmin, pmax, pcur, dmin, dmax, dcur] = member.versions;
   const writer = new MsgpackWriter().byte(SERF_TYPE.conflictResponse).map(11);

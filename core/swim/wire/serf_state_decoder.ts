@@ -1,6 +1,6 @@
 /**
- * Decodes serf's part of a push/pull. It can be megabytes of a stream, so
- * every count in it has a bound before anything is made of it.
+ * Decodes Serf's part of a push/pull message. The input is untrusted and can be
+ * megabytes long, so every count is checked against a limit before it is used.
  */
 import {
   EVENT_RING_SLOT_MESSAGES_MAX,
@@ -16,10 +16,16 @@ import {
 } from "./serf_messages.ts";
 
 const NAMES_MAX = PUSH_PULL_NODES_MAX;
-/** Go's ring has 512 slots; others may have more. */
+/**
+ * Maximum number of event slots. Serf's default is 512, but peers may have
+ * more.
+ */
 const SLOTS_MAX = 4096;
 
-/** Serf's part of a push/pull; undefined if damaged or not serf's. */
+/**
+ * Decodes a Serf state. Returns undefined if it is malformed or has another
+ * type byte.
+ */
 export function decodeSerfState(bytes: Uint8Array): SerfState | undefined {
   if (bytes[0] !== SERF_TYPE.pushPull) return undefined;
   const reader = new MsgpackReader(bytes, 1);
@@ -65,7 +71,10 @@ function readNames(reader: MsgpackReader): string[] {
   return names;
 }
 
-/** Go sends its whole ring of 512, mostly nil. */
+/**
+ * Reads the recent events. Serf sends its entire ring buffer, in which most
+ * slots are nil.
+ */
 function readEvents(reader: MsgpackReader): RecentEvents[] {
   const slots: RecentEvents[] = [];
   for (let left = reader.array(SLOTS_MAX); left > 0 && reader.ok; left--) {

@@ -1,7 +1,7 @@
 /**
- * Collects a stream's bytes until its one message is whole, peeling label,
- * encryption and compression on the way. Bounded: it holds no more than
- * `STREAM_BYTES_MAX`, and every fault ends the stream with a reason.
+ * Buffers the bytes of a stream until its single message is complete, and
+ * removes the label, encryption and compression. It accepts at most
+ * `STREAM_BYTES_MAX` bytes, and reports every error with a reason.
  */
 import { STREAM_BYTES_MAX, STREAM_STRUCT_BYTES_MAX } from "../swim_limits.ts";
 import { readCompressed } from "./compress.ts";
@@ -19,9 +19,10 @@ import type { Envelope } from "./packet.ts";
 import { type PushPull, PushPullDecoder } from "./push_pull_codec.ts";
 import { openSealedStream } from "./seal.ts";
 
-/** What a stream can carry. */
+/** Any message that can arrive on a stream. */
 export type StreamMessage = PushPull | Ping | Ack | UserMessage | ErrorMessage;
 
+/** The result of decoding the bytes received so far. */
 export type StreamProgress =
   | { readonly kind: "incomplete" }
   | { readonly kind: "refused"; readonly reason: string }
@@ -29,9 +30,13 @@ export type StreamProgress =
 
 const INCOMPLETE: StreamProgress = { kind: "incomplete" };
 
+/** Incrementally decodes the incoming message of one stream. */
 export class StreamReader {
   readonly #envelope: Envelope;
-  /** The dialling side labels its bytes, the answer has none. */
+  /**
+   * The layer to decode next. Only the side that opened the stream sends a
+   * label.
+   */
   #stage: "label" | "seal" | "message";
   #buffer: Uint8Array<ArrayBuffer> = new Uint8Array(0);
   #length = 0;
@@ -43,11 +48,12 @@ export class StreamReader {
     this.#stage = side === "dialled_by_peer" ? "label" : "seal";
   }
 
-  /** Bytes held back. */
+  /** The size of the receive buffer. */
   get heldBytes(): number {
     return this.#buffer.length;
   }
 
+  /** Adds received bytes and tries to decode the message. */
   push(bytes: Uint8Array): StreamProgress {
     if (this.#length + bytes.length > STREAM_BYTES_MAX) {
       return refused(`more than ${STREAM_BYTES_MAX} bytes`);
@@ -113,7 +119,7 @@ export class StreamReader {
     const message = readCompressed(reader, STREAM_BYTES_MAX);
     if (reader.failure === "incomplete") return INCOMPLETE;
     if (message === undefined || message.length === 0) {
-      return refused("compressed message is damaged");
+      return refused("compressed message is malformed");
     }
     this.#wasCompressed = true;
     this.#replace(message);
@@ -139,7 +145,9 @@ export class StreamReader {
       else reader.skip();
     }
     if (!reader.ok) return this.#stop(reader);
-    if (length > STREAM_BYTES_MAX) return refused(`user message of ${length}`);
+    if (length > STREAM_BYTES_MAX) {
+      return refused(`user message of ${length} bytes is too large`);
+    }
     const end = reader.position + length;
     if (this.#length < end) return INCOMPLETE;
     const payload = this.#buffer.slice(reader.position, end);
@@ -155,15 +163,20 @@ export class StreamReader {
   }
 
   #stop(reader: MsgpackReader): StreamProgress {
-    if (reader.failure === "corrupt") return refused("message is damaged");
+    if (reader.failure === "corrupt") return refused("message is malformed");
     return this.#length > STREAM_STRUCT_BYTES_MAX
       ? refused("message header is too long")
       : INCOMPLETE;
   }
 
-  /** Inside encryption or compression nothing can follow later. */
+  /**
+   * Rejects an incomplete message. No more bytes can follow inside encryption
+   * or compression.
+   */
   #wholeOrRefused(progress: StreamProgress): StreamProgress {
-    return progress.kind === "incomplete" ? refused("cut short") : progress;
+    return progress.kind === "incomplete"
+      ? refused("message is truncated")
+      : progress;
   }
 
   #held(): Uint8Array {

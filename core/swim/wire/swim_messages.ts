@@ -6,7 +6,7 @@
  */
 import { MsgpackWriter } from "./msgpack_writer.ts";
 
-/** First byte of every message. These numbers are on the wire: permanent. */
+/** The type byte of each memberlist message, as defined by the protocol. */
 export const MESSAGE_TYPE = {
   ping: 0,
   indirectPing: 1,
@@ -25,21 +25,27 @@ export const MESSAGE_TYPE = {
   hasLabel: 244,
 } as const;
 
-/** Sender of a ping, so that the answer arrives although an address changed. */
+/**
+ * The advertised address and name of a ping's sender, to which the ack is sent.
+ */
 export interface PingSource {
   readonly address: Uint8Array;
   readonly port: number;
   readonly name: string;
 }
 
+/** A direct probe. */
 export interface Ping {
   readonly kind: "ping";
   readonly seqNo: number;
-  /** The name that the sender means; empty for any node at the address. */
+  /**
+   * The name of the intended recipient, or empty for any node at the address.
+   */
   readonly node: string;
   readonly source: PingSource;
 }
 
+/** A request to probe `target` on the sender's behalf. */
 export interface IndirectPing {
   readonly kind: "indirect_ping";
   readonly seqNo: number;
@@ -50,18 +56,23 @@ export interface IndirectPing {
   readonly source: PingSource;
 }
 
+/** The response to a ping. */
 export interface Ack {
   readonly kind: "ack";
   readonly seqNo: number;
   readonly payload: Uint8Array;
 }
 
+/** A report that an indirect probe got no ack. */
 export interface Nack {
   readonly kind: "nack";
   readonly seqNo: number;
 }
 
-/** A claim that `node` is suspect or dead; dead with node = from is a leave. */
+/**
+ * A claim by `from` that `node` is suspect or dead. A node leaves by declaring
+ * itself dead.
+ */
 export interface Accusation {
   readonly kind: "suspect" | "dead";
   readonly incarnation: number;
@@ -69,29 +80,35 @@ export interface Accusation {
   readonly from: string;
 }
 
+/** A claim that `node` is alive at an address. */
 export interface Alive {
   readonly kind: "alive";
   readonly incarnation: number;
   readonly node: string;
-  /** 4 or 16 address bytes, verbatim. */
+  /** The IP address as 4 or 16 bytes, exactly as received. */
   readonly address: Uint8Array;
   readonly port: number;
   readonly meta: Uint8Array;
-  /** [pmin, pmax, pcur, dmin, dmax, dcur] */
+  /**
+   * The minimum, maximum and current protocol version, followed by those of the
+   * delegate.
+   */
   readonly versions: Uint8Array;
 }
 
+/** An opaque message for the delegate. */
 export interface UserMessage {
   readonly kind: "user";
   readonly payload: Uint8Array;
 }
 
+/** An error reported by the peer of a stream. */
 export interface ErrorMessage {
   readonly kind: "error";
   readonly error: string;
 }
 
-/** What one packet can carry, unwrapped. */
+/** Any message that can arrive in a packet, after unwrapping. */
 export type PacketMessage =
   | Ping
   | IndirectPing
@@ -101,6 +118,7 @@ export type PacketMessage =
   | Alive
   | UserMessage;
 
+/** Encodes a ping. */
 export function encodePing(ping: Omit<Ping, "kind">): Uint8Array {
   const writer = new MsgpackWriter().byte(MESSAGE_TYPE.ping);
   writer.map(2 + sourceFields(ping.source));
@@ -110,6 +128,7 @@ export function encodePing(ping: Omit<Ping, "kind">): Uint8Array {
   return writer.finish();
 }
 
+/** Encodes an indirect ping. */
 export function encodeIndirectPing(
   ping: Omit<IndirectPing, "kind">,
 ): Uint8Array {
@@ -124,6 +143,7 @@ export function encodeIndirectPing(
   return writer.finish();
 }
 
+/** Encodes an ack. An empty payload is written as nil, as in Go. */
 export function encodeAck(ack: Omit<Ack, "kind">): Uint8Array {
   const writer = new MsgpackWriter().byte(MESSAGE_TYPE.ack).map(2);
   writer.text("Payload");
@@ -132,11 +152,13 @@ export function encodeAck(ack: Omit<Ack, "kind">): Uint8Array {
   return writer.text("SeqNo").integer(ack.seqNo).finish();
 }
 
+/** Encodes a nack. */
 export function encodeNack(seqNo: number): Uint8Array {
   return new MsgpackWriter().byte(MESSAGE_TYPE.nack).map(1)
     .text("SeqNo").integer(seqNo).finish();
 }
 
+/** Encodes a suspect or dead message. */
 export function encodeAccusation(accusation: Accusation): Uint8Array {
   return new MsgpackWriter()
     .byte(MESSAGE_TYPE[accusation.kind]).map(3)
@@ -145,6 +167,7 @@ export function encodeAccusation(accusation: Accusation): Uint8Array {
     .text("Node").text(accusation.node).finish();
 }
 
+/** Encodes an alive message. */
 export function encodeAlive(alive: Omit<Alive, "kind">): Uint8Array {
   return new MsgpackWriter()
     .byte(MESSAGE_TYPE.alive).map(6)
@@ -156,11 +179,13 @@ export function encodeAlive(alive: Omit<Alive, "kind">): Uint8Array {
     .text("Vsn").raw(alive.versions).finish();
 }
 
+/** Encodes a user message for a packet. */
 export function encodeUserPacket(payload: Uint8Array): Uint8Array {
   return new MsgpackWriter(1 + payload.length)
     .byte(MESSAGE_TYPE.user).bytes(payload).finish();
 }
 
+/** Encodes an error message for a stream. */
 export function encodeError(error: string): Uint8Array {
   return new MsgpackWriter().byte(MESSAGE_TYPE.error).map(1)
     .text("Error").text(error).finish();
@@ -171,7 +196,9 @@ function sourceFields(source: PingSource): number {
     (source.name === "" ? 0 : 1) + (source.port === 0 ? 0 : 1);
 }
 
-/** The three fields that Go omits when they are empty, sorted by name. */
+/**
+ * Writes the source fields in key order. Empty fields are omitted, as in Go.
+ */
 function writeSource(writer: MsgpackWriter, source: PingSource): void {
   if (source.address.length > 0) writer.text("SourceAddr").raw(source.address);
   if (source.name !== "") writer.text("SourceNode").text(source.name);

@@ -1,16 +1,20 @@
 /**
- * Serf's tags in a member's meta data: byte 0xff and a msgpack map of strings.
- * Meta without that byte is from before tags, and is the tag `role`.
+ * Encodes and decodes Serf's tags in a member's metadata: byte 0xff followed by
+ * a msgpack map of strings. Metadata without that byte predates tags and is the
+ * value of the tag `role`.
  */
 import { META_BYTES_MAX } from "../swim_limits.ts";
 import { MsgpackReader } from "./msgpack_reader.ts";
 import { MsgpackWriter } from "./msgpack_writer.ts";
 
+/** The key-value pairs that a member advertises. */
 export type Tags = Readonly<Record<string, string>>;
 
 const TAGS_MAGIC = 0xff;
 
-/** The meta bytes, or undefined if they are more than 512. */
+/**
+ * Encodes tags as metadata. Returns undefined if the result exceeds 512 bytes.
+ */
 export function encodeTags(tags: Tags): Uint8Array | undefined {
   const names = Object.keys(tags).sort();
   const writer = new MsgpackWriter().byte(TAGS_MAGIC).map(names.length);
@@ -19,7 +23,9 @@ export function encodeTags(tags: Tags): Uint8Array | undefined {
   return meta.length <= META_BYTES_MAX ? meta : undefined;
 }
 
-/** The tags in meta bytes; what is damaged has none. */
+/**
+ * Decodes the tags in a member's metadata. Malformed metadata yields no tags.
+ */
 export function decodeTags(meta: Uint8Array): Tags {
   if (meta.length === 0) return {};
   if (meta[0] !== TAGS_MAGIC) {

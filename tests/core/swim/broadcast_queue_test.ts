@@ -1,4 +1,4 @@
-/** The queue sends the right messages, the right number of times. */
+/** Tests the order and the number of transmissions of broadcasts. */
 import assert from "node:assert/strict";
 import {
   BroadcastQueue,
@@ -8,14 +8,14 @@ import { fc } from "../../support/property.ts";
 
 const BUDGET = { overheadBytes: 2, limitBytes: 100, countMax: 10 };
 
-Deno.test("transmissionsMax() is the multiplier times the rounded logarithm", () => {
+Deno.test("transmissionsMax() is the multiplier times the logarithm of the cluster size, rounded up", () => {
   assert.equal(transmissionsMax(4, 1), 4);
   assert.equal(transmissionsMax(4, 9), 4);
   assert.equal(transmissionsMax(4, 10), 8);
   assert.equal(transmissionsMax(4, 100), 12);
 });
 
-Deno.test("take() sends each message as often as the cluster needs", () => {
+Deno.test("take() returns each message transmissionsMax() times", () => {
   const queue = new BroadcastQueue(4);
   queue.push("a", Uint8Array.of(1));
   for (let sent = 0; sent < 4; sent++) {
@@ -25,7 +25,7 @@ Deno.test("take() sends each message as often as the cluster needs", () => {
   assert.deepEqual(queue.take(BUDGET, 5), []);
 });
 
-Deno.test("take() prefers what was sent least, then the longest, then the newest", () => {
+Deno.test("take() prefers the least transmitted message, then the longest, then the newest", () => {
   const queue = new BroadcastQueue(4);
   queue.push("old", Uint8Array.of(1, 1));
   queue.take(BUDGET, 5);
@@ -36,14 +36,14 @@ Deno.test("take() prefers what was sent least, then the longest, then the newest
   assert.deepEqual(order, [3, 4, 2, 1]);
 });
 
-Deno.test("push() replaces the message of the same key", () => {
+Deno.test("push() replaces a queued message with the same key", () => {
   const queue = new BroadcastQueue(4);
   queue.push("a", Uint8Array.of(1));
   queue.push("a", Uint8Array.of(2));
   assert.deepEqual(queue.take(BUDGET, 5), [Uint8Array.of(2)]);
 });
 
-Deno.test("take() never goes over its budget and loses nothing", () => {
+Deno.test("take() stays within its budget and transmits every message that fits", () => {
   const pushes = fc.array(
     fc.record({ key: fc.nat(30), length: fc.integer({ min: 1, max: 120 }) }),
     { maxLength: 60 },

@@ -1,6 +1,7 @@
 /**
- * Numbers and expressions that an enemy with the gossip key names: none ends the
- * node, none is the last word about a member, none takes long.
+ * Tests extreme numbers, names and expressions from a malicious peer that has
+ * the gossip key. None may crash the node, stall it, or create a claim that
+ * cannot be refuted.
  */
 import assert from "node:assert/strict";
 import type { Random } from "../../../core/env.ts";
@@ -61,7 +62,7 @@ function leave(node: ScriptedNode, name: string, lamportTime: number): void {
   node.receive("b", encodeUserPacket(encodeLeaveIntent(intent)));
 }
 
-Deno.test("an incarnation that cannot be outdone is refused", () => {
+Deno.test("an incarnation too high to be refuted is rejected", () => {
   const node = nodeWith("b", "c");
   for (const status of ["left", "dead", "suspect"] as const) {
     node.receiveClaim("c", { status, incarnation: U32_MAX });
@@ -73,19 +74,19 @@ Deno.test("an incarnation that cannot be outdone is refused", () => {
   assert.ok(node.swimTable().includes("a alive 1"), node.swimTable().join());
 });
 
-Deno.test("what a member is accused of at the ceiling can be outdone at once", () => {
+Deno.test("an accusation at the incarnation ceiling can be refuted immediately", () => {
   const highest = incarnationMax(SCRIPT_WALL_MS, "accusation");
   const node = nodeWith("b", "c");
   node.receiveClaim("c", { status: "left", incarnation: highest });
   assert.ok(node.swimTable().includes(`c left ${highest}`));
   node.receiveClaim("c", { status: "alive", incarnation: highest + 1 });
   assert.ok(node.swimTable().includes(`c alive ${highest + 1}`));
-  // And so do we outdo it.
+  // The local node also refutes such an accusation.
   node.receiveClaim("a", { status: "left", incarnation: highest });
   assert.ok(node.swimTable().includes(`a alive ${highest + 1}`));
 });
 
-Deno.test("a claim of being alive elsewhere, as far ahead as may be, is outdone a minute later", () => {
+Deno.test("a forged address change at the incarnation ceiling can be refuted a second later", () => {
   const highest = incarnationMax(SCRIPT_WALL_MS, "alive");
   const node = nodeWith("b");
   const tags = { node_id: "C" };
@@ -99,7 +100,7 @@ Deno.test("a claim of being alive elsewhere, as far ahead as may be, is outdone 
   assert.equal(c?.host, "10.0.0.3");
 });
 
-Deno.test("a Lamport time that cannot be is refused, and the clock goes on", () => {
+Deno.test("a Lamport time above the ceiling is rejected, and the clock keeps working", () => {
   const node = nodeWith("b", "c");
   for (
     const time of [
@@ -122,14 +123,14 @@ Deno.test("a Lamport time that cannot be is refused, and the clock goes on", () 
   assert.equal(statusIn(node, "c"), "alive");
   leave(node, "c", lamportMax(SCRIPT_WALL_MS));
   assert.equal(statusIn(node, "c"), "leaving");
-  // We answer what is said of us, and can still say what we like.
+  // The local node still refutes an intent about itself, and can still leave.
   leave(node, "a", lamportMax(SCRIPT_WALL_MS));
   assert.equal(statusIn(node, "a"), "alive");
   node.serf.leave(node.nowMs);
   node.advance(1_000);
 });
 
-Deno.test("nothing is sent to port 0", () => {
+Deno.test("no packet is sent to port 0", () => {
   const node = nodeWith("b");
   const query = { ...QUERY, port: 0, name: "_serf_list-keys" };
   node.receive("b", encodeUserPacket(encodeQuery(query)));
@@ -146,7 +147,7 @@ Deno.test("nothing is sent to port 0", () => {
   assert.ok(packets.every(({ to }) => to.port > 0));
 });
 
-Deno.test("a query's expression that runs away elsewhere holds nobody up", () => {
+Deno.test("a tag filter that causes catastrophic backtracking does not stall the node", () => {
   const node = nodeWith("b");
   const filter = (expression: string) => {
     const body = new MsgpackWriter().byte(1).map(2).text("Tag").text("rpc_addr")
@@ -161,7 +162,7 @@ Deno.test("a query's expression that runs away elsewhere holds nobody up", () =>
   assert.ok(threadCpuMs() - startMs < 1_000);
 });
 
-Deno.test("a member whose name is not what it looks like is not taken in", () => {
+Deno.test("a member with invisible or control characters in its name is not added", () => {
   const node = nodeWith("b");
   for (const name of ["\ufeffb", "b\u202e", "b\x1b[2J", "b\nc", "b\u009b"]) {
     node.receiveClaim(
@@ -173,7 +174,7 @@ Deno.test("a member whose name is not what it looks like is not taken in", () =>
   assert.deepEqual(node.serf.members().map(({ name }) => name), ["a", "b"]);
 });
 
-Deno.test("30,000 messages of extreme numbers end nothing, and all can be outdone", () => {
+Deno.test("30,000 messages with extreme numbers cause no crash and leave every claim refutable", () => {
   const random = new SeededRandom(SEED);
   const node = nodeWith("b", "c");
   for (let n = 0; n < 30_000; n++) {

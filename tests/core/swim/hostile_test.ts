@@ -1,7 +1,7 @@
 /**
- * Bytes of an enemy: mutated packets and streams into a running core. Nothing
- * throws, nothing grows without bound, no input takes long. A quick number by
- * default; `SWIM_FUZZ=full` takes a million. `TEST_SEED` replays a run.
+ * Fuzzes a running node with mutated packets and streams. No input may throw,
+ * cause unbounded growth or take long. `SWIM_FUZZ=full` raises the number of
+ * packets to a million, and `TEST_SEED` replays a run.
  */
 import assert from "node:assert/strict";
 import type { Random } from "../../../core/env.ts";
@@ -188,7 +188,7 @@ Deno.test(`receiveStream() survives ${STREAMS} mutated streams`, () => {
   assert.ok(victim.serf.members().length <= MEMBERS_MAX);
 });
 
-Deno.test("receiveStream() ends a stream whose message never ends", () => {
+Deno.test("receiveStream() times out a stream whose message never completes", () => {
   const victim = new ScriptedNode("a");
   const from = { host: "10.0.0.2", port: 7946 };
   const streamId = victim.serf.acceptStream(from, 0)!;
@@ -208,11 +208,11 @@ Deno.test("receiveStream() ends a stream whose message never ends", () => {
   assert.match(output, /stream \d+ closes/);
 });
 
-Deno.test("receiveStream() ends a stream that sends more than the limit", () => {
+Deno.test("receiveStream() closes a stream that exceeds the size limit", () => {
   const victim = new ScriptedNode("a");
   const from = { host: "10.0.0.2", port: 7946 };
   const streamId = victim.serf.acceptStream(from, 0)!;
-  // A user message of 20 MiB is promised, and more than that is sent.
+  // The header announces a user message of 20 MiB, and more than that is sent.
   const head = Uint8Array.fromHex("0881aa557365724d73674c656ece01400000");
   victim.serf.receiveStream(streamId, head, 0);
   const piece = new Uint8Array(1024 * 1024);
@@ -221,10 +221,10 @@ Deno.test("receiveStream() ends a stream that sends more than the limit", () => 
     victim.serf.receiveStream(streamId, piece, 0);
     sent++;
   }
-  assert.ok(sent <= 20, `${sent} MiB were taken`);
+  assert.ok(sent <= 20, `${sent} MiB were accepted`);
 });
 
-Deno.test("acceptStream() refuses the 129th open stream", () => {
+Deno.test("acceptStream() rejects the 129th concurrent stream", () => {
   const victim = new ScriptedNode("a");
   const from = { host: "10.0.0.2", port: 7946 };
   for (let i = 0; i < 128; i++) {
@@ -235,7 +235,7 @@ Deno.test("acceptStream() refuses the 129th open stream", () => {
   assert.notEqual(victim.serf.acceptStream(from, victim.nowMs), undefined);
 });
 
-Deno.test("receive() of a flood of bad packets tells of it twenty times a second", () => {
+Deno.test("receive() emits at most 20 notices per second for a flood of bad packets", () => {
   const victim = new ScriptedNode("a");
   victim.takeOutput();
   const bad = Uint8Array.of(99);
@@ -244,17 +244,17 @@ Deno.test("receive() of a flood of bad packets tells of it twenty times a second
   victim.nowMs = 1000;
   victim.receive("b", bad);
   const [summary, next] = victim.takeOutput();
-  assert.equal(summary, "notice 980 further notices were left out");
+  assert.equal(summary, "notice 980 further notices were suppressed");
   assert.equal(
     next,
-    "notice Dropped 1 of a packet from 10.0.0.2:7946: bad message",
+    "notice Dropped 1 message(s) from 10.0.0.2:7946: bad message",
   );
 });
 
-Deno.test("receiveStream() refuses serf states of endless empty entries", () => {
+Deno.test("receiveStream() rejects a Serf state with a million empty event slots", () => {
   const victim = new ScriptedNode("a");
   const from = { host: "10.0.0.2", port: 7946 };
-  // {Events: array of a million maps of nothing}
+  // {Events: an array of a million empty maps}
   const head = Uint8Array.fromHex("0281a64576656e7473dd000f4240");
   const userState = new Uint8Array(head.length + 1_000_000).fill(0x80);
   userState.set(head);
@@ -263,11 +263,14 @@ Deno.test("receiveStream() refuses serf states of endless empty entries", () => 
   victim.serf.receiveStream(streamId, bytes, 0);
   assert.match(
     victim.takeOutput().join(),
-    /serf state of a peer: it is damaged/,
+    /Serf state of a peer: it is malformed/,
   );
 });
 
-/** Flips, cuts, repeats, inserts and grows lengths, a few at a time. */
+/**
+ * Applies up to three mutations: replacing, inserting, truncating or repeating
+ * bytes, or widening a length field.
+ */
 function mutate(random: Random, original: Uint8Array): Uint8Array {
   let bytes = original.slice();
   const changes = randomBelow(random, 4);

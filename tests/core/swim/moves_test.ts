@@ -1,6 +1,6 @@
 /**
- * A node that comes back at another address takes its name along, and claims
- * from elsewhere do not breed packets.
+ * Tests that a node keeps its name when it restarts at another address, and
+ * that responses to conflicting claims are rate limited.
  */
 import assert from "node:assert/strict";
 import { parseIp } from "../../../core/swim/wire/ip.ts";
@@ -20,7 +20,7 @@ function started(identity = {}): ScriptedNode {
   return node;
 }
 
-Deno.test("a node that has moved is there at once when it outdoes its earlier claim", () => {
+Deno.test("a member's new address is accepted immediately if its incarnation is higher", () => {
   const node = started();
   node.receiveClaim("b", alive(1), OLD, B);
   node.takeOutput();
@@ -30,7 +30,7 @@ Deno.test("a node that has moved is there at once when it outdoes its earlier cl
   ]);
 });
 
-Deno.test("a node that has moved is told of its earlier claim once a second", () => {
+Deno.test("a member that moved with a lower incarnation is sent its earlier claim once per second", () => {
   const node = started();
   node.receiveClaim("b", alive(3), OLD, B);
   node.takeOutput();
@@ -43,16 +43,16 @@ Deno.test("a node that has moved is told of its earlier claim once a second", ()
   assert.deepEqual(node.takeOutput(), ["packet to 10.0.0.77: alive b 3"]);
 });
 
-Deno.test("a node outdoes what it claimed in an earlier life elsewhere, in silence", () => {
+Deno.test("a node refutes a claim from its previous address without reporting a conflict", () => {
   const node = started({ node_id: "a" });
   node.receiveClaim("a", alive(7), NEW, { node_id: "a" });
   assert.deepEqual(node.takeOutput(), [
-    "notice Refuting an earlier claim of ours",
+    "notice Refuting an earlier claim about this node",
   ]);
   assert.deepEqual(node.swimTable(), ["a alive 8"]);
 });
 
-Deno.test("a copy of a node is reported by the node that is there for long, and outdone now and then", () => {
+Deno.test("a long-running node reports a copy of itself and rate limits its refutations", () => {
   const node = started({ node_id: "a" });
   node.advance(30_000);
   for (const [incarnation, told] of [[7, 8], [9, 8], [11, 8]] as const) {
@@ -67,7 +67,7 @@ Deno.test("a copy of a node is reported by the node that is there for long, and 
   assert.deepEqual(node.swimTable(), ["a alive 12"]);
 });
 
-Deno.test("a claim to another's name is passed on once a second, and reported each time", () => {
+Deno.test("a claim to another member's name is always reported, and forwarded once per second", () => {
   const node = started();
   node.receiveClaim("b", alive(1), OLD, B);
   node.takeOutput();
@@ -81,7 +81,7 @@ Deno.test("a claim to another's name is passed on once a second, and reported ea
   ]);
 });
 
-Deno.test("a claim is not passed on to an address that is our own by now", () => {
+Deno.test("a conflicting claim is not forwarded to the node's own address", () => {
   const node = started();
   node.receiveClaim("b", alive(1), parseIp("10.0.0.1")!, B);
   node.takeOutput();

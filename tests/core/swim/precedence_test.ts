@@ -1,4 +1,4 @@
-/** The order of claims is a lattice, and tables that obey it agree. */
+/** Tests that claims are totally ordered, so that member tables converge. */
 import assert from "node:assert/strict";
 import {
   type Claim,
@@ -30,7 +30,7 @@ Deno.test("compareClaims() is a total order", () => {
   }));
 });
 
-Deno.test("compareClaims() makes claims a lattice: join is associative, commutative, idempotent", () => {
+Deno.test("taking the winner of two claims is associative, commutative and idempotent", () => {
   fc.assert(fc.property(claim, claim, claim, (a, b, c) => {
     assert.deepEqual(join(a, join(b, c)), join(join(a, b), c));
     assert.equal(compareClaims(join(a, b), join(b, a)), 0);
@@ -38,7 +38,7 @@ Deno.test("compareClaims() makes claims a lattice: join is associative, commutat
   }));
 });
 
-Deno.test("refutingIncarnation() beats every claim of the accuser", () => {
+Deno.test("refutingIncarnation() wins over any accusation", () => {
   fc.assert(fc.property(claim, fc.nat(5), (accused, own) => {
     const incarnation = refutingIncarnation(own, accused.incarnation);
     assert.ok(compareClaims({ status: "alive", incarnation }, accused) > 0);
@@ -54,14 +54,14 @@ const MOVES = [
 ] as const;
 
 for (const { status, goneForMs, verdict } of MOVES) {
-  Deno.test(`judgeMove() of a member ${status} for ${goneForMs} ms is a ${verdict}`, () => {
+  Deno.test(`judgeTakeover() returns "${verdict}" for a member that has been ${status} for ${goneForMs} ms`, () => {
     const known = { status, incarnation: 1, statusChangedAtMs: 0 };
     const options = { nowMs: goneForMs, reclaimMs: 30_000 };
     assert.equal(judgeMove(known, options), verdict);
   });
 }
 
-Deno.test("receive() of the same claims in any order gives the same table", () => {
+Deno.test("receive() produces the same member table for any order of claims", () => {
   const story = fc.record({
     claims: fc.array(
       fc.record({ node: fc.constantFrom("b", "c", "d"), claim }),
@@ -76,7 +76,7 @@ Deno.test("receive() of the same claims in any order gives the same table", () =
       .map((claim) => ({ claim, key: random.nextU32() }))
       .sort((a, b) => a.key - b.key).map(({ claim }) => claim);
     assert.deepEqual(tableAfter(shuffled), first);
-    // What comes twice changes nothing.
+    // Duplicate claims have no effect.
     assert.deepEqual(tableAfter([...shuffled, ...claims]), first);
   }));
 });

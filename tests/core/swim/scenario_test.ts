@@ -1,11 +1,12 @@
 /**
- * Runs the scenario files: a command a block, `----`, and the trace expected.
- * `UPDATE_SCENARIOS=1` writes what happened into the files: read the diff.
+ * Runs the files in scenarios/. Each block has commands, a `----` line and the
+ * expected trace. `UPDATE_SCENARIOS=1` rewrites the files with the actual
+ * traces; review the diff.
  *
- *   claim b alive 1 [host]    a claim about b arrives (alive suspect dead left)
- *   message b ping 7 [name]   b sends ping, ack, nack or indirect (for name)
- *   intent join|leave c 5     a serf intent arrives
- *   advance 500               virtual milliseconds pass
+ *   claim b alive 1 [host]    receive a claim about b (alive suspect dead left)
+ *   message b ping 7 [name]   receive a ping, ack, nack or indirect ping from b
+ *   intent join|leave c 5     receive a Serf intent
+ *   advance 500               advance the virtual clock by 500 ms
  *   join b | leave | tags k=v | force-leave b | members | table
  */
 import assert from "node:assert/strict";
@@ -27,7 +28,7 @@ const DIRECTORY = new URL("./scenarios/", import.meta.url);
 
 for (const { name } of [...Deno.readDirSync(DIRECTORY)].sort(byName)) {
   const title = name.replace(".txt", "").replaceAll("_", " ");
-  Deno.test(`Serf plays the scenario: ${title}`, () => {
+  Deno.test(`Serf produces the expected trace for the scenario "${title}"`, () => {
     const path = new URL(name, DIRECTORY);
     const expected = Deno.readTextFileSync(path);
     const actual = play(expected);

@@ -1,6 +1,6 @@
 /**
- * One gossip core whose network and clock are a script: messages are given to
- * it by name, and what it sends is told as text. For scenarios and properties.
+ * A test harness for one Serf node with a virtual network and clock. Tests
+ * inject messages by sender name and read the node's output as text.
  */
 import assert from "node:assert/strict";
 import { TIMINGS_LAN } from "../../../core/swim/swim_timings.ts";
@@ -28,18 +28,25 @@ const SCRIPT_ENVELOPE = {
   plainInput: "accepted",
 } as const;
 
-/** With it the scripts show each helper, a failed member called, and an exchange. */
+/**
+ * A seed for which the scenarios exercise indirect probes, a reconnection and a
+ * push/pull.
+ */
 const SCRIPT_SEED = 7727;
-/** The time of day at which a script begins. */
+/** The wall-clock time at which a script starts. */
 export const SCRIPT_WALL_MS = Date.UTC(2026, 0, 1);
 const VERSIONS = Uint8Array.of(1, 5, 2, 2, 5, 5);
 const PORT = 7946;
 
-/** Address of a node that is called by one letter: a is 10.0.0.1. */
+/**
+ * Returns the address of a node with a one-letter name: a is 10.0.0.1, b is
+ * 10.0.0.2.
+ */
 export function addressOf(name: string): Uint8Array {
   return Uint8Array.of(10, 0, 0, name.charCodeAt(0) - 96);
 }
 
+/** A Serf node that is driven by a test. */
 export class ScriptedNode {
   readonly serf: Serf;
   nowMs = 0;
@@ -64,6 +71,7 @@ export class ScriptedNode {
     this.serf.setTagMatcher(new Re2TagMatcher(clock), 0);
   }
 
+  /** Delivers a claim about `node`, sent by b. */
   receiveClaim(
     node: string,
     claim: Claim,
@@ -86,6 +94,7 @@ export class ScriptedNode {
     this.receive("b", encodeAccusation({ kind, incarnation, node, from }));
   }
 
+  /** Delivers a message in a packet from the node named `from`. */
   receive(from: string, message: Uint8Array): void {
     const packet = closePacket(message, {
       envelope: SCRIPT_ENVELOPE,
@@ -95,18 +104,25 @@ export class ScriptedNode {
     this.serf.receive({ host, port: PORT }, packet, this.nowMs);
   }
 
+  /** Advances the clock and runs the timers that become due. */
   advance(ms: number): void {
     const untilMs = this.nowMs + ms;
     let ticks = 0;
     while (this.serf.nextDeadlineMs() <= untilMs) {
-      assert.ok(++ticks < 100_000, "The core asks for ticks without end");
+      assert.ok(
+        ++ticks < 100_000,
+        "The node requests ticks in an endless loop",
+      );
       this.nowMs = Math.max(this.nowMs, this.serf.nextDeadlineMs());
       this.serf.tick(this.nowMs);
     }
     this.nowMs = untilMs;
   }
 
-  /** What the node knows of others by gossip, as it would tell a peer. */
+  /**
+   * Returns the member table that the node would send in a push/pull, as "name
+   * status incarnation".
+   */
   swimTable(): string[] {
     this.serf.takeWork();
     this.serf.join({ host: "10.0.0.99", port: PORT }, this.nowMs);
@@ -119,7 +135,10 @@ export class ScriptedNode {
       .sort();
   }
 
-  /** Work and events since the last call, a line each. */
+  /**
+   * Returns the packets, stream operations and events since the last call, one
+   * per line.
+   */
   takeOutput(): string[] {
     const { packets, streams } = this.serf.takeWork();
     const lines = packets.map(({ to, bytes }) => {

@@ -1,4 +1,4 @@
-/** The figures of suspicion, against the formula of the Lifeguard paper. */
+/** Tests the suspicion timeouts against the formula in the Lifeguard paper. */
 import assert from "node:assert/strict";
 import { TIMINGS_LAN } from "../../../core/swim/swim_timings.ts";
 import {
@@ -8,23 +8,23 @@ import {
   suspicionTimeoutMs,
 } from "../../../core/swim/suspicion.ts";
 
-Deno.test("suspicionMinMs() grows with the logarithm of the cluster", () => {
+Deno.test("suspicionMinMs() grows with the logarithm of the cluster size", () => {
   assert.equal(suspicionMinMs(TIMINGS_LAN, 1), 4000);
   assert.equal(suspicionMinMs(TIMINGS_LAN, 10), 4000);
   assert.equal(suspicionMinMs(TIMINGS_LAN, 100), 8000);
   assert.equal(suspicionMinMs(TIMINGS_LAN, 1000), 12_000);
 });
 
-Deno.test("suspicionTimeoutMs() falls from maximum to minimum with confirmations", () => {
+Deno.test("suspicionTimeoutMs() falls from the maximum to the minimum as confirmations arrive", () => {
   const figures = { confirmationsWanted: 3, minMs: 2000, maxMs: 30_000 };
-  // Values of the reference implementation's own table of tests.
+  // The expected values come from memberlist's own tests.
   const expected = [30_000, 16_000, 7810, 2000, 2000];
   for (const [confirmations, timeoutMs] of expected.entries()) {
     assert.equal(suspicionTimeoutMs(figures, confirmations), timeoutMs);
   }
 });
 
-Deno.test("startSuspicion() waits for no one in a cluster of three", () => {
+Deno.test("startSuspicion() expects no confirmations in a cluster of three", () => {
   const suspicion = startSuspicion(TIMINGS_LAN, {
     from: "a",
     members: 3,

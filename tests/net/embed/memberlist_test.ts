@@ -1,3 +1,5 @@
+// Tests the public memberlist API with real nodes on the loopback interface.
+
 import assert from "node:assert/strict";
 import { createMemberlist } from "../../../net/embed/memberlist.ts";
 import { until } from "../../support/serf_agent.ts";
@@ -5,7 +7,7 @@ import { captureWarnings } from "../../support/warnings.ts";
 
 const KEY = btoa("0123456789abcdef");
 
-Deno.test("createMemberlist() finds others, and tells who joins and leaves", async () => {
+Deno.test("createMemberlist() nodes discover each other and report joins and leaves", async () => {
   const seen: string[] = [];
   const options = { bindAddr: "127.0.0.1:0", network: "local" } as const;
   const a = await createMemberlist({
@@ -39,7 +41,7 @@ Deno.test("createMemberlist() finds others, and tells who joins and leaves", asy
   assert.ok(seen.includes("member_leave b"), seen.join());
 });
 
-Deno.test("a memberlist sends text as text, and refuses what is neither text nor bytes", async () => {
+Deno.test("userEvent() accepts a string payload and rejects a number", async () => {
   const payloads: string[] = [];
   const list = await createMemberlist({
     name: "a",
@@ -80,7 +82,7 @@ Deno.test("createMemberlist() ignores an unknown option but not a misspelt secre
   await assert.rejects(createMemberlist(misspelt), /did you mean "secretKey"/);
 });
 
-Deno.test("createMemberlist() nodes change their keys together", async () => {
+Deno.test("changeKeys() installs and activates a key on all members", async () => {
   const options = { bindAddr: "127.0.0.1:0", network: "local" } as const;
   const a = await createMemberlist({ ...options, name: "a", secretKey: KEY });
   const b = await createMemberlist({ ...options, name: "b", secretKey: KEY });
@@ -97,7 +99,7 @@ Deno.test("createMemberlist() nodes change their keys together", async () => {
   }
 });
 
-Deno.test("createMemberlist() hears an event although a node with a later clock has just joined", async () => {
+Deno.test("a user event is delivered right after a node with a later Lamport clock has joined", async () => {
   const heard: string[] = [];
   const options = { bindAddr: "127.0.0.1:0", network: "local" } as const;
   const a = await createMemberlist({
@@ -117,7 +119,7 @@ Deno.test("createMemberlist() hears an event although a node with a later clock 
     for (let n = 0; n < 20; n++) send(late, `old ${n}`);
     await late.join([address]);
     send(b, "news");
-    await until("it is heard", () => heard.includes("news"));
+    await until("the event is delivered", () => heard.includes("news"));
   } finally {
     for (const node of [a, b, late]) await node.stop();
   }

@@ -1,4 +1,4 @@
-/** Joining goes on until someone answers, says so, and can be given up. */
+/** Tests the retries, notices, timeout and cancellation of a join. */
 import assert from "node:assert/strict";
 import {
   type JoinRequest,
@@ -36,7 +36,7 @@ function request(
   };
 }
 
-Deno.test("joinUntilAnswered() tries again, less and less often, and says so", async () => {
+Deno.test("joinCluster() retries with backoff and reports each failed round", async () => {
   const time = new VirtualTime();
   const attemptsAtMs: number[] = [];
   const join = request(time, () => {
@@ -55,7 +55,7 @@ Deno.test("joinUntilAnswered() tries again, less and less often, and says so", a
   );
 });
 
-Deno.test("joinUntilAnswered() calls only on addresses of the family that it is bound to", async () => {
+Deno.test("joinCluster() contacts only addresses of the local address family", async () => {
   const time = new VirtualTime();
   const join = request(time, () => Promise.resolve(undefined), {
     seeds: ["dns:both"],
@@ -66,7 +66,7 @@ Deno.test("joinUntilAnswered() calls only on addresses of the family that it is 
   assert.deepEqual(outcome, { ok: true, answered });
 });
 
-Deno.test("joinUntilAnswered() gives up when its time is over", async () => {
+Deno.test("joinCluster() gives up after its timeout", async () => {
   const time = new VirtualTime();
   const join = request(time, () => Promise.resolve("refused"), {
     timeoutMs: 10_000,
@@ -76,7 +76,7 @@ Deno.test("joinUntilAnswered() gives up when its time is over", async () => {
   assert.equal(time.monotonicMs(), 10_000);
 });
 
-Deno.test("joinUntilAnswered() ends at a stop, in the middle of an attempt too", async () => {
+Deno.test("joinCluster() ends when the node stops, even during an attempt", async () => {
   const time = new VirtualTime();
   const stop = new AbortController();
   const join = request(time, () => new Promise(() => {}), {

@@ -1,4 +1,4 @@
-/** Keys: which decrypt, which encrypts, and the file in Serf's format. */
+/** Tests gossip encryption, key rotation and the key files. */
 import assert from "node:assert/strict";
 import { Keyring, openKeyring } from "../../../net/gossip/keyring.ts";
 import {
@@ -18,7 +18,7 @@ function key(fill: number, length: number): string {
   return new Uint8Array(length).fill(fill).toBase64();
 }
 
-Deno.test("sealPacket() is opened with the same key and label only", () => {
+Deno.test("openSealedPacket() decrypts only with the same key and label", () => {
   const cipher = new Keyring([ONE]);
   const sealed = sealPacket(MESSAGE, { cipher, label: LABEL });
   assert.equal(sealed.length, MESSAGE.length + 29);
@@ -31,7 +31,7 @@ Deno.test("sealPacket() is opened with the same key and label only", () => {
   );
 });
 
-Deno.test("openSealedPacket() opens nothing that was changed or cut", () => {
+Deno.test("openSealedPacket() rejects a modified or truncated packet", () => {
   const cipher = new Keyring([ONE]);
   const sealed = sealPacket(MESSAGE, { cipher, label: NONE });
   for (let i = 0; i < sealed.length; i++) {
@@ -44,7 +44,7 @@ Deno.test("openSealedPacket() opens nothing that was changed or cut", () => {
   }
 });
 
-Deno.test("openSealedStream() waits for the whole and checks its header", () => {
+Deno.test("openSealedStream() waits for the complete message and rejects an oversized one", () => {
   const options = { cipher: new Keyring([ONE]), label: NONE };
   const sealed = sealStream(MESSAGE, options);
   assert.equal(
@@ -59,7 +59,7 @@ Deno.test("openSealedStream() waits for the whole and checks its header", () => 
   assert.equal(openSealedStream(huge, options).kind, "refused");
 });
 
-Deno.test("Keyring rotates: add everywhere, use everywhere, remove", async () => {
+Deno.test("keyrings can communicate throughout a key rotation", async () => {
   const [left, right] = [new Keyring([ONE]), new Keyring([ONE])];
   const isUnderstood = (from: Keyring, by: Keyring) =>
     openSealedPacket(sealPacket(MESSAGE, { cipher: from, label: NONE }), {
@@ -78,7 +78,7 @@ Deno.test("Keyring rotates: add everywhere, use everywhere, remove", async () =>
   assert.ok(!isUnderstood(new Keyring([ONE]), left));
 });
 
-Deno.test("Keyring refuses what would lock it out", async () => {
+Deno.test("Keyring rejects removing the primary key, unknown or invalid keys, and an empty key list", async () => {
   const ring = new Keyring([ONE]);
   await assert.rejects(ring.remove(ONE), { code: "invalid_argument" });
   await assert.rejects(ring.use(TWO), { code: "not_found" });
@@ -86,7 +86,7 @@ Deno.test("Keyring refuses what would lock it out", async () => {
   assert.throws(() => new Keyring([]), { code: "invalid_argument" });
 });
 
-Deno.test("openKeyring() starts from the key file and keeps Serf's keyring file", async () => {
+Deno.test("openKeyring() starts from the key file, then prefers the keyring file that it saves", async () => {
   const directory = await Deno.makeTempDir();
   try {
     const keyFile = `${directory}/gossip.key`;
@@ -115,7 +115,7 @@ Deno.test("openKeyring() starts from the key file and keeps Serf's keyring file"
   }
 });
 
-Deno.test("openKeyring() reads a key file as other programs save it", async () => {
+Deno.test("openKeyring() accepts common variations of the key file and rejects malformed ones", async () => {
   const directory = await Deno.makeTempDir();
   try {
     const keyFile = `${directory}/gossip.key`;

@@ -1,15 +1,16 @@
-/** Nodes on real sockets of this machine. */
+/** Tests gossip nodes over real loopback sockets. */
 import assert from "node:assert/strict";
 import dgram from "node:dgram";
 import net from "node:net";
 import { TIMINGS_LOCAL } from "../../../core/swim/swim_timings.ts";
 import { Keyring } from "../../../net/gossip/keyring.ts";
+import { freePort } from "../../support/free_port.ts";
 import { TestNode } from "../../support/gossip_env.ts";
 
 const KEY = new Uint8Array(32).fill(7).toBase64();
 const timings = TIMINGS_LOCAL;
 
-Deno.test("GossipNode joins, updates tags, answers a query and leaves", async () => {
+Deno.test("GossipNode joins, updates its tags and leaves", async () => {
   const a = new TestNode({ name: "a", timings, tags: { zone: "1" } });
   const b = new TestNode({ name: "b", timings });
   await a.node.start();
@@ -40,7 +41,7 @@ Deno.test("GossipNode joins, updates tags, answers a query and leaves", async ()
   }
 });
 
-Deno.test("GossipNode lives through closed ports, noise and streams without end", async () => {
+Deno.test("GossipNode survives closed ports, garbage packets and stalled streams", async () => {
   const a = new TestNode({ name: "a", timings });
   await a.node.start();
   const { host, port } = a.node.local;
@@ -49,16 +50,19 @@ Deno.test("GossipNode lives through closed ports, noise and streams without end"
   try {
     for (let i = 0; i < 100; i++) noise.send(new Uint8Array(i), port, host);
     half.write(Uint8Array.fromHex("0683a44a6f"));
-    // A seed that nobody listens on: refused, told, tried again, given up.
-    const outcome = await a.node.join(["127.0.0.1:9"], { timeoutMs: 300 });
+    // Nothing listens on this seed's port, so the join retries until it times
+    // out.
+    const outcome = await a.node.join([`127.0.0.1:${await freePort()}`], {
+      timeoutMs: 300,
+    });
     assert.deepEqual(outcome, { ok: false, reason: "timed_out" });
     await a.event(
-      "the refusal is told",
+      "the join failure notice",
       (e) => e.kind === "notice" && e.text.startsWith("Cannot join yet"),
     );
-    // The local profile gives a stream one second.
+    // With the local timings, a stream times out after one second.
     await a.event(
-      "the endless stream is ended",
+      "the timeout of the stalled stream",
       (e) => e.kind === "notice" && e.text.endsWith("timed out"),
     );
     assert.equal(a.node.members().length, 1);
@@ -69,7 +73,7 @@ Deno.test("GossipNode lives through closed ports, noise and streams without end"
   }
 });
 
-Deno.test("GossipNode with a key refuses plain packets and streams", async () => {
+Deno.test("GossipNode with a key rejects an unencrypted peer", async () => {
   const sealed = new TestNode({
     name: "a",
     timings,
@@ -88,7 +92,7 @@ Deno.test("GossipNode with a key refuses plain packets and streams", async () =>
   }
 });
 
-Deno.test("start() says which address is taken, and that 0.0.0.0 is none to advertise", async () => {
+Deno.test("start() fails if the address is in use or cannot be advertised", async () => {
   const a = new TestNode({ name: "a" });
   await a.node.start();
   try {
@@ -106,11 +110,11 @@ Deno.test("start() says which address is taken, and that 0.0.0.0 is none to adve
   await c.node.stop();
 });
 
-Deno.test("stop() ends a join that is still trying", async () => {
+Deno.test("stop() ends a join that is still retrying", async () => {
   const a = new TestNode({ name: "a" });
   await a.node.start();
-  const join = a.node.join(["127.0.0.1:9"]);
-  await a.event("a first refusal", (e) => e.kind === "notice");
+  const join = a.node.join([`127.0.0.1:${await freePort()}`]);
+  await a.event("the first join failure", (e) => e.kind === "notice");
   await a.node.stop();
   assert.deepEqual(await join, { ok: false, reason: "stopped" });
 });

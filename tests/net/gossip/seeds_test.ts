@@ -1,4 +1,4 @@
-/** Where seeds lead to, with a resolver of the test's own. */
+/** Tests the resolution of each form of seed, using a fake resolver. */
 import assert from "node:assert/strict";
 import { resolveSeed } from "../../../net/gossip/join.ts";
 import type { Resolver } from "../../../net/gossip/types.ts";
@@ -33,7 +33,7 @@ const SEEDS = [
 ];
 
 for (const { seed, found } of SEEDS) {
-  Deno.test(`resolveSeed() finds all of ${seed}`, async () => {
+  Deno.test(`resolveSeed() returns all endpoints of ${seed}`, async () => {
     const options = { resolver, defaultPort: 8401 };
     assert.deepEqual(await resolveSeed(seed, options), found);
   });

@@ -1,4 +1,7 @@
-/** What the vectors do not show: dialects, limits, and bytes in any pieces. */
+/**
+ * Tests what the byte vectors do not cover: msgpack variants, limits and
+ * chunked input.
+ */
 import assert from "node:assert/strict";
 import {
   encodeIndirectPing,
@@ -26,7 +29,7 @@ const PLAIN = {
 } as const;
 const VERSIONS = Uint8Array.of(1, 5, 2, 2, 5, 5);
 
-Deno.test("MsgpackReader reads integers as Go's newer library sends them", () => {
+Deno.test("MsgpackReader reads the integer encodings of newer Go libraries", () => {
   const forms: [string, number][] = [
     ["7f", 127],
     ["cc80", 128],
@@ -42,7 +45,7 @@ Deno.test("MsgpackReader reads integers as Go's newer library sends them", () =>
   }
 });
 
-Deno.test("MsgpackReader calls integers past 2^53 corrupt", () => {
+Deno.test("MsgpackReader rejects integers above 2^53", () => {
   const reader = new MsgpackReader(Uint8Array.fromHex("cf0020000000000001"));
   reader.unsigned(Number.MAX_SAFE_INTEGER);
   assert.equal(reader.failure, "corrupt");
@@ -54,31 +57,31 @@ Deno.test("MsgpackReader reads text in raw, str8 and bin form", () => {
   }
 });
 
-Deno.test("MsgpackReader skips what it does not know without depth", () => {
+Deno.test("MsgpackReader rejects deeply nested values when skipping", () => {
   const deep = new Uint8Array(1000).fill(0x91);
   const reader = new MsgpackReader(deep);
   reader.skip();
   assert.equal(reader.failure, "corrupt");
 });
 
-Deno.test("MsgpackReader finds every cut incomplete", () => {
+Deno.test("MsgpackReader reports any truncated input as incomplete", () => {
   const whole = new MsgpackWriter().map(2).text("a").array(2).integer(70_000)
     .float(1.5).text("b").raw(new Uint8Array(300)).finish();
   for (let length = 0; length < whole.length; length++) {
     const reader = new MsgpackReader(whole.subarray(0, length));
     reader.skip();
-    assert.equal(reader.failure, "incomplete", `cut at ${length}`);
+    assert.equal(reader.failure, "incomplete", `truncated at ${length}`);
   }
 });
 
-Deno.test("decodeMessage() steps over keys from the future", () => {
+Deno.test("decodeMessage() skips unknown keys", () => {
   const future = new MsgpackWriter().byte(11).map(2)
     .text("Zone").map(1).text("x").array(1).nil()
     .text("SeqNo").integer(9).finish();
   assert.deepEqual(decodeMessage(future), { kind: "nack", seqNo: 9 });
 });
 
-Deno.test("decodeMessage() reads back an indirect ping", () => {
+Deno.test("decodeMessage() round-trips an indirect ping", () => {
   const ping = {
     seqNo: 70_000,
     target: Uint8Array.of(10, 0, 0, 1),
@@ -93,8 +96,9 @@ Deno.test("decodeMessage() reads back an indirect ping", () => {
   });
 });
 
-Deno.test("lzwDecompress() gives back whatever was compressed", () => {
-  // Short alphabets make long strings in the table, and a cleared table.
+Deno.test("lzwDecompress() round-trips any input", () => {
+  // Small alphabets produce long dictionary entries, and long inputs clear the
+  // dictionary.
   const input = fc.integer({ min: 1, max: 255 }).chain((most) =>
     fc.uint8Array({ maxLength: 40_000, size: "max", max: most })
   );
@@ -107,7 +111,7 @@ Deno.test("lzwDecompress() gives back whatever was compressed", () => {
   );
 });
 
-Deno.test("formatIp() and parseIp() are inverse", () => {
+Deno.test("formatIp() and parseIp() are inverses", () => {
   const address = fc.oneof(
     fc.uint8Array({ minLength: 4, maxLength: 4 }),
     fc.uint8Array({ minLength: 16, maxLength: 16 }),
@@ -119,7 +123,7 @@ Deno.test("formatIp() and parseIp() are inverse", () => {
   }));
 });
 
-Deno.test("formatIp() shows a mapped IPv4 address as the address it is", () => {
+Deno.test("formatIp() formats an IPv4-mapped address as IPv4", () => {
   const mapped = Uint8Array.fromHex("00000000000000000000ffff7f000001");
   assert.equal(formatIp(mapped), "127.0.0.1");
 });
@@ -134,7 +138,7 @@ Deno.test("openPacket() drops a packet whose checksum is wrong", () => {
   assert.deepEqual(openPacket(packet, PLAIN).faults, ["checksum"]);
 });
 
-Deno.test("openPacket() drops packets of another label", () => {
+Deno.test("openPacket() drops a packet with another label", () => {
   const red = { ...PLAIN, label: new TextEncoder().encode("red") };
   const blue = { ...PLAIN, label: new TextEncoder().encode("blue") };
   const packet = closePacket(Uint8Array.of(11, 0x80), {
@@ -146,7 +150,7 @@ Deno.test("openPacket() drops packets of another label", () => {
   assert.deepEqual(openPacket(packet, PLAIN).faults, ["label"]);
 });
 
-Deno.test("openPacket() stops at its limit inside nested compounds", () => {
+Deno.test("openPacket() enforces the message limit across nested compound messages", () => {
   let packet: Uint8Array = Uint8Array.of(11, 0x80);
   for (let depth = 0; depth < 3; depth++) {
     packet = encodeCompound(new Array(30).fill(packet));
@@ -156,7 +160,7 @@ Deno.test("openPacket() stops at its limit inside nested compounds", () => {
   assert.ok(opened.faults.includes("limit"));
 });
 
-Deno.test("openPacket() does not expand a bomb of zeros", () => {
+Deno.test("openPacket() rejects a decompression bomb", () => {
   const bomb = encodeCompressed(new Uint8Array(10_000_000));
   assert.ok(bomb.length < 65_536);
   assert.deepEqual(openPacket(bomb, PLAIN).faults, ["compression"]);
@@ -172,7 +176,7 @@ const node: fc.Arbitrary<PushPullNode> = fc.record({
   versions: fc.constant(VERSIONS),
 }, { noNullPrototype: true });
 
-Deno.test("StreamReader reads a push/pull from pieces of any size", () => {
+Deno.test("StreamReader reads a push/pull in chunks of any size", () => {
   const parts = fc.record({
     isJoin: fc.boolean(),
     nodes: fc.array(node, { maxLength: 20 }),
@@ -198,7 +202,7 @@ Deno.test("StreamReader reads a push/pull from pieces of any size", () => {
   }));
 });
 
-Deno.test("StreamReader reads a user message behind its length", () => {
+Deno.test("StreamReader reads a length-prefixed user message", () => {
   const payload = Uint8Array.of(1, 2, 3);
   const reader = new StreamReader(PLAIN, "dialled_by_peer");
   assert.deepEqual(reader.push(encodeUserStream(payload)), {
@@ -207,7 +211,7 @@ Deno.test("StreamReader reads a user message behind its length", () => {
   });
 });
 
-Deno.test("StreamReader refuses a header that promises too many nodes", () => {
+Deno.test("StreamReader rejects a header that announces too many nodes", () => {
   const bytes = new MsgpackWriter().byte(6).map(1)
     .text("Nodes").integer(1_000_000).finish();
   const reader = new StreamReader(PLAIN, "dialled_by_peer");

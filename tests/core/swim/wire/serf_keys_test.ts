@@ -1,4 +1,4 @@
-/** The payloads of key queries, as Serf writes and reads them. */
+/** Tests that the payloads of key queries match Serf's encoding. */
 import assert from "node:assert/strict";
 import {
   decodeKeyAnswer,
@@ -11,13 +11,13 @@ import {
 
 const KEY = new Uint8Array(16).fill(1);
 
-Deno.test("encodeKeyRequest() puts the raw key behind type 7", () => {
+Deno.test("encodeKeyRequest() writes type 7 and the raw key", () => {
   const payload = encodeKeyRequest(KEY);
   assert.equal(payload.toHex(), `0781a34b6579b0${"01".repeat(16)}`);
   assert.deepEqual(decodeKeyRequest(payload), KEY);
 });
 
-Deno.test("decodeKeyRequest() refuses keys that are too long, and other types", () => {
+Deno.test("decodeKeyRequest() rejects an overlong key, a missing key and other types", () => {
   assert.equal(
     decodeKeyRequest(encodeKeyRequest(new Uint8Array(33))),
     undefined,
@@ -26,7 +26,7 @@ Deno.test("decodeKeyRequest() refuses keys that are too long, and other types", 
   assert.equal(decodeKeyRequest(Uint8Array.of(7, 0x80)), undefined);
 });
 
-Deno.test("encodeKeyAnswer() reads back, and reads without a primary key", () => {
+Deno.test("decodeKeyResponse() round-trips a response and accepts one without a primary key", () => {
   const answer = {
     isDone: true,
     message: "",
@@ -45,7 +45,7 @@ Deno.test("encodeKeyAnswer() reads back, and reads without a primary key", () =>
   });
 });
 
-Deno.test("keyOperationOf() knows the four queries and no other", () => {
+Deno.test("findKeyOperation() recognizes only the four key queries", () => {
   for (const [operation, name] of Object.entries(KEY_QUERIES)) {
     assert.equal(keyOperationOf(name), operation);
   }

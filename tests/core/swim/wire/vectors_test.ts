@@ -43,14 +43,14 @@ const ACK = "0282a75061796c6f6164c0a55365714e6f2a";
 const META = "ff81a87270635f61646472ae3132372e302e302e313a38343030";
 const TAGS = { rpc_addr: "127.0.0.1:8400" };
 
-Deno.test("encodePing() writes the vector, and it reads back", () => {
+Deno.test("encodePing() matches the test vector and round-trips", () => {
   const source = { address: ADDRESS, port: 7946, name: "n0" };
   const ping = { seqNo: 42, node: "n1", source };
   assert.equal(hex(encodePing(ping)), PING);
   assert.deepEqual(decodeMessage(bytes(PING)), { kind: "ping", ...ping });
 });
 
-Deno.test("encodeAck() writes the vector, plain and with its checksum", () => {
+Deno.test("encodeAck() matches the test vector with and without a checksum", () => {
   const ack = encodeAck({ seqNo: 42, payload: NO_BYTES });
   assert.equal(hex(ack), ACK);
   assert.equal(hex(addChecksum(ack)), `0ced14719a${ACK}`);
@@ -61,18 +61,18 @@ Deno.test("encodeAck() writes the vector, plain and with its checksum", () => {
   });
 });
 
-Deno.test("encodeTags() writes the vector, and it reads back", () => {
+Deno.test("encodeTags() matches the test vector and round-trips", () => {
   assert.equal(hex(encodeTags(TAGS)!), META);
   assert.deepEqual(decodeTags(bytes(META)), TAGS);
 });
 
-Deno.test("decodeTags() reads meta without the magic byte as a role", () => {
+Deno.test("decodeTags() reads metadata without the magic byte as a role", () => {
   assert.deepEqual(decodeTags(new TextEncoder().encode("web")), {
     role: "web",
   });
 });
 
-Deno.test("encodeAlive() writes the vector, and it reads back", () => {
+Deno.test("encodeAlive() matches the test vector and round-trips", () => {
   const alive = {
     incarnation: 1,
     node: "n1",
@@ -89,14 +89,14 @@ Deno.test("encodeAlive() writes the vector, and it reads back", () => {
   assert.deepEqual(decodeMessage(encoded), { kind: "alive", ...alive });
 });
 
-Deno.test("encodeCompound() writes the vector, and its parts come back", () => {
+Deno.test("encodeCompound() matches the test vector and round-trips", () => {
   const parts = [bytes(PING), bytes(ACK)];
   const compound = encodeCompound(parts);
   assert.equal(hex(compound), `0702003d0012${PING}${ACK}`);
   assert.deepEqual(decodeCompound(compound), parts);
 });
 
-Deno.test("encodePushPull() writes the vector, read back byte by byte", () => {
+Deno.test("encodePushPull() matches the test vector and can be decoded byte by byte", () => {
   const node = {
     name: "n1",
     address: ADDRESS,
@@ -123,7 +123,7 @@ Deno.test("encodePushPull() writes the vector, read back byte by byte", () => {
   });
 });
 
-Deno.test("encodeJoinIntent() and encodeLeaveIntent() write the vectors", () => {
+Deno.test("encodeJoinIntent() and encodeLeaveIntent() match the test vectors", () => {
   const join = encodeJoinIntent({ lamportTime: 1, node: "n1" });
   assert.equal(
     hex(encodeUserPacket(join)),
@@ -138,7 +138,7 @@ Deno.test("encodeJoinIntent() and encodeLeaveIntent() write the vectors", () => 
   assert.deepEqual(decodeSerfMessage(encoded), { kind: "leave", ...leave });
 });
 
-Deno.test("encodeSerfState() writes the vector, and it reads back", () => {
+Deno.test("encodeSerfState() matches the test vector and round-trips", () => {
   const state = {
     lamportTime: 3,
     statusTimes: new Map([["n1", 1]]),
@@ -156,33 +156,33 @@ Deno.test("encodeSerfState() writes the vector, and it reads back", () => {
 });
 
 const LZW_VECTORS = [
-  { name: "nothing", plain: "", packed: "0101" },
+  { name: "empty input", plain: "", packed: "0101" },
   {
-    name: "ten times a",
+    name: "ten identical bytes",
     plain: "61616161616161616161",
     packed: "61040e241810",
   },
   {
-    name: "Go's published text",
+    name: "the TOBEORNOT example from Go's tests",
     plain: hex(new TextEncoder().encode("TOBEORNOTTOBEORTOBEORNOT")),
     packed: "549e0829f2448a932754041234b8b0e0c1840101",
   },
 ];
 
 for (const { name, plain, packed } of LZW_VECTORS) {
-  Deno.test(`lzwCompress() writes the vector of ${name}`, () => {
+  Deno.test(`lzwCompress() matches the test vector for ${name}`, () => {
     assert.equal(hex(lzwCompress(bytes(plain))), packed);
     assert.equal(hex(lzwDecompress(bytes(packed), 1000)!), plain);
   });
 }
 
-Deno.test("lzwDecompress() takes a leading clear code", () => {
+Deno.test("lzwDecompress() accepts a leading clear code", () => {
   const packed = bytes("0051fc1b2870a0c1830101");
   const plain = "28ffffff28" + "ff".repeat(10);
   assert.equal(hex(lzwDecompress(packed, 1000)!), plain);
 });
 
-Deno.test("encodeCompressed() writes the vector of 200 times a", () => {
+Deno.test("encodeCompressed() matches the test vector for 200 identical bytes", () => {
   const message = new Uint8Array(200).fill(0x61);
   const encoded = encodeCompressed(message);
   assert.equal(

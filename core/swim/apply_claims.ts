@@ -8,8 +8,8 @@ import { equalBytes } from "../bytes.ts";
 import { isPlainName } from "../names.ts";
 import { incarnationMax } from "./ceilings.ts";
 import { MEMBERS_MAX } from "./swim_limits.ts";
-import { endpointOf, type Member } from "./members.ts";
-import { isElsewhere, judgeElsewhere } from "./moves.ts";
+import { type Member, toEndpoint } from "./members.ts";
+import { hasOtherAddress, judgeAddressChange } from "./moves.ts";
 import {
   compareClaims,
   isGone,
@@ -35,7 +35,7 @@ import type { NodeStatus } from "./wire/push_pull_codec.ts";
  * Reports whether a received incarnation is within the ceiling (ceilings.ts).
  * Emits a notice if it is not.
  */
-export function isPossible(
+export function checkIncarnation(
   state: SwimState,
   claim: "alive" | "accusation",
   incarnation: number,
@@ -52,13 +52,13 @@ export function isPossible(
  * another.
  */
 export function applyAlive(state: SwimState, claim: Alive): void {
-  const alive = withPort(state, claim);
-  if (!isPlausible(alive) || !isPlainName(claim.node)) return;
+  const alive = withDefaultPort(state, claim);
+  if (!isValidAlive(alive) || !isPlainName(claim.node)) return;
   const known = state.members.get(alive.node);
   if (known === undefined) return addMember(state, alive);
-  const isMoved = isElsewhere(known, alive);
+  const isMoved = hasOtherAddress(known, alive);
   if (isMoved) {
-    const verdict = judgeElsewhere(state, known, alive);
+    const verdict = judgeAddressChange(state, known, alive);
     if (verdict === "refute") {
       state.delegate.onNotice("Refuting an earlier claim about this node");
       return refute(state, alive.incarnation);
@@ -66,11 +66,11 @@ export function applyAlive(state: SwimState, claim: Alive): void {
     if (verdict === "ignore") return;
   }
   if (alive.node === state.config.name) return applyOwnAlive(state, alive);
-  const isNews = compareClaims(
+  const isNewer = compareClaims(
     { status: "alive", incarnation: alive.incarnation },
     known,
   ) > 0;
-  if (isNews || isMoved) acceptAlive(state, known, alive);
+  if (isNewer || isMoved) acceptAlive(state, known, alive);
 }
 
 /** Applies a claim that a member is suspect, dead or has left. */
@@ -86,7 +86,7 @@ export function applyAccusation(state: SwimState, claim: Accusation): void {
     }
     return;
   }
-  const status = statusClaimed(claim);
+  const status = claimedStatus(claim);
   const order = compareClaims(
     { status, incarnation: claim.incarnation },
     known,
@@ -119,13 +119,13 @@ export function tickSuspicions(state: SwimState): void {
 function refute(state: SwimState, accused: number): void {
   state.incarnation = refutingIncarnation(state.incarnation, accused);
   adjustHealth(state, 1);
-  announceOurselves(state);
+  announceAlive(state);
 }
 
 /**
  * Reloads the local metadata and broadcasts it with the current incarnation.
  */
-export function announceOurselves(state: SwimState): void {
+export function announceAlive(state: SwimState): void {
   const own = ownMember(state);
   const meta = state.delegate.meta();
   const isUpdate = !equalBytes(own.meta, meta);
@@ -147,16 +147,16 @@ export function announceLeave(state: SwimState): void {
 }
 
 /** Replaces port 0, which means the same port as the receiver's. */
-function withPort(state: SwimState, claim: Alive): Alive {
+function withDefaultPort(state: SwimState, claim: Alive): Alive {
   if (claim.port !== 0) return claim;
   return { ...claim, port: state.config.advertisePort };
 }
 
-function isPlausible(alive: Alive): boolean {
+function isValidAlive(alive: Alive): boolean {
   const [pmin, pmax] = alive.versions;
   if (pmin === undefined || pmax === undefined) return false;
   if (pmin === 0 || pmax === 0 || pmin > pmax) return false;
-  return endpointOf(alive.address, alive.port) !== undefined;
+  return toEndpoint(alive.address, alive.port) !== undefined;
 }
 
 function addMember(state: SwimState, alive: Alive): void {
@@ -168,13 +168,13 @@ function addMember(state: SwimState, alive: Alive): void {
     name: alive.node,
     address: alive.address,
     port: alive.port,
-    endpoint: endpointOf(alive.address, alive.port)!,
+    endpoint: toEndpoint(alive.address, alive.port)!,
     meta: alive.meta,
     versions: alive.versions,
     incarnation: 0,
     status: "dead",
     statusChangedAtMs: state.nowMs,
-    conflictToldAtMs: Number.NEGATIVE_INFINITY,
+    conflictNotifiedAtMs: Number.NEGATIVE_INFINITY,
   };
   state.members.add(member);
   acceptAlive(state, member, alive);
@@ -195,12 +195,12 @@ function applyOwnAlive(state: SwimState, alive: Alive): void {
 
 function acceptAlive(state: SwimState, member: Member, alive: Alive): void {
   const wasGone = isGone(member.status);
-  const isUpdate = isElsewhere(member, alive) ||
+  const isUpdate = hasOtherAddress(member, alive) ||
     !equalBytes(member.meta, alive.meta);
   // Copy the bytes, because they are views into the received packet.
   member.address = alive.address.slice();
   member.port = alive.port;
-  member.endpoint = endpointOf(alive.address, alive.port)!;
+  member.endpoint = toEndpoint(alive.address, alive.port)!;
   member.meta = alive.meta.slice();
   member.versions = alive.versions.slice();
   member.incarnation = alive.incarnation;
@@ -225,9 +225,9 @@ function acceptAccusation(
 }
 
 function suspect(state: SwimState, member: Member, from: string): void {
-  const running = state.suspicions.get(member.name);
-  if (running !== undefined) {
-    confirmSuspicion(running, from);
+  const existing = state.suspicions.get(member.name);
+  if (existing !== undefined) {
+    confirmSuspicion(existing, from);
     return;
   }
   const suspicion = startSuspicion(state.config.timings, {
@@ -259,7 +259,7 @@ function setStatus(
   member.statusChangedAtMs = state.nowMs;
 }
 
-function statusClaimed(claim: Accusation): NodeStatus {
+function claimedStatus(claim: Accusation): NodeStatus {
   if (claim.kind === "suspect") return "suspect";
   return claim.node === claim.from ? "left" : "dead";
 }

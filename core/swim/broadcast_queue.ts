@@ -10,7 +10,7 @@ interface Broadcast {
   readonly key: string;
   readonly bytes: Uint8Array;
   readonly id: number;
-  sent: number;
+  transmitCount: number;
 }
 
 /** The space available for broadcasts in one packet. */
@@ -64,7 +64,7 @@ export class BroadcastQueue {
       const [oldest] = this.#byKey.keys();
       this.remove(oldest!);
     }
-    const broadcast = { key, bytes, id: this.#nextId++, sent: 0 };
+    const broadcast = { key, bytes, id: this.#nextId++, transmitCount: 0 };
     this.#byKey.set(key, broadcast);
     this.#insert(broadcast);
   }
@@ -74,8 +74,8 @@ export class BroadcastQueue {
     const broadcast = this.#byKey.get(key);
     if (broadcast === undefined) return;
     this.#byKey.delete(key);
-    const tier = this.#tiers[broadcast.sent]!;
-    tier.splice(findPlace(tier, broadcast), 1);
+    const tier = this.#tiers[broadcast.transmitCount]!;
+    tier.splice(findPosition(tier, broadcast), 1);
   }
 
   /**
@@ -84,16 +84,16 @@ export class BroadcastQueue {
   take(budget: PacketBudget, members: number): Uint8Array[] {
     if (this.#byKey.size === 0) return [];
     const taken: Broadcast[] = [];
-    let leftBytes = budget.limitBytes;
+    let remainingBytes = budget.limitBytes;
     for (const tier of this.#tiers) {
-      let i = firstThatFits(tier, leftBytes - budget.overheadBytes);
+      let i = firstThatFits(tier, remainingBytes - budget.overheadBytes);
       while (i < tier.length && taken.length < budget.countMax) {
         const broadcast = tier[i]!;
-        if (broadcast.bytes.length + budget.overheadBytes > leftBytes) {
+        if (broadcast.bytes.length + budget.overheadBytes > remainingBytes) {
           i++;
           continue;
         }
-        leftBytes -= broadcast.bytes.length + budget.overheadBytes;
+        remainingBytes -= broadcast.bytes.length + budget.overheadBytes;
         taken.push(broadcast);
         tier.splice(i, 1);
       }
@@ -105,16 +105,16 @@ export class BroadcastQueue {
   #countAsSent(taken: readonly Broadcast[], members: number): void {
     const sentMax = transmissionsMax(this.#multiplier, members);
     for (const broadcast of taken) {
-      broadcast.sent++;
-      if (broadcast.sent >= sentMax) this.#byKey.delete(broadcast.key);
+      broadcast.transmitCount++;
+      if (broadcast.transmitCount >= sentMax) this.#byKey.delete(broadcast.key);
       else this.#insert(broadcast);
     }
   }
 
   #insert(broadcast: Broadcast): void {
-    while (this.#tiers.length <= broadcast.sent) this.#tiers.push([]);
-    const tier = this.#tiers[broadcast.sent]!;
-    tier.splice(findPlace(tier, broadcast), 0, broadcast);
+    while (this.#tiers.length <= broadcast.transmitCount) this.#tiers.push([]);
+    const tier = this.#tiers[broadcast.transmitCount]!;
+    tier.splice(findPosition(tier, broadcast), 0, broadcast);
   }
 }
 
@@ -123,7 +123,10 @@ function compare(a: Broadcast, b: Broadcast): number {
   return b.bytes.length - a.bytes.length || b.id - a.id;
 }
 
-function findPlace(tier: readonly Broadcast[], broadcast: Broadcast): number {
+function findPosition(
+  tier: readonly Broadcast[],
+  broadcast: Broadcast,
+): number {
   return lowestIndex(tier, (other) => compare(other, broadcast) >= 0);
 }
 
@@ -137,12 +140,12 @@ function firstThatFits(tier: readonly Broadcast[], limitBytes: number): number {
  */
 function lowestIndex(
   tier: readonly Broadcast[],
-  holds: (broadcast: Broadcast) => boolean,
+  predicate: (broadcast: Broadcast) => boolean,
 ): number {
   let [low, high] = [0, tier.length];
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (holds(tier[middle]!)) high = middle;
+    if (predicate(tier[middle]!)) high = middle;
     else low = middle + 1;
   }
   return low;

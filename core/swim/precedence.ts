@@ -45,7 +45,7 @@ export interface KnownMember extends Claim {
  * address ("move"), or the two are in "conflict". A name is released when its
  * member leaves or has been dead for `reclaimMs`.
  */
-export function judgeMove(
+export function judgeTakeover(
   known: KnownMember,
   options: { nowMs: number; reclaimMs: number },
 ): "move" | "conflict" {

@@ -19,7 +19,7 @@ export function shuffle<T>(random: Random, items: T[]): void {
  * number of draws is bounded, so the cost does not depend on the list's length,
  * but fewer items may be returned than exist.
  */
-export function pickSome<T>(
+export function pickRandom<T>(
   random: Random,
   items: readonly T[],
   options: { count: number; accepts: (item: T) => boolean },

@@ -8,7 +8,7 @@
 export interface Suspicion {
   readonly startedAtMs: number;
   /** Number of confirmations at which the timeout reaches `minMs`. */
-  readonly confirmationsWanted: number;
+  readonly expectedConfirmations: number;
   readonly minMs: number;
   readonly maxMs: number;
   /** The original accuser and the members that have confirmed the suspicion. */
@@ -18,7 +18,7 @@ export interface Suspicion {
 }
 
 /** The timing parameters that determine the suspicion timeout. */
-export interface SuspicionFigures {
+export interface SuspicionTimings {
   readonly suspicionMultiplier: number;
   readonly suspicionMaxMultiplier: number;
   readonly probeIntervalMs: number;
@@ -26,21 +26,21 @@ export interface SuspicionFigures {
 
 /** Starts a suspicion raised by `from` in a cluster of `members` nodes. */
 export function startSuspicion(
-  figures: SuspicionFigures,
+  timings: SuspicionTimings,
   input: { from: string; members: number; nowMs: number },
 ): Suspicion {
   // Expect no confirmations if the cluster is too small to provide them.
-  const wanted = figures.suspicionMultiplier - 2;
-  const confirmationsWanted = input.members - 2 < wanted ? 0 : wanted;
-  const minMs = suspicionMinMs(figures, input.members);
-  const maxMs = figures.suspicionMaxMultiplier * minMs;
+  const expected = timings.suspicionMultiplier - 2;
+  const expectedConfirmations = input.members - 2 < expected ? 0 : expected;
+  const minMs = suspicionMinMs(timings, input.members);
+  const maxMs = timings.suspicionMaxMultiplier * minMs;
   return {
     startedAtMs: input.nowMs,
-    confirmationsWanted,
+    expectedConfirmations,
     minMs,
     maxMs,
     accusers: new Set([input.from]),
-    deadlineMs: input.nowMs + (confirmationsWanted < 1 ? minMs : maxMs),
+    deadlineMs: input.nowMs + (expectedConfirmations < 1 ? minMs : maxMs),
   };
 }
 
@@ -49,8 +49,8 @@ export function startSuspicion(
  * redundant and need not be rebroadcast.
  */
 export function confirmSuspicion(suspicion: Suspicion, from: string): boolean {
-  const { accusers, confirmationsWanted } = suspicion;
-  if (accusers.size > confirmationsWanted || accusers.has(from)) return false;
+  const { accusers, expectedConfirmations } = suspicion;
+  if (accusers.size > expectedConfirmations || accusers.has(from)) return false;
   accusers.add(from);
   suspicion.deadlineMs = suspicion.startedAtMs +
     suspicionTimeoutMs(suspicion, accusers.size - 1);
@@ -59,11 +59,11 @@ export function confirmSuspicion(suspicion: Suspicion, from: string): boolean {
 
 /** Returns the minimum suspicion timeout for a cluster of `members` nodes. */
 export function suspicionMinMs(
-  figures: SuspicionFigures,
+  timings: SuspicionTimings,
   members: number,
 ): number {
   const scale = Math.max(1, Math.log10(Math.max(1, members)));
-  return figures.suspicionMultiplier * scale * figures.probeIntervalMs;
+  return timings.suspicionMultiplier * scale * timings.probeIntervalMs;
 }
 
 /**
@@ -71,12 +71,12 @@ export function suspicionMinMs(
  * of confirmations.
  */
 export function suspicionTimeoutMs(
-  suspicion: Pick<Suspicion, "confirmationsWanted" | "minMs" | "maxMs">,
+  suspicion: Pick<Suspicion, "expectedConfirmations" | "minMs" | "maxMs">,
   confirmations: number,
 ): number {
-  const { confirmationsWanted, minMs, maxMs } = suspicion;
-  if (confirmationsWanted < 1) return minMs;
+  const { expectedConfirmations, minMs, maxMs } = suspicion;
+  if (expectedConfirmations < 1) return minMs;
   const progress = Math.log(confirmations + 1) /
-    Math.log(confirmationsWanted + 1);
+    Math.log(expectedConfirmations + 1);
   return Math.max(minMs, Math.floor(maxMs - progress * (maxMs - minMs)));
 }

@@ -72,7 +72,7 @@ export const TIMINGS_LOCAL: SwimTimings = {
  * The minimum, maximum and current version of the memberlist protocol, followed
  * by those of the delegate protocol (Serf).
  */
-export const OUR_VERSIONS: Uint8Array = Uint8Array.of(1, 5, 2, 2, 5, 5);
+export const LOCAL_VERSIONS: Uint8Array = Uint8Array.of(1, 5, 2, 2, 5, 5);
 
 /** The first protocol version that supports pings over streams. */
 export const VERSION_STREAM_PING = 3;

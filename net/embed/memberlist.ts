@@ -76,13 +76,13 @@ const OPTIONS = {
   name: text,
   bindAddr: text,
   advertiseAddr: optional(text),
-  tags: optional(mapOf(tag)),
+  tags: optional(mapOf(parseTag)),
   network: optional(oneOf(["lan", "local"])),
   secretKey: optional(text),
   onEvent: optional(callback<(event: GossipEvent) => void>()),
 } satisfies Checks<MemberlistOptions>;
 
-function tag(value: unknown, name: string): string {
+function parseTag(value: unknown, name: string): string {
   return typeof value === "number" ? `${value}` : text(value, name);
 }
 

@@ -56,7 +56,7 @@ export interface JoinRequest {
  * Contacts the seeds in rounds until at least one responds, the timeout expires
  * or the node stops.
  */
-export async function joinUntilAnswered(
+export async function joinCluster(
   request: JoinRequest,
 ): Promise<JoinOutcome> {
   const { scheduler } = request.environment;
@@ -79,8 +79,8 @@ async function joinRounds(
   ended: Promise<"timed_out" | "stopped">,
 ): Promise<JoinOutcome> {
   for (let attempt = 0;; attempt++) {
-    const calling = callOn(request, () => true);
-    const round = await Promise.race([calling, ended]);
+    const pendingRound = contactSeeds(request, () => true);
+    const round = await Promise.race([pendingRound, ended]);
     if (typeof round === "string") return { ok: false, reason: round };
     request.onRound?.(round);
     if (round.answered.length > 0) {
@@ -98,7 +98,7 @@ async function joinRounds(
   }
 }
 
-type CallRequest = Pick<
+type ContactRequest = Pick<
   JoinRequest,
   "seeds" | "local" | "environment" | "attempt"
 >;
@@ -107,15 +107,15 @@ type CallRequest = Pick<
  * Contacts each seed address that satisfies `predicate` once. Failures are
  * returned, not thrown.
  */
-export async function callOn(
-  request: CallRequest,
-  isWanted: (to: Endpoint) => boolean,
+export async function contactSeeds(
+  request: ContactRequest,
+  predicate: (to: Endpoint) => boolean,
 ): Promise<SeedRound> {
   const failures: string[] = [];
   const answered: Endpoint[] = [];
   await Promise.all(request.seeds.map(async (seed) => {
     const addresses = await resolveOrFail(seed, request, failures);
-    for (const to of addresses.filter(isWanted)) {
+    for (const to of addresses.filter(predicate)) {
       const failure = await request.attempt(to);
       if (failure === undefined) answered.push(to);
       else failures.push(`${formatEndpoint(to)}: ${failure}`);
@@ -126,14 +126,14 @@ export async function callOn(
 
 async function resolveOrFail(
   seed: string,
-  request: CallRequest,
+  request: ContactRequest,
   failures: string[],
 ): Promise<Endpoint[]> {
   const { environment: { resolver }, local } = request;
   try {
     const options = { resolver, defaultPort: local.port };
     const all = await resolveSeed(seed, options);
-    const found = all.filter((to) => hasWay(local, to));
+    const found = all.filter((to) => canReach(local, to));
     if (found.length === 0) failures.push(`${seed}: no address`);
     return found;
   } catch (error) {
@@ -146,7 +146,7 @@ async function resolveOrFail(
  * Reports whether a socket bound to `from` can reach `to`. The address families
  * must match, except that "::" reaches both.
  */
-function hasWay(from: Endpoint, to: Endpoint): boolean {
+function canReach(from: Endpoint, to: Endpoint): boolean {
   const isV6 = ({ host }: Endpoint) => host.includes(":");
   return from.host === "::" || isV6(from) === isV6(to);
 }

@@ -54,12 +54,15 @@ export function openKeyring(source: KeySource): OpenedKeyring {
   const { keyFile, keyringFile } = source;
   const stored = readGossipKeys(keyringFile);
   if (stored !== undefined) {
-    const keyring = keyringOf(stored, keyringFile);
+    const keyring = createKeyring(stored, keyringFile);
     return { keyring, isKeyFileIgnored: hasOtherKey(keyFile, keyring) };
   }
-  const given = readGossipKeys(keyFile);
-  if (given === undefined) throw noKeyFile(keyFile);
-  return { keyring: keyringOf(given, keyringFile), isKeyFileIgnored: false };
+  const initial = readGossipKeys(keyFile);
+  if (initial === undefined) throw missingKeyFileError(keyFile);
+  return {
+    keyring: createKeyring(initial, keyringFile),
+    isKeyFileIgnored: false,
+  };
 }
 
 /**
@@ -76,7 +79,7 @@ function hasOtherKey(keyFile: string, keyring: Keyring): boolean {
   }
 }
 
-function keyringOf({ keys, path }: KeyFile, keyringFile: string): Keyring {
+function createKeyring({ keys, path }: KeyFile, keyringFile: string): Keyring {
   try {
     return new Keyring(keys, keyringFile);
   } catch (cause) {
@@ -85,7 +88,7 @@ function keyringOf({ keys, path }: KeyFile, keyringFile: string): Keyring {
   }
 }
 
-function noKeyFile(path: string): ProglogError {
+function missingKeyFileError(path: string): ProglogError {
   return new ProglogError(
     "not_found",
     `There is no gossip key file ${path}`,

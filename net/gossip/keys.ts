@@ -10,12 +10,12 @@ import type {
   ReceivedQuery,
 } from "../../core/swim/serf/events.ts";
 import {
-  decodeKeyAnswer,
   decodeKeyRequest,
-  encodeKeyAnswer,
-  type KeyAnswer,
+  decodeKeyResponse,
+  encodeKeyResponse,
   type KeyOperation,
   type KeyReport,
+  type KeyResponse,
 } from "../../core/swim/wire/serf_keys.ts";
 
 /** The keyring operations that key queries need. Keys are in base64. */
@@ -30,48 +30,48 @@ export interface GossipKeys {
  * Applies a key query to the local keyring and returns the encoded response.
  * Errors are reported in the response.
  */
-export async function answerKeyQuery(
+export async function handleKeyQuery(
   operation: KeyOperation,
   query: ReceivedQuery,
   keys: GossipKeys | undefined,
 ): Promise<Uint8Array> {
-  return encodeKeyAnswer(await changeKeys(operation, query.payload, keys));
+  return encodeKeyResponse(await changeKeys(operation, query.payload, keys));
 }
 
 async function changeKeys(
   operation: KeyOperation,
   payload: Uint8Array,
   keys: GossipKeys | undefined,
-): Promise<KeyAnswer> {
+): Promise<KeyResponse> {
   if (keys === undefined) {
-    return refusal("gossip is not encrypted on this node");
+    return failure("gossip is not encrypted on this node");
   }
   try {
     if (operation === "list") {
       const all = keys.list();
       const primaryKey = all[0] ?? "";
-      return { isDone: true, message: "", keys: all, primaryKey };
+      return { isSuccess: true, message: "", keys: all, primaryKey };
     }
     const key = decodeKeyRequest(payload);
-    if (key === undefined) return refusal("the request is malformed");
+    if (key === undefined) return failure("the request is malformed");
     const text = toBase64(key);
     if (operation === "install") await keys.add(text);
     else if (operation === "use") await keys.use(text);
     else await keys.remove(text);
-    return { isDone: true, message: "", keys: [], primaryKey: "" };
+    return { isSuccess: true, message: "", keys: [], primaryKey: "" };
   } catch (error) {
-    return refusal(error instanceof Error ? error.message : `${error}`);
+    return failure(error instanceof Error ? error.message : `${error}`);
   }
 }
 
-function refusal(message: string): KeyAnswer {
-  return { isDone: false, message, keys: [], primaryKey: "" };
+function failure(message: string): KeyResponse {
+  return { isSuccess: false, message, keys: [], primaryKey: "" };
 }
 
 /** Aggregates the responses to one key query. */
-export class KeyPoll {
+export class KeyResponseCollector {
   readonly #nodeCount: number;
-  readonly #answers = new Map<string, KeyAnswer>();
+  readonly #responses = new Map<string, KeyResponse>();
   readonly #done = deferred<KeyReport>();
 
   constructor(nodeCount: number) {
@@ -87,30 +87,32 @@ export class KeyPoll {
   }
 
   /** Handles an event that belongs to this query. */
-  take(event: GossipEvent): void {
+  handleEvent(event: GossipEvent): void {
     if (event.kind === "query_done") this.#finish();
     if (event.kind !== "query_response") return;
-    const answer = decodeKeyAnswer(event.payload) ??
-      refusal("the response is malformed");
-    this.#answers.set(event.from, answer);
-    if (this.#answers.size >= this.#nodeCount) this.#finish();
+    const response = decodeKeyResponse(event.payload) ??
+      failure("the response is malformed");
+    this.#responses.set(event.from, response);
+    if (this.#responses.size >= this.#nodeCount) this.#finish();
   }
 
   #finish(): void {
     const counts = new Map<string, { installed: number; primary: number }>();
     const failures: { node: string; message: string }[] = [];
-    for (const [node, answer] of this.#answers) {
-      if (!answer.isDone) failures.push({ node, message: answer.message });
-      for (const key of answer.keys) {
+    for (const [node, response] of this.#responses) {
+      if (!response.isSuccess) {
+        failures.push({ node, message: response.message });
+      }
+      for (const key of response.keys) {
         const count = counts.get(key) ?? { installed: 0, primary: 0 };
         count.installed++;
-        if (key === answer.primaryKey) count.primary++;
+        if (key === response.primaryKey) count.primary++;
         counts.set(key, count);
       }
     }
     this.#done.resolve({
       nodeCount: this.#nodeCount,
-      answerCount: this.#answers.size,
+      answerCount: this.#responses.size,
       failures,
       keys: [...counts].map(([key, { installed, primary }]) => ({
         key,

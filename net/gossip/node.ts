@@ -34,14 +34,14 @@ import {
 import type { Tags } from "../../core/swim/wire/tags.ts";
 import type { GossipStream, GossipTransport, StreamHandler } from "./types.ts";
 import {
-  callOn,
+  contactSeeds,
+  joinCluster,
   type JoinOutcome,
   type JoinRequest,
-  joinUntilAnswered,
   type SeedRound,
 } from "./join.ts";
 import type { GossipEnvironment, GossipOptions } from "./options.ts";
-import { answerKeyQuery, KeyPoll } from "./keys.ts";
+import { handleKeyQuery, KeyResponseCollector } from "./keys.ts";
 import { GossipStreams } from "./streams.ts";
 
 export type { GossipEnvironment, GossipOptions };
@@ -56,7 +56,7 @@ const KEY_QUERY_TIMEOUT_MS = 3200;
  * Time after which `rejoin` contacts a seed again although an attempt is still
  * in flight.
  */
-const CALL_AGAIN_MS = 3_500;
+const REJOIN_RETRY_MS = 3_500;
 
 /**
  * A member of a gossip cluster, compatible with HashiCorp's memberlist and
@@ -73,9 +73,9 @@ export class GossipNode {
       this.#input((serf, nowMs) => serf.endStream(streamId, reason, nowMs)),
   });
   readonly #joinWaiters = new Set<(event: GossipEvent) => void>();
-  readonly #keyPolls = new Map<number, KeyPoll>();
+  readonly #keyCollectors = new Map<number, KeyResponseCollector>();
   /** The start time of each `rejoin` attempt in flight, by address. */
-  readonly #calling = new Map<string, number>();
+  readonly #rejoinAttempts = new Map<string, number>();
   readonly #stopped = new AbortController();
   #transport: GossipTransport | undefined;
   #serf: Serf | undefined;
@@ -112,8 +112,8 @@ export class GossipNode {
       stream: (from, stream) => this.#accept(from, stream),
     });
     this.#transport = transport;
-    const advertise = await this.#advertised(transport.local);
-    this.#serf = this.#newSerf(advertise);
+    const advertise = await this.#resolveAdvertised(transport.local);
+    this.#serf = this.#createSerf(advertise);
     this.#pump();
   }
 
@@ -126,7 +126,7 @@ export class GossipNode {
     seeds: readonly string[],
     options: Pick<JoinRequest, "timeoutMs" | "onRound"> = {},
   ): Promise<JoinOutcome> {
-    return await joinUntilAnswered({
+    return await joinCluster({
       ...options,
       seeds: listOf(text)(seeds, "seeds"),
       environment: this.#environment,
@@ -144,21 +144,21 @@ export class GossipNode {
    * respond to it.
    */
   async rejoin(seeds: readonly string[]): Promise<SeedRound> {
-    const present = this.members().filter(({ status }) => status === "alive");
-    const addresses = new Set(present.map(formatEndpoint));
-    return await callOn({
+    const alive = this.members().filter(({ status }) => status === "alive");
+    const addresses = new Set(alive.map(formatEndpoint));
+    return await contactSeeds({
       seeds,
       environment: this.#environment,
       local: this.local,
       attempt: async (to) => {
-        const where = formatEndpoint(to);
-        const sinceMs = this.#calling.get(where) ?? -Infinity;
-        if (this.#nowMs() - sinceMs < CALL_AGAIN_MS) return "no response yet";
-        this.#calling.set(where, this.#nowMs());
+        const address = formatEndpoint(to);
+        const sinceMs = this.#rejoinAttempts.get(address) ?? -Infinity;
+        if (this.#nowMs() - sinceMs < REJOIN_RETRY_MS) return "no response yet";
+        this.#rejoinAttempts.set(address, this.#nowMs());
         try {
           return await this.#joinOnce(to);
         } finally {
-          this.#calling.delete(where);
+          this.#rejoinAttempts.delete(address);
         }
       },
     }, (to) => !addresses.has(formatEndpoint(to)));
@@ -254,8 +254,8 @@ export class GossipNode {
     query: ReceivedQuery,
     payload: Bytes,
   ): ReturnType<Serf["respond"]> {
-    const answer = bytes(payload, "payload");
-    return this.#call((serf, nowMs) => serf.respond(query, answer, nowMs));
+    const response = bytes(payload, "payload");
+    return this.#call((serf, nowMs) => serf.respond(query, response, nowMs));
   }
 
   /**
@@ -266,8 +266,8 @@ export class GossipNode {
     request: { operation: KeyOperation; key: Uint8Array },
   ): Promise<KeyReport> {
     const { operation, key } = request;
-    const present = this.members().filter(({ status }) => status === "alive");
-    const poll = new KeyPoll(present.length);
+    const alive = this.members().filter(({ status }) => status === "alive");
+    const collector = new KeyResponseCollector(alive.length);
     const none = new Uint8Array(0);
     const { id } = this.query({
       name: KEY_QUERIES[operation],
@@ -275,15 +275,15 @@ export class GossipNode {
       timeoutMs: KEY_QUERY_TIMEOUT_MS,
       wantsAcks: false,
     });
-    this.#keyPolls.set(id, poll);
+    this.#keyCollectors.set(id, collector);
     try {
-      return await poll.report;
+      return await collector.report;
     } finally {
-      this.#keyPolls.delete(id);
+      this.#keyCollectors.delete(id);
     }
   }
 
-  #newSerf(advertise: Endpoint): Serf {
+  #createSerf(advertise: Endpoint): Serf {
     const { clock, random } = this.#environment;
     const { name, tags, timings, serfTimings, cipher } = this.#options;
     checkName(name);
@@ -302,7 +302,7 @@ export class GossipNode {
     }, { random, nowMs: clock.monotonicMs(), wallMs: clock.wallMs() });
   }
 
-  async #advertised(local: Endpoint): Promise<Endpoint> {
+  async #resolveAdvertised(local: Endpoint): Promise<Endpoint> {
     const { advertiseAddr } = this.#options;
     if (advertiseAddr !== undefined) {
       const { host, port } = await this.#resolveOne(advertiseAddr);
@@ -324,10 +324,10 @@ export class GossipNode {
 
   #joinOnce(to: Endpoint): Promise<string | undefined> {
     const { promise, resolve } = deferred<string | undefined>();
-    const where = formatEndpoint(to);
+    const address = formatEndpoint(to);
     const waiter = (event: GossipEvent) => {
       if (event.kind !== "join_attempt") return;
-      if (formatEndpoint(event.to) !== where) return;
+      if (formatEndpoint(event.to) !== address) return;
       this.#joinWaiters.delete(waiter);
       resolve(event.failure);
     };
@@ -383,9 +383,9 @@ export class GossipNode {
     if (serf.needsTagMatcher) this.#requestTagMatcher();
     const { packets, streams } = serf.takeWork();
     for (const { to, bytes } of packets) transport.send(to, bytes);
-    for (const work of streams) this.#streams.do(work, transport);
+    for (const work of streams) this.#streams.perform(work, transport);
     const events = serf.takeEvents();
-    for (const event of events) this.#tell(event);
+    for (const event of events) this.#dispatchEvent(event);
     return packets.length + streams.length + events.length > 0;
   }
 
@@ -397,19 +397,25 @@ export class GossipNode {
     );
   }
 
-  #tell(event: GossipEvent): void {
+  #dispatchEvent(event: GossipEvent): void {
     for (const waiter of this.#joinWaiters) waiter(event);
-    if ("id" in event) this.#keyPolls.get(event.id)?.take(event);
-    if (event.kind === "key_query") this.#answerKeyQuery(event);
+    if ("id" in event) this.#keyCollectors.get(event.id)?.handleEvent(event);
+    if (event.kind === "key_query") this.#respondToKeyQuery(event);
     this.#onEvent(event);
     if (event.kind === "left") this.#leaving?.done();
   }
 
-  #answerKeyQuery(event: GossipEvent & { readonly kind: "key_query" }): void {
+  #respondToKeyQuery(
+    event: GossipEvent & { readonly kind: "key_query" },
+  ): void {
     const { operation, query } = event;
     // The promise never rejects, because errors are reported in the response.
-    const answered = answerKeyQuery(operation, query, this.#options.keys);
-    void answered.then((payload) =>
+    const pendingResponse = handleKeyQuery(
+      operation,
+      query,
+      this.#options.keys,
+    );
+    void pendingResponse.then((payload) =>
       this.#input((serf, nowMs) => serf.respond(query, payload, nowMs))
     );
   }
@@ -464,8 +470,8 @@ async function loadTagMatcher(clock: Clock): Promise<TagMatcher> {
  * node.
  */
 function checkName(name: string): void {
-  const isShort = new TextEncoder().encode(name).length <= NAME_BYTES_MAX;
-  if (isShort && isPlainName(name)) return;
+  const fits = new TextEncoder().encode(name).length <= NAME_BYTES_MAX;
+  if (fits && isPlainName(name)) return;
   throw new ProglogError(
     "invalid_argument",
     `Cannot use ${

@@ -82,13 +82,13 @@ async function listenGossip(
     } catch (cause) {
       await transport.close();
       if (bind.port === 0 && attempt < PORT_ATTEMPTS_MAX) continue;
-      const where = formatEndpoint(bind);
+      const address = formatEndpoint(bind);
       const reason = cause instanceof Error
         ? cause.message.replace(/^Cannot listen on \S+ /, "")
         : cause;
       throw new ProglogError(
         "unavailable",
-        `Cannot listen for gossip on ${where}: ${reason}`,
+        `Cannot listen for gossip on ${address}: ${reason}`,
         { details: { kind: "listen" }, cause },
       );
     }
@@ -96,9 +96,9 @@ async function listenGossip(
 }
 
 class SocketTransport implements GossipTransport {
-  readonly #accepting: AcceptSocket;
+  readonly #tcpListener: AcceptSocket;
   /** The UDP socket, once `bind` has created it. */
-  #packets: dgram.Socket | undefined;
+  #udpSocket: dgram.Socket | undefined;
   readonly #handler: TransportHandler;
   readonly #onBytes: ((count: number) => void) | undefined;
   readonly #streams = new Set<net.Socket>();
@@ -109,7 +109,7 @@ class SocketTransport implements GossipTransport {
   constructor(bind: Endpoint, options: SocketTransportOptions) {
     this.#handler = options.handler;
     this.#onBytes = options.onBytes;
-    this.#accepting = new AcceptSocket({
+    this.#tcpListener = new AcceptSocket({
       ...bind,
       ...options,
       watch: WATCH_LIMITS,
@@ -118,16 +118,16 @@ class SocketTransport implements GossipTransport {
   }
 
   get local(): Endpoint {
-    const { host, port } = this.#accepting;
+    const { host, port } = this.#tcpListener;
     return { host, port };
   }
 
   async bind(): Promise<void> {
-    await this.#accepting.open();
+    await this.#tcpListener.open();
     const type = net.isIP(this.local.host) === 6 ? "udp6" : "udp4";
     const packets = dgram.createSocket({ type });
-    this.#packets = packets;
-    await bindPackets(packets, this.local);
+    this.#udpSocket = packets;
+    await bindUdp(packets, this.local);
     packets.on("message", (bytes, from) => {
       if (this.#isClosed) return;
       this.#onBytes?.(bytes.length);
@@ -139,7 +139,7 @@ class SocketTransport implements GossipTransport {
   }
 
   send(to: Endpoint, packet: Uint8Array): void {
-    const packets = this.#packets;
+    const packets = this.#udpSocket;
     if (this.#isClosed || packets === undefined) return;
     if (this.#packetsInFlight >= PACKETS_IN_FLIGHT_MAX) return;
     const { port } = to;
@@ -162,11 +162,11 @@ class SocketTransport implements GossipTransport {
     this.#isClosed = true;
     for (const socket of this.#streams) socket.destroy();
     await Promise.all([
-      this.#accepting.close(),
+      this.#tcpListener.close(),
       new Promise<void>((resolve) =>
-        this.#packets === undefined
+        this.#udpSocket === undefined
           ? resolve()
-          : this.#packets.close(() => resolve())
+          : this.#udpSocket.close(() => resolve())
       ),
     ]);
   }
@@ -199,28 +199,28 @@ class SocketTransport implements GossipTransport {
   #attach(socket: net.Socket, handler: StreamHandler): GossipStream {
     this.#streams.add(socket);
     socket.setTimeout(STREAM_IDLE_MS, () => socket.destroy());
-    let isOver = false;
-    const over = (reason: string) => {
-      if (isOver) return;
-      isOver = true;
+    let isClosed = false;
+    const notifyClosed = (reason: string) => {
+      if (isClosed) return;
+      isClosed = true;
       if (!this.#isClosed) handler.closed(reason);
     };
     socket.on("data", (bytes: Buffer) => {
       this.#onBytes?.(bytes.length);
-      if (!isOver && !this.#isClosed) handler.data(toUint8Array(bytes));
+      if (!isClosed && !this.#isClosed) handler.data(toUint8Array(bytes));
     });
-    socket.on("error", (error) => over(error.message));
-    socket.on("end", () => over("closed"));
+    socket.on("error", (error) => notifyClosed(error.message));
+    socket.on("end", () => notifyClosed("closed"));
     socket.on("close", () => {
       this.#streams.delete(socket);
-      over("closed");
+      notifyClosed("closed");
     });
     return {
       write: (bytes) => {
         socket.write(bytes);
       },
       end: () => {
-        isOver = true;
+        isClosed = true;
         // Discard further input, which would otherwise keep the socket open.
         socket.resume();
         socket.end(() => socket.destroySoon());
@@ -243,7 +243,7 @@ function packetHost(
   return family === 4 && net.isIP(from) === 6 ? `::ffff:${host}` : host;
 }
 
-function bindPackets(socket: dgram.Socket, bind: Endpoint): Promise<void> {
+function bindUdp(socket: dgram.Socket, bind: Endpoint): Promise<void> {
   return new Promise((resolve, reject) => {
     socket.once("error", reject);
     socket.bind(bind.port, bind.host, () => {

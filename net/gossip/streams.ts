@@ -24,15 +24,15 @@ export class GossipStreams {
   /** Registers an inbound stream and returns the handler for its events. */
   add(streamId: number, stream: GossipStream): StreamHandler {
     this.#streams.set(streamId, stream);
-    return this.#handlerOf(streamId);
+    return this.#createHandler(streamId);
   }
 
   /** Performs one stream operation that the core has requested. */
-  do(work: StreamWork, transport: GossipTransport): void {
+  perform(work: StreamWork, transport: GossipTransport): void {
     const { streamId } = work;
     switch (work.kind) {
       case "open": {
-        const stream = transport.open(work.to, this.#handlerOf(streamId));
+        const stream = transport.open(work.to, this.#createHandler(streamId));
         this.#streams.set(streamId, stream);
         return stream.write(work.bytes);
       }
@@ -52,7 +52,7 @@ export class GossipStreams {
     this.#streams.clear();
   }
 
-  #handlerOf(streamId: number): StreamHandler {
+  #createHandler(streamId: number): StreamHandler {
     return {
       data: (bytes) => this.#handler.data(streamId, bytes),
       closed: (reason) => {

@@ -16,7 +16,7 @@ import {
   encodeUserPacket,
 } from "../../core/swim/wire/swim_messages.ts";
 import { MsgpackWriter } from "../../core/swim/wire/msgpack_writer.ts";
-import { closePacket } from "../../core/swim/wire/packet.ts";
+import { encodePacket } from "../../core/swim/wire/packet.ts";
 import {
   encodeJoinIntent,
   encodeLeaveIntent,
@@ -74,7 +74,7 @@ class Stranger {
       cipher: this.#cipher,
       plainInput: "refused",
     } as const;
-    const packet = closePacket(message, { envelope, checksum: "without" });
+    const packet = encodePacket(message, { envelope, checksum: "without" });
     this.sendPlain(packet);
   }
 

@@ -137,7 +137,7 @@ export interface SerfContext {
 }
 
 /** Returns the public view of a member. */
-export function viewOf(member: SerfMember): MemberView {
+export function toMemberView(member: SerfMember): MemberView {
   const { name, tags, status, sinceMs } = member;
   return { name, ...member.endpoint, tags, status, sinceMs };
 }
@@ -148,14 +148,17 @@ export function emit(
   kind: MemberEvent["kind"],
   member: SerfMember,
 ): void {
-  context.events.push({ kind, member: viewOf(member) });
+  context.events.push({ kind, member: toMemberView(member) });
 }
 
 /**
  * Reports whether a received Lamport time is within the ceiling (ceilings.ts).
  * Emits a notice if it is not.
  */
-export function isPossible(context: SerfContext, lamportTime: number): boolean {
+export function checkLamportTime(
+  context: SerfContext,
+  lamportTime: number,
+): boolean {
   const { nowMs, wallOffsetMs } = context;
   if (lamportTime <= lamportMax(nowMs + wallOffsetMs)) return true;
   notice(context, `Rejected an implausibly high Lamport time: ${lamportTime}`);
@@ -169,9 +172,9 @@ export function isPossible(context: SerfContext, lamportTime: number): boolean {
 export function notice(context: SerfContext, text: string): void {
   const { notices, nowMs } = context;
   if (nowMs - notices.sinceMs >= NOTICE_WINDOW_MS) {
-    const leftOut = notices.count - NOTICES_PER_WINDOW_MAX;
-    if (leftOut > 0) {
-      const text = `${leftOut} further notices were suppressed`;
+    const suppressed = notices.count - NOTICES_PER_WINDOW_MAX;
+    if (suppressed > 0) {
+      const text = `${suppressed} further notices were suppressed`;
       context.events.push({ kind: "notice", text });
     }
     notices.sinceMs = nowMs;

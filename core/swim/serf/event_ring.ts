@@ -36,7 +36,7 @@ export class EventRing {
   }
 }
 
-type KeptEvent = Pick<UserEvent, "lamportTime" | "name" | "payload">;
+type StoredEvent = Pick<UserEvent, "lamportTime" | "name" | "payload">;
 
 /**
  * The most recent user events, which push/pull passes to peers that gossip did
@@ -44,23 +44,23 @@ type KeptEvent = Pick<UserEvent, "lamportTime" | "name" | "payload">;
  */
 export class RecentUserEvents {
   /** The events in arrival order. */
-  readonly #events: KeptEvent[] = [];
+  readonly #events: StoredEvent[] = [];
   #bytes = 0;
 
   /** Adds an event and evicts the oldest ones that exceed the size limit. */
-  add(event: KeptEvent): void {
+  add(event: StoredEvent): void {
     this.#events.push(event);
-    this.#bytes += bytesOf(event);
+    this.#bytes += storedBytes(event);
     while (this.#bytes > RECENT_EVENTS_BYTES_MAX) {
       const oldest = this.#events.shift();
       if (oldest === undefined) return;
-      this.#bytes -= bytesOf(oldest);
+      this.#bytes -= storedBytes(oldest);
     }
   }
 
   /** Returns the events grouped by Lamport time. */
   byTime(): RecentEvents[] {
-    const slots = new Map<number, KeptEvent[]>();
+    const slots = new Map<number, StoredEvent[]>();
     for (const event of this.#events) {
       const { lamportTime } = event;
       slots.set(lamportTime, [...slots.get(lamportTime) ?? [], event]);
@@ -73,6 +73,6 @@ export class RecentUserEvents {
  * Returns the size of an event plus a fixed overhead, so that empty events also
  * count.
  */
-function bytesOf({ name, payload }: KeptEvent): number {
+function storedBytes({ name, payload }: StoredEvent): number {
   return 64 + name.length + payload.length;
 }

@@ -1,5 +1,7 @@
-// Implements the Lamport clock with which Serf orders intents, events and
-// queries.
+/**
+ * Implements the Lamport clock with which Serf orders intents, events and
+ * queries.
+ */
 
 /** A logical clock that is always ahead of every time it has witnessed. */
 export class LamportClock {

@@ -5,20 +5,20 @@
  * transmitted or its deadline passes.
  */
 import type { SerfContext } from "./context.ts";
-import { announceLeaveOf } from "./serf_members.ts";
+import { announceLeaveIntent } from "./serf_members.ts";
 
 /** Starts a graceful leave, unless one has already started. */
 export function beginLeave(context: SerfContext): void {
   if (context.leave.kind !== "none") return;
   const deadlineMs = context.nowMs + context.timings.broadcastTimeoutMs;
   context.leave = { kind: "intent", deadlineMs };
-  announceLeaveOf(context, { node: context.name, isPrune: false });
+  announceLeaveIntent(context, { node: context.name, isPrune: false });
 }
 
 /** Advances the leave to its next phase if the current one is complete. */
 export function tickLeave(context: SerfContext): void {
   const { leave, nowMs, timings, swim, name } = context;
-  const isAlone = !hasOthers(context);
+  const isAlone = !hasLivePeers(context);
   if (leave.kind === "intent") {
     const isSent = !context.intentQueue.has(name);
     if (!isSent && !isAlone && leave.deadlineMs > nowMs) return;
@@ -46,13 +46,13 @@ export function leaveDeadlineMs(context: SerfContext): number {
   if (leave.kind === "none" || leave.kind === "done") {
     return Number.POSITIVE_INFINITY;
   }
-  if (leave.kind === "propagating" || hasOthers(context)) {
+  if (leave.kind === "propagating" || hasLivePeers(context)) {
     return leave.deadlineMs;
   }
   return context.nowMs;
 }
 
-function hasOthers(context: SerfContext): boolean {
+function hasLivePeers(context: SerfContext): boolean {
   for (const member of context.members.values()) {
     if (member.name !== context.name && member.status === "alive") return true;
   }

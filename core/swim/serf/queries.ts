@@ -8,12 +8,12 @@ import {
   QUERY_BYTES_MAX,
   QUERY_RESPONSE_BYTES_MAX,
 } from "../swim_limits.ts";
-import { endpointOf } from "../members.ts";
-import { pickSome } from "../random.ts";
-import { OUR_VERSIONS } from "../swim_timings.ts";
+import { toEndpoint } from "../members.ts";
+import { pickRandom } from "../random.ts";
+import { LOCAL_VERSIONS } from "../swim_timings.ts";
 import { parseIp } from "../wire/ip.ts";
 import {
-  encodeConflictAnswer,
+  encodeConflictResponse,
   encodeQuery,
   encodeQueryResponse,
   encodeRelay,
@@ -22,10 +22,10 @@ import {
   QUERY_RESPONSE_FLAG,
   type QueryResponse,
 } from "../wire/serf_messages.ts";
-import { keyOperationOf } from "../wire/serf_keys.ts";
-import { isPossible, notice, type SerfContext } from "./context.ts";
+import { findKeyOperation } from "../wire/serf_keys.ts";
+import { checkLamportTime, notice, type SerfContext } from "./context.ts";
 import type { ReceivedQuery } from "./events.ts";
-import type { Spread } from "./serf_members.ts";
+import type { Propagation } from "./serf_members.ts";
 import type { SendOutcome } from "./user_events.ts";
 import { hasTagFilter, passesFilters } from "./query_filters.ts";
 import { EMPTY } from "../wire/msgpack_reader.ts";
@@ -75,7 +75,7 @@ export function sendQuery(
 }
 
 /** Queues a received query for rebroadcast. */
-export function spreadQuery(context: SerfContext, query: Query): void {
+export function rebroadcastQuery(context: SerfContext, query: Query): void {
   context.queryQueue.push(queryKey(query), encodeQuery(query));
 }
 
@@ -86,8 +86,8 @@ export function spreadQuery(context: SerfContext, query: Query): void {
 export function applyQuery(
   context: SerfContext,
   query: Omit<Query, "kind">,
-): Spread {
-  if (!isPossible(context, query.lamportTime)) return "stop";
+): Propagation {
+  if (!checkLamportTime(context, query.lamportTime)) return "stop";
   context.queryClock.witness(query.lamportTime);
   const nowTime = context.queryClock.time;
   const { lamportTime } = query;
@@ -95,7 +95,7 @@ export function applyQuery(
     return "stop";
   }
   filterQuery(context, query);
-  return (query.flags & QUERY_FLAG.noBroadcast) === 0 ? "spread" : "stop";
+  return (query.flags & QUERY_FLAG.noBroadcast) === 0 ? "rebroadcast" : "stop";
 }
 
 /** Processes the queries that were waiting for the tag matcher. */
@@ -112,7 +112,7 @@ export function resumeDeferredQueries(context: SerfContext): void {
 function filterQuery(context: SerfContext, query: Omit<Query, "kind">): void {
   const { tagMatcher, deferredQueries } = context;
   if (tagMatcher !== undefined || !hasTagFilter(query.filters)) {
-    if (passesFilters(context, query.filters)) answer(context, query);
+    if (passesFilters(context, query.filters)) deliverQuery(context, query);
   } else if (deferredQueries.length < DEFERRED_QUERIES_MAX) {
     deferredQueries.push(query);
   } else {
@@ -156,8 +156,8 @@ export function tickQueries(context: SerfContext): void {
   }
 }
 
-function answer(context: SerfContext, query: Omit<Query, "kind">): void {
-  const replyTo = endpointOf(query.address, query.port);
+function deliverQuery(context: SerfContext, query: Omit<Query, "kind">): void {
+  const replyTo = toEndpoint(query.address, query.port);
   if (replyTo === undefined) return;
   const { name, payload, id, lamportTime, relayFactor } = query;
   const received: ReceivedQuery = {
@@ -174,8 +174,8 @@ function answer(context: SerfContext, query: Omit<Query, "kind">): void {
     const flags = QUERY_RESPONSE_FLAG.ack;
     reply(context, received, { flags, payload: EMPTY });
   }
-  if (name === CONFLICT_QUERY) answerConflict(context, received);
-  const operation = keyOperationOf(name);
+  if (name === CONFLICT_QUERY) respondToConflict(context, received);
+  const operation = findKeyOperation(name);
   if (operation !== undefined) {
     context.events.push({ kind: "key_query", operation, query: received });
   }
@@ -187,13 +187,19 @@ function answer(context: SerfContext, query: Omit<Query, "kind">): void {
  * Responds with the member that this node knows under a disputed name, unless
  * the name is its own.
  */
-function answerConflict(context: SerfContext, query: ReceivedQuery): void {
+function respondToConflict(context: SerfContext, query: ReceivedQuery): void {
   const name = new TextDecoder().decode(query.payload);
   const member = context.members.get(name);
   if (name === context.name || member === undefined) return;
   const { address, tags, versions } = member;
   const { port } = member.endpoint;
-  const payload = encodeConflictAnswer({ name, address, port, tags, versions });
+  const payload = encodeConflictResponse({
+    name,
+    address,
+    port,
+    tags,
+    versions,
+  });
   reply(context, query, { flags: 0, payload });
 }
 
@@ -230,12 +236,12 @@ function relayReply(
     node: query.from,
     message,
   });
-  const helpers = pickSome(context.random, [...context.members.values()], {
+  const helpers = pickRandom(context.random, [...context.members.values()], {
     count: query.relayFactor,
     accepts: (member) =>
       member.status === "alive" && member.name !== context.name &&
       member.name !== query.from &&
-      (member.versions[4] ?? OUR_VERSIONS[4]!) >= VERSION_RELAY,
+      (member.versions[4] ?? LOCAL_VERSIONS[4]!) >= VERSION_RELAY,
   });
   for (const helper of helpers) {
     context.swim.sendUser(helper.endpoint, relay, context.nowMs);

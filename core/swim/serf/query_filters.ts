@@ -31,7 +31,11 @@ export function passesFilters(
 }
 
 function includesName(reader: MsgpackReader, name: string): boolean {
-  for (let left = reader.array(); left > 0 && reader.ok; left--) {
+  for (
+    let remaining = reader.array();
+    remaining > 0 && reader.ok;
+    remaining--
+  ) {
     if (reader.text() === name && reader.ok) return true;
   }
   return false;
@@ -39,7 +43,7 @@ function includesName(reader: MsgpackReader, name: string): boolean {
 
 function matchesTag(context: SerfContext, reader: MsgpackReader): boolean {
   let [tag, expression] = ["", ""];
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "Tag") tag = reader.text();
     else if (key === "Expr") expression = reader.text();

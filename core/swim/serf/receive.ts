@@ -3,7 +3,7 @@
  * ones.
  */
 import { unreachable } from "../../assert.ts";
-import { endpointOf } from "../members.ts";
+import { toEndpoint } from "../members.ts";
 import { formatEndpoint } from "../../address.ts";
 import { decodeSerfMessage } from "../wire/serf_decoder.ts";
 import type { Relay } from "../wire/serf_messages.ts";
@@ -11,11 +11,11 @@ import { notice, type SerfContext } from "./context.ts";
 import {
   applyJoinIntent,
   applyLeaveIntent,
-  spreadJoin,
-  spreadLeave,
+  broadcastJoin,
+  broadcastLeave,
 } from "./serf_members.ts";
-import { applyQuery, applyQueryResponse, spreadQuery } from "./queries.ts";
-import { applyUserEvent, spreadUserEvent } from "./user_events.ts";
+import { applyQuery, applyQueryResponse, rebroadcastQuery } from "./queries.ts";
+import { applyUserEvent, broadcastUserEvent } from "./user_events.ts";
 
 /**
  * Decodes and handles one Serf message. An invalid message is dropped with a
@@ -31,29 +31,29 @@ export function receiveMessage(
   }
   switch (message.kind) {
     case "join":
-      if (applyJoinIntent(context, message) === "spread") {
-        spreadJoin(context, message);
+      if (applyJoinIntent(context, message) === "rebroadcast") {
+        broadcastJoin(context, message);
       }
       return;
     case "leave":
-      if (applyLeaveIntent(context, message) === "spread") {
-        spreadLeave(context, message);
+      if (applyLeaveIntent(context, message) === "rebroadcast") {
+        broadcastLeave(context, message);
       }
       return;
     case "user_event":
-      if (applyUserEvent(context, message) === "spread") {
-        spreadUserEvent(context, message);
+      if (applyUserEvent(context, message) === "rebroadcast") {
+        broadcastUserEvent(context, message);
       }
       return;
     case "query":
-      if (applyQuery(context, message) === "spread") {
-        spreadQuery(context, message);
+      if (applyQuery(context, message) === "rebroadcast") {
+        rebroadcastQuery(context, message);
       }
       return;
     case "query_response":
       return applyQueryResponse(context, message);
     case "relay":
-      return passOn(context, message);
+      return forwardRelay(context, message);
     default:
       return unreachable(message);
   }
@@ -63,12 +63,12 @@ export function receiveMessage(
  * Forwards a relayed message, but only to a member, so that the node is not an
  * open relay.
  */
-function passOn(context: SerfContext, relay: Relay): void {
-  const to = endpointOf(relay.address, relay.port);
+function forwardRelay(context: SerfContext, relay: Relay): void {
+  const to = toEndpoint(relay.address, relay.port);
   if (to === undefined) return;
-  const text = formatEndpoint(to);
+  const address = formatEndpoint(to);
   for (const member of context.members.values()) {
-    if (formatEndpoint(member.endpoint) !== text) continue;
+    if (formatEndpoint(member.endpoint) !== address) continue;
     context.swim.sendUser(to, relay.message, context.nowMs);
     return;
   }

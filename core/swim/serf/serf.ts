@@ -16,7 +16,7 @@ import {
   type SerfContext,
   type SerfTimings,
   type TagMatcher,
-  viewOf,
+  toMemberView,
 } from "./context.ts";
 import { EventRing, RecentUserEvents } from "./event_ring.ts";
 import type { GossipEvent, MemberView, ReceivedQuery } from "./events.ts";
@@ -24,10 +24,10 @@ import { LamportClock } from "./lamport.ts";
 import { beginLeave, leaveDeadlineMs, tickLeave } from "./leave.ts";
 import {
   announceJoin,
-  announceLeaveOf,
-  memberChanged,
-  memberGone,
-  memberJoined,
+  announceLeaveIntent,
+  handleMemberGone,
+  handleMemberJoin,
+  handleMemberUpdate,
 } from "./serf_members.ts";
 import {
   type QueryRequest,
@@ -66,9 +66,9 @@ export class Serf {
       encodeTags(config.tags) !== undefined,
       "The encoded tags exceed 512 bytes",
     );
-    const delegate = this.#delegate();
+    const delegate = this.#createDelegate();
     this.#swim = new Swim(config, { ...environment, delegate });
-    this.#context = newContext(config, environment, this.#swim);
+    this.#context = createContext(config, environment, this.#swim);
     this.#swim.start();
   }
 
@@ -159,7 +159,7 @@ export class Serf {
    */
   forceLeave(node: string, options: { isPrune: boolean }, nowMs: number): void {
     this.#context.nowMs = nowMs;
-    announceLeaveOf(this.#context, { node, ...options });
+    announceLeaveIntent(this.#context, { node, ...options });
   }
 
   /** Broadcasts a user event. Fails if it is too large. */
@@ -210,7 +210,7 @@ export class Serf {
 
   /** Returns all members, sorted by name. */
   members(): MemberView[] {
-    const views = [...this.#context.members.values()].map(viewOf);
+    const views = [...this.#context.members.values()].map(toMemberView);
     return views.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
@@ -233,13 +233,13 @@ export class Serf {
     return events;
   }
 
-  #delegate(): SwimDelegate {
+  #createDelegate(): SwimDelegate {
     return {
       meta: () => encodeTags(this.#context.tags)!,
       isSameNode: (known, claimed) => {
-        const identity = identityOf(this.#context, known);
+        const identity = findIdentity(this.#context, known);
         return identity !== undefined &&
-          identity === identityOf(this.#context, claimed);
+          identity === findIdentity(this.#context, claimed);
       },
       hasBroadcasts: () => hasBroadcasts(this.#context),
       broadcasts: (budget) => takeBroadcasts(this.#context, budget),
@@ -247,9 +247,9 @@ export class Serf {
       localState: () => encodeLocalSerfState(this.#context),
       mergeRemoteState: (bytes, options) =>
         mergeRemoteSerfState(this.#context, bytes, options),
-      onJoin: (member) => memberJoined(this.#context, member),
-      onLeave: (member) => memberGone(this.#context, member),
-      onUpdate: (member) => memberChanged(this.#context, member),
+      onJoin: (member) => handleMemberJoin(this.#context, member),
+      onLeave: (member) => handleMemberGone(this.#context, member),
+      onUpdate: (member) => handleMemberUpdate(this.#context, member),
       onConflict: ({ known, claimed, identity }) =>
         this.#context.events.push({
           kind: "name_conflict",
@@ -270,7 +270,7 @@ export class Serf {
 }
 
 /** Returns the value of the identity tag in a member's metadata, if any. */
-function identityOf(
+function findIdentity(
   { identityTag }: SerfContext,
   meta: Uint8Array,
 ): string | undefined {
@@ -278,7 +278,7 @@ function identityOf(
   return decodeTags(meta)[identityTag] || undefined;
 }
 
-function newContext(
+function createContext(
   config: SerfConfig,
   { random, nowMs, wallMs }: SwimEnvironment,
   swim: Swim,
@@ -322,11 +322,11 @@ function newContext(
 
 /** Reports whether any of Serf's broadcast queues has a message. */
 function hasBroadcasts(context: SerfContext): boolean {
-  return queuesOf(context).some(({ size }) => size > 0);
+  return broadcastQueues(context).some(({ size }) => size > 0);
 }
 
 /** Returns the broadcast queues in order of priority. */
-function queuesOf(context: SerfContext): readonly BroadcastQueue[] {
+function broadcastQueues(context: SerfContext): readonly BroadcastQueue[] {
   return [context.intentQueue, context.queryQueue, context.eventQueue];
 }
 
@@ -337,7 +337,7 @@ function takeBroadcasts(
   const taken: Uint8Array[] = [];
   let { limitBytes, countMax } = budget;
   const { overheadBytes } = budget;
-  for (const queue of queuesOf(context)) {
+  for (const queue of broadcastQueues(context)) {
     const limits = { overheadBytes, limitBytes, countMax };
     for (const bytes of queue.take(limits, context.members.size)) {
       limitBytes -= bytes.length + overheadBytes;

@@ -13,8 +13,8 @@ import {
 } from "../wire/serf_messages.ts";
 import { decodeTags } from "../wire/tags.ts";
 import {
+  checkLamportTime,
   emit,
-  isPossible,
   notice,
   type RecentIntent,
   type SerfContext,
@@ -23,17 +23,17 @@ import {
 import type { MemberStatus } from "./events.ts";
 
 /** Whether a received message is new and should be rebroadcast. */
-export type Spread = "spread" | "stop";
+export type Propagation = "rebroadcast" | "stop";
 
 /** Handles memberlist's notification that a member has joined. */
-export function memberJoined(context: SerfContext, member: Member): void {
+export function handleMemberJoin(context: SerfContext, member: Member): void {
   const known = context.members.get(member.name);
   if (known === undefined && context.members.size >= MEMBERS_MAX) {
     return notice(context, `Cannot add ${member.name}: the table is full`);
   }
-  const serfMember = known ?? newMember(context, member);
+  const serfMember = known ?? createMember(context, member);
   context.members.set(member.name, serfMember);
-  takeOver(serfMember, member);
+  copyMemberFields(serfMember, member);
   if (known !== undefined) setStatus(context, known, "alive");
   emit(context, "member_join", serfMember);
 }
@@ -42,7 +42,7 @@ export function memberJoined(context: SerfContext, member: Member): void {
  * Handles memberlist's notification that a member is gone. It has "left" if it
  * announced a leave intent, and has "failed" otherwise.
  */
-export function memberGone(context: SerfContext, member: Member): void {
+export function handleMemberGone(context: SerfContext, member: Member): void {
   const serfMember = context.members.get(member.name);
   if (serfMember === undefined) return;
   if (serfMember.status === "leaving") {
@@ -58,10 +58,10 @@ export function memberGone(context: SerfContext, member: Member): void {
  * Handles memberlist's notification that a member's address or tags have
  * changed.
  */
-export function memberChanged(context: SerfContext, member: Member): void {
+export function handleMemberUpdate(context: SerfContext, member: Member): void {
   const serfMember = context.members.get(member.name);
   if (serfMember === undefined) return;
-  takeOver(serfMember, member);
+  copyMemberFields(serfMember, member);
   emit(context, "member_update", serfMember);
 }
 
@@ -69,15 +69,15 @@ export function memberChanged(context: SerfContext, member: Member): void {
 export function applyJoinIntent(
   context: SerfContext,
   intent: Omit<JoinIntent, "kind">,
-): Spread {
-  if (!isPossible(context, intent.lamportTime)) return "stop";
+): Propagation {
+  if (!checkLamportTime(context, intent.lamportTime)) return "stop";
   context.memberClock.witness(intent.lamportTime);
   const member = context.members.get(intent.node);
-  if (member === undefined) return remember(context, "join", intent);
+  if (member === undefined) return bufferIntent(context, "join", intent);
   if (intent.lamportTime <= member.statusTime) return "stop";
   member.statusTime = intent.lamportTime;
   if (member.status === "leaving") setStatus(context, member, "alive");
-  return "spread";
+  return "rebroadcast";
 }
 
 /**
@@ -87,11 +87,11 @@ export function applyJoinIntent(
 export function applyLeaveIntent(
   context: SerfContext,
   intent: Omit<LeaveIntent, "kind">,
-): Spread {
-  if (!isPossible(context, intent.lamportTime)) return "stop";
+): Propagation {
+  if (!checkLamportTime(context, intent.lamportTime)) return "stop";
   context.memberClock.witness(intent.lamportTime);
   const member = context.members.get(intent.node);
-  if (member === undefined) return remember(context, "leave", intent);
+  if (member === undefined) return bufferIntent(context, "leave", intent);
   if (intent.lamportTime <= member.statusTime) return "stop";
   if (intent.node === context.name && context.leave.kind === "none") {
     announceJoin(context);
@@ -104,7 +104,7 @@ export function applyLeaveIntent(
     emit(context, "member_leave", member);
   }
   if (intent.isPrune) prune(context, member);
-  return "spread";
+  return "rebroadcast";
 }
 
 /**
@@ -115,13 +115,13 @@ export function announceJoin(context: SerfContext): void {
   const lamportTime = context.memberClock.time;
   const intent = { lamportTime, node: context.name };
   applyJoinIntent(context, intent);
-  spreadJoin(context, intent);
+  broadcastJoin(context, intent);
 }
 
 /**
  * Broadcasts a leave intent for `node`, which is this node or a failed member.
  */
-export function announceLeaveOf(
+export function announceLeaveIntent(
   context: SerfContext,
   request: { node: string; isPrune: boolean },
 ): void {
@@ -129,14 +129,14 @@ export function announceLeaveOf(
   context.memberClock.increment();
   const intent = { ...request, lamportTime };
   applyLeaveIntent(context, intent);
-  spreadLeave(context, intent);
+  broadcastLeave(context, intent);
 }
 
 /**
  * Queues a join intent for broadcast, replacing any queued intent about the
  * same member.
  */
-export function spreadJoin(
+export function broadcastJoin(
   context: SerfContext,
   intent: Omit<JoinIntent, "kind">,
 ): void {
@@ -147,7 +147,7 @@ export function spreadJoin(
  * Queues a leave intent for broadcast, replacing any queued intent about the
  * same member.
  */
-export function spreadLeave(
+export function broadcastLeave(
   context: SerfContext,
   intent: Omit<LeaveIntent, "kind">,
 ): void {
@@ -165,7 +165,7 @@ function setStatus(
 }
 
 /** Removes a member from the list and emits `member_reap`. */
-export function erase(context: SerfContext, member: SerfMember): void {
+export function removeMember(context: SerfContext, member: SerfMember): void {
   context.members.delete(member.name);
   context.prunes.delete(member.name);
   emit(context, "member_reap", member);
@@ -176,13 +176,13 @@ export function erase(context: SerfContext, member: SerfMember): void {
  * leave can complete.
  */
 function prune(context: SerfContext, member: SerfMember): void {
-  if (member.status !== "leaving") return erase(context, member);
+  if (member.status !== "leaving") return removeMember(context, member);
   const { broadcastTimeoutMs, leavePropagateDelayMs } = context.timings;
   const waitMs = broadcastTimeoutMs + leavePropagateDelayMs;
   context.prunes.set(member.name, context.nowMs + waitMs);
 }
 
-function newMember(context: SerfContext, member: Member): SerfMember {
+function createMember(context: SerfContext, member: Member): SerfMember {
   const intent = context.recentIntents.get(member.name);
   context.recentIntents.delete(member.name);
   return {
@@ -197,18 +197,18 @@ function newMember(context: SerfContext, member: Member): SerfMember {
   };
 }
 
-function takeOver(serfMember: SerfMember, member: Member): void {
+function copyMemberFields(serfMember: SerfMember, member: Member): void {
   serfMember.address = member.address;
   serfMember.endpoint = member.endpoint;
   serfMember.tags = decodeTags(member.meta);
   serfMember.versions = member.versions;
 }
 
-function remember(
+function bufferIntent(
   context: SerfContext,
   kind: RecentIntent["kind"],
   { node, lamportTime }: { node: string; lamportTime: number },
-): Spread {
+): Propagation {
   const { recentIntents, nowMs } = context;
   const known = recentIntents.get(node);
   if (known !== undefined && known.lamportTime >= lamportTime) return "stop";
@@ -216,5 +216,5 @@ function remember(
     return "stop";
   }
   recentIntents.set(node, { kind, lamportTime, atMs: nowMs });
-  return "spread";
+  return "rebroadcast";
 }

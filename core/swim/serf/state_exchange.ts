@@ -4,7 +4,7 @@
  */
 import { decodeSerfState } from "../wire/serf_state_decoder.ts";
 import { encodeSerfState, type SerfState } from "../wire/serf_messages.ts";
-import { isPossible, notice, type SerfContext } from "./context.ts";
+import { checkLamportTime, notice, type SerfContext } from "./context.ts";
 import { applyJoinIntent, applyLeaveIntent } from "./serf_members.ts";
 import { mergeRecentEvents } from "./user_events.ts";
 
@@ -42,7 +42,7 @@ export function mergeRemoteSerfState(
   }
   const { lamportTime, eventTime, queryTime } = remote;
   const times = [lamportTime, eventTime, queryTime];
-  if (!times.every((time) => isPossible(context, time))) return;
+  if (!times.every((time) => checkLamportTime(context, time))) return;
   // A clock holds the next unused time, so the last time used is one less.
   context.memberClock.witness(Math.max(0, remote.lamportTime - 1));
   context.eventClock.witness(Math.max(0, remote.eventTime - 1));

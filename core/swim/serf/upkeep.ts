@@ -3,9 +3,9 @@
  * too long, and tries to reconnect to failed members so that a cluster recovers
  * from a network partition.
  */
-import { pickSome, randomBelow } from "../random.ts";
+import { pickRandom, randomBelow } from "../random.ts";
 import { notice, type SerfContext, type SerfMember } from "./context.ts";
-import { erase } from "./serf_members.ts";
+import { removeMember } from "./serf_members.ts";
 
 /** Runs the reaping, reconnection and pruning that are due. */
 export function tickUpkeep(context: SerfContext): void {
@@ -21,7 +21,7 @@ export function tickUpkeep(context: SerfContext): void {
     if (atMs > context.nowMs) continue;
     context.prunes.delete(name);
     const member = context.members.get(name);
-    if (member !== undefined && isGone(member)) erase(context, member);
+    if (member !== undefined && isGone(member)) removeMember(context, member);
   }
 }
 
@@ -41,7 +41,7 @@ function reap(context: SerfContext): void {
     const timeoutMs = member.status === "failed"
       ? timings.reconnectTimeoutMs
       : timings.tombstoneTimeoutMs;
-    if (nowMs - member.sinceMs > timeoutMs) erase(context, member);
+    if (nowMs - member.sinceMs > timeoutMs) removeMember(context, member);
   }
   for (const [name, intent] of recentIntents) {
     if (nowMs - intent.atMs > timings.recentIntentTimeoutMs) {
@@ -57,11 +57,11 @@ function reap(context: SerfContext): void {
 function reconnect(context: SerfContext): void {
   const members = [...context.members.values()];
   const failed = members.filter(({ status }) => status === "failed");
-  const present = members.filter((member) => !isGone(member)).length;
-  const likelihood = failed.length / Math.max(1, present);
+  const activeCount = members.filter((member) => !isGone(member)).length;
+  const probability = failed.length / Math.max(1, activeCount);
   const draw = randomBelow(context.random, 1_000_000) / 1_000_000;
-  if (draw >= likelihood || context.leave.kind !== "none") return;
-  const [member] = pickSome(context.random, failed, {
+  if (draw >= probability || context.leave.kind !== "none") return;
+  const [member] = pickRandom(context.random, failed, {
     count: 1,
     accepts: () => true,
   });

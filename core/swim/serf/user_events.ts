@@ -12,8 +12,8 @@ import {
   USER_EVENT_BYTES_MAX,
   USER_EVENT_RECEIVED_BYTES_MAX,
 } from "../swim_limits.ts";
-import { isPossible, type SerfContext } from "./context.ts";
-import type { Spread } from "./serf_members.ts";
+import { checkLamportTime, type SerfContext } from "./context.ts";
+import type { Propagation } from "./serf_members.ts";
 
 const textEncoder = new TextEncoder();
 
@@ -34,7 +34,7 @@ export function sendUserEvent(
   context.eventClock.increment();
   const message = { ...event, lamportTime };
   applyUserEvent(context, message);
-  spreadUserEvent(context, message);
+  broadcastUserEvent(context, message);
   return { ok: true };
 }
 
@@ -45,9 +45,9 @@ export function sendUserEvent(
 export function applyUserEvent(
   context: SerfContext,
   event: Omit<UserEvent, "kind" | "canCoalesce">,
-): Spread {
+): Propagation {
   const { name, payload, lamportTime } = event;
-  if (!isPossible(context, lamportTime)) return "stop";
+  if (!checkLamportTime(context, lamportTime)) return "stop";
   context.eventClock.witness(lamportTime);
   if (lamportTime < context.eventTimeMin) return "stop";
   if (eventBytes(event) > USER_EVENT_RECEIVED_BYTES_MAX) return "stop";
@@ -56,11 +56,11 @@ export function applyUserEvent(
   if (!context.eventRing.isNew(key, lamportTime, nowTime)) return "stop";
   context.recentEvents.add({ lamportTime, name, payload });
   context.events.push({ kind: "user_event", name, payload, lamportTime });
-  return "spread";
+  return "rebroadcast";
 }
 
 /** Queues an event for broadcast. */
-export function spreadUserEvent(
+export function broadcastUserEvent(
   context: SerfContext,
   event: Omit<UserEvent, "kind">,
 ): void {

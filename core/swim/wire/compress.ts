@@ -26,13 +26,13 @@ export function readCompressed(
   lengthMax: number,
 ): Uint8Array | undefined {
   let algorithm = ALGORITHM_LZW;
-  let packed: Uint8Array = new Uint8Array(0);
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  let compressed: Uint8Array = new Uint8Array(0);
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "Algo") algorithm = reader.unsigned(0xff);
-    else if (key === "Buf") packed = reader.raw();
+    else if (key === "Buf") compressed = reader.raw();
     else reader.skip();
   }
   if (!reader.ok || algorithm !== ALGORITHM_LZW) return undefined;
-  return lzwDecompress(packed, lengthMax);
+  return lzwDecompress(compressed, lengthMax);
 }

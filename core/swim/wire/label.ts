@@ -24,7 +24,7 @@ export function encodeLabel(label: Uint8Array): Uint8Array {
  * The result of checking a label. `headerBytes` is the size of the header to
  * skip.
  */
-export type LabelPeel =
+export type LabelCheck =
   | { readonly kind: "match"; readonly headerBytes: number }
   | { readonly kind: "incomplete" }
   | { readonly kind: "mismatch" };
@@ -33,7 +33,7 @@ export type LabelPeel =
  * Compares the label at the start of `bytes`, or its absence, with the expected
  * `label`.
  */
-export function peelLabel(bytes: Uint8Array, label: Uint8Array): LabelPeel {
+export function checkLabel(bytes: Uint8Array, label: Uint8Array): LabelCheck {
   if (bytes.length === 0) return { kind: "incomplete" };
   if (bytes[0] !== MESSAGE_TYPE.hasLabel) {
     if (label.length > 0) return { kind: "mismatch" };
@@ -42,9 +42,9 @@ export function peelLabel(bytes: Uint8Array, label: Uint8Array): LabelPeel {
   if (bytes.length < 2 || bytes.length < 2 + bytes[1]!) {
     return { kind: "incomplete" };
   }
-  const theirs = bytes.subarray(2, 2 + bytes[1]!);
-  if (label.length === 0 || !equalBytes(theirs, label)) {
+  const received = bytes.subarray(2, 2 + bytes[1]!);
+  if (label.length === 0 || !equalBytes(received, label)) {
     return { kind: "mismatch" };
   }
-  return { kind: "match", headerBytes: 2 + theirs.length };
+  return { kind: "match", headerBytes: 2 + received.length };
 }

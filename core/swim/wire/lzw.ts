@@ -26,7 +26,7 @@ export function lzwCompress(input: Uint8Array): Uint8Array {
    * Allocates the next code. Returns true if the table was full and has been
    * cleared.
    */
-  function count(): boolean {
+  function allocateCode(): boolean {
     lastCode++;
     if (lastCode === 1 << width) width++;
     if (lastCode !== CODE_LAST) return false;
@@ -54,10 +54,10 @@ export function lzwCompress(input: Uint8Array): Uint8Array {
     }
     out.write(code, width);
     code = literal;
-    if (!count()) table[slot] = ((key + 1) << WIDTH_MAX) | lastCode;
+    if (!allocateCode()) table[slot] = ((key + 1) << WIDTH_MAX) | lastCode;
   }
   out.write(code, width);
-  count();
+  allocateCode();
   out.write(END, width);
   return out.finish();
 }
@@ -77,7 +77,7 @@ export function lzwDecompress(
     if (code === undefined) return undefined;
     if (code === END) return decoder.finish();
     if (code === CLEAR) decoder.clear();
-    else if (!decoder.take(code)) return undefined;
+    else if (!decoder.decode(code)) return undefined;
   }
 }
 
@@ -116,7 +116,7 @@ class Decoder {
    * Appends the string for `code` to the output. Returns false if the code is
    * invalid or the output would exceed its limit.
    */
-  take(code: number): boolean {
+  decode(code: number): boolean {
     // Only the next code may appear before its entry exists. Its string is the
     // previous string followed by that string's first byte.
     const isNext = code === this.#next;
@@ -124,7 +124,7 @@ class Decoder {
     const depth = this.#unwind(isNext ? this.#previous : code, isNext ? 1 : 0);
     const first = this.#stack[depth - 1]!;
     if (isNext) this.#stack[0] = first;
-    if (!this.#putOut(depth)) return false;
+    if (!this.#flushStack(depth)) return false;
     this.#addEntry(first);
     this.#previous = code;
     return true;
@@ -136,20 +136,20 @@ class Decoder {
    */
   #unwind(code: number, height: number): number {
     let depth = height;
-    let walk = code;
-    while (walk >= FIRST_FREE) {
-      this.#stack[depth++] = this.#suffix[walk]!;
-      walk = this.#prefix[walk]!;
+    let current = code;
+    while (current >= FIRST_FREE) {
+      this.#stack[depth++] = this.#suffix[current]!;
+      current = this.#prefix[current]!;
     }
-    this.#stack[depth++] = walk;
+    this.#stack[depth++] = current;
     return depth;
   }
 
-  #putOut(depth: number): boolean {
+  #flushStack(depth: number): boolean {
     const needed = this.#length + depth;
     if (needed > this.#lengthMax) return false;
     if (needed > this.#out.length) {
-      this.#out = grown(this.#out, Math.min(this.#lengthMax, 2 * needed));
+      this.#out = grow(this.#out, Math.min(this.#lengthMax, 2 * needed));
     }
     for (let i = depth - 1; i >= 0; i--) {
       this.#out[this.#length++] = this.#stack[i]!;
@@ -182,7 +182,7 @@ function findSlot(table: Uint32Array, key: number): number {
   return slot;
 }
 
-function grown(bytes: Uint8Array, length: number): Uint8Array<ArrayBuffer> {
+function grow(bytes: Uint8Array, length: number): Uint8Array<ArrayBuffer> {
   const copy = new Uint8Array(length);
   copy.set(bytes);
   return copy;
@@ -235,7 +235,7 @@ class BitWriter {
 
   #byte(): void {
     if (this.#length === this.#bytes.length) {
-      this.#bytes = grown(this.#bytes, 2 * this.#length);
+      this.#bytes = grow(this.#bytes, 2 * this.#length);
     }
     this.#bytes[this.#length++] = this.#bits & 0xff;
     this.#bits >>>= 8;

@@ -68,7 +68,7 @@ export function readPing(reader: MsgpackReader): Ping {
   let seqNo = 0;
   let node = "";
   const source = { address: EMPTY as Uint8Array, port: 0, name: "" };
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "SeqNo") seqNo = reader.unsigned(U32_MAX);
     else if (key === "Node") node = reader.text(NAME_BYTES_MAX);
@@ -81,7 +81,7 @@ export function readPing(reader: MsgpackReader): Ping {
 export function readAck(reader: MsgpackReader): Ack {
   let seqNo = 0;
   let payload: Uint8Array = EMPTY;
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "SeqNo") seqNo = reader.unsigned(U32_MAX);
     else if (key === "Payload") payload = reader.raw();
@@ -94,7 +94,7 @@ function readIndirectPing(reader: MsgpackReader): IndirectPing {
   let [seqNo, port, node, wantsNack] = [0, 0, "", false];
   let target: Uint8Array = EMPTY;
   const source = { address: EMPTY as Uint8Array, port: 0, name: "" };
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "SeqNo") seqNo = reader.unsigned(U32_MAX);
     else if (key === "Target") target = reader.raw(ADDRESS_BYTES_MAX);
@@ -116,7 +116,7 @@ function readIndirectPing(reader: MsgpackReader): IndirectPing {
 
 function readNack(reader: MsgpackReader): Nack {
   let seqNo = 0;
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     if (reader.text() === "SeqNo") seqNo = reader.unsigned(U32_MAX);
     else reader.skip();
   }
@@ -128,7 +128,7 @@ function readAccusation(
   kind: Accusation["kind"],
 ): Accusation {
   let [incarnation, node, from] = [0, "", ""];
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "Incarnation") incarnation = reader.unsigned(U32_MAX);
     else if (key === "Node") node = reader.text(NAME_BYTES_MAX);
@@ -141,7 +141,7 @@ function readAccusation(
 function readAlive(reader: MsgpackReader): Alive {
   let [incarnation, node, port] = [0, "", 0];
   let [address, meta, versions]: Uint8Array[] = [EMPTY, EMPTY, EMPTY];
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "Incarnation") incarnation = reader.unsigned(U32_MAX);
     else if (key === "Node") node = reader.text(NAME_BYTES_MAX);

@@ -111,11 +111,11 @@ export class MsgpackReader {
   /** Reads a raw, str or bin value as a string. Invalid UTF-8 is corrupt. */
   text(lengthMax = Number.MAX_SAFE_INTEGER): string {
     const raw = this.raw(lengthMax);
-    if (raw.length > 64) return this.#longText(raw);
+    if (raw.length > 64) return this.#decodeUtf8(raw);
     let text = "";
     for (let i = 0; i < raw.length; i++) {
       const code = raw[i]!;
-      if (code >= 0x80) return this.#longText(raw);
+      if (code >= 0x80) return this.#decodeUtf8(raw);
       text += String.fromCharCode(code);
     }
     return text;
@@ -132,8 +132,8 @@ export class MsgpackReader {
         continue;
       }
       pending[top]!--;
-      const inside = this.#skipOne();
-      if (inside > 0) pending.push(inside);
+      const nestedCount = this.#skipOne();
+      if (nestedCount > 0) pending.push(nestedCount);
       if (pending.length > MSGPACK_NESTING_MAX) this.#corrupt();
     }
   }
@@ -156,7 +156,7 @@ export class MsgpackReader {
     return 0;
   }
 
-  #longText(raw: Uint8Array): string {
+  #decodeUtf8(raw: Uint8Array): string {
     try {
       return textDecoder.decode(raw);
     } catch (error) {
@@ -170,8 +170,8 @@ export class MsgpackReader {
     const tag = this.#tag();
     let count = 0;
     if ((tag & 0xf0) === fix) count = tag & 0x0f;
-    else if (tag === wide) count = this.#sized(2);
-    else if (tag === wide + 1) count = this.#sized(4);
+    else if (tag === wide) count = this.#readUint(2);
+    else if (tag === wide + 1) count = this.#readUint(4);
     else if (tag !== 0xc0) this.#corrupt();
     if (count <= countMax) return count;
     this.#corrupt();
@@ -181,9 +181,9 @@ export class MsgpackReader {
   #rawLength(tag: number): number {
     if ((tag & 0xe0) === 0xa0) return tag & 0x1f;
     if (tag === 0xc0) return 0;
-    if (tag === 0xda || tag === 0xc5) return this.#sized(2);
-    if (tag === 0xdb || tag === 0xc6) return this.#sized(4);
-    if (tag === 0xd9 || tag === 0xc4) return this.#sized(1);
+    if (tag === 0xda || tag === 0xc5) return this.#readUint(2);
+    if (tag === 0xdb || tag === 0xc6) return this.#readUint(4);
+    if (tag === 0xd9 || tag === 0xc4) return this.#readUint(1);
     this.#corrupt();
     return 0;
   }
@@ -193,13 +193,16 @@ export class MsgpackReader {
     if (tag >= 0xe0) return tag - 0x100;
     switch (tag) {
       case 0xcc:
-        return this.#sized(1);
+        return this.#readUint(1);
       case 0xcd:
-        return this.#sized(2);
+        return this.#readUint(2);
       case 0xce:
-        return this.#sized(4);
+        return this.#readUint(4);
       case 0xcf:
-        return this.#number(8, (at) => this.#wide(this.#view.getBigUint64(at)));
+        return this.#number(
+          8,
+          (at) => this.#toSafeInteger(this.#view.getBigUint64(at)),
+        );
       case 0xd0:
         return this.#number(1, (at) => this.#view.getInt8(at));
       case 0xd1:
@@ -207,20 +210,23 @@ export class MsgpackReader {
       case 0xd2:
         return this.#number(4, (at) => this.#view.getInt32(at));
       case 0xd3:
-        return this.#number(8, (at) => this.#wide(this.#view.getBigInt64(at)));
+        return this.#number(
+          8,
+          (at) => this.#toSafeInteger(this.#view.getBigInt64(at)),
+        );
       default:
         this.#corrupt();
         return 0;
     }
   }
 
-  #wide(value: bigint): number {
+  #toSafeInteger(value: bigint): number {
     const number = Number(value);
     if (!Number.isSafeInteger(number)) this.#corrupt();
     return number;
   }
 
-  #sized(width: 1 | 2 | 4): number {
+  #readUint(width: 1 | 2 | 4): number {
     if (!this.#has(width)) return 0;
     const at = this.#position;
     this.#position += width;

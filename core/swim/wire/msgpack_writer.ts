@@ -55,9 +55,9 @@ export class MsgpackWriter {
     if (value < 0) return this.#negative(value);
     this.#reserve(9);
     if (value < 0x80) this.#bytes[this.#length++] = value;
-    else if (value <= 0xff) this.#sized(0xcc, 1, value);
-    else if (value <= 0xffff) this.#sized(0xcd, 2, value);
-    else if (value <= 0xffffffff) this.#sized(0xce, 4, value);
+    else if (value <= 0xff) this.#writeTagged(0xcc, 1, value);
+    else if (value <= 0xffff) this.#writeTagged(0xcd, 2, value);
+    else if (value <= 0xffffffff) this.#writeTagged(0xce, 4, value);
     else {
       this.#bytes[this.#length++] = 0xcf;
       this.#view.setBigUint64(this.#length, BigInt(value));
@@ -114,15 +114,15 @@ export class MsgpackWriter {
   #rawHeader(size: number): void {
     this.#reserve(5);
     if (size < 32) this.#bytes[this.#length++] = 0xa0 | size;
-    else if (size <= 0xffff) this.#sized(0xda, 2, size);
-    else this.#sized(0xdb, 4, size);
+    else if (size <= 0xffff) this.#writeTagged(0xda, 2, size);
+    else this.#writeTagged(0xdb, 4, size);
   }
 
   #header(size: number, fix: number, wide: number): this {
     this.#reserve(5);
     if (size < 16) this.#bytes[this.#length++] = fix | size;
-    else if (size <= 0xffff) this.#sized(wide, 2, size);
-    else this.#sized(wide + 1, 4, size);
+    else if (size <= 0xffff) this.#writeTagged(wide, 2, size);
+    else this.#writeTagged(wide + 1, 4, size);
     return this;
   }
 
@@ -138,7 +138,7 @@ export class MsgpackWriter {
     return this;
   }
 
-  #sized(tag: number, width: 1 | 2 | 4, value: number): void {
+  #writeTagged(tag: number, width: 1 | 2 | 4, value: number): void {
     this.#bytes[this.#length++] = tag;
     if (width === 1) this.#view.setUint8(this.#length, value);
     else if (width === 2) this.#view.setUint16(this.#length, value);
@@ -146,8 +146,8 @@ export class MsgpackWriter {
     this.#length += width;
   }
 
-  #reserve(more: number): void {
-    const needed = this.#length + more;
+  #reserve(byteCount: number): void {
+    const needed = this.#length + byteCount;
     if (needed <= this.#bytes.length) return;
     const grown = new Uint8Array(Math.max(needed, 2 * this.#bytes.length));
     grown.set(this.#bytes.subarray(0, this.#length));

@@ -14,7 +14,7 @@ import {
 } from "../swim_limits.ts";
 import { decodeCompound } from "./compound.ts";
 import { readCompressed } from "./compress.ts";
-import { encodeLabel, peelLabel } from "./label.ts";
+import { checkLabel, encodeLabel } from "./label.ts";
 import { decodeMessage } from "./message_decoder.ts";
 import { MESSAGE_TYPE, type PacketMessage } from "./swim_messages.ts";
 import { MsgpackReader } from "./msgpack_reader.ts";
@@ -42,13 +42,13 @@ export interface Envelope {
 }
 
 /** The messages decoded from a packet. */
-export interface OpenedPacket {
+export interface DecodedPacket {
   readonly messages: readonly PacketMessage[];
   /**
    * The cause of each dropped part, such as "checksum". Empty if all parts were
    * decoded.
    */
-  readonly faults: readonly string[];
+  readonly errors: readonly string[];
 }
 
 /**
@@ -60,7 +60,7 @@ export function envelopeBytes(envelope: Envelope): number {
 }
 
 /** Wraps a message in the checksum, encryption and label layers. */
-export function closePacket(
+export function encodePacket(
   message: Uint8Array,
   options: { envelope: Envelope; checksum: "with" | "without" },
 ): Uint8Array {
@@ -72,33 +72,33 @@ export function closePacket(
 }
 
 /** Unwraps a packet and decodes the messages in it. */
-export function openPacket(
+export function decodePacket(
   packet: Uint8Array,
   envelope: Envelope,
-): OpenedPacket {
-  const label = peelLabel(packet, envelope.label);
-  if (label.kind !== "match") return refused("label");
+): DecodedPacket {
+  const label = checkLabel(packet, envelope.label);
+  if (label.kind !== "match") return rejected("label");
   const outer = packet.subarray(label.headerBytes);
   const inner = decrypt(outer, envelope);
-  if (inner === undefined) return refused("encryption");
-  const message = checkChecksum(inner);
-  if (message === undefined) return refused("checksum");
-  const opened = { messages: [], faults: [], bytes: 0 };
-  openMessage(message, opened, 0);
-  return opened;
+  if (inner === undefined) return rejected("encryption");
+  const message = verifyChecksum(inner);
+  if (message === undefined) return rejected("checksum");
+  const decoded = { messages: [], errors: [], bytes: 0 };
+  collectMessages(message, decoded, 0);
+  return decoded;
 }
 
 /**
  * The results so far, and the number of bytes that decompression has produced.
  */
-interface Opening {
+interface DecodeState {
   readonly messages: PacketMessage[];
-  readonly faults: string[];
+  readonly errors: string[];
   bytes: number;
 }
 
-function refused(reason: string): OpenedPacket {
-  return { messages: [], faults: [reason] };
+function rejected(reason: string): DecodedPacket {
+  return { messages: [], errors: [reason] };
 }
 
 function decrypt(
@@ -111,41 +111,49 @@ function decrypt(
   return plainInput === "accepted" ? bytes : undefined;
 }
 
-function openMessage(bytes: Uint8Array, into: Opening, depth: number): void {
+function collectMessages(
+  bytes: Uint8Array,
+  into: DecodeState,
+  depth: number,
+): void {
   if (
     depth > PACKET_NESTING_MAX || into.messages.length >= PACKET_MESSAGES_MAX
   ) {
-    into.faults.push("limit");
+    into.errors.push("limit");
     return;
   }
   switch (bytes[0]) {
     case MESSAGE_TYPE.compound:
       for (const part of decodeCompound(bytes)) {
-        openMessage(part, into, depth + 1);
+        collectMessages(part, into, depth + 1);
       }
       return;
     case MESSAGE_TYPE.compress:
-      openCompressed(bytes, into, depth);
+      collectCompressed(bytes, into, depth);
       return;
     default: {
       const message = decodeMessage(bytes);
       if (message !== undefined) into.messages.push(message);
-      else if (into.faults.length < PACKET_MESSAGES_MAX) {
-        into.faults.push("message");
+      else if (into.errors.length < PACKET_MESSAGES_MAX) {
+        into.errors.push("message");
       }
     }
   }
 }
 
-function openCompressed(bytes: Uint8Array, into: Opening, depth: number): void {
+function collectCompressed(
+  bytes: Uint8Array,
+  into: DecodeState,
+  depth: number,
+): void {
   const budget = PACKET_EXPANDED_BYTES_MAX - into.bytes;
   const message = readCompressed(new MsgpackReader(bytes, 1), budget);
   if (message === undefined) {
-    into.faults.push("compression");
+    into.errors.push("compression");
     return;
   }
   into.bytes += message.length;
-  openMessage(message, into, depth + 1);
+  collectMessages(message, into, depth + 1);
 }
 
 const CHECKSUM_BYTES = 5;
@@ -165,7 +173,7 @@ export function addChecksum(message: Uint8Array): Uint8Array {
  * Verifies and strips the checksum, if there is one. Returns undefined if it
  * does not match.
  */
-function checkChecksum(bytes: Uint8Array): Uint8Array | undefined {
+function verifyChecksum(bytes: Uint8Array): Uint8Array | undefined {
   if (bytes[0] !== MESSAGE_TYPE.hasCrc || bytes.length < CHECKSUM_BYTES) {
     return bytes;
   }

@@ -96,7 +96,7 @@ export class PushPullDecoder {
     if (this.#header === undefined) {
       const reader = new MsgpackReader(bytes, this.#position);
       const header = readHeader(reader);
-      if (!reader.ok) return this.#stop(reader, bytes);
+      if (!reader.ok) return this.#handleFailure(reader, bytes);
       this.#position = reader.position;
       this.#header = header;
     }
@@ -105,7 +105,7 @@ export class PushPullDecoder {
     while (this.#nodes.length < this.#header.nodes) {
       const reader = new MsgpackReader(bytes, this.#position);
       const node = readNode(reader);
-      if (!reader.ok) return this.#stop(reader, bytes);
+      if (!reader.ok) return this.#handleFailure(reader, bytes);
       this.#position = reader.position;
       this.#nodes.push(node);
     }
@@ -120,10 +120,12 @@ export class PushPullDecoder {
     };
   }
 
-  #stop(reader: MsgpackReader, bytes: Uint8Array): PushPullProgress {
+  #handleFailure(reader: MsgpackReader, bytes: Uint8Array): PushPullProgress {
     if (reader.failure === "corrupt") return corrupt("msgpack");
-    const waiting = bytes.length - this.#position;
-    return waiting > STREAM_STRUCT_BYTES_MAX ? corrupt("entry") : INCOMPLETE;
+    const pendingBytes = bytes.length - this.#position;
+    return pendingBytes > STREAM_STRUCT_BYTES_MAX
+      ? corrupt("entry")
+      : INCOMPLETE;
   }
 }
 
@@ -133,7 +135,7 @@ function corrupt(reason: string): PushPullProgress {
 
 function readHeader(reader: MsgpackReader) {
   let [isJoin, nodes, userBytes] = [false, 0, 0];
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "Join") isJoin = reader.boolean();
     else if (key === "Nodes") nodes = reader.unsigned(U32_MAX);
@@ -148,7 +150,7 @@ function readNode(reader: MsgpackReader): PushPullNode {
   let address: Uint8Array = new Uint8Array(0);
   let meta = address;
   let versions = address;
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "Name") name = reader.text(NAME_BYTES_MAX);
     else if (key === "Addr") address = reader.raw(16);

@@ -78,22 +78,22 @@ export function sealStream(
 }
 
 /** The result of decrypting a stream message. */
-export type StreamOpening =
+export type StreamDecryptResult =
   | { readonly kind: "opened"; readonly message: Uint8Array }
   | { readonly kind: "incomplete" }
-  | { readonly kind: "refused"; readonly reason: string };
+  | { readonly kind: "rejected"; readonly reason: string };
 
 /** Decrypts a stream message once it has been received completely. */
 export function openSealedStream(
   bytes: Uint8Array,
   options: { cipher: Cipher; label: Uint8Array },
-): StreamOpening {
+): StreamDecryptResult {
   if (bytes.length < STREAM_HEADER_BYTES) return { kind: "incomplete" };
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const length = view.getUint32(1);
   if (length > STREAM_BYTES_MAX) {
     return {
-      kind: "refused",
+      kind: "rejected",
       reason: `message of ${length} bytes is too large`,
     };
   }
@@ -106,7 +106,7 @@ export function openSealedStream(
     concatBytes([header, options.label]),
   );
   if (message !== undefined) return { kind: "opened", message };
-  return { kind: "refused", reason: "no key opens the message" };
+  return { kind: "rejected", reason: "no key opens the message" };
 }
 
 function sealBlob(

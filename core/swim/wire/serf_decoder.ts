@@ -61,7 +61,7 @@ function readBody(
 
 function readJoin(reader: MsgpackReader): JoinIntent {
   let [lamportTime, node] = [0, ""];
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "LTime") lamportTime = reader.unsigned(LAMPORT_MAX);
     else if (key === "Node") node = reader.text(NAME_BYTES_MAX);
@@ -72,7 +72,7 @@ function readJoin(reader: MsgpackReader): JoinIntent {
 
 function readLeave(reader: MsgpackReader): LeaveIntent {
   let [lamportTime, node, isPrune] = [0, "", false];
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "LTime") lamportTime = reader.unsigned(LAMPORT_MAX);
     else if (key === "Node") node = reader.text(NAME_BYTES_MAX);
@@ -85,7 +85,7 @@ function readLeave(reader: MsgpackReader): LeaveIntent {
 function readUserEvent(reader: MsgpackReader): UserEvent {
   let [lamportTime, name, canCoalesce] = [0, "", false];
   let payload: Uint8Array = EMPTY;
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "LTime") lamportTime = reader.unsigned(LAMPORT_MAX);
     else if (key === "Name") name = reader.text();
@@ -111,7 +111,7 @@ function readQuery(reader: MsgpackReader): Query {
     name: "",
     payload: EMPTY,
   };
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     readQueryField(reader, query);
   }
   return query;
@@ -164,7 +164,11 @@ function readQueryField(
 
 function readFilters(reader: MsgpackReader): Uint8Array[] {
   const filters: Uint8Array[] = [];
-  for (let left = reader.array(); left > 0 && reader.ok; left--) {
+  for (
+    let remaining = reader.array();
+    remaining > 0 && reader.ok;
+    remaining--
+  ) {
     const filter = reader.raw().slice();
     if (filters.length < FILTERS_MAX) filters.push(filter);
   }
@@ -174,7 +178,7 @@ function readFilters(reader: MsgpackReader): Uint8Array[] {
 function readQueryResponse(reader: MsgpackReader): QueryResponse {
   let [lamportTime, id, from, flags] = [0, 0, "", 0];
   let payload: Uint8Array = EMPTY;
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "LTime") lamportTime = reader.unsigned(LAMPORT_MAX);
     else if (key === "ID") id = reader.unsigned(U32_MAX);
@@ -189,7 +193,7 @@ function readQueryResponse(reader: MsgpackReader): QueryResponse {
 function readRelay(bytes: Uint8Array, reader: MsgpackReader): Relay {
   let port = 0;
   let address: Uint8Array = EMPTY;
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     if (reader.text() !== "DestAddr") {
       reader.skip();
       continue;

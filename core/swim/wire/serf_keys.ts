@@ -20,8 +20,8 @@ export const KEY_QUERIES: Readonly<Record<KeyOperation, string>> = {
 };
 
 /** One member's response to a key query. */
-export interface KeyAnswer {
-  readonly isDone: boolean;
+export interface KeyResponse {
+  readonly isSuccess: boolean;
   /** The error message if the operation failed. */
   readonly message: string;
   /** All keys in base64. Set only in responses to "list". */
@@ -62,14 +62,14 @@ const TEXT_BYTES_MAX = 512;
  * Returns the operation for a query name, or undefined if it is not a key
  * query.
  */
-export function keyOperationOf(queryName: string): KeyOperation | undefined {
+export function findKeyOperation(queryName: string): KeyOperation | undefined {
   const operations: readonly KeyOperation[] = [
     "install",
     "use",
     "remove",
     "list",
   ];
-  return operations.find((one) => KEY_QUERIES[one] === queryName);
+  return operations.find((operation) => KEY_QUERIES[operation] === queryName);
 }
 
 /** Encodes the payload of a key query. */
@@ -86,7 +86,7 @@ export function decodeKeyRequest(payload: Uint8Array): Uint8Array | undefined {
   if (payload[0] !== SERF_TYPE.keyRequest) return undefined;
   const reader = new MsgpackReader(payload, 1);
   let key: Uint8Array | undefined;
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     if (reader.text() === "Key") key = reader.raw(KEY_BYTES_MAX).slice();
     else reader.skip();
   }
@@ -94,33 +94,39 @@ export function decodeKeyRequest(payload: Uint8Array): Uint8Array | undefined {
 }
 
 /** Encodes the response to a key query. */
-export function encodeKeyAnswer(answer: KeyAnswer): Uint8Array {
+export function encodeKeyResponse(response: KeyResponse): Uint8Array {
   const writer = new MsgpackWriter().byte(SERF_TYPE.keyResponse).map(4);
-  writer.text("Keys").array(answer.keys.length);
-  for (const key of answer.keys) writer.text(key);
-  return writer.text("Message").text(answer.message)
-    .text("PrimaryKey").text(answer.primaryKey)
-    .text("Result").boolean(answer.isDone).finish();
+  writer.text("Keys").array(response.keys.length);
+  for (const key of response.keys) writer.text(key);
+  return writer.text("Message").text(response.message)
+    .text("PrimaryKey").text(response.primaryKey)
+    .text("Result").boolean(response.isSuccess).finish();
 }
 
 /**
  * Decodes the response to a key query. Returns undefined if it is malformed.
  */
-export function decodeKeyAnswer(payload: Uint8Array): KeyAnswer | undefined {
+export function decodeKeyResponse(
+  payload: Uint8Array,
+): KeyResponse | undefined {
   if (payload[0] !== SERF_TYPE.keyResponse) return undefined;
   const reader = new MsgpackReader(payload, 1);
-  let [isDone, message, primaryKey] = [false, "", ""];
+  let [isSuccess, message, primaryKey] = [false, "", ""];
   const keys: string[] = [];
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const field = reader.text();
-    if (field === "Result") isDone = reader.boolean();
+    if (field === "Result") isSuccess = reader.boolean();
     else if (field === "Message") message = reader.text(TEXT_BYTES_MAX);
     else if (field === "PrimaryKey") primaryKey = reader.text(TEXT_BYTES_MAX);
     else if (field === "Keys") {
-      for (let rest = reader.array(KEYS_MAX); rest > 0 && reader.ok; rest--) {
+      for (
+        let keysLeft = reader.array(KEYS_MAX);
+        keysLeft > 0 && reader.ok;
+        keysLeft--
+      ) {
         keys.push(reader.text(TEXT_BYTES_MAX));
       }
     } else reader.skip();
   }
-  return reader.ok ? { isDone, message, keys, primaryKey } : undefined;
+  return reader.ok ? { isSuccess, message, keys, primaryKey } : undefined;
 }

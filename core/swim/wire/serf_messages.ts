@@ -216,7 +216,7 @@ function writeRecentEvents(writer: MsgpackWriter, slot: RecentEvents): void {
 }
 
 /** The member that a node knows under a disputed name. */
-export interface ConflictAnswer {
+export interface ConflictResponse {
   readonly name: string;
   readonly address: Uint8Array;
   readonly port: number;
@@ -228,7 +228,7 @@ export interface ConflictAnswer {
  * Encodes the response to a name conflict query as Serf's member record, with
  * status 1 (alive).
  */
-export function encodeConflictAnswer(member: ConflictAnswer): Uint8Array {
+export function encodeConflictResponse(member: ConflictResponse): Uint8Array {
   const [pmin, pmax, pcur, dmin, dmax, dcur] = member.versions;
   const writer = new MsgpackWriter().byte(SERF_TYPE.conflictResponse).map(11);
   writer.text("Addr").raw(member.address);

@@ -33,7 +33,7 @@ export function decodeSerfState(bytes: Uint8Array): SerfState | undefined {
   let statusTimes = new Map<string, number>();
   let leftMembers: string[] = [];
   let events: RecentEvents[] = [];
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "LTime") lamportTime = reader.unsigned(LAMPORT_MAX);
     else if (key === "StatusLTimes") statusTimes = readTimes(reader);
@@ -56,7 +56,11 @@ export function decodeSerfState(bytes: Uint8Array): SerfState | undefined {
 
 function readTimes(reader: MsgpackReader): Map<string, number> {
   const times = new Map<string, number>();
-  for (let left = reader.map(NAMES_MAX); left > 0 && reader.ok; left--) {
+  for (
+    let remaining = reader.map(NAMES_MAX);
+    remaining > 0 && reader.ok;
+    remaining--
+  ) {
     const name = reader.text(NAME_BYTES_MAX);
     times.set(name, reader.unsigned(LAMPORT_MAX));
   }
@@ -65,7 +69,11 @@ function readTimes(reader: MsgpackReader): Map<string, number> {
 
 function readNames(reader: MsgpackReader): string[] {
   const names: string[] = [];
-  for (let left = reader.array(NAMES_MAX); left > 0 && reader.ok; left--) {
+  for (
+    let remaining = reader.array(NAMES_MAX);
+    remaining > 0 && reader.ok;
+    remaining--
+  ) {
     names.push(reader.text(NAME_BYTES_MAX));
   }
   return names;
@@ -77,7 +85,11 @@ function readNames(reader: MsgpackReader): string[] {
  */
 function readEvents(reader: MsgpackReader): RecentEvents[] {
   const slots: RecentEvents[] = [];
-  for (let left = reader.array(SLOTS_MAX); left > 0 && reader.ok; left--) {
+  for (
+    let remaining = reader.array(SLOTS_MAX);
+    remaining > 0 && reader.ok;
+    remaining--
+  ) {
     if (!reader.takeNil()) slots.push(readSlot(reader));
   }
   return slots;
@@ -86,7 +98,7 @@ function readEvents(reader: MsgpackReader): RecentEvents[] {
 function readSlot(reader: MsgpackReader): RecentEvents {
   let lamportTime = 0;
   const events: { name: string; payload: Uint8Array }[] = [];
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "LTime") lamportTime = reader.unsigned(LAMPORT_MAX);
     else if (key === "Events") {
@@ -102,7 +114,7 @@ function readSlot(reader: MsgpackReader): RecentEvents {
 function readEventEntry(reader: MsgpackReader) {
   let name = "";
   let payload: Uint8Array = EMPTY;
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "Name") name = reader.text();
     else if (key === "Payload") payload = reader.raw().slice();

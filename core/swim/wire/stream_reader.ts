@@ -5,7 +5,7 @@
  */
 import { STREAM_BYTES_MAX, STREAM_STRUCT_BYTES_MAX } from "../swim_limits.ts";
 import { readCompressed } from "./compress.ts";
-import { peelLabel } from "./label.ts";
+import { checkLabel } from "./label.ts";
 import { readAck, readPing } from "./message_decoder.ts";
 import {
   type Ack,
@@ -25,7 +25,7 @@ export type StreamMessage = PushPull | Ping | Ack | UserMessage | ErrorMessage;
 /** The result of decoding the bytes received so far. */
 export type StreamProgress =
   | { readonly kind: "incomplete" }
-  | { readonly kind: "refused"; readonly reason: string }
+  | { readonly kind: "rejected"; readonly reason: string }
   | { readonly kind: "message"; readonly message: StreamMessage };
 
 const INCOMPLETE: StreamProgress = { kind: "incomplete" };
@@ -49,14 +49,14 @@ export class StreamReader {
   }
 
   /** The size of the receive buffer. */
-  get heldBytes(): number {
+  get bufferedBytes(): number {
     return this.#buffer.length;
   }
 
   /** Adds received bytes and tries to decode the message. */
   push(bytes: Uint8Array): StreamProgress {
     if (this.#length + bytes.length > STREAM_BYTES_MAX) {
-      return refused(`more than ${STREAM_BYTES_MAX} bytes`);
+      return rejected(`more than ${STREAM_BYTES_MAX} bytes`);
     }
     this.#append(bytes);
     return this.#progress();
@@ -64,40 +64,42 @@ export class StreamReader {
 
   #progress(): StreamProgress {
     if (this.#stage === "label") {
-      const peel = peelLabel(this.#held(), this.#envelope.label);
-      if (peel.kind === "incomplete") return INCOMPLETE;
-      if (peel.kind === "mismatch") return refused("label does not match");
-      this.#replace(this.#held().subarray(peel.headerBytes));
+      const labelCheck = checkLabel(this.#buffered(), this.#envelope.label);
+      if (labelCheck.kind === "incomplete") return INCOMPLETE;
+      if (labelCheck.kind === "mismatch") {
+        return rejected("label does not match");
+      }
+      this.#replace(this.#buffered().subarray(labelCheck.headerBytes));
       this.#stage = "seal";
     }
     if (this.#length === 0) return INCOMPLETE;
-    if (this.#stage === "seal") return this.#openSeal();
+    if (this.#stage === "seal") return this.#decrypt();
     return this.#readMessage();
   }
 
-  #openSeal(): StreamProgress {
+  #decrypt(): StreamProgress {
     const { cipher, label, plainInput } = this.#envelope;
     if (this.#buffer[0] !== MESSAGE_TYPE.encrypt) {
       if (cipher !== undefined && plainInput === "refused") {
-        return refused("message is not encrypted");
+        return rejected("message is not encrypted");
       }
       this.#stage = "message";
       return this.#readMessage();
     }
-    if (cipher === undefined) return refused("message is encrypted");
-    const opening = openSealedStream(this.#held(), { cipher, label });
-    if (opening.kind === "incomplete") return INCOMPLETE;
-    if (opening.kind === "refused") return opening;
-    this.#replace(opening.message);
+    if (cipher === undefined) return rejected("message is encrypted");
+    const result = openSealedStream(this.#buffered(), { cipher, label });
+    if (result.kind === "incomplete") return INCOMPLETE;
+    if (result.kind === "rejected") return result;
+    this.#replace(result.message);
     this.#stage = "message";
-    return this.#wholeOrRefused(this.#readMessage());
+    return this.#requireComplete(this.#readMessage());
   }
 
   #readMessage(): StreamProgress {
     const type = this.#buffer[0];
     switch (type) {
       case MESSAGE_TYPE.compress:
-        return this.#expand();
+        return this.#decompress();
       case MESSAGE_TYPE.pushPull:
         return this.#readPushPull();
       case MESSAGE_TYPE.user:
@@ -109,44 +111,48 @@ export class StreamReader {
       case MESSAGE_TYPE.error:
         return this.#readStruct(readError);
       default:
-        return refused(`unknown message type ${type}`);
+        return rejected(`unknown message type ${type}`);
     }
   }
 
-  #expand(): StreamProgress {
-    if (this.#wasCompressed) return refused("compressed twice");
-    const reader = new MsgpackReader(this.#held(), 1);
+  #decompress(): StreamProgress {
+    if (this.#wasCompressed) return rejected("compressed twice");
+    const reader = new MsgpackReader(this.#buffered(), 1);
     const message = readCompressed(reader, STREAM_BYTES_MAX);
     if (reader.failure === "incomplete") return INCOMPLETE;
     if (message === undefined || message.length === 0) {
-      return refused("compressed message is malformed");
+      return rejected("compressed message is malformed");
     }
     this.#wasCompressed = true;
     this.#replace(message);
-    return this.#wholeOrRefused(this.#readMessage());
+    return this.#requireComplete(this.#readMessage());
   }
 
   #readPushPull(): StreamProgress {
     this.#pushPull ??= new PushPullDecoder(1);
-    const progress = this.#pushPull.decode(this.#held());
+    const progress = this.#pushPull.decode(this.#buffered());
     if (progress.kind === "complete") {
       return { kind: "message", message: progress.message };
     }
     return progress.kind === "incomplete"
       ? INCOMPLETE
-      : refused(`push/pull: ${progress.reason}`);
+      : rejected(`push/pull: ${progress.reason}`);
   }
 
   #readUser(): StreamProgress {
-    const reader = new MsgpackReader(this.#held(), 1);
+    const reader = new MsgpackReader(this.#buffered(), 1);
     let length = 0;
-    for (let left = reader.map(); left > 0 && reader.ok; left--) {
+    for (
+      let remaining = reader.map();
+      remaining > 0 && reader.ok;
+      remaining--
+    ) {
       if (reader.text() === "UserMsgLen") length = reader.unsigned(2 ** 32);
       else reader.skip();
     }
-    if (!reader.ok) return this.#stop(reader);
+    if (!reader.ok) return this.#handleFailure(reader);
     if (length > STREAM_BYTES_MAX) {
-      return refused(`user message of ${length} bytes is too large`);
+      return rejected(`user message of ${length} bytes is too large`);
     }
     const end = reader.position + length;
     if (this.#length < end) return INCOMPLETE;
@@ -157,15 +163,17 @@ export class StreamReader {
   #readStruct(
     read: (reader: MsgpackReader) => Ping | Ack | ErrorMessage,
   ): StreamProgress {
-    const reader = new MsgpackReader(this.#held(), 1);
+    const reader = new MsgpackReader(this.#buffered(), 1);
     const message = read(reader);
-    return reader.ok ? { kind: "message", message } : this.#stop(reader);
+    return reader.ok
+      ? { kind: "message", message }
+      : this.#handleFailure(reader);
   }
 
-  #stop(reader: MsgpackReader): StreamProgress {
-    if (reader.failure === "corrupt") return refused("message is malformed");
+  #handleFailure(reader: MsgpackReader): StreamProgress {
+    if (reader.failure === "corrupt") return rejected("message is malformed");
     return this.#length > STREAM_STRUCT_BYTES_MAX
-      ? refused("message header is too long")
+      ? rejected("message header is too long")
       : INCOMPLETE;
   }
 
@@ -173,13 +181,13 @@ export class StreamReader {
    * Rejects an incomplete message. No more bytes can follow inside encryption
    * or compression.
    */
-  #wholeOrRefused(progress: StreamProgress): StreamProgress {
+  #requireComplete(progress: StreamProgress): StreamProgress {
     return progress.kind === "incomplete"
-      ? refused("message is truncated")
+      ? rejected("message is truncated")
       : progress;
   }
 
-  #held(): Uint8Array {
+  #buffered(): Uint8Array {
     return this.#buffer.subarray(0, this.#length);
   }
 
@@ -192,7 +200,7 @@ export class StreamReader {
     const needed = this.#length + bytes.length;
     if (needed > this.#buffer.length) {
       const grown = new Uint8Array(Math.max(needed, 2 * this.#buffer.length));
-      grown.set(this.#held());
+      grown.set(this.#buffered());
       this.#buffer = grown;
     }
     this.#buffer.set(bytes, this.#length);
@@ -200,13 +208,13 @@ export class StreamReader {
   }
 }
 
-function refused(reason: string): StreamProgress {
-  return { kind: "refused", reason };
+function rejected(reason: string): StreamProgress {
+  return { kind: "rejected", reason };
 }
 
 function readError(reader: MsgpackReader): ErrorMessage {
   let error = "";
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     if (reader.text() === "Error") error = reader.text();
     else reader.skip();
   }

@@ -33,7 +33,7 @@ export function decodeTags(meta: Uint8Array): Tags {
   }
   const reader = new MsgpackReader(meta, 1);
   const tags: [string, string][] = [];
-  for (let left = reader.map(); left > 0 && reader.ok; left--) {
+  for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const name = reader.text();
     tags.push([name, reader.text()]);
   }

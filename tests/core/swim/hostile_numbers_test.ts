@@ -27,13 +27,13 @@ import { encodeTags } from "../../../core/swim/wire/tags.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { SEED } from "../../support/seed.ts";
 import { threadCpuMs } from "../../support/thread_cpu.ts";
-import { addressOf, SCRIPT_WALL_MS, ScriptedNode } from "./scripted_node.ts";
+import { nodeAddress, SCRIPT_WALL_MS, ScriptedNode } from "./scripted_node.ts";
 
 const U32_MAX = 2 ** 32 - 1;
 const QUERY = {
   lamportTime: 5,
   id: 7,
-  address: addressOf("b"),
+  address: nodeAddress("b"),
   port: 7946,
   sourceNode: "b",
   filters: [],
@@ -53,7 +53,7 @@ function nodeWith(...names: string[]): ScriptedNode {
   return node;
 }
 
-function statusIn(node: ScriptedNode, name: string): string | undefined {
+function memberStatus(node: ScriptedNode, name: string): string | undefined {
   return node.serf.members().find((member) => member.name === name)?.status;
 }
 
@@ -69,7 +69,7 @@ Deno.test("an incarnation too high to be refuted is rejected", () => {
     node.receiveClaim("a", { status, incarnation: U32_MAX });
   }
   node.receiveClaim("c", { status: "alive", incarnation: U32_MAX });
-  assert.equal(statusIn(node, "c"), "alive");
+  assert.equal(memberStatus(node, "c"), "alive");
   assert.ok(node.swimTable().includes("c alive 1"), node.swimTable().join());
   assert.ok(node.swimTable().includes("a alive 1"), node.swimTable().join());
 });
@@ -92,10 +92,10 @@ Deno.test("a forged address change at the incarnation ceiling can be refuted a s
   const tags = { node_id: "C" };
   node.receiveClaim("c", { status: "alive", incarnation: 1 }, undefined, tags);
   const forged = { status: "alive", incarnation: highest } as const;
-  node.receiveClaim("c", forged, addressOf("z"), tags);
+  node.receiveClaim("c", forged, nodeAddress("z"), tags);
   node.advance(1_000);
   const refuted = { status: "alive", incarnation: highest + 1 } as const;
-  node.receiveClaim("c", refuted, addressOf("c"), tags);
+  node.receiveClaim("c", refuted, nodeAddress("c"), tags);
   const [c] = node.serf.members().filter(({ name }) => name === "c");
   assert.equal(c?.host, "10.0.0.3");
 });
@@ -120,12 +120,12 @@ Deno.test("a Lamport time above the ceiling is rejected, and the clock keeps wor
     };
     node.receive("b", encodeUserPacket(encodeUserEvent(event)));
   }
-  assert.equal(statusIn(node, "c"), "alive");
+  assert.equal(memberStatus(node, "c"), "alive");
   leave(node, "c", lamportMax(SCRIPT_WALL_MS));
-  assert.equal(statusIn(node, "c"), "leaving");
+  assert.equal(memberStatus(node, "c"), "leaving");
   // The local node still refutes an intent about itself, and can still leave.
   leave(node, "a", lamportMax(SCRIPT_WALL_MS));
-  assert.equal(statusIn(node, "a"), "alive");
+  assert.equal(memberStatus(node, "a"), "alive");
   node.serf.leave(node.nowMs);
   node.advance(1_000);
 });
@@ -134,7 +134,7 @@ Deno.test("no packet is sent to port 0", () => {
   const node = nodeWith("b");
   const query = { ...QUERY, port: 0, name: "_serf_list-keys" };
   node.receive("b", encodeUserPacket(encodeQuery(query)));
-  const relay = { address: addressOf("b"), port: 0, node: "b" };
+  const relay = { address: nodeAddress("b"), port: 0, node: "b" };
   const message = encodeQueryResponse({
     lamportTime: 1,
     id: 1,
@@ -168,7 +168,7 @@ Deno.test("a member with invisible or control characters in its name is not adde
     node.receiveClaim(
       name,
       { status: "alive", incarnation: 1 },
-      addressOf("d"),
+      nodeAddress("d"),
     );
   }
   assert.deepEqual(node.serf.members().map(({ name }) => name), ["a", "b"]);
@@ -183,7 +183,7 @@ Deno.test("30,000 messages with extreme numbers cause no crash and leave every c
     node.serf.takeWork();
     node.serf.takeEvents();
   }
-  assert.equal(statusIn(node, "a"), "alive", `TEST_SEED=${SEED}`);
+  assert.equal(memberStatus(node, "a"), "alive", `TEST_SEED=${SEED}`);
   const wallMs = SCRIPT_WALL_MS + node.nowMs;
   const highest = incarnationMax(wallMs, "alive");
   for (const line of node.swimTable()) {
@@ -200,16 +200,17 @@ const NAMES = ["a", "b", "c", "", "x".repeat(128), "x".repeat(129), "é", "\0"];
 
 function extremeMessage(random: Random): Uint8Array {
   const pick = <T>(all: readonly T[]) => all[randomBelow(random, all.length)]!;
-  const number = (max = Infinity) => pick(NUMBERS.filter((one) => one <= max));
+  const number = (max = Infinity) =>
+    pick(NUMBERS.filter((value) => value <= max));
   const name = () => pick(NAMES);
   const port = () => number(65_535);
   const address = () =>
-    pick([addressOf("b"), new Uint8Array(3), new Uint8Array(16)]);
+    pick([nodeAddress("b"), new Uint8Array(3), new Uint8Array(16)]);
   const incarnation = number(U32_MAX);
   const from = name();
   const source = { address: address(), port: port(), name: name() };
   const seqNo = number(U32_MAX);
-  const makers: (() => Uint8Array)[] = [
+  const generators: (() => Uint8Array)[] = [
     () => encodePing({ seqNo, node: name(), source }),
     () =>
       encodeIndirectPing({
@@ -268,5 +269,5 @@ function extremeMessage(random: Random): Uint8Array {
         }),
       ),
   ];
-  return pick(makers)();
+  return pick(generators)();
 }

@@ -32,7 +32,7 @@ import { MEMBERS_MAX } from "../../../core/swim/swim_limits.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
 import { SEED } from "../../support/seed.ts";
 import { threadCpuMs } from "../../support/thread_cpu.ts";
-import { addressOf, ScriptedNode } from "./scripted_node.ts";
+import { nodeAddress, ScriptedNode } from "./scripted_node.ts";
 import { encodeUserStream } from "./wire/user_stream.ts";
 
 const isFull = Deno.env.get("SWIM_FUZZ") === "full";
@@ -42,11 +42,11 @@ const INPUT_MS_MAX = 500;
 const HEAP_GROWTH_BYTES_MAX = 256 * 1024 * 1024;
 
 const NO_BYTES = new Uint8Array(0);
-const SOURCE = { address: addressOf("b"), port: 7946, name: "b" };
+const SOURCE = { address: nodeAddress("b"), port: 7946, name: "b" };
 const ALIVE = {
   node: "b",
   incarnation: 3,
-  address: addressOf("b"),
+  address: nodeAddress("b"),
   port: 7946,
   meta: encodeTags({ k: "v" })!,
   versions: Uint8Array.of(1, 5, 2, 2, 5, 5),
@@ -56,7 +56,7 @@ const EVENT = { lamportTime: 4, name: "e", payload: Uint8Array.of(1) };
 const QUERY = {
   lamportTime: 5,
   id: 7,
-  address: addressOf("b"),
+  address: nodeAddress("b"),
   port: 7946,
   sourceNode: "b",
   filters: [Uint8Array.fromHex("0182a3546167a16ba445787072a22e2a")],
@@ -73,7 +73,7 @@ const RESPONSE = {
   flags: 1,
   payload: NO_BYTES,
 };
-const RELAYED = { address: addressOf("b"), port: 7946, node: "b" };
+const RELAYED = { address: nodeAddress("b"), port: 7946, node: "b" };
 
 const serfMessages = [
   encodeJoinIntent(INTENT),
@@ -88,7 +88,7 @@ const messages = [
   encodePing({ seqNo: 1, node: "a", source: SOURCE }),
   encodeIndirectPing({
     seqNo: 2,
-    target: addressOf("c"),
+    target: nodeAddress("c"),
     port: 7946,
     node: "c",
     wantsNack: true,
@@ -136,7 +136,7 @@ const streams = [
 
 Deno.test(`receive() survives ${PACKETS} mutated packets`, () => {
   const random = new SeededRandom(SEED);
-  const victim = new ScriptedNode("a");
+  const target = new ScriptedNode("a");
   const from = { host: "10.0.0.2", port: 7946 };
   const heapBefore = Deno.memoryUsage().heapUsed;
   for (let i = 0; i < PACKETS; i++) {
@@ -145,105 +145,105 @@ Deno.test(`receive() survives ${PACKETS} mutated packets`, () => {
       packets[randomBelow(random, packets.length)]!,
     );
     const tookMs = timed(() => {
-      victim.serf.receive(from, packet, victim.nowMs);
-      victim.nowMs += 5;
-      victim.serf.tick(victim.nowMs);
-      victim.serf.takeWork();
-      victim.serf.takeEvents();
+      target.serf.receive(from, packet, target.nowMs);
+      target.nowMs += 5;
+      target.serf.tick(target.nowMs);
+      target.serf.takeWork();
+      target.serf.takeEvents();
     });
     if (tookMs > INPUT_MS_MAX) fail(packet, `took ${tookMs} ms`);
   }
-  assert.ok(victim.serf.members().length <= MEMBERS_MAX);
+  assert.ok(target.serf.members().length <= MEMBERS_MAX);
   assert.ok(Deno.memoryUsage().heapUsed - heapBefore < HEAP_GROWTH_BYTES_MAX);
   assert.equal(
-    victim.serf.members().find(({ name }) => name === "a")?.status,
+    target.serf.members().find(({ name }) => name === "a")?.status,
     "alive",
   );
 });
 
 Deno.test(`receiveStream() survives ${STREAMS} mutated streams`, () => {
   const random = new SeededRandom(SEED);
-  const victim = new ScriptedNode("a");
+  const target = new ScriptedNode("a");
   const from = { host: "10.0.0.2", port: 7946 };
   for (let i = 0; i < STREAMS; i++) {
     const bytes = mutate(random, streams[randomBelow(random, streams.length)]!);
-    victim.nowMs += 50;
-    const streamId = victim.serf.acceptStream(from, victim.nowMs);
+    target.nowMs += 50;
+    const streamId = target.serf.acceptStream(from, target.nowMs);
     const middle = randomBelow(random, bytes.length + 1);
     const tookMs = timed(() => {
       if (streamId === undefined) return;
-      victim.serf.receiveStream(
+      target.serf.receiveStream(
         streamId,
         bytes.subarray(0, middle),
-        victim.nowMs,
+        target.nowMs,
       );
-      victim.serf.receiveStream(streamId, bytes.subarray(middle), victim.nowMs);
-      if (i % 2 === 0) victim.serf.endStream(streamId, "closed", victim.nowMs);
-      victim.serf.tick(victim.nowMs);
-      victim.serf.takeWork();
-      victim.serf.takeEvents();
+      target.serf.receiveStream(streamId, bytes.subarray(middle), target.nowMs);
+      if (i % 2 === 0) target.serf.endStream(streamId, "closed", target.nowMs);
+      target.serf.tick(target.nowMs);
+      target.serf.takeWork();
+      target.serf.takeEvents();
     });
     if (tookMs > INPUT_MS_MAX) fail(bytes, `took ${tookMs} ms`);
   }
-  assert.ok(victim.serf.members().length <= MEMBERS_MAX);
+  assert.ok(target.serf.members().length <= MEMBERS_MAX);
 });
 
 Deno.test("receiveStream() times out a stream whose message never completes", () => {
-  const victim = new ScriptedNode("a");
+  const target = new ScriptedNode("a");
   const from = { host: "10.0.0.2", port: 7946 };
-  const streamId = victim.serf.acceptStream(from, 0)!;
-  victim.serf.receiveStream(streamId, pushPull.subarray(0, 40), 0);
+  const streamId = target.serf.acceptStream(from, 0)!;
+  target.serf.receiveStream(streamId, pushPull.subarray(0, 40), 0);
   for (let second = 1; second < 10; second++) {
-    victim.advance(1000);
-    victim.serf.receiveStream(
+    target.advance(1000);
+    target.serf.receiveStream(
       streamId,
       pushPull.subarray(40, 41),
-      victim.nowMs,
+      target.nowMs,
     );
   }
-  assert.ok(!victim.takeOutput().some((line) => line.includes("closes")));
-  victim.advance(1000);
-  const output = victim.takeOutput().join("\n");
+  assert.ok(!target.takeOutput().some((line) => line.includes("closes")));
+  target.advance(1000);
+  const output = target.takeOutput().join("\n");
   assert.match(output, /stream \d+ sends error "timed out"/);
   assert.match(output, /stream \d+ closes/);
 });
 
 Deno.test("receiveStream() closes a stream that exceeds the size limit", () => {
-  const victim = new ScriptedNode("a");
+  const target = new ScriptedNode("a");
   const from = { host: "10.0.0.2", port: 7946 };
-  const streamId = victim.serf.acceptStream(from, 0)!;
+  const streamId = target.serf.acceptStream(from, 0)!;
   // The header announces a user message of 20 MiB, and more than that is sent.
   const head = Uint8Array.fromHex("0881aa557365724d73674c656ece01400000");
-  victim.serf.receiveStream(streamId, head, 0);
+  target.serf.receiveStream(streamId, head, 0);
   const piece = new Uint8Array(1024 * 1024);
   let sent = 0;
-  while (sent < 40 && !victim.takeOutput().join().includes("closes")) {
-    victim.serf.receiveStream(streamId, piece, 0);
+  while (sent < 40 && !target.takeOutput().join().includes("closes")) {
+    target.serf.receiveStream(streamId, piece, 0);
     sent++;
   }
   assert.ok(sent <= 20, `${sent} MiB were accepted`);
 });
 
 Deno.test("acceptStream() rejects the 129th concurrent stream", () => {
-  const victim = new ScriptedNode("a");
+  const target = new ScriptedNode("a");
   const from = { host: "10.0.0.2", port: 7946 };
   for (let i = 0; i < 128; i++) {
-    assert.notEqual(victim.serf.acceptStream(from, 0), undefined);
+    assert.notEqual(target.serf.acceptStream(from, 0), undefined);
   }
-  assert.equal(victim.serf.acceptStream(from, 0), undefined);
-  victim.advance(10_000);
-  assert.notEqual(victim.serf.acceptStream(from, victim.nowMs), undefined);
+  assert.equal(target.serf.acceptStream(from, 0), undefined);
+  target.advance(10_000);
+  assert.notEqual(target.serf.acceptStream(from, target.nowMs), undefined);
 });
 
 Deno.test("receive() emits at most 20 notices per second for a flood of bad packets", () => {
-  const victim = new ScriptedNode("a");
-  victim.takeOutput();
+  const target = new ScriptedNode("a");
+  target.takeOutput();
   const bad = Uint8Array.of(99);
-  for (let i = 0; i < 1000; i++) victim.receive("b", bad);
-  assert.equal(victim.takeOutput().length, 20);
-  victim.nowMs = 1000;
-  victim.receive("b", bad);
-  const [summary, next] = victim.takeOutput();
+  for (let i = 0; i < 1000; i++) target.receive("b", bad);
+  assert.equal(target.takeOutput().length, 20);
+  target.nowMs = 1000;
+  target.receive("b", bad);
+  const [summary, next] = target.takeOutput();
   assert.equal(summary, "notice 980 further notices were suppressed");
   assert.equal(
     next,
@@ -252,17 +252,17 @@ Deno.test("receive() emits at most 20 notices per second for a flood of bad pack
 });
 
 Deno.test("receiveStream() rejects a Serf state with a million empty event slots", () => {
-  const victim = new ScriptedNode("a");
+  const target = new ScriptedNode("a");
   const from = { host: "10.0.0.2", port: 7946 };
   // {Events: an array of a million empty maps}
   const head = Uint8Array.fromHex("0281a64576656e7473dd000f4240");
   const userState = new Uint8Array(head.length + 1_000_000).fill(0x80);
   userState.set(head);
-  const streamId = victim.serf.acceptStream(from, 0)!;
+  const streamId = target.serf.acceptStream(from, 0)!;
   const bytes = encodePushPull({ isJoin: false, nodes: [], userState });
-  victim.serf.receiveStream(streamId, bytes, 0);
+  target.serf.receiveStream(streamId, bytes, 0);
   assert.match(
-    victim.takeOutput().join(),
+    target.takeOutput().join(),
     /Serf state of a peer: it is malformed/,
   );
 });
@@ -312,6 +312,6 @@ function timed(action: () => void): number {
   return threadCpuMs() - startedAtMs;
 }
 
-function fail(input: Uint8Array, what: string): never {
-  throw new Error(`TEST_SEED=${SEED}: ${what}: ${input.toHex()}`);
+function fail(input: Uint8Array, problem: string): never {
+  throw new Error(`TEST_SEED=${SEED}: ${problem}: ${input.toHex()}`);
 }

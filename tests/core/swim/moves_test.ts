@@ -14,14 +14,14 @@ function alive(incarnation: number) {
   return { status: "alive", incarnation } as const;
 }
 
-function started(identity = {}): ScriptedNode {
+function startNode(identity = {}): ScriptedNode {
   const node = new ScriptedNode("a", identity);
   node.takeOutput();
   return node;
 }
 
 Deno.test("a member's new address is accepted immediately if its incarnation is higher", () => {
-  const node = started();
+  const node = startNode();
   node.receiveClaim("b", alive(1), OLD, B);
   node.takeOutput();
   node.receiveClaim("b", alive(2), NEW, B);
@@ -31,7 +31,7 @@ Deno.test("a member's new address is accepted immediately if its incarnation is 
 });
 
 Deno.test("a member that moved with a lower incarnation is sent its earlier claim once per second", () => {
-  const node = started();
+  const node = startNode();
   node.receiveClaim("b", alive(3), OLD, B);
   node.takeOutput();
   for (let times = 0; times < 3; times++) {
@@ -44,7 +44,7 @@ Deno.test("a member that moved with a lower incarnation is sent its earlier clai
 });
 
 Deno.test("a node refutes a claim from its previous address without reporting a conflict", () => {
-  const node = started({ node_id: "a" });
+  const node = startNode({ node_id: "a" });
   node.receiveClaim("a", alive(7), NEW, { node_id: "a" });
   assert.deepEqual(node.takeOutput(), [
     "notice Refuting an earlier claim about this node",
@@ -53,14 +53,19 @@ Deno.test("a node refutes a claim from its previous address without reporting a 
 });
 
 Deno.test("a long-running node reports a copy of itself and rate limits its refutations", () => {
-  const node = started({ node_id: "a" });
+  const node = startNode({ node_id: "a" });
   node.advance(30_000);
-  for (const [incarnation, told] of [[7, 8], [9, 8], [11, 8]] as const) {
+  for (
+    const [incarnation, expectedIncarnation] of [[7, 8], [9, 8], [
+      11,
+      8,
+    ]] as const
+  ) {
     node.takeOutput();
     node.receiveClaim("a", alive(incarnation), NEW, { node_id: "a" });
     const conflict = "event name_conflict a 10.0.0.1 10.0.0.77 ours";
     assert.ok(node.takeOutput().includes(conflict));
-    assert.deepEqual(node.swimTable(), [`a alive ${told}`]);
+    assert.deepEqual(node.swimTable(), [`a alive ${expectedIncarnation}`]);
     node.advance(10_000);
   }
   node.receiveClaim("a", alive(11), NEW, { node_id: "a" });
@@ -68,7 +73,7 @@ Deno.test("a long-running node reports a copy of itself and rate limits its refu
 });
 
 Deno.test("a claim to another member's name is always reported, and forwarded once per second", () => {
-  const node = started();
+  const node = startNode();
   node.receiveClaim("b", alive(1), OLD, B);
   node.takeOutput();
   for (let times = 0; times < 2; times++) {
@@ -82,7 +87,7 @@ Deno.test("a claim to another member's name is always reported, and forwarded on
 });
 
 Deno.test("a conflicting claim is not forwarded to the node's own address", () => {
-  const node = started();
+  const node = startNode();
   node.receiveClaim("b", alive(1), parseIp("10.0.0.1")!, B);
   node.takeOutput();
   node.receiveClaim("b", alive(2), NEW, { node_id: "another" });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import {
   type Claim,
   compareClaims,
-  judgeMove,
+  judgeTakeover,
   refutingIncarnation,
 } from "../../../core/swim/precedence.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
@@ -57,19 +57,19 @@ for (const { status, goneForMs, verdict } of MOVES) {
   Deno.test(`judgeTakeover() returns "${verdict}" for a member that has been ${status} for ${goneForMs} ms`, () => {
     const known = { status, incarnation: 1, statusChangedAtMs: 0 };
     const options = { nowMs: goneForMs, reclaimMs: 30_000 };
-    assert.equal(judgeMove(known, options), verdict);
+    assert.equal(judgeTakeover(known, options), verdict);
   });
 }
 
 Deno.test("receive() produces the same member table for any order of claims", () => {
-  const story = fc.record({
+  const scenario = fc.record({
     claims: fc.array(
       fc.record({ node: fc.constantFrom("b", "c", "d"), claim }),
       { minLength: 1, maxLength: 12 },
     ),
     seed: fc.nat(),
   });
-  fc.assert(fc.property(story, ({ claims, seed }) => {
+  fc.assert(fc.property(scenario, ({ claims, seed }) => {
     const first = tableAfter(claims);
     const random = new SeededRandom(seed);
     const shuffled = claims

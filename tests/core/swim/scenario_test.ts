@@ -22,7 +22,7 @@ import {
   encodeLeaveIntent,
 } from "../../../core/swim/wire/serf_messages.ts";
 import { formatIp, parseIp } from "../../../core/swim/wire/ip.ts";
-import { addressOf, ScriptedNode } from "./scripted_node.ts";
+import { nodeAddress, ScriptedNode } from "./scripted_node.ts";
 
 const DIRECTORY = new URL("./scenarios/", import.meta.url);
 
@@ -52,18 +52,18 @@ function play(script: string): string {
   return blocks.join("\n\n") + "\n";
 }
 
-function run(node: ScriptedNode, words: string[]): string[] {
-  const [command, first = "", second = "", third = ""] = words;
+function run(node: ScriptedNode, args: string[]): string[] {
+  const [command, first = "", second = "", third = ""] = args;
   const { serf } = node;
   switch (command) {
     case "claim": {
       const status = second as "alive" | "suspect" | "dead" | "left";
-      const host = words[4] === undefined ? undefined : parseIp(words[4])!;
+      const host = args[4] === undefined ? undefined : parseIp(args[4])!;
       node.receiveClaim(first, { status, incarnation: Number(third) }, host);
       break;
     }
     case "message":
-      node.receive(first, encodeNamed(first, second, Number(third), words[4]));
+      node.receive(first, encodeNamed(first, second, Number(third), args[4]));
       break;
     case "intent": {
       const lamportTime = Number(third);
@@ -76,7 +76,10 @@ function run(node: ScriptedNode, words: string[]): string[] {
       node.advance(Number(first));
       break;
     case "join":
-      serf.join({ host: formatIp(addressOf(first))!, port: 7946 }, node.nowMs);
+      serf.join(
+        { host: formatIp(nodeAddress(first))!, port: 7946 },
+        node.nowMs,
+      );
       break;
     case "leave":
       serf.leave(node.nowMs);
@@ -105,7 +108,7 @@ function encodeNamed(
   seqNo: number,
   target = "",
 ): Uint8Array {
-  const source = { address: addressOf(from), port: 7946, name: from };
+  const source = { address: nodeAddress(from), port: 7946, name: from };
   const payload = new Uint8Array(0);
   switch (kind) {
     case "ping":
@@ -117,7 +120,7 @@ function encodeNamed(
     case "indirect":
       return encodeIndirectPing({
         seqNo,
-        target: addressOf(target),
+        target: nodeAddress(target),
         port: 7946,
         node: target,
         wantsNack: true,

@@ -15,7 +15,7 @@ import {
   MESSAGE_TYPE,
   type PacketMessage,
 } from "../../../core/swim/wire/swim_messages.ts";
-import { closePacket, openPacket } from "../../../core/swim/wire/packet.ts";
+import { decodePacket, encodePacket } from "../../../core/swim/wire/packet.ts";
 import { PushPullDecoder } from "../../../core/swim/wire/push_pull_codec.ts";
 import { decodeSerfMessage } from "../../../core/swim/wire/serf_decoder.ts";
 import { encodeTags, type Tags } from "../../../core/swim/wire/tags.ts";
@@ -42,7 +42,7 @@ const PORT = 7946;
  * Returns the address of a node with a one-letter name: a is 10.0.0.1, b is
  * 10.0.0.2.
  */
-export function addressOf(name: string): Uint8Array {
+export function nodeAddress(name: string): Uint8Array {
   return Uint8Array.of(10, 0, 0, name.charCodeAt(0) - 96);
 }
 
@@ -56,7 +56,7 @@ export class ScriptedNode {
       name,
       tags: { rpc_addr: `10.0.0.1:8400`, ...identity },
       identityTag: "node_id",
-      advertiseAddress: addressOf(name),
+      advertiseAddress: nodeAddress(name),
       advertisePort: PORT,
       timings: TIMINGS_LAN,
       serfTimings: SERF_TIMINGS,
@@ -75,7 +75,7 @@ export class ScriptedNode {
   receiveClaim(
     node: string,
     claim: Claim,
-    host = addressOf(node),
+    host = nodeAddress(node),
     tags: Tags = {},
   ): void {
     const { incarnation, status } = claim;
@@ -96,11 +96,11 @@ export class ScriptedNode {
 
   /** Delivers a message in a packet from the node named `from`. */
   receive(from: string, message: Uint8Array): void {
-    const packet = closePacket(message, {
+    const packet = encodePacket(message, {
       envelope: SCRIPT_ENVELOPE,
       checksum: "without",
     });
-    const host = addressOf(from).join(".");
+    const host = nodeAddress(from).join(".");
     this.serf.receive({ host, port: PORT }, packet, this.nowMs);
   }
 
@@ -142,26 +142,28 @@ export class ScriptedNode {
   takeOutput(): string[] {
     const { packets, streams } = this.serf.takeWork();
     const lines = packets.map(({ to, bytes }) => {
-      const { messages } = openPacket(bytes, SCRIPT_ENVELOPE);
-      return `packet to ${to.host}: ${messages.map(tell).join(", ")}`;
+      const { messages } = decodePacket(bytes, SCRIPT_ENVELOPE);
+      return `packet to ${to.host}: ${messages.map(formatMessage).join(", ")}`;
     });
     for (const work of streams) {
       if (work.kind === "open") {
         lines.push(
           `stream ${work.streamId} to ${work.to.host}: ${
-            tellStream(work.bytes)
+            formatStreamMessage(work.bytes)
           }`,
         );
       } else if (work.kind === "send") {
-        lines.push(`stream ${work.streamId} sends ${tellStream(work.bytes)}`);
+        lines.push(
+          `stream ${work.streamId} sends ${formatStreamMessage(work.bytes)}`,
+        );
       } else lines.push(`stream ${work.streamId} closes`);
     }
-    for (const event of this.serf.takeEvents()) lines.push(tellEvent(event));
+    for (const event of this.serf.takeEvents()) lines.push(formatEvent(event));
     return lines;
   }
 }
 
-function tell(message: PacketMessage): string {
+function formatMessage(message: PacketMessage): string {
   switch (message.kind) {
     case "ping":
       return `ping ${message.node} #${message.seqNo}`;
@@ -173,7 +175,7 @@ function tell(message: PacketMessage): string {
     case "alive":
       return `alive ${message.node} ${message.incarnation}`;
     case "user":
-      return tellSerf(message.payload);
+      return formatSerfMessage(message.payload);
     default: {
       const { kind, node, incarnation, from } = message;
       return `${kind} ${node} ${incarnation} from ${from}`;
@@ -181,7 +183,7 @@ function tell(message: PacketMessage): string {
   }
 }
 
-function tellSerf(payload: Uint8Array): string {
+function formatSerfMessage(payload: Uint8Array): string {
   const message = decodeSerfMessage(payload);
   switch (message?.kind) {
     case "join":
@@ -192,7 +194,7 @@ function tellSerf(payload: Uint8Array): string {
   }
 }
 
-function tellStream(bytes: Uint8Array): string {
+function formatStreamMessage(bytes: Uint8Array): string {
   if (bytes[0] === MESSAGE_TYPE.pushPull) {
     const progress = new PushPullDecoder(1).decode(bytes);
     assert.ok(progress.kind === "complete");
@@ -208,7 +210,7 @@ function tellStream(bytes: Uint8Array): string {
   return `message type ${bytes[0]}`;
 }
 
-function tellEvent(event: GossipEvent): string {
+function formatEvent(event: GossipEvent): string {
   if ("member" in event) {
     return `event ${event.kind} ${event.member.name} ${event.member.host} ${event.member.status}`;
   }

@@ -16,11 +16,11 @@ Deno.test("suspicionMinMs() grows with the logarithm of the cluster size", () =>
 });
 
 Deno.test("suspicionTimeoutMs() falls from the maximum to the minimum as confirmations arrive", () => {
-  const figures = { confirmationsWanted: 3, minMs: 2000, maxMs: 30_000 };
+  const bounds = { expectedConfirmations: 3, minMs: 2000, maxMs: 30_000 };
   // The expected values come from memberlist's own tests.
   const expected = [30_000, 16_000, 7810, 2000, 2000];
   for (const [confirmations, timeoutMs] of expected.entries()) {
-    assert.equal(suspicionTimeoutMs(figures, confirmations), timeoutMs);
+    assert.equal(suspicionTimeoutMs(bounds, confirmations), timeoutMs);
   }
 });
 

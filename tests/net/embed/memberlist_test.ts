@@ -35,7 +35,7 @@ Deno.test("createMemberlist() nodes discover each other and report joins and lea
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
   await a.stop();
-  assert.deepEqual(seen.filter((one) => one.endsWith("b")).slice(0, 1), [
+  assert.deepEqual(seen.filter((line) => line.endsWith("b")).slice(0, 1), [
     "member_join b",
   ]);
   assert.ok(seen.includes("member_leave b"), seen.join());
@@ -100,13 +100,13 @@ Deno.test("changeKeys() installs and activates a key on all members", async () =
 });
 
 Deno.test("a user event is delivered right after a node with a later Lamport clock has joined", async () => {
-  const heard: string[] = [];
+  const delivered: string[] = [];
   const options = { bindAddr: "127.0.0.1:0", network: "local" } as const;
   const a = await createMemberlist({
     ...options,
     name: "a",
     onEvent: (event) => {
-      if (event.kind === "user_event") heard.push(event.name);
+      if (event.kind === "user_event") delivered.push(event.name);
     },
   });
   const b = await createMemberlist({ ...options, name: "b" });
@@ -119,7 +119,7 @@ Deno.test("a user event is delivered right after a node with a later Lamport clo
     for (let n = 0; n < 20; n++) send(late, `old ${n}`);
     await late.join([address]);
     send(b, "news");
-    await until("the event is delivered", () => heard.includes("news"));
+    await until("the event is delivered", () => delivered.includes("news"));
   } finally {
     for (const node of [a, b, late]) await node.stop();
   }

@@ -1,15 +1,12 @@
 /** Tests the retries, notices, timeout and cancellation of a join. */
 import assert from "node:assert/strict";
-import {
-  type JoinRequest,
-  joinUntilAnswered,
-} from "../../../net/gossip/join.ts";
+import { joinCluster, type JoinRequest } from "../../../net/gossip/join.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
 
 function request(
   time: VirtualTime,
   attempt: JoinRequest["attempt"],
-  more: Partial<JoinRequest> = {},
+  overrides: Partial<JoinRequest> = {},
 ): { request: JoinRequest; notices: string[] } {
   const notices: string[] = [];
   return {
@@ -31,7 +28,7 @@ function request(
       stopped: new AbortController().signal,
       attempt,
       notice: (text) => notices.push(text),
-      ...more,
+      ...overrides,
     },
   };
 }
@@ -44,7 +41,7 @@ Deno.test("joinCluster() retries with backoff and reports each failed round", as
     const failure = attemptsAtMs.length < 8 ? "refused" : undefined;
     return Promise.resolve(failure);
   });
-  const outcome = await time.settled(joinUntilAnswered(join.request), 100_000);
+  const outcome = await time.settled(joinCluster(join.request), 100_000);
   const answered = [{ host: "10.0.0.1", port: 1 }];
   assert.deepEqual(outcome, { ok: true, answered });
   assert.deepEqual(attemptsAtMs, [0, 1, 3, 7, 15, 31, 61, 91]);
@@ -61,7 +58,7 @@ Deno.test("joinCluster() contacts only addresses of the local address family", a
     seeds: ["dns:both"],
     onRound: ({ failures }) => assert.deepEqual(failures, []),
   });
-  const outcome = await time.settled(joinUntilAnswered(join.request), 100_000);
+  const outcome = await time.settled(joinCluster(join.request), 100_000);
   const answered = [{ host: "10.0.0.2", port: 8401 }];
   assert.deepEqual(outcome, { ok: true, answered });
 });
@@ -71,7 +68,7 @@ Deno.test("joinCluster() gives up after its timeout", async () => {
   const join = request(time, () => Promise.resolve("refused"), {
     timeoutMs: 10_000,
   });
-  const outcome = await time.settled(joinUntilAnswered(join.request), 100_000);
+  const outcome = await time.settled(joinCluster(join.request), 100_000);
   assert.deepEqual(outcome, { ok: false, reason: "timed_out" });
   assert.equal(time.monotonicMs(), 10_000);
 });
@@ -83,6 +80,6 @@ Deno.test("joinCluster() ends when the node stops, even during an attempt", asyn
     stopped: stop.signal,
   });
   time.after(500, () => stop.abort());
-  const outcome = await time.settled(joinUntilAnswered(join.request), 100_000);
+  const outcome = await time.settled(joinCluster(join.request), 100_000);
   assert.deepEqual(outcome, { ok: false, reason: "stopped" });
 });

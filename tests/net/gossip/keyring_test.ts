@@ -37,10 +37,14 @@ Deno.test("openSealedPacket() rejects a modified or truncated packet", () => {
   for (let i = 0; i < sealed.length; i++) {
     const changed = sealed.slice();
     changed[i]! ^= 0x80;
-    const cut = sealed.subarray(0, i);
+    const truncated = sealed.subarray(0, i);
     const options = { cipher, label: NONE };
     assert.equal(openSealedPacket(changed, options), undefined, `byte ${i}`);
-    assert.equal(openSealedPacket(cut, options), undefined, `length ${i}`);
+    assert.equal(
+      openSealedPacket(truncated, options),
+      undefined,
+      `length ${i}`,
+    );
   }
 });
 
@@ -56,12 +60,12 @@ Deno.test("openSealedStream() waits for the complete message and rejects an over
     message: MESSAGE,
   });
   const huge = Uint8Array.fromHex("0affffffff");
-  assert.equal(openSealedStream(huge, options).kind, "refused");
+  assert.equal(openSealedStream(huge, options).kind, "rejected");
 });
 
 Deno.test("keyrings can communicate throughout a key rotation", async () => {
   const [left, right] = [new Keyring([ONE]), new Keyring([ONE])];
-  const isUnderstood = (from: Keyring, by: Keyring) =>
+  const canDecrypt = (from: Keyring, by: Keyring) =>
     openSealedPacket(sealPacket(MESSAGE, { cipher: from, label: NONE }), {
       cipher: by,
       label: NONE,
@@ -69,13 +73,13 @@ Deno.test("keyrings can communicate throughout a key rotation", async () => {
   await left.add(TWO);
   await right.add(TWO);
   await left.use(TWO);
-  assert.ok(isUnderstood(left, right) && isUnderstood(right, left));
+  assert.ok(canDecrypt(left, right) && canDecrypt(right, left));
   await right.use(TWO);
   await left.remove(ONE);
-  assert.ok(isUnderstood(left, right) && isUnderstood(right, left));
+  assert.ok(canDecrypt(left, right) && canDecrypt(right, left));
   await right.remove(ONE);
   assert.deepEqual(left.list(), [TWO]);
-  assert.ok(!isUnderstood(new Keyring([ONE]), left));
+  assert.ok(!canDecrypt(new Keyring([ONE]), left));
 });
 
 Deno.test("Keyring rejects removing the primary key, unknown or invalid keys, and an empty key list", async () => {
@@ -135,8 +139,8 @@ Deno.test("openKeyring() accepts common variations of the key file and rejects m
       await Deno.writeTextFile(keyFile, text);
       assert.throws(open, { code: "corrupt" }, text);
     }
-    const utf16 = [...`\ufeff${ONE}`].flatMap((one) => {
-      const unit = one.charCodeAt(0);
+    const utf16 = [...`\ufeff${ONE}`].flatMap((character) => {
+      const unit = character.charCodeAt(0);
       return [unit & 0xff, unit >> 8];
     });
     await Deno.writeFile(keyFile, Uint8Array.from(utf16));

@@ -46,10 +46,10 @@ Deno.test("GossipNode survives closed ports, garbage packets and stalled streams
   await a.node.start();
   const { host, port } = a.node.local;
   const noise = dgram.createSocket("udp4");
-  const half = net.connect(port, host);
+  const stalled = net.connect(port, host);
   try {
     for (let i = 0; i < 100; i++) noise.send(new Uint8Array(i), port, host);
-    half.write(Uint8Array.fromHex("0683a44a6f"));
+    stalled.write(Uint8Array.fromHex("0683a44a6f"));
     // Nothing listens on this seed's port, so the join retries until it times
     // out.
     const outcome = await a.node.join([`127.0.0.1:${await freePort()}`], {
@@ -68,7 +68,7 @@ Deno.test("GossipNode survives closed ports, garbage packets and stalled streams
     assert.equal(a.node.members().length, 1);
   } finally {
     noise.close();
-    half.destroy();
+    stalled.destroy();
     await a.node.stop();
   }
 });

@@ -13,7 +13,10 @@ import { MsgpackReader } from "../../../../core/swim/wire/msgpack_reader.ts";
 import { MsgpackWriter } from "../../../../core/swim/wire/msgpack_writer.ts";
 import { encodeCompressed } from "../../../../core/swim/wire/compress.ts";
 import { encodeCompound } from "../../../../core/swim/wire/compound.ts";
-import { closePacket, openPacket } from "../../../../core/swim/wire/packet.ts";
+import {
+  decodePacket,
+  encodePacket,
+} from "../../../../core/swim/wire/packet.ts";
 import {
   encodePushPull,
   type PushPullNode,
@@ -65,10 +68,10 @@ Deno.test("MsgpackReader rejects deeply nested values when skipping", () => {
 });
 
 Deno.test("MsgpackReader reports any truncated input as incomplete", () => {
-  const whole = new MsgpackWriter().map(2).text("a").array(2).integer(70_000)
+  const encoded = new MsgpackWriter().map(2).text("a").array(2).integer(70_000)
     .float(1.5).text("b").raw(new Uint8Array(300)).finish();
-  for (let length = 0; length < whole.length; length++) {
-    const reader = new MsgpackReader(whole.subarray(0, length));
+  for (let length = 0; length < encoded.length; length++) {
+    const reader = new MsgpackReader(encoded.subarray(0, length));
     reader.skip();
     assert.equal(reader.failure, "incomplete", `truncated at ${length}`);
   }
@@ -99,8 +102,8 @@ Deno.test("decodeMessage() round-trips an indirect ping", () => {
 Deno.test("lzwDecompress() round-trips any input", () => {
   // Small alphabets produce long dictionary entries, and long inputs clear the
   // dictionary.
-  const input = fc.integer({ min: 1, max: 255 }).chain((most) =>
-    fc.uint8Array({ maxLength: 40_000, size: "max", max: most })
+  const input = fc.integer({ min: 1, max: 255 }).chain((maxByte) =>
+    fc.uint8Array({ maxLength: 40_000, size: "max", max: maxByte })
   );
   fc.assert(
     fc.property(input, (plain) => {
@@ -128,42 +131,42 @@ Deno.test("formatIp() formats an IPv4-mapped address as IPv4", () => {
   assert.equal(formatIp(mapped), "127.0.0.1");
 });
 
-Deno.test("openPacket() drops a packet whose checksum is wrong", () => {
-  const packet = closePacket(Uint8Array.of(11, 0x80), {
+Deno.test("decodePacket() drops a packet whose checksum is wrong", () => {
+  const packet = encodePacket(Uint8Array.of(11, 0x80), {
     envelope: PLAIN,
     checksum: "with",
   });
-  assert.equal(openPacket(packet, PLAIN).messages.length, 1);
+  assert.equal(decodePacket(packet, PLAIN).messages.length, 1);
   packet[packet.length - 1]! ^= 1;
-  assert.deepEqual(openPacket(packet, PLAIN).faults, ["checksum"]);
+  assert.deepEqual(decodePacket(packet, PLAIN).errors, ["checksum"]);
 });
 
-Deno.test("openPacket() drops a packet with another label", () => {
+Deno.test("decodePacket() drops a packet with another label", () => {
   const red = { ...PLAIN, label: new TextEncoder().encode("red") };
   const blue = { ...PLAIN, label: new TextEncoder().encode("blue") };
-  const packet = closePacket(Uint8Array.of(11, 0x80), {
+  const packet = encodePacket(Uint8Array.of(11, 0x80), {
     envelope: red,
     checksum: "without",
   });
-  assert.equal(openPacket(packet, red).messages.length, 1);
-  assert.deepEqual(openPacket(packet, blue).faults, ["label"]);
-  assert.deepEqual(openPacket(packet, PLAIN).faults, ["label"]);
+  assert.equal(decodePacket(packet, red).messages.length, 1);
+  assert.deepEqual(decodePacket(packet, blue).errors, ["label"]);
+  assert.deepEqual(decodePacket(packet, PLAIN).errors, ["label"]);
 });
 
-Deno.test("openPacket() enforces the message limit across nested compound messages", () => {
+Deno.test("decodePacket() enforces the message limit across nested compound messages", () => {
   let packet: Uint8Array = Uint8Array.of(11, 0x80);
   for (let depth = 0; depth < 3; depth++) {
     packet = encodeCompound(new Array(30).fill(packet));
   }
-  const opened = openPacket(packet, PLAIN);
+  const opened = decodePacket(packet, PLAIN);
   assert.equal(opened.messages.length, 1024);
-  assert.ok(opened.faults.includes("limit"));
+  assert.ok(opened.errors.includes("limit"));
 });
 
-Deno.test("openPacket() rejects a decompression bomb", () => {
+Deno.test("decodePacket() rejects a decompression bomb", () => {
   const bomb = encodeCompressed(new Uint8Array(10_000_000));
   assert.ok(bomb.length < 65_536);
-  assert.deepEqual(openPacket(bomb, PLAIN).faults, ["compression"]);
+  assert.deepEqual(decodePacket(bomb, PLAIN).errors, ["compression"]);
 });
 
 const node: fc.Arbitrary<PushPullNode> = fc.record({
@@ -215,5 +218,5 @@ Deno.test("StreamReader rejects a header that announces too many nodes", () => {
   const bytes = new MsgpackWriter().byte(6).map(1)
     .text("Nodes").integer(1_000_000).finish();
   const reader = new StreamReader(PLAIN, "dialled_by_peer");
-  assert.equal(reader.push(bytes).kind, "refused");
+  assert.equal(reader.push(bytes).kind, "rejected");
 });

@@ -1,12 +1,12 @@
 /** Tests that the payloads of key queries match Serf's encoding. */
 import assert from "node:assert/strict";
 import {
-  decodeKeyAnswer,
   decodeKeyRequest,
-  encodeKeyAnswer,
+  decodeKeyResponse,
   encodeKeyRequest,
+  encodeKeyResponse,
+  findKeyOperation,
   KEY_QUERIES,
-  keyOperationOf,
 } from "../../../../core/swim/wire/serf_keys.ts";
 
 const KEY = new Uint8Array(16).fill(1);
@@ -27,18 +27,18 @@ Deno.test("decodeKeyRequest() rejects an overlong key, a missing key and other t
 });
 
 Deno.test("decodeKeyResponse() round-trips a response and accepts one without a primary key", () => {
-  const answer = {
-    isDone: true,
+  const response = {
+    isSuccess: true,
     message: "",
     keys: ["AQ==", "Ag=="],
     primaryKey: "AQ==",
   };
-  assert.deepEqual(decodeKeyAnswer(encodeKeyAnswer(answer)), answer);
+  assert.deepEqual(decodeKeyResponse(encodeKeyResponse(response)), response);
   const older = Uint8Array.fromHex(
     "0882a6526573756c74c3a74d657373616765a26e6f",
   );
-  assert.deepEqual(decodeKeyAnswer(older), {
-    isDone: true,
+  assert.deepEqual(decodeKeyResponse(older), {
+    isSuccess: true,
     message: "no",
     keys: [],
     primaryKey: "",
@@ -47,7 +47,7 @@ Deno.test("decodeKeyResponse() round-trips a response and accepts one without a 
 
 Deno.test("findKeyOperation() recognizes only the four key queries", () => {
   for (const [operation, name] of Object.entries(KEY_QUERIES)) {
-    assert.equal(keyOperationOf(name), operation);
+    assert.equal(findKeyOperation(name), operation);
   }
-  assert.equal(keyOperationOf("_serf_ping"), undefined);
+  assert.equal(findKeyOperation("_serf_ping"), undefined);
 });

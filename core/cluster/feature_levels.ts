@@ -75,12 +75,14 @@ export function checkRaise(
     supportedLevel < level
   );
   if (outdated.length > 0) {
-    const verb = outdated.length === 1 ? "runs" : "run";
+    const predicate = outdated.length === 1 ? "runs" : "run";
     // The error is retryable, so a worker started during a rolling upgrade
     // waits until it is complete.
     return new ProglogError(
       "unavailable",
-      `${action}: ${joinNames(outdated)} ${verb} a version before ${version}`,
+      `${action}: ${
+        joinNames(outdated)
+      } ${predicate} a version before ${version}`,
       { details: { kind: "feature_unsupported" }, outcome: "not_done" },
     );
   }
@@ -91,12 +93,12 @@ export function checkRaise(
     supportedLevel === undefined || !isUp
   );
   if (unknown.length === 0) return undefined;
-  const verb = unknown.length === 1 ? "is" : "are";
+  const predicate = unknown.length === 1 ? "is" : "are";
   return new ProglogError(
     "unavailable",
     `${action}: ${
       joinNames(unknown)
-    } ${verb} down, and every member must confirm that it runs ${version} or later`,
+    } ${predicate} down, and every member must confirm that it runs ${version} or later`,
     { details: { kind: "feature_unconfirmed" }, outcome: "not_done" },
   );
 }

@@ -76,8 +76,7 @@ export interface CommittedEntry {
 /**
  * One section of the replicated state. An implementation must be deterministic:
  * 1. The state depends only on the committed entries, and not on clocks,
- *    randomness
- *    or the order in which messages arrive.
+ *    randomness or the order in which messages arrive.
  * 2. Equal states encode to equal bytes.
  */
 export interface ReplicatedState {

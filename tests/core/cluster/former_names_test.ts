@@ -1,6 +1,7 @@
-// Tests how the former names of renamed nodes are filtered from the gossip
-// members.
-
+/**
+ * Tests how the former names of renamed nodes are filtered from the gossip
+ * members.
+ */
 import assert from "node:assert/strict";
 import { withoutFormerNames } from "../../../core/cluster/node_view.ts";
 

@@ -1,5 +1,4 @@
-// Tests how JobDispatch assigns the jobs of a work queue to workers.
-
+/** Tests how JobDispatch assigns the jobs of a work queue to workers. */
 import assert from "node:assert/strict";
 import { JobDispatch } from "../../../core/cluster/job_dispatch.ts";
 import { SEED } from "../../support/seed.ts";

@@ -1,5 +1,4 @@
-// Tests the conversion of gossip members and their tags to node views.
-
+/** Tests the conversion of gossip members and their tags to node views. */
 import assert from "node:assert/strict";
 import {
   nodeTags,

@@ -1,5 +1,4 @@
-// Tests the work queue section, its command codec and OffsetRuns.
-
+/** Tests the work queue section, its command codec and OffsetRuns. */
 import assert from "node:assert/strict";
 import { ByteReader, ByteWriter } from "../../../core/byte_codec.ts";
 import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";

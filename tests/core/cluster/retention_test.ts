@@ -1,5 +1,4 @@
-// Tests how unfinished jobs affect the retention of a log.
-
+/** Tests how unfinished jobs affect the retention of a log. */
 import assert from "node:assert/strict";
 import { OffsetRuns } from "../../../core/cluster/offset_runs.ts";
 import { computeStartOffset } from "../../../core/cluster/retention.ts";

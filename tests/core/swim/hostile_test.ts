@@ -215,10 +215,10 @@ Deno.test("receiveStream() closes a stream that exceeds the size limit", () => {
   // The header announces a user message of 20 MiB, and more than that is sent.
   const head = Uint8Array.fromHex("0881aa557365724d73674c656ece01400000");
   target.serf.receiveStream(streamId, head, 0);
-  const piece = new Uint8Array(1024 * 1024);
+  const chunk = new Uint8Array(1024 * 1024);
   let sent = 0;
   while (sent < 40 && !target.takeOutput().join().includes("closes")) {
-    target.serf.receiveStream(streamId, piece, 0);
+    target.serf.receiveStream(streamId, chunk, 0);
     sent++;
   }
   assert.ok(sent <= 20, `${sent} MiB were accepted`);

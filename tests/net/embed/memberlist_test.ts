@@ -1,5 +1,6 @@
-// Tests the public memberlist API with real nodes on the loopback interface.
-
+/**
+ * Tests the public memberlist API with real nodes on the loopback interface.
+ */
 import assert from "node:assert/strict";
 import { createMemberlist } from "../../../net/embed/memberlist.ts";
 import { until } from "../../support/serf_agent.ts";

@@ -185,15 +185,15 @@ Deno.test("StreamReader reads a push/pull in chunks of any size", () => {
     nodes: fc.array(node, { maxLength: 20 }),
     userState: fc.uint8Array({ maxLength: 500 }),
     form: fc.constantFrom("plain", "compressed"),
-    pieceBytes: fc.integer({ min: 1, max: 400 }),
+    chunkBytes: fc.integer({ min: 1, max: 400 }),
   });
-  fc.assert(fc.property(parts, ({ form, pieceBytes, ...state }) => {
+  fc.assert(fc.property(parts, ({ form, chunkBytes, ...state }) => {
     const plain = encodePushPull(state);
     const bytes = form === "plain" ? plain : encodeCompressed(plain);
     const reader = new StreamReader(PLAIN, "dialled_by_peer");
-    for (let at = 0; at < bytes.length; at += pieceBytes) {
-      const progress = reader.push(bytes.subarray(at, at + pieceBytes));
-      if (at + pieceBytes < bytes.length) {
+    for (let at = 0; at < bytes.length; at += chunkBytes) {
+      const progress = reader.push(bytes.subarray(at, at + chunkBytes));
+      if (at + chunkBytes < bytes.length) {
         assert.equal(progress.kind, "incomplete");
         continue;
       }

@@ -159,8 +159,11 @@ function asked(args: readonly string[]) {
 /** The executable of a commit, made by its own script. */
 async function builtAt(commit: string, directory: string): Promise<string> {
   const sources = join(directory, "sources");
-  const script = `mkdir "$1" && git archive "$0" | tar -x -C "$1" &&
-    cd "$1" && "$2" run -A scripts/release/compile.ts --output "$1/proglog"`;
+  // Up to version 0.2.0, the build script is scripts/compile.ts.
+  const script = `mkdir "$1"; git archive "$0" | tar -x -C "$1"; cd "$1"
+    compile=scripts/release/compile.ts
+    [ -e $compile ] || compile=scripts/compile.ts
+    "$2" run -A $compile --output "$1/proglog"`;
   const { success } = await new Deno.Command("sh", {
     args: ["-ec", script, commit, sources, Deno.execPath()],
     cwd: ROOT,

@@ -15,7 +15,7 @@ const RUNTIMES = new Map<Target, Uint8Array>([
   ["linux-amd64", new TextEncoder().encode("one")],
   ["linux-arm64", new TextEncoder().encode("another")],
 ]);
-const SAME_AGAIN = `import { release } from "${ROOT}/scripts/release.ts";
+const SAME_AGAIN = `import { release } from "${ROOT}/scripts/release/release.ts";
 const bytesOf = (text) => new TextEncoder().encode(text);
 const runtimes = new Map([
   ["linux-amd64", bytesOf("one")],

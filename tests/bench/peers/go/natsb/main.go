@@ -1,4 +1,4 @@
-// natsb: NATS JetStream driver.
+// Command natsb benchmarks NATS JetStream, with one stream as the log.
 package main
 
 import (
@@ -14,31 +14,32 @@ import (
 )
 
 var (
-	url     = flag.String("url", "nats://127.0.0.1:4222", "servers")
-	reps    = flag.Int("r", 1, "stream replicas")
-	conns   = flag.Int("conns", 0, "connections (0: 1 for c=1, else 4)")
-	tlsdir  = flag.String("tls", "", "directory with ca.pem client.pem client-key.pem: use mTLS")
-	pending = flag.Int("pending", 4000, "max async pending")
+	url      = flag.String("url", "nats://127.0.0.1:4222", "servers")
+	replicas = flag.Int("r", 1, "stream replicas")
+	conns    = flag.Int("conns", 0, "connections (0: 1 for c=1, else 4)")
+	tlsDir   = flag.String("tls", "", "directory with ca.pem client.pem client-key.pem: use mTLS")
+	pending  = flag.Int("pending", 4000, "max async pending")
 )
 
-type drv struct {
+// driver implements bench.Driver.
+type driver struct {
 	nc []*nats.Conn
 	js []nats.JetStreamContext
 }
 
-func tlsOpt() nats.Option {
+func tlsOption() nats.Option {
 	return func(o *nats.Options) error {
-		if *tlsdir == "" {
+		if *tlsDir == "" {
 			return nil
 		}
-		if err := nats.RootCAs(*tlsdir + "/ca.pem")(o); err != nil {
+		if err := nats.RootCAs(*tlsDir + "/ca.pem")(o); err != nil {
 			return err
 		}
-		return nats.ClientCert(*tlsdir+"/client.pem", *tlsdir+"/client-key.pem")(o)
+		return nats.ClientCert(*tlsDir+"/client.pem", *tlsDir+"/client-key.pem")(o)
 	}
 }
 
-func (d *drv) Open(workers int) error {
+func (d *driver) Open(workers int) error {
 	n := *conns
 	if n == 0 {
 		n = 1
@@ -48,7 +49,7 @@ func (d *drv) Open(workers int) error {
 	}
 	d.nc, d.js = nil, nil
 	for i := 0; i < n; i++ {
-		nc, err := nats.Connect(*url, nats.ReconnectWait(20*time.Millisecond), nats.ReconnectJitter(0, 0), nats.MaxReconnects(-1), nats.Timeout(2*time.Second), tlsOpt())
+		nc, err := nats.Connect(*url, nats.ReconnectWait(20*time.Millisecond), nats.ReconnectJitter(0, 0), nats.MaxReconnects(-1), nats.Timeout(2*time.Second), tlsOption())
 		if err != nil {
 			return err
 		}
@@ -61,45 +62,51 @@ func (d *drv) Open(workers int) error {
 	}
 	return nil
 }
-func (d *drv) Reset() error {
+
+// Reset recreates the stream.
+func (d *driver) Reset() error {
 	d.js[0].DeleteStream("B")
-	_, err := d.js[0].AddStream(&nats.StreamConfig{Name: "B", Subjects: []string{"b"}, Storage: nats.FileStorage, Replicas: *reps, Retention: nats.LimitsPolicy, Discard: nats.DiscardOld})
+	_, err := d.js[0].AddStream(&nats.StreamConfig{Name: "B", Subjects: []string{"b"}, Storage: nats.FileStorage, Replicas: *replicas, Retention: nats.LimitsPolicy, Discard: nats.DiscardOld})
 	return err
 }
-func (d *drv) Produce(ctx context.Context, w int, p []byte) error {
-	_, err := d.js[w%len(d.js)].Publish("b", p, nats.Context(ctx))
+
+func (d *driver) Produce(ctx context.Context, worker int, value []byte) error {
+	_, err := d.js[worker%len(d.js)].Publish("b", value, nats.Context(ctx))
 	return err
 }
-func (d *drv) Pipe(n int, p []byte) error {
+
+// Stream publishes asynchronously and waits for all acknowledgements.
+func (d *driver) Stream(n int, value []byte) error {
 	js := d.js[0]
-	var bad int64
-	fs := make([]nats.PubAckFuture, 0, n)
+	var failed int64
+	futures := make([]nats.PubAckFuture, 0, n)
 	for i := 0; i < n; i++ {
-		f, err := js.PublishAsync("b", p, nats.StallWait(10*time.Second))
+		f, err := js.PublishAsync("b", value, nats.StallWait(10*time.Second))
 		if err != nil {
 			return err
 		}
-		fs = append(fs, f)
+		futures = append(futures, f)
 	}
 	<-js.PublishAsyncComplete()
-	for _, f := range fs {
+	for _, f := range futures {
 		select {
 		case <-f.Ok():
 		case <-f.Err():
-			bad++
+			failed++
 		}
 	}
-	if bad > 0 {
-		return fmt.Errorf("%d not acked", bad)
+	if failed > 0 {
+		return fmt.Errorf("%d not acked", failed)
 	}
 	return nil
 }
-func (d *drv) ReadAll(n int, f func([]byte)) (int, int64, error) {
-	si, err := d.js[0].StreamInfo("B")
+
+func (d *driver) ReadAll(n int, f func([]byte)) (int, int64, error) {
+	info, err := d.js[0].StreamInfo("B")
 	if err != nil {
 		return 0, 0, err
 	}
-	want := int64(si.State.Msgs)
+	want := int64(info.State.Msgs)
 	if n >= 0 && int64(n) < want {
 		want = int64(n)
 	}
@@ -126,8 +133,9 @@ func (d *drv) ReadAll(n int, f func([]byte)) (int, int64, error) {
 	}
 	return int(got), bytes, nil
 }
-func (d *drv) Live(f func([]byte)) (func(), error) {
-	nc, err := nats.Connect(*url, tlsOpt())
+
+func (d *driver) Follow(f func([]byte)) (func(), error) {
+	nc, err := nats.Connect(*url, tlsOption())
 	if err != nil {
 		return nil, err
 	}
@@ -138,23 +146,29 @@ func (d *drv) Live(f func([]byte)) (func(), error) {
 	}
 	return func() { sub.Unsubscribe(); nc.Close() }, nil
 }
-func (d *drv) Async(p []byte, done func(error)) error {
+
+func (d *driver) ProduceAsync(value []byte, done func(error)) error {
 	go func() {
-		ctx, c := context.WithTimeout(context.Background(), 5*time.Second)
-		defer c()
-		_, err := d.js[0].Publish("b", p, nats.Context(ctx), nats.RetryAttempts(0))
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		_, err := d.js[0].Publish("b", value, nats.Context(ctx), nats.RetryAttempts(0))
 		done(err)
 	}()
 	return nil
 }
-func (d *drv) Leader() (string, error) {
-	si, err := d.js[0].StreamInfo("B")
+
+func (d *driver) Leader() (string, error) {
+	info, err := d.js[0].StreamInfo("B")
 	if err != nil {
 		return "", err
 	}
-	if si.Cluster == nil {
+	if info.Cluster == nil {
 		return "", fmt.Errorf("no cluster")
 	}
-	return si.Cluster.Leader, nil
+	return info.Cluster.Leader, nil
 }
-func main() { flag.Parse(); bench.Main(&drv{}) }
+
+func main() {
+	flag.Parse()
+	bench.Main(&driver{})
+}

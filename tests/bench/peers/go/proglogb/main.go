@@ -1,4 +1,4 @@
-// proglogb: proglog driver over gRPC (log.v1.Log), mutual TLS.
+// Command proglogb benchmarks proglog through the log.v1.Log gRPC service.
 package main
 
 import (
@@ -29,57 +29,59 @@ import (
 )
 
 var (
-	url     = flag.String("url", "127.0.0.1:8440", "addresses, comma separated")
-	names   = flag.String("names", "p1,p2,p3", "their names in -pids, in the same order (w6)")
-	certs   = flag.String("certs", "certs", "directory of `proglog certs init`; none: no TLS")
-	who     = flag.String("cn", "root", "client certificate: NAME-client.pem")
-	to      = flag.String("to", "any", "any: round robin over -url; leader: ask GetServers, go there")
-	conns   = flag.Int("conns", 0, "channels (0: 1 for c=1, else 4)")
-	batch   = flag.Int("batch", 1000, "w2: records a message; 1: one in `record`, as the book")
-	window  = flag.Int("window", 0, "w2: messages without an ack per stream (0: 64, or 8192 for -batch 1)")
-	streams = flag.Int("streams", 1, "w2: parallel ProduceStreams")
-	read    = flag.String("read", "batch", "w3 w5: batch, or one: one record a message, as the book")
-	rbytes  = flag.Int("rbytes", 1<<20, "w3: batch_bytes_max")
-	async   = flag.String("async", "unary", "w5 w6: unary, or stream: all on one ProduceStream")
-	retry   = flag.Bool("retry", false, "w1 w5 w6 (unary): producer ids and sequences, and tries until the deadline")
-	compr   = flag.Bool("gzip", false, "compress requests")
+	url       = flag.String("url", "127.0.0.1:8440", "addresses, comma separated")
+	names     = flag.String("names", "p1,p2,p3", "node names as in -pids, in the order of -url (failover)")
+	certs     = flag.String("certs", "certs", "certificate directory, or none to disable TLS")
+	subject   = flag.String("cn", "root", "client certificate: NAME-client.pem")
+	to        = flag.String("to", "any", "any: round robin over -url; leader: connect to the leader")
+	conns     = flag.Int("conns", 0, "channels (0: 1 for c=1, else 4)")
+	batch     = flag.Int("batch", 1000, "stream: records per message; 1 uses the single record field")
+	window    = flag.Int("window", 0, "stream: messages without an ack per stream (0: 64, or 8192 for -batch 1)")
+	streams   = flag.Int("streams", 1, "stream: parallel ProduceStreams")
+	read      = flag.String("read", "batch", "read, latency: batch, or one for a single record per message")
+	readBytes = flag.Int("rbytes", 1<<20, "read: batch_bytes_max")
+	async     = flag.String("async", "unary", "latency, failover: unary, or stream: all on one ProduceStream")
+	retry     = flag.Bool("retry", false, "retry unary requests with producer IDs until the deadline")
+	useGzip   = flag.Bool("gzip", false, "compress requests")
 )
 
-// One gRPC channel per connection; with -to leader the channels move with the leader.
-type drv struct {
-	cl     []pb.LogClient
-	cc     []*grpc.ClientConn
-	mr     []*manual.Resolver
-	base   uint64 // first offset after Reset
-	reset  bool
-	prodMu sync.Mutex
-	prod   []*producer // free idempotent producers: no more than were ever in flight
-	stream *ackStream
-	look   sync.Mutex
-	lookT  time.Time
+// driver implements bench.Driver with one gRPC channel per connection. With
+// -to leader, the channels follow the leader.
+type driver struct {
+	clients     []pb.LogClient
+	channels    []*grpc.ClientConn
+	resolvers   []*manual.Resolver
+	base        uint64 // first offset after Reset
+	reset       bool
+	producersMu sync.Mutex
+	producers   []*producer // pool of idle idempotent producers
+	stream      *ackStream
+	lookupMu    sync.Mutex
+	lastLookup  time.Time
 }
 
 type producer struct{ id, seq uint64 }
 
-func (d *drv) producer() *producer {
-	d.prodMu.Lock()
-	defer d.prodMu.Unlock()
-	k := len(d.prod) - 1
+func (d *driver) takeProducer() *producer {
+	d.producersMu.Lock()
+	defer d.producersMu.Unlock()
+	k := len(d.producers) - 1
 	if k < 0 {
 		return &producer{id: rand.Uint64() | 1}
 	}
-	s := d.prod[k]
-	d.prod = d.prod[:k]
+	s := d.producers[k]
+	d.producers = d.producers[:k]
 	return s
 }
-func (d *drv) free(s *producer) {
-	d.prodMu.Lock()
-	d.prod = append(d.prod, s)
-	d.prodMu.Unlock()
+
+func (d *driver) releaseProducer(s *producer) {
+	d.producersMu.Lock()
+	d.producers = append(d.producers, s)
+	d.producersMu.Unlock()
 }
 
-func tlsCfg() (*tls.Config, error) {
-	crt, err := tls.LoadX509KeyPair(*certs+"/"+*who+"-client.pem", *certs+"/"+*who+"-client-key.pem")
+func loadTLSConfig() (*tls.Config, error) {
+	certificate, err := tls.LoadX509KeyPair(*certs+"/"+*subject+"-client.pem", *certs+"/"+*subject+"-client-key.pem")
 	if err != nil {
 		return nil, err
 	}
@@ -91,13 +93,13 @@ func tlsCfg() (*tls.Config, error) {
 	if !pool.AppendCertsFromPEM(ca) {
 		return nil, fmt.Errorf("no certificate in %s/ca.pem", *certs)
 	}
-	return &tls.Config{Certificates: []tls.Certificate{crt}, RootCAs: pool, ServerName: "127.0.0.1"}, nil
+	return &tls.Config{Certificates: []tls.Certificate{certificate}, RootCAs: pool, ServerName: "127.0.0.1"}, nil
 }
 
 func dial(addrs []string) (*grpc.ClientConn, *manual.Resolver, error) {
 	r, cleanup := manual.GenerateAndRegisterManualResolver()
 	_ = cleanup // one driver per process
-	r.InitialState(resolver.State{Addresses: list(addrs)})
+	r.InitialState(resolver.State{Addresses: toAddresses(addrs)})
 	o := []grpc.DialOption{
 		grpc.WithDefaultServiceConfig(`{"loadBalancingPolicy":"round_robin"}`),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.6, MaxDelay: 500 * time.Millisecond}, MinConnectTimeout: 2 * time.Second}),
@@ -107,27 +109,28 @@ func dial(addrs []string) (*grpc.ClientConn, *manual.Resolver, error) {
 	if *certs == "none" {
 		o = append(o, grpc.WithInsecure())
 	} else {
-		c, err := tlsCfg()
+		c, err := loadTLSConfig()
 		if err != nil {
 			return nil, nil, err
 		}
 		o = append(o, grpc.WithTransportCredentials(credentials.NewTLS(c)))
 	}
-	if *compr {
+	if *useGzip {
 		o = append(o, grpc.WithDefaultCallOptions(grpc.UseCompressor("gzip")))
 	}
-	cc, err := grpc.Dial(r.Scheme()+":///proglog", o...)
-	return cc, r, err
+	channel, err := grpc.Dial(r.Scheme()+":///proglog", o...)
+	return channel, r, err
 }
 
-func list(addrs []string) (l []resolver.Address) {
+func toAddresses(addrs []string) (l []resolver.Address) {
 	for _, a := range addrs {
 		l = append(l, resolver.Address{Addr: a})
 	}
 	return
 }
 
-func (d *drv) Open(workers int) error {
+// Open creates the gRPC channels.
+func (d *driver) Open(workers int) error {
 	n := *conns
 	if n == 0 {
 		n = 1
@@ -135,25 +138,26 @@ func (d *drv) Open(workers int) error {
 			n = 4
 		}
 	}
-	for _, c := range d.cc {
+	for _, c := range d.channels {
 		c.Close()
 	}
-	d.cl, d.cc, d.mr, d.stream = nil, nil, nil, nil
+	d.clients, d.channels, d.resolvers, d.stream = nil, nil, nil, nil
 	for i := 0; i < n; i++ {
 		c, r, err := dial(strings.Split(*url, ","))
 		if err != nil {
 			return err
 		}
-		d.cc, d.mr, d.cl = append(d.cc, c), append(d.mr, r), append(d.cl, pb.NewLogClient(c))
+		d.channels, d.resolvers, d.clients = append(d.channels, c), append(d.resolvers, r), append(d.clients, pb.NewLogClient(c))
 	}
 	rand.Seed(time.Now().UnixNano())
 	if *to == "leader" {
-		return d.follow(10 * time.Second)
+		return d.findLeader(10 * time.Second)
 	}
 	return nil
 }
 
-func (d *drv) servers() ([]*pb.Server, error) { // whoever answers, asked one by one
+// servers returns the server list of the first node that knows the leader.
+func (d *driver) servers() ([]*pb.Server, error) {
 	var last error
 	for _, a := range strings.Split(*url, ",") {
 		c, _, err := dial([]string{a})
@@ -177,20 +181,20 @@ func (d *drv) servers() ([]*pb.Server, error) { // whoever answers, asked one by
 	return nil, last
 }
 
-// follow points all channels at the leader.
-func (d *drv) follow(most time.Duration) error {
-	d.look.Lock()
-	defer d.look.Unlock()
-	if time.Since(d.lookT) < 20*time.Millisecond {
+// findLeader points all channels at the leader.
+func (d *driver) findLeader(timeout time.Duration) error {
+	d.lookupMu.Lock()
+	defer d.lookupMu.Unlock()
+	if time.Since(d.lastLookup) < 20*time.Millisecond {
 		return nil
 	}
-	defer func() { d.lookT = time.Now() }()
-	for end := time.Now().Add(most); ; time.Sleep(10 * time.Millisecond) {
+	defer func() { d.lastLookup = time.Now() }()
+	for end := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 		l, err := d.servers()
 		for _, s := range l {
 			if s.IsLeader {
-				for _, r := range d.mr {
-					r.UpdateState(resolver.State{Addresses: list([]string{s.RpcAddr})})
+				for _, r := range d.resolvers {
+					r.UpdateState(resolver.State{Addresses: toAddresses([]string{s.RpcAddr})})
 				}
 				return nil
 			}
@@ -201,11 +205,12 @@ func (d *drv) follow(most time.Duration) error {
 	}
 }
 
-// Reset cannot empty the log (records are never removed one by one): it remembers where the log ends.
-func (d *drv) Reset() error {
-	ctx, c := context.WithTimeout(context.Background(), 10*time.Second)
-	defer c()
-	r, err := d.cl[0].Consume(ctx, &pb.ConsumeRequest{Start: pb.Start_START_TAIL, Offset: 1, BatchBytesMax: 1, Consistency: pb.Consistency_CONSISTENCY_LINEARIZABLE}, grpc.WaitForReady(*bench.W != "probe"))
+// Reset records the end of the log as the start of later reads, instead of
+// deleting records.
+func (d *driver) Reset() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	r, err := d.clients[0].Consume(ctx, &pb.ConsumeRequest{Start: pb.Start_START_TAIL, Offset: 1, BatchBytesMax: 1, Consistency: pb.Consistency_CONSISTENCY_LINEARIZABLE}, grpc.WaitForReady(*bench.Workload != "probe"))
 	switch {
 	case err == nil:
 		d.base = r.NextOffset
@@ -218,24 +223,25 @@ func (d *drv) Reset() error {
 	return nil
 }
 
-func (d *drv) Produce(ctx context.Context, w int, p []byte) error {
-	c, q := d.cl[w%len(d.cl)], &pb.ProduceRequest{Record: &pb.Record{Value: p}}
+// Produce sends one unary request. With -retry, it retries with a producer ID.
+func (d *driver) Produce(ctx context.Context, w int, value []byte) error {
+	c, request := d.clients[w%len(d.clients)], &pb.ProduceRequest{Record: &pb.Record{Value: value}}
 	if !*retry {
-		_, err := c.Produce(ctx, q)
+		_, err := c.Produce(ctx, request)
 		if err != nil && *to == "leader" && status.Code(err) == codes.Unavailable {
-			go d.follow(5 * time.Second)
+			go d.findLeader(5 * time.Second)
 		}
 		return err
 	}
-	s := d.producer() // one request at a time each: its sequence has no gap
-	defer d.free(s)
+	s := d.takeProducer() // one request per producer, so that its sequence has no gaps
+	defer d.releaseProducer(s)
 	s.seq++
-	q.ProducerId, q.Sequence = s.id, s.seq
+	request.ProducerId, request.Sequence = s.id, s.seq
 	for {
-		_, err := c.Produce(ctx, q)
+		_, err := c.Produce(ctx, request)
 		if err == nil || ctx.Err() != nil {
 			if err != nil {
-				s.id, s.seq = rand.Uint64()|1, 0 // nobody knows: begin anew
+				s.id, s.seq = rand.Uint64()|1, 0 // the outcome is unknown, so start a new producer
 			}
 			return err
 		}
@@ -246,28 +252,29 @@ func (d *drv) Produce(ctx context.Context, w int, p []byte) error {
 			return err
 		}
 		if *to == "leader" {
-			d.follow(5 * time.Second)
+			d.findLeader(5 * time.Second)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
 }
 
-func (d *drv) Pipe(n int, p []byte) error {
-	win := *window
-	if win == 0 {
-		win = 64
+// Stream divides the records among the configured number of ProduceStream calls.
+func (d *driver) Stream(n int, value []byte) error {
+	maxInFlight := *window
+	if maxInFlight == 0 {
+		maxInFlight = 64
 		if *batch == 1 {
-			win = 8192
+			maxInFlight = 8192
 		}
 	}
-	rec := &pb.Record{Value: p}
+	rec := &pb.Record{Value: value}
 	errs := make(chan error, *streams)
 	for s := 0; s < *streams; s++ {
 		k := n / *streams
 		if s == 0 {
 			k += n % *streams
 		}
-		go func(s, k int) { errs <- pipe(d.cl[s%len(d.cl)], k, win, rec) }(s, k)
+		go func(s, k int) { errs <- streamRecords(d.clients[s%len(d.clients)], k, maxInFlight, rec) }(s, k)
 	}
 	for s := 0; s < *streams; s++ {
 		if err := <-errs; err != nil {
@@ -277,18 +284,19 @@ func (d *drv) Pipe(n int, p []byte) error {
 	return nil
 }
 
-func pipe(c pb.LogClient, n, win int, rec *pb.Record) error {
+// streamRecords sends n records on one stream, with up to maxInFlight messages in flight.
+func streamRecords(c pb.LogClient, n, maxInFlight int, rec *pb.Record) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	st, err := c.ProduceStream(ctx, grpc.WaitForReady(true))
+	call, err := c.ProduceStream(ctx, grpc.WaitForReady(true))
 	if err != nil {
 		return err
 	}
-	room, done := make(chan struct{}, win), make(chan error, 1)
+	slots, done := make(chan struct{}, maxInFlight), make(chan error, 1)
 	go func() { // acks
 		got, next := 0, uint64(0)
 		for got < n {
-			r, err := st.Recv()
+			r, err := call.Recv()
 			if err != nil {
 				done <- fmt.Errorf("after %d of %d acks: %v", got, n, err)
 				return
@@ -299,10 +307,10 @@ func pipe(c pb.LogClient, n, win int, rec *pb.Record) error {
 			}
 			k := int(r.Count)
 			if k == 0 {
-				k = 1 // not set in answers to `record`
+				k = 1 // Count is unset for a single record
 			}
 			got, next = got+k, r.Offset+uint64(k)
-			<-room
+			<-slots
 		}
 		done <- nil
 	}()
@@ -310,43 +318,43 @@ func pipe(c pb.LogClient, n, win int, rec *pb.Record) error {
 	for i := range all {
 		all[i] = rec
 	}
-	one := &pb.ProduceRequest{Record: rec}
+	single := &pb.ProduceRequest{Record: rec}
 	for left := n; left > 0; {
 		select {
-		case room <- struct{}{}:
+		case slots <- struct{}{}:
 		case err := <-done:
 			return err
 		}
-		q := one
+		request := single
 		if *batch > 1 {
 			k := *batch
 			if k > left {
 				k = left
 			}
-			q = &pb.ProduceRequest{Records: all[:k]}
+			request = &pb.ProduceRequest{Records: all[:k]}
 			left -= k
 		} else {
 			left--
 		}
-		if st.Send(q) != nil { // io.EOF: Recv has the reason
+		if call.Send(request) != nil { // Recv reports the cause
 			return <-done
 		}
 	}
-	st.CloseSend()
+	call.CloseSend()
 	return <-done
 }
 
-func (d *drv) ReadAll(n int, f func([]byte)) (int, int64, error) {
-	q := &pb.ConsumeRequest{AtEnd: pb.AtEnd_AT_END_STOP, Start: pb.Start_START_EARLIEST, Consistency: pb.Consistency_CONSISTENCY_LINEARIZABLE}
+func (d *driver) ReadAll(n int, f func([]byte)) (int, int64, error) {
+	request := &pb.ConsumeRequest{AtEnd: pb.AtEnd_AT_END_STOP, Start: pb.Start_START_EARLIEST, Consistency: pb.Consistency_CONSISTENCY_LINEARIZABLE}
 	if d.reset {
-		q.Start, q.Offset = pb.Start_START_OFFSET, d.base
+		request.Start, request.Offset = pb.Start_START_OFFSET, d.base
 	}
 	if *read == "batch" {
-		q.BatchBytesMax = uint32(*rbytes)
+		request.BatchBytesMax = uint32(*readBytes)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 120*time.Second)
 	defer cancel()
-	st, err := d.cl[0].ConsumeStream(ctx, q, grpc.WaitForReady(true))
+	call, err := d.clients[0].ConsumeStream(ctx, request, grpc.WaitForReady(true))
 	if err != nil {
 		return 0, 0, err
 	}
@@ -360,7 +368,7 @@ func (d *drv) ReadAll(n int, f func([]byte)) (int, int64, error) {
 		return got == n
 	}
 	for n != 0 {
-		r, err := st.Recv()
+		r, err := call.Recv()
 		if err == io.EOF {
 			break
 		}
@@ -381,24 +389,24 @@ func (d *drv) ReadAll(n int, f func([]byte)) (int, int64, error) {
 	return got, bytes, nil
 }
 
-func (d *drv) Live(f func([]byte)) (func(), error) {
+func (d *driver) Follow(f func([]byte)) (func(), error) {
 	c, _, err := dial(strings.Split(*url, ","))
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	q := &pb.ConsumeRequest{Start: pb.Start_START_LATEST}
+	request := &pb.ConsumeRequest{Start: pb.Start_START_LATEST}
 	if *read == "batch" {
-		q.BatchBytesMax = 64 << 10
+		request.BatchBytesMax = 64 << 10
 	}
-	st, err := pb.NewLogClient(c).ConsumeStream(ctx, q, grpc.WaitForReady(true))
+	call, err := pb.NewLogClient(c).ConsumeStream(ctx, request, grpc.WaitForReady(true))
 	if err != nil {
 		cancel()
 		return nil, err
 	}
 	go func() {
 		for {
-			r, err := st.Recv()
+			r, err := call.Recv()
 			if err != nil {
 				return
 			}
@@ -413,49 +421,49 @@ func (d *drv) Live(f func([]byte)) (func(), error) {
 	return func() { cancel(); c.Close() }, nil
 }
 
-// ackStream: requests and their callbacks in the order of the stream.
+// ackStream is a ProduceStream call and the callbacks of its pending requests.
 type ackStream struct {
-	mu   sync.Mutex
-	st   pb.Log_ProduceStreamClient
-	wait []func(error)
-	dead int32
+	mu      sync.Mutex
+	call    pb.Log_ProduceStreamClient
+	pending []func(error)
+	failed  int32
 }
 
-func (d *drv) Async(p []byte, done func(error)) error {
+func (d *driver) ProduceAsync(value []byte, done func(error)) error {
 	if *async != "stream" {
-		i := rand.Intn(len(d.cl))
+		i := rand.Intn(len(d.clients))
 		go func() {
-			ctx, c := context.WithTimeout(context.Background(), 5*time.Second)
-			defer c()
-			done(d.Produce(ctx, i, p))
+			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+			defer cancel()
+			done(d.Produce(ctx, i, value))
 		}()
 		return nil
 	}
-	if d.stream == nil || atomic.LoadInt32(&d.stream.dead) == 1 { // the harness calls from one goroutine
+	if d.stream == nil || atomic.LoadInt32(&d.stream.failed) == 1 { // only one goroutine calls this
 		ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
-		st, err := d.cl[0].ProduceStream(ctx)
+		call, err := d.clients[0].ProduceStream(ctx)
 		if err != nil {
 			cancel()
 			return err
 		}
-		s := &ackStream{st: st}
+		s := &ackStream{call: call}
 		d.stream = s
 		go func() {
 			defer cancel()
 			for {
-				_, err := st.Recv()
+				_, err := call.Recv()
 				s.mu.Lock()
 				if err != nil {
-					atomic.StoreInt32(&s.dead, 1)
-					for _, f := range s.wait {
+					atomic.StoreInt32(&s.failed, 1)
+					for _, f := range s.pending {
 						f(err)
 					}
-					s.wait = nil
+					s.pending = nil
 					s.mu.Unlock()
 					return
 				}
-				f := s.wait[0]
-				s.wait = s.wait[1:]
+				f := s.pending[0]
+				s.pending = s.pending[1:]
 				s.mu.Unlock()
 				f(nil)
 			}
@@ -464,15 +472,15 @@ func (d *drv) Async(p []byte, done func(error)) error {
 	s := d.stream
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if atomic.LoadInt32(&s.dead) == 1 {
+	if atomic.LoadInt32(&s.failed) == 1 {
 		return io.EOF
 	}
-	s.wait = append(s.wait, done)
-	s.st.Send(&pb.ProduceRequest{Record: &pb.Record{Value: p}}) // an error ends the stream: Recv tells
+	s.pending = append(s.pending, done)
+	s.call.Send(&pb.ProduceRequest{Record: &pb.Record{Value: value}}) // Recv reports any error
 	return nil
 }
 
-func (d *drv) Leader() (string, error) {
+func (d *driver) Leader() (string, error) {
 	l, err := d.servers()
 	if err != nil {
 		return "", err
@@ -487,4 +495,7 @@ func (d *drv) Leader() (string, error) {
 	return "", fmt.Errorf("no leader in %v", l)
 }
 
-func main() { flag.Parse(); bench.Main(&drv{}) }
+func main() {
+	flag.Parse()
+	bench.Main(&driver{})
+}

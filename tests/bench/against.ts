@@ -1,11 +1,13 @@
 // deno-lint-ignore-file no-console
 /**
- * `deno task bench --against COMMIT [--rounds N] [NAME...]`: this tree beside an
- * earlier version. Both are built, both serve at the same time, and short bursts of
- * the same load go to one and the other in turn, each from its own client: what else
- * the machine does hits both. Beside the rate stands the processor time that the
- * agents took for a record, which depends less on the machine's other work. Asserts
- * nothing. Names are those of `ROWS`.
+ * Compares the performance of this tree with an earlier commit: `deno task
+ * bench --against COMMIT [--rounds N] [NAME...]`. The names are the keys of
+ * `ROWS`.
+ *
+ * Both versions run at the same time and receive alternating bursts of the same
+ * load from their own clients, so that other activity on the machine affects
+ * both. The table also shows the agents' CPU time per record, which is less
+ * noisy than the rate.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -25,10 +27,11 @@ interface Load {
   readonly latency?: { readonly p50Ms: number };
 }
 
+/** The measurements of one burst of load. */
 interface Burst {
-  /** Records a second, milliseconds, or share of a core. */
+  /** The result in the unit of the row. */
   readonly value: number;
-  /** Microseconds of the agents' processors for a record. */
+  /** The agents' CPU time per record, in microseconds. */
   readonly cpuUs?: number;
 }
 
@@ -36,7 +39,10 @@ interface Row {
   readonly name: string;
   readonly nodes: 1 | 3;
   readonly unit: "/s" | "ms" | "% of a core";
-  /** Arguments of `proglog bench`; none: the agents are at rest. */
+  /**
+   * The arguments for `proglog bench`. If omitted, the idle agents are
+   * measured.
+   */
   readonly load?: string;
 }
 
@@ -52,9 +58,13 @@ const ROWS: Readonly<Record<string, Row>> = {
     1,
     "produce --in-flight 256 --duration 1500ms",
   ),
-  stream: row("stream, 1,000 records a message", 1, "stream --records 600000"),
+  stream: row(
+    "stream, 1,000 records per message",
+    1,
+    "stream --records 600000",
+  ),
   single: row(
-    "stream, one record a message",
+    "stream, one record per message",
     1,
     "stream --batch 1 --records 150000",
   ),
@@ -76,7 +86,7 @@ const ROWS: Readonly<Record<string, Row>> = {
     "produce --in-flight 64 --duration 1500ms",
   ),
   "stream-of-three": row(
-    "stream, 1,000 records a message",
+    "stream, 1,000 records per message",
     3,
     "stream --records 300000",
   ),
@@ -92,7 +102,7 @@ const ROWS: Readonly<Record<string, Row>> = {
     "latency --duration 2s",
     "ms",
   ),
-  rest: { name: "at rest, each node", nodes: 3, unit: "% of a core" },
+  rest: { name: "idle CPU per node", nodes: 3, unit: "% of a core" },
 };
 
 function row(
@@ -104,7 +114,7 @@ function row(
   return { name, nodes, unit, load };
 }
 
-/** One version with its agents. */
+/** One of the two versions, with a single agent and a three-node cluster. */
 interface Side {
   readonly program: readonly string[];
   readonly workspace: Workspace;
@@ -112,6 +122,9 @@ interface Side {
   readonly three: Cluster;
 }
 
+/**
+ * Builds both versions, runs the selected rows, and prints a Markdown table.
+ */
 export async function benchAgainst(args: readonly string[]): Promise<void> {
   const { commit, rounds, rows } = asked(args);
   const directory = await Deno.makeTempDir({ prefix: "proglog-against-" });
@@ -142,12 +155,12 @@ function asked(args: readonly string[]) {
   const names = args.filter((arg) =>
     !arg.startsWith("--") && arg !== commit && arg !== `${rounds}`
   );
-  // It reads what "stream" has written.
+  // "read" consumes the records that "stream" writes.
   if (names.includes("read")) names.push("stream");
   const unknown = names.filter((name) => !Object.hasOwn(ROWS, name));
   if (unknown.length > 0 || !(rounds > 0)) {
     throw new Error(
-      `There is no row ${unknown}; there are ${Object.keys(ROWS)}`,
+      `Unknown row ${unknown}; expected one of ${Object.keys(ROWS)}`,
     );
   }
   const rows = Object.entries(ROWS)
@@ -156,7 +169,10 @@ function asked(args: readonly string[]) {
   return { commit, rounds, rows };
 }
 
-/** The executable of a commit, made by its own script. */
+/**
+ * Builds a commit with its own build script and returns the path of the
+ * executable.
+ */
 async function builtAt(commit: string, directory: string): Promise<string> {
   const sources = join(directory, "sources");
   // Up to version 0.2.0, the build script is scripts/compile.ts.
@@ -183,15 +199,16 @@ async function startSide(workspace: Workspace, path: string): Promise<Side> {
   };
 }
 
+/** Measures one row on both versions and returns its line of the table. */
 async function compared(
   row: Row,
   [now, before]: readonly [Side, Side],
   rounds: number,
 ): Promise<string> {
   const pairs: { readonly now: Burst; readonly before: Burst }[] = [];
-  // The first round warms both up.
+  // Round 0 is a warm-up.
   for (let n = 0; n <= rounds; n++) {
-    // Each begins every other round.
+    // Alternate which version goes first.
     const first = n % 2 === 0 ? now : before;
     const one = await burst(row, first);
     const other = await burst(row, first === now ? before : now);
@@ -248,7 +265,7 @@ async function burst(row: Row, side: Side): Promise<Burst> {
   };
 }
 
-/** User and system time of these processes so far. */
+/** Returns the total user and system CPU time of the agents so far. */
 function cpuSeconds(agents: readonly AgentProcess[]): number {
   return agents.reduce((sum, { pid }) => {
     const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
@@ -260,11 +277,11 @@ function cpuSeconds(agents: readonly AgentProcess[]): number {
 function header(commit: string, rounds: number): string {
   const names = [
     "nodes",
-    `work, ${rounds} bursts each in turn`,
+    `workload, ${rounds} bursts each`,
     "now",
     commit,
     "ratio (range)",
-    "agents' µs a record, now / then",
+    "agent CPU µs per record, now / before",
     "ratio (range)",
   ];
   return `| ${names.join(" | ")} |\n|${" --- |".repeat(names.length)}`;

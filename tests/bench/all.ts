@@ -1,9 +1,11 @@
 // deno-lint-ignore-file no-console
 /**
- * `deno task bench:all [--page] [--quick] [--compare OLD.json]`: all figures of
- * docs/performance.md in one run, of the executable, into one file in dist/, and
- * as the tables of that page; `--page` writes them into it. For a machine that
- * does nothing else. A bench that fails does not end the others.
+ * Runs every benchmark of docs/performance.md against the compiled executable:
+ * `deno task bench:all [--page] [--quick] [--compare OLD.json]`.
+ *
+ * The results are saved to one file in dist/ and printed as tables. `--page`
+ * also writes them into the page. A failing benchmark does not stop the others.
+ * Run this on an otherwise idle machine.
  */
 import { tables, writePage } from "./page.ts";
 import { changes, readResults } from "./results.ts";
@@ -25,13 +27,15 @@ for (const bench of BENCHES) {
   if (!isDone) failed.push(bench.join(" "));
 }
 const results = readResults(file);
-console.log(`\n${tables(results)}\n\nkept in ${file}`);
+console.log(`\n${tables(results)}\n\nsaved to ${file}`);
 if (compared >= 0) {
   const old = readResults(Deno.args[compared + 1] ?? "");
-  console.log(`\nagainst ${old.date}:\n${changes(old, results).join("\n")}`);
+  console.log(
+    `\ncompared with ${old.date}:\n${changes(old, results).join("\n")}`,
+  );
 }
 if (Deno.args.includes("--page")) writePage(file);
-for (const bench of failed) console.error(`deno task ${bench} failed in part`);
+for (const bench of failed) console.error(`deno task ${bench} failed`);
 Deno.exit(failed.length === 0 ? 0 : 1);
 
 async function task(args: string[]): Promise<boolean> {

@@ -1,9 +1,10 @@
 // deno-lint-ignore-file no-console
 /**
- * Figures of three agents and one client on this machine, mutual TLS, every
- * acknowledgement synced on a majority: throughput, latency, failover, catching
- * up, cost at rest. `deno task bench:cluster [--quick] [NAME...]`, with names out
- * of `FIGURES`; "consume" reads what "stream" has written. Asserts nothing.
+ * Benchmarks a local three-node cluster with mutual TLS and synced writes:
+ * throughput, latency, failover, catch-up and idle CPU use.
+ *
+ * Usage: `deno task bench:cluster [--quick] [NAME...]`, where the names are the
+ * keys of `FIGURES`. "consume" reads the records that "stream" writes.
  */
 import { parseLoad } from "./load_json.ts";
 import { readFileSync } from "node:fs";
@@ -15,9 +16,14 @@ const recorder = new Recorder(Deno.args);
 const isQuick = Deno.args.includes("--quick");
 const RUNS = isQuick ? 1 : 3;
 const FAILOVERS = isQuick ? 5 : 20;
-/** Of 1 KiB each. */
+/**
+ * The number of 1 KiB records that the follower misses in the catch-up
+ * benchmark.
+ */
 const CATCH_UP_RECORDS = isQuick ? 100_000 : 1_048_576;
-/** A follower so close behind live writes has caught up. */
+/**
+ * Maximum lag at which a follower counts as caught up while writes continue.
+ */
 const LAG_MAX_RECORDS = 1_000;
 const CATCH_UP_MAX_MS = 120_000;
 const IDLE_SECONDS = 20;
@@ -84,6 +90,7 @@ function record(name: string, unit: Figure["unit"], runs: number[]): void {
   recorder.add({ name: `own client: ${name}`, system, unit, runs });
 }
 
+/** Runs one workload `RUNS` times, then records and prints the results. */
 async function load(
   cluster: Cluster,
   name: string,
@@ -128,7 +135,7 @@ async function bench(
   return parseLoad(stdout);
 }
 
-/** Share of a core of each agent without work. */
+/** Measures the CPU use of each idle agent. */
 async function idle(cluster: Cluster): Promise<void> {
   const leader = await cluster.leader();
   const agents = cluster.names.map((name) => cluster.agent(name));
@@ -139,11 +146,14 @@ async function idle(cluster: Cluster): Promise<void> {
     const isLeader = cluster.names[n] === leader ? " (leader)" : "";
     return `${(usedSeconds / IDLE_SECONDS * 100).toFixed(2)}${isLeader}`;
   });
-  record("at rest, each node", "% of a core", shares.map(parseFloat));
-  console.log(`at rest, % of a core each: ${shares.join(", ")}`);
+  record("idle CPU per node", "% of a core", shares.map(parseFloat));
+  console.log(`idle CPU per node, % of a core: ${shares.join(", ")}`);
 }
 
-/** kill -9 of the leader to the next acknowledged write of a running client. */
+/**
+ * Measures the longest gap between a client's acknowledgements when the leader
+ * is killed.
+ */
 async function failover(cluster: Cluster): Promise<void> {
   const gapsMs: number[] = [];
   for (let n = 0; n < FAILOVERS; n++) {
@@ -169,9 +179,8 @@ async function failover(cluster: Cluster): Promise<void> {
 }
 
 /**
- * A follower that was down while 1 GiB came comes back under 1,000 writes a
- * second: how long it takes, its process's start included, and what the writes
- * feel of it.
+ * Measures how fast a follower that missed 1 GiB catches up under 1,000 writes
+ * per second, including its startup, and how this affects write latency.
  */
 async function catchUp(cluster: Cluster): Promise<void> {
   const [name = ""] = cluster.others(await cluster.leader());
@@ -185,7 +194,7 @@ async function catchUp(cluster: Cluster): Promise<void> {
   const startedMs = performance.now();
   const disturbed = bench(cluster, [...writes, "8s"], survivors);
   await cluster.launch(name);
-  await until("it has caught up", async () => {
+  await until("the follower has caught up", async () => {
     const leader = await cluster.log(await cluster.leader());
     const replica = leader?.raft.replicas.find((one) => one.name === name);
     return replica?.role === "voter" &&
@@ -201,15 +210,15 @@ async function catchUp(cluster: Cluster): Promise<void> {
   );
   const before = acknowledgedIn(undisturbed);
   const meanwhile = acknowledgedIn(await disturbed);
-  console.log(`  acknowledgements before: ${text(before)}`);
-  console.log(`  acknowledgements meanwhile: ${text(meanwhile)}`);
-  record("p99 of writes meanwhile, against undisturbed", "x", [
+  console.log(`  write latency before: ${text(before)}`);
+  console.log(`  write latency during catch-up: ${text(meanwhile)}`);
+  record("write p99 during catch-up, ratio to baseline", "x", [
     meanwhile.p99Ms / before.p99Ms,
   ]);
 }
 
 function acknowledgedIn({ acknowledged }: LoadJson): Latency {
-  if (acknowledged === undefined) throw new Error("no latency");
+  if (acknowledged === undefined) throw new Error("The result has no latency");
   return acknowledged;
 }
 
@@ -217,7 +226,7 @@ function text({ p50Ms, p99Ms }: Latency): string {
   return `p50 ${p50Ms.toFixed(2)} ms  p99 ${p99Ms.toFixed(2)} ms`;
 }
 
-/** User and system time of a process so far. */
+/** Returns the user and system CPU time that a process has used so far. */
 function cpuSeconds(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");

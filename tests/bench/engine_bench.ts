@@ -1,11 +1,10 @@
 // deno-lint-ignore-file no-console
 /**
- * Speed of the log engine on the real disk: append and sync, read, record walk,
- * open after kill -9. Prints the machine's facts; asserts nothing.
+ * Benchmarks the log engine on a real disk: appends with syncs, reads, record
+ * validation, and opening after a crash.
  *
- *   deno run -A tests/bench/engine_bench.ts [--dir DIR] [--open-gib N]
- *
- * `--open-gib 10` writes a log of 10 GiB for the last figure; default 1.
+ * Usage: `deno run -A tests/bench/engine_bench.ts [--dir DIR] [--open-gib N]`.
+ * `--open-gib` sets the size of the log to open, and defaults to 1.
  */
 
 import * as os from "node:os";
@@ -66,7 +65,10 @@ function appendBatch(log: Log): void {
   });
 }
 
-/** Writing goes on while the previous write is made durable. */
+/**
+ * Measures pipelined appends, which continue while the previous sync runs, and
+ * then reads.
+ */
 async function benchAppend(): Promise<void> {
   const { log } = await openLog("append");
   const start = performance.now();
@@ -81,7 +83,7 @@ async function benchAppend(): Promise<void> {
   }
   await log.sync();
   const seconds = (performance.now() - start) / 1_000;
-  report(`append+sync, ${ENTRIES_IN_FLIGHT} entries a sync`, {
+  report(`append+sync, ${ENTRIES_IN_FLIGHT} entries per sync`, {
     records: APPEND_ENTRIES * RECORDS_PER_ENTRY,
     bytes: log.sizeBytes,
     seconds,
@@ -89,7 +91,7 @@ async function benchAppend(): Promise<void> {
   const { user, system } = process.cpuUsage(cpuBefore);
   const cpuSeconds = ((user + system) / 1e6).toFixed(2);
   console.log(
-    `  (${seconds.toFixed(2)} s by the clock, ${cpuSeconds} s of CPU)`,
+    `  (${seconds.toFixed(2)} s elapsed, ${cpuSeconds} s of CPU)`,
   );
   benchRead(log, { name: "read, cold cursor", bytesMax: 1024 * 1024 });
   benchRead(log, { name: "read, 1 MiB", bytesMax: 1024 * 1024 });
@@ -106,7 +108,7 @@ async function benchAppendEach(): Promise<void> {
     await log.sync();
   }
   const seconds = (performance.now() - start) / 1_000;
-  report("append+sync, 1 entry a sync", {
+  report("append+sync, 1 entry per sync", {
     records: entries * RECORDS_PER_ENTRY,
     bytes: log.sizeBytes,
     seconds,
@@ -148,7 +150,10 @@ function benchWalk(): void {
   report("check records", { records, bytes: rounds * batch.length, seconds });
 }
 
-/** The writer is gone without a close: the lock file stays, no closed mark. */
+/**
+ * Measures opening a log after a crash, simulated by deleting the
+ * clean-shutdown marker.
+ */
 async function benchOpen(gib: number): Promise<void> {
   if (!(gib > 0)) return;
   const { log } = await openLog("open");

@@ -1,7 +1,8 @@
 // deno-lint-ignore-file no-console
 /**
- * What a loud log does to quiet ones in its group: the p99 of a hundred logs at
- * 10/s each, alone and beside one at full speed, in turns.
+ * Measures how a busy log affects quiet logs in the same Raft group. It
+ * compares the p99 latency of logs written at 10 records/s with and without one
+ * log written at full speed.
  */
 import { encodeRecords } from "../../core/log/record.ts";
 import type { LogId } from "../../core/ids.ts";
@@ -10,10 +11,13 @@ import type { Replica } from "../../core/replica/replica.ts";
 const MIB = 1024 ** 2;
 const VALUE = new Uint8Array(128).fill(0x61);
 const ROUNDS = 5;
-/** As a client's producer: 8 MiB under way, in requests of 128 KiB. */
+/** Matches a client's producer: 8 MiB in flight, in requests of 128 KiB. */
 const LOUD_IN_FLIGHT = 64;
 const LOUD_RECORDS = 1_000;
 
+/**
+ * Alternates rounds with and without the busy log, and prints the latencies.
+ */
 export async function benchFairness(
   replica: Replica,
   { loud, quiet, seconds }: {
@@ -33,20 +37,25 @@ export async function benchFairness(
     const rate = await flood / MIB / seconds;
     console.log(
       `${quiet.length} logs at 10/s, p99: ${alone.at(-1)?.toFixed(1)} ms ` +
-        `alone, ${beside.at(-1)?.toFixed(1)} ms beside ${
+        `alone, ${beside.at(-1)?.toFixed(1)} ms with a busy log at ${
           rate.toFixed(0)
         } MiB/s`,
     );
   }
   const ratio = median(beside) / median(alone);
-  console.log(`the median beside it is ${ratio.toFixed(1)} times that alone`);
+  console.log(
+    `median p99 with the busy log: ${ratio.toFixed(1)} times the baseline`,
+  );
 }
 
 function median(all: readonly number[]): number {
   return all.toSorted((a, b) => a - b)[all.length >> 1] ?? 0;
 }
 
-/** Returns how many bytes it wrote. */
+/**
+ * Writes to a log at full speed until `signal` aborts, and returns the number
+ * of bytes written.
+ */
 async function floodLog(
   replica: Replica,
   id: LogId,

@@ -1,10 +1,17 @@
 /**
- * What docs/performance.md shows of a run, in its order, and the goal of each
- * figure, which only the printed tables have.
+ * Defines the rows of the table in docs/performance.md and the goal for each. Goals
+ * appear only in the tables that are printed to the terminal.
+ */
+
+/**
+ * A target for a measurement: an absolute bound, or a ratio to another system.
  */
 export type Goal =
   | { readonly kind: "at_least" | "at_most"; readonly value: number }
-  /** A multiple of the peer's figure, or of the figure that `name` names. */
+  /**
+   * At least `factor` times as good as `peer` in the same row, or in the row
+   * `name`.
+   */
   | {
     readonly kind: "times";
     readonly factor: number;
@@ -12,24 +19,27 @@ export type Goal =
     readonly name?: string;
   };
 
+/** One row of a results table. */
 export interface Shown {
-  /** Of the figure. */
+  /** The name under which the measurement is recorded. */
   readonly name: string;
-  /** On the page; the name where there is none. */
+  /** The label in the table. Defaults to `name`. */
   readonly text?: string;
   readonly goals: readonly Goal[];
-  /** What of its runs counts; the median where nothing is said. */
+  /** Which run to report. Defaults to the median. */
   readonly of?: "worst";
 }
 
+/** The rows that share one setup. */
 export interface Section {
-  /** Nodes and client: the first column on the page. */
+  /** The cluster size and client, shown in the first column. */
   readonly title: string;
   readonly rows: readonly Shown[];
 }
 
-const UNARY_ROUND = "three nodes: unary 128 B, 64 in flight, round all";
+const UNARY_ROUND = "three nodes: unary 128 B, 64 in flight, round robin";
 
+/** All rows, in the order of the page. */
 export const SECTIONS: readonly Section[] = [
   {
     title: "1 node, client in Go",
@@ -45,7 +55,7 @@ export const SECTIONS: readonly Section[] = [
       ]),
       ...live("one node", { p50Ms: 0.35, p99Ms: 1 }),
       peerRow("one node: stream, 128 B", [atLeast(2_500_000)]),
-      peerRow("one node: stream, one record a message", [atLeast(400_000)]),
+      peerRow("one node: stream, one record per message", [atLeast(400_000)]),
       peerRow("one node: read back, 128 B", []),
       peerRow("one node: read back, 1024 B", []),
       peerRow("one node: memory after 128 B", [atMost(150)]),
@@ -55,7 +65,7 @@ export const SECTIONS: readonly Section[] = [
     title: "3 nodes, client in Go",
     rows: [
       peerRow(UNARY_ROUND, [times(1.2, "NATS")]),
-      peerRow("three nodes: the same, at the leader", [
+      peerRow("three nodes: unary 128 B, 64 in flight, at the leader", [
         { ...times(1.5, "NATS"), name: UNARY_ROUND },
       ]),
       ...live("three nodes", { p50Ms: 0.8, p99Ms: 2.5 }),
@@ -80,7 +90,7 @@ export const SECTIONS: readonly Section[] = [
       own("ConsumeStream 128 B records, no TLS", [atLeast(10_000_000)]),
       own("ConsumeStream 1 KiB records, no TLS", [atLeast(1_300)]),
       own("memory after 1,000,000 records in and out", [atMost(150)]),
-      own("the most it was", [atMost(200)]),
+      own("peak memory", [atMost(200)]),
       own("idle memory", [atMost(60)]),
       own("start to the first acknowledgement", [atMost(250)]),
     ],
@@ -97,17 +107,16 @@ export const SECTIONS: readonly Section[] = [
       own("kill -9 of the leader, longest gap", [atMost(150)]),
       {
         ...own("kill -9 of the leader, longest gap", [atMost(400)]),
-        text: "the same, the worst",
+        text: "kill -9 of the leader, worst run",
         of: "worst",
       },
-      own("at rest, each node", [atMost(0.5)]),
+      own("idle CPU per node", [atMost(0.5)]),
       own("a follower 1 GB behind catches up", [atLeast(100)]),
-      own("p99 of writes meanwhile, against undisturbed", [atMost(3)]),
+      own("write p99 during catch-up, ratio to baseline", [atMost(3)]),
     ],
   },
 ];
 
-/** Rates are better when they are higher, all else when it is lower. */
 function atLeast(value: number): Goal {
   return { kind: "at_least", value };
 }

@@ -1,7 +1,9 @@
 /**
- * What gossip costs at rest: five nodes as five processes in a network
- * namespace of their own, CPU from /proc, packets from the namespace's
- * counters. Run as root: `deno run -A tests/bench/gossip_rest_bench.ts [s]`.
+ * Measures the CPU, memory and packets that gossip uses when idle. Five nodes
+ * run as separate processes in a private network namespace, whose counters give
+ * the packet rate.
+ *
+ * Run as root: `deno run -A tests/bench/gossip_rest_bench.ts [SECONDS]`.
  */
 import { GossipProcess } from "../support/gossip_process.ts";
 import { until } from "../support/serf_agent.ts";
@@ -27,10 +29,10 @@ try {
     );
   }
   await until(
-    "all five agree",
+    "all nodes see each other",
     () => nodes.every(({ table }) => Object.keys(table).length === NODES),
   );
-  // The gossip of the join has ended after a few seconds.
+  // Wait for the broadcasts about the joins to end.
   await pause(10);
   const before = measure();
   await pause(SECONDS);
@@ -39,7 +41,7 @@ try {
   const packets = (after.packets - before.packets) / SECONDS / NODES;
   const kib = Math.round(after.residentBytes / NODES / 1024);
   print(
-    `${NODES} nodes at rest for ${SECONDS} s, each: ` +
+    `${NODES} idle nodes for ${SECONDS} s, per node: ` +
       `${(100 * cpu).toFixed(2)} % of a core, ` +
       `${packets.toFixed(1)} packets/s sent, ${kib} KiB resident`,
   );
@@ -53,7 +55,8 @@ function measure() {
   let residentBytes = 0;
   for (const { pid } of nodes) {
     const stat = Deno.readTextFileSync(`/proc/${pid}/stat`);
-    // Fields 14, 15 and 24, counted behind the name in brackets.
+    // utime, stime and rss are fields 14, 15 and 24. Splitting starts at field
+    // 3, after the command name.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     cpuSeconds += (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
     residentBytes += Number(fields[21]) * 4096;

@@ -1,7 +1,9 @@
 /**
- * Unary echo over mutual TLS, server and client in two processes: ours, and a
- * grpc-js server on Node under the same client. Prints the machine's facts and
- * calls/s: deno run -A tests/bench/grpc_bench.ts
+ * Compares the unary echo throughput of the project's gRPC server with that of
+ * a grpc-js server on Node. Both run in a separate process with mutual TLS, and
+ * are driven by the same client.
+ *
+ * Usage: `deno run -A tests/bench/grpc_bench.ts`
  */
 import { join } from "node:path";
 import { dialGrpc, type GrpcLink } from "../../net/protocol/grpc/dial.ts";
@@ -68,7 +70,10 @@ function startGrpcJs(certificates: TestCertificates): Promise<Child> {
   });
 }
 
-/** Calls per second of each run; a slow server gets fewer calls by `divisor`. */
+/**
+ * Returns the calls per second of each run. `divisor` reduces the number of
+ * calls for a slow server.
+ */
 async function measure(
   certificates: TestCertificates,
   starting: Promise<Child>,

@@ -1,8 +1,10 @@
 /**
- * Speed of the HTTP/2 machine alone: no sockets, no gRPC. Each role is fed with
- * bytes recorded from the other, so that it is timed by itself.
+ * Benchmarks the HTTP/2 state machine without sockets or gRPC. The server is
+ * timed alone by replaying recorded client bytes, and then together with a
+ * client.
  *
- *   deno run -A tests/bench/http2_bench.ts [seconds per case, default 1]
+ * Usage: `deno run -A tests/bench/http2_bench.ts [SECONDS]`. Each case runs for
+ * one second by default.
  */
 import {
   createClientConnection,
@@ -23,7 +25,10 @@ const BATCH = 64;
 const MESSAGE = new Uint8Array(64).fill(1);
 const OPTIONS = { limits: benchLimits(), nowMs: 0 };
 
-/** The floods of one interval would end a connection that never sees time pass. */
+/**
+ * Lifts the WINDOW_UPDATE rate limit, which would trigger because the
+ * benchmark's clock never advances.
+ */
 function benchLimits() {
   return { ...defaultHttp2Limits, windowUpdatesPerIntervalMax: 1e9 };
 }
@@ -39,7 +44,7 @@ function report(name: string, count: number, elapsedMs: number): Result {
   return { name, countPerSecond, microsecondsEach: 1e6 / countPerSecond };
 }
 
-/** What a client writes for a batch of calls, twice: first heads differ from later ones. */
+/** Sends a batch of requests and returns the bytes that the client writes. */
 function askBatch(client: Http2Connection): Uint8Array {
   for (let call = 0; call < BATCH; call++) {
     const id = client.request(REQUEST_HEAD, { endStream: false })!;
@@ -83,7 +88,7 @@ function benchServer(seconds: number): Result {
     }
     server.takeOutput();
     moveStreams(batch, 2 * BATCH);
-    // Answers would run out of the client's window: it gives it back.
+    // Replenish the client's flow-control window, which the responses consume.
     server.receive(windowUpdate(BATCH * MESSAGE.length), 0);
   }
   return report("server: unary call", count, performance.now() - startMs);
@@ -96,7 +101,10 @@ function benchRepeatedHeads(seconds: number): Result {
   });
 }
 
-/** As gRPC clients with deadlines send it: a list per call, and one field is new. */
+/**
+ * Measures requests whose deadline header differs on every call, as with real
+ * gRPC clients.
+ */
 function benchChangingHeads(seconds: number): Result {
   let call = 0;
   const head = (): HeaderList => [
@@ -137,7 +145,7 @@ function benchBoth(
   return report(name, count, performance.now() - startMs);
 }
 
-/** Megabytes per second of one stream, in messages of one MiB. */
+/** Measures the throughput of one stream with 1 MiB messages. */
 function benchBulk(seconds: number): Result {
   const { client, server } = makeOpenPair();
   client.request(REQUEST_HEAD, { endStream: false });
@@ -156,7 +164,7 @@ function benchBulk(seconds: number): Result {
     for (const bytes of server.takeOutput()) client.receive(bytes, startMs);
   }
   return report(
-    "both roles: MB moved",
+    "both roles: MB sent",
     bytesSeen / 1e6,
     performance.now() - startMs,
   );
@@ -174,7 +182,7 @@ for (
     benchBulk,
   ]
 ) {
-  bench(seconds / 2); // warm
+  bench(seconds / 2); // warm-up
   const result = bench(seconds);
   const perSecond = Math.round(result.countPerSecond).toLocaleString("en");
   const each = result.microsecondsEach.toFixed(2);

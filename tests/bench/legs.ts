@@ -1,9 +1,11 @@
 // deno-lint-ignore-file no-console
 /**
- * `deno task bench legs [--against COMMIT]`: the way of one record through the
- * client, the leader and the follower that answers first, step by step, with one
- * call at a time. Prints medians, and how often each node reads and writes for a
- * record. An earlier version gets the same bursts in turn. Asserts nothing.
+ * Breaks down the latency of one write into its legs through the client, the
+ * leader and the fastest follower: `deno task bench legs [--against COMMIT]`.
+ *
+ * With one call in flight, it prints the median time of each leg and the number
+ * of messages per write. With `--against`, an earlier commit receives
+ * alternating bursts.
  */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,20 +20,22 @@ const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const BURSTS = 12;
 const CALLS = 50;
 const VALUE = "x".repeat(128);
-/** Until the probes have written what they noted. */
+/** How long to wait for the probes to flush their events. */
 const FLUSHED_MS = 600;
 
-/** Each step ends where the next one begins. */
+/**
+ * The event that ends each leg. Each leg starts where the previous one ends.
+ */
 const LEGS = [
-  "client begins, leader has the request",
+  "leader receives the request",
   "leader sends the entry",
-  "follower has the entry",
-  "follower begins to sync",
-  "follower has synced",
-  "follower sends its answer",
-  "leader has that answer",
-  "leader answers the client",
-  "client has the answer",
+  "follower receives the entry",
+  "follower starts the sync",
+  "follower finishes the sync",
+  "follower sends its response",
+  "leader receives the response",
+  "leader responds to the client",
+  "client receives the response",
 ] as const;
 
 interface Call {
@@ -39,6 +43,7 @@ interface Call {
   readonly endMs: number;
 }
 
+/** One version under test, with its cluster and the calls made so far. */
 interface Side {
   readonly name: string;
   readonly cluster: Cluster;
@@ -47,6 +52,7 @@ interface Side {
   readonly calls: Call[];
 }
 
+/** Runs the benchmark with the given command-line arguments. */
 export async function benchLegs(args: readonly string[]): Promise<void> {
   const commit = args[args.indexOf("--against") + 1] ?? "";
   const hasOther = args.includes("--against");
@@ -58,7 +64,7 @@ export async function benchLegs(args: readonly string[]): Promise<void> {
         const sources = await sourcesOf(commit, theirs.path("sources"));
         sides.push(await start(theirs, commit, sources));
       }
-      // The first burst warms each side up.
+      // Burst 0 is a warm-up.
       for (let burst = 0; burst <= BURSTS; burst++) {
         for (const side of sides) await run(side, burst > 0);
       }
@@ -121,7 +127,7 @@ async function run({ client, calls }: Side, isKept: boolean): Promise<void> {
   }
 }
 
-/** What was seen of a side. */
+/** The calls to one version and the events that its probes recorded. */
 interface Trace {
   readonly name: string;
   readonly calls: readonly Call[];
@@ -157,9 +163,9 @@ function print(traces: readonly Trace[]): void {
     );
   line("median, µs", traces.map(({ name }) => name));
   LEGS.forEach((name, leg) => line(name, between(leg, leg + 1)));
-  line("the whole call", between(0, -1));
+  line("total", between(0, -1));
   line("calls", ways.map((all) => `${all.length}`));
-  console.log("\nMessages between nodes while a call lasts, median:");
+  console.log("\nMedian number of peer messages per call:");
   for (const kind of ["received", "sent"] as const) {
     const count = (eventsOf: (trace: Trace) => readonly ProbeEvent[]) =>
       traces.map((trace) => countIn(trace.calls, eventsOf(trace), kind));
@@ -175,7 +181,10 @@ function eventsOf({ cluster }: Side, node: string): readonly ProbeEvent[] {
   return lines.map((line) => JSON.parse(line) as ProbeEvent);
 }
 
-/** When each leg began, and the end; undefined where a step was not seen. */
+/**
+ * Returns the start time of each leg and the end time of the call, or undefined
+ * if an event is missing.
+ */
 function wayOf(
   { beginMs, endMs }: Call,
   { leader, followers }: Trace,
@@ -190,12 +199,15 @@ function wayOf(
   });
   const [first] = ways.sort((one, other) => one.at(-1)! - other.at(-1)!);
   if (first === undefined) return undefined;
-  const answer = follow(leader, first.at(-1)!, ["received", "answer"]);
+  const answer = follow(leader, first.at(-1)!, ["received", "response"]);
   if (answer === undefined || answer.at(-1)! > endMs) return undefined;
   return [beginMs, ...request, ...first, ...answer, endMs];
 }
 
-/** The first events of these kinds, one after the other. */
+/**
+ * Returns the times of the first events after `fromMs` that match `kinds` in
+ * order, or undefined if there are none.
+ */
 function follow(
   events: readonly ProbeEvent[],
   fromMs: number,
@@ -210,7 +222,7 @@ function follow(
   return undefined;
 }
 
-/** Binary search. */
+/** Returns the index of the first event at or after `fromMs`. */
 function firstAfter(events: readonly ProbeEvent[], fromMs: number): number {
   let [low, high] = [0, events.length];
   while (low < high) {
@@ -221,7 +233,10 @@ function firstAfter(events: readonly ProbeEvent[], fromMs: number): number {
   return low;
 }
 
-/** In the middle call, which has no heartbeat. */
+/**
+ * Returns the median number of events per call. The median excludes occasional
+ * heartbeats.
+ */
 function countIn(
   calls: readonly Call[],
   events: readonly ProbeEvent[],

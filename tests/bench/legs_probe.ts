@@ -1,22 +1,28 @@
 /**
- * Loaded into an agent before its own modules (`deno run --preload`): notes when
- * the agent reads from and writes to its sockets, and when it syncs, for legs.ts.
- * The agent itself is as it is without a probe.
+ * Instruments an unmodified agent for legs.ts. Loaded with `deno run
+ * --preload`, it records the time of every socket read, socket write and sync
+ * in the file that `LEGS_FILE` names.
  */
 import { appendFileSync } from "node:fs";
 import { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
 
-/** "request" and "answer" are a client's; "received" and "sent" are a peer's. */
+/**
+ * The kind of an event. "request" and "response" are client traffic, and
+ * "received" and "sent" are peer traffic.
+ */
 export type ProbeKind =
   | "request"
-  | "answer"
+  | "response"
   | "received"
   | "sent"
   | "sync"
   | "synced";
 
-/** Milliseconds since 1970, with fractions; the same clock in each process. */
+/**
+ * An event with its time in fractional milliseconds since the Unix epoch, which
+ * is comparable across processes.
+ */
 export type ProbeEvent = readonly [atMs: number, kind: ProbeKind];
 
 const FLUSH_EVERY_MS = 250;
@@ -43,7 +49,7 @@ function watchSockets(): void {
     return Reflect.apply(emit, this, args);
   } as typeof emit;
   Socket.prototype.write = function (this: Socket, ...args: unknown[]) {
-    noteSocket(this, "answer", "sent");
+    noteSocket(this, "response", "sent");
     return Reflect.apply(write, this, args);
   } as typeof write;
 }
@@ -58,7 +64,10 @@ function noteSocket(
   else if (alpnProtocol === "proglog-raft/1") note(ofPeer);
 }
 
-/** Of the class of files, which the module does not export. */
+/**
+ * Patches `sync()` on the prototype of open files. The class is not exported,
+ * so it is reached through an instance.
+ */
 async function watchSyncs(diskModule: string): Promise<void> {
   const { createDisk } = await import(diskModule);
   const path = await Deno.makeTempFile();

@@ -1,4 +1,9 @@
-/** What `proglog bench --json` prints, under the names of `cli/commands/bench/load.ts`. */
+/** Reads the results of `proglog bench` for the benchmark scripts. */
+
+/**
+ * Parses the output of `proglog bench --json` and converts its keys to camel
+ * case.
+ */
 export function parseLoad<T>(text: string): T {
   return JSON.parse(
     text,

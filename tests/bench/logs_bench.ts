@@ -1,16 +1,16 @@
 // deno-lint-ignore-file no-console
 /**
- * What many logs in one group cost, on the real disk, synced: proposals over 1 to
- * 1,000 logs, quiet logs beside a loud one, logs at rest, a reader of one of 1,000 interleaved logs, opening all
- * of them, and the disk that short logs keep beside a long one. No TLS, no gRPC, but
- * for the rates of agents.
- * Asserts nothing.
+ * Benchmarks many logs in one Raft group, with synced writes on a real disk:
+ * throughput over 1 to 1,000 logs, fairness, cursor commits, idle logs,
+ * interleaved reads, opening, and disk use. Only the "agents" case uses TLS and
+ * gRPC.
  *
- *   deno task bench:logs [--dir DIR] [--seconds N] [--gib N]
- *                        [--only agents|produce|fair|cursors|rest|scan|disk]
+ * Usage: `deno task bench:logs [--dir DIR] [--seconds N] [--gib N] [--only
+ * CASE]`. The cases are agents, produce, fair, cursors, rest, scan and disk.
+ * `--gib` sets the amount of data for scan and disk, and defaults to 1.
  *
- * `--gib 10` opens a log of 10 GiB; default 1. Rates of one run are to be compared
- * with each other only; where others use the machine, those by CPU time.
+ * Compare rates only within one run. On a shared machine, use the rates per CPU
+ * second.
  */
 import * as os from "node:os";
 import process from "node:process";
@@ -39,16 +39,14 @@ import { CommitQueue } from "../../net/service/consumers/commit_queue.ts";
 
 const CURSOR_COUNT = 1_000;
 const PACES = [
-  { perTick: 0, what: "the clock of this bench" },
+  { perTick: 0, what: "baseline without commits" },
   { perTick: 10, what: "1,000 cursors at 10/s" },
-  { perTick: 100, what: "as many cursors at 100/s" },
+  { perTick: 100, what: "1,000 cursors at 100/s" },
 ];
 
 /**
- * // deno-lint-ignore-file no-console
- * /**
- * What commits of cursors cost a leader: as many as it takes, and a thousand
- * cursors at 10/s each.
+ * Measures the leader's CPU use for the commits of 1,000 cursors at several
+ * rates.
  */
 async function benchCommits(
   replica: Replica,
@@ -73,7 +71,8 @@ async function benchCommits(
     const before = process.cpuUsage();
     const startMs = performance.now();
     let count = 0;
-    // A tick is a millisecond: who is late makes up for it.
+    // One tick is a millisecond. After a late wake-up, send all commits that
+    // are due.
     while (performance.now() - startMs < seconds * 1_000) {
       const due = (performance.now() - startMs) * perTick;
       for (; count < due; count++) {
@@ -85,7 +84,7 @@ async function benchCommits(
     const { user, system } = process.cpuUsage(before);
     const share = (user + system) / 1_000 / (performance.now() - startMs);
     console.log(
-      `${what}: ${Math.round(count / seconds)} commits a second, ` +
+      `${what}: ${Math.round(count / seconds)} commits/s, ` +
         `${(share * 100).toFixed(1)} % of a core`,
     );
   }
@@ -132,7 +131,7 @@ async function openReplica(
     config: { segmentBytesMax, segmentAgeMaxMs: Infinity },
     retention: { bytesMax: undefined, ageMaxMs: undefined },
     fsync: { kind: "always" },
-    // Where others use the machine, a sync may take long.
+    // On a shared machine, a sync can take a long time.
     raft: { diskStallMaxMs: 60_000 },
     directory: `${root}/${name}`,
     group: "0",
@@ -146,7 +145,7 @@ async function openReplica(
   return replica;
 }
 
-/** Returns their ids. */
+/** Creates `count` logs and returns their IDs. */
 async function createLogs(replica: Replica, count: number): Promise<LogId[]> {
   const ids: LogId[] = [];
   let next = replica.sections.logs.size;
@@ -165,7 +164,10 @@ async function createLogs(replica: Replica, count: number): Promise<LogId[]> {
   return ids;
 }
 
-/** In turns, so that a disk that gets slower is slower for all of them. */
+/**
+ * Measures throughput by number of logs. The cases are interleaved, so that a
+ * slowing disk affects them equally.
+ */
 async function benchProduce(): Promise<void> {
   const replica = await openReplica("produce");
   const ids = await createLogs(replica, 1_000);
@@ -183,7 +185,7 @@ async function benchProduce(): Promise<void> {
       `${shown(median(n, by))} (${(median(n, by) / median(0, by)).toFixed(2)})`;
     console.log(
       `${IN_FLIGHT} in flight over ${count} log(s): ${share("perSecond")} ` +
-        `a second, ${share("perCpuSecond")} a second of CPU`,
+        `per second, ${share("perCpuSecond")} per CPU second`,
     );
   }
   await replica.stop();
@@ -247,15 +249,18 @@ async function benchRest(count: number): Promise<void> {
   const tookMs = performance.now() - openMs;
   const usedBytes = heapBytes() - emptyBytes;
   console.log(
-    `${shown(count)} logs at rest: ${(usedBytes / MIB).toFixed(0)} MiB, ` +
-      `${idle.toFixed(0)} ms of CPU in 6 s (none: ${
+    `${shown(count)} idle logs: ${(usedBytes / MIB).toFixed(0)} MiB, ` +
+      `${idle.toFixed(0)} ms of CPU in 6 s (without logs: ${
         emptyIdle.toFixed(0)
       }); opened in ${tookMs.toFixed(0)} ms`,
   );
   await again.stop();
 }
 
-/** Longer than the interval of retention. */
+/**
+ * Returns the CPU time used during six idle seconds, which is longer than the
+ * retention interval.
+ */
 async function idleCpuMs(_: Replica): Promise<number> {
   const before = process.cpuUsage();
   await new Promise((resolve) => setTimeout(resolve, 6_000));
@@ -295,15 +300,16 @@ async function benchScan(logCount: number): Promise<void> {
   );
   const rates = [7, 500, 993].map((id) => scanRate(reopened, id as LogId));
   console.log(
-    `read one of ${logCount} interleaved logs, ${perEntry} records an entry: ` +
+    `read one of ${logCount} interleaved logs, ${perEntry} records per entry: ` +
       rates.map(shown).join(", ") + " records/s",
   );
   await reopened.close();
 }
 
 /**
- * A long log of which the last 64 MiB are kept, and short ones that keep all: a few
- * of their records are in every segment.
+ * Measures space and write amplification. One long log is trimmed to its last
+ * 64 MiB, while short logs without retention leave a few live records in every
+ * segment.
  */
 async function benchDisk(logCount: number): Promise<void> {
   const replica = await openReplica("disk", 8 * MIB);
@@ -334,13 +340,11 @@ async function benchDisk(logCount: number): Promise<void> {
   await Promise.all([look(), ...Array.from({ length: IN_FLIGHT }, produce)]);
   const { sizeBytes, measures } = replica.stats;
   console.log(
-    `${logCount} short logs beside a long one: ${
-      shown(sizeBytes / MIB)
-    } MiB on ` +
-      `disk, at most ${worst.toFixed(2)} times what lives; written ` +
-      `${
+    `${logCount} short logs and a long one: ${shown(sizeBytes / MIB)} MiB on ` +
+      `disk, at most ${worst.toFixed(2)} times the live data; ` +
+      `write amplification ${
         ((measures.writtenBytes - before) / produced).toFixed(2)
-      } times what came`,
+      }`,
   );
   await replica.stop();
 }

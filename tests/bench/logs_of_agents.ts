@@ -1,5 +1,8 @@
 // deno-lint-ignore-file no-console
-/** One client, 256 requests in flight, over 1 to 1,000 logs of agents with mutual TLS. */
+/**
+ * Measures the throughput of one client with 256 requests in flight, spread
+ * over 1 to 1,000 logs on real agents with mutual TLS.
+ */
 import { createClient, RecordBuilder } from "../../net/client/mod.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";
@@ -10,6 +13,10 @@ const ROUNDS = 3;
 const LOG_COUNTS = [1, 10, 100, 1_000];
 const CREATED_COUNT = 10_000;
 
+/**
+ * Runs the benchmark on a cluster of `nodes` agents, for `seconds` per case and
+ * round.
+ */
 export function benchAgents(nodes: number, seconds: number): Promise<void> {
   return Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace, { count: nodes });
@@ -54,11 +61,11 @@ export function benchAgents(nodes: number, seconds: number): Promise<void> {
       }
     }
     console.log(
-      `${nodes} agent(s), mutual TLS: ${CREATED_COUNT} logs made in ${
+      `${nodes} agent(s), mutual TLS: ${CREATED_COUNT} logs created in ${
         (tookMs / 1_000).toFixed(1)
       } s; 256 in flight over ${
         [...sums].map(([logs, sum]) =>
-          `${logs} logs: ${Math.round(sum / ROUNDS)} a second (${
+          `${logs} logs: ${Math.round(sum / ROUNDS)} per second (${
             (sum / (sums.get(1) ?? NaN)).toFixed(2)
           })`
         ).join(", ")

@@ -1,13 +1,16 @@
 // deno-lint-ignore-file no-console
 /**
- * `deno task bench [NAME...]`: the figures of docs/performance.md, measured through
- * the executable's own `proglog bench`: one agent and one client on this machine,
- * mutual TLS, every acknowledgement synced. Prints the machine's facts and a
- * table; asserts nothing. Names are those of `BENCHES`; `--insecure` for the
- * figures without TLS, `--quick` for a look, `--out FILE` keeps the figures,
- * `--compare OLD.json` says what became slower, and `--against COMMIT` measures this
- * tree and an earlier version in turn (against.ts). `legs` is the way of a record
- * through three nodes (legs.ts).
+ * Runs the single-node benchmarks of docs/performance.md through `proglog
+ * bench`, with one local agent, mutual TLS and synced writes.
+ *
+ * Usage: `deno task bench [NAME...]`, where the names are the keys of
+ * `BENCHES`. The name `legs` runs legs.ts instead.
+ *
+ * - `--insecure` disables TLS.
+ * - `--quick` shortens the runs.
+ * - `--out FILE` saves the results.
+ * - `--compare OLD.json` reports changes from saved results.
+ * - `--against COMMIT` compares with an earlier commit; see against.ts.
  */
 import { benchAgainst } from "./against.ts";
 import { benchLegs } from "./legs.ts";
@@ -44,7 +47,7 @@ const duration = isQuick ? "2s" : "4s";
 const many = isQuick ? "1000000" : "4000000";
 const some = isQuick ? "200000" : "600000";
 const MILLION = "1000000";
-/** Of `long`, in and out. */
+/** How many million records the `long` benchmark produces and consumes. */
 const MILLIONS = isQuick ? 3 : 20;
 
 const PRODUCE: readonly Row[] = [1, 64, 256].map((inFlight) => ({
@@ -64,7 +67,7 @@ const BENCHES: Record<string, (workspace: Workspace) => Promise<void>> = {
   },
   memory: (workspace) => benchMemory(workspace, 1),
   start: benchStart,
-  /** Only where it is named: memory must not grow with what went through. */
+  /** Checks that memory does not grow with traffic. It runs only when named. */
   long: (workspace) => benchMemory(workspace, MILLIONS),
 };
 
@@ -87,7 +90,9 @@ async function benchRows(
   await agent.end("SIGTERM");
 }
 
-/** A fresh log: written once per run, then read from the start. */
+/**
+ * Measures streaming writes to a new log, and then reads from its beginning.
+ */
 async function benchStream(
   workspace: Workspace,
   options: { size: string; records: string },
@@ -106,7 +111,9 @@ async function benchStream(
   await agent.end("SIGTERM");
 }
 
-/** What an agent holds after each million of records in and out. */
+/**
+ * Measures the agent's memory after each million records produced and consumed.
+ */
 async function benchMemory(
   workspace: Workspace,
   millions: number,
@@ -126,7 +133,7 @@ async function benchMemory(
     );
     if (n > 0) continue;
     recordMemory("memory after 1,000,000 records in and out", restMb[0]!);
-    recordMemory("the most it was", mostMb);
+    recordMemory("peak memory", mostMb);
   }
   if (millions > 1) recordMemory("memory after 20,000,000", restMb.at(-1)!);
   await agent.end("SIGTERM");
@@ -203,7 +210,10 @@ function report(name: string, runs: readonly Figures[]): void {
   );
 }
 
-/** Agent start to first acknowledged record, and memory at rest. */
+/**
+ * Measures the time from starting an agent to its first acknowledgement, and
+ * its idle memory.
+ */
 async function benchStart(workspace: Workspace): Promise<void> {
   const tookMs: number[] = [];
   for (let n = 0; n < RUNS; n++) {
@@ -230,7 +240,7 @@ async function benchStart(workspace: Workspace): Promise<void> {
     runs: tookMs,
   });
   console.log(
-    `start of agent and of the client to the first acknowledgement  ${
+    `agent and client start to the first acknowledgement  ${
       tookMs.join(", ")
     } ms`,
   );

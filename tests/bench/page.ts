@@ -1,8 +1,9 @@
 // deno-lint-ignore-file no-console
 /**
- * `deno run -A tests/bench/page.ts FILE.json` puts the figures of a run into
- * docs/performance.md, between its two marks: one table, each row with the peers
- * of the same run. What `tables` prints also has the goals.
+ * Formats benchmark results as Markdown tables.
+ *
+ * `deno run -A tests/bench/page.ts FILE.json` writes the results of a run into
+ * docs/performance.md, between its two marker comments.
  */
 import { type Goal, type Section, SECTIONS, type Shown } from "./goals.ts";
 import {
@@ -19,11 +20,14 @@ const PAGE = new URL("../../docs/performance.md", import.meta.url).pathname;
 const BEGIN = "<!-- figures: written by `deno task bench:all --page` -->";
 const END = "<!-- end of figures -->";
 
+/** Replaces the table in docs/performance.md with the results in `file`. */
 export function writePage(file: string): void {
   const page = Deno.readTextFileSync(PAGE);
   const from = page.indexOf(BEGIN);
   const to = page.indexOf(END);
-  if (from < 0 || to < from) throw new Error(`${PAGE} has lost its marks`);
+  if (from < 0 || to < from) {
+    throw new Error(`Missing table markers in ${PAGE}`);
+  }
   const before = page.slice(0, from + BEGIN.length);
   const text = `${before}\n\n${pageTable(readResults(file))}\n\n${
     page.slice(to)
@@ -49,12 +53,15 @@ function pageTable(results: Results): string {
   ].join("\n");
 }
 
-/** For a terminal: one table a section, each figure beside its goal. */
+/**
+ * Formats results for a terminal, with one table per section and each result
+ * next to its goal.
+ */
 export function tables(results: Results): string {
   const sections = measuredSections(results).map(({ title, rows }) =>
     [
       `### ${title}\n`,
-      "| work | measured (range) | to reach | reached | peers in the same run |",
+      "| workload | measured (range) | goal | reached | peers in the same run |",
       "| --- | --- | --- | --- | --- |",
       ...rows.map((row) => {
         const { text, measured, goals, reached, peers } = cellsOf(row, results);
@@ -145,7 +152,7 @@ function verdict({ goal, value, row, figures }: {
 if (import.meta.main) {
   const [file] = Deno.args;
   if (file === undefined) {
-    console.error("Say which file of figures: page.ts FILE.json");
+    console.error("Usage: page.ts FILE.json");
     Deno.exit(2);
   }
   writePage(file);

@@ -1,8 +1,9 @@
 /**
- * Peer links over loopback, both ends in this process: round trips of small
- * messages, and megabytes a second of large ones with 8 in flight.
+ * Benchmarks peer links over loopback, with both ends in this process: the
+ * round-trip time of small messages, and the throughput of large ones with 8 in
+ * flight.
  *
- *   deno run -A tests/bench/peer_links_bench.ts
+ * Usage: `deno run -A tests/bench/peer_links_bench.ts`
  */
 import { readIdentity } from "../../certs/subject.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";

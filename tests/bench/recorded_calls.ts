@@ -1,4 +1,7 @@
-/** Calls that were recorded once and are sent again and again, as new ones. */
+/**
+ * Records the HTTP/2 bytes of gRPC calls once, so that benchmarks can replay
+ * them to a server without running a client.
+ */
 import { concatBytes } from "../../core/bytes.ts";
 import { encodeRecords } from "../../core/log/record.ts";
 import { frameMessage } from "../../net/protocol/grpc/framing.ts";
@@ -10,6 +13,7 @@ import {
 } from "../../net/protocol/http2/mod.ts";
 import { encodeProduceRequest } from "../../net/rpc/log_messages.ts";
 
+/** The path of the recorded method. */
 export const PRODUCE = "/log.v1.Log/Produce";
 
 const MESSAGE = frameMessage(encodeProduceRequest({
@@ -29,7 +33,10 @@ const HEAD: HeaderList = [
   ["te", "trailers"],
 ];
 
-/** What a client writes for so many calls: its preface with them, and any later batch. */
+/**
+ * Records two batches of `count` Produce calls. The first includes the
+ * connection preface, and the second can be replayed with `moveStreams()`.
+ */
 export function recordProduces(
   count: number,
 ): { greeting: Uint8Array; batch: Uint8Array } {
@@ -49,7 +56,10 @@ export function recordProduces(
   return { greeting, batch: ask() };
 }
 
-/** Replaces the stream ids of a recorded batch, so that it can be sent again and again. */
+/**
+ * Adds `by` to every stream ID in a recorded batch, in place, so that it can be
+ * sent again.
+ */
 export function moveStreams(batch: Uint8Array, by: number): void {
   const view = new DataView(batch.buffer, batch.byteOffset, batch.length);
   for (let at = 0; at < batch.length;) {
@@ -60,7 +70,10 @@ export function moveStreams(batch: Uint8Array, by: number): void {
   }
 }
 
-/** Gives back the connection's window, which answers use up. */
+/**
+ * Encodes a WINDOW_UPDATE frame for the connection, to replenish the window
+ * that responses consume.
+ */
 export function windowUpdate(increment: number): Uint8Array {
   const frame = Uint8Array.of(0, 0, 4, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0);
   new DataView(frame.buffer).setUint32(9, increment);

@@ -1,10 +1,10 @@
 // deno-lint-ignore-file no-console
 /**
- * Proposals per second of a replica that is alone, and of the leader of three,
- * all in this one process, on the real disk, synced. Messages travel as bytes
- * through the event loop; no TLS, no gRPC. Asserts nothing.
+ * Measures the proposals per second of a single replica and of a three-node
+ * group, all in this process, with synced writes on a real disk. Encoded
+ * messages pass through the event loop, without TLS or gRPC.
  *
- *   deno run -A tests/bench/replica_bench.ts [--dir DIR] [--seconds N]
+ * Usage: `deno run -A tests/bench/replica_bench.ts [--dir DIR] [--seconds N]`
  */
 import * as os from "node:os";
 import { setImmediate } from "node:timers";
@@ -54,7 +54,7 @@ for (const ids of [["a"], ["a", "b", "c"]]) {
   }
 }
 
-/** In a directory of its own, which is gone afterwards. */
+/** Returns the proposals per second of a new group in a temporary directory. */
 async function measureGroup(
   ids: readonly string[],
   load: typeof LOADS[number],

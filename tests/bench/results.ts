@@ -1,37 +1,42 @@
 // deno-lint-ignore-file no-console
 /**
- * The figures of one run of benches: printed as they come, kept in one JSON file
- * (`--out FILE`, which several benches may fill one after the other), and compared
- * with those of an earlier run (`--compare OLD.json`).
+ * Records, formats and compares benchmark results. `--out FILE` saves them as
+ * JSON, and several benchmarks may add to the same file. `--compare OLD.json`
+ * compares them with an earlier run.
  */
 import { cpus, loadavg, totalmem } from "node:os";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 
+/** One measurement of one system. */
 export interface Figure {
   readonly name: string;
-  /** What was measured: proglog, or a peer with its version. */
+  /** The system that was measured: proglog, or a peer with its version. */
   readonly system: string;
   readonly unit: "/s" | "MB/s" | "ms" | "MB" | "x" | "cores" | "% of a core";
-  /** One value a run, in their order. */
+  /** The value of each run, in order. */
   readonly runs: readonly number[];
 }
 
-/** A peer in a table: one that acknowledges before it syncs says so. */
+/**
+ * Returns the short name of a peer, marked "unsynced" if it acknowledges writes
+ * before syncing them.
+ */
 export function peerName({ system }: Figure): string {
   const [name = ""] = system.split(" ");
   return system.includes("page cache") ? `${name} unsynced` : name;
 }
 
+/** The contents of a results file. */
 export interface Results {
   readonly date: string;
   readonly machine: string;
   figures: Figure[];
 }
 
-/** Options of every bench that have a value. */
+/** The common options that take a value. */
 const VALUED = ["--out", "--compare"];
 
-/** What is left of the arguments of a bench: names. */
+/** Returns the positional arguments, which name the benchmarks to run. */
 export function namesIn(args: readonly string[]): string[] {
   return args.filter((arg, n) =>
     !arg.startsWith("--") && !VALUED.includes(args[n - 1] ?? "")
@@ -39,8 +44,9 @@ export function namesIn(args: readonly string[]): string[] {
 }
 
 /**
- * Runs the benches that are named, or the usual ones. One that fails is told of
- * and run once more, and does not end the others; the exit code tells of it.
+ * Runs the named benchmarks, or the default ones if none is named. A failing
+ * benchmark is reported and retried once. If it fails again, the exit code is
+ * set and the others still run.
  */
 export async function runNamed<T>(
   benches: Readonly<Record<string, T>>,
@@ -52,8 +58,10 @@ export async function runNamed<T>(
 ): Promise<void> {
   const unknown = names.filter((name) => !Object.hasOwn(benches, name));
   if (unknown.length > 0) {
-    console.error(`No figure ${unknown}; there are ${Object.keys(benches)}`);
-    // The agents that were started for them are ended by the caller.
+    console.error(
+      `Unknown benchmark ${unknown}; expected one of ${Object.keys(benches)}`,
+    );
+    // Return instead of exiting, so that the caller can stop its agents.
     Deno.exitCode = 2;
     return;
   }
@@ -78,15 +86,19 @@ async function succeeds(
   }
 }
 
-/** Less than this is noise, on a machine that is shared. */
+/**
+ * The smallest relative change that is reported. Smaller ones are noise on a
+ * shared machine.
+ */
 const CHANGE_MIN = 0.1;
 
+/** Collects measurements and saves them after each addition. */
 export class Recorder {
   readonly #file: string | undefined;
   readonly #old: Results | undefined;
   readonly #results: Results;
 
-  /** From the arguments of a bench. */
+  /** Reads `--out` and `--compare` from the command-line arguments. */
   constructor(args: readonly string[]) {
     const valueOf = (name: string) =>
       args.includes(name) ? args[args.indexOf(name) + 1] : undefined;
@@ -98,6 +110,7 @@ export class Recorder {
       : { date: new Date().toISOString(), machine: machine(), figures: [] };
   }
 
+  /** Adds a measurement, replacing any with the same name and system. */
   add(figure: Figure): void {
     this.#results.figures = [
       ...this.#results.figures.filter((it) => !isSame(it, figure)),
@@ -107,21 +120,27 @@ export class Recorder {
     writeFileSync(this.#file, JSON.stringify(this.#results, undefined, 1));
   }
 
-  /** Prints what became slower or faster than in the run to compare with. */
+  /**
+   * Prints the changes from the `--compare` results, if that option was given.
+   */
   printChanges(): void {
     if (this.#old === undefined) return;
     const lines = changes(this.#old, this.#results);
-    console.log(`\nagainst ${this.#old.date}:`);
+    console.log(`\ncompared with ${this.#old.date}:`);
     for (const line of lines) console.log(line);
-    if (lines.length === 0) console.log("no figure changed by 10 %");
+    if (lines.length === 0) console.log("no result changed by 10%");
   }
 }
 
+/** Reads a results file. */
 export function readResults(path: string): Results {
   return JSON.parse(readFileSync(path, "utf8"));
 }
 
-/** The slower ones first. */
+/**
+ * Returns a line for each measurement that changed significantly, largest
+ * slowdown first.
+ */
 export function changes(old: Results, now: Results): string[] {
   return now.figures.flatMap((figure) => {
     const before = old.figures.find((it) => isSame(it, figure));
@@ -138,10 +157,12 @@ export function changes(old: Results, now: Results): string[] {
   }).sort((a, b) => a.gain - b.gain).map(({ line }) => line);
 }
 
+/** Reports whether a measurement is a rate, for which higher is better. */
 export function isRate({ unit }: Figure): boolean {
   return unit === "/s" || unit === "MB/s";
 }
 
+/** Formats the median of a measurement with its unit. */
 export function show(figure: Figure): string {
   const value = median(figure.runs);
   const digits = value >= 100 ? 0 : value >= 10 ? 1 : 2;
@@ -149,6 +170,10 @@ export function show(figure: Figure): string {
   return figure.unit === "/s" ? `${text}/s` : `${text} ${figure.unit}`;
 }
 
+/**
+ * Returns the median, taking the upper one of an even count, or NaN if there
+ * are no values.
+ */
 export function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN;
 }
@@ -157,6 +182,7 @@ function isSame(one: Figure, other: Figure): boolean {
   return one.name === other.name && one.system === other.system;
 }
 
+/** Describes this machine, its runtime and its current load. */
 export function machine(): string {
   const { deno, v8 } = Deno.version;
   return `${Deno.build.target}, ${cpus().length} CPUs (${cpus()[0]?.model}), ` +

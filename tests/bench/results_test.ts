@@ -1,4 +1,4 @@
-/** What a comparison of two runs calls slower. */
+/** Tests the comparison of two benchmark runs. */
 import assert from "node:assert/strict";
 import { changes, type Figure, type Results } from "./results.ts";
 
@@ -12,7 +12,7 @@ function resultsOf(values: Record<string, [number, Figure["unit"]]>): Results {
   return { date: "2026-12-17", machine: "one", figures };
 }
 
-Deno.test("changes() names what became slower first, by rate and by time, and leaves out noise", () => {
+Deno.test("changes() lists slowdowns first, for both rates and times, and omits noise", () => {
   const old = resultsOf({
     unary: [1_000, "/s"],
     stream: [1_000, "/s"],

@@ -1,10 +1,10 @@
 // deno-lint-ignore-file no-console
 /**
- * What one unary Produce of 128 B costs the server's processor, by part: no
- * sockets, no TLS, no client, no device. Counts processor time, so that other
- * work on the machine disturbs it little. `--prof` and `--cpu-prof` say where.
+ * Measures the server's CPU time for one unary Produce of 128 bytes, layer by
+ * layer, without sockets, TLS, a client or syncs. CPU time is largely
+ * unaffected by other load. Use `--prof` or `--cpu-prof` for a profile.
  *
- *   deno run -A tests/bench/unary_bench.ts [--calls N] [PART...]
+ * Usage: `deno run -A tests/bench/unary_bench.ts [--calls N] [PART...]`
  */
 import { parseArgs } from "node:util";
 import process from "node:process";
@@ -35,7 +35,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
 });
 
-/** Each has all that those before it have. */
+/** The layers to measure. Each includes the previous ones. */
 const PARTS: Record<string, () => Promise<MethodHandler>> = {
   "HTTP/2 and gRPC": () =>
     Promise.resolve({
@@ -57,7 +57,7 @@ try {
     const method = await open();
     await measure(method, Number(values.calls) / 4);
     const each = await measure(method, Number(values.calls));
-    console.log(`${name.padEnd(16)} ${each.toFixed(2)} us of a core a call`);
+    console.log(`${name.padEnd(16)} ${each.toFixed(2)} us of CPU per call`);
   }
 } finally {
   await replica?.stop();

@@ -1,7 +1,8 @@
 /**
- * Builds the clients in go/, one for each system, all with the same workloads
- * (go/bench): the client's language is no part of a comparison. They need Go 1.19
- * and the packages below, and are kept in a directory of the machine's.
+ * Builds the Go clients in go/, one for each system. They share the workloads
+ * of go/bench, so that the client's language does not affect a comparison.
+ * Building needs Go 1.19 and the Debian packages below, and happens in the
+ * system's temporary directory.
  */
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,12 +12,16 @@ const PACKAGES = "golang-go protobuf-compiler protoc-gen-go-1-3 " +
   "golang-github-nats-io-go-nats-dev golang-etcd-server-dev";
 const NAMES = ["proglogb", "redisb", "natsb", "etcdb"] as const;
 
+/** The name of a Go client. */
 export type DriverName = typeof NAMES[number];
 
 const SOURCES = new URL("./go/", import.meta.url).pathname;
 const PROTO = new URL("../../../net/rpc/proto/", import.meta.url).pathname;
 
-/** Paths of the programs; throws with what to install where it cannot. */
+/**
+ * Builds all clients and returns their paths. On failure, the error lists the
+ * packages to install.
+ */
 export async function buildDrivers(): Promise<Record<DriverName, string>> {
   const root = join(tmpdir(), "proglog-peer-drivers");
   const packages = join(root, "src", "peerbench");

@@ -1,8 +1,7 @@
 // deno-lint-ignore-file no-console
 /**
- * `deno task bench:peers [--quick] [--out FILE] [--compare OLD.json]`: proglog
- * beside Redis, NATS and etcd, with one Go client for all. Their servers are those
- * on PATH.
+ * Compares proglog with Redis, NATS and etcd, whose servers must be on the
+ * PATH: `deno task bench:peers [--quick] [--out FILE] [--compare OLD.json]`.
  */
 import { machine, Recorder } from "../results.ts";
 import { compareSideBySide } from "./side_by_side.ts";

@@ -1,8 +1,10 @@
 // deno-lint-ignore-file no-console
 /**
- * Work queues of proglog beside BullMQ on Redis: the same jobs, short bursts by turns,
- * each with 64 workers in this process. Needs `redis-server` on PATH:
- * `deno run -A --no-lock tests/bench/peers/queues.ts [JOBS] [ROUNDS]`.
+ * Compares proglog's work queues with BullMQ on Redis. Both process the same
+ * jobs in alternating bursts, with 64 workers in this process. Requires
+ * `redis-server` on the PATH.
+ *
+ * Usage: `deno run -A --no-lock tests/bench/peers/queues.ts [JOBS] [ROUNDS]`
  */
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import { createClient } from "../../../net/client/mod.ts";
@@ -18,7 +20,9 @@ const IOREDIS = "ioredis@6.2.0";
 const WORKERS = 64;
 const VALUE = "x".repeat(100);
 
-/** What is used of BullMQ, which is loaded when this runs. */
+/**
+ * The parts of BullMQ's API that are used. The package is imported dynamically.
+ */
 interface BullMq {
   readonly Queue: new (name: string, options: object) => {
     addBulk(jobs: readonly object[]): Promise<unknown>;
@@ -37,7 +41,10 @@ interface Redis {
   };
 }
 
-/** Resolves with the jobs a second, from the first worker to the last result. */
+/**
+ * Processes `jobs` jobs and returns the jobs per second, from the worker's
+ * start to the last result.
+ */
 type Burst = (jobs: number) => Promise<number>;
 
 async function ofProglog(client: ProglogClient, jobs: number): Promise<number> {
@@ -73,7 +80,7 @@ async function ofBullMq(
     return Promise.resolve();
   }, { connection, concurrency: WORKERS });
   await ended.promise;
-  // Waits for the last results.
+  // Closing waits for the last results to be stored.
   await worker.close();
   const rate = jobs * 1_000 / (performance.now() - beganMs);
   await queue.close();
@@ -101,7 +108,7 @@ async function compare(bursts: Readonly<Record<string, Burst>>) {
   for (let round = 0; round <= rounds; round++) {
     for (const [name, burst] of Object.entries(bursts)) {
       const rate = await burst(jobs);
-      // The first round warms up.
+      // Round 0 is a warm-up.
       if (round > 0) rates.set(name, [...rates.get(name) ?? [], rate]);
     }
   }
@@ -109,7 +116,7 @@ async function compare(bursts: Readonly<Record<string, Burst>>) {
   for (const [name, all] of rates) {
     const ratios = first.map((rate, n) => rate / (all[n] ?? NaN));
     const [rate, ratio] = [median(all).toFixed(0), median(ratios).toFixed(2)];
-    console.log(`${name}: ${rate} jobs/s; proglog does ${ratio} times as many`);
+    console.log(`${name}: ${rate} jobs/s; proglog is ${ratio} times as fast`);
   }
 }
 

@@ -1,9 +1,10 @@
 /**
- * The server of another system as a process of ours: on loopback, data in a
- * directory that is removed, ended by its own process id.
+ * Runs the server of another system as a child process on loopback, with a
+ * temporary data directory.
  */
 import { until } from "../../e2e/support/process.ts";
 
+/** Returns the version number that `command --version` prints. */
 export function versionOf(command: string): string {
   const { stdout, stderr } = new Deno.Command(command, { args: ["--version"] })
     .outputSync();
@@ -12,7 +13,7 @@ export function versionOf(command: string): string {
   return /\d+\.\d+\.\d+/.exec(text)?.[0] ?? text.trim();
 }
 
-/** A server that takes connections on a port of loopback. */
+/** A server process that listens on a loopback port. */
 export class ServerProcess {
   readonly #child: Deno.ChildProcess;
   readonly #directory: string;
@@ -22,6 +23,10 @@ export class ServerProcess {
     this.#directory = directory;
   }
 
+  /**
+   * Starts a server and waits until it accepts connections. `args` receives the
+   * data directory.
+   */
   static async start(options: {
     readonly command: string;
     readonly port: number;
@@ -49,6 +54,7 @@ export class ServerProcess {
     return this.#child.pid;
   }
 
+  /** Stops the server and deletes its data. */
   async stop(): Promise<void> {
     try {
       this.#child.kill("SIGTERM");
@@ -65,6 +71,6 @@ async function canConnect(port: number): Promise<boolean> {
     (await Deno.connect({ hostname: "127.0.0.1", port })).close();
     return true;
   } catch (_) {
-    return false; // Asked again until it listens or 20 s have passed.
+    return false; // The caller retries.
   }
 }

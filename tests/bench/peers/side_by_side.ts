@@ -1,8 +1,8 @@
 // deno-lint-ignore-file no-console
 /**
- * proglog and its peers under one client's loads, taking turns work by work, so
- * that a machine that slows down slows all of them. Prints each figure with the
- * ratio to ours. Asserts nothing.
+ * Runs the same workloads against proglog and its peers, and prints each result
+ * with its ratio to proglog's. The systems take turns within each workload, so
+ * that a slowdown of the machine affects all of them.
  */
 import { Workspace } from "../../e2e/support/process.ts";
 import {
@@ -30,10 +30,11 @@ type Drivers = Readonly<Record<DriverName, string>>;
 interface Options {
   readonly recorder: Recorder;
   readonly runs: number;
-  /** 1 is as for docs/performance.md. */
+  /** The factor for durations and record counts. docs/performance.md uses 1. */
   readonly scale: number;
 }
 
+/** Runs the single-node comparison and then the three-node one. */
 export async function compareSideBySide(options: Options): Promise<void> {
   const drivers = await buildDrivers();
   await Workspace.use(async (workspace) => {
@@ -95,7 +96,7 @@ async function compareRow(
         const line = await runClient(system, drivers, row.args);
         lines.set(system, [...lines.get(system) ?? [], line]);
       } catch (error) {
-        // A peer that fails at one work does not end the others'.
+        // Keep measuring the other systems.
         console.error(`${system.name}: ${error}`);
       }
     }
@@ -112,7 +113,10 @@ async function compareRow(
   }
 }
 
-/** How many times better ours, the first, is. */
+/**
+ * Formats a result, with the factor by which the first result, proglog's, is
+ * better.
+ */
 function withRatio(figure: Figure, n: number, all: readonly Figure[]): string {
   const [ours] = all;
   if (n === 0 || ours === undefined) return show(figure);
@@ -121,7 +125,10 @@ function withRatio(figure: Figure, n: number, all: readonly Figure[]): string {
   return `${peerName(figure)} ${show(figure)} (${gain.toFixed(2)} x)`;
 }
 
-/** Memory is told by process: all of them count. */
+/**
+ * Converts a reported value to a number. Memory is reported per process, and is
+ * summed.
+ */
 function numberOf(value: unknown): number {
   return Array.isArray(value)
     ? value.reduce((sum, one) => sum + Number(one), 0)

@@ -1,6 +1,7 @@
 /**
- * Servers on loopback for the Go clients: proglog with mutual TLS and synced on a
- * majority, peers without TLS and as their manuals recommend for durability.
+ * Starts the systems to compare on loopback. proglog uses mutual TLS and syncs
+ * on a majority. The peers run without TLS, with the durability settings that
+ * their manuals recommend.
  */
 import { Cluster } from "../../e2e/support/cluster.ts";
 import { type Workspace } from "../../e2e/support/process.ts";
@@ -8,17 +9,23 @@ import type { DriverName } from "./drivers.ts";
 import { ServerProcess, versionOf } from "./server_process.ts";
 import { freePort } from "../../support/free_port.ts";
 
+/** A running system and the client that drives it. */
 export interface System {
   readonly name: string;
   readonly driver: DriverName;
-  /** Of the client. */
+  /** The arguments that connect the client to the system. */
   readonly args: readonly string[];
+  /** The server processes whose CPU and memory are measured. */
   readonly pids: readonly number[];
-  /** Streams records so slowly that it gets a part of them; default all. */
+  /**
+   * The fraction of the records to stream, for a system too slow for all of
+   * them. Defaults to 1.
+   */
   readonly streamShare?: number;
   stop(): Promise<void>;
 }
 
+/** Starts a single proglog agent. */
 export async function oneProglog(workspace: Workspace): Promise<System> {
   const agent = await workspace.agent({ name: "alone" });
   return {
@@ -30,6 +37,7 @@ export async function oneProglog(workspace: Workspace): Promise<System> {
   };
 }
 
+/** Starts a three-node proglog cluster. */
 export async function threeProglogs(workspace: Workspace): Promise<System> {
   const cluster = await Cluster.start(workspace);
   const agents = cluster.names.map((name) => cluster.agent(name));
@@ -49,6 +57,7 @@ function clientArgs(workspace: Workspace, addresses: readonly string[]) {
   return ["-url", addresses.join(), "-certs", workspace.path("config")];
 }
 
+/** Starts a Redis server that syncs every write. */
 export async function oneRedis(): Promise<System> {
   const port = await freePort();
   const server = await ServerProcess.start({
@@ -69,9 +78,12 @@ export async function oneRedis(): Promise<System> {
 }
 
 type NatsSync = "synced" | "page cache";
-/** It syncs each record by itself: a million would take minutes. */
+/**
+ * Synced NATS syncs each record separately, so a million would take minutes.
+ */
 const SYNCED_SHARE = 1 / 20;
 
+/** Starts a single NATS server with JetStream. */
 export async function oneNats(sync: NatsSync): Promise<System> {
   const port = await freePort();
   const server = await ServerProcess.start({
@@ -98,6 +110,7 @@ function jetStream(directory: string, sync: NatsSync): string[] {
   return ["-c", file];
 }
 
+/** Starts a three-node NATS cluster with JetStream. */
 export async function threeNats(sync: NatsSync): Promise<System> {
   const ports = await Promise.all([1, 2, 3].map(() => freePort()));
   const routes = await Promise.all([1, 2, 3].map(() => freePort()));
@@ -123,6 +136,7 @@ export async function threeNats(sync: NatsSync): Promise<System> {
   };
 }
 
+/** Starts a three-node etcd cluster. */
 export async function threeEtcds(): Promise<System> {
   const ports = await Promise.all([1, 2, 3].map(() => freePort()));
   const peers = await Promise.all([1, 2, 3].map(() => freePort()));

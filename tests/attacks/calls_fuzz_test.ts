@@ -17,9 +17,9 @@ import { SeededRandom } from "../sim/world/random.ts";
 import { SEED } from "../support/seed.ts";
 import {
   bytesField,
-  callHead,
+  concat,
   frame,
-  joined,
+  grpcHeaders,
   message,
   numberField,
   RawH2,
@@ -49,7 +49,7 @@ function pick<T>(random: Random, all: readonly T[]): T {
 }
 
 /** Returns a protobuf message with random, possibly nested fields. */
-function request(random: Random, depth = 0): Uint8Array {
+function randomRequest(random: Random, depth = 0): Uint8Array {
   const fields: Uint8Array[] = [];
   for (let n = randomBelow(random, 6); n > 0; n--) {
     const number = pick(random, FIELDS);
@@ -63,18 +63,22 @@ function request(random: Random, depth = 0): Uint8Array {
         break;
       }
       default:
-        fields.push(bytesField(number, request(random, depth + 1)));
+        fields.push(bytesField(number, randomRequest(random, depth + 1)));
     }
   }
-  return joined(fields);
+  return concat(fields);
 }
 
 /**
  * Truncates `bytes` or overwrites one byte, with the given probability in
  * percent.
  */
-function mutate(random: Random, bytes: Uint8Array, chance: number): Uint8Array {
-  if (bytes.length === 0 || randomBelow(random, 100) >= chance) return bytes;
+function mutate(
+  random: Random,
+  bytes: Uint8Array,
+  percent: number,
+): Uint8Array {
+  if (bytes.length === 0 || randomBelow(random, 100) >= percent) return bytes;
   const changed = bytes.slice();
   const at = randomBelow(random, bytes.length);
   if (randomBelow(random, 3) === 0) return changed.subarray(0, at);
@@ -83,27 +87,27 @@ function mutate(random: Random, bytes: Uint8Array, chance: number): Uint8Array {
 }
 
 /** Returns the frames of a random number of calls, some of them corrupted. */
-function someCalls(random: Random): Uint8Array {
+function randomCalls(random: Random): Uint8Array {
   const calls: Uint8Array[] = [];
   for (let n = 0; n <= randomBelow(random, 30); n++) {
     const streamId = 2 * n + 1;
-    const head = callHead(pick(random, PATHS), [["grpc-timeout", "200m"]]);
-    const body = mutate(random, message(request(random)), 30);
+    const head = grpcHeaders(pick(random, PATHS), [["grpc-timeout", "200m"]]);
+    const body = mutate(random, message(randomRequest(random)), 30);
     const endFlag = randomBelow(random, 5) === 0 ? 0 : 1;
-    const call = joined([
+    const call = concat([
       frame(1, 4, streamId, mutate(random, head, 10)),
       frame(0, endFlag, streamId, body),
     ]);
     calls.push(mutate(random, call, 15));
   }
-  return joined(calls);
+  return concat(calls);
 }
 
 Deno.test(`an agent survives ${SECONDS} s of mutated calls (seed ${SEED})`, async () => {
   await withVictim(async (victim) => {
     const random = new SeededRandom(SEED);
     let count = 0;
-    const seen = await victim.under(async () => {
+    const usage = await victim.measure(async () => {
       const endMs = performance.now() + SECONDS * 1_000;
       const { root, nobody } = victim.identities;
       while (performance.now() < endMs) {
@@ -111,15 +115,15 @@ Deno.test(`an agent survives ${SECONDS} s of mutated calls (seed ${SEED})`, asyn
           victim.port,
           pick(random, [root, nobody]),
         );
-        raw.send(someCalls(random));
-        await raw.endWithin(30);
+        raw.send(randomCalls(random));
+        await raw.waitForEnd(30);
         raw.close();
         count++;
       }
       await pause(300);
     });
-    console.log(`${count} connections, ${seen.residentMb.toFixed(0)} MB`);
-    assert.ok(seen.residentMb < MEMORY_MAX_MB);
+    console.log(`${count} connections, ${usage.residentMb.toFixed(0)} MB`);
+    assert.ok(usage.residentMb < MEMORY_MAX_MB);
     assert.ok(!victim.agent.log.includes("a handler failed"), victim.agent.log);
   });
 });

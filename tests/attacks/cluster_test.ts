@@ -11,15 +11,15 @@ import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import {
   bytesField,
-  callHead,
+  grpcHeaders,
   gzipped,
   message,
   RawH2,
 } from "./support/raw_h2.ts";
-import { identitiesOf, pause } from "./support/victim.ts";
+import { pause, readIdentities } from "./support/victim.ts";
 
 const MIB = 1024 * 1024;
-const LASTS_MS = 4_000;
+const DURATION_MS = 4_000;
 /**
  * Minimum number of records acknowledged during an attack. A heavily loaded
  * machine manages about 20, and a blocked cluster none.
@@ -33,27 +33,30 @@ Deno.test("one hostile client cannot stop a cluster from accepting writes", (t) 
   Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const ports = cluster.names.map((name) => cluster.agent(name).rpcPort);
-    const write = writerTo(workspace, ports);
-    await write.one();
+    const writer = createWriter(workspace, ports);
+    await writer.produceOne();
 
     await t.step(
       "15 MiB names compressed to 15 KB, sent to all nodes",
       async () => {
         const name = bytesField(1, new Uint8Array(15 * MIB).fill(1));
         const body = message(gzipped(name), true);
-        const { nobody } = identitiesOf(workspace);
-        const count = await write.during(ports.map((port) => async () => {
+        const { nobody } = readIdentities(workspace);
+        const count = await writer.during(ports.map((port) => async () => {
           const raw = await RawH2.connect(port, nobody);
           raw.call({
             streamId: 1,
-            head: callHead(HEALTH, GZIP),
+            head: grpcHeaders(HEALTH, GZIP),
             body,
             end: "ended",
           });
-          await raw.answered(1);
+          await raw.untilStreamEnds(1);
           raw.close();
         }));
-        assert.ok(count >= RECORDS_MIN, `${count} records in ${LASTS_MS} ms`);
+        assert.ok(
+          count >= RECORDS_MIN,
+          `${count} records in ${DURATION_MS} ms`,
+        );
       },
     );
 
@@ -65,31 +68,34 @@ Deno.test("one hostile client cannot stop a cluster from accepting writes", (t) 
           dialGrpc({
             host: "127.0.0.1",
             port,
-            tls: identitiesOf(workspace).root,
+            tls: readIdentities(workspace).root,
             clock: createClock(),
             scheduler: createScheduler(),
           })
         ));
-        const count = await write.during(
+        const count = await writer.during(
           links.map(({ client }) => () =>
-            refusal(client.unary(TRANSFER, request))
+            expectRejection(client.unary(TRANSFER, request))
           ),
         );
         for (const link of links) link.close();
-        assert.ok(count >= RECORDS_MIN, `${count} records in ${LASTS_MS} ms`);
+        assert.ok(
+          count >= RECORDS_MIN,
+          `${count} records in ${DURATION_MS} ms`,
+        );
       },
     );
-    await write.close();
+    await writer.close();
   }));
 
 /** Asserts that a call fails. The kind of error is irrelevant to this test. */
-async function refusal(answer: Promise<unknown>): Promise<void> {
-  await assert.rejects(answer);
+async function expectRejection(response: Promise<unknown>): Promise<void> {
+  await assert.rejects(response);
   await pause(1);
 }
 
 /** Returns a writer that produces one record at a time to the cluster. */
-function writerTo(workspace: Workspace, ports: readonly number[]) {
+function createWriter(workspace: Workspace, ports: readonly number[]) {
   const client = createClient({
     addrs: ports.map((port) => `127.0.0.1:${port}`),
     tls: {
@@ -99,28 +105,28 @@ function writerTo(workspace: Workspace, ports: readonly number[]) {
     },
     timeoutMs: 10_000,
   });
-  const one = async () => {
+  const produceOne = async () => {
     const records = new RecordBuilder();
     records.add({ value: new Uint8Array(1) });
     await client.produce(records.take());
   };
   return {
-    one,
+    produceOne,
     /**
      * Repeats each attack for the duration of the test while writing, and
      * returns the number of acknowledged records.
      */
     async during(attacks: readonly (() => Promise<unknown>)[]) {
-      const endMs = performance.now() + LASTS_MS;
+      const endMs = performance.now() + DURATION_MS;
       const repeat = async (run: () => Promise<unknown>) => {
         let count = 0;
         for (; performance.now() < endMs; count++) await run();
         return count;
       };
-      const [records = 0, ...shots] = await Promise.all(
-        [one, ...attacks].map(repeat),
+      const [records = 0, ...attackCounts] = await Promise.all(
+        [produceOne, ...attacks].map(repeat),
       );
-      console.log(`${records} records written during ${shots} attacks`);
+      console.log(`${records} records written during ${attackCounts} attacks`);
       return records;
     },
     close: () => client.close(),

@@ -32,15 +32,15 @@ Deno.test("the gossip listener evicts the oldest idle connections, so that a nod
   await first.node.start();
   await second.node.start();
   const { host, port } = first.node.local;
-  const silent: Silent[] = [];
+  const idle: IdleConnection[] = [];
   for (let n = 0; n < CONNECTIONS; n++) {
-    silent.push(await connected({ host, port }));
+    idle.push(await openIdleConnection({ host, port }));
   }
   const outcome = await second.node.join([first.address], {
     timeoutMs: TIMEOUT_MS,
   });
   assert.ok(outcome.ok, "the second node could not join");
-  const listOpen = () => silent.flatMap(({ isOpen }, n) => isOpen() ? [n] : []);
+  const listOpen = () => idle.flatMap(({ isOpen }, n) => isOpen() ? [n] : []);
   await until("the oldest connections are closed", () => {
     const open = listOpen();
     return open.length <= STREAMS_MAX && open[0] === CONNECTIONS - open.length;
@@ -49,17 +49,19 @@ Deno.test("the gossip listener evicts the oldest idle connections, so that a nod
   // Each new connection, including that of the join, evicts only one old
   // connection.
   assert.ok(open.length >= STREAMS_MAX - 5, `${open.length} are open`);
-  for (const { socket } of silent) socket.destroy();
+  for (const { socket } of idle) socket.destroy();
   await second.node.stop();
   await first.node.stop();
 });
 
-interface Silent {
+interface IdleConnection {
   readonly socket: Socket;
   readonly isOpen: () => boolean;
 }
 
-function connected(to: { host: string; port: number }): Promise<Silent> {
+function openIdleConnection(
+  to: { host: string; port: number },
+): Promise<IdleConnection> {
   return new Promise((resolve) => {
     let isOpen = true;
     const socket = net.connect(

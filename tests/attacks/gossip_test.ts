@@ -49,7 +49,7 @@ const JUNK_COUNT = 40_000;
 const JUNK_LINES_MAX = 25;
 
 /** Sends UDP packets to the gossip port of an agent. */
-class Stranger {
+class PacketSender {
   readonly #socket = dgram.createSocket("udp4");
   readonly #cipher: Keyring;
   readonly #port: number;
@@ -162,11 +162,11 @@ const PACKETS: readonly [name: string, message: Uint8Array][] = [
 
 Deno.test("hostile gossip packets do not crash, block or remove an agent", async (t) => {
   await withVictim(async (victim) => {
-    const stranger = new Stranger(victim);
+    const sender = new PacketSender(victim);
     for (const [name, message] of PACKETS) {
       await t.step(name, async () => {
-        const { waitMs } = await victim.under(async () => {
-          for (let n = 0; n < 3; n++) stranger.send(message);
+        const { waitMs } = await victim.measure(async () => {
+          for (let n = 0; n < 3; n++) sender.send(message);
           await pause(300);
         });
         assert.ok(waitMs < WAIT_MAX_MS, `a client waited ${waitMs} ms`);
@@ -175,27 +175,30 @@ Deno.test("hostile gossip packets do not crash, block or remove an agent", async
     await t.step(`${JUNK_COUNT} packets without the key`, async () => {
       const linesBefore = victim.agent.log.split("\n").length;
       const startedMs = performance.now();
-      const seen = await victim.under(async () => {
+      const usage = await victim.measure(async () => {
         const junk = seededBytes(60);
         for (let n = 0; n < JUNK_COUNT; n++) {
-          stranger.sendPlain(junk);
+          sender.sendPlain(junk);
           if (n % 200 === 0) await pause(5);
         }
       });
       const seconds = Math.ceil((performance.now() - startedMs) / 1_000);
       const lines = victim.agent.log.split("\n").length - linesBefore;
       assert.ok(lines <= JUNK_LINES_MAX * (seconds + 1), `${lines} lines`);
-      assert.ok(seen.residentMb < MEMORY_MAX_MB, `${seen.residentMb} MB`);
-      assert.ok(seen.waitMs < WAIT_MAX_MS, `a client waited ${seen.waitMs} ms`);
+      assert.ok(usage.residentMb < MEMORY_MAX_MB, `${usage.residentMb} MB`);
+      assert.ok(
+        usage.waitMs < WAIT_MAX_MS,
+        `a client waited ${usage.waitMs} ms`,
+      );
     });
     await t.step("the agent is still an alive member", async () => {
-      const shown = await victim.workspace.run([
+      const result = await victim.workspace.run([
         "members",
         "--json",
         ...victim.agent.address,
       ]);
-      assert.equal(shown.code, 0, shown.stderr);
-      const { members } = JSON.parse(shown.stdout);
+      assert.equal(result.code, 0, result.stderr);
+      const { members } = JSON.parse(result.stdout);
       assert.equal(members.length, 1);
       assert.equal(members[0].status, "alive");
       assert.ok(members[0].addr.endsWith(`:${victim.agent.gossipPort}`));
@@ -203,22 +206,25 @@ Deno.test("hostile gossip packets do not crash, block or remove an agent", async
     await t.step(`${SECONDS} s of mutated packets, seed ${SEED}`, async () => {
       const random = new SeededRandom(SEED);
       let count = 0;
-      const seen = await victim.under(async () => {
+      const usage = await victim.measure(async () => {
         const endMs = performance.now() + SECONDS * 1_000;
         while (performance.now() < endMs) {
-          for (let n = 0; n < 5; n++) stranger.send(mutated(random));
+          for (let n = 0; n < 5; n++) sender.send(randomMessage(random));
           count += 5;
           await pause(5);
         }
       });
       console.log(
-        `${count} packets, ${seen.residentMb.toFixed(0)} MB, ` +
-          `longest wait ${seen.waitMs.toFixed(0)} ms`,
+        `${count} packets, ${usage.residentMb.toFixed(0)} MB, ` +
+          `longest wait ${usage.waitMs.toFixed(0)} ms`,
       );
-      assert.ok(seen.residentMb < MEMORY_MAX_MB);
-      assert.ok(seen.waitMs < WAIT_MAX_MS, `a client waited ${seen.waitMs} ms`);
+      assert.ok(usage.residentMb < MEMORY_MAX_MB);
+      assert.ok(
+        usage.waitMs < WAIT_MAX_MS,
+        `a client waited ${usage.waitMs} ms`,
+      );
     });
-    stranger.close();
+    sender.close();
   });
 });
 
@@ -235,7 +241,7 @@ const NUMBERS = [
 ];
 const NAMES = [NAME, "x", "", "é", "\0", "\ufeffx", "n".repeat(129)];
 
-function mutated(random: Random): Uint8Array {
+function randomMessage(random: Random): Uint8Array {
   const pick = <T>(all: readonly T[]) => all[randomBelow(random, all.length)]!;
   const node = random.nextU32() % 3 === 0
     ? `n${random.nextU32() % 50}`
@@ -288,13 +294,14 @@ function damage(message: Uint8Array, random: Random): Uint8Array {
     const at = TYPE_BYTES + randomBelow(random, bytes.length - TYPE_BYTES);
     bytes[at] = random.nextU32() & 0xff;
   }
-  const addresses = addressesIn(bytes);
-  const isSafe = addresses === undefined || addresses === addressesIn(message);
+  const addresses = extractAddresses(bytes);
+  const isSafe = addresses === undefined ||
+    addresses === extractAddresses(message);
   return isSafe ? bytes : message;
 }
 
 /** Returns the addresses in a message as text, or undefined if it names none. */
-function addressesIn(bytes: Uint8Array): string | undefined {
+function extractAddresses(bytes: Uint8Array): string | undefined {
   const message = decodeMessage(bytes);
   if (message?.kind === "alive") {
     return `${message.address} ${message.port} ${message.meta}`;

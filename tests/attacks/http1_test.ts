@@ -23,7 +23,7 @@ function request(method: string, body: string): string {
     `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
 }
 
-const ASK = request("GetServers", "{}");
+const GET_SERVERS = request("GetServers", "{}");
 
 function connect({ port, identities }: Victim): TLSSocket {
   const { cert, key, ca } = identities.root;
@@ -43,10 +43,10 @@ function connect({ port, identities }: Victim): TLSSocket {
  * Sends a request on a new connection. Resolves to the status line of the
  * response, or to "closed" if there is none.
  */
-function ask(victim: Victim): Promise<string> {
+function fetchStatusLine(victim: Victim): Promise<string> {
   const socket = connect(victim);
   return new Promise((resolve) => {
-    socket.once("secureConnect", () => socket.write(ASK));
+    socket.once("secureConnect", () => socket.write(GET_SERVERS));
     socket.once("data", (data: Uint8Array) => {
       socket.destroy();
       resolve(new TextDecoder().decode(data).split("\r\n")[0]!);
@@ -56,7 +56,7 @@ function ask(victim: Victim): Promise<string> {
 }
 
 /** Calls `run` `count` times, with up to 32 calls in flight. */
-async function inTurns(
+async function runConcurrently(
   count: number,
   run: () => Promise<void>,
 ): Promise<void> {
@@ -88,34 +88,34 @@ async function fill(victim: Victim): Promise<void> {
 Deno.test("HTTP/1.1 survives 5,000 connections, 300 aborted requests and 100 stalled readers", async (t) => {
   await withVictim(async (victim) => {
     await t.step("5,000 connects", async () => {
-      const answers = new Map<string, number>();
-      const { residentMb, waitMs } = await victim.under(() =>
-        inTurns(5_000, async () => {
-          const answer = await ask(victim);
-          answers.set(answer, (answers.get(answer) ?? 0) + 1);
+      const statusCounts = new Map<string, number>();
+      const { residentMb, waitMs } = await victim.measure(() =>
+        runConcurrently(5_000, async () => {
+          const statusLine = await fetchStatusLine(victim);
+          statusCounts.set(statusLine, (statusCounts.get(statusLine) ?? 0) + 1);
         })
       );
-      assert.deepEqual([...answers], [["HTTP/1.1 200 OK", 5_000]]);
+      assert.deepEqual([...statusCounts], [["HTTP/1.1 200 OK", 5_000]]);
       assert.ok(residentMb < MEMORY_MAX_MB, `${residentMb} MB`);
       assert.ok(waitMs < WAIT_MAX_MS, `${waitMs} ms`);
     });
     await t.step("300 requests aborted midway", async () => {
       const random = new SeededRandom(SEED);
-      await victim.under(() =>
-        inTurns(300, async () => {
+      await victim.measure(() =>
+        runConcurrently(300, async () => {
           const socket = connect(victim);
           await new Promise((resolve) => socket.once("secureConnect", resolve));
-          socket.write(ASK.slice(0, 20 + random.below(100)));
+          socket.write(GET_SERVERS.slice(0, 20 + random.below(100)));
           await pause(random.below(20));
           socket.destroy();
         })
       );
-      assert.equal(await ask(victim), "HTTP/1.1 200 OK");
+      assert.equal(await fetchStatusLine(victim), "HTTP/1.1 200 OK");
     });
     await t.step("100 stalled readers", async () => {
       await fill(victim);
       const readers = Array.from({ length: 100 }, () => connect(victim));
-      const { residentMb } = await victim.under(async () => {
+      const { residentMb } = await victim.measure(async () => {
         for (const socket of readers) {
           socket.once("secureConnect", () => {
             socket.write(request("ConsumeStream", '{"batchBytesMax":500000}'));
@@ -123,7 +123,7 @@ Deno.test("HTTP/1.1 survives 5,000 connections, 300 aborted requests and 100 sta
           });
         }
         await pause(4_000);
-        assert.equal(await ask(victim), "HTTP/1.1 200 OK");
+        assert.equal(await fetchStatusLine(victim), "HTTP/1.1 200 OK");
       });
       for (const socket of readers) socket.destroy();
       assert.ok(residentMb < MEMORY_MAX_MB, `${residentMb} MB`);

@@ -34,7 +34,7 @@ p, writers, default, produce
 `;
 
 /** Invalid certificates, none of which may open a connection. */
-const REFUSED: Record<string, (target: Target) => TlsMaterial> = {
+const INVALID_CERTIFICATES: Record<string, (target: Target) => TlsMaterial> = {
   "that is self-signed": ({ sign, certificates }) => {
     const own = selfSigned("root");
     return { ...sign({}), ...own, ca: certificates.server.ca };
@@ -58,20 +58,20 @@ const REFUSED: Record<string, (target: Target) => TlsMaterial> = {
     sign({ use: { kind: "leaf", server: false, client: false } }),
   "signed by a client's key": ({ sign, certificates }) => {
     const { cert, key } = certificates.nobody;
-    const made = sign({}, {
+    const issued = sign({}, {
       certificatePem: String(cert),
       keyPem: String(key),
     });
-    return { ...made, cert: `${made.cert}${cert}` };
+    return { ...issued, cert: `${issued.cert}${cert}` };
   },
   "signed by an intermediate that the CA does not allow": ({ sign }) => {
     const own = { commonName: "between", use: { kind: "ca" } } as const;
     const { cert, key } = sign(own);
-    const made = sign({}, {
+    const issued = sign({}, {
       certificatePem: String(cert),
       keyPem: String(key),
     });
-    return { ...made, cert: `${made.cert}${cert}` };
+    return { ...issued, cert: `${issued.cert}${cert}` };
   },
   "that belongs to a CA": ({ sign }) => sign({ use: { kind: "ca" } }),
 };
@@ -88,7 +88,7 @@ function authority(commonName: string) {
 }
 
 function selfSigned(commonName: string) {
-  const made = createCertificate({
+  const issued = createCertificate({
     commonName,
     use: { kind: "leaf", server: false, client: true },
     hosts: [],
@@ -96,7 +96,7 @@ function selfSigned(commonName: string) {
     notBeforeMs: Date.now() - DAY_MS,
     notAfterMs: Date.now() + DAY_MS,
   });
-  return { cert: made.certificatePem, key: made.keyPem };
+  return { cert: issued.certificatePem, key: issued.keyPem };
 }
 
 /**
@@ -124,7 +124,8 @@ const LOOKALIKES: readonly string[] = [
  * Reports whether a name has invisible characters, for which the agent rejects
  * the connection.
  */
-const isUnseen = (name: string) => /[\p{Cc}\p{Cf}]|^ /u.test(name);
+const hasInvisibleCharacters = (name: string) =>
+  /[\p{Cc}\p{Cf}]|^ /u.test(name);
 
 /** The subjects under test, by the letter that stands for them in `CALLS`. */
 const IDENTITIES: Record<string, string> = {
@@ -158,7 +159,7 @@ function alter(label: string): Uint8Array {
  * The calls to make, each with the letters of the subjects that are allowed to
  * make it.
  */
-const CALLS: readonly [path: string, request: Uint8Array, may: string][] = [
+const CALLS: readonly [path: string, request: Uint8Array, allowed: string][] = [
   [PRODUCE, RECORD, "rac"],
   [`${LOG}/ProduceStream`, RECORD, "rac"],
   [`${LOG}/Consume`, numberField(1, 0), "rab"],
@@ -189,7 +190,7 @@ const CALLS: readonly [path: string, request: Uint8Array, may: string][] = [
 
 Deno.test("an agent rejects invalid certificates and enforces its policy", async (t) => {
   await withTarget(async (target) => {
-    for (const [name, make] of Object.entries(REFUSED)) {
+    for (const [name, make] of Object.entries(INVALID_CERTIFICATES)) {
       await t.step(`a certificate ${name} is rejected`, async () => {
         await assert.rejects(target.dial(make(target)), (error: Error) => {
           assert.match(`${Reflect.get(error, "code")}`, /unauth|unavailable/);
@@ -201,10 +202,10 @@ Deno.test("an agent rejects invalid certificates and enforces its policy", async
       await Promise.all(LOOKALIKES.map(async (commonName) => {
         const status = await target.dial(target.sign({ commonName })).then(
           (link) =>
-            statusOf(link, { path: PRODUCE }).finally(() => link.close()),
+            callForStatus(link, { path: PRODUCE }).finally(() => link.close()),
           () => "no connection",
         );
-        const wanted = isUnseen(commonName)
+        const wanted = hasInvisibleCharacters(commonName)
           ? "no connection"
           : "PERMISSION_DENIED";
         assert.equal(status, wanted, JSON.stringify(commonName));
@@ -216,7 +217,7 @@ Deno.test("an agent rejects invalid certificates and enforces its policy", async
       const { nobody, root } = target.certificates;
       const statuses = await Promise.all([nobody, root].map(async (tls) => {
         const link = await target.dial(tls);
-        return await statusOf(link, { path: PRODUCE, metadata })
+        return await callForStatus(link, { path: PRODUCE, metadata })
           .finally(() => link.close());
       }));
       assert.deepEqual(statuses, ["PERMISSION_DENIED", "OK"]);
@@ -226,12 +227,12 @@ Deno.test("an agent rejects invalid certificates and enforces its policy", async
         `${commonName} has exactly the policy's permissions`,
         async () => {
           const link = await target.dial(target.sign({ commonName }));
-          await Promise.all(CALLS.map(async ([path, request, may]) => {
-            const status = await statusOf(link, { path, request });
+          await Promise.all(CALLS.map(async ([path, request, allowed]) => {
+            const status = await callForStatus(link, { path, request });
             const isPermitted = status !== "PERMISSION_DENIED";
             assert.equal(
               isPermitted,
-              may.includes(letter),
+              allowed.includes(letter),
               `${path}: ${status}`,
             );
             assert.notEqual(status, "INTERNAL", path);
@@ -253,7 +254,7 @@ interface Call {
  * Makes a call with a single request message and returns the name of its gRPC
  * status.
  */
-async function statusOf(
+async function callForStatus(
   { client }: GrpcLink,
   { path, request = RECORD, metadata = new Metadata() }: Call,
 ): Promise<StatusName> {

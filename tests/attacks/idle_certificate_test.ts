@@ -8,19 +8,19 @@ import { MEMORY_MAX_MB, pause, withVictim } from "./support/victim.ts";
 
 /** Slightly more than the limit of 2,436 connections for one subject. */
 const CONNECTIONS = 2_500;
-const AT_ONCE = 25;
+const BATCH_SIZE = 25;
 
 Deno.test(`an agent stays below ${MEMORY_MAX_MB} MB with the maximum number of idle connections from one certificate`, () =>
   withVictim(async (victim) => {
     const { port, identities } = victim;
     const open: RawH2[] = [];
-    const { residentMb } = await victim.under(async () => {
+    const { residentMb } = await victim.measure(async () => {
       while (open.length < CONNECTIONS) {
-        const some = Array.from(
-          { length: AT_ONCE },
+        const batch = Array.from(
+          { length: BATCH_SIZE },
           () => RawH2.connect(port, identities.nobody),
         );
-        open.push(...await Promise.all(some));
+        open.push(...await Promise.all(batch));
       }
       await pause(1_000);
     });

@@ -5,10 +5,10 @@
  */
 import assert from "node:assert/strict";
 import {
-  callHead,
+  concat,
   field,
   frame,
-  joined,
+  grpcHeaders,
   message,
   numberField,
   RawH2,
@@ -17,8 +17,8 @@ import { MEMORY_MAX_MB, pause, withVictim } from "./support/victim.ts";
 
 /** Enough connections to exceed the agent's limit on open streams. */
 const CONNECTIONS = 30;
-const STREAMS_EACH = 4_096;
-const AT_ONCE = 512;
+const STREAMS_PER_CONNECTION = 4_096;
+const BATCH_SIZE = 512;
 
 /**
  * A SETTINGS payload that sets INITIAL_WINDOW_SIZE to 0, which blocks all
@@ -32,29 +32,29 @@ interface Call {
 }
 
 const CONSUME: Call = {
-  head: callHead("/log.v1.Log/ConsumeStream"),
+  head: grpcHeaders("/log.v1.Log/ConsumeStream"),
   body: message(numberField(11, 1_024)),
 };
 /** A subscription to server-sent events. */
 const EVENTS: Call = {
-  head: httpHead("GET", "/v1/stream/default?offset=now&live=sse"),
+  head: httpHeaders("GET", "/v1/stream/default?offset=now&live=sse"),
   body: new Uint8Array(0),
 };
 const JSON_RECORDS: Call = {
-  head: httpHead("POST", "/log.v1.Log/ConsumeStream"),
+  head: httpHeaders("POST", "/log.v1.Log/ConsumeStream"),
   body: new TextEncoder().encode("{}"),
 };
 const WATCH: Call = {
-  head: callHead("/grpc.health.v1.Health/Watch"),
+  head: grpcHeaders("/grpc.health.v1.Health/Watch"),
   body: message(new Uint8Array(0)),
 };
 const CHECK: Call = {
-  head: callHead("/grpc.health.v1.Health/Check"),
+  head: grpcHeaders("/grpc.health.v1.Health/Check"),
   body: message(new Uint8Array(0)),
 };
 
-function httpHead(method: string, path: string): Uint8Array {
-  return joined([
+function httpHeaders(method: string, path: string): Uint8Array {
+  return concat([
     field(":method", method),
     field(":scheme", "https"),
     field(":path", path),
@@ -64,23 +64,23 @@ function httpHead(method: string, path: string): Uint8Array {
 }
 
 function openStreams(raw: RawH2, { head, body }: Call): void {
-  for (let first = 0; first < STREAMS_EACH; first += AT_ONCE) {
-    const calls = Array.from({ length: AT_ONCE }, (_, n) => {
+  for (let first = 0; first < STREAMS_PER_CONNECTION; first += BATCH_SIZE) {
+    const calls = Array.from({ length: BATCH_SIZE }, (_, n) => {
       const streamId = 2 * (first + n) + 1;
-      return joined([frame(1, 4, streamId, head), frame(0, 1, streamId, body)]);
+      return concat([frame(1, 4, streamId, head), frame(0, 1, streamId, body)]);
     });
-    raw.send(joined(calls));
+    raw.send(concat(calls));
   }
 }
 
 for (
   const [name, call] of Object.entries({ CONSUME, WATCH, EVENTS, JSON_RECORDS })
 ) {
-  const count = CONNECTIONS * STREAMS_EACH;
+  const count = CONNECTIONS * STREAMS_PER_CONNECTION;
   Deno.test(`an agent stays below ${MEMORY_MAX_MB} MB with ${count} idle streams: ${name}`, () =>
     withVictim(async (victim) => {
       const open: RawH2[] = [];
-      const { residentMb } = await victim.under(async () => {
+      const { residentMb } = await victim.measure(async () => {
         while (open.length < CONNECTIONS) {
           const raw = await RawH2.connect(victim.port, victim.identities.root);
           open.push(raw);
@@ -98,7 +98,7 @@ Deno.test("an agent closes connections that block their responses, even small on
   withVictim(async (victim) => {
     const { port, identities } = victim;
     const open: RawH2[] = [];
-    const { residentMb } = await victim.under(async () => {
+    const { residentMb } = await victim.measure(async () => {
       while (open.length < CONNECTIONS) {
         const raw = await RawH2.connect(port, identities.nobody, WINDOW_0);
         open.push(raw);

@@ -5,11 +5,11 @@
 import assert from "node:assert/strict";
 import {
   bytesField,
-  callHead,
+  concat,
   field,
   frame,
+  grpcHeaders,
   gzipped,
-  joined,
   message,
   numberField,
   RawH2,
@@ -44,7 +44,7 @@ interface Attack {
 function bomb(bytes: number): Uint8Array {
   const zeros = bytesField(99, new Uint8Array(bytes));
   return message(
-    gzipped(joined([zeros, bytesField(7, new Uint8Array(0))])),
+    gzipped(concat([zeros, bytesField(7, new Uint8Array(0))])),
     true,
   );
 }
@@ -55,7 +55,7 @@ const ATTACKS: readonly Attack[] = [
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.nobody);
       const body = bomb(8 * MIB);
-      const head = callHead(PRODUCE, GZIP);
+      const head = grpcHeaders(PRODUCE, GZIP);
       for (let n = 0; n < 1_000; n++) {
         raw.call({ streamId: 2 * n + 1, head, body, end: "left_open" });
       }
@@ -67,7 +67,7 @@ const ATTACKS: readonly Attack[] = [
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.nobody, WINDOW_0);
       const body = bomb(8 * MIB);
-      const head = callHead(PRODUCE, GZIP);
+      const head = grpcHeaders(PRODUCE, GZIP);
       for (let n = 0; n < 300; n++) {
         raw.call({ streamId: 2 * n + 1, head, body, end: "ended" });
       }
@@ -79,7 +79,7 @@ const ATTACKS: readonly Attack[] = [
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.nobody, WINDOW_0);
       const body = bomb(60_000);
-      raw.send(frame(1, 4, 1, callHead(REFLECT, GZIP)));
+      raw.send(frame(1, 4, 1, grpcHeaders(REFLECT, GZIP)));
       for (let n = 0; n < 500; n++) raw.send(frame(0, 0, 1, body));
       return raw;
     },
@@ -88,7 +88,7 @@ const ATTACKS: readonly Attack[] = [
     name: "ten million empty messages in one call",
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.nobody, WINDOW_0);
-      raw.send(frame(1, 4, 1, callHead(REFLECT)));
+      raw.send(frame(1, 4, 1, grpcHeaders(REFLECT)));
       const many = new Uint8Array(5 * 3_200);
       for (let n = 0; n < 3_000 && raw.isOpen; n++) {
         raw.send(frame(0, 0, 1, many));
@@ -105,7 +105,7 @@ const ATTACKS: readonly Attack[] = [
       const first = message(new Uint8Array(8 * MIB)).subarray(0, 16_384);
       for (let n = 0; n < 60 && raw.isOpen; n++) {
         const streamId = 2 * n + 1;
-        raw.send(frame(1, 4, streamId, callHead(PRODUCE)));
+        raw.send(frame(1, 4, streamId, grpcHeaders(PRODUCE)));
         raw.send(frame(0, 0, streamId, first));
         for (let part = 0; part < 30; part++) {
           raw.send(frame(0, 0, streamId, piece));
@@ -120,9 +120,9 @@ const ATTACKS: readonly Attack[] = [
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.root, WINDOW_0);
       const body = message(
-        joined([numberField(13, 1), numberField(11, 16 * MIB)]),
+        concat([numberField(13, 1), numberField(11, 16 * MIB)]),
       );
-      const head = callHead("/log.v1.Log/Consume");
+      const head = grpcHeaders("/log.v1.Log/Consume");
       for (let n = 0; n < 1_000; n++) {
         raw.call({ streamId: 2 * n + 1, head, body, end: "ended" });
       }
@@ -134,9 +134,9 @@ const ATTACKS: readonly Attack[] = [
     run: async ({ port, identities }) => {
       const raw = await RawH2.connect(port, identities.root, WINDOW_0);
       const body = message(
-        joined([numberField(13, 1), numberField(11, 16 * MIB)]),
+        concat([numberField(13, 1), numberField(11, 16 * MIB)]),
       );
-      const head = callHead("/log.v1.Log/ConsumeStream");
+      const head = grpcHeaders("/log.v1.Log/ConsumeStream");
       for (let n = 0; n < 1_000; n++) {
         raw.call({ streamId: 2 * n + 1, head, body, end: "ended" });
       }
@@ -151,7 +151,7 @@ const ATTACKS: readonly Attack[] = [
         { length: 15 },
         (_, n): [string, string] => [`x-${n}`, "v".repeat(4_000)],
       );
-      const head = callHead(PRODUCE, fields);
+      const head = grpcHeaders(PRODUCE, fields);
       for (let n = 0; n < 1_000 && raw.isOpen; n++) {
         const streamId = 2 * n + 1;
         const parts = [frame(1, 0, streamId, head.subarray(0, 16_000))];
@@ -160,7 +160,7 @@ const ATTACKS: readonly Attack[] = [
           const part = head.subarray(at, at + 16_000);
           parts.push(frame(9, isLast ? 4 : 0, streamId, part));
         }
-        raw.send(joined(parts));
+        raw.send(concat(parts));
       }
       return raw;
     },
@@ -171,7 +171,7 @@ const ATTACKS: readonly Attack[] = [
       const raw = await RawH2.connect(port, identities.nobody, WINDOW_0);
       const bodies = [8 * MIB, 200 * MIB]
         .map((bytes) => gzipped(new Uint8Array(bytes)));
-      const head = joined([
+      const head = concat([
         field(":method", "POST"),
         field(":scheme", "https"),
         field(":path", PRODUCE),
@@ -191,10 +191,10 @@ const ATTACKS: readonly Attack[] = [
  * The number of attacks per agent. Sharing an agent exposes memory that the
  * previous attack left behind.
  */
-const PER_AGENT = 2;
+const ATTACKS_PER_AGENT = 2;
 
-for (let n = 0; n < ATTACKS.length; n += PER_AGENT) {
-  const attacks = ATTACKS.slice(n, n + PER_AGENT);
+for (let n = 0; n < ATTACKS.length; n += ATTACKS_PER_AGENT) {
+  const attacks = ATTACKS.slice(n, n + ATTACKS_PER_AGENT);
   const names = attacks.map(({ name }) => name).join(", then ");
   Deno.test(`an agent stays below ${MEMORY_MAX_MB} MB under ${names}`, async (t) => {
     await withVictim(async (victim) => {
@@ -203,14 +203,14 @@ for (let n = 0; n < ATTACKS.length; n += PER_AGENT) {
       for (let n = 0; n < 3; n++) await link.client.unary(PRODUCE, record);
       link.close();
       for (const { name, run } of attacks) {
-        await t.step(name, () => endure(victim, run));
+        await t.step(name, () => runAttack(victim, run));
       }
     });
   });
 }
 
-async function endure(victim: Victim, run: Attack["run"]): Promise<void> {
-  const { residentMb, waitMs } = await victim.under(async () => {
+async function runAttack(victim: Victim, run: Attack["run"]): Promise<void> {
+  const { residentMb, waitMs } = await victim.measure(async () => {
     const raw = await run(victim);
     await pause(1_500);
     raw.close();

@@ -13,7 +13,7 @@ const SERVER = join(import.meta.dirname ?? ".", "../support/echo_main.ts");
 const FILES_MAX = 100;
 const CONNECTIONS = 200;
 const WATCH_MS = 700;
-const BACK_MS_MAX = 30_000;
+const RECOVERY_MS_MAX = 30_000;
 
 Deno.test("a listener recovers after running out of file descriptors", async () => {
   const run =
@@ -26,11 +26,11 @@ Deno.test("a listener recovers after running out of file descriptors", async () 
   const reader = child.stdout.pipeThrough(new TextDecoderStream()).getReader();
   const port = Number(/\d+/.exec((await reader.read()).value ?? "")?.[0]);
   await call(port, 5_000);
-  const strangers = Array.from({ length: CONNECTIONS }, () => connect(port));
+  const sockets = Array.from({ length: CONNECTIONS }, () => connect(port));
   await new Promise((resolve) => setTimeout(resolve, 1_000));
-  for (const socket of strangers) socket.destroy();
+  for (const socket of sockets) socket.destroy();
   const startedMs = performance.now();
-  await untilServed(port, startedMs + BACK_MS_MAX);
+  await untilServed(port, startedMs + RECOVERY_MS_MAX);
   console.log(
     `recovered after ${(performance.now() - startedMs).toFixed()} ms`,
   );

@@ -16,22 +16,25 @@ const GENUINE = text('#!/bin/sh\necho "genuine as $(id -u)"\n');
 const PLANTED = '#!/bin/sh\necho "planted as $(id -u)"\n';
 
 /** An executable and the temporary directory that contains it. */
-interface Place {
+interface Installation {
   readonly root: string;
   readonly executable: string;
 }
 
-interface Start {
+interface RunAs {
   readonly uid: number;
   readonly env: Record<string, string>;
 }
 
 /** Registers a test that runs with a new executable. */
-function attack(name: string, run: (place: Place) => void): void {
-  testWith(allOf(LINUX, ROOT_USER), name, () => inPlace(run));
+function attackTest(
+  name: string,
+  run: (installation: Installation) => void,
+): void {
+  testWith(allOf(LINUX, ROOT_USER), name, () => withInstallation(run));
 }
 
-function inPlace(run: (place: Place) => void): void {
+function withInstallation(run: (installation: Installation) => void): void {
   const root = Deno.makeTempDirSync();
   Deno.chmodSync(root, 0o755);
   const executable = join(root, "proglog");
@@ -45,7 +48,7 @@ function inPlace(run: (place: Place) => void): void {
   }
 }
 
-function start({ executable }: Place, { uid, env }: Start) {
+function start({ executable }: Installation, { uid, env }: RunAs) {
   const { code, stdout, stderr } = new Deno.Command("setpriv", {
     args: [`--reuid=${uid}`, `--regid=${uid}`, "--clear-groups", executable],
     env: { PATH: "/usr/bin:/bin", ...env },
@@ -66,8 +69,8 @@ function directory(path: string, { uid, mode }: { uid: number; mode: number }) {
  * Plants a fake runtime and program, owned by the attacker, under the
  * executable's predictable cache key.
  */
-function plant(place: Place, cache: string, mode = 0o755): void {
-  const key = keyOf(place);
+function plant(installation: Installation, cache: string, mode = 0o755): void {
+  const key = readCacheKey(installation);
   const at = directory(join(cache, key), { uid: ATTACKER, mode });
   for (const name of ["deno", "proglog.js"]) {
     Deno.writeTextFileSync(join(at, name), PLANTED, { mode: 0o755 });
@@ -75,76 +78,88 @@ function plant(place: Place, cache: string, mode = 0o755): void {
   }
 }
 
-function keyOf(place: Place): string {
-  const script = Deno.readTextFileSync(place.executable);
+function readCacheKey(installation: Installation): string {
+  const script = Deno.readTextFileSync(installation.executable);
   return /^key=(.+)$/m.exec(script)?.[1] ?? assert.fail("no cache key found");
 }
 
 for (const uid of [VICTIM, ROOT]) {
-  attack(
+  attackTest(
     `user ${uid} does not run files that another user planted in a shared cache`,
-    (place) => {
-      const cache = directory(join(place.root, "shared"), {
+    (installation) => {
+      const cache = directory(join(installation.root, "shared"), {
         uid: ROOT,
         mode: 0o1777,
       });
-      plant(place, cache);
-      const result = start(place, { uid, env: { PROGLOG_CACHE_DIR: cache } });
+      plant(installation, cache);
+      const result = start(installation, {
+        uid,
+        env: { PROGLOG_CACHE_DIR: cache },
+      });
       assert.equal(result.code, 1, result.out);
       assert.match(result.err, /others could change what is in it/);
     },
   );
 }
 
-attack("only the first user can use a shared cache", (place) => {
-  const cache = directory(join(place.root, "shared"), {
+attackTest("only the first user can use a shared cache", (installation) => {
+  const cache = directory(join(installation.root, "shared"), {
     uid: ROOT,
     mode: 0o1777,
   });
   const env = { PROGLOG_CACHE_DIR: cache };
   for (const _ of ["unpacks", "finds"]) {
-    assert.equal(start(place, { uid: VICTIM, env }).out, "genuine as 4243");
+    assert.equal(
+      start(installation, { uid: VICTIM, env }).out,
+      "genuine as 4243",
+    );
   }
-  assert.equal(start(place, { uid: ROOT, env }).code, 1);
+  assert.equal(start(installation, { uid: ROOT, env }).code, 1);
 });
 
-attack("root does not run files from another user's home", (place) => {
-  const home = directory(join(place.root, "home"), {
-    uid: ATTACKER,
-    mode: 0o755,
-  });
-  const temporary = directory(join(place.root, "tmp"), {
-    uid: ROOT,
-    mode: 0o1777,
-  });
-  plant(place, join(home, ".cache/proglog"));
-  const env = { HOME: home, TMPDIR: temporary };
-  assert.equal(start(place, { uid: ROOT, env }).out, "genuine as 0");
-  const named = { ...env, PROGLOG_CACHE_DIR: join(home, "named") };
-  assert.equal(start(place, { uid: ROOT, env: named }).code, 1);
-});
+attackTest(
+  "root does not run files from another user's home",
+  (installation) => {
+    const home = directory(join(installation.root, "home"), {
+      uid: ATTACKER,
+      mode: 0o755,
+    });
+    const temporary = directory(join(installation.root, "tmp"), {
+      uid: ROOT,
+      mode: 0o1777,
+    });
+    plant(installation, join(home, ".cache/proglog"));
+    const env = { HOME: home, TMPDIR: temporary };
+    assert.equal(start(installation, { uid: ROOT, env }).out, "genuine as 0");
+    const named = { ...env, PROGLOG_CACHE_DIR: join(home, "named") };
+    assert.equal(start(installation, { uid: ROOT, env: named }).code, 1);
+  },
+);
 
-attack(
+attackTest(
   "a cache inside a world-writable directory is rejected",
-  (place) => {
-    const loose = directory(join(place.root, "loose"), {
+  (installation) => {
+    const loose = directory(join(installation.root, "loose"), {
       uid: ROOT,
       mode: 0o777,
     });
     const env = { PROGLOG_CACHE_DIR: join(loose, "cache") };
-    assert.equal(start(place, { uid: ROOT, env }).code, 1);
+    assert.equal(start(installation, { uid: ROOT, env }).code, 1);
     Deno.chmodSync(loose, 0o755);
-    assert.equal(start(place, { uid: ROOT, env }).out, "genuine as 0");
+    assert.equal(start(installation, { uid: ROOT, env }).out, "genuine as 0");
   },
 );
 
-attack("another user's files in the cache are replaced", (place) => {
-  const cache = directory(join(place.root, "cache"), {
+attackTest("another user's files in the cache are replaced", (installation) => {
+  const cache = directory(join(installation.root, "cache"), {
     uid: VICTIM,
     mode: 0o700,
   });
-  plant(place, cache, 0o700);
-  Deno.chownSync(join(cache, keyOf(place)), VICTIM, VICTIM);
+  plant(installation, cache, 0o700);
+  Deno.chownSync(join(cache, readCacheKey(installation)), VICTIM, VICTIM);
   const env = { PROGLOG_CACHE_DIR: cache };
-  assert.equal(start(place, { uid: VICTIM, env }).out, "genuine as 4243");
+  assert.equal(
+    start(installation, { uid: VICTIM, env }).out,
+    "genuine as 4243",
+  );
 });

@@ -29,23 +29,23 @@ const SECONDS_MIN = 8;
 const CALL_MS_MAX = 3_000;
 /** A generous timeout that allows for a busy machine. */
 const CONNECT_TIMEOUT_MS = 20_000;
-const LOG_LINES_A_SECOND_MAX = 30;
+const LOG_LINES_PER_SECOND_MAX = 30;
 
 for (
-  const [name, words] of [
+  const [name, payload] of [
     ["a flood of idle connections does not lock out clients", "nothing"],
     ["a flood of partial handshakes does not lock out clients", "hello"],
     ["a flood of random bytes does not lock out clients", "noise"],
   ] as const
-) testWith(allOf(LINUX, python()), name, () => endure(words));
+) testWith(allOf(LINUX, python()), name, () => runFlood(payload));
 
-function endure(words: string): Promise<void> {
+function runFlood(payload: string): Promise<void> {
   return Workspace.use(async (workspace) => {
     const agent = await workspace.agent({ name: "first" });
     const victim = new Victim(agent, workspace);
     const beforeMb = victim.residentMb;
     const linesBefore = agent.log.split("\n").length;
-    const flood = outsiders(agent.rpcPort, words);
+    const flood = startFlood(agent.rpcPort, payload);
     await flood.ready;
     const join = ["--join", `127.0.0.1:${agent.gossipPort}`];
     const startedMs = performance.now();
@@ -55,19 +55,19 @@ function endure(words: string): Promise<void> {
     let serverCount = 0;
     while (serverCount < 2 || seconds() < SECONDS_MIN) {
       const cpuBeforeMs = victim.cpuMs;
-      serverCount = await serversOf(victim);
+      serverCount = await countServers(victim);
       tookMs.push(victim.cpuMs - cpuBeforeMs);
       await new Promise((resolve) => setTimeout(resolve, 200));
     }
     await joining;
-    const linesMax = LOG_LINES_A_SECOND_MAX * Math.ceil(seconds());
+    const linesMax = LOG_LINES_PER_SECOND_MAX * Math.ceil(seconds());
     const lines = agent.log.split("\n").length - linesBefore;
     const { residentMb } = victim;
-    const renewed = await flood.end();
+    const reopened = await flood.end();
     console.log(
       `memory ${beforeMb.toFixed()} -> at most ${residentMb.toFixed()} MB; ` +
         `calls cost ${tookMs} ms; ` +
-        `${renewed} connections reopened, ${lines} log lines`,
+        `${reopened} connections reopened, ${lines} log lines`,
     );
     assert.ok(Math.max(...tookMs) < CALL_MS_MAX, tookMs.join(" "));
     assert.ok(residentMb < MEMORY_MAX_MB, `${residentMb} MB`);
@@ -76,18 +76,18 @@ function endure(words: string): Promise<void> {
 }
 
 /** Starts the flood. `payload` selects what each connection sends. */
-function outsiders(port: number, words: string) {
+function startFlood(port: number, payload: string) {
   const child = new Deno.Command(PYTHON, {
     args: [
       join(HERE, "support/idle_connections.py"),
       `${port}`,
       `${CONNECTIONS}`,
-      words,
+      payload,
     ],
     stdin: "piped",
     stdout: "piped",
   }).spawn();
-  const lines = linesOf(child.stdout);
+  const lines = readLines(child.stdout);
   return {
     ready: lines.next(),
     /**
@@ -102,7 +102,7 @@ function outsiders(port: number, words: string) {
   };
 }
 
-async function* linesOf(
+async function* readLines(
   stream: ReadableStream<Uint8Array<ArrayBuffer>>,
 ): AsyncGenerator<string> {
   let text = "";
@@ -114,7 +114,7 @@ async function* linesOf(
 }
 
 /** Calls `GetServers` on a new connection and returns the number of servers. */
-async function serversOf({ port, identities }: Victim): Promise<number> {
+async function countServers({ port, identities }: Victim): Promise<number> {
   const link = await dialGrpc({
     host: "127.0.0.1",
     port,
@@ -124,8 +124,8 @@ async function serversOf({ port, identities }: Victim): Promise<number> {
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
   });
   try {
-    const answer = await link.client.unary(GET_SERVERS, new Uint8Array(0));
-    return fromBinary(GetServersResponseSchema, answer).servers.length;
+    const response = await link.client.unary(GET_SERVERS, new Uint8Array(0));
+    return fromBinary(GetServersResponseSchema, response).servers.length;
   } finally {
     link.close();
   }

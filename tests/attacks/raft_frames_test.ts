@@ -17,13 +17,13 @@ import {
 } from "../../net/transport/peer/peer_frame.ts";
 import { encodeHello } from "../../net/transport/peer/hello.ts";
 import { PROTOCOL_RAFT, type TlsMaterial } from "../../net/transport/types.ts";
-import { joined } from "./support/raw_h2.ts";
+import { concat } from "./support/raw_h2.ts";
 import { type Target, withTarget } from "./support/target.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const KIB = 1024;
 /** How long the agent may take to close a connection that it rejects. */
-const ENDED_WITHIN_MS = 5_000;
+const CLOSE_TIMEOUT_MS = 5_000;
 
 function hello(to: string, changes: { from?: string; clusterId?: string }) {
   return encodeFrame(
@@ -41,7 +41,7 @@ function hello(to: string, changes: { from?: string; clusterId?: string }) {
 }
 
 /** Encodes a frame header without its payload. */
-function raw(sizeBytes: number, kind: number): Uint8Array {
+function frameHeader(sizeBytes: number, kind: number): Uint8Array {
   const header = new Uint8Array(5);
   new DataView(header.buffer).setUint32(0, sizeBytes);
   header[4] = kind;
@@ -60,7 +60,7 @@ function vote(to: string, changes: Partial<VoteRequest>): Uint8Array {
     cause: "transfer",
     ...changes,
   });
-  return encodeFrame("end", joined(pieces));
+  return encodeFrame("end", concat(pieces));
 }
 
 const end = (...bytes: number[]) => encodeFrame("end", Uint8Array.from(bytes));
@@ -69,18 +69,18 @@ const end = (...bytes: number[]) => encodeFrame("end", Uint8Array.from(bytes));
  * Frame sequences that must close the connection. Each function receives the ID
  * of the target node.
  */
-const REFUSED: Record<string, (id: string) => Uint8Array[]> = {
+const REJECTED: Record<string, (id: string) => Uint8Array[]> = {
   "a hello for another node": () => [hello("somebody-else", {})],
   "a hello from the target's own ID": (id) => [hello(id, { from: id })],
   "a hello from another cluster": (id) => [hello(id, { clusterId: "other" })],
   "a message before the hello": () => [end(1, 1)],
   "a second hello": (id) => [hello(id, {}), hello(id, {})],
-  "an unknown frame": (id) => [hello(id, {}), raw(0, 99)],
-  "a frame of 4 GiB": (id) => [hello(id, {}), raw(2 ** 32 - 1, 5)],
+  "an unknown frame": (id) => [hello(id, {}), frameHeader(0, 99)],
+  "a frame of 4 GiB": (id) => [hello(id, {}), frameHeader(2 ** 32 - 1, 5)],
   "a frame that is one byte too long": (
     id,
-  ) => [hello(id, {}), raw(256 * KIB + 1, 5)],
-  "a hello of 1 MiB": () => [raw(KIB * KIB, 1)],
+  ) => [hello(id, {}), frameHeader(256 * KIB + 1, 5)],
+  "a hello of 1 MiB": () => [frameHeader(KIB * KIB, 1)],
   "an empty message": (id) => [hello(id, {}), encodeFrame("end", NO_BYTES)],
   "a message with an unknown version": (
     id,
@@ -119,20 +119,20 @@ Deno.test("frames from a non-member neither crash a node nor change its term", a
     const { nodeId, term: termBefore } = await target.status();
     const { peer, root } = target.certificates;
     await t.step("a client certificate gets no response", async () => {
-      const socket = await speak(target, root, [hello(nodeId, {})]);
-      assert.equal(await endOf(socket), "");
+      const socket = await sendFrames(target, root, [hello(nodeId, {})]);
+      assert.equal(await untilClosed(socket), "");
     });
-    for (const [name, frames] of Object.entries(REFUSED)) {
+    for (const [name, frames] of Object.entries(REJECTED)) {
       await t.step(`${name} closes the connection`, async () => {
-        const socket = await speak(target, peer, frames(nodeId));
-        await endOf(socket);
+        const socket = await sendFrames(target, peer, frames(nodeId));
+        await untilClosed(socket);
       });
     }
     for (const [name, frames] of Object.entries(IGNORED)) {
       await t.step(`${name} has no effect`, async () => {
         const pong = [...frames(nodeId), encodeFrame("ping", NO_BYTES)];
-        const socket = await speak(target, peer, pong);
-        await heard(socket, "pong");
+        const socket = await sendFrames(target, peer, pong);
+        await untilFrame(socket, "pong");
         socket.destroy();
       });
     }
@@ -140,7 +140,7 @@ Deno.test("frames from a non-member neither crash a node nor change its term", a
   });
 });
 
-async function speak(
+async function sendFrames(
   { port }: Target,
   tls: TlsMaterial,
   frames: readonly Uint8Array[],
@@ -151,7 +151,7 @@ async function speak(
     tls,
     protocol: PROTOCOL_RAFT,
     scheduler: createScheduler(),
-    connectTimeoutMs: ENDED_WITHIN_MS,
+    connectTimeoutMs: CLOSE_TIMEOUT_MS,
   });
   socket.on("error", () => undefined);
   for (const frame of frames) socket.write(frame);
@@ -161,23 +161,23 @@ async function speak(
 /**
  * Waits for the agent to close the connection, and returns what it sent before.
  */
-function endOf(socket: Socket): Promise<string> {
+function untilClosed(socket: Socket): Promise<string> {
   return new Promise((resolve, reject) => {
-    let said = "";
+    let received = "";
     const id = setTimeout(() => {
       socket.destroy();
-      reject(new Error(`still open after receiving ${said}`));
-    }, ENDED_WITHIN_MS);
-    socket.on("data", (chunk) => said += chunk);
+      reject(new Error(`still open after receiving ${received}`));
+    }, CLOSE_TIMEOUT_MS);
+    socket.on("data", (chunk) => received += chunk);
     socket.on("close", () => {
       clearTimeout(id);
-      resolve(said);
+      resolve(received);
     });
   });
 }
 
 /** Waits for an empty frame of the given kind. */
-function heard(socket: Socket, kind: FrameKind): Promise<void> {
+function untilFrame(socket: Socket, kind: FrameKind): Promise<void> {
   const wanted = encodeFrame(kind, NO_BYTES).join();
   return new Promise((resolve, reject) => {
     socket.on("data", (chunk: Uint8Array) => {

@@ -23,7 +23,7 @@ const YEAR_AND_A_DAY_MS = 366 * 86_400_000;
  * How long the listener may take to close connections that are no longer
  * trusted.
  */
-const ENDED_AFTER_MS = 1_500;
+const CLOSE_DELAY_MS = 1_500;
 
 interface Attack {
   readonly name: string;
@@ -63,10 +63,10 @@ testWith(
   python(),
   "a resumed TLS session is accepted only while its certificate is valid",
   async (t) => {
-    const seen = await Promise.all(ATTACKS.map(resume));
+    const observations = await Promise.all(ATTACKS.map(resume));
     for (const [n, { name, change }] of ATTACKS.entries()) {
       await t.step(name, () => {
-        const lines = seen[n] ?? [];
+        const lines = observations[n] ?? [];
         assert.equal(lines.length, 4, lines.join("\n"));
         for (const line of lines) {
           if (change === "none") assert.match(line, /resumed answered|open/);
@@ -84,10 +84,10 @@ testWith(
 async function resume(attack: Attack): Promise<string[]> {
   const certificates = makeTestCertificates();
   const next = makeTestCertificates();
-  const ahead = { ms: 0 };
+  const clockOffset = { ms: 0 };
   const protocols = new Map([PROTOCOL_GRPC, PROTOCOL_RAFT].map((protocol) => [
     protocol,
-    answering,
+    respondToData,
   ]));
   const listener = await listen({
     host: "127.0.0.1",
@@ -95,7 +95,7 @@ async function resume(attack: Attack): Promise<string[]> {
     tls: certificates.server,
     identify: readIdentity,
     protocols,
-    clock: { wallMs: () => Date.now() + ahead.ms },
+    clock: { wallMs: () => Date.now() + clockOffset.ms },
     scheduler: createScheduler(),
     limits: listenerLimits(10_000),
   });
@@ -112,9 +112,9 @@ async function resume(attack: Attack): Promise<string[]> {
   }).spawn();
   const reader = child.stdout.pipeThrough(new TextDecoderStream()).getReader();
   let text = (await reader.read()).value ?? "";
-  if (attack.change === "expiry") ahead.ms = YEAR_AND_A_DAY_MS;
+  if (attack.change === "expiry") clockOffset.ms = YEAR_AND_A_DAY_MS;
   if (attack.change === "authority") listener.setSecureContext(next.server);
-  await new Promise((resolve) => setTimeout(resolve, ENDED_AFTER_MS));
+  await new Promise((resolve) => setTimeout(resolve, CLOSE_DELAY_MS));
   const stdin = child.stdin.getWriter();
   await stdin.write(new TextEncoder().encode("go\n"));
   await stdin.close();
@@ -129,7 +129,7 @@ async function resume(attack: Attack): Promise<string[]> {
 }
 
 /** A protocol handler that replies "hi" to any data. */
-function answering({ socket }: AcceptedConnection) {
+function respondToData({ socket }: AcceptedConnection) {
   socket.on("error", () => undefined);
   socket.on("data", () => socket.write("hi"));
   return {

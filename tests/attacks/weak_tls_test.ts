@@ -16,7 +16,7 @@ const CLIENTS: readonly [
   name: string,
   certificate: string,
   version: string,
-  seen: RegExp,
+  expected: RegExp,
 ][] = [
   ["a valid certificate over TLS 1.3", "good", "TLSv1_3", /^answered/],
   ["a valid certificate over TLS 1.2", "good", "TLSv1_2", /^answered/],
@@ -35,13 +35,13 @@ testWith(
     const server = await startEchoServer({
       tls: { ...certificates.server, ca },
     });
-    const answers = await Promise.all(
+    const outcomes = await Promise.all(
       CLIENTS.map(([, certificate, version]) =>
         connect(server, { certificate, version })
       ),
     );
-    for (const [n, [name, , , seen]] of CLIENTS.entries()) {
-      await t.step(name, () => assert.match(answers[n] ?? "", seen));
+    for (const [n, [name, , , expected]] of CLIENTS.entries()) {
+      await t.step(name, () => assert.match(outcomes[n] ?? "", expected));
     }
     await server.stop();
     certificates.remove();

@@ -15,7 +15,7 @@ import { compile } from "../../scripts/release/compile.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { type AgentProcess, Workspace } from "../e2e/support/process.ts";
 import { parseLoad } from "./load_json.ts";
-import { machine, median } from "./results.ts";
+import { describeMachine, median } from "./results.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
 const TICKS_PER_SECOND = 100;
@@ -118,21 +118,21 @@ function row(
 interface Side {
   readonly program: readonly string[];
   readonly workspace: Workspace;
-  readonly one: AgentProcess;
-  readonly three: Cluster;
+  readonly single: AgentProcess;
+  readonly cluster: Cluster;
 }
 
 /**
  * Builds both versions, runs the selected rows, and prints a Markdown table.
  */
 export async function benchAgainst(args: readonly string[]): Promise<void> {
-  const { commit, rounds, rows } = asked(args);
+  const { commit, rounds, rows } = parseArguments(args);
   const directory = await Deno.makeTempDir({ prefix: "proglog-against-" });
   try {
     const now = join(directory, "now");
     await compile({ output: now });
-    const before = await builtAt(commit, directory);
-    console.log(`${machine()}\n`);
+    const before = await buildCommit(commit, directory);
+    console.log(`${describeMachine()}\n`);
     console.log(header(commit, rounds));
     await Workspace.use(async (ours) => {
       await Workspace.use(async (theirs) => {
@@ -140,7 +140,9 @@ export async function benchAgainst(args: readonly string[]): Promise<void> {
           await startSide(ours, now),
           await startSide(theirs, before),
         ] as const;
-        for (const row of rows) console.log(await compared(row, sides, rounds));
+        for (const row of rows) {
+          console.log(await compareRow(row, sides, rounds));
+        }
       });
     });
   } finally {
@@ -148,10 +150,12 @@ export async function benchAgainst(args: readonly string[]): Promise<void> {
   }
 }
 
-function asked(args: readonly string[]) {
-  const valueOf = (name: string) => args[args.indexOf(name) + 1] ?? "";
-  const commit = valueOf("--against");
-  const rounds = args.includes("--rounds") ? Number(valueOf("--rounds")) : 6;
+function parseArguments(args: readonly string[]) {
+  const optionValue = (name: string) => args[args.indexOf(name) + 1] ?? "";
+  const commit = optionValue("--against");
+  const rounds = args.includes("--rounds")
+    ? Number(optionValue("--rounds"))
+    : 6;
   const names = args.filter((arg) =>
     !arg.startsWith("--") && arg !== commit && arg !== `${rounds}`
   );
@@ -173,7 +177,7 @@ function asked(args: readonly string[]) {
  * Builds a commit with its own build script and returns the path of the
  * executable.
  */
-async function builtAt(commit: string, directory: string): Promise<string> {
+async function buildCommit(commit: string, directory: string): Promise<string> {
   const sources = join(directory, "sources");
   // Up to version 0.2.0, the build script is scripts/compile.ts.
   const script = `mkdir "$1"; git archive "$0" | tar -x -C "$1"; cd "$1"
@@ -194,13 +198,13 @@ async function startSide(workspace: Workspace, path: string): Promise<Side> {
   return {
     program,
     workspace,
-    one: await workspace.agent({ name: "alone", program }),
-    three: await Cluster.start(workspace, { program: () => program }),
+    single: await workspace.agent({ name: "alone", program }),
+    cluster: await Cluster.start(workspace, { program: () => program }),
   };
 }
 
 /** Measures one row on both versions and returns its line of the table. */
-async function compared(
+async function compareRow(
   row: Row,
   [now, before]: readonly [Side, Side],
   rounds: number,
@@ -210,35 +214,41 @@ async function compared(
   for (let n = 0; n <= rounds; n++) {
     // Alternate which version goes first.
     const first = n % 2 === 0 ? now : before;
-    const one = await burst(row, first);
-    const other = await burst(row, first === now ? before : now);
+    const firstBurst = await burst(row, first);
+    const secondBurst = await burst(row, first === now ? before : now);
     const pair = first === now
-      ? { now: one, before: other }
-      : { now: other, before: one };
+      ? { now: firstBurst, before: secondBurst }
+      : { now: secondBurst, before: firstBurst };
     if (n > 0) pairs.push(pair);
   }
-  const ratio = spread(pairs.map((it) => it.now.value / it.before.value));
+  const ratio = formatRatios(
+    pairs.map((pair) => pair.now.value / pair.before.value),
+  );
   const cells = [
     `${row.nodes}`,
     row.name,
-    shown(median(pairs.map((it) => it.now.value)), row.unit),
-    shown(median(pairs.map((it) => it.before.value)), row.unit),
+    formatValue(median(pairs.map((pair) => pair.now.value)), row.unit),
+    formatValue(median(pairs.map((pair) => pair.before.value)), row.unit),
     ratio,
   ];
-  const cpu = pairs.map((it) => [it.now.cpuUs ?? NaN, it.before.cpuUs ?? NaN]);
+  const cpu = pairs.map((
+    pair,
+  ) => [pair.now.cpuUs ?? NaN, pair.before.cpuUs ?? NaN]);
   const hasCpu = cpu.every(([value]) => Number.isFinite(value));
   cells.push(
     hasCpu
-      ? cpu[0]!.map((_, side) => median(cpu.map((it) => it[side]!)).toFixed(1))
+      ? cpu[0]!.map((_, side) =>
+        median(cpu.map((pair) => pair[side]!)).toFixed(1)
+      )
         .join(" / ")
       : "",
-    hasCpu ? spread(cpu.map(([a, b]) => a! / b!)) : "",
+    hasCpu ? formatRatios(cpu.map(([a, b]) => a! / b!)) : "",
   );
   return `| ${cells.join(" | ")} |`;
 }
 
 async function burst(row: Row, side: Side): Promise<Burst> {
-  const { one, three } = side;
+  const { single: one, cluster: three } = side;
   const agents = row.nodes === 1
     ? [one]
     : three.names.map((name) => three.agent(name));
@@ -287,12 +297,12 @@ function header(commit: string, rounds: number): string {
   return `| ${names.join(" | ")} |\n|${" --- |".repeat(names.length)}`;
 }
 
-function shown(value: number, unit: Row["unit"]): string {
+function formatValue(value: number, unit: Row["unit"]): string {
   if (unit === "/s") return `${Math.round(value).toLocaleString("en")}/s`;
   return `${value.toFixed(2)} ${unit}`;
 }
 
-function spread(ratios: readonly number[]): string {
+function formatRatios(ratios: readonly number[]): string {
   const [least, most] = [Math.min(...ratios), Math.max(...ratios)];
   return `**${median(ratios).toFixed(2)}** (${least.toFixed(2)} to ${
     most.toFixed(2)

@@ -7,10 +7,10 @@
  * also writes them into the page. A failing benchmark does not stop the others.
  * Run this on an otherwise idle machine.
  */
-import { tables, writePage } from "./page.ts";
-import { changes, readResults } from "./results.ts";
+import { formatTables, writePage } from "./page.ts";
+import { describeChanges, readResults } from "./results.ts";
 
-const compared = Deno.args.indexOf("--compare");
+const compareIndex = Deno.args.indexOf("--compare");
 const flags = Deno.args.filter((arg) => arg === "--quick");
 const file = `dist/bench-${new Date().toISOString().slice(0, 16)}.json`;
 const BENCHES = [
@@ -20,25 +20,25 @@ const BENCHES = [
   ["bench:peers"],
 ];
 
-if (!await task(["compile"])) Deno.exit(1);
+if (!await runTask(["compile"])) Deno.exit(1);
 const failed: string[] = [];
 for (const bench of BENCHES) {
-  const isDone = await task([...bench, ...flags, "--out", file]);
+  const isDone = await runTask([...bench, ...flags, "--out", file]);
   if (!isDone) failed.push(bench.join(" "));
 }
 const results = readResults(file);
-console.log(`\n${tables(results)}\n\nsaved to ${file}`);
-if (compared >= 0) {
-  const old = readResults(Deno.args[compared + 1] ?? "");
+console.log(`\n${formatTables(results)}\n\nsaved to ${file}`);
+if (compareIndex >= 0) {
+  const old = readResults(Deno.args[compareIndex + 1] ?? "");
   console.log(
-    `\ncompared with ${old.date}:\n${changes(old, results).join("\n")}`,
+    `\ncompared with ${old.date}:\n${describeChanges(old, results).join("\n")}`,
   );
 }
 if (Deno.args.includes("--page")) writePage(file);
 for (const bench of failed) console.error(`deno task ${bench} failed`);
 Deno.exit(failed.length === 0 ? 0 : 1);
 
-async function task(args: string[]): Promise<boolean> {
+async function runTask(args: string[]): Promise<boolean> {
   const { success } = await new Deno.Command(Deno.execPath(), {
     args: ["task", ...args],
     env: { PROGLOG_BIN: `${Deno.cwd()}/dist/proglog` },

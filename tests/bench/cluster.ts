@@ -10,7 +10,12 @@ import { parseLoad } from "./load_json.ts";
 import { readFileSync } from "node:fs";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { until, Workspace } from "../e2e/support/process.ts";
-import { type Figure, namesIn, Recorder, runNamed } from "./results.ts";
+import {
+  type Measurement,
+  positionalArgs,
+  Recorder,
+  runNamed,
+} from "./results.ts";
 
 const recorder = new Recorder(Deno.args);
 const isQuick = Deno.args.includes("--quick");
@@ -41,9 +46,9 @@ interface Latency {
   readonly p99Ms: number;
 }
 
-const FIGURES: Record<string, (cluster: Cluster) => Promise<void>> = {
+const BENCHMARKS: Record<string, (cluster: Cluster) => Promise<void>> = {
   unary: (cluster) =>
-    load(cluster, "unary Produce 128 B, 64 in flight, three nodes", [
+    benchLoad(cluster, "unary Produce 128 B, 64 in flight, three nodes", [
       "produce",
       "--in-flight",
       "64",
@@ -54,13 +59,13 @@ const FIGURES: Record<string, (cluster: Cluster) => Promise<void>> = {
     const [small, large] = isQuick
       ? ["300000", "50000"]
       : ["1500000", "200000"];
-    await load(cluster, "ProduceStream 128 B, three nodes", [
+    await benchLoad(cluster, "ProduceStream 128 B, three nodes", [
       "stream",
       "--records",
       small,
     ]);
     const size = ["--size", "1KiB", "--records", large];
-    await load(cluster, "ProduceStream 1 KiB, three nodes", [
+    await benchLoad(cluster, "ProduceStream 1 KiB, three nodes", [
       "stream",
       ...size,
     ]);
@@ -68,30 +73,30 @@ const FIGURES: Record<string, (cluster: Cluster) => Promise<void>> = {
   consume: async (cluster) => {
     const records = isQuick ? "300000" : "1500000";
     const [follower = ""] = cluster.others(await cluster.leader());
-    await load(cluster, "ConsumeStream 128 B from a follower", [
+    await benchLoad(cluster, "ConsumeStream 128 B from a follower", [
       "consume",
       "--records",
       records,
     ], cluster.agent(follower).address);
   },
   latency: (cluster) =>
-    load(cluster, "produce to live consumer, 1,000/s, three nodes", [
+    benchLoad(cluster, "produce to live consumer, 1,000/s, three nodes", [
       "latency",
       "--duration",
       "5s",
     ]),
-  idle,
-  failover,
-  "catch-up": catchUp,
+  idle: benchIdle,
+  failover: benchFailover,
+  "catch-up": benchCatchUp,
 };
 
-function record(name: string, unit: Figure["unit"], runs: number[]): void {
+function record(name: string, unit: Measurement["unit"], runs: number[]): void {
   const system = "proglog, three nodes";
   recorder.add({ name: `own client: ${name}`, system, unit, runs });
 }
 
 /** Runs one workload `RUNS` times, then records and prints the results. */
-async function load(
+async function benchLoad(
   cluster: Cluster,
   name: string,
   args: readonly string[],
@@ -99,7 +104,7 @@ async function load(
 ): Promise<void> {
   const runs: LoadJson[] = [];
   for (let n = 0; n < RUNS; n++) {
-    runs.push(await bench(cluster, args, addresses));
+    runs.push(await runBench(cluster, args, addresses));
   }
   if (name.includes("1 KiB")) {
     record(name, "MB/s", runs.map((run) => run.megabytesPerSecond));
@@ -114,7 +119,7 @@ async function load(
   const middle = runs[Math.floor(runs.length / 2)];
   const times = middle?.latency === undefined
     ? ""
-    : `  ${text(middle.latency)}`;
+    : `  ${formatLatency(middle.latency)}`;
   console.log(
     `${name.padEnd(36)} ${rates[Math.floor(runs.length / 2)]}/s (${
       rates.join(", ")
@@ -122,7 +127,7 @@ async function load(
   );
 }
 
-async function bench(
+async function runBench(
   cluster: Cluster,
   args: readonly string[],
   addresses: readonly string[],
@@ -136,7 +141,7 @@ async function bench(
 }
 
 /** Measures the CPU use of each idle agent. */
-async function idle(cluster: Cluster): Promise<void> {
+async function benchIdle(cluster: Cluster): Promise<void> {
   const leader = await cluster.leader();
   const agents = cluster.names.map((name) => cluster.agent(name));
   const before = agents.map(({ pid }) => cpuSeconds(pid));
@@ -154,17 +159,17 @@ async function idle(cluster: Cluster): Promise<void> {
  * Measures the longest gap between a client's acknowledgements when the leader
  * is killed.
  */
-async function failover(cluster: Cluster): Promise<void> {
+async function benchFailover(cluster: Cluster): Promise<void> {
   const gapsMs: number[] = [];
   for (let n = 0; n < FAILOVERS; n++) {
     const leader = await cluster.leader();
-    const running = bench(
+    const running = runBench(
       cluster,
       ["failover", "--timeout", "20s"],
       cluster.addresses,
     ) as Promise<unknown> as Promise<{ readonly gapMs: number }>;
     await new Promise((resolve) => setTimeout(resolve, 1_500));
-    await cluster.agent(leader).end("SIGKILL");
+    await cluster.agent(leader).stop("SIGKILL");
     gapsMs.push(Math.round((await running).gapMs));
     await cluster.launch(leader);
     await cluster.untilVoters(cluster.names);
@@ -182,21 +187,23 @@ async function failover(cluster: Cluster): Promise<void> {
  * Measures how fast a follower that missed 1 GiB catches up under 1,000 writes
  * per second, including its startup, and how this affects write latency.
  */
-async function catchUp(cluster: Cluster): Promise<void> {
+async function benchCatchUp(cluster: Cluster): Promise<void> {
   const [name = ""] = cluster.others(await cluster.leader());
-  await cluster.agent(name).end("SIGKILL");
+  await cluster.agent(name).stop("SIGKILL");
   const survivors = cluster.others(name)
     .flatMap((other) => cluster.agent(other).address);
   const records = ["--size", "1KiB", "--records", `${CATCH_UP_RECORDS}`];
-  await bench(cluster, ["stream", ...records], survivors);
+  await runBench(cluster, ["stream", ...records], survivors);
   const writes = ["latency", "--rate", "1000", "--duration"];
-  const undisturbed = await bench(cluster, [...writes, "8s"], survivors);
+  const undisturbed = await runBench(cluster, [...writes, "8s"], survivors);
   const startedMs = performance.now();
-  const disturbed = bench(cluster, [...writes, "8s"], survivors);
+  const disturbed = runBench(cluster, [...writes, "8s"], survivors);
   await cluster.launch(name);
   await until("the follower has caught up", async () => {
-    const leader = await cluster.log(await cluster.leader());
-    const replica = leader?.raft.replicas.find((one) => one.name === name);
+    const leader = await cluster.logStatus(await cluster.leader());
+    const replica = leader?.raft.replicas.find((candidate) =>
+      candidate.name === name
+    );
     return replica?.role === "voter" &&
       Number(replica.lag_records) < LAG_MAX_RECORDS;
   }, CATCH_UP_MAX_MS);
@@ -208,21 +215,21 @@ async function catchUp(cluster: Cluster): Promise<void> {
       (megabytes / seconds).toFixed(0)
     } MB/s`,
   );
-  const before = acknowledgedIn(undisturbed);
-  const meanwhile = acknowledgedIn(await disturbed);
-  console.log(`  write latency before: ${text(before)}`);
-  console.log(`  write latency during catch-up: ${text(meanwhile)}`);
+  const before = ackLatency(undisturbed);
+  const meanwhile = ackLatency(await disturbed);
+  console.log(`  write latency before: ${formatLatency(before)}`);
+  console.log(`  write latency during catch-up: ${formatLatency(meanwhile)}`);
   record("write p99 during catch-up, ratio to baseline", "x", [
     meanwhile.p99Ms / before.p99Ms,
   ]);
 }
 
-function acknowledgedIn({ acknowledged }: LoadJson): Latency {
+function ackLatency({ acknowledged }: LoadJson): Latency {
   if (acknowledged === undefined) throw new Error("The result has no latency");
   return acknowledged;
 }
 
-function text({ p50Ms, p99Ms }: Latency): string {
+function formatLatency({ p50Ms, p99Ms }: Latency): string {
   return `p50 ${p50Ms.toFixed(2)} ms  p99 ${p99Ms.toFixed(2)} ms`;
 }
 
@@ -235,8 +242,8 @@ function cpuSeconds(pid: number): number {
 
 await Workspace.use(async (workspace) => {
   const cluster = await Cluster.start(workspace);
-  await runNamed(FIGURES, {
-    names: namesIn(Deno.args),
-    run: (figure) => figure(cluster),
+  await runNamed(BENCHMARKS, {
+    names: positionalArgs(Deno.args),
+    run: (benchmark) => benchmark(cluster),
   });
 });

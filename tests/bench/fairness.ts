@@ -12,37 +12,37 @@ const MIB = 1024 ** 2;
 const VALUE = new Uint8Array(128).fill(0x61);
 const ROUNDS = 5;
 /** Matches a client's producer: 8 MiB in flight, in requests of 128 KiB. */
-const LOUD_IN_FLIGHT = 64;
-const LOUD_RECORDS = 1_000;
+const BUSY_IN_FLIGHT = 64;
+const BUSY_RECORDS = 1_000;
 
 /**
  * Alternates rounds with and without the busy log, and prints the latencies.
  */
 export async function benchFairness(
   replica: Replica,
-  { loud, quiet, seconds }: {
-    readonly loud: LogId;
+  { busy, quiet, seconds }: {
+    readonly busy: LogId;
     readonly quiet: readonly LogId[];
     readonly seconds: number;
   },
 ): Promise<void> {
   const alone: number[] = [];
-  const beside: number[] = [];
+  const contended: number[] = [];
   for (let round = 0; round < ROUNDS; round++) {
     alone.push(await quietP99(replica, quiet, seconds));
     const stop = new AbortController();
-    const flood = floodLog(replica, loud, stop.signal);
-    beside.push(await quietP99(replica, quiet, seconds));
+    const flood = floodLog(replica, busy, stop.signal);
+    contended.push(await quietP99(replica, quiet, seconds));
     stop.abort();
     const rate = await flood / MIB / seconds;
     console.log(
       `${quiet.length} logs at 10/s, p99: ${alone.at(-1)?.toFixed(1)} ms ` +
-        `alone, ${beside.at(-1)?.toFixed(1)} ms with a busy log at ${
+        `alone, ${contended.at(-1)?.toFixed(1)} ms with a busy log at ${
           rate.toFixed(0)
         } MiB/s`,
     );
   }
-  const ratio = median(beside) / median(alone);
+  const ratio = median(contended) / median(alone);
   console.log(
     `median p99 with the busy log: ${ratio.toFixed(1)} times the baseline`,
   );
@@ -61,7 +61,7 @@ async function floodLog(
   id: LogId,
   signal: AbortSignal,
 ): Promise<number> {
-  const count = LOUD_RECORDS;
+  const count = BUSY_RECORDS;
   const records = encodeRecords(
     Array.from({ length: count }, () => ({ value: VALUE })),
   );
@@ -72,7 +72,7 @@ async function floodLog(
       bytes += records.length;
     }
   };
-  await Promise.all(Array.from({ length: LOUD_IN_FLIGHT }, produce));
+  await Promise.all(Array.from({ length: BUSY_IN_FLIGHT }, produce));
   return bytes;
 }
 

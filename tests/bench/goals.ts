@@ -20,24 +20,24 @@ export type Goal =
   };
 
 /** One row of a results table. */
-export interface Shown {
+export interface TableRow {
   /** The name under which the measurement is recorded. */
   readonly name: string;
   /** The label in the table. Defaults to `name`. */
-  readonly text?: string;
+  readonly label?: string;
   readonly goals: readonly Goal[];
   /** Which run to report. Defaults to the median. */
-  readonly of?: "worst";
+  readonly statistic?: "worst";
 }
 
 /** The rows that share one setup. */
 export interface Section {
   /** The cluster size and client, shown in the first column. */
   readonly title: string;
-  readonly rows: readonly Shown[];
+  readonly rows: readonly TableRow[];
 }
 
-const UNARY_ROUND = "three nodes: unary 128 B, 64 in flight, round robin";
+const UNARY_ROUND_ROBIN = "three nodes: unary 128 B, 64 in flight, round robin";
 
 /** All rows, in the order of the page. */
 export const SECTIONS: readonly Section[] = [
@@ -53,7 +53,7 @@ export const SECTIONS: readonly Section[] = [
         times(2, "Redis"),
         times(1.3, "NATS"),
       ]),
-      ...live("one node", { p50Ms: 0.35, p99Ms: 1 }),
+      ...liveLatencyRows("one node", { p50Ms: 0.35, p99Ms: 1 }),
       peerRow("one node: stream, 128 B", [atLeast(2_500_000)]),
       peerRow("one node: stream, one record per message", [atLeast(400_000)]),
       peerRow("one node: read back, 128 B", []),
@@ -64,11 +64,11 @@ export const SECTIONS: readonly Section[] = [
   {
     title: "3 nodes, client in Go",
     rows: [
-      peerRow(UNARY_ROUND, [times(1.2, "NATS")]),
+      peerRow(UNARY_ROUND_ROBIN, [times(1.2, "NATS")]),
       peerRow("three nodes: unary 128 B, 64 in flight, at the leader", [
-        { ...times(1.5, "NATS"), name: UNARY_ROUND },
+        { ...times(1.5, "NATS"), name: UNARY_ROUND_ROBIN },
       ]),
-      ...live("three nodes", { p50Ms: 0.8, p99Ms: 2.5 }),
+      ...liveLatencyRows("three nodes", { p50Ms: 0.8, p99Ms: 2.5 }),
       peerRow("three nodes: produce to live consumer, 1,000/s, servers", [
         atMost(0.6),
       ]),
@@ -78,41 +78,43 @@ export const SECTIONS: readonly Section[] = [
   {
     title: "1 node, own client",
     rows: [
-      own("unary Produce 128 B, 1 in flight", []),
-      own("unary Produce 128 B, 64 in flight", []),
-      own("unary Produce 128 B, 256 in flight", []),
-      own("produce to live consumer, 1,000/s, p50", []),
-      own("produce to live consumer, 1,000/s, p99", []),
-      own("ProduceStream 128 B records", []),
-      own("ProduceStream 1 KiB records", []),
-      own("ConsumeStream 128 B records", [atLeast(6_000_000)]),
-      own("ConsumeStream 1 KiB records", [atLeast(900)]),
-      own("ConsumeStream 128 B records, no TLS", [atLeast(10_000_000)]),
-      own("ConsumeStream 1 KiB records, no TLS", [atLeast(1_300)]),
-      own("memory after 1,000,000 records in and out", [atMost(150)]),
-      own("peak memory", [atMost(200)]),
-      own("idle memory", [atMost(60)]),
-      own("start to the first acknowledgement", [atMost(250)]),
+      ownClientRow("unary Produce 128 B, 1 in flight", []),
+      ownClientRow("unary Produce 128 B, 64 in flight", []),
+      ownClientRow("unary Produce 128 B, 256 in flight", []),
+      ownClientRow("produce to live consumer, 1,000/s, p50", []),
+      ownClientRow("produce to live consumer, 1,000/s, p99", []),
+      ownClientRow("ProduceStream 128 B records", []),
+      ownClientRow("ProduceStream 1 KiB records", []),
+      ownClientRow("ConsumeStream 128 B records", [atLeast(6_000_000)]),
+      ownClientRow("ConsumeStream 1 KiB records", [atLeast(900)]),
+      ownClientRow("ConsumeStream 128 B records, no TLS", [
+        atLeast(10_000_000),
+      ]),
+      ownClientRow("ConsumeStream 1 KiB records, no TLS", [atLeast(1_300)]),
+      ownClientRow("memory after 1,000,000 records in and out", [atMost(150)]),
+      ownClientRow("peak memory", [atMost(200)]),
+      ownClientRow("idle memory", [atMost(60)]),
+      ownClientRow("start to the first acknowledgement", [atMost(250)]),
     ],
   },
   {
     title: "3 nodes, own client",
     rows: [
-      own("unary Produce 128 B, 64 in flight, three nodes", []),
-      own("ProduceStream 128 B, three nodes", []),
-      own("ProduceStream 1 KiB, three nodes", []),
-      own("ConsumeStream 128 B from a follower", []),
-      own("produce to live consumer, 1,000/s, three nodes, p50", []),
-      own("produce to live consumer, 1,000/s, three nodes, p99", []),
-      own("kill -9 of the leader, longest gap", [atMost(150)]),
+      ownClientRow("unary Produce 128 B, 64 in flight, three nodes", []),
+      ownClientRow("ProduceStream 128 B, three nodes", []),
+      ownClientRow("ProduceStream 1 KiB, three nodes", []),
+      ownClientRow("ConsumeStream 128 B from a follower", []),
+      ownClientRow("produce to live consumer, 1,000/s, three nodes, p50", []),
+      ownClientRow("produce to live consumer, 1,000/s, three nodes, p99", []),
+      ownClientRow("kill -9 of the leader, longest gap", [atMost(150)]),
       {
-        ...own("kill -9 of the leader, longest gap", [atMost(400)]),
-        text: "kill -9 of the leader, worst run",
-        of: "worst",
+        ...ownClientRow("kill -9 of the leader, longest gap", [atMost(400)]),
+        label: "kill -9 of the leader, worst run",
+        statistic: "worst",
       },
-      own("idle CPU per node", [atMost(0.5)]),
-      own("a follower 1 GB behind catches up", [atLeast(100)]),
-      own("write p99 during catch-up, ratio to baseline", [atMost(3)]),
+      ownClientRow("idle CPU per node", [atMost(0.5)]),
+      ownClientRow("a follower 1 GB behind catches up", [atLeast(100)]),
+      ownClientRow("write p99 during catch-up, ratio to baseline", [atMost(3)]),
     ],
   },
 ];
@@ -129,22 +131,22 @@ function times(factor: number, peer: string): Goal & { kind: "times" } {
   return { kind: "times", factor, peer };
 }
 
-function peerRow(name: string, goals: readonly Goal[]): Shown {
-  return { name, text: name.replace(/^\w+ nodes?: /, ""), goals };
+function peerRow(name: string, goals: readonly Goal[]): TableRow {
+  return { name, label: name.replace(/^\w+ nodes?: /, ""), goals };
 }
 
-function own(text: string, goals: readonly Goal[]): Shown {
+function ownClientRow(text: string, goals: readonly Goal[]): TableRow {
   return {
     name: `own client: ${text}`,
-    text: text.replace(", three nodes", ""),
+    label: text.replace(", three nodes", ""),
     goals,
   };
 }
 
-function live(
+function liveLatencyRows(
   nodes: string,
   { p50Ms, p99Ms }: { readonly p50Ms: number; readonly p99Ms: number },
-): Shown[] {
+): TableRow[] {
   const name = `${nodes}: produce to live consumer, 1,000/s`;
   return [
     peerRow(`${name}, p50`, [atMost(p50Ms)]),

@@ -8,7 +8,11 @@
 import { join } from "node:path";
 import { dialGrpc, type GrpcLink } from "../../net/protocol/grpc/dial.ts";
 import { createClock, createScheduler } from "../../net/os/clock.ts";
-import { grpcJsEnvironment, here, nodeGrpcJs } from "../interop/programs.ts";
+import {
+  grpcJsEnvironment,
+  INTEROP_DIRECTORY,
+  nodeGrpcJs,
+} from "../interop/programs.ts";
 import { type Child, startChild } from "../support/child.ts";
 import {
   makeTestCertificates,
@@ -23,12 +27,12 @@ const RUNS = [
   { inFlight: 256, calls: 200_000 },
 ] as const;
 
-const say = (line: string) =>
+const printLine = (line: string) =>
   Deno.stdout.writeSync(new TextEncoder().encode(`${line}\n`));
 
 async function main(): Promise<void> {
   const certificates = makeTestCertificates();
-  sayFacts();
+  printSetup();
   const ours = await measure(certificates, startOurs(certificates), 1);
   report("proglog", ours);
   const program = nodeGrpcJs();
@@ -37,19 +41,23 @@ async function main(): Promise<void> {
     report("grpc-js on Node", theirs);
     RUNS.forEach(({ inFlight }, at) => {
       const ratio = (ours[at] ?? 0) / (theirs[at] ?? 1);
-      say(`ratio at ${inFlight} in flight: ${ratio.toFixed(1)}`);
+      printLine(`ratio at ${inFlight} in flight: ${ratio.toFixed(1)}`);
     });
-  } else say(`${program.name} is missing (${program.remedy})`);
+  } else printLine(`${program.name} is missing (${program.remedy})`);
   certificates.remove();
 }
 
-function sayFacts(): void {
+function printSetup(): void {
   const { deno, v8 } = Deno.version;
   const cpu = /model name\s*:\s*(.*)/.exec(
     Deno.readTextFileSync("/proc/cpuinfo"),
   )?.[1];
-  say(`Deno ${deno}, V8 ${v8}, ${navigator.hardwareConcurrency} CPUs, ${cpu}`);
-  say(`unary echo of ${PAYLOAD.length} bytes, one connection, mutual TLS`);
+  printLine(
+    `Deno ${deno}, V8 ${v8}, ${navigator.hardwareConcurrency} CPUs, ${cpu}`,
+  );
+  printLine(
+    `unary echo of ${PAYLOAD.length} bytes, one connection, mutual TLS`,
+  );
 }
 
 function startOurs(certificates: TestCertificates): Promise<Child> {
@@ -57,7 +65,7 @@ function startOurs(certificates: TestCertificates): Promise<Child> {
     args: [
       "run",
       "-A",
-      join(here, "../support/echo_main.ts"),
+      join(INTEROP_DIRECTORY, "../support/echo_main.ts"),
       certificates.directory,
     ],
   });
@@ -65,7 +73,10 @@ function startOurs(certificates: TestCertificates): Promise<Child> {
 
 function startGrpcJs(certificates: TestCertificates): Promise<Child> {
   return startChild("node", {
-    args: [join(here, "grpc_js/server.cjs"), certificates.directory],
+    args: [
+      join(INTEROP_DIRECTORY, "grpc_js/server.cjs"),
+      certificates.directory,
+    ],
     env: grpcJsEnvironment(),
   });
 }
@@ -113,7 +124,7 @@ async function load(
 function report(name: string, rates: readonly number[]): void {
   RUNS.forEach(({ inFlight }, at) => {
     const rate = Math.round(rates[at] ?? 0).toLocaleString("en");
-    say(`${name}, ${inFlight} in flight: ${rate} calls/s`);
+    printLine(`${name}, ${inFlight} in flight: ${rate} calls/s`);
   });
 }
 

@@ -19,7 +19,7 @@ import {
   RESPONSE_HEAD,
   TRAILERS,
 } from "../net/protocol/http2/support/pair.ts";
-import { moveStreams, windowUpdate } from "./recorded_calls.ts";
+import { shiftStreamIds, windowUpdate } from "./recorded_calls.ts";
 
 const BATCH = 64;
 const MESSAGE = new Uint8Array(64).fill(1);
@@ -45,21 +45,21 @@ function report(name: string, count: number, elapsedMs: number): Result {
 }
 
 /** Sends a batch of requests and returns the bytes that the client writes. */
-function askBatch(client: Http2Connection): Uint8Array {
+function sendBatch(client: Http2Connection): Uint8Array {
   for (let call = 0; call < BATCH; call++) {
     const id = client.request(REQUEST_HEAD, { endStream: false })!;
     client.sendData(id, MESSAGE, { endStream: true });
   }
-  return joined(client.takeOutput());
+  return concat(client.takeOutput());
 }
 
-function answer(server: Http2Connection, streamId: number): void {
+function respond(server: Http2Connection, streamId: number): void {
   server.sendHeaders(streamId, RESPONSE_HEAD, { endStream: false });
   server.sendData(streamId, MESSAGE, { endStream: false });
   server.sendHeaders(streamId, TRAILERS, { endStream: true });
 }
 
-function joined(buffers: readonly Uint8Array[]): Uint8Array {
+function concat(buffers: readonly Uint8Array[]): Uint8Array {
   return new Uint8Array(buffers.flatMap((bytes) => [...bytes]));
 }
 
@@ -67,34 +67,34 @@ function benchServer(seconds: number): Result {
   const client = createClientConnection(OPTIONS);
   const server = createServerConnection(OPTIONS);
   for (let round = 0; round < 3; round++) {
-    for (const event of server.receive(askBatch(client), 0)) {
-      if (event.kind === "headers") answer(server, event.streamId);
+    for (const event of server.receive(sendBatch(client), 0)) {
+      if (event.kind === "headers") respond(server, event.streamId);
       if (event.kind === "data") {
         server.releaseCredit(event.streamId, event.creditBytes);
       }
     }
-    client.receive(joined(server.takeOutput()), 0);
+    client.receive(concat(server.takeOutput()), 0);
   }
-  const batch = askBatch(client);
+  const batch = sendBatch(client);
   let count = 0;
   const startMs = performance.now();
   while (performance.now() - startMs < seconds * 1_000) {
     for (const event of server.receive(batch, 0)) {
       if (event.kind === "data") {
         server.releaseCredit(event.streamId, event.creditBytes);
-        answer(server, event.streamId);
+        respond(server, event.streamId);
         count += 1;
       }
     }
     server.takeOutput();
-    moveStreams(batch, 2 * BATCH);
+    shiftStreamIds(batch, 2 * BATCH);
     // Replenish the client's flow-control window, which the responses consume.
     server.receive(windowUpdate(BATCH * MESSAGE.length), 0);
   }
   return report("server: unary call", count, performance.now() - startMs);
 }
 
-function benchRepeatedHeads(seconds: number): Result {
+function benchRepeatedHeaders(seconds: number): Result {
   return benchBoth("both roles: unary call", {
     seconds,
     head: () => REQUEST_HEAD,
@@ -105,7 +105,7 @@ function benchRepeatedHeads(seconds: number): Result {
  * Measures requests whose deadline header differs on every call, as with real
  * gRPC clients.
  */
-function benchChangingHeads(seconds: number): Result {
+function benchChangingHeaders(seconds: number): Result {
   let call = 0;
   const head = (): HeaderList => [
     ...REQUEST_HEAD,
@@ -131,7 +131,7 @@ function benchBoth(
       for (const event of server.receive(bytes, startMs)) {
         if (event.kind !== "data") continue;
         server.releaseCredit(event.streamId, event.creditBytes);
-        answer(server, event.streamId);
+        respond(server, event.streamId);
       }
     }
     for (const bytes of server.takeOutput()) {
@@ -177,8 +177,8 @@ const output = [
 for (
   const bench of [
     benchServer,
-    benchRepeatedHeads,
-    benchChangingHeads,
+    benchRepeatedHeaders,
+    benchChangingHeaders,
     benchBulk,
   ]
 ) {

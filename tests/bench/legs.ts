@@ -14,7 +14,7 @@ import { createClient } from "../../net/client/mod.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import type { ProbeEvent, ProbeKind } from "./legs_probe.ts";
-import { machine, median } from "./results.ts";
+import { describeMachine, median } from "./results.ts";
 
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 const BURSTS = 12;
@@ -56,12 +56,12 @@ interface Side {
 export async function benchLegs(args: readonly string[]): Promise<void> {
   const commit = args[args.indexOf("--against") + 1] ?? "";
   const hasOther = args.includes("--against");
-  console.log(`${machine()}\n`);
+  console.log(`${describeMachine()}\n`);
   await Workspace.use(async (ours) => {
     await Workspace.use(async (theirs) => {
       const sides = [await start(ours, "now", ROOT)];
       if (hasOther) {
-        const sources = await sourcesOf(commit, theirs.path("sources"));
+        const sources = await extractSources(commit, theirs.path("sources"));
         sides.push(await start(theirs, commit, sources));
       }
       // Burst 0 is a warm-up.
@@ -69,13 +69,13 @@ export async function benchLegs(args: readonly string[]): Promise<void> {
         for (const side of sides) await run(side, burst > 0);
       }
       await new Promise((resolve) => setTimeout(resolve, FLUSHED_MS));
-      print(sides.map(traceOf));
+      print(sides.map(readTrace));
       for (const { client } of sides) await client.close();
     });
   });
 }
 
-async function sourcesOf(commit: string, into: string): Promise<string> {
+async function extractSources(commit: string, into: string): Promise<string> {
   const { success } = await new Deno.Command("sh", {
     args: [
       "-ec",
@@ -118,12 +118,15 @@ function eventsFile(workspace: Workspace, node: string): string {
   return workspace.path(`${node}.events`);
 }
 
-async function run({ client, calls }: Side, isKept: boolean): Promise<void> {
+async function run(
+  { client, calls }: Side,
+  isMeasured: boolean,
+): Promise<void> {
   for (let call = 0; call < CALLS; call++) {
     const beginMs = performance.timeOrigin + performance.now();
     await client.produce(VALUE);
     const endMs = performance.timeOrigin + performance.now();
-    if (isKept) calls.push({ beginMs, endMs });
+    if (isMeasured) calls.push({ beginMs, endMs });
   }
 }
 
@@ -135,7 +138,7 @@ interface Trace {
   readonly followers: readonly (readonly ProbeEvent[])[];
 }
 
-function traceOf(side: Side): Trace {
+function readTrace(side: Side): Trace {
   const { name, calls, cluster } = side;
   const others = cluster.others(side.leader);
   return {
@@ -151,24 +154,25 @@ function print(traces: readonly Trace[]): void {
     console.log(
       `${name.padEnd(40)}${cells.map((cell) => cell.padStart(12)).join("")}`,
     );
-  const ways = traces.map((trace) =>
+  const timelines = traces.map((trace) =>
     trace.calls.flatMap((call) => {
-      const way = wayOf(call, trace);
-      return way === undefined ? [] : [way];
+      const times = traceCall(call, trace);
+      return times === undefined ? [] : [times];
     })
   );
   const between = (from: number, to: number) =>
-    ways.map((all) =>
-      median(all.map((way) => (way.at(to)! - way.at(from)!) * 1000)).toFixed()
+    timelines.map((all) =>
+      median(all.map((times) => (times.at(to)! - times.at(from)!) * 1000))
+        .toFixed()
     );
   line("median, µs", traces.map(({ name }) => name));
   LEGS.forEach((name, leg) => line(name, between(leg, leg + 1)));
   line("total", between(0, -1));
-  line("calls", ways.map((all) => `${all.length}`));
+  line("calls", timelines.map((all) => `${all.length}`));
   console.log("\nMedian number of peer messages per call:");
   for (const kind of ["received", "sent"] as const) {
     const count = (eventsOf: (trace: Trace) => readonly ProbeEvent[]) =>
-      traces.map((trace) => countIn(trace.calls, eventsOf(trace), kind));
+      traces.map((trace) => medianCount(trace.calls, eventsOf(trace), kind));
     line(`leader, ${kind}`, count(({ leader }) => leader));
     line(`one follower, ${kind}`, count(({ followers }) => followers[0] ?? []));
   }
@@ -185,30 +189,33 @@ function eventsOf({ cluster }: Side, node: string): readonly ProbeEvent[] {
  * Returns the start time of each leg and the end time of the call, or undefined
  * if an event is missing.
  */
-function wayOf(
+function traceCall(
   { beginMs, endMs }: Call,
   { leader, followers }: Trace,
 ): readonly number[] | undefined {
-  const request = follow(leader, beginMs, ["request", "sent"]);
+  const request = findSequence(leader, beginMs, ["request", "sent"]);
   const sentMs = request?.at(-1);
   if (request === undefined || sentMs === undefined) return undefined;
   const steps: ProbeKind[] = ["received", "sync", "synced", "sent"];
-  const ways = followers.flatMap((events) => {
-    const way = follow(events, sentMs, steps);
-    return way === undefined ? [] : [way];
+  const timelines = followers.flatMap((events) => {
+    const times = findSequence(events, sentMs, steps);
+    return times === undefined ? [] : [times];
   });
-  const [first] = ways.sort((one, other) => one.at(-1)! - other.at(-1)!);
+  const [first] = timelines.sort((left, right) => left.at(-1)! - right.at(-1)!);
   if (first === undefined) return undefined;
-  const answer = follow(leader, first.at(-1)!, ["received", "response"]);
-  if (answer === undefined || answer.at(-1)! > endMs) return undefined;
-  return [beginMs, ...request, ...first, ...answer, endMs];
+  const response = findSequence(leader, first.at(-1)!, [
+    "received",
+    "response",
+  ]);
+  if (response === undefined || response.at(-1)! > endMs) return undefined;
+  return [beginMs, ...request, ...first, ...response, endMs];
 }
 
 /**
  * Returns the times of the first events after `fromMs` that match `kinds` in
  * order, or undefined if there are none.
  */
-function follow(
+function findSequence(
   events: readonly ProbeEvent[],
   fromMs: number,
   kinds: readonly ProbeKind[],
@@ -237,7 +244,7 @@ function firstAfter(events: readonly ProbeEvent[], fromMs: number): number {
  * Returns the median number of events per call. The median excludes occasional
  * heartbeats.
  */
-function countIn(
+function medianCount(
   calls: readonly Call[],
   events: readonly ProbeEvent[],
   kind: ProbeKind,

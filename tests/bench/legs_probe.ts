@@ -38,30 +38,30 @@ if (file !== undefined) {
   }, FLUSH_EVERY_MS));
 }
 
-function note(kind: ProbeKind): void {
+function record(kind: ProbeKind): void {
   events.push([performance.timeOrigin + performance.now(), kind]);
 }
 
 function watchSockets(): void {
   const { emit, write } = Socket.prototype;
   Socket.prototype.emit = function (this: Socket, ...args: unknown[]) {
-    if (args[0] === "data") noteSocket(this, "request", "received");
+    if (args[0] === "data") recordSocket(this, "request", "received");
     return Reflect.apply(emit, this, args);
   } as typeof emit;
   Socket.prototype.write = function (this: Socket, ...args: unknown[]) {
-    noteSocket(this, "response", "sent");
+    recordSocket(this, "response", "sent");
     return Reflect.apply(write, this, args);
   } as typeof write;
 }
 
-function noteSocket(
+function recordSocket(
   socket: Socket,
-  ofClient: ProbeKind,
-  ofPeer: ProbeKind,
+  clientKind: ProbeKind,
+  peerKind: ProbeKind,
 ): void {
   const { alpnProtocol } = socket as TLSSocket;
-  if (alpnProtocol === "h2") note(ofClient);
-  else if (alpnProtocol === "proglog-raft/1") note(ofPeer);
+  if (alpnProtocol === "h2") record(clientKind);
+  else if (alpnProtocol === "proglog-raft/1") record(peerKind);
 }
 
 /**
@@ -77,8 +77,8 @@ async function watchSyncs(diskModule: string): Promise<void> {
   await Deno.remove(path);
   const { sync } = files;
   files.sync = async function (...args: unknown[]): Promise<void> {
-    note("sync");
+    record("sync");
     await Reflect.apply(sync, this, args);
-    note("synced");
+    record("synced");
   };
 }

@@ -10,7 +10,9 @@ export function parseLoad<T>(text: string): T {
     (_, value) =>
       typeof value === "object" && value !== null && !Array.isArray(value)
         ? Object.fromEntries(
-          Object.entries(value).map(([name, one]) => [camelCase(name), one]),
+          Object.entries(value).map((
+            [name, field],
+          ) => [camelCase(name), field]),
         )
         : value,
   );

@@ -30,7 +30,7 @@ import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { createDisk } from "../../net/os/disk.ts";
 import { createRandom } from "../../net/os/random.ts";
 import { Replica } from "../../core/replica/replica.ts";
-import { benchAgents } from "./logs_of_agents.ts";
+import { benchAgents } from "./agent_logs.ts";
 import { benchFairness } from "./fairness.ts";
 import { encodeCursorCommand } from "../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../core/cluster/cursors.ts";
@@ -38,10 +38,10 @@ import { toGroup } from "../../net/agent/group_part.ts";
 import { CommitQueue } from "../../net/service/consumers/commit_queue.ts";
 
 const CURSOR_COUNT = 1_000;
-const PACES = [
-  { perTick: 0, what: "baseline without commits" },
-  { perTick: 10, what: "1,000 cursors at 10/s" },
-  { perTick: 100, what: "1,000 cursors at 100/s" },
+const COMMIT_RATES = [
+  { perTick: 0, label: "baseline without commits" },
+  { perTick: 10, label: "1,000 cursors at 10/s" },
+  { perTick: 100, label: "1,000 cursors at 100/s" },
 ];
 
 /**
@@ -67,7 +67,7 @@ async function benchCommits(
   }));
   const commits = new CommitQueue({ group, scheduler: createScheduler() });
   let offset = 0;
-  for (const { perTick, what } of PACES) {
+  for (const { perTick, label } of COMMIT_RATES) {
     const before = process.cpuUsage();
     const startMs = performance.now();
     let count = 0;
@@ -84,7 +84,7 @@ async function benchCommits(
     const { user, system } = process.cpuUsage(before);
     const share = (user + system) / 1_000 / (performance.now() - startMs);
     console.log(
-      `${what}: ${Math.round(count / seconds)} commits/s, ` +
+      `${label}: ${Math.round(count / seconds)} commits/s, ` +
         `${(share * 100).toFixed(1)} % of a core`,
     );
   }
@@ -115,7 +115,7 @@ try {
   if (only === undefined || only === "produce") await benchProduce();
   if (only === undefined || only === "fair") await benchFair();
   if (only === undefined || only === "cursors") await benchCursors();
-  if (only === undefined || only === "rest") await benchRest(100_000);
+  if (only === undefined || only === "rest") await benchIdleLogs(100_000);
   if (only === undefined || only === "scan") await benchScan(1_000);
   if (only === undefined || only === "disk") await benchDisk(1_000);
 } finally {
@@ -182,7 +182,9 @@ async function benchProduce(): Promise<void> {
     rates[n]?.map((rate) => rate[by]).sort((a, b) => a - b)[1] ?? 0;
   for (const [n, count] of counts.entries()) {
     const share = (by: keyof Rate) =>
-      `${shown(median(n, by))} (${(median(n, by) / median(0, by)).toFixed(2)})`;
+      `${formatCount(median(n, by))} (${
+        (median(n, by) / median(0, by)).toFixed(2)
+      })`;
     console.log(
       `${IN_FLIGHT} in flight over ${count} log(s): ${share("perSecond")} ` +
         `per second, ${share("perCpuSecond")} per CPU second`,
@@ -227,12 +229,12 @@ async function benchCursors(): Promise<void> {
 
 async function benchFair(): Promise<void> {
   const replica = await openReplica("fair");
-  const [loud, ...quiet] = await createLogs(replica, 101);
-  await benchFairness(replica, { loud: loud!, quiet, seconds });
+  const [busy, ...quiet] = await createLogs(replica, 101);
+  await benchFairness(replica, { busy: busy!, quiet, seconds });
   await replica.stop();
 }
 
-async function benchRest(count: number): Promise<void> {
+async function benchIdleLogs(count: number): Promise<void> {
   const replica = await openReplica("rest");
   const emptyBytes = heapBytes();
   const emptyIdle = await idleCpuMs(replica);
@@ -240,7 +242,7 @@ async function benchRest(count: number): Promise<void> {
   await createLogs(replica, count);
   const createMs = performance.now() - startMs;
   console.log(
-    `create ${shown(count)} logs: ${(createMs / 1_000).toFixed(1)} s`,
+    `create ${formatCount(count)} logs: ${(createMs / 1_000).toFixed(1)} s`,
   );
   const idle = await idleCpuMs(replica);
   await replica.stop();
@@ -249,7 +251,7 @@ async function benchRest(count: number): Promise<void> {
   const tookMs = performance.now() - openMs;
   const usedBytes = heapBytes() - emptyBytes;
   console.log(
-    `${shown(count)} idle logs: ${(usedBytes / MIB).toFixed(0)} MiB, ` +
+    `${formatCount(count)} idle logs: ${(usedBytes / MIB).toFixed(0)} MiB, ` +
       `${idle.toFixed(0)} ms of CPU in 6 s (without logs: ${
         emptyIdle.toFixed(0)
       }); opened in ${tookMs.toFixed(0)} ms`,
@@ -301,7 +303,7 @@ async function benchScan(logCount: number): Promise<void> {
   const rates = [7, 500, 993].map((id) => scanRate(reopened, id as LogId));
   console.log(
     `read one of ${logCount} interleaved logs, ${perEntry} records per entry: ` +
-      rates.map(shown).join(", ") + " records/s",
+      rates.map(formatCount).join(", ") + " records/s",
   );
   await reopened.close();
 }
@@ -315,21 +317,24 @@ async function benchDisk(logCount: number): Promise<void> {
   const replica = await openReplica("disk", 8 * MIB);
   const ids = await createLogs(replica, logCount);
   const value = new Uint8Array(1_000).fill(0x61);
-  const long = { records: encodeRecords([value, value].map(valued)), count: 2 };
+  const long = {
+    records: encodeRecords([value, value].map(toRecord)),
+    count: 2,
+  };
   const short = { records: encodeRecords([{ value: VALUE }]), count: 1 };
   const before = replica.stats.measures.writtenBytes;
   let [produced, turn, worst] = [0, 0, 0];
-  const isOver = () => produced > gib * GIB;
+  const isDone = () => produced > gib * GIB;
   const produce = async (): Promise<void> => {
-    while (!isOver()) {
+    while (!isDone()) {
       const isShort = turn % 20 === 0;
       const id = ids[turn++ / 20 % ids.length]!;
       produced += isShort ? short.records.length : long.records.length;
       await (isShort ? replica.propose(short, id) : replica.propose(long));
     }
   };
-  const look = async (): Promise<void> => {
-    while (!isOver()) {
+  const trimAndSample = async (): Promise<void> => {
+    while (!isDone()) {
       await new Promise((resolve) => setTimeout(resolve, 100));
       const kept = 64 * MIB / value.length;
       await replica.trim(offset(Math.max(0, replica.nextOffset - kept)));
@@ -337,10 +342,15 @@ async function benchDisk(logCount: number): Promise<void> {
       if (produced > gib * GIB / 4) worst = Math.max(worst, share);
     }
   };
-  await Promise.all([look(), ...Array.from({ length: IN_FLIGHT }, produce)]);
+  await Promise.all([
+    trimAndSample(),
+    ...Array.from({ length: IN_FLIGHT }, produce),
+  ]);
   const { sizeBytes, measures } = replica.stats;
   console.log(
-    `${logCount} short logs and a long one: ${shown(sizeBytes / MIB)} MiB on ` +
+    `${logCount} short logs and a long one: ${
+      formatCount(sizeBytes / MIB)
+    } MiB on ` +
       `disk, at most ${worst.toFixed(2)} times the live data; ` +
       `write amplification ${
         ((measures.writtenBytes - before) / produced).toFixed(2)
@@ -349,7 +359,7 @@ async function benchDisk(logCount: number): Promise<void> {
   await replica.stop();
 }
 
-function valued(value: Uint8Array) {
+function toRecord(value: Uint8Array) {
   return { value };
 }
 
@@ -369,7 +379,7 @@ function heapBytes(): number {
   return heapUsed + external;
 }
 
-function shown(count: number): string {
+function formatCount(count: number): string {
   return Math.round(count).toLocaleString("en");
 }
 

@@ -18,20 +18,25 @@ import { parseLoad } from "./load_json.ts";
 import { cpus, totalmem } from "node:os";
 import { readFileSync } from "node:fs";
 import { Workspace } from "../e2e/support/process.ts";
-import { type Figure, namesIn, Recorder, runNamed } from "./results.ts";
+import {
+  type Measurement,
+  positionalArgs,
+  Recorder,
+  runNamed,
+} from "./results.ts";
 
 interface Row {
   readonly name: string;
   readonly args: readonly string[];
 }
 
-interface Figures {
+interface LoadResult {
   readonly recordsPerSecond: number;
   readonly megabytesPerSecond: number;
   readonly latency?: { p50Ms: number; p99Ms: number };
 }
 
-if (namesIn(Deno.args).includes("legs")) {
+if (positionalArgs(Deno.args).includes("legs")) {
   await benchLegs(Deno.args);
   Deno.exit();
 }
@@ -44,8 +49,8 @@ const isQuick = Deno.args.includes("--quick");
 const isInsecure = Deno.args.includes("--insecure");
 const RUNS = isQuick ? 1 : 3;
 const duration = isQuick ? "2s" : "4s";
-const many = isQuick ? "1000000" : "4000000";
-const some = isQuick ? "200000" : "600000";
+const smallRecordCount = isQuick ? "1000000" : "4000000";
+const largeRecordCount = isQuick ? "200000" : "600000";
 const MILLION = "1000000";
 /** How many million records the `long` benchmark produces and consumes. */
 const MILLIONS = isQuick ? 3 : 20;
@@ -62,8 +67,8 @@ const LATENCY: Row = {
 const BENCHES: Record<string, (workspace: Workspace) => Promise<void>> = {
   unary: (workspace) => benchRows(workspace, [...PRODUCE, LATENCY]),
   stream: async (workspace) => {
-    await benchStream(workspace, { size: "128 B", records: many });
-    await benchStream(workspace, { size: "1 KiB", records: some });
+    await benchStream(workspace, { size: "128 B", records: smallRecordCount });
+    await benchStream(workspace, { size: "1 KiB", records: largeRecordCount });
   },
   memory: (workspace) => benchMemory(workspace, 1),
   start: benchStart,
@@ -71,10 +76,10 @@ const BENCHES: Record<string, (workspace: Workspace) => Promise<void>> = {
   long: (workspace) => benchMemory(workspace, MILLIONS),
 };
 
-console.log(machineFacts());
+console.log(describeSetup());
 await runNamed(BENCHES, {
-  names: namesIn(Deno.args),
-  isUsual: (name) => name !== "long",
+  names: positionalArgs(Deno.args),
+  isDefault: (name) => name !== "long",
   run: (bench) => Workspace.use(bench),
 });
 recorder.printChanges();
@@ -87,7 +92,7 @@ async function benchRows(
   for (const row of rows) {
     await benchRow(workspace, agent.address, row);
   }
-  await agent.end("SIGTERM");
+  await agent.stop("SIGTERM");
 }
 
 /**
@@ -108,7 +113,7 @@ async function benchStream(
     name: `ConsumeStream ${size} records`,
     args: ["consume", "--records", records],
   });
-  await agent.end("SIGTERM");
+  await agent.stop("SIGTERM");
 }
 
 /**
@@ -121,22 +126,22 @@ async function benchMemory(
   const agent = await startAgent(workspace, "memory");
   const restMb: number[] = [];
   for (let n = 0; n < millions; n++) {
-    for (const way of [["stream"], ["consume", "--offset", `${n}000000`]]) {
-      await load(workspace, agent.address, [...way, "--records", MILLION]);
+    for (const command of [["stream"], ["consume", "--offset", `${n}000000`]]) {
+      await load(workspace, agent.address, [...command, "--records", MILLION]);
     }
-    restMb.push(megabytesOf(agent.pid, "VmRSS"));
-    const mostMb = megabytesOf(agent.pid, "VmHWM");
+    restMb.push(readMemoryMb(agent.pid, "VmRSS"));
+    const peakMb = readMemoryMb(agent.pid, "VmHWM");
     console.log(
       `after ${n + 1},000,000 records in and out  ${
         restMb[n]
-      } MB, at most ${mostMb}`,
+      } MB, at most ${peakMb}`,
     );
     if (n > 0) continue;
     recordMemory("memory after 1,000,000 records in and out", restMb[0]!);
-    recordMemory("peak memory", mostMb);
+    recordMemory("peak memory", peakMb);
   }
   if (millions > 1) recordMemory("memory after 20,000,000", restMb.at(-1)!);
-  await agent.end("SIGTERM");
+  await agent.stop("SIGTERM");
 }
 
 function recordMemory(name: string, megabytes: number): void {
@@ -149,7 +154,7 @@ async function benchRow(
   address: readonly string[],
   row: Row,
 ): Promise<void> {
-  const runs: Figures[] = [];
+  const runs: LoadResult[] = [];
   for (let n = 0; n < RUNS; n++) {
     runs.push(await load(workspace, address, row.args));
   }
@@ -160,7 +165,7 @@ async function load(
   workspace: Workspace,
   address: readonly string[],
   args: readonly string[],
-): Promise<Figures> {
+): Promise<LoadResult> {
   const { code, stdout, stderr } = await workspace.run([
     "bench",
     ...args,
@@ -172,9 +177,9 @@ async function load(
   return parseLoad(stdout);
 }
 
-function report(name: string, runs: readonly Figures[]): void {
+function report(name: string, runs: readonly LoadResult[]): void {
   const tls = isInsecure ? ", no TLS" : "";
-  const add = (suffix: string, unit: Figure["unit"], values: number[]) =>
+  const add = (suffix: string, unit: Measurement["unit"], values: number[]) =>
     recorder.add({
       name: `own client: ${name}${suffix}${tls}`,
       system: "proglog",
@@ -227,11 +232,11 @@ async function benchStart(workspace: Workspace): Promise<void> {
     ]);
     tookMs.push(Math.round(performance.now() - startedMs));
     if (n === RUNS - 1) {
-      const megabytes = megabytesOf(agent.pid, "VmRSS");
+      const megabytes = readMemoryMb(agent.pid, "VmRSS");
       console.log(`idle memory  ${megabytes} MB`);
       recordMemory("idle memory", megabytes);
     }
-    await agent.end("SIGTERM");
+    await agent.stop("SIGTERM");
   }
   recorder.add({
     name: "own client: start to the first acknowledgement",
@@ -250,14 +255,14 @@ function startAgent(workspace: Workspace, name: string) {
   return workspace.agent({ name, args: isInsecure ? ["--insecure"] : [] });
 }
 
-function megabytesOf(pid: number, field: "VmRSS" | "VmHWM"): number {
+function readMemoryMb(pid: number, field: "VmRSS" | "VmHWM"): number {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
-  const line = status.split("\n").find((it) => it.startsWith(field));
+  const line = status.split("\n").find((entry) => entry.startsWith(field));
   const kilobytes = Number(/\d+/.exec(line ?? "")?.[0]);
   return Math.round(kilobytes / 1024);
 }
 
-function machineFacts(): string {
+function describeSetup(): string {
   const { deno, v8 } = Deno.version;
   return `${Deno.build.target}, ${cpus().length} CPUs (${cpus()[0]?.model}), ` +
     `${Math.round(totalmem() / 2 ** 30)} GiB, Deno ${deno}, V8 ${v8}, ` +

@@ -5,15 +5,15 @@
  * `deno run -A tests/bench/page.ts FILE.json` writes the results of a run into
  * docs/performance.md, between its two marker comments.
  */
-import { type Goal, type Section, SECTIONS, type Shown } from "./goals.ts";
+import { type Goal, type Section, SECTIONS, type TableRow } from "./goals.ts";
 import {
-  type Figure,
+  formatMeasurement,
   isRate,
+  type Measurement,
   median,
   peerName,
   readResults,
   type Results,
-  show,
 } from "./results.ts";
 
 const PAGE = new URL("../../docs/performance.md", import.meta.url).pathname;
@@ -40,12 +40,12 @@ export function writePage(file: string): void {
 function pageTable(results: Results): string {
   const rows = measuredSections(results).flatMap(({ title, rows }) =>
     rows.map((row) => {
-      const { text, measured, peers } = cellsOf(row, results);
-      return lineOf([title, text, measured, peers]);
+      const { text, measured, peers } = formatCells(row, results);
+      return formatRow([title, text, measured, peers]);
     })
   );
   return [
-    factsOf(results),
+    describeRun(results),
     "",
     "| setup | work | measured (range) | peers in the same run |",
     "| --- | --- | --- | --- |",
@@ -57,26 +57,31 @@ function pageTable(results: Results): string {
  * Formats results for a terminal, with one table per section and each result
  * next to its goal.
  */
-export function tables(results: Results): string {
+export function formatTables(results: Results): string {
   const sections = measuredSections(results).map(({ title, rows }) =>
     [
       `### ${title}\n`,
       "| workload | measured (range) | goal | reached | peers in the same run |",
       "| --- | --- | --- | --- | --- |",
       ...rows.map((row) => {
-        const { text, measured, goals, reached, peers } = cellsOf(row, results);
-        return lineOf([text, measured, goals, reached, peers]);
+        const { text, measured, goals, reached, peers } = formatCells(
+          row,
+          results,
+        );
+        return formatRow([text, measured, goals, reached, peers]);
       }),
     ].join("\n")
   );
-  return [factsOf(results), ...sections].join("\n\n");
+  return [describeRun(results), ...sections].join("\n\n");
 }
 
-function factsOf({ date, machine, figures }: Results): string {
+function describeRun(
+  { date, machine, figures }: Results,
+): string {
   const systems = new Set(figures.map(({ system }) => system));
-  const peers = [...systems].filter((one) => !one.startsWith("proglog"));
-  const beside = peers.length === 0 ? "" : ` Peers: ${peers.join("; ")}.`;
-  return `${date.slice(0, 16).replace("T", " ")} UTC, ${machine}.${beside}`;
+  const peers = [...systems].filter((system) => !system.startsWith("proglog"));
+  const peerList = peers.length === 0 ? "" : ` Peers: ${peers.join("; ")}.`;
+  return `${date.slice(0, 16).replace("T", " ")} UTC, ${machine}.${peerList}`;
 }
 
 function measuredSections({ figures }: Results): readonly Section[] {
@@ -86,62 +91,72 @@ function measuredSections({ figures }: Results): readonly Section[] {
   );
 }
 
-function lineOf(cells: readonly string[]): string {
+function formatRow(cells: readonly string[]): string {
   return `| ${cells.join(" | ")} |`;
 }
 
-function cellsOf(row: Shown, { figures }: Results) {
-  const { name, text = name, goals } = row;
-  const all = figures.filter((it) => it.name === name && it.runs.length > 0);
+function formatCells(row: TableRow, { figures }: Results) {
+  const { name, label: text = name, goals } = row;
+  const all = figures.filter((figure) =>
+    figure.name === name && figure.runs.length > 0
+  );
   const ours = all.find(({ system }) => system.startsWith("proglog"));
-  const peers = all.filter((it) => it !== ours);
-  const value = ours && valueOf(ours, row);
+  const peers = all.filter((figure) => figure !== ours);
+  const value = ours && selectValue(ours, row);
   return {
     text,
-    measured: ours === undefined ? "not measured" : shown(ours, row),
+    measured: ours === undefined ? "not measured" : formatRange(ours, row),
     goals: goals.map((goal) => goalText(goal, ours)).join(", "),
     reached: value === undefined
       ? ""
       : goals.map((goal) => verdict({ goal, value, row, figures })).join(", "),
-    peers: peers.map((it) => `${peerName(it)} ${show(it)}`)
+    peers: peers.map((figure) =>
+      `${peerName(figure)} ${formatMeasurement(figure)}`
+    )
       .join(", "),
   };
 }
 
-function valueOf({ runs }: Figure, { of }: Shown): number {
+function selectValue(
+  { runs }: Measurement,
+  { statistic: of }: TableRow,
+): number {
   return of === "worst" ? Math.max(...runs) : median(runs);
 }
 
-function shown(figure: Figure, row: Shown): string {
+function formatRange(figure: Measurement, row: TableRow): string {
   const { runs } = figure;
-  if (row.of === "worst") {
-    return show({ ...figure, runs: [valueOf(figure, row)] });
+  if (row.statistic === "worst") {
+    return formatMeasurement({ ...figure, runs: [selectValue(figure, row)] });
   }
   const [low, high] = [Math.min(...runs), Math.max(...runs)];
-  if (low === high) return show(figure);
+  if (low === high) return formatMeasurement(figure);
   const text = (value: number) =>
-    show({ ...figure, runs: [value] }).replace(/[/ ].*$/, "");
-  return `${show(figure)} (${text(low)} to ${text(high)})`;
+    formatMeasurement({ ...figure, runs: [value] }).replace(/[/ ].*$/, "");
+  return `${formatMeasurement(figure)} (${text(low)} to ${text(high)})`;
 }
 
-function goalText(goal: Goal, ours: Figure | undefined): string {
+function goalText(goal: Goal, ours: Measurement | undefined): string {
   if (goal.kind === "times") return `${goal.factor} x ${goal.peer}`;
   const value = goal.value.toLocaleString("en");
-  return ours === undefined ? value : show({ ...ours, runs: [goal.value] });
+  return ours === undefined
+    ? value
+    : formatMeasurement({ ...ours, runs: [goal.value] });
 }
 
 function verdict({ goal, value, row, figures }: {
   readonly goal: Goal;
   readonly value: number;
-  readonly row: Shown;
-  readonly figures: readonly Figure[];
+  readonly row: TableRow;
+  readonly figures: readonly Measurement[];
 }): string {
   if (goal.kind !== "times") {
     const isHigh = value >= goal.value;
     return isHigh === (goal.kind === "at_least") ? "yes" : "no";
   }
-  const peer = figures.find((it) =>
-    it.name === (goal.name ?? row.name) && it.system.startsWith(goal.peer)
+  const peer = figures.find((figure) =>
+    figure.name === (goal.name ?? row.name) &&
+    figure.system.startsWith(goal.peer)
   );
   if (peer === undefined) return "?";
   const ratio = value / median(peer.runs);

@@ -54,8 +54,8 @@ async function open(
 }
 
 async function measure(certificates: TestCertificates | undefined) {
-  let answered = () => {};
-  const a = await open("a", certificates, () => answered());
+  let onResponse = () => {};
+  const a = await open("a", certificates, () => onResponse());
   const b = await open(
     "b",
     certificates,
@@ -68,7 +68,7 @@ async function measure(certificates: TestCertificates | undefined) {
   for (let n = 0; n < ROUND_TRIPS; n++) {
     const sentMs = performance.now();
     await new Promise<void>((resolve) => {
-      answered = resolve;
+      onResponse = resolve;
       a.links.send("b", [SMALL], "control");
     });
     roundTripsMs.push(performance.now() - sentMs);
@@ -84,7 +84,7 @@ async function measure(certificates: TestCertificates | undefined) {
       }
       if (inFlight === 0) resolve();
     };
-    answered = () => {
+    onResponse = () => {
       inFlight -= 1;
       fill();
     };

@@ -35,32 +35,32 @@ const HEAD: HeaderList = [
 
 /**
  * Records two batches of `count` Produce calls. The first includes the
- * connection preface, and the second can be replayed with `moveStreams()`.
+ * connection preface, and the second can be replayed with `shiftStreamIds()`.
  */
 export function recordProduces(
   count: number,
 ): { greeting: Uint8Array; batch: Uint8Array } {
   const options = { limits: defaultHttp2Limits, nowMs: 0 };
   const client = createClientConnection(options);
-  const other = createServerConnection(options);
-  const ask = () => {
+  const server = createServerConnection(options);
+  const sendBatch = () => {
     for (let call = 0; call < count; call++) {
       const id = client.request(HEAD, { endStream: false });
       if (id !== undefined) client.sendData(id, MESSAGE, { endStream: true });
     }
     return concatBytes(client.takeOutput().map((bytes) => bytes.slice()));
   };
-  const greeting = ask();
-  other.receive(greeting, 0);
-  client.receive(concatBytes(other.takeOutput()), 0);
-  return { greeting, batch: ask() };
+  const greeting = sendBatch();
+  server.receive(greeting, 0);
+  client.receive(concatBytes(server.takeOutput()), 0);
+  return { greeting, batch: sendBatch() };
 }
 
 /**
  * Adds `by` to every stream ID in a recorded batch, in place, so that it can be
  * sent again.
  */
-export function moveStreams(batch: Uint8Array, by: number): void {
+export function shiftStreamIds(batch: Uint8Array, by: number): void {
   const view = new DataView(batch.buffer, batch.byteOffset, batch.length);
   for (let at = 0; at < batch.length;) {
     const length = view.getUint16(at) * 256 + view.getUint8(at + 2);

@@ -45,11 +45,11 @@ for (const ids of [["a"], ["a", "b", "c"]]) {
   for (const load of LOADS) {
     const rate = await measureGroup(ids, load);
     const { recordCount, inFlight } = load;
-    const shown = Math.round(rate).toLocaleString("en");
+    const proposals = Math.round(rate).toLocaleString("en");
     const records = Math.round(rate * recordCount).toLocaleString("en");
     console.log(
       `${ids.length} voter(s), ${recordCount} record(s), ${inFlight} in ` +
-        `flight: ${shown} proposals/s, ${records} records/s`,
+        `flight: ${proposals} proposals/s, ${records} records/s`,
     );
   }
 }
@@ -62,7 +62,7 @@ async function measureGroup(
   Deno.mkdirSync(root);
   try {
     const group = await openGroup(ids);
-    const rate = await measure(await leaderOf(group), load);
+    const rate = await measure(await waitForLeader(group), load);
     for (const replica of group) await replica.stop();
     return rate;
   } finally {
@@ -92,12 +92,12 @@ async function openGroup(ids: readonly string[]): Promise<Replica[]> {
     });
     group.set(nodeId, replica);
   }
-  const founders = ids.map((id) => ({ id, name: id, address: id }));
-  for (const replica of group.values()) await replica.bootstrap(founders);
+  const members = ids.map((id) => ({ id, name: id, address: id }));
+  for (const replica of group.values()) await replica.bootstrap(members);
   return [...group.values()];
 }
 
-async function leaderOf(group: readonly Replica[]): Promise<Replica> {
+async function waitForLeader(group: readonly Replica[]): Promise<Replica> {
   while (true) {
     const leader = group.find((replica) => replica.isLeader);
     if (leader !== undefined) return leader;

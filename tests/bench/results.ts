@@ -8,7 +8,7 @@ import { cpus, loadavg, totalmem } from "node:os";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 
 /** One measurement of one system. */
-export interface Figure {
+export interface Measurement {
   readonly name: string;
   /** The system that was measured: proglog, or a peer with its version. */
   readonly system: string;
@@ -21,7 +21,7 @@ export interface Figure {
  * Returns the short name of a peer, marked "unsynced" if it acknowledges writes
  * before syncing them.
  */
-export function peerName({ system }: Figure): string {
+export function peerName({ system }: Measurement): string {
   const [name = ""] = system.split(" ");
   return system.includes("page cache") ? `${name} unsynced` : name;
 }
@@ -30,16 +30,16 @@ export function peerName({ system }: Figure): string {
 export interface Results {
   readonly date: string;
   readonly machine: string;
-  figures: Figure[];
+  figures: Measurement[];
 }
 
 /** The common options that take a value. */
-const VALUED = ["--out", "--compare"];
+const VALUE_OPTIONS = ["--out", "--compare"];
 
 /** Returns the positional arguments, which name the benchmarks to run. */
-export function namesIn(args: readonly string[]): string[] {
+export function positionalArgs(args: readonly string[]): string[] {
   return args.filter((arg, n) =>
-    !arg.startsWith("--") && !VALUED.includes(args[n - 1] ?? "")
+    !arg.startsWith("--") && !VALUE_OPTIONS.includes(args[n - 1] ?? "")
   );
 }
 
@@ -50,9 +50,9 @@ export function namesIn(args: readonly string[]): string[] {
  */
 export async function runNamed<T>(
   benches: Readonly<Record<string, T>>,
-  { names, isUsual = () => true, run }: {
+  { names, isDefault = () => true, run }: {
     readonly names: readonly string[];
-    readonly isUsual?: (name: string) => boolean;
+    readonly isDefault?: (name: string) => boolean;
     readonly run: (bench: T) => Promise<void>;
   },
 ): Promise<void> {
@@ -66,7 +66,7 @@ export async function runNamed<T>(
     return;
   }
   for (const [name, bench] of Object.entries(benches)) {
-    if (names.length === 0 ? !isUsual(name) : !names.includes(name)) continue;
+    if (names.length === 0 ? !isDefault(name) : !names.includes(name)) continue;
     const isDone = await succeeds(name, () => run(bench)) ||
       await succeeds(name, () => run(bench));
     if (!isDone) Deno.exitCode = 1;
@@ -100,21 +100,25 @@ export class Recorder {
 
   /** Reads `--out` and `--compare` from the command-line arguments. */
   constructor(args: readonly string[]) {
-    const valueOf = (name: string) =>
+    const optionValue = (name: string) =>
       args.includes(name) ? args[args.indexOf(name) + 1] : undefined;
-    const old = valueOf("--compare");
-    this.#file = valueOf("--out");
+    const old = optionValue("--compare");
+    this.#file = optionValue("--out");
     this.#old = old === undefined ? undefined : readResults(old);
     this.#results = this.#file !== undefined && existsSync(this.#file)
       ? readResults(this.#file)
-      : { date: new Date().toISOString(), machine: machine(), figures: [] };
+      : {
+        date: new Date().toISOString(),
+        machine: describeMachine(),
+        figures: [],
+      };
   }
 
   /** Adds a measurement, replacing any with the same name and system. */
-  add(figure: Figure): void {
+  add(measurement: Measurement): void {
     this.#results.figures = [
-      ...this.#results.figures.filter((it) => !isSame(it, figure)),
-      figure,
+      ...this.#results.figures.filter((other) => !isSame(other, measurement)),
+      measurement,
     ];
     if (this.#file === undefined) return;
     writeFileSync(this.#file, JSON.stringify(this.#results, undefined, 1));
@@ -125,7 +129,7 @@ export class Recorder {
    */
   printChanges(): void {
     if (this.#old === undefined) return;
-    const lines = changes(this.#old, this.#results);
+    const lines = describeChanges(this.#old, this.#results);
     console.log(`\ncompared with ${this.#old.date}:`);
     for (const line of lines) console.log(line);
     if (lines.length === 0) console.log("no result changed by 10%");
@@ -141,33 +145,37 @@ export function readResults(path: string): Results {
  * Returns a line for each measurement that changed significantly, largest
  * slowdown first.
  */
-export function changes(old: Results, now: Results): string[] {
-  return now.figures.flatMap((figure) => {
-    const before = old.figures.find((it) => isSame(it, figure));
+export function describeChanges(old: Results, now: Results): string[] {
+  return now.figures.flatMap((measurement) => {
+    const before = old.figures.find((other) => isSame(other, measurement));
     if (before === undefined) return [];
-    const ratio = median(figure.runs) / median(before.runs);
-    const gain = isRate(figure) ? ratio : 1 / ratio;
+    const ratio = median(measurement.runs) / median(before.runs);
+    const gain = isRate(measurement) ? ratio : 1 / ratio;
     if (!(Math.abs(gain - 1) >= CHANGE_MIN)) return [];
     const word = gain < 1 ? "SLOWER" : "faster";
-    const values = `${show(before)} -> ${show(figure)}`;
+    const values = `${formatMeasurement(before)} -> ${
+      formatMeasurement(measurement)
+    }`;
     return [{
       gain,
-      line: `${word} ${gain.toFixed(2)} x  ${figure.name}: ${values}`,
+      line: `${word} ${gain.toFixed(2)} x  ${measurement.name}: ${values}`,
     }];
   }).sort((a, b) => a.gain - b.gain).map(({ line }) => line);
 }
 
 /** Reports whether a measurement is a rate, for which higher is better. */
-export function isRate({ unit }: Figure): boolean {
+export function isRate({ unit }: Measurement): boolean {
   return unit === "/s" || unit === "MB/s";
 }
 
 /** Formats the median of a measurement with its unit. */
-export function show(figure: Figure): string {
-  const value = median(figure.runs);
+export function formatMeasurement(measurement: Measurement): string {
+  const value = median(measurement.runs);
   const digits = value >= 100 ? 0 : value >= 10 ? 1 : 2;
   const text = Number(value.toFixed(digits)).toLocaleString("en");
-  return figure.unit === "/s" ? `${text}/s` : `${text} ${figure.unit}`;
+  return measurement.unit === "/s"
+    ? `${text}/s`
+    : `${text} ${measurement.unit}`;
 }
 
 /**
@@ -178,12 +186,12 @@ export function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN;
 }
 
-function isSame(one: Figure, other: Figure): boolean {
-  return one.name === other.name && one.system === other.system;
+function isSame(left: Measurement, right: Measurement): boolean {
+  return left.name === right.name && left.system === right.system;
 }
 
 /** Describes this machine, its runtime and its current load. */
-export function machine(): string {
+export function describeMachine(): string {
   const { deno, v8 } = Deno.version;
   return `${Deno.build.target}, ${cpus().length} CPUs (${cpus()[0]?.model}), ` +
     `${Math.round(totalmem() / 2 ** 30)} GiB, Deno ${deno}, V8 ${v8}, ` +

@@ -1,8 +1,10 @@
 /** Tests the comparison of two benchmark runs. */
 import assert from "node:assert/strict";
-import { changes, type Figure, type Results } from "./results.ts";
+import { describeChanges, type Measurement, type Results } from "./results.ts";
 
-function resultsOf(values: Record<string, [number, Figure["unit"]]>): Results {
+function createResults(
+  values: Record<string, [number, Measurement["unit"]]>,
+): Results {
   const figures = Object.entries(values).map(([name, [value, unit]]) => ({
     name,
     system: "proglog",
@@ -13,19 +15,19 @@ function resultsOf(values: Record<string, [number, Figure["unit"]]>): Results {
 }
 
 Deno.test("changes() lists slowdowns first, for both rates and times, and omits noise", () => {
-  const old = resultsOf({
+  const old = createResults({
     unary: [1_000, "/s"],
     stream: [1_000, "/s"],
     latency: [1, "ms"],
     gone: [1, "/s"],
   });
-  const now = resultsOf({
+  const now = createResults({
     unary: [1_500, "/s"],
     stream: [1_050, "/s"],
     latency: [2, "ms"],
     new: [1, "/s"],
   });
-  assert.deepEqual(changes(old, now), [
+  assert.deepEqual(describeChanges(old, now), [
     "SLOWER 0.50 x  latency: 1 ms -> 2 ms",
     "faster 1.50 x  unary: 1,000/s -> 1,500/s",
   ]);

@@ -20,9 +20,9 @@ import { logMethods } from "../../net/rpc/service.ts";
 import { Replica } from "../../core/replica/replica.ts";
 import { fakeCluster, fakeGroup } from "../support/fake_cluster.ts";
 import {
-  moveStreams,
   PRODUCE,
   recordProduces,
+  shiftStreamIds,
   windowUpdate,
 } from "./recorded_calls.ts";
 
@@ -125,7 +125,7 @@ async function measure(
     wire.receive(batch, clock.monotonicMs());
     while (wire.callCount > 0) await Promise.resolve();
     wire.takeOutput();
-    moveStreams(batch, 2 * BATCH);
+    shiftStreamIds(batch, 2 * BATCH);
     wire.receive(windowUpdate(BATCH * 200), clock.monotonicMs());
   }
   const { user, system } = process.cpuUsage(before);

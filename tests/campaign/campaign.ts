@@ -5,7 +5,7 @@
  */
 import { join } from "node:path";
 import { SeededRandom } from "../sim/world/random.ts";
-import { readKept } from "../e2e/support/read_node.ts";
+import { readRetained } from "../e2e/support/read_node.ts";
 import { Clients } from "./clients.ts";
 import { type Fault, FAULTS } from "./faults.ts";
 import { Stage } from "./stage.ts";
@@ -28,7 +28,7 @@ export interface CampaignOptions {
   /** The names of the faults to inject. Defaults to all. */
   readonly faults?: readonly string[];
   /** Receives a progress line after each fault. */
-  readonly tell: (line: string) => void;
+  readonly onProgress: (line: string) => void;
   /** Pause between two requests of a client. Defaults to 5 ms. */
   readonly pauseMs?: number;
   /** How long each fault lasts. Defaults to a random time from 2.5 to 5 s. */
@@ -42,7 +42,7 @@ export interface CampaignOptions {
 }
 
 /** The measured effect of one injected fault. */
-export interface Struck {
+export interface FaultResult {
   readonly fault: string;
   readonly keepsMajority: boolean;
   /**
@@ -58,7 +58,7 @@ export interface Struck {
 
 /** The results of a successful campaign. */
 export interface CampaignReport {
-  readonly struck: readonly Struck[];
+  readonly faultResults: readonly FaultResult[];
   readonly counts: Clients["counts"];
 }
 
@@ -91,7 +91,7 @@ class Campaign {
   readonly #options: CampaignOptions;
   readonly #random: SeededRandom;
   readonly #clients: Clients;
-  readonly #struck: Struck[] = [];
+  readonly #faultResults: FaultResult[] = [];
   #fault = "the start";
 
   constructor(stage: Stage, options: CampaignOptions) {
@@ -103,13 +103,13 @@ class Campaign {
 
   async run(): Promise<CampaignReport> {
     try {
-      return await this.#play();
+      return await this.#runFaults();
     } catch (error) {
-      throw new CampaignFailure(this.#describe(error), { cause: error });
+      throw new CampaignFailure(this.#formatFailure(error), { cause: error });
     }
   }
 
-  async #play(): Promise<CampaignReport> {
+  async #runFaults(): Promise<CampaignReport> {
     const { seconds } = this.#options;
     this.#clients.start();
     const endMs = performance.now() + seconds * 1000;
@@ -118,7 +118,7 @@ class Campaign {
       while (performance.now() < endMs) {
         if (queue.length === 0) queue = this.#shuffled();
         const fault = queue.pop();
-        if (fault !== undefined) await this.#strike(fault);
+        if (fault !== undefined) await this.#injectFault(fault);
         if (this.#clients.violation !== undefined) break;
       }
     } finally {
@@ -126,7 +126,7 @@ class Campaign {
     }
     if (this.#clients.violation !== undefined) throw this.#clients.violation;
     await this.#checkNodes();
-    return { struck: this.#struck, counts: this.#clients.counts };
+    return { faultResults: this.#faultResults, counts: this.#clients.counts };
   }
 
   #shuffled(): Fault[] {
@@ -139,41 +139,41 @@ class Campaign {
     return all;
   }
 
-  async #strike(fault: Fault): Promise<void> {
-    const { tell } = this.#options;
+  async #injectFault(fault: Fault): Promise<void> {
+    const { onProgress } = this.#options;
     this.#fault = fault.name;
     const startedMs = performance.now();
-    const mend = await fault.begin(this.#stage, this.#random);
+    const heal = await fault.begin(this.#stage, this.#random);
     await pause(this.#options.holdMs ?? this.#random.between(HOLD_MS));
-    await mend();
-    const mendedMs = performance.now();
+    await heal();
+    const healedMs = performance.now();
     await this.#stage.untilConverged(SETTLE_TIMEOUT_MS);
     const endedMs = performance.now();
-    const struck = {
+    const faultResults = {
       fault: fault.name,
       keepsMajority: fault.keepsMajority,
       gapMs: Math.round(this.#clients.longestGapMs(startedMs, endedMs)),
-      convergedMs: Math.round(endedMs - mendedMs),
+      convergedMs: Math.round(endedMs - healedMs),
     };
-    this.#struck.push(struck);
+    this.#faultResults.push(faultResults);
     if (
-      struck.convergedMs > CONVERGED_LONG_MS ||
-      (fault.keepsMajority && struck.gapMs > GAP_LONG_MS)
-    ) this.#keepLogs(fault.name);
-    tell(
+      faultResults.convergedMs > CONVERGED_LONG_MS ||
+      (fault.keepsMajority && faultResults.gapMs > GAP_LONG_MS)
+    ) this.#saveLogs(fault.name);
+    onProgress(
       `${
         new Date().toISOString()
-      } ${fault.name}: no acknowledgement for ${struck.gapMs} ms, converged after ${struck.convergedMs} ms`,
+      } ${fault.name}: no acknowledgement for ${faultResults.gapMs} ms, converged after ${faultResults.convergedMs} ms`,
     );
     await pause(this.#options.restMs ?? 0);
   }
 
-  #keepLogs(fault: string): void {
+  #saveLogs(fault: string): void {
     const { logDirectory } = this.#options;
     if (logDirectory === undefined) return;
     Deno.mkdirSync(logDirectory, { recursive: true });
     for (const name of this.#stage.names) {
-      const file = `${this.#struck.length}-${fault}-${name}.log`;
+      const file = `${this.#faultResults.length}-${fault}-${name}.log`;
       const { log } = this.#stage.cluster.agent(name);
       Deno.writeTextFileSync(join(logDirectory, file), log);
     }
@@ -183,9 +183,12 @@ class Campaign {
    * Formats a failure report: the error, the faults so far, the replay command
    * and the agents' logs.
    */
-  #describe(cause: unknown): string {
+  #formatFailure(cause: unknown): string {
     const { seed, seconds, nodes } = this.#options;
-    const history = [...this.#struck.map(({ fault }) => fault), this.#fault];
+    const history = [
+      ...this.#faultResults.map(({ fault }) => fault),
+      this.#fault,
+    ];
     return [
       cause instanceof Error ? cause.stack ?? cause.message : String(cause),
       `after ${history.join(", ")}`,
@@ -204,7 +207,7 @@ class Campaign {
     const { cluster, names } = this.#stage;
     const { truth } = this.#clients;
     for (const name of names) {
-      const { lowestOffset, values } = await readKept(cluster, name, {
+      const { lowestOffset, values } = await readRetained(cluster, name, {
         consistency: "local",
       });
       const byOffset = new Map(
@@ -216,7 +219,7 @@ class Campaign {
       truth.checkComplete(byOffset, { start: lowestOffset, node: name });
     }
     for (const name of names) {
-      const code = await this.#stage.end(name, "SIGTERM");
+      const code = await this.#stage.stop(name, "SIGTERM");
       if (code !== 0) throw new Error(`${name} exited with code ${code}`);
     }
   }

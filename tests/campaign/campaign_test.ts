@@ -35,15 +35,15 @@ testWith(
   "a one-minute fault campaign violates no guarantee",
   async () => {
     assert.ok(library !== undefined);
-    const { struck, counts } = await runCampaign({
+    const { faultResults, counts } = await runCampaign({
       seed: SEED,
       seconds: SECONDS,
       nodes: 3,
       library,
       faults: FAULTS,
-      tell: () => {},
+      onProgress: () => {},
     });
-    assert.ok(struck.length > 0, "no fault was injected");
+    assert.ok(faultResults.length > 0, "no fault was injected");
     assert.ok(counts.acknowledged > 0, "nothing was acknowledged");
   },
 );

@@ -29,7 +29,7 @@ export class Clients {
   /** The first violation or unexpected error, if any. */
   violation: Error | undefined;
   /** The number of records by outcome, and the number of consistent reads. */
-  readonly counts = { acknowledged: 0, refused: 0, unknown: 0, read: 0 };
+  readonly counts = { acknowledged: 0, rejected: 0, unknown: 0, read: 0 };
   readonly #stage: Stage;
   readonly #pauseMs: number;
   readonly #clients = new Set<ProglogClient>();
@@ -48,8 +48,8 @@ export class Clients {
       this.#run(() => this.#producePipelined(`p${n}`));
       this.#run(() => this.#follow(`tail ${n}`));
     }
-    this.#run(() => this.#readFresh("linearizable"));
-    this.#run(() => this.#readFresh("leader"));
+    this.#run(() => this.#readConsistently("linearizable"));
+    this.#run(() => this.#readConsistently("leader"));
   }
 
   /**
@@ -97,9 +97,9 @@ export class Clients {
       const floor = this.truth.acknowledgedEnd;
       try {
         const accepted = await client.produce(oneRecord(value));
-        this.#acknowledged([value], accepted, floor);
+        this.#recordAck([value], accepted, floor);
       } catch (error) {
-        this.#failed([value], error);
+        this.#recordFailure([value], error);
         client = await this.#reconnect(client);
       }
       await pause(this.#pauseMs);
@@ -119,10 +119,10 @@ export class Clients {
       const values = [`${name}-${n}a`, `${name}-${n}b`];
       const floor = this.truth.acknowledgedEnd;
       const sending = producer.send(records(values)).then(
-        (accepted) => this.#acknowledged(values, accepted, floor),
+        (accepted) => this.#recordAck(values, accepted, floor),
         (error) => {
           hasFailed = true;
-          this.#failed(values, error);
+          this.#recordFailure(values, error);
         },
       );
       waiting.push(sending);
@@ -151,7 +151,7 @@ export class Clients {
       try {
         const range = { start: "offset", offset: next, follow: true } as const;
         for await (const batch of client.consume({ ...range, signal })) {
-          next = this.#saw(batch, next, name);
+          next = this.#checkBatch(batch, next, name);
         }
       } catch (error) {
         if (!isTransient(error)) throw error;
@@ -164,7 +164,9 @@ export class Clients {
    * Repeatedly checks that a consistent read sees every record acknowledged
    * before it began.
    */
-  async #readFresh(consistency: "leader" | "linearizable"): Promise<void> {
+  async #readConsistently(
+    consistency: "leader" | "linearizable",
+  ): Promise<void> {
     let client = this.#connect();
     while (!this.#isStopped) {
       const floor = this.truth.acknowledgedEnd;
@@ -186,21 +188,21 @@ export class Clients {
     }
   }
 
-  #saw(batch: ConsumeBatch, next: number, who: string): number {
+  #checkBatch(batch: ConsumeBatch, next: number, reader: string): number {
     if (batch.baseOffset !== next) {
       throw new Error(
-        `${who} got offset ${batch.baseOffset}, expected ${next}`,
+        `${reader} got offset ${batch.baseOffset}, expected ${next}`,
       );
     }
     let offset = next;
-    for (const value of valuesOf(batch)) {
-      this.truth.saw({ offset, value }, who);
+    for (const value of decodeValues(batch)) {
+      this.truth.saw({ offset, value }, reader);
       offset += 1;
     }
     return offset;
   }
 
-  #acknowledged(
+  #recordAck(
     values: readonly string[],
     accepted: { offset: number; count: number },
     floor: number,
@@ -210,11 +212,11 @@ export class Clients {
     this.truth.acknowledgedAll(values, accepted, floor);
   }
 
-  #failed(values: readonly string[], error: unknown): void {
+  #recordFailure(values: readonly string[], error: unknown): void {
     if (!isProglogError(error)) throw error;
-    const isRefused = outcomeOf(error) === "not_done";
-    this.counts[isRefused ? "refused" : "unknown"] += values.length;
-    if (isRefused) { for (const value of values) this.truth.refused(value); }
+    const isRejected = outcomeOf(error) === "not_done";
+    this.counts[isRejected ? "rejected" : "unknown"] += values.length;
+    if (isRejected) { for (const value of values) this.truth.refused(value); }
   }
 
   #connect(): ProglogClient {
@@ -222,7 +224,7 @@ export class Clients {
     const path = (file: string) => workspace.path(`config/${file}.pem`);
     const client = createClient({
       addrs: names.map((name) => {
-        const { host } = cluster.place(name);
+        const { host } = cluster.location(name);
         return `${host}:${cluster.agent(name).rpcPort}`;
       }),
       tls: {
@@ -255,7 +257,7 @@ function isTransient(error: unknown): boolean {
 }
 
 /** Returns the values of a batch as strings. */
-export function valuesOf({ records }: ConsumeBatch): string[] {
+export function decodeValues({ records }: ConsumeBatch): string[] {
   const values: string[] = [];
   const cursor = new RecordCursor(records);
   while (cursor.next()) {

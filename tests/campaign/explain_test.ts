@@ -15,50 +15,53 @@ const NAMES = ["node-1", "node-2", "node-3"];
 const SLOW_SYNC_MS = 4_000;
 
 /** Injects a fault into the leader and returns a function that ends it. */
-type Strike = (stage: Stage, leader: string) => () => Promise<void> | void;
+type InjectFault = (stage: Stage, leader: string) => () => Promise<void> | void;
 
-const CASES: [name: string, strike: Strike, why: (leader: string) => RegExp][] =
+const CASES: [
+  name: string,
+  inject: InjectFault,
+  expectedCause: (leader: string) => RegExp,
+][] = [
   [
-    [
-      "a killed leader",
-      (stage, leader) => {
-        const ended = stage.end(leader, "SIGKILL");
-        return () => ended.then(() => stage.launchAll());
-      },
-      (leader) =>
-        new RegExp(`because the process of ${leader} ended without a log line`),
-    ],
-    [
-      "a partition",
-      (stage, leader) => {
-        for (const other of stage.cluster.others(leader)) {
-          stage.network.cut(leader, other);
-        }
-        return () => stage.network.heal();
-      },
-      (leader) =>
-        new RegExp(
-          `because ${leader} was running, but could not reach a majority`,
-        ),
-    ],
-    [
-      "a slow disk",
-      (stage, leader) => {
-        stage.machine(leader).set({ syncMs: SLOW_SYNC_MS });
-        return () => stage.machine(leader).set({});
-      },
-      (leader) => new RegExp(`because the disk of ${leader} is too slow`),
-    ],
-    [
-      "a full disk",
-      (stage, leader) => {
-        stage.machine(leader).set({ isFull: true });
-        return () => stage.machine(leader).set({});
-      },
-      (leader) =>
-        new RegExp(`because the disk of ${leader} stopped accepting records`),
-    ],
-  ];
+    "a killed leader",
+    (stage, leader) => {
+      const ended = stage.stop(leader, "SIGKILL");
+      return () => ended.then(() => stage.launchAll());
+    },
+    (leader) =>
+      new RegExp(`because the process of ${leader} ended without a log line`),
+  ],
+  [
+    "a partition",
+    (stage, leader) => {
+      for (const other of stage.cluster.others(leader)) {
+        stage.network.cut(leader, other);
+      }
+      return () => stage.network.heal();
+    },
+    (leader) =>
+      new RegExp(
+        `because ${leader} was running, but could not reach a majority`,
+      ),
+  ],
+  [
+    "a slow disk",
+    (stage, leader) => {
+      stage.machine(leader).set({ syncMs: SLOW_SYNC_MS });
+      return () => stage.machine(leader).set({});
+    },
+    (leader) => new RegExp(`because the disk of ${leader} is too slow`),
+  ],
+  [
+    "a full disk",
+    (stage, leader) => {
+      stage.machine(leader).set({ isFull: true });
+      return () => stage.machine(leader).set({});
+    },
+    (leader) =>
+      new RegExp(`because the disk of ${leader} stopped accepting records`),
+  ],
+];
 
 const library = buildFaultyMachine(Deno.makeTempDirSync());
 
@@ -69,35 +72,38 @@ testWith(
     await Stage.use({ names: NAMES, library: library ?? "" }, async (stage) => {
       const load = new Load(stage.cluster);
       await load.untilAcknowledged(20);
-      for (const [name, strike, why] of CASES) {
-        await t.step(name, () => explained(stage, strike, why));
+      for (const [name, inject, expectedCause] of CASES) {
+        await t.step(
+          name,
+          () => checkExplanation(stage, inject, expectedCause),
+        );
       }
       await load.check();
     });
   },
 );
 
-async function explained(
+async function checkExplanation(
   stage: Stage,
-  strike: Strike,
-  why: (leader: string) => RegExp,
+  inject: InjectFault,
+  expectedCause: (leader: string) => RegExp,
 ): Promise<void> {
   const leader = await stage.cluster.leader();
-  const mend = strike(stage, leader);
+  const heal = inject(stage, leader);
   const next = await stage.cluster.leader(stage.cluster.others(leader));
-  await mend();
+  await heal();
   await stage.untilConverged(30_000);
   const change = `${next} took over from ${leader}`;
-  let said = "";
+  let output = "";
   try {
     await until("explain reports the cause", async () => {
-      said = await stage.cluster.run("explain");
-      const after = said.slice(said.lastIndexOf(change));
-      return said.includes(change) && why(leader).test(after);
+      output = await stage.cluster.run("explain");
+      const after = output.slice(output.lastIndexOf(change));
+      return output.includes(change) && expectedCause(leader).test(after);
     });
   } catch (cause) {
     assert.fail(
-      `${cause}\n${said}\n${await stage.cluster.run("explain", "--events")}`,
+      `${cause}\n${output}\n${await stage.cluster.run("explain", "--events")}`,
     );
   }
 }

@@ -21,22 +21,28 @@ export interface Fault {
 }
 
 const SLOW_SYNC_MS = 200;
-const BAD_CABLE_PERCENT = 30;
+const LOSSY_LEADER_PERCENT = 30;
 
 /** All available faults. */
 export const FAULTS: readonly Fault[] = [
-  killing("kill_leader", (stage) => leaderOf(stage)),
-  killing("kill_follower", (stage, random) => followerOf(stage, random)),
-  killing("kill_majority", majorityOf),
-  killing("kill_all", (stage) => Promise.resolve([...stage.names])),
-  powerLoss("power_loss_leader", (stage) => leaderOf(stage)),
-  powerLoss("power_loss_majority", majorityOf),
-  powerLoss("power_loss_all", (stage) => Promise.resolve([...stage.names])),
+  killFault("kill_leader", (stage) => selectLeader(stage)),
+  killFault("kill_follower", (stage, random) => selectFollower(stage, random)),
+  killFault("kill_majority", selectMajority),
+  killFault("kill_all", (stage) => Promise.resolve([...stage.names])),
+  powerLossFault("power_loss_leader", (stage) => selectLeader(stage)),
+  powerLossFault("power_loss_majority", selectMajority),
+  powerLossFault(
+    "power_loss_all",
+    (stage) => Promise.resolve([...stage.names]),
+  ),
   {
     name: "stop_leader",
     keepsMajority: true,
     begin: async (stage) => {
-      await each(await leaderOf(stage), (name) => stage.end(name, "SIGTERM"));
+      await forEachNode(
+        await selectLeader(stage),
+        (name) => stage.stop(name, "SIGTERM"),
+      );
       return () => stage.launchAll();
     },
   },
@@ -45,62 +51,62 @@ export const FAULTS: readonly Fault[] = [
     keepsMajority: true,
     begin: async (stage) => {
       for (const name of stage.names) {
-        await stage.end(name, "SIGTERM");
+        await stage.stop(name, "SIGTERM");
         await stage.launch(name);
       }
-      return done;
+      return noop;
     },
   },
   {
     name: "pause_leader",
     keepsMajority: true,
     begin: async (stage) => {
-      const [leader = ""] = await leaderOf(stage);
+      const [leader = ""] = await selectLeader(stage);
       const agent = stage.cluster.agent(leader);
       agent.kill("SIGSTOP");
       return () => Promise.resolve(agent.kill("SIGCONT"));
     },
   },
-  cutting("cut_leader", async (stage) => {
-    const [leader = ""] = await leaderOf(stage);
+  networkFault("cut_leader", async (stage) => {
+    const [leader = ""] = await selectLeader(stage);
     for (const other of stage.cluster.others(leader)) {
       stage.network.cut(leader, other);
     }
   }),
-  cutting("cut_from_leader", async (stage) => {
-    const [leader = ""] = await leaderOf(stage);
+  networkFault("cut_from_leader", async (stage) => {
+    const [leader = ""] = await selectLeader(stage);
     for (const other of stage.cluster.others(leader)) {
       stage.network.cutOneWay(leader, other);
     }
   }),
-  cutting("cut_to_leader", async (stage) => {
-    const [leader = ""] = await leaderOf(stage);
+  networkFault("cut_to_leader", async (stage) => {
+    const [leader = ""] = await selectLeader(stage);
     for (const other of stage.cluster.others(leader)) {
       stage.network.cutOneWay(other, leader);
     }
   }),
-  cutting("bridge", async (stage, random) => {
-    const [leader = ""] = await leaderOf(stage);
+  networkFault("bridge", async (stage, random) => {
+    const [leader = ""] = await selectLeader(stage);
     stage.network.cut(leader, random.pick(stage.cluster.others(leader)));
   }),
-  cutting("ring", (stage) => {
+  networkFault("ring", (stage) => {
     // Each node can reach only its two neighbors. With three nodes, one link is
     // cut instead.
-    for (const [n, one] of stage.names.entries()) {
+    for (const [n, node] of stage.names.entries()) {
       for (const other of stage.names.slice(n + 2)) {
-        const isNeighbour = n === 0 && other === stage.names.at(-1);
-        if (!isNeighbour || stage.names.length === 3) {
-          stage.network.cut(one, other);
+        const isNeighbor = n === 0 && other === stage.names.at(-1);
+        if (!isNeighbor || stage.names.length === 3) {
+          stage.network.cut(node, other);
         }
       }
     }
     return Promise.resolve();
   }),
-  losing("loss", 20),
-  losing("heavy_loss", 30),
-  cutting("lossy_leader", async (stage) => {
-    const [leader = ""] = await leaderOf(stage);
-    stage.network.loseBothWays(leader, BAD_CABLE_PERCENT);
+  packetLossFault("loss", 20),
+  packetLossFault("heavy_loss", 30),
+  networkFault("lossy_leader", async (stage) => {
+    const [leader = ""] = await selectLeader(stage);
+    stage.network.dropBothWays(leader, LOSSY_LEADER_PERCENT);
   }),
   machineFault("full_disk_leader", { isFull: true }),
   machineFault("slow_disk_leader", { syncMs: SLOW_SYNC_MS }),
@@ -108,13 +114,13 @@ export const FAULTS: readonly Fault[] = [
     name: "failing_sync_leader",
     keepsMajority: true,
     begin: async (stage) => {
-      const [leader = ""] = await leaderOf(stage);
+      const [leader = ""] = await selectLeader(stage);
       stage.machine(leader).set({ syncFails: true });
       stage.down.add(leader);
       return async () => {
         // The node exits on its next sync. Kill it in case it has not synced
         // yet.
-        await stage.end(leader, "SIGKILL");
+        await stage.stop(leader, "SIGKILL");
         stage.machine(leader).set({});
         await stage.launchAll();
       };
@@ -126,7 +132,7 @@ export const FAULTS: readonly Fault[] = [
     begin: (stage, random) => {
       const name = random.pick(stage.names);
       const machine = stage.machine(name);
-      machine.set({ clockAheadMs: stage.pickJump(random) });
+      machine.set({ clockAheadMs: stage.pickClockJump(random) });
       return Promise.resolve(() => Promise.resolve(machine.set({})));
     },
   },
@@ -135,7 +141,7 @@ export const FAULTS: readonly Fault[] = [
     keepsMajority: true,
     begin: async (stage, random) => {
       await moveNodes(stage, [random.pick(stage.names)]);
-      return done;
+      return noop;
     },
   },
   {
@@ -146,7 +152,7 @@ export const FAULTS: readonly Fault[] = [
         await moveNodes(stage, [name]);
         await stage.untilConverged(15_000);
       }
-      return done;
+      return noop;
     },
   },
   {
@@ -157,17 +163,17 @@ export const FAULTS: readonly Fault[] = [
       await moveNodes(
         stage,
         stage.names,
-        () => stage.tellAddresses(stage.names),
+        () => stage.updateSeeds(stage.names),
       );
-      return done;
+      return noop;
     },
   },
   {
     name: "wipe_follower",
     keepsMajority: true,
     begin: async (stage, random) => {
-      const [name = ""] = await followerOf(stage, random);
-      await stage.end(name, "SIGKILL");
+      const [name = ""] = await selectFollower(stage, random);
+      await stage.stop(name, "SIGKILL");
       stage.wipe(name);
       return () => stage.launchAll();
     },
@@ -175,22 +181,22 @@ export const FAULTS: readonly Fault[] = [
 ];
 
 /** Selects the nodes that a fault affects. */
-type Choice = (stage: Stage, random: SeededRandom) => Promise<string[]>;
+type NodeSelector = (stage: Stage, random: SeededRandom) => Promise<string[]>;
 
-function killing(name: string, choose: Choice): Fault {
+function killFault(name: string, choose: NodeSelector): Fault {
   return {
     name,
     keepsMajority: keepsMajority(name),
     begin: async (stage, random) => {
       const victims = await choose(stage, random);
-      await each(victims, (victim) => stage.end(victim, "SIGKILL"));
+      await forEachNode(victims, (victim) => stage.stop(victim, "SIGKILL"));
       return () => stage.launchAll();
     },
   };
 }
 
-function powerLoss(name: string, choose: Choice): Fault {
-  const kill = killing(name, choose);
+function powerLossFault(name: string, choose: NodeSelector): Fault {
+  const kill = killFault(name, choose);
   return {
     ...kill,
     begin: async (stage, random) => {
@@ -204,7 +210,7 @@ function powerLoss(name: string, choose: Choice): Fault {
   };
 }
 
-function cutting(
+function networkFault(
   name: string,
   cut: (stage: Stage, random: SeededRandom) => Promise<void>,
 ): Fault {
@@ -222,9 +228,9 @@ function cutting(
  * Returns a fault in which every node loses `percent` of the packets that it
  * sends.
  */
-function losing(name: string, percent: number): Fault {
-  return cutting(name, (stage) => {
-    for (const node of stage.names) stage.network.lose(node, percent);
+function packetLossFault(name: string, percent: number): Fault {
+  return networkFault(name, (stage) => {
+    for (const node of stage.names) stage.network.dropOutgoing(node, percent);
     return Promise.resolve();
   });
 }
@@ -237,7 +243,7 @@ function machineFault(
     name,
     keepsMajority: true,
     begin: async (stage) => {
-      const [leader = ""] = await leaderOf(stage);
+      const [leader = ""] = await selectLeader(stage);
       const machine = stage.machine(leader);
       machine.set(fault);
       return () => Promise.resolve(machine.set({}));
@@ -248,11 +254,11 @@ function machineFault(
 async function moveNodes(
   stage: Stage,
   names: readonly string[],
-  tell: () => void = () => undefined,
+  beforeRestart: () => void = () => undefined,
 ): Promise<void> {
-  await each(names, (name) => stage.end(name, "SIGTERM"));
+  await forEachNode(names, (name) => stage.stop(name, "SIGTERM"));
   for (const name of names) stage.network.move(name);
-  tell();
+  beforeRestart();
   await stage.launchAll();
 }
 
@@ -260,22 +266,22 @@ function keepsMajority(name: string): boolean {
   return !name.endsWith("_majority") && !name.endsWith("_all");
 }
 
-async function leaderOf(stage: Stage): Promise<string[]> {
+async function selectLeader(stage: Stage): Promise<string[]> {
   return [await stage.cluster.leader()];
 }
 
-async function followerOf(
+async function selectFollower(
   stage: Stage,
   random: SeededRandom,
 ): Promise<string[]> {
   return [random.pick(stage.cluster.others(await stage.cluster.leader()))];
 }
 
-async function majorityOf(
+async function selectMajority(
   stage: Stage,
   random: SeededRandom,
 ): Promise<string[]> {
-  const [leader = ""] = await leaderOf(stage);
+  const [leader = ""] = await selectLeader(stage);
   const others = [...stage.cluster.others(leader)];
   const chosen = [leader];
   while (chosen.length < stage.majorityCount) {
@@ -284,13 +290,13 @@ async function majorityOf(
   return chosen;
 }
 
-async function each<T>(
+async function forEachNode<T>(
   names: readonly string[],
   act: (name: string) => Promise<T>,
 ): Promise<void> {
   await Promise.all(names.map(act));
 }
 
-function done(): Promise<void> {
+function noop(): Promise<void> {
   return Promise.resolve();
 }

@@ -17,8 +17,8 @@ import { allOf } from "../support/requirements.ts";
 import {
   CampaignFailure,
   type CampaignReport,
+  type FaultResult,
   runCampaign,
-  type Struck,
 } from "./campaign.ts";
 import { buildFaultyMachine } from "./faulty_machine.ts";
 
@@ -54,9 +54,9 @@ try {
     restMs: Number(values.rest),
     ...(values.hold === undefined ? {} : { holdMs: Number(values.hold) }),
     ...(values.logs === undefined ? {} : { logDirectory: values.logs }),
-    tell: console.log,
+    onProgress: console.log,
   });
-  console.log(tableOf(report));
+  console.log(formatReport(report));
 } catch (error) {
   if (!(error instanceof CampaignFailure)) throw error;
   console.error(error.message);
@@ -69,14 +69,17 @@ try {
  * Formats a report as a table with one row per kind of fault, followed by the
  * totals.
  */
-function tableOf({ struck, counts }: CampaignReport): string {
-  const kinds = new Map<string, Struck[]>();
-  for (const one of struck) {
-    kinds.set(one.fault, [...kinds.get(one.fault) ?? [], one]);
+function formatReport(
+  { faultResults, counts }: CampaignReport,
+): string {
+  const kinds = new Map<string, FaultResult[]>();
+  for (const result of faultResults) {
+    kinds.set(result.fault, [...kinds.get(result.fault) ?? [], result]);
   }
   const lines = [...kinds].sort(([a], [b]) => a < b ? -1 : 1).map(
     ([fault, all]) => {
-      const worst = (of: (one: Struck) => number) => Math.max(...all.map(of));
+      const worst = (metric: (result: FaultResult) => number) =>
+        Math.max(...all.map(metric));
       const gap = all[0]?.keepsMajority
         ? `${worst(({ gapMs }) => gapMs)}`
         : "(no majority)";
@@ -88,11 +91,11 @@ function tableOf({ struck, counts }: CampaignReport): string {
       ].join(" ");
     },
   );
-  const { acknowledged, refused, unknown, read } = counts;
+  const { acknowledged, rejected, unknown, read } = counts;
   return [
     "fault                     n     longest gap    converged",
     "                               (worst, ms)  (worst, ms)",
     ...lines,
-    `${acknowledged} records acknowledged, ${refused} rejected, ${unknown} of unknown outcome, ${read} consistent reads; all nodes have the same history`,
+    `${acknowledged} records acknowledged, ${rejected} rejected, ${unknown} of unknown outcome, ${read} consistent reads; all nodes have the same history`,
   ].join("\n");
 }

@@ -39,11 +39,11 @@ const text = new TextDecoder();
 export function losePower(directory: string, random: SeededRandom): PowerLoss {
   const journal = join(directory, "journal");
   const operations = readJournal(Deno.readFileSync(journal));
-  const volatile = volatileOf(operations);
+  const unsynced = findUnsynced(operations);
   const extent = random.pick(["all", "suffix", "any"] as const);
-  const from = extent === "suffix" ? random.below(volatile.length + 1) : 0;
+  const from = extent === "suffix" ? random.below(unsynced.length + 1) : 0;
   let undone = 0;
-  for (const operation of volatile.slice(from).reverse()) {
+  for (const operation of unsynced.slice(from).reverse()) {
     if (extent === "any" && random.chance(0.5)) continue;
     undo(operation, directory, extent);
     undone += 1;
@@ -77,7 +77,7 @@ function readJournal(bytes: Uint8Array<ArrayBuffer>): Operation[] {
 }
 
 /** Returns the operations that no later sync made durable. */
-function volatileOf(operations: readonly Operation[]): Operation[] {
+function findUnsynced(operations: readonly Operation[]): Operation[] {
   const fileSyncs = new Map<number, number>();
   const directorySyncs = new Map<string, number>();
   for (const { kind, a, b, paths } of operations) {
@@ -90,7 +90,7 @@ function volatileOf(operations: readonly Operation[]): Operation[] {
   return operations.filter(({ kind, number, a, paths }) => {
     if (kind === "S" || kind === "Y") return false;
     if (kind === "W" || kind === "T") return number >= (fileSyncs.get(a) ?? 0);
-    const directory = parentOf(paths.at(-1) ?? "");
+    const directory = parentDirectory(paths.at(-1) ?? "");
     return number >= (directorySyncs.get(directory) ?? 0);
   });
 }
@@ -116,7 +116,7 @@ function undo(
       restore(kept(a), { position: b, bytes });
       break;
     case "N":
-      removeIfThere(from);
+      removeIfExists(from);
       break;
     case "D":
       if (exists(from)) Deno.removeSync(from, { recursive: true });
@@ -126,7 +126,7 @@ function undo(
       if (a !== 0) Deno.linkSync(kept(a), to);
       break;
     case "U":
-      if (!exists(from) && exists(parentOf(from))) {
+      if (!exists(from) && exists(parentDirectory(from))) {
         Deno.linkSync(kept(a), from);
       }
       break;
@@ -154,7 +154,7 @@ function restore(
   }
 }
 
-function removeIfThere(path: string): void {
+function removeIfExists(path: string): void {
   if (exists(path)) Deno.removeSync(path);
 }
 
@@ -168,6 +168,6 @@ function exists(path: string): boolean {
   }
 }
 
-function parentOf(path: string): string {
+function parentDirectory(path: string): string {
   return path.slice(0, path.lastIndexOf("/"));
 }

@@ -93,13 +93,13 @@ export class Stage {
     if (renewed.code !== 0) throw new Error(renewed.stderr);
     this.#cluster = await Cluster.start(workspace, {
       count: this.names.length,
-      place: (name) => network.place(name),
+      location: (name) => network.location(name),
       dataDirectory: (name) => `${this.machine(name).root}/data`,
       env: (name) => this.machine(name).env,
     });
-    const [founder = "", ...others] = this.names;
+    const [bootstrapper = "", ...others] = this.names;
     for (const name of others) {
-      this.#flags.set(name, ["--join", this.cluster.seed(founder)]);
+      this.#flags.set(name, ["--join", this.cluster.seed(bootstrapper)]);
     }
   }
 
@@ -107,9 +107,9 @@ export class Stage {
    * Stops an agent and returns its exit code. The agent may have exited
    * already.
    */
-  async end(name: string, signal: "SIGKILL" | "SIGTERM"): Promise<number> {
+  async stop(name: string, signal: "SIGKILL" | "SIGTERM"): Promise<number> {
     this.down.add(name);
-    return await this.cluster.agent(name).end(signal);
+    return await this.cluster.agent(name).stop(signal);
   }
 
   /** Restarts an agent with unchanged flags, as a service manager would. */
@@ -127,14 +127,14 @@ export class Stage {
    * Gives the named nodes each other's current addresses as seeds for their
    * next start.
    */
-  tellAddresses(names: readonly string[]): void {
+  updateSeeds(names: readonly string[]): void {
     for (const name of names) {
-      const seeds = names.filter((one) => one !== name);
-      this.#flags.set(name, this.#joining(seeds));
+      const seeds = names.filter((other) => other !== name);
+      this.#flags.set(name, this.#joinFlags(seeds));
     }
   }
 
-  #joining(seeds: readonly string[]): string[] {
+  #joinFlags(seeds: readonly string[]): string[] {
     return seeds.flatMap((seed) => ["--join", this.cluster.seed(seed)]);
   }
 
@@ -145,14 +145,14 @@ export class Stage {
   wipe(name: string): void {
     this.#wipes += 1;
     this.#machines.delete(name);
-    const seeds = this.names.filter((one) =>
-      one !== name && !this.down.has(one)
+    const seeds = this.names.filter((other) =>
+      other !== name && !this.down.has(other)
     );
-    this.#flags.set(name, this.#joining(seeds));
+    this.#flags.set(name, this.#joinFlags(seeds));
   }
 
   /** Returns a random clock offset in milliseconds. */
-  pickJump(random: SeededRandom): number {
+  pickClockJump(random: SeededRandom): number {
     return random.pick([-60_000, 60_000, 3_600_000, DAY_MS]);
   }
 
@@ -163,7 +163,7 @@ export class Stage {
   async untilConverged(timeoutMs: number): Promise<void> {
     await until("all nodes have converged", async () => {
       const logs = await Promise.all(
-        this.names.map((name) => this.cluster.log(name)),
+        this.names.map((name) => this.cluster.logStatus(name)),
       );
       const ends = new Set(logs.map((log) => log?.next_offset));
       const leading = logs.find((log) => log?.raft.is_leader);

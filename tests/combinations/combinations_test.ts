@@ -52,9 +52,10 @@ async function runEvent(
   onStarted: () => void,
 ) {
   const event = EVENTS.get(eventName)!;
-  const titleOf = (activity: string) => `${activity}, ${eventName}, ${timing}`;
+  const formatTitle = (activity: string) =>
+    `${activity}, ${eventName}, ${timing}`;
   const names = [...ACTIVITIES.keys()]
-    .filter((name) => SELECTION.test(titleOf(name)));
+    .filter((name) => SELECTION.test(formatTitle(name)));
   if (names.length === 0) return [];
   const cluster = new Cluster();
   const cells = names.map((name) =>
@@ -72,7 +73,7 @@ async function runEvent(
     cluster.proxy?.resume();
     await forEach(cells, (cell) => {
       const activity = names[cells.indexOf(cell)];
-      return cell.check(outcomeOf(activity, eventName, timing), event);
+      return cell.check(expectedOutcome(activity, eventName, timing), event);
     });
   } catch (error) {
     for (const cell of cells) cell.failure ??= error;
@@ -82,12 +83,16 @@ async function runEvent(
   );
   await cluster.close();
   return cells.map(({ failure }, index) => ({
-    title: titleOf(names[index]),
+    title: formatTitle(names[index]),
     failure,
   }));
 }
 
-function outcomeOf(activity: string, event: string, timing: Timing): Outcome {
+function expectedOutcome(
+  activity: string,
+  event: string,
+  timing: Timing,
+): Outcome {
   const cell = TABLE[activity]?.[event];
   const outcome = cell !== undefined && "kind" in cell ? cell : cell?.[timing];
   assert.ok(outcome !== undefined, "The table has no entry for this cell");

@@ -32,8 +32,11 @@ for (const count of [1, 2]) {
         const versions = `${released.version} on ${
           older.join(", ")
         }, ${VERSION} on `;
-        for (const verb of ["status", "doctor"]) {
-          const { stdout } = await workspace.run([verb, ...cluster.addresses]);
+        for (const command of ["status", "doctor"]) {
+          const { stdout } = await workspace.run([
+            command,
+            ...cluster.addresses,
+          ]);
           assert.ok(stdout.includes(versions), stdout);
         }
       }),

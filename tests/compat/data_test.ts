@@ -11,10 +11,10 @@ import {
   program,
   Workspace,
 } from "../e2e/support/process.ts";
-import { readKept } from "../e2e/support/read_node.ts";
+import { readRetained } from "../e2e/support/read_node.ts";
 import { testWithEachRelease } from "./support/released_program.ts";
-import { runVerbs } from "./support/run_verbs.ts";
-import { TODAY } from "./support/surface.ts";
+import { runCommands } from "./support/run_commands.ts";
+import { CURRENT_SOURCES } from "./support/surface.ts";
 
 testWithEachRelease(
   "both versions read and append to one embedded log",
@@ -22,10 +22,10 @@ testWithEachRelease(
     const directory = await Deno.makeTempDir({ prefix: "proglog_compat_" });
     try {
       const path = join(released.sources, "examples/embedded_log.ts");
-      const then: typeof today = await import(path);
-      await then.appendAndRead(directory, ["a"]);
+      const old: typeof today = await import(path);
+      await old.appendAndRead(directory, ["a"]);
       await today.appendAndRead(directory, ["b"]);
-      const values = await then.appendAndRead(directory, ["c"]);
+      const values = await old.appendAndRead(directory, ["c"]);
       assert.deepEqual(values, ["a", "b", "c"]);
     } finally {
       await Deno.remove(directory, { recursive: true });
@@ -41,25 +41,25 @@ testWithEachRelease(
   "a new member catches up from a leader of the other version",
   (released) =>
     Workspace.use(async (workspace) => {
-      const isToday = (name: string) => name === "node-2";
+      const isCurrent = (name: string) => name === "node-2";
       const cluster = await Cluster.prepare(workspace, {
-        program: (name) => isToday(name) ? program() : released.program,
+        program: (name) => isCurrent(name) ? program() : released.program,
         args: () => ["--segment-bytes-max", `${SEGMENT_BYTES}`],
       });
       const first = await cluster.launch("node-1", ["--bootstrap"]);
-      await use(workspace, released.sources, first, [
+      await runAgainst(workspace, released.sources, first, [
         ["produce", "--batch", "1", ...LINES],
         ["trim", "--before", `${KEPT_FROM}`],
       ]);
       const seed = ["--join", cluster.seed("node-1")];
       const second = await cluster.launch("node-2", seed);
       await cluster.untilVoters(["node-1", "node-2"]);
-      await assertSent(cluster, "node-2");
+      await assertCaughtUp(cluster, "node-2");
       const lead = ["transfer-leader", "--to", "node-2"];
-      await use(workspace, TODAY, second, [lead]);
+      await runAgainst(workspace, CURRENT_SOURCES, second, [lead]);
       await cluster.launch("node-3", seed);
       await cluster.untilVoters(cluster.names);
-      await assertSent(cluster, "node-3");
+      await assertCaughtUp(cluster, "node-3");
     }),
 );
 
@@ -73,13 +73,13 @@ testWithEachRelease(
           program: released.program,
           sources: released.sources,
         },
-        { name: "today", program: program(), sources: TODAY },
+        { name: "today", program: program(), sources: CURRENT_SOURCES },
       ];
       const backup = (name: string) => workspace.path(`${name}.backup`);
       for (const { name, program, sources } of versions) {
         const start = { name, program, args: ["--bootstrap"] };
         const agent = await workspace.agent(start);
-        await use(workspace, sources, agent, [
+        await runAgainst(workspace, sources, agent, [
           ["produce", "--key", "k", "--header", "h=v", "one", "two"],
           ["consume", "--cursor", "billing", "-n", "1"],
           ["backup", "take", backup(name)],
@@ -89,11 +89,16 @@ testWithEachRelease(
         const start = { name: `new-${name}`, program, args: ["--bootstrap"] };
         const agent = await workspace.agent(start);
         const other = versions[1 - n]?.name ?? assert.fail();
-        const [, records, cursors] = await use(workspace, sources, agent, [
-          ["restore", backup(other)],
-          ["consume", "--format", "%o %k %h %v\\n"],
-          ["cursors", "list", "--json"],
-        ]);
+        const [, records, cursors] = await runAgainst(
+          workspace,
+          sources,
+          agent,
+          [
+            ["restore", backup(other)],
+            ["consume", "--format", "%o %k %h %v\\n"],
+            ["cursors", "list", "--json"],
+          ],
+        );
         assert.equal(records, "0 k h=v one\n1 k h=v two\n");
         const [cursor] = JSON.parse(cursors ?? "").cursors;
         assert.deepEqual([cursor.cursor, cursor.next_offset], ["billing", 1]);
@@ -105,8 +110,8 @@ testWithEachRelease(
  * Asserts that a node has the retained records and never received the trimmed
  * first segment.
  */
-async function assertSent(cluster: Cluster, name: string): Promise<void> {
-  const { lowestOffset, values } = await readKept(cluster, name);
+async function assertCaughtUp(cluster: Cluster, name: string): Promise<void> {
+  const { lowestOffset, values } = await readRetained(cluster, name);
   assert.equal(lowestOffset, KEPT_FROM);
   assert.deepEqual(values, LINES.slice(KEPT_FROM));
   const log = join(cluster.dataDirectory(name), "groups/0/log");
@@ -118,17 +123,17 @@ async function assertSent(cluster: Cluster, name: string): Promise<void> {
  * Runs commands of one version against an agent, and returns the stdout of
  * each.
  */
-async function use(
+async function runAgainst(
   workspace: Workspace,
   sources: string,
   agent: AgentProcess,
-  verbs: readonly (readonly string[])[],
+  commands: readonly (readonly string[])[],
 ): Promise<string[]> {
-  const calls = verbs.map((args) => ({ args: [...args, ...agent.address] }));
+  const calls = commands.map((args) => ({ args: [...args, ...agent.address] }));
   const env = { CONFIG_DIR: workspace.path("config") };
-  const results = await runVerbs(sources, calls, env);
+  const results = await runCommands(sources, calls, env);
   return results.map(({ code, stdout, stderr }, n) => {
-    assert.equal(code, 0, `${verbs[n]?.slice(0, 3)}: ${stderr}`);
+    assert.equal(code, 0, `${commands[n]?.slice(0, 3)}: ${stderr}`);
     return stdout;
   });
 }

@@ -42,7 +42,7 @@ testWithRelease(
       await client.removeNode({ node: "node-2", living: "removed" });
       await client.produce("job");
       await worker;
-      await cluster.agent("node-2").end("SIGKILL");
+      await cluster.agent("node-2").stop("SIGKILL");
 
       const newcomer = await cluster.launch("node-3", join);
       await newcomer.untilLogged(`Node node-3 ${TOO_OLD}`);
@@ -57,7 +57,7 @@ testWithRelease(
       ]);
       assert.ok(status.findings.some(({ problem }) => problem === TOO_OLD));
 
-      await newcomer.end("SIGTERM");
+      await newcomer.stop("SIGTERM");
       old.delete("node-3");
       await cluster.launch("node-3", join);
       await cluster.untilVoters(["node-1", "node-3"]);
@@ -78,14 +78,14 @@ testWithRelease(
       const cluster = await Cluster.start(workspace, {
         program: (name) => name === oldName ? released.program : program(),
       });
-      assert.equal(await cluster.agent("node-3").end("SIGTERM"), 0);
+      assert.equal(await cluster.agent("node-3").stop("SIGTERM"), 0);
       await using client = clusterClient(cluster, { names: ["node-1"] });
       await restoreQueues(client);
 
       oldName = "node-3";
       const old = await cluster.launch("node-3");
       await old.untilLogged("a newer one wrote it");
-      assert.notEqual(await old.ended, 0);
+      assert.notEqual(await old.exited, 0);
       // It may stop before gossip has announced its version.
       const { out } = await run(cluster, "health");
       assert.match(out, /node-3: .* version 0\.2\.0 or later/);
@@ -104,7 +104,7 @@ testWithRelease(
       });
       await cluster.launch("node-1", ["--bootstrap"]);
       const restart = async (to: readonly string[]) => {
-        assert.equal(await cluster.agent("node-1").end("SIGTERM"), 0);
+        assert.equal(await cluster.agent("node-1").stop("SIGTERM"), 0);
         current = to;
         await cluster.launch("node-1");
       };

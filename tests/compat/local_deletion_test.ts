@@ -8,7 +8,7 @@ import { STATUS, StatusError } from "../../net/protocol/grpc/status.ts";
 import { TrimRequestSchema } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { clusterClient } from "../e2e/support/cluster_client.ts";
-import { askNode } from "../e2e/support/node_link.ts";
+import { callNode } from "../e2e/support/node_link.ts";
 import { program, until, Workspace } from "../e2e/support/process.ts";
 import { readNode } from "../e2e/support/read_node.ts";
 import { fillDisk, mountTmpfs, unmount } from "../e2e/support/small_disk.ts";
@@ -44,7 +44,7 @@ async function run(workspace: Workspace, disk: string) {
   });
   const others = cluster.others(AFFECTED);
   const ballast = await deleteOnAffected(cluster, disk);
-  await cluster.agent(AFFECTED).end("SIGTERM");
+  await cluster.agent(AFFECTED).stop("SIGTERM");
   version = program();
   const { address } = await cluster.launch(AFFECTED);
 
@@ -57,7 +57,7 @@ async function run(workspace: Workspace, disk: string) {
   // Without a leader, a node with a full disk must not serve these calls
   // itself.
   for (const path of ["/log.v1.Log/Consume", "/proglog.v1.Logs/List"]) {
-    const outcome = await askNode(
+    const outcome = await callNode(
       cluster.address(AFFECTED),
       (client) => client.unary(path, new Uint8Array(0)).catch((error) => error),
     );
@@ -90,15 +90,15 @@ async function deleteOnAffected(cluster: Cluster, disk: string) {
   const ballast = fillDisk(disk);
   await client.produce(VALUES.slice(0, 1));
   await until("a write fails on the old agent", async () => {
-    const reason = (await cluster.log(AFFECTED))?.append_blocked ?? "";
+    const reason = (await cluster.logStatus(AFFECTED))?.append_blocked ?? "";
     return /No space/.test(reason);
   });
-  await Promise.all(others.map((name) => cluster.agent(name).end("SIGKILL")));
+  await Promise.all(others.map((name) => cluster.agent(name).stop("SIGKILL")));
   const request = create(TrimRequestSchema, { beforeOffset: 30n });
   await until("the old agent deletes records on its own", async () => {
     // Free a few blocks, which the agent needs to write its base file.
     Deno.truncateSync(ballast, Deno.statSync(ballast).size - 8_192);
-    await askNode(
+    await callNode(
       cluster.address(AFFECTED),
       (node) =>
         node.unary(

@@ -14,7 +14,7 @@ import {
   runProgram,
 } from "./support/old_programs.ts";
 import { testWithEachRelease } from "./support/released_program.ts";
-import { TODAY } from "./support/surface.ts";
+import { CURRENT_SOURCES } from "./support/surface.ts";
 
 const JQ = {
   name: "jq",
@@ -36,7 +36,7 @@ testWithEachRelease(
   (release, test) =>
     Workspace.use(async (workspace) => {
       const clients = {
-        today: { sources: TODAY, program: program() },
+        today: { sources: CURRENT_SOURCES, program: program() },
         release,
       };
       for (const [name, client] of Object.entries(clients)) {
@@ -57,7 +57,7 @@ testWithEachRelease(
               name === "today" && CORRECTED[`${release.version}/${file}`] || {};
             assert.ok(recorded.includes(was));
             assert.equal(output, recorded.replace(was, is));
-            await agent.end("SIGTERM");
+            await agent.stop("SIGTERM");
           };
           await (file.endsWith(".sh")
             ? stepWith(test, JQ, step, run)
@@ -83,7 +83,7 @@ testWithEachRelease(
   ({ sources }) =>
     Workspace.use(async (workspace) => {
       const agent = await workspace.agent({ args: ["--insecure"] });
-      const today = { sources: TODAY, program: program(), agent };
+      const today = { sources: CURRENT_SOURCES, program: program(), agent };
       const examples: [file: string, args: string[], output: string][] = [
         ["producer.ts", [...agent.address, "hello", "world"], HELLO_WORLD],
         ["consumer.ts", agent.address, HELLO_WORLD],

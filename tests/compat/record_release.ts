@@ -13,7 +13,11 @@ import {
   runProgram,
 } from "./support/old_programs.ts";
 import { getRelease } from "./support/released_program.ts";
-import { surfaceFile, surfaceOf, surfaceText } from "./support/surface.ts";
+import {
+  collectSurface,
+  formatSurface,
+  surfaceFile,
+} from "./support/surface.ts";
 
 const [version] = Deno.args;
 assert.ok(version !== undefined, "Missing the version, such as 0.2.0");
@@ -27,9 +31,9 @@ await Workspace.use(async (workspace) => {
       path,
     });
     await Deno.writeTextFile(outputFile(version, file), output);
-    await agent.end("SIGTERM");
+    await agent.stop("SIGTERM");
   }
   const cluster = await Cluster.start(workspace, { program: () => program });
-  const text = surfaceText(await surfaceOf(cluster, sources));
+  const text = formatSurface(await collectSurface(cluster, sources));
   await Deno.writeTextFile(surfaceFile(version), text);
 });

@@ -27,7 +27,7 @@ async function write(store, id: string, status?: string) {
 /**
  * Checks that `store` reads the streams PREFIX:done and PREFIX:error correctly.
  */
-async function checkAnswers(store, prefix: string) {
+async function checkStreams(store, prefix: string) {
   for (const status of ["done", "error"]) {
     const id = `${prefix}:${status}`;
     const { text, error } = await readAnswer(store, id);
@@ -81,13 +81,13 @@ testWithRelease(
         },
       );
 
-      await oldAgent.end("SIGTERM");
+      await oldAgent.stop("SIGTERM");
       await workspace.agent({ args, rpcPort });
 
       await t.step(
         "the store reads old streams and accepts old cursors",
         async () => {
-          await checkAnswers(store, "before");
+          await checkStreams(store, "before");
           assert.deepEqual(await readAnswer(store, "before:done", cursor), {
             text: "two",
           });
@@ -106,8 +106,8 @@ testWithRelease(
         for (const [prefix, writer] of [["old", oldStore], ["new", store]]) {
           await write(writer, `${prefix}:done`, "done");
           await write(writer, `${prefix}:error`, "error");
-          await checkAnswers(oldStore, prefix);
-          await checkAnswers(store, prefix);
+          await checkStreams(oldStore, prefix);
+          await checkStreams(store, prefix);
         }
       });
       await t.step(

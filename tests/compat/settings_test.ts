@@ -19,7 +19,7 @@ testWithRelease(
       );
       const kept = await workspace.run(["consume", ...old.address]);
       assert.equal(kept.stdout, "a\nb\nc\n");
-      await old.end("SIGTERM");
+      await old.stop("SIGTERM");
 
       const agent = await workspace.agent({ args });
       await until("retention has deleted the records", async () => {
@@ -87,7 +87,7 @@ testWithRelease(
       const dataDirectory = workspace.path("${HOME}/data");
       const old = await workspace.agent({ program, dataDirectory });
       await workspace.run(["produce", "kept", ...old.address]);
-      await old.end("SIGTERM");
+      await old.stop("SIGTERM");
       const agent = await workspace.agent({ dataDirectory });
       assert.match(
         agent.log,

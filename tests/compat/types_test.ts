@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { testWithEachRelease } from "./support/released_program.ts";
-import { TODAY } from "./support/surface.ts";
+import { CURRENT_SOURCES } from "./support/surface.ts";
 
 /**
  * Type helpers for the generated checks. `Open<T>` drops private members, which
@@ -35,12 +35,12 @@ testWithEachRelease(
     try {
       const { sources } = released;
       await copyUnchecked(sources, join(directory, "then"));
-      await copyUnchecked(TODAY, join(directory, "now"));
+      await copyUnchecked(CURRENT_SOURCES, join(directory, "now"));
       const examples = join(directory, "now", "examples");
       await copy({ from: join(sources, "examples"), to: examples });
       const check = join(examples, "exports.ts");
-      await Deno.writeTextFile(check, await checksOf(sources));
-      assert.equal(await errorsIn(examples), "");
+      await Deno.writeTextFile(check, await generateChecks(sources));
+      assert.equal(await typeCheck(examples), "");
     } finally {
       await Deno.remove(directory, { recursive: true });
     }
@@ -87,7 +87,7 @@ interface Documentation extends Documented {
 }
 
 /** Generates a module with one type check for each export of a release. */
-async function checksOf(sources: string): Promise<string> {
+async function generateChecks(sources: string): Promise<string> {
   const config = await Deno.readTextFile(join(sources, "deno.json"));
   const paths = Object.values<string>(JSON.parse(config).exports);
   const modules = paths.map((path) => join(sources, path));
@@ -101,16 +101,16 @@ async function checksOf(sources: string): Promise<string> {
       `import type * as now${n} from "../${paths[n]}";`,
       ...symbols.map((symbol: Documentation) => {
         const { name } = symbol;
-        const members = internalMembersOf(symbol);
+        const members = findInternalMembers(symbol);
         for (const member of members) internal.add(member);
         if (!values.includes(name)) {
           return `export type ${name}${n} = now${n}.${name};`;
         }
-        const what = members.includes("constructor")
+        const target = members.includes("constructor")
           ? `${name}.prototype`
           : name;
-        return `declare const ${name}${n}: Open<typeof now${n}.${what}>;
-export const its${name}${n}: Open<typeof then${n}.${what}> = ${name}${n};`;
+        return `declare const ${name}${n}: Open<typeof now${n}.${target}>;
+export const its${name}${n}: Open<typeof then${n}.${target}> = ${name}${n};`;
       }),
     ];
   }));
@@ -119,7 +119,7 @@ export const its${name}${n}: Open<typeof then${n}.${what}> = ${name}${n};`;
     .join("\n");
 }
 
-function internalMembersOf({ declarations }: Documentation): string[] {
+function findInternalMembers({ declarations }: Documentation): string[] {
   return declarations.flatMap(({ def = {} }) => {
     const { constructors = [], methods = [], properties = [] } = def;
     return [...constructors, ...methods, ...properties]
@@ -130,10 +130,10 @@ function internalMembersOf({ declarations }: Documentation): string[] {
   });
 }
 
-async function errorsIn(directory: string): Promise<string> {
+async function typeCheck(directory: string): Promise<string> {
   const files = [...Deno.readDirSync(directory)]
     .map(({ name }) => join(directory, name));
-  const config = join(TODAY, "deno.json");
+  const config = join(CURRENT_SOURCES, "deno.json");
   try {
     await deno(["check", "--quiet", "--config", config, ...files]);
     return "";

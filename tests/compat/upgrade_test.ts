@@ -10,21 +10,21 @@ import { RELEASES } from "../../scripts/check/released.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import { clusterClient } from "../e2e/support/cluster_client.ts";
 import { program, until, Workspace } from "../e2e/support/process.ts";
-import { everydayCalls } from "./support/everyday_calls.ts";
+import { checkCommonCalls } from "./support/common_calls.ts";
 import { MixedLoad } from "./support/mixed_load.ts";
 import {
   type Released,
   testWithEachRelease,
 } from "./support/released_program.ts";
 import {
-  agentFacts,
-  breaksOf,
-  type Fact,
-  isOfAgents,
-  programFacts,
-  readSurface,
+  collectAgentSurface,
+  collectCliSurface,
+  CURRENT_SOURCES,
+  findBreakingChanges,
+  isAgentSurface,
+  parseSurface,
+  type SurfaceEntry,
   surfaceFile,
-  TODAY,
 } from "./support/surface.ts";
 
 const NO_BYTES = new Uint8Array(0);
@@ -33,14 +33,14 @@ testWithEachRelease(
   "a cluster is upgraded node by node, rolled back, and upgraded again",
   (released, test) =>
     Workspace.use(async (workspace) => {
-      const both = await MixedCluster.start(workspace, released);
-      await using ours = both.client(today);
-      await using theirs = both.client(await released.client());
-      const load = new MixedLoad([ours, theirs]);
-      const file = readSurface(
+      const mixed = await MixedCluster.start(workspace, released);
+      await using currentClient = mixed.client(today);
+      await using releasedClient = mixed.client(await released.client());
+      const load = new MixedLoad([currentClient, releasedClient]);
+      const recorded = parseSurface(
         await Deno.readTextFile(surfaceFile(released.version)),
       );
-      const { cluster } = both;
+      const { cluster } = mixed;
       const level = released.version === "0.1.0" ? 1 : 2;
       let isPinned = false;
       /**
@@ -59,20 +59,22 @@ testWithEachRelease(
       };
       const roll = async (to: Version) => {
         for (const [n, name] of cluster.names.entries()) {
-          await both.change(name, to, load, ours);
+          await mixed.change(name, to, load, currentClient);
           if (to === "today") await checkPin(name);
-          if (level > 1) await runJob(n === 1 ? theirs : ours);
-          await everydayCalls(n === 1 ? theirs : ours);
+          if (level > 1) await runJob(n === 1 ? releasedClient : currentClient);
+          await checkCommonCalls(n === 1 ? releasedClient : currentClient);
         }
       };
       const steps:
         readonly (readonly [name: string, run: () => Promise<void>])[] = [
           ["the current CLI and client work with released agents", async () => {
-            const ofProgram = file.filter((fact) => !isOfAgents(fact));
-            const found = await programFacts(cluster, TODAY);
-            assert.deepEqual(breaksOf(ofProgram, found), []);
-            await everydayCalls(ours);
-            const newCall = ours.proxyUnary(
+            const cliSurface = recorded.filter((entry) =>
+              !isAgentSurface(entry)
+            );
+            const found = await collectCliSurface(cluster, CURRENT_SOURCES);
+            assert.deepEqual(findBreakingChanges(cliSurface, found), []);
+            await checkCommonCalls(currentClient);
+            const newCall = currentClient.proxyUnary(
               "/proglog.v1.Logs/OfToday",
               NO_BYTES,
               {
@@ -80,14 +82,18 @@ testWithEachRelease(
               },
             );
             await assert.rejects(newCall, /does not have the call .*OfToday/);
-            assertSame(file, await agentFacts(cluster), isOfAgents);
+            assertSame(
+              recorded,
+              await collectAgentSurface(cluster),
+              isAgentSurface,
+            );
           }],
           ["the cluster upgrades under load", () => roll("today")],
           ["the released CLI and client work with current agents", async () => {
-            const found = await programFacts(cluster, released.sources);
-            assertSame(file, found, (fact) => !isOfAgents(fact));
-            await everydayCalls(theirs);
-            const members = await ours.members();
+            const found = await collectCliSurface(cluster, released.sources);
+            assertSame(recorded, found, (entry) => !isAgentSurface(entry));
+            await checkCommonCalls(releasedClient);
+            const members = await currentClient.members();
             const versions = members.map(({ tags }) => tags["version"]);
             assert.deepEqual(versions, cluster.names.map(() => VERSION));
           }],
@@ -99,9 +105,9 @@ testWithEachRelease(
           ["the log has every acknowledged record", () => load.check(cluster)],
         ];
       for (const [name, run] of steps) {
-        const isGood = await test.step(name, run);
+        const passed = await test.step(name, run);
         assert.ok(
-          isGood,
+          passed,
           `step "${name}" failed, and the later steps depend on it`,
         );
       }
@@ -136,15 +142,15 @@ async function runJob(client: today.ProglogClient): Promise<void> {
  * directions.
  */
 function assertSame(
-  file: readonly Fact[],
-  found: readonly Fact[],
-  isMeant: (fact: Fact) => boolean,
+  recorded: readonly SurfaceEntry[],
+  found: readonly SurfaceEntry[],
+  isIncluded: (entry: SurfaceEntry) => boolean,
 ): void {
-  assert.deepEqual(breaksOf(file.filter(isMeant), found), []);
+  assert.deepEqual(findBreakingChanges(recorded.filter(isIncluded), found), []);
   // Current agents may have new tags, and the file was recorded without a
   // queue.
-  const known = found.filter(([, what]) => !/\.tags\.|queues\[\]/.test(what));
-  assert.deepEqual(breaksOf(known, file), []);
+  const known = found.filter(([, item]) => !/\.tags\.|queues\[\]/.test(item));
+  assert.deepEqual(findBreakingChanges(known, recorded), []);
 }
 
 type Version = "released" | "today";
@@ -185,7 +191,7 @@ class MixedCluster {
     const { workspace, addresses } = this.cluster;
     const config = workspace.path("config");
     return createClient({
-      addrs: addresses.filter((word) => word !== "--addr"),
+      addrs: addresses.filter((arg) => arg !== "--addr"),
       tls: {
         certFile: `${config}/root-client.pem`,
         keyFile: `${config}/root-client-key.pem`,
@@ -204,20 +210,20 @@ class MixedCluster {
   ): Promise<void> {
     // Make the node leader before and after, so that each version elects and
     // follows the other.
-    await this.#lead(name, client);
+    await this.#makeLeader(name, client);
     await this.#restart(name, to);
-    await this.#lead(name, client);
+    await this.#makeLeader(name, client);
     await load.untilAcknowledged(10);
   }
 
   async #restart(name: string, version: Version): Promise<void> {
-    assert.equal(await this.cluster.agent(name).end("SIGTERM"), 0);
+    assert.equal(await this.cluster.agent(name).stop("SIGTERM"), 0);
     this.#versions.set(name, version);
     const agent = await this.cluster.launch(name);
     await agent.untilLogged("info  ready");
   }
 
-  async #lead(name: string, client: today.ProglogClient): Promise<void> {
+  async #makeLeader(name: string, client: today.ProglogClient): Promise<void> {
     await until(`${name} is the leader`, async () => {
       const servers = await client.servers();
       if (servers.some(({ id, isLeader }) => isLeader && id === name)) {

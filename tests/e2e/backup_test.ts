@@ -10,20 +10,30 @@ Deno.test("backup overwrites files and supports pipes, and restore restores sing
   Workspace.use(async (workspace) => {
     const { address } = await workspace.agent();
     const run = (...args: string[]) => workspace.run([...args, ...address]);
-    const good = async (...args: string[]) => {
+    const mustRun = async (...args: string[]) => {
       const { code, stdout, stderr } = await run(...args);
       assert.equal(code, 0, stderr);
       return stdout;
     };
-    await good("logs", "create", "orders", "--label", "team=shop");
-    await good("logs", "create", "other");
-    await good("produce", "--log", "orders", "--key", "k", "a", "b", "c", "d");
-    await good("produce", "--log", "other", "kept");
-    await good("trim", "--log", "orders", "--before", "1", "--yes");
+    await mustRun("logs", "create", "orders", "--label", "team=shop");
+    await mustRun("logs", "create", "other");
+    await mustRun(
+      "produce",
+      "--log",
+      "orders",
+      "--key",
+      "k",
+      "a",
+      "b",
+      "c",
+      "d",
+    );
+    await mustRun("produce", "--log", "other", "kept");
+    await mustRun("trim", "--log", "orders", "--before", "1", "--yes");
     const reader = ["--cursor", "billing", "--count", "1"];
-    assert.equal(await good("consume", "--log", "orders", ...reader), "b\n");
+    assert.equal(await mustRun("consume", "--log", "orders", ...reader), "b\n");
     const path = workspace.path("monday.backup");
-    await good("backup", path);
+    await mustRun("backup", path);
 
     await t.step(
       "--force writes through a symbolic link and keeps the mode",
@@ -35,7 +45,7 @@ Deno.test("backup overwrites files and supports pipes, and restore restores sing
         Deno.writeTextFileSync(target, "old");
         Deno.chmodSync(target, 0o640);
         Deno.symlinkSync("target", link);
-        await good("backup", link, "--force");
+        await mustRun("backup", link, "--force");
         assert.equal(Deno.readLinkSync(link), "target");
         assert.equal(Deno.statSync(target).mode & 0o777, 0o640);
         assert.equal(
@@ -46,10 +56,10 @@ Deno.test("backup overwrites files and supports pipes, and restore restores sing
     );
 
     await t.step("--force replaces a file", async () => {
-      const refused = await run("backup", path);
-      assert.equal(refused.code, 1);
-      assert.match(refused.stderr, /the file exists.*--force/s);
-      await good("backup", path, "--force");
+      const rejected = await run("backup", path);
+      assert.equal(rejected.code, 1);
+      assert.match(rejected.stderr, /the file exists.*--force/s);
+      await mustRun("backup", path, "--force");
     });
     await t.step("- means standard output or standard input", async () => {
       const shell = `set -o pipefail
@@ -75,8 +85,8 @@ Deno.test("backup overwrites files and supports pipes, and restore restores sing
     });
     await t.step("restore keeps keys, timestamps and cursors", async () => {
       const json = ["consume", "--json", "--log"];
-      const before = (await good(...json, "orders")).trim().split("\n");
-      await good("logs", "delete", "orders", "--yes");
+      const before = (await mustRun(...json, "orders")).trim().split("\n");
+      await mustRun("logs", "delete", "orders", "--yes");
       const names = "orders,other=other-monday";
       const backup = await Deno.readFile(path);
       const restored = await workspace.run(
@@ -89,25 +99,28 @@ Deno.test("backup overwrites files and supports pipes, and restore restores sing
           "other-monday: restored, 1 record\n",
         restored.stderr,
       );
-      const after = (await good(...json, "orders")).trim().split("\n");
-      const [was, is] = [before, after].map((lines) =>
+      const after = (await mustRun(...json, "orders")).trim().split("\n");
+      const [original, restoredRecords] = [before, after].map((lines) =>
         lines.map((line) => JSON.parse(line))
       );
       assert.deepEqual(
-        is!.map(({ offset, key, value }) => ({
+        restoredRecords!.map(({ offset, key, value }) => ({
           offset: offset + 1,
           key,
           value,
         })),
-        was!.map(({ offset, key, value }) => ({ offset, key, value })),
+        original!.map(({ offset, key, value }) => ({ offset, key, value })),
       );
-      assert.equal(is![0].timestamp_ms, was![0].append_time_ms);
-      const cursors = JSON.parse(await good("cursors", "--json"));
+      assert.equal(
+        restoredRecords![0].timestamp_ms,
+        original![0].append_time_ms,
+      );
+      const cursors = JSON.parse(await mustRun("cursors", "--json"));
       assert.equal(cursors.cursors[0].next_offset, 1);
       const log = JSON.parse(
-        await good("logs", "describe", "orders", "--json"),
+        await mustRun("logs", "describe", "orders", "--json"),
       );
       assert.deepEqual(log.labels, { team: "shop" });
-      assert.equal(await good("consume", "--log", "other-monday"), "kept\n");
+      assert.equal(await mustRun("consume", "--log", "other-monday"), "kept\n");
     });
   }));

@@ -8,12 +8,12 @@ import { Workspace } from "./support/process.ts";
 
 const EXPECT_3 = ["--bootstrap-expect", "3"];
 
-function seedsOf(cluster: Cluster): string[] {
+function joinFlags(cluster: Cluster): string[] {
   return cluster.names.flatMap((name) => ["--join", cluster.seed(name)]);
 }
 
 /** Returns the nodes that logged that they bootstrapped a cluster. */
-function founders(cluster: Cluster): string[] {
+function findBootstrappers(cluster: Cluster): string[] {
   return cluster.names.filter((name) =>
     cluster.agent(name).log.includes("bootstrapped a cluster")
   );
@@ -22,13 +22,13 @@ function founders(cluster: Cluster): string[] {
 Deno.test("five agents with --bootstrap-expect 3 form one cluster of five", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.prepare(workspace, { count: 5 });
-    const args = [...EXPECT_3, ...seedsOf(cluster)];
+    const args = [...EXPECT_3, ...joinFlags(cluster)];
     await Promise.all(cluster.names.map((name) => cluster.launch(name, args)));
     await cluster.untilVoters(cluster.names);
     assert.equal(
-      founders(cluster).length,
+      findBootstrappers(cluster).length,
       1,
-      `bootstrapped by ${founders(cluster)}`,
+      `bootstrapped by ${findBootstrappers(cluster)}`,
     );
   });
 });
@@ -36,7 +36,7 @@ Deno.test("five agents with --bootstrap-expect 3 form one cluster of five", asyn
 Deno.test("the first record survives the loss of the node that bootstrapped the cluster", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.prepare(workspace);
-    const args = [...EXPECT_3, ...seedsOf(cluster)];
+    const args = [...EXPECT_3, ...joinFlags(cluster)];
     const [first = "", ...others] = cluster.names;
     await cluster.launch(first, args);
     await cluster.agent(first).untilLogged("1 of 3 nodes");
@@ -57,8 +57,8 @@ Deno.test("the first record survives the loss of the node that bootstrapped the 
 
     await Promise.all(others.map((name) => cluster.launch(name, args)));
     assert.equal(await cluster.run("produce", "one"), "0\n");
-    const [founder = ""] = founders(cluster);
-    await cluster.agent(founder).end("SIGKILL");
+    const [founder = ""] = findBootstrappers(cluster);
+    await cluster.agent(founder).stop("SIGKILL");
     await Deno.remove(cluster.dataDirectory(founder), { recursive: true });
     assert.equal(await cluster.run("consume"), "one\n");
   });

@@ -18,19 +18,21 @@ Deno.test("all certificates and keys can be rotated under load", async (t) => {
       async () => {
         for (let round = 0; round < 2; round++) {
           await load.untilAcknowledged(20);
-          const taken = cluster.names.map((name) => takenCount(cluster, name));
+          const reloads = cluster.names.map((name) =>
+            countReloads(cluster, name)
+          );
           const renewed = await workspace.run(["certs", "renew"]);
           if (renewed.code !== 0) throw new Error(renewed.stderr);
           for (const [n, name] of cluster.names.entries()) {
             await until(
               `${name} has reloaded both certificates`,
-              () => takenCount(cluster, name) >= (taken[n] ?? 0) + 2,
+              () => countReloads(cluster, name) >= (reloads[n] ?? 0) + 2,
             );
           }
           await load.untilAcknowledged(50);
         }
         const leader = await cluster.leader();
-        await cluster.agent(leader).end("SIGKILL");
+        await cluster.agent(leader).stop("SIGKILL");
         await load.untilAcknowledged(20);
         await cluster.launch(leader);
         await cluster.untilVoters(cluster.names);
@@ -91,6 +93,6 @@ Deno.test("all certificates and keys can be rotated under load", async (t) => {
 });
 
 /** Returns how many times a node has logged a certificate reload. */
-function takenCount(cluster: Cluster, name: string): number {
+function countReloads(cluster: Cluster, name: string): number {
   return cluster.agent(name).log.split("reloaded the certificates").length - 1;
 }

@@ -10,7 +10,7 @@ import { fillDisk, mountTmpfs, unmount } from "./support/small_disk.ts";
 import { until, Workspace } from "./support/process.ts";
 
 const DISK_BYTES = 4 * 1024 * 1024;
-const SMALL = "node-1";
+const SMALL_DISK_NODE = "node-1";
 
 testWith(
   tmpfsMounts(),
@@ -32,15 +32,15 @@ testWith(
 async function fillLeaderThenFollower(workspace: Workspace, disk: string) {
   const cluster = await Cluster.start(workspace, {
     dataDirectory: (name) =>
-      name === SMALL ? `${disk}/data` : workspace.path(name),
+      name === SMALL_DISK_NODE ? `${disk}/data` : workspace.path(name),
   });
   const load = new Load(cluster);
   await load.untilAcknowledged(20);
-  if (await cluster.leader() !== SMALL) {
-    await cluster.run("transfer-leader", "--to", SMALL);
+  if (await cluster.leader() !== SMALL_DISK_NODE) {
+    await cluster.run("transfer-leader", "--to", SMALL_DISK_NODE);
   }
   fillDisk(disk);
-  await cluster.leader(cluster.others(SMALL));
+  await cluster.leader(cluster.others(SMALL_DISK_NODE));
   await load.untilAcknowledged(100);
   await untilBlocked(cluster, /full|space/i);
   await Deno.remove(`${disk}/ballast`);
@@ -53,7 +53,7 @@ async function fillLeaderThenFollower(workspace: Workspace, disk: string) {
   await Deno.remove(`${disk}/ballast`);
   await untilBlocked(cluster, /^$/);
   await load.check();
-  for (const name of cluster.names) await cluster.agent(name).end("SIGKILL");
+  for (const name of cluster.names) await cluster.agent(name).stop("SIGKILL");
 }
 
 /**
@@ -63,8 +63,8 @@ async function fillLeaderThenFollower(workspace: Workspace, disk: string) {
 async function untilBlocked(cluster: Cluster, reason: RegExp): Promise<void> {
   let last: string | undefined;
   try {
-    await until(`${SMALL} reports ${reason}`, async () => {
-      last = (await cluster.log(SMALL))?.append_blocked;
+    await until(`${SMALL_DISK_NODE} reports ${reason}`, async () => {
+      last = (await cluster.logStatus(SMALL_DISK_NODE))?.append_blocked;
       return last !== undefined && reason.test(last);
     });
   } catch (cause) {

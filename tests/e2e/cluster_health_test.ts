@@ -16,9 +16,9 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
       async () => {
         const run = (...args: string[]) =>
           workspace.run([...args, ...cluster.addresses]);
-        const well = await run("health", "--wait", "--timeout", "20s");
-        assert.equal(well.code, 0, well.stdout + well.stderr);
-        assert.match(well.stdout, /^healthy: 3 of 3 voters reachable/);
+        const healthy = await run("health", "--wait", "--timeout", "20s");
+        assert.equal(healthy.code, 0, healthy.stdout + healthy.stderr);
+        assert.match(healthy.stdout, /^healthy: 3 of 3 voters reachable/);
         const leader = await cluster.leader();
         await cluster.run("logs", "create", "orders/eu");
         await cluster.run("produce", "x", "--log", "orders/eu");
@@ -33,7 +33,7 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
         );
         assert.match(status.stdout, /^orders\/eu +0 \.\. 0 +1 /m);
         const widest = Math.max(
-          ...status.stdout.split("\n").map((l) => l.length),
+          ...status.stdout.split("\n").map((line) => line.length),
         );
         assert.ok(widest <= 80, `${widest} columns:\n${status.stdout}`);
         const json = JSON.parse((await run("status", "--json")).stdout);
@@ -52,7 +52,7 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
           "health --watch reports a healthy cluster",
           () => watched.startsWith("healthy: "),
         );
-        await cluster.agent(first).end("SIGKILL");
+        await cluster.agent(first).stop("SIGKILL");
         await until("health reports the killed node", async () => {
           const { code, stdout } = await run("health");
           return code === 3 && stdout.includes(`${first}: is unreachable`);
@@ -74,7 +74,7 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
         watcher.kill("SIGTERM");
         await Promise.all([reading, watcher.stderr.cancel(), watcher.status]);
 
-        await cluster.agent(second).end("SIGKILL");
+        await cluster.agent(second).stop("SIGKILL");
         await until("health reports the lost majority", async () => {
           const { code, stdout } = await run("health");
           return code === 1 &&
@@ -103,7 +103,7 @@ Deno.test("status, health and drain work on a cluster that loses nodes", async (
           const { code, stdout } = await workspace.run(["health", ...address]);
           assert.equal(code, 3, "a drained node must be reported as degraded");
           assert.match(stdout, /not_draining/);
-          await cluster.agent(name).end("SIGTERM");
+          await cluster.agent(name).stop("SIGTERM");
           await cluster.launch(name);
           await cluster.untilVoters(cluster.names);
         }
@@ -143,9 +143,9 @@ Deno.test("doctor passes on a healthy cluster and reports a node that is down", 
         /^the clock of node-2 agrees with the local clock/,
       ]
     ) {
-      assert.ok(all.some((one) => what.test(one.what)), `${what}`);
+      assert.ok(all.some((diagnosis) => what.test(diagnosis.what)), `${what}`);
     }
-    await cluster.agent("node-2").end("SIGKILL");
+    await cluster.agent("node-2").stop("SIGKILL");
     const { bad, code } = await diagnoses();
     assert.equal(code, 3);
     const gossip = bad.find(({ what }) =>

@@ -10,10 +10,10 @@ import { until, Workspace } from "./support/process.ts";
 Deno.test("a node that loses its disk or its log never forms a second cluster", async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.prepare(workspace);
-    const flags = flagsOf(cluster);
+    const flags = startupFlags(cluster);
     await Promise.all(cluster.names.map((name) => cluster.launch(name, flags)));
     await cluster.untilVoters(cluster.names);
-    assert.equal(foundedCount(cluster), 1);
+    assert.equal(countBootstrappers(cluster), 1);
     for (const n of [0, 1, 2]) {
       assert.equal(await cluster.run("produce", `rec${n}`), `${n}\n`);
     }
@@ -37,15 +37,15 @@ Deno.test("a node that loses its disk or its log never forms a second cluster", 
     const real = cluster.agent(second).address;
     assert.equal((await workspace.run(["consume", ...real])).stdout, all);
     const lost = ["consume", "--timeout", "1s", ...stray.address];
-    const refused = await workspace.run(lost);
-    assert.deepEqual([refused.code, refused.stdout], [1, ""]);
+    const rejected = await workspace.run(lost);
+    assert.deepEqual([rejected.code, rejected.stdout], [1, ""]);
     const status = await workspace.run(["status", ...stray.address]);
     assert.match(status.stdout, /appends are rejected: This node has stopped/);
     await wipe(cluster, first);
     await cluster.launch(first, flags);
     await cluster.untilVoters(cluster.names);
 
-    await cluster.agent(third).end("SIGKILL");
+    await cluster.agent(third).stop("SIGKILL");
     const logs = `${cluster.dataDirectory(third)}/groups`;
     await Deno.rename(logs, workspace.path("kept"));
     await assert.rejects(cluster.launch(third, flags), {
@@ -66,7 +66,7 @@ Deno.test("copies of one data directory reject writes until only one of them is 
     const original = await cluster.launch(first);
     const address = original.address;
     assert.equal((await workspace.run(["produce", "a", ...address])).code, 0);
-    await original.end("SIGTERM");
+    await original.stop("SIGTERM");
     for (const name of others) {
       await copyDirectory(
         cluster.dataDirectory(first),
@@ -88,29 +88,29 @@ Deno.test("copies of one data directory reject writes until only one of them is 
       ]);
       assert.equal(produced.code, 1, `${name}: ${produced.stdout}`);
     }
-    for (const name of others) await cluster.agent(name).end("SIGTERM");
+    for (const name of others) await cluster.agent(name).stop("SIGTERM");
     await until("the original serves again", async () => {
       const { address } = cluster.agent(first);
-      const made = await workspace.run(["produce", "b", ...address]);
-      return made.stdout === "1\n";
+      const produced = await workspace.run(["produce", "b", ...address]);
+      return produced.stdout === "1\n";
     });
   });
 });
 
 /** Returns the flags that every node uses on every start. */
-function flagsOf(cluster: Cluster): string[] {
+function startupFlags(cluster: Cluster): string[] {
   const seeds = cluster.names.map((name) => cluster.seed(name)).join(",");
   return ["--bootstrap-expect", "3", "--join", seeds];
 }
 
-function foundedCount(cluster: Cluster): number {
+function countBootstrappers(cluster: Cluster): number {
   return cluster.names.filter((name) =>
     cluster.agent(name).log.includes("bootstrapped a cluster")
   ).length;
 }
 
 async function wipe(cluster: Cluster, name: string): Promise<void> {
-  await cluster.agent(name).end("SIGKILL");
+  await cluster.agent(name).stop("SIGKILL");
   await Deno.remove(cluster.dataDirectory(name), { recursive: true });
 }
 

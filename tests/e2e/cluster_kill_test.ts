@@ -26,7 +26,7 @@ Deno.test("killing leaders and followers under load causes no loss, duplicates o
       const victim = kind === "leader"
         ? leader
         : cluster.others(leader)[0] ?? "";
-      await cluster.agent(victim).end("SIGKILL");
+      await cluster.agent(victim).stop("SIGKILL");
       await load.untilAcknowledged(20);
       await cluster.launch(victim);
       await load.untilAcknowledged(20);
@@ -44,7 +44,7 @@ Deno.test("killing the leader and a follower of five nodes at once causes no los
       const leader = await cluster.leader();
       const victims = [leader, ...cluster.others(leader).slice(0, 1)];
       for (const victim of victims) {
-        await cluster.agent(victim).end("SIGKILL");
+        await cluster.agent(victim).stop("SIGKILL");
       }
       await load.untilAcknowledged(20);
       for (const victim of victims) await cluster.launch(victim);

@@ -18,8 +18,8 @@ Deno.test("leadership can be transferred and a disk replaced under load", async 
       async () => {
         for (const name of [...cluster.names].reverse()) {
           await load.untilAcknowledged(20);
-          const said = await cluster.run("transfer-leader", "--to", name);
-          assert.equal(said, `${name} leads now\n`);
+          const output = await cluster.run("transfer-leader", "--to", name);
+          assert.equal(output, `${name} leads now\n`);
           assert.equal(await cluster.leader(), name);
         }
       },
@@ -31,17 +31,17 @@ Deno.test("leadership can be transferred and a disk replaced under load", async 
         await load.untilAcknowledged(20);
         const leader = await cluster.leader();
         const wiped = cluster.others(leader)[0] ?? "";
-        const before = await identities(cluster);
-        await cluster.agent(wiped).end("SIGKILL");
+        const before = await fetchNodeIds(cluster);
+        await cluster.agent(wiped).stop("SIGKILL");
         await Deno.remove(cluster.dataDirectory(wiped), { recursive: true });
         await load.untilAcknowledged(20);
         await cluster.launch(wiped, ["--join", cluster.seed(leader)]);
         await until(`${wiped} has a new identity`, async () => {
-          const after = await identities(cluster);
+          const after = await fetchNodeIds(cluster);
           return after.size === 3 && after.get(wiped) !== before.get(wiped);
         });
         await cluster.untilVoters(cluster.names);
-        const after = await identities(cluster);
+        const after = await fetchNodeIds(cluster);
         assert.notEqual(after.get(wiped), before.get(wiped));
         for (const name of cluster.others(wiped)) {
           assert.equal(after.get(name), before.get(name), name);
@@ -62,7 +62,7 @@ Deno.test("remove previews its effect, rejects a removal that would lose the quo
     const leader = await cluster.leader();
     const [alive = "", dead = ""] = cluster.others(leader);
     await cluster.run("produce", "before");
-    await cluster.agent(dead).end("SIGKILL");
+    await cluster.agent(dead).stop("SIGKILL");
     const remove = (...args: string[]) =>
       workspace.run(["remove", "--json", ...args, ...cluster.addresses]);
     const plan = async (name: string) =>
@@ -82,13 +82,13 @@ Deno.test("remove previews its effect, rejects a removal that would lose the quo
       (await plan(alive)).refusal.why,
       /only 1 of the 2 remaining voters can be reached/,
     );
-    const refused = await remove(alive);
-    assert.equal(refused.code, 1);
+    const rejected = await remove(alive);
+    assert.equal(rejected.code, 1);
     assert.match(
-      refused.stderr,
+      rejected.stderr,
       /only 1 of the 2 remaining voters can be reached/,
     );
-    assert.equal((await identities(cluster)).size, 3);
+    assert.equal((await fetchNodeIds(cluster)).size, 3);
 
     const done = await remove(dead);
     assert.equal(done.code, 0, done.stderr);
@@ -96,7 +96,8 @@ Deno.test("remove previews its effect, rejects a removal that would lose the quo
     await until(
       `the voters are ${voters}`,
       async () =>
-        [...(await identities(cluster)).keys()].sort().join() === voters.join(),
+        [...(await fetchNodeIds(cluster)).keys()].sort().join() ===
+          voters.join(),
     );
     assert.equal(await cluster.run("produce", "after"), "1\n");
     assert.equal(await cluster.run("consume"), "before\nafter\n");
@@ -113,10 +114,10 @@ Deno.test("--bootstrap-expect 3 forms one cluster, and both nodes report a dupli
     const args = ["--bootstrap-expect", "3", ...seeds];
     await Promise.all(cluster.names.map((name) => cluster.launch(name, args)));
     await cluster.untilVoters(cluster.names);
-    const founded = cluster.names.filter((name) =>
+    const bootstrappers = cluster.names.filter((name) =>
       cluster.agent(name).log.includes("bootstrapped a cluster")
     );
-    assert.equal(founded.length, 1, `bootstrapped by ${founded}`);
+    assert.equal(bootstrappers.length, 1, `bootstrapped by ${bootstrappers}`);
     assert.equal(await cluster.run("produce", "one"), "0\n");
 
     const [name = ""] = cluster.names;
@@ -126,9 +127,9 @@ Deno.test("--bootstrap-expect 3 forms one cluster, and both nodes report a dupli
       gossipPort: await freePort(),
       args: ["--join", cluster.seed("node-2")],
     });
-    const words = "another node uses this node's name";
-    await impostor.untilLogged(words);
-    await cluster.agent(name).untilLogged(words);
+    const warning = "another node uses this node's name";
+    await impostor.untilLogged(warning);
+    await cluster.agent(name).untilLogged(warning);
     await cluster.untilVoters(cluster.names);
     assert.equal(await cluster.run("consume"), "one\n");
   });
@@ -138,12 +139,14 @@ Deno.test("--bootstrap-expect 3 forms one cluster, and both nodes report a dupli
  * Returns the node IDs of the members by name, according to the leader. The map
  * is empty if there is no leader.
  */
-async function identities(cluster: Cluster): Promise<Map<string, string>> {
+async function fetchNodeIds(cluster: Cluster): Promise<Map<string, string>> {
   const names = cluster.names;
   for (const name of names) {
-    const log = await cluster.log(name);
+    const log = await cluster.logStatus(name);
     if (!log?.raft.is_leader) continue;
-    return new Map(log.raft.replicas.map((one) => [one.name, one.id]));
+    return new Map(
+      log.raft.replicas.map((replica) => [replica.name, replica.id]),
+    );
   }
   return new Map();
 }

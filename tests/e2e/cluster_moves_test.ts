@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { fromBinary } from "@bufbuild/protobuf";
 import { MembersResponseSchema } from "../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import { Cluster } from "./support/cluster.ts";
-import { askNode } from "./support/node_link.ts";
+import { callNode } from "./support/node_link.ts";
 import { until, Workspace } from "./support/process.ts";
 
 const MEMBERS = "/proglog.v1.Admin/Members";
@@ -17,7 +17,7 @@ const GRACE_MS = 2_000;
  * Covers the grace period plus the time for which Raft must have had no contact
  * with the node.
  */
-const KEPT_TIMEOUT_MS = 40_000;
+const GRACE_LOG_TIMEOUT_MS = 40_000;
 /**
  * How long a node must have been running for the cluster to remember its
  * removal.
@@ -33,33 +33,34 @@ Deno.test("nodes reconnect without seeds or at new addresses, and only an operat
     let launchedMs = 0;
     const step = (name: string, run: () => Promise<void>) =>
       test.step(name, run);
-    const together = async () => {
+    const writeAndAwaitMembership = async () => {
       await cluster.run("produce", "--timeout", "60s", `${written}`);
       written += 1;
       for (const name of cluster.names) {
         await until(
           `${name} sees all nodes as alive`,
-          async () => await aliveAt(cluster, name) === cluster.names.join(),
+          async () =>
+            await listAliveMembers(cluster, name) === cluster.names.join(),
         );
       }
     };
 
     await step("all nodes restart without seeds", async () => {
       await Promise.all(
-        cluster.names.map((name) => cluster.agent(name).end("SIGTERM")),
+        cluster.names.map((name) => cluster.agent(name).stop("SIGTERM")),
       );
       await Promise.all(cluster.names.map((name) => cluster.launch(name)));
-      await together();
+      await writeAndAwaitMembership();
     });
 
     await step(
       "each node moves to new ports with unchanged flags",
       async () => {
         for (const name of cluster.names) {
-          await cluster.agent(name).end("SIGTERM");
-          await cluster.newPorts(name);
+          await cluster.agent(name).stop("SIGTERM");
+          await cluster.assignPorts(name);
           await cluster.launch(name);
-          await together();
+          await writeAndAwaitMembership();
         }
       },
     );
@@ -67,16 +68,16 @@ Deno.test("nodes reconnect without seeds or at new addresses, and only an operat
     await step("a node stopped past --left-grace stays a voter", async () => {
       const leader = await cluster.leader();
       const [stopped = "", other = ""] = cluster.others(leader);
-      await cluster.agent(stopped).end("SIGTERM");
+      await cluster.agent(stopped).stop("SIGTERM");
       await until(
         `the leader logs that ${stopped} stays a voter`,
         () =>
           [leader, other].some((name) =>
             cluster.agent(name).log.includes("is gone and stays a voter")
           ),
-        KEPT_TIMEOUT_MS,
+        GRACE_LOG_TIMEOUT_MS,
       );
-      await cluster.agent(other).end("SIGKILL");
+      await cluster.agent(other).stop("SIGKILL");
       await cluster.launch(stopped);
       await cluster.run("produce", "--timeout", "60s", `${written++}`);
       await cluster.launch(other);
@@ -88,11 +89,11 @@ Deno.test("nodes reconnect without seeds or at new addresses, and only an operat
       "removing a live node requires --force, and the node stays out until it restarts",
       async () => {
         const [name = ""] = cluster.others(await cluster.leader());
-        const refused = await workspace.run(
+        const rejected = await workspace.run(
           ["remove", name, ...cluster.addresses],
         );
-        assert.equal(refused.code, 1);
-        assert.match(refused.stderr, /it is alive.*; stop it first/);
+        assert.equal(rejected.code, 1);
+        assert.match(rejected.stderr, /it is alive.*; stop it first/);
         await cluster.untilVoters(cluster.names);
         await until(
           `${name} has run long enough to be remembered`,
@@ -104,7 +105,7 @@ Deno.test("nodes reconnect without seeds or at new addresses, and only an operat
         await cluster.agent(await cluster.leader(left)).untilLogged(
           "was removed but is still running",
         );
-        await cluster.agent(name).end("SIGTERM");
+        await cluster.agent(name).stop("SIGTERM");
         await cluster.launch(name);
         await cluster.untilVoters(cluster.names);
       },
@@ -113,10 +114,14 @@ Deno.test("nodes reconnect without seeds or at new addresses, and only an operat
     await step("leave removes the leader and stops its process", async () => {
       const leader = await cluster.leader();
       const { host, port } = cluster.address(leader);
-      const said = await workspace.run(["leave", "--addr", `${host}:${port}`]);
-      assert.equal(said.code, 0, said.stderr);
-      assert.match(said.stdout, new RegExp(`^${leader} .* has left`));
-      assert.equal(await cluster.agent(leader).ended, 0);
+      const result = await workspace.run([
+        "leave",
+        "--addr",
+        `${host}:${port}`,
+      ]);
+      assert.equal(result.code, 0, result.stderr);
+      assert.match(result.stdout, new RegExp(`^${leader} .* has left`));
+      assert.equal(await cluster.agent(leader).exited, 0);
       await cluster.untilVoters(cluster.others(leader));
     });
   });
@@ -126,8 +131,11 @@ Deno.test("nodes reconnect without seeds or at new addresses, and only an operat
  * Returns the members that a node considers alive, as a sorted, comma-separated
  * list.
  */
-async function aliveAt(cluster: Cluster, name: string): Promise<string> {
-  const bytes = await askNode(
+async function listAliveMembers(
+  cluster: Cluster,
+  name: string,
+): Promise<string> {
+  const bytes = await callNode(
     cluster.address(name),
     (client) => client.unary(MEMBERS, NO_BYTES, { timeoutMs: 2_000 }),
   );

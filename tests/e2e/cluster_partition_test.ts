@@ -22,14 +22,14 @@ partitionTest(
     const cutOff = await cluster.leader();
     const majority = cluster.others(cutOff);
     for (const other of majority) network.cut(cutOff, other);
-    const [, atOnce] = await Promise.all([
+    const [, immediateWrite] = await Promise.all([
       cluster.leader(majority),
       produceInside(cluster, cutOff),
     ]);
-    assertRefused(atOnce);
+    assertRejected(immediateWrite);
     await load.untilAcknowledged(50);
-    assertRefused(await produceInside(cluster, cutOff));
-    assert.notEqual((await cluster.log(cutOff))?.raft.role, "leader");
+    assertRejected(await produceInside(cluster, cutOff));
+    assert.notEqual((await cluster.logStatus(cutOff))?.raft.role, "leader");
     const seen = await readNode(cluster, cutOff, "local");
 
     network.heal();
@@ -54,8 +54,8 @@ partitionTest(
     // Without pre-vote, the isolated node's term would exceed the majority's.
     // The terms need not be equal, because the majority may hold an election on
     // a busy machine.
-    const isolatedTerm = await termOf(cluster, cutOff);
-    const majorityTerm = await termOf(
+    const isolatedTerm = await fetchTerm(cluster, cutOff);
+    const majorityTerm = await fetchTerm(
       cluster,
       await cluster.leader([leader, third]),
     );
@@ -69,10 +69,10 @@ partitionTest(
   },
 );
 
-async function termOf(cluster: Cluster, name: string): Promise<number> {
+async function fetchTerm(cluster: Cluster, name: string): Promise<number> {
   let term: string | undefined;
   await until(`${name} reports its term`, async () => {
-    term = (await cluster.log(name))?.raft.term;
+    term = (await cluster.logStatus(name))?.raft.term;
     return term !== undefined;
   });
   return Number(term);
@@ -81,7 +81,7 @@ async function termOf(cluster: Cluster, name: string): Promise<number> {
 partitionTest(
   "packet loss causes no lost records or client errors",
   async (cluster, network) => {
-    for (const name of NAMES) network.lose(name, LOSS_PERCENT);
+    for (const name of NAMES) network.dropOutgoing(name, LOSS_PERCENT);
     const load = new Load(cluster);
     await load.untilAcknowledged(100);
     network.heal();
@@ -94,7 +94,7 @@ partitionTest(
  * reachable.
  */
 function produceInside(cluster: Cluster, name: string) {
-  const { namespace = "" } = cluster.place(name);
+  const { namespace = "" } = cluster.location(name);
   const { address } = cluster.agent(name);
   return cluster.workspace.run(
     ["produce", "--timeout", "3s", "never acknowledged", ...address],
@@ -102,7 +102,7 @@ function produceInside(cluster: Cluster, name: string) {
   );
 }
 
-function assertRefused(result: { code: number; stdout: string }): void {
+function assertRejected(result: { code: number; stdout: string }): void {
   assert.deepEqual([result.code, result.stdout], [1, ""]);
 }
 
@@ -122,8 +122,8 @@ function partitionTest(
           const hosts = network.hosts.flatMap((host) => ["--host", host]);
           const renewed = await workspace.run(["certs", "renew", ...hosts]);
           assert.equal(renewed.code, 0, renewed.stderr);
-          const place = (name: string) => network.place(name);
-          await test(await Cluster.start(workspace, { place }), network);
+          const location = (name: string) => network.location(name);
+          await test(await Cluster.start(workspace, { location }), network);
         })),
   );
 }

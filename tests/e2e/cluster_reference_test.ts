@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { Cluster } from "./support/cluster.ts";
 import { until, Workspace } from "./support/process.ts";
-import { readKept, readNode } from "./support/read_node.ts";
+import { readNode, readRetained } from "./support/read_node.ts";
 
 Deno.test("a cluster passes the tests of the reference implementation", async (t) => {
   await Workspace.use(async (workspace) => {
@@ -39,14 +39,16 @@ Deno.test("a cluster passes the tests of the reference implementation", async (t
       "a failed member stays a voter and votes again when it returns (reference defect 11)",
       async () => {
         const [failing = ""] = cluster.others(await cluster.leader());
-        await cluster.agent(failing).end("SIGKILL");
+        await cluster.agent(failing).stop("SIGKILL");
         await until(
           `${failing} has failed`,
-          async () => (await statuses(cluster)).join() === "alive,alive,failed",
+          async () =>
+            (await fetchMemberStatuses(cluster)).join() ===
+              "alive,alive,failed",
         );
         await cluster.run("produce", "one");
         const leader = await cluster.leader(cluster.others(failing));
-        const raft = (await cluster.log(leader))?.raft;
+        const raft = (await cluster.logStatus(leader))?.raft;
         assert.equal(raft?.fault_tolerance_left, 0);
         const voters = raft?.replicas.filter(({ role }) => role === "voter");
         assert.equal(voters?.length, 3);
@@ -70,18 +72,23 @@ Deno.test("a cluster passes the tests of the reference implementation", async (t
         }
         const { servers } = JSON.parse(await cluster.run("servers", "--json"));
         assert.equal(servers.length, 3);
-        const leading = servers.filter((one: { is_leader: boolean }) =>
-          one.is_leader
+        const leading = servers.filter((item: { is_leader: boolean }) =>
+          item.is_leader
         );
         assert.equal(leading.length, 1);
-        assert.deepEqual(await statuses(cluster), ["alive", "alive", "alive"]);
+        assert.deepEqual(await fetchMemberStatuses(cluster), [
+          "alive",
+          "alive",
+          "alive",
+        ]);
 
         const leader = await cluster.leader();
         const [leaving = "", other = ""] = cluster.others(leader);
-        assert.equal(await cluster.agent(leaving).end("SIGTERM"), 0);
+        assert.equal(await cluster.agent(leaving).stop("SIGTERM"), 0);
         await until(
           `${leaving} has left`,
-          async () => (await statuses(cluster)).join() === "alive,alive,left",
+          async () =>
+            (await fetchMemberStatuses(cluster)).join() === "alive,alive,left",
         );
         await cluster.run("remove", leaving);
         const left = JSON.parse(await cluster.run("servers", "--json"));
@@ -97,13 +104,13 @@ Deno.test("a cluster passes the tests of the reference implementation", async (t
 Deno.test("a follower that lags behind the start of the log is reset under load and can restart (reference defects 2 and 16)", async () => {
   await Workspace.use(async (workspace) => {
     const limits = ["--segment-bytes-max", "64KiB"];
-    const kept = ["--retention-bytes", "256KiB"];
-    const args = () => [...limits, ...kept];
+    const retention = ["--retention-bytes", "256KiB"];
+    const args = () => [...limits, ...retention];
     const cluster = await Cluster.start(workspace, { args });
     await cluster.run("produce", "first");
     const leader = await cluster.leader();
     const [behind = ""] = cluster.others(leader);
-    await cluster.agent(behind).end("SIGKILL");
+    await cluster.agent(behind).stop("SIGKILL");
     const line = "x".repeat(999);
     const send = async (count: number) => {
       const options = { stdin: `${line}\n`.repeat(count) };
@@ -115,7 +122,7 @@ Deno.test("a follower that lags behind the start of the log is reset under load 
     await until(
       "retention has deleted the oldest records",
       async () =>
-        (await readKept(cluster, leader, { consistency: "local" }))
+        (await readRetained(cluster, leader, { consistency: "local" }))
           .lowestOffset > 1,
       60_000,
     );
@@ -124,19 +131,19 @@ Deno.test("a follower that lags behind the start of the log is reset under load 
     const expected = 4_002;
     for (let round = 0; round < 2; round++) {
       for (const name of cluster.names) {
-        const { lowestOffset, values } = await readKept(cluster, name);
+        const { lowestOffset, values } = await readRetained(cluster, name);
         assert.equal(lowestOffset + values.length, expected, name);
         assert.equal(values.pop(), "last", name);
-        assert.ok(lowestOffset > 1 && values.every((one) => one === line));
+        assert.ok(lowestOffset > 1 && values.every((item) => item === line));
       }
-      await cluster.agent(behind).end("SIGKILL");
+      await cluster.agent(behind).stop("SIGKILL");
       await cluster.launch(behind);
     }
   });
 });
 
 /** Returns the sorted gossip statuses of all members. */
-async function statuses(cluster: Cluster): Promise<string[]> {
+async function fetchMemberStatuses(cluster: Cluster): Promise<string[]> {
   const { members } = JSON.parse(await cluster.run("members", "--json"));
-  return members.map((one: { status: string }) => one.status).sort();
+  return members.map((item: { status: string }) => item.status).sort();
 }

@@ -15,9 +15,9 @@ Deno.test("a cluster restarts at new addresses with a single seed", async () => 
     await cluster.run("produce", ...values);
     for (const signal of ["SIGKILL", "SIGTERM"] as const) {
       await Promise.all(
-        cluster.names.map((name) => cluster.agent(name).end(signal)),
+        cluster.names.map((name) => cluster.agent(name).stop(signal)),
       );
-      await cluster.newPorts();
+      await cluster.assignPorts();
       const [first = "", ...others] = cluster.names;
       const join = ["--join", cluster.seed(first)];
       await Promise.all([
@@ -36,7 +36,7 @@ Deno.test("a cluster restarts at new addresses with a single seed", async () => 
     const expectedAddresses = cluster.names
       .map((name) => `127.0.0.1:${cluster.agent(name).rpcPort}`).sort();
     await until("the configuration has the new addresses", async () => {
-      const raft = (await cluster.log(await cluster.leader()))?.raft;
+      const raft = (await cluster.logStatus(await cluster.leader()))?.raft;
       const known = raft?.replicas.map(({ address }) => address) ?? [];
       return known.sort().join() === expectedAddresses.join();
     });
@@ -55,7 +55,7 @@ Deno.test("graceful restarts and kills under load lose no records", async (t) =>
           await load.untilAcknowledged(50);
           const leader = await cluster.leader();
           const agent = cluster.agent(leader);
-          assert.equal(await agent.end(signal), 0);
+          assert.equal(await agent.stop(signal), 0);
           await load.untilAcknowledged(50);
           assert.match(agent.log, /transferred leadership/);
           await cluster.launch(leader);
@@ -69,7 +69,7 @@ Deno.test("graceful restarts and kills under load lose no records", async (t) =>
       async () => {
         for (const name of cluster.names) {
           await load.untilAcknowledged(20);
-          assert.equal(await cluster.agent(name).end("SIGTERM"), 0);
+          assert.equal(await cluster.agent(name).stop("SIGTERM"), 0);
           await load.untilAcknowledged(10);
           await cluster.launch(name);
           await cluster.untilVoters(cluster.names);
@@ -83,7 +83,7 @@ Deno.test("graceful restarts and kills under load lose no records", async (t) =>
         for (let round = 0; round < 2; round++) {
           await load.untilAcknowledged(30);
           await Promise.all(
-            cluster.names.map((name) => cluster.agent(name).end("SIGKILL")),
+            cluster.names.map((name) => cluster.agent(name).stop("SIGKILL")),
           );
           await Promise.all(cluster.names.map((name) => cluster.launch(name)));
         }

@@ -42,16 +42,16 @@ Deno.test("produce and consume support arguments, lines, keys, JSON and raw outp
     );
 
     await run(["produce", "--key", "k", "keyed"]);
-    const shown = (await run(["consume", "--offset", "6", "--json"])).stdout;
-    const { append_time_ms: timeMs, ...record } = JSON.parse(shown);
+    const output = (await run(["consume", "--offset", "6", "--json"])).stdout;
+    const { append_time_ms: timeMs, ...record } = JSON.parse(output);
     assert.deepEqual(record, { offset: 6, key: "k", value: "keyed" });
     assert.ok(Math.abs(Date.now() - timeMs) < 60_000);
-    const copied = await run(["produce", "--json-input"], shown);
+    const copied = await run(["produce", "--json-input"], output);
     assert.equal(copied.stdout, "7\n", copied.stderr);
     const copy = (await run(["consume", "--offset", "7", "--json"])).stdout;
     assert.deepEqual(
       { ...JSON.parse(copy), offset: 6, append_time_ms: timeMs },
-      JSON.parse(shown),
+      JSON.parse(output),
     );
   });
 });
@@ -62,20 +62,29 @@ Deno.test("consume --key prints only the records with that exact key, in every f
     const input = "anna:1\nbob:2\nanna2:3\nanna:4\nno key\nänna:5\nanna:6\n";
     const produce = ["produce", "--key-separator", ":", ...address];
     await workspace.run(produce, { stdin: input });
-    const of = async (key: string, ...args: string[]) => {
-      const verb = ["consume", "--key", key, ...args, ...address];
-      return (await workspace.run(verb)).stdout;
+    const consumeKey = async (key: string, ...args: string[]) => {
+      const command = ["consume", "--key", key, ...args, ...address];
+      return (await workspace.run(command)).stdout;
     };
-    assert.equal(await of("anna"), "1\n4\n6\n");
-    assert.equal(await of("änna"), "5\n");
-    assert.equal(await of(""), "no key\n");
-    assert.equal(await of("carl"), "");
-    assert.equal(await of("anna", "--count", "2", "--follow"), "1\n4\n");
-    assert.equal(await of("anna", "--offset", "1", "--count", "1"), "4\n");
-    assert.equal(await of("anna", "--format", "%o=%v "), "0=1 3=4 6=6 ");
-    const json = (await of("anna", "--json")).trim().split("\n");
+    assert.equal(await consumeKey("anna"), "1\n4\n6\n");
+    assert.equal(await consumeKey("änna"), "5\n");
+    assert.equal(await consumeKey(""), "no key\n");
+    assert.equal(await consumeKey("carl"), "");
+    assert.equal(
+      await consumeKey("anna", "--count", "2", "--follow"),
+      "1\n4\n",
+    );
+    assert.equal(
+      await consumeKey("anna", "--offset", "1", "--count", "1"),
+      "4\n",
+    );
+    assert.equal(
+      await consumeKey("anna", "--format", "%o=%v "),
+      "0=1 3=4 6=6 ",
+    );
+    const json = (await consumeKey("anna", "--json")).trim().split("\n");
     assert.deepEqual(json.map((line) => JSON.parse(line).offset), [0, 3, 6]);
-    const rows = (await of("anna", "--table")).trim().split("\n");
+    const rows = (await consumeKey("anna", "--table")).trim().split("\n");
     assert.equal(rows.filter((row) => / anna +\d$/.test(row)).length, 3);
   }));
 
@@ -173,57 +182,57 @@ Deno.test("common mistakes produce an actionable error and the right exit code",
       name: string;
       args: string[];
       code: number;
-      says: RegExp;
+      expected: RegExp;
       env?: Record<string, string>;
     }[] = [
       {
         name: "no agent",
         args: ["produce", "x", "--addr", "127.0.0.1:1", "--timeout", "300ms"],
         code: 1,
-        says: /refused.*Start an agent with `proglog agent`/,
+        expected: /refused.*Start an agent with `proglog agent`/,
       },
       {
         name: "no certificates",
         args: ["servers", ...address],
         env: { CONFIG_DIR: workspace.path("nowhere") },
         code: 1,
-        says: /proglog certs init/,
+        expected: /proglog certs init/,
       },
       {
         name: "bad flag",
         args: ["produce", "--frob"],
         code: 2,
-        says: /--frob.*See `proglog produce --help`/,
+        expected: /--frob.*See `proglog produce --help`/,
       },
       {
         name: "bad offset",
         args: ["consume", "--offset", "soon", ...address],
         code: 2,
-        says: /Invalid offset "soon"/,
+        expected: /Invalid offset "soon"/,
       },
       {
         name: "offset outside the log",
         args: ["consume", "--offset", "5", ...address],
         code: 1,
-        says: /offset out of range: 5 .*next offset is 0.*earliest/,
+        expected: /offset out of range: 5 .*next offset is 0.*earliest/,
       },
       {
         name: "not permitted",
         args: ["produce", "x", ...nobody, ...address],
         code: 1,
-        says: /nobody not permitted to produce to default.*policy\.csv/,
+        expected: /nobody not permitted to produce to default.*policy\.csv/,
       },
       {
         name: "unknown log",
         args: ["consume", "--log", "orders", ...address],
         code: 1,
-        says: /There is no log "orders"\. .*`proglog logs create NAME`/,
+        expected: /There is no log "orders"\. .*`proglog logs create NAME`/,
       },
       {
         name: "bad JSON input",
         args: ["produce", "--json-input", ...address],
         code: 1,
-        says: /Cannot read line 1: it is not JSON/,
+        expected: /Cannot read line 1: it is not JSON/,
       },
       {
         name: "second agent on one directory",
@@ -237,7 +246,7 @@ Deno.test("common mistakes produce an actionable error and the right exit code",
           "127.0.0.1:0",
         ],
         code: 1,
-        says: /another process|lock/i,
+        expected: /another process|lock/i,
       },
       {
         name: "port in use",
@@ -251,21 +260,21 @@ Deno.test("common mistakes produce an actionable error and the right exit code",
           "127.0.0.1:0",
         ],
         code: 1,
-        says: /another process uses the port/,
+        expected: /another process uses the port/,
       },
       {
         name: "insecure on a public address",
         args: ["agent", "--insecure", "--rpc-addr", "0.0.0.0:0"],
         code: 2,
-        says: /loopback/,
+        expected: /loopback/,
       },
     ];
-    for (const { name, args, code, says, env } of cases) {
+    for (const { name, args, code, expected, env } of cases) {
       const result = await workspace.run(args, {
         stdin: "not json\n",
         ...(env === undefined ? {} : { env }),
       });
-      assert.match(result.stderr, says, name);
+      assert.match(result.stderr, expected, name);
       assert.match(result.stderr, /^(proglog: |\d{4}-)/m, name);
       assert.equal(result.code, code, `${name}: ${result.stderr}`);
     }
@@ -292,7 +301,7 @@ Deno.test("--fsync never logs a warning at startup and is shown by status", asyn
       ...agent.address,
     ]);
     assert.equal(JSON.parse(json.stdout).fsync, "never");
-    assert.equal(await agent.end("SIGTERM"), 0);
+    assert.equal(await agent.stop("SIGTERM"), 0);
   });
 });
 
@@ -355,9 +364,9 @@ Deno.test("log-level and SIGHUP change the log level, and the command is audited
       async () => (await run("log-level")).stdout === "warn\n",
     );
     const lines = (await Deno.readTextFile(audit)).trim().split("\n");
-    const acts = lines.map((line) => JSON.parse(line));
+    const entries = lines.map((line) => JSON.parse(line));
     assert.deepEqual(
-      acts.map(({ act, level, subject, outcome }) => [
+      entries.map(({ act, level, subject, outcome }) => [
         act,
         level,
         subject,
@@ -365,7 +374,7 @@ Deno.test("log-level and SIGHUP change the log level, and the command is audited
       ]),
       [["SetLogLevel", "debug", "root", "done"]],
     );
-    assert.equal(await agent.end("SIGTERM"), 0);
+    assert.equal(await agent.stop("SIGTERM"), 0);
   });
 });
 
@@ -387,32 +396,38 @@ Deno.test("bench runs every workload and reports its measurements", async () => 
     };
     const json = async (...args: string[]) =>
       parseLoad<LoadResult>(await bench(...args, "--json"));
-    const here = ["--log", "default"];
+    const defaultLog = ["--log", "default"];
     const stream = await json(
-      ...["stream", "--records", "2000", "--size", "1KiB", ...here],
+      ...["stream", "--records", "2000", "--size", "1KiB", ...defaultLog],
     );
     assert.equal(stream.records, 2_000);
     const megabytes = stream.recordsPerSecond * 1024 / 1e6;
     assert.ok(Math.abs(stream.megabytesPerSecond / megabytes - 1) < 0.001);
     assert.ok((await json("consume", "--records", "2000")).records >= 2_000);
     const short = ["--duration", "500ms"];
-    const unasked = ["bench", "produce", ...short, ...here, ...address];
-    const refused = await workspace.run(unasked);
+    const unconfirmed = [
+      "bench",
+      "produce",
+      ...short,
+      ...defaultLog,
+      ...address,
+    ];
+    const rejected = await workspace.run(unconfirmed);
     assert.match(
-      refused.stderr,
+      rejected.stderr,
       /has records, starting at offset 0\..*add --yes /,
     );
-    assert.equal(refused.code, 1);
+    assert.equal(rejected.code, 1);
     const unary = await json("produce", ...short);
     assert.equal(unary.latency?.count, unary.records);
-    const paced = ["latency", "--rate", "100", ...short];
-    const { latency, acknowledged } = await json(...paced);
+    const rateLimited = ["latency", "--rate", "100", ...short];
+    const { latency, acknowledged } = await json(...rateLimited);
     assert.ok(latency && acknowledged);
     assert.deepEqual([latency.count, acknowledged.count], [50, 50]);
     assert.ok(latency.p50Ms <= latency.p99Ms);
-    const shown = await bench(...paced);
+    const output = await bench(...rateLimited);
     assert.match(
-      shown,
+      output,
       /^measured +1 agent of .*\nacknowledged .*\nconsumed .*\n$/s,
     );
     const failover = parseLoad<FailoverResult>(

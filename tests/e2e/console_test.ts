@@ -16,9 +16,9 @@ import { chromium } from "../interop/programs.ts";
 import { testWith } from "../support/requirements.ts";
 import type { Cluster } from "./support/cluster.ts";
 import {
-  judge,
-  type Running,
-  shoot,
+  checkAccessibility,
+  type ConsoleSession,
+  saveScreenshot,
   withConsole,
 } from "./support/console_page.ts";
 import { until } from "./support/process.ts";
@@ -29,33 +29,33 @@ import { until } from "./support/process.ts";
  */
 const LOG_COUNT_DEFAULT = 2_000;
 const LOG_COUNT = Number(Deno.env.get("PROGLOG_LOGS") ?? LOG_COUNT_DEFAULT);
-const CREATED_TOGETHER = 64;
+const CREATE_CONCURRENCY = 64;
 
-const STEPS: readonly [string, (running: Running) => Promise<void>][] = [
-  ["shows the nodes, their load and a health summary", seeCluster],
+const STEPS: readonly [string, (session: ConsoleSession) => Promise<void>][] = [
+  ["shows the nodes, their load and a health summary", checkClusterView],
   ["previews and rejects the removal of a live node", planRemoval],
   ["filters logs by name prefix", findLog],
   ["finds records by text, JavaScript, offset and time", findRecords],
-  ["shows exact JSON numbers and each record's time", seeExactly],
+  ["shows exact JSON numbers and each record's time", checkExactValues],
   ["appends a record and shows it live and as hex", writeRecord],
   ["deletes and resets a cursor after a preview", moveCursor],
   ["inspects, retries and discards jobs", repairJobs],
   ["drains a node and returns it to service", drainNode],
   ["trims, limits and deletes a log", changeLogs],
-  ["supports keyboard navigation", useKeys],
-  ["follows 10,000 records per second", flood],
-  ["lists thousands of logs", seeManyLogs],
-  ["charts the time before the page was opened", seePast],
+  ["supports keyboard navigation", navigateByKeyboard],
+  ["follows 10,000 records per second", followFastLog],
+  ["lists thousands of logs", checkManyLogs],
+  ["charts the time before the page was opened", checkEarlierHistory],
   ["reports a killed node", loseNode],
-  ["rejects unauthorized requests", keepOut],
+  ["rejects unauthorized requests", checkAccessControl],
 ];
 
 testWith(
   chromium(),
   "the console lets an operator inspect and manage a cluster",
   (t) =>
-    withConsole(async (running) => {
-      const { workspace, cluster } = running;
+    withConsole(async (session) => {
+      const { workspace, cluster } = session;
       const lines = Array.from(
         { length: 50 },
         (_, n) => JSON.stringify({ n, level: n % 10 === 0 ? "error" : "info" }),
@@ -63,15 +63,17 @@ testWith(
       const stdin = `${lines.join("\n")}\n`;
       await workspace.run(["produce", ...cluster.addresses], { stdin });
       for (const [name, step] of STEPS) {
-        if (!await t.step(name, () => step(running))) {
-          await shoot(running.page, "failed");
+        if (!await t.step(name, () => step(session))) {
+          await saveScreenshot(session.page, "failed");
           break;
         }
       }
     }),
 );
 
-async function seeCluster({ page, cluster }: Running): Promise<void> {
+async function checkClusterView(
+  { page, cluster }: ConsoleSession,
+): Promise<void> {
   await page.getByText("All 3 nodes answer; tolerates 1 more failure")
     .waitFor();
   for (const name of cluster.names) {
@@ -82,10 +84,10 @@ async function seeCluster({ page, cluster }: Running): Promise<void> {
   await page.getByText(/^end in 36\d days$/).waitFor();
   await page.getByText("No reader is remembered yet").waitFor();
   await page.getByRole("cell", { name: "default" }).waitFor();
-  await judge(page, "cluster");
+  await checkAccessibility(page, "cluster");
 }
 
-async function planRemoval({ page, cluster }: Running): Promise<void> {
+async function planRemoval({ page, cluster }: ConsoleSession): Promise<void> {
   const leader = await cluster.leader();
   await act(page, leader, "Remove…");
   const dialog = page.getByRole("dialog");
@@ -93,21 +95,21 @@ async function planRemoval({ page, cluster }: Running): Promise<void> {
   await dialog.getByText(/alive/).first().waitFor();
   const remove = dialog.getByRole("button", { name: "Remove" });
   assert.equal(await remove.isDisabled(), true);
-  await judge(page, "remove");
+  await checkAccessibility(page, "remove");
   await page.keyboard.press("Escape");
   await dialog.waitFor({ state: "hidden" });
 }
 
 /** Opens the actions menu of a table row and clicks the item `name`. */
-async function act(page: Page, of: string, name: string): Promise<void> {
-  await page.getByRole("button", { name: `Actions for ${of}` }).click();
+async function act(page: Page, rowName: string, name: string): Promise<void> {
+  await page.getByRole("button", { name: `Actions for ${rowName}` }).click();
   await page.getByRole("button", { name }).click();
 }
 
-async function findLog({ page }: Running): Promise<void> {
+async function findLog({ page }: ConsoleSession): Promise<void> {
   await page.getByRole("link", { name: "Logs" }).click();
   await page.getByRole("row", { name: /^default 50/ }).waitFor();
-  await judge(page, "logs");
+  await checkAccessibility(page, "logs");
   const search = page.getByLabel("Names that begin with");
   await search.fill("x");
   await page.getByText("No log begins with “x”").waitFor();
@@ -115,7 +117,7 @@ async function findLog({ page }: Running): Promise<void> {
   await page.getByRole("link", { name: "default" }).click();
 }
 
-async function findRecords({ page }: Running): Promise<void> {
+async function findRecords({ page }: ConsoleSession): Promise<void> {
   await page.getByText("Live, newest first; 50 records").waitFor();
   const code = page.getByLabel("Where, in JavaScript");
   await code.fill("json.level === ");
@@ -140,7 +142,9 @@ async function findRecords({ page }: Running): Promise<void> {
  * Checks that JSON numbers keep their digits, and that records appended
  * separately show their own times even when they are read in one batch.
  */
-async function seeExactly({ page, cluster }: Running): Promise<void> {
+async function checkExactValues(
+  { page, cluster }: ConsoleSession,
+): Promise<void> {
   const log = ["--log", "exact"];
   await cluster.run("logs", "create", "exact");
   const order = '{"id":9007199254740993,"price":1.10}';
@@ -157,16 +161,16 @@ async function seeExactly({ page, cluster }: Running): Promise<void> {
     .allTextContents();
   assert.deepEqual(shown.reverse(), seconds);
   await page.getByRole("listitem").last().getByRole("button").click();
-  const whole = await page.locator(".whole pre").textContent();
-  assert.equal(whole, '{\n  "id": 9007199254740993,\n  "price": 1.10\n}');
+  const expanded = await page.locator(".whole pre").textContent();
+  assert.equal(expanded, '{\n  "id": 9007199254740993,\n  "price": 1.10\n}');
   await page.getByRole("link", { name: "Logs" }).first().click();
   await page.getByRole("link", { name: "default" }).click();
 }
 
-async function writeRecord({ page }: Running): Promise<void> {
+async function writeRecord({ page }: ConsoleSession): Promise<void> {
   await page.getByRole("button", { name: "New record" }).click();
   await page.getByLabel("Value").fill('{"by":"me"}');
-  await judge(page, "produce");
+  await checkAccessibility(page, "produce");
   await page.getByRole("button", { name: "Append" }).click();
   await page.getByText("Appended at offset 50").waitFor();
   await page.keyboard.press("Escape");
@@ -174,24 +178,24 @@ async function writeRecord({ page }: Running): Promise<void> {
   await first.getByText('{"by":"me"}').waitFor();
   await first.getByRole("button").click();
   await page.getByText('"by": "me"').waitFor();
-  await judge(page, "records");
+  await checkAccessibility(page, "records");
   await page.getByRole("combobox", { name: "As" }).selectOption("hex");
   await page.getByText("7b 22 62 79 22 3a 22 6d 65 22 7d").first().waitFor();
   await page.getByRole("combobox", { name: "As" }).selectOption("auto");
 }
 
-async function moveCursor({ page }: Running): Promise<void> {
+async function moveCursor({ page }: ConsoleSession): Promise<void> {
   await page.getByRole("link", { name: "Cursors" }).click();
   const none = page.getByText("No reader is remembered yet");
   await none.waitFor();
   await putCursor(page);
-  await judge(page, "cursors");
-  const of = "billing";
-  const says = /never reads 51 records/;
-  await change(page, { of, act: "Delete", says });
+  await checkAccessibility(page, "cursors");
+  const rowName = "billing";
+  const expectedText = /never reads 51 records/;
+  await applyChange(page, { rowName, action: "Delete", expectedText });
   await none.waitFor();
   await putCursor(page);
-  await act(page, of, "Reset…");
+  await act(page, rowName, "Reset…");
   const dialog = page.getByRole("dialog");
   await dialog.getByRole("combobox").selectOption("START_TIME");
   // A browser reports a date such as February 30 as an empty value.
@@ -200,11 +204,11 @@ async function moveCursor({ page }: Running): Promise<void> {
   assert.ok(await dialog.locator("button.danger").isDisabled());
   await dialog.getByRole("button", { name: "Cancel" }).click();
   await dialog.waitFor({ state: "hidden" });
-  await change(page, { of, act: "Reset", says });
+  await applyChange(page, { rowName, action: "Reset", expectedText });
   await page.getByRole("cell", { name: "nothing" }).waitFor();
 }
 
-async function repairJobs({ page }: Running): Promise<void> {
+async function repairJobs({ page }: ConsoleSession): Promise<void> {
   const name = { log: "shop/jobs", queue: "mail/eu" };
   const worker = { worker: "me" };
   await call(page, "Logs/Create", { name: name.log });
@@ -230,11 +234,16 @@ async function repairJobs({ page }: Running): Promise<void> {
   await page.getByText("<i>550</i>").waitFor();
   await page.getByRole("button", { name: "<b>a</b>" }).click();
   await page.locator("pre", { hasText: "<b>a</b>" }).waitFor();
-  await judge(page, "dead-jobs");
-  const confirm = async (button: string, act: string, says: string) => {
+  await checkAccessibility(page, "dead-jobs");
+  const confirm = async (
+    button: string,
+    action: string,
+    expectedText: string,
+  ) => {
     await page.getByRole("button", { name: button }).click();
-    await page.getByRole("dialog").getByRole("button", { name: act }).click();
-    await page.getByText(says).waitFor();
+    await page.getByRole("dialog").getByRole("button", { name: action })
+      .click();
+    await page.getByText(expectedText).waitFor();
   };
   await confirm("Retry job 0", "Retry", "Retried job 0.");
   await page.getByText("No dead jobs.").waitFor();
@@ -246,7 +255,7 @@ async function repairJobs({ page }: Running): Promise<void> {
   await page.getByRole("link", { name: "Queues" }).first().click();
   await page.getByRole("row", { name: /^mail\/eu shop\/jobs 1 1 0 0 0 2 #3/ })
     .waitFor();
-  await judge(page, "queues");
+  await checkAccessibility(page, "queues");
   await call(page, "Logs/Delete", { name: name.log });
   await call(page, "Logs/Delete", { name: `${name.log}.dead` });
 }
@@ -258,7 +267,7 @@ async function call(page: Page, name: string, request: object): Promise<void> {
       method: "POST",
       headers: { "content-type": "application/json" },
       body: body ?? "",
-    }).then((answer) => answer.text()), [name, JSON.stringify(request)]);
+    }).then((response) => response.text()), [name, JSON.stringify(request)]);
 }
 
 async function putCursor(page: Page): Promise<void> {
@@ -272,96 +281,113 @@ async function putCursor(page: Page): Promise<void> {
  * A change to make through a confirmation dialog, and what the dialog must
  * show.
  */
-interface ChangeSeen {
+interface DialogChange {
   /** The name of the row whose actions menu is opened. */
-  readonly of: string;
+  readonly rowName: string;
   /** The menu item to click. */
-  readonly act: string;
+  readonly action: string;
   /** A form field to fill in. */
   readonly fill?: readonly [label: string, value: string];
   /** Text that the dialog's preview must contain. */
-  readonly says: RegExp;
+  readonly expectedText: RegExp;
   /** Whether the confirmation button must be disabled. */
-  readonly isRefused?: boolean;
+  readonly isRejected?: boolean;
 }
 
 /**
  * Opens a confirmation dialog and checks its preview. Confirms the change, or
  * cancels it if it is expected to be rejected.
  */
-async function change(page: Page, seen: ChangeSeen): Promise<void> {
-  const { of, act: name, fill, says, isRefused = false } = seen;
-  await act(page, of, `${name}…`);
+async function applyChange(page: Page, options: DialogChange): Promise<void> {
+  const { rowName, action: name, fill, expectedText, isRejected = false } =
+    options;
+  await act(page, rowName, `${name}…`);
   const dialog = page.getByRole("dialog");
   if (fill !== undefined) await dialog.getByLabel(fill[0]).fill(fill[1]);
-  await dialog.getByText(says).first().waitFor();
-  await judge(page, `${name.split(" ")[0]}-${of}`);
+  await dialog.getByText(expectedText).first().waitFor();
+  await checkAccessibility(page, `${name.split(" ")[0]}-${rowName}`);
   const button = dialog.locator("button.danger");
-  assert.equal(await button.isDisabled(), isRefused, `${name} ${of}`);
-  await (isRefused ? dialog.getByRole("button", { name: "Cancel" }) : button)
+  assert.equal(await button.isDisabled(), isRejected, `${name} ${rowName}`);
+  await (isRejected ? dialog.getByRole("button", { name: "Cancel" }) : button)
     .click();
   await dialog.waitFor({ state: "hidden" });
 }
 
-async function drainNode({ page, cluster }: Running): Promise<void> {
+async function drainNode({ page, cluster }: ConsoleSession): Promise<void> {
   await page.getByRole("link", { name: "Cluster" }).click();
-  const of = await cluster.leader();
-  const says = /2 of 3 reachable, 2 needed, tolerates 0 more failures/;
-  await change(page, { of, act: "Drain", says });
-  const row = page.getByRole("row", { name: of });
+  const rowName = await cluster.leader();
+  const expectedText = /2 of 3 reachable, 2 needed, tolerates 0 more failures/;
+  await applyChange(page, { rowName, action: "Drain", expectedText });
+  const row = page.getByRole("row", { name: rowName });
   await row.getByText("drained").waitFor();
-  assert.notEqual(await cluster.leader(), of);
-  await judge(page, "drained");
-  await act(page, of, "Take back into service");
+  assert.notEqual(await cluster.leader(), rowName);
+  await checkAccessibility(page, "drained");
+  await act(page, rowName, "Take back into service");
   await row.getByText("voter").waitFor();
   await page.getByRole("link", { name: "History" }).click();
-  await page.getByText(`drained ${of}`).first().waitFor();
+  await page.getByText(`drained ${rowName}`).first().waitFor();
 }
 
-async function changeLogs({ page, workspace, cluster }: Running) {
+async function changeLogs({ page, workspace, cluster }: ConsoleSession) {
   await page.getByRole("link", { name: "Logs" }).click();
   await page.getByRole("button", { name: "New log" }).click();
   await page.getByLabel("Name", { exact: true }).fill("old");
   await page.getByLabel("no older than").fill("2d");
-  await judge(page, "create");
+  await checkAccessibility(page, "create");
   await page.getByRole("button", { name: "Create" }).click();
   await page.getByText("0 records, 0 B; keeps 2 days").waitFor();
   const produce = ["produce", "--log", "old", ...cluster.addresses];
   await workspace.run(produce, { stdin: "x\n".repeat(10) });
-  const of = "old";
+  const rowName = "old";
   const limit = "Change what it keeps";
-  await change(page, {
-    ...{ of, act: "Trim", says: /^4 records/ },
+  await applyChange(page, {
+    ...{ rowName, action: "Trim", expectedText: /^4 records/ },
     fill: ["Records below offset", "4"],
   });
   await page.getByText("6 records, offsets 4 to 9").waitFor();
   // The dialog fetches its preview only once, so the records must be old enough
   // by then.
-  const preview = ["logs", "set", of, "--retention-age", "1s", "--dry-run"];
+  const preview = [
+    "logs",
+    "set",
+    rowName,
+    "--retention-age",
+    "1s",
+    "--dry-run",
+  ];
   await until("the records are older than 1 s", async () => {
     const { stdout } = await workspace.run([...preview, ...cluster.addresses]);
     return stdout.includes("6 records");
   });
-  await change(page, {
-    ...{ of, act: limit, says: /^6 records/ },
+  await applyChange(page, {
+    ...{ rowName, action: limit, expectedText: /^6 records/ },
     fill: ["no older than", "1s"],
   });
   await page.getByText("0 records, 0 B; keeps 1 s").waitFor();
-  await change(page, { of, act: "Delete", says: /Nothing is lost/ });
+  await applyChange(page, {
+    rowName,
+    action: "Delete",
+    expectedText: /Nothing is lost/,
+  });
   await page.getByRole("link", { name: "default" }).click();
-  await change(page, {
-    ...{ of: "default", act: limit, says: /^Nothing goes now/ },
+  await applyChange(page, {
+    ...{ rowName: "default", action: limit, expectedText: /^Nothing goes now/ },
     fill: ["no older than", "7d"],
   });
   await page.getByText("51 records, offsets 0 to 50").waitFor();
   await page.getByText("keeps 7 days").waitFor();
-  const says = /requests that do not name a log/;
-  await change(page, { of: "default", act: "Delete", says, isRefused: true });
+  const expectedText = /requests that do not name a log/;
+  await applyChange(page, {
+    rowName: "default",
+    action: "Delete",
+    expectedText,
+    isRejected: true,
+  });
   await page.getByRole("link", { name: "Logs" }).first().click();
   assert.equal(await page.getByRole("link", { name: "old" }).count(), 0);
 }
 
-async function useKeys({ page }: Running): Promise<void> {
+async function navigateByKeyboard({ page }: ConsoleSession): Promise<void> {
   await page.keyboard.press("2");
   await page.getByRole("link", { name: "default" }).press("Enter");
   await page.getByRole("listitem").first().getByRole("button").focus();
@@ -378,7 +404,9 @@ async function useKeys({ page }: Running): Promise<void> {
  * Produces 30,000 records while the page follows the log, and checks that the
  * list stays bounded.
  */
-async function flood({ page, workspace, cluster }: Running): Promise<void> {
+async function followFastLog(
+  { page, workspace, cluster }: ConsoleSession,
+): Promise<void> {
   await page.getByText("Live, newest first; 51 records").waitFor();
   await page.evaluate(`
     globalThis.longestMs = 0;
@@ -397,13 +425,13 @@ async function flood({ page, workspace, cluster }: Running): Promise<void> {
  * Creates many logs, then checks paging, sorting and searching for the last
  * one.
  */
-async function seeManyLogs({ page, workspace, cluster }: Running) {
-  await using client = clientOf(cluster, workspace.path("config"));
+async function checkManyLogs({ page, workspace, cluster }: ConsoleSession) {
+  await using client = connect(cluster, workspace.path("config"));
   let next = 0;
   const create = async () => {
     while (next < LOG_COUNT) await createLog(client, `many/${next++}`);
   };
-  await Promise.all(Array.from({ length: CREATED_TOGETHER }, create));
+  await Promise.all(Array.from({ length: CREATE_CONCURRENCY }, create));
   await page.getByRole("link", { name: "Cluster" }).click();
   await page.evaluate("longestMs = 0");
   const sinceMs = performance.now();
@@ -413,7 +441,7 @@ async function seeManyLogs({ page, workspace, cluster }: Running) {
   await page.getByRole("button", { name: "Show 300" }).click();
   await page.getByText("The first 300 by name").waitFor();
   const search = page.getByLabel("Names that begin with");
-  await shoot(page, "many");
+  await saveScreenshot(page, "many");
   // Role queries are slow on a large table, so use CSS selectors here.
   await page.locator(".sort", { hasText: "Size" }).click();
   await page.locator("tbody tr:first-child a[href='#logs/default']").waitFor();
@@ -421,7 +449,7 @@ async function seeManyLogs({ page, workspace, cluster }: Running) {
   const last = `many/${LOG_COUNT - 1}`;
   await search.pressSequentially(last);
   await page.getByRole("row").nth(1).getByText(last).waitFor();
-  if (LOG_COUNT > LOG_COUNT_DEFAULT) await sayFigures(page, listMs);
+  if (LOG_COUNT > LOG_COUNT_DEFAULT) await printPageStats(page, listMs);
   await page.getByRole("link", { name: last }).click();
   await page.getByText("There is nothing here yet").waitFor();
 }
@@ -437,7 +465,7 @@ async function createLog(client: ProglogClient, name: string): Promise<void> {
   }
 }
 
-async function sayFigures(page: Page, listMs: number): Promise<void> {
+async function printPageStats(page: Page, listMs: number): Promise<void> {
   const session = await page.context().newCDPSession(page);
   await session.send("HeapProfiler.collectGarbage");
   const { usedSize } = await session.send("Runtime.getHeapUsage");
@@ -449,7 +477,7 @@ async function sayFigures(page: Page, listMs: number): Promise<void> {
   );
 }
 
-function clientOf(cluster: Cluster, config: string): ProglogClient {
+function connect(cluster: Cluster, config: string): ProglogClient {
   return createClient({
     addrs: cluster.names.map((name) => cluster.agent(name).address[1]!),
     tls: {
@@ -462,7 +490,7 @@ function clientOf(cluster: Cluster, config: string): ProglogClient {
 
 /** Produces 1,000 records ten times per second for three seconds. */
 async function produceEvenly(cluster: Cluster, config: string): Promise<void> {
-  const client = clientOf(cluster, config);
+  const client = connect(cluster, config);
   const record = JSON.stringify({ text: "x".repeat(80) });
   const records = Array.from({ length: 1_000 }, () => record);
   for (let n = 0; n < 30; n++) {
@@ -477,7 +505,7 @@ async function produceEvenly(cluster: Cluster, config: string): Promise<void> {
  * Reloads the page and checks that charts and history cover the time before, as
  * an operator needs after an incident.
  */
-async function seePast({ page }: Running): Promise<void> {
+async function checkEarlierHistory({ page }: ConsoleSession): Promise<void> {
   const openedMs = Date.now();
   await page.getByRole("link", { name: "Cluster" }).click();
   await page.reload();
@@ -491,9 +519,9 @@ async function seePast({ page }: Running): Promise<void> {
   await page.getByText(/^root created the log many/).first().waitFor();
 }
 
-async function loseNode({ page, cluster }: Running): Promise<void> {
+async function loseNode({ page, cluster }: ConsoleSession): Promise<void> {
   const dead = await cluster.leader();
-  await cluster.agent(dead).end("SIGKILL");
+  await cluster.agent(dead).stop("SIGKILL");
   await page.getByRole("link", { name: "Cluster" }).click();
   await page.getByText(`${dead} silent; tolerates 0 more failures`).waitFor();
   await page.getByText(`${dead} is unreachable at`).first().waitFor();
@@ -503,10 +531,12 @@ async function loseNode({ page, cluster }: Running): Promise<void> {
   await page.getByText(`took over from ${dead}`).first().waitFor();
   await page.getByText(`the process of ${dead} ended without a log line`)
     .first().waitFor();
-  await judge(page, "history");
+  await checkAccessibility(page, "history");
 }
 
-async function keepOut({ url, page }: Running): Promise<void> {
+async function checkAccessControl(
+  { url, page }: ConsoleSession,
+): Promise<void> {
   const { origin, port } = new URL(url);
   const status = async (init: RequestInit, target = origin) => {
     const response = await fetch(target, { redirect: "manual", ...init });
@@ -523,8 +553,8 @@ async function keepOut({ url, page }: Running): Promise<void> {
   const [cookie] = await page.context().cookies();
   const headers = { cookie: `${cookie!.name}=${cookie!.value}` };
   assert.equal(await status({ headers }), 200);
-  const stranger = { ...headers, origin: "http://stranger.example" };
-  assert.equal(await status({ headers: stranger }), 403);
+  const foreignOrigin = { ...headers, origin: "http://stranger.example" };
+  assert.equal(await status({ headers: foreignOrigin }), 403);
   const other = await fetchAsHost(`stranger.example:${port}`, {
     port: Number(port),
     cookie: headers.cookie,

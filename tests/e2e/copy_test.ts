@@ -37,10 +37,10 @@ Deno.test("copy --follow resumes after being killed, without loss or duplicates"
       keyFile: path("root-client-key.pem"),
       caFile: path("ca.pem"),
     };
-    const clientOf = ({ rpcPort }: typeof here) =>
+    const connect = ({ rpcPort }: typeof here) =>
       createClient({ addrs: [`127.0.0.1:${rpcPort}`], tls });
-    await using source = clientOf(here);
-    await using target = clientOf(there);
+    await using source = connect(here);
+    await using target = connect(there);
     await source.logs.create("orders");
     await target.logs.create("orders");
     const writer = workspace.spawn(
@@ -48,7 +48,7 @@ Deno.test("copy --follow resumes after being killed, without loss or duplicates"
       { stdin: "" },
     );
     // Drain the output, or the producer would block once the pipe is full.
-    const said = [writer.stdout, writer.stderr].map((stream) =>
+    const outputs = [writer.stdout, writer.stderr].map((stream) =>
       new Response(stream).text()
     );
     const lines = writer.stdin.getWriter();
@@ -59,30 +59,30 @@ Deno.test("copy --follow resumes after being killed, without loss or duplicates"
     };
     for (let kills = 0; kills < KILLS; kills++) {
       const mirror = workspace.spawn([...COPY, "--follow"]);
-      const before = await endOf(target);
+      const before = await fetchNextOffset(target);
       await until("the copy has grown by more than 50 records", async () => {
         await write();
-        return await endOf(target) > before + 50;
+        return await fetchNextOffset(target) > before + 50;
       }, GROWS_WITHIN_MS);
       mirror.kill("SIGKILL");
       await mirror.output();
     }
     await lines.close();
-    const [, problems = ""] = await Promise.all(said);
+    const [, problems = ""] = await Promise.all(outputs);
     assert.equal((await writer.status).code, 0, problems);
     const last = JSON.parse(await run(...COPY, "--json"));
     assert.equal(last.next_offset, written);
-    const original = await valuesOf(source);
+    const original = await readValues(source);
     assert.equal(original.length, written);
-    assert.deepEqual(await valuesOf(target), original);
+    assert.deepEqual(await readValues(target), original);
   });
 });
 
-async function endOf({ logs }: ProglogClient): Promise<number> {
+async function fetchNextOffset({ logs }: ProglogClient): Promise<number> {
   return (await logs.describe("orders")).nextOffset;
 }
 
-async function valuesOf(client: ProglogClient): Promise<string[]> {
+async function readValues(client: ProglogClient): Promise<string[]> {
   const records = client.records({ log: "orders", start: "earliest" });
   const values = await Array.fromAsync(records, ({ value }) => value);
   return values.map((value) => new TextDecoder().decode(value));
@@ -109,22 +109,31 @@ Deno.test("copy with a pattern copies every matching log, and --follow picks up 
     await run("logs", "create", "orders/asia");
     await run("produce", "--log", "orders/asia", "new");
     await run("produce", "--log", "orders/us", "more");
-    const isThere = async (log: string, text: string) =>
+    const hasContent = async (log: string, text: string) =>
       (await run("consume", "--log", log)).stdout === text;
-    await until("the new log is copied", () => isThere("copies/asia", "new\n"));
+    await until(
+      "the new log is copied",
+      () => hasContent("copies/asia", "new\n"),
+    );
     await until(
       "the new record of an existing log is copied",
-      () => isThere("copies/us", "of orders/us\nmore\n"),
+      () => hasContent("copies/us", "of orders/us\nmore\n"),
     );
     mirror.kill("SIGTERM");
     const { code } = await mirror.output();
     assert.equal(code, 0);
 
-    const again = await run("copy", "--from", "*", "--to", "all/*");
-    assert.match(again.stderr, /the target also matches the pattern/);
-    const one = await run("copy", "--from", "orders/*", "--to", "all");
+    const overlapping = await run("copy", "--from", "*", "--to", "all/*");
+    assert.match(overlapping.stderr, /the target also matches the pattern/);
+    const missingWildcard = await run(
+      "copy",
+      "--from",
+      "orders/*",
+      "--to",
+      "all",
+    );
     assert.match(
-      one.stderr,
+      missingWildcard.stderr,
       /--from and --to must each contain exactly one \*/,
     );
   }));

@@ -15,10 +15,10 @@ Deno.test("an agent killed during produce keeps every acknowledged line, once an
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     const first = lines("first", LINES);
-    const whole = await workspace.run(["produce", ...agent.address], {
+    const firstRun = await workspace.run(["produce", ...agent.address], {
       stdin: first,
     });
-    assert.equal(whole.code, 0, whole.stderr);
+    assert.equal(firstRun.code, 0, firstRun.stderr);
 
     const acknowledged = await produceUntilKilled(workspace, agent);
     assert.ok(acknowledged > 0, "nothing was acknowledged before the kill");
@@ -47,7 +47,7 @@ Deno.test("produce continues across an agent's kill and restart without loss or 
       const size = await dataSize(workspace.path("node1"));
       return size > 1_000_000;
     });
-    await agent.end("SIGKILL");
+    await agent.stop("SIGKILL");
     const restarted = await workspace.agent({ rpcPort: agent.rpcPort });
     const produced = await producing;
     assert.equal(produced.code, 0, produced.stderr);
@@ -81,7 +81,7 @@ async function produceUntilKilled(
     const text of producing.stdout.pipeThrough(new TextDecoderStream())
   ) {
     stdout += text;
-    killed ??= agent.end("SIGKILL");
+    killed ??= agent.stop("SIGKILL");
   }
   await killed;
   const { code } = await producing.status;

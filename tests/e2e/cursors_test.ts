@@ -46,7 +46,7 @@ class Reader {
     return this.printed.at(-1) ?? -1;
   }
 
-  async end(signal: "SIGKILL" | "SIGTERM"): Promise<void> {
+  async stop(signal: "SIGKILL" | "SIGTERM"): Promise<void> {
     this.#child.kill(signal);
     await this.#child.status;
     await this.#reading;
@@ -78,18 +78,18 @@ Deno.test("consume --cursor takes over from a killed reader and survives a kille
         ),
     );
     assert.deepEqual(second.printed, []);
-    await first.end("SIGKILL");
+    await first.stop("SIGKILL");
     await until("the second reader takes over", () => second.last === 9);
     assert.deepEqual(second.printed, [5, 6, 7, 8, 9]);
     const leader = await cluster.leader();
-    await cluster.agent(leader).end("SIGKILL");
+    await cluster.agent(leader).stop("SIGKILL");
     await produce(5);
     await until(
       "the reader is at offset 14",
       () => Promise.resolve(second.last === 14),
     );
     assert.deepEqual(second.printed, [5, 6, 7, 8, 9, 10, 11, 12, 13, 14]);
-    await second.end("SIGTERM");
+    await second.stop("SIGTERM");
     const args = ["cursors", ...cluster.addresses, "--json"];
     const { stdout } = await workspace.run(args);
     const { cursors: [cursor] } = JSON.parse(stdout);
@@ -108,7 +108,7 @@ Deno.test("consume --exec commits a record whose command succeeds after SIGTERM"
       "the command is running",
       () => Promise.resolve(reader.last === 1),
     );
-    await reader.end("SIGTERM");
+    await reader.stop("SIGTERM");
     assert.deepEqual(reader.printed, [0, 1]);
     const cursors = ["cursors", ...cluster.addresses, "--json"];
     const { stdout } = await workspace.run(cursors);

@@ -13,7 +13,7 @@ Deno.test("an agent survives a flipped bit in an old segment, and log repair fix
     const data = workspace.path("node1");
     await copySegments(data, workspace.path("backup"));
 
-    await t("the agent restarts without a checkpoint", async () => {
+    await phase("the agent restarts without a checkpoint", async () => {
       await flipBit(data);
       await Deno.remove(`${data}/groups/0/checkpoint`);
       const agent = await restart();
@@ -23,13 +23,13 @@ Deno.test("an agent survives a flipped bit in an old segment, and log repair fix
       });
       const read = await workspace.run(["consume", ...agent.address]);
       assert.match(read.stderr, /position \d+ of .*segment/);
-      const behind = ["consume", "--offset", "300", ...agent.address];
-      assert.ok((await run(behind)).stdout.length > 100_000);
+      const pastDamage = ["consume", "--offset", "300", ...agent.address];
+      assert.ok((await run(pastDamage)).stdout.length > 100_000);
       await run(["produce", ...agent.address], "one more\n");
-      await agent.end("SIGTERM");
+      await agent.stop("SIGTERM");
     });
 
-    await t("log repair restores the segment from a backup", async () => {
+    await phase("log repair restores the segment from a backup", async () => {
       const lost = await workspace.run(["log", "repair", data]);
       assert.equal(lost.code, 1, lost.stdout);
       assert.match(lost.stdout, /^lost/m);
@@ -41,16 +41,16 @@ Deno.test("an agent survives a flipped bit in an old segment, and log repair fix
       await run(["log", "verify", data]);
     });
 
-    await t("retention deletes the damaged segment", async () => {
+    await phase("retention deletes the damaged segment", async () => {
       const damaged = await flipBit(data);
       const agent = await restart(["--retention-bytes", "250KB"]);
       await until("the damaged segment is deleted", () => {
-        return !segmentsOf(data).includes(damaged);
+        return !listSegments(data).includes(damaged);
       });
-      assert.equal(await agent.end("SIGTERM"), 0);
+      assert.equal(await agent.stop("SIGTERM"), 0);
     });
 
-    await t(
+    await phase(
       "a joining node catches up once the damaged segment is trimmed",
       async () => {
         await flipBit(data);
@@ -71,8 +71,8 @@ Deno.test("an agent survives a flipped bit in an old segment, and log repair fix
           const status = await run(["status", "node1", ...agent.address]);
           return /node2 .*up to date/.test(status.stdout);
         });
-        await second.end("SIGTERM");
-        await agent.end("SIGTERM");
+        await second.stop("SIGTERM");
+        await agent.stop("SIGTERM");
       },
     );
 
@@ -94,9 +94,9 @@ Deno.test("an agent survives a flipped bit in an old segment, and log repair fix
 });
 
 /** Runs one phase of the test and adds its name to any error. */
-async function t(name: string, part: () => Promise<void>): Promise<void> {
+async function phase(name: string, run: () => Promise<void>): Promise<void> {
   try {
-    await part();
+    await run();
   } catch (cause) {
     throw new Error(`Phase failed: ${name}`, { cause });
   }
@@ -112,7 +112,7 @@ async function fill(workspace: Workspace) {
     });
     assert.equal(produced.code, 0, produced.stderr);
   }
-  await agent.end("SIGKILL");
+  await agent.stop("SIGKILL");
   return agent;
 }
 
@@ -121,7 +121,7 @@ function lines(count: number): string {
   return `${bytes.toHex()}\n`.repeat(count);
 }
 
-function segmentsOf(data: string): string[] {
+function listSegments(data: string): string[] {
   const directory = `${data}/groups/0/log`;
   return [...Deno.readDirSync(directory)]
     .map(({ name }) => name)
@@ -133,7 +133,7 @@ function segmentsOf(data: string): string[] {
 async function copySegments(data: string, backup: string): Promise<void> {
   const directory = `${backup}/groups/0/log`;
   await Deno.mkdir(directory, { recursive: true });
-  for (const path of segmentsOf(data).slice(0, -1)) {
+  for (const path of listSegments(data).slice(0, -1)) {
     await Deno.copyFile(path, `${directory}/${path.split("/").at(-1)}`);
   }
 }
@@ -143,7 +143,7 @@ async function copySegments(data: string, backup: string): Promise<void> {
  * segment.
  */
 async function flipBit(data: string): Promise<string> {
-  const [, second = ""] = segmentsOf(data);
+  const [, second = ""] = listSegments(data);
   const bytes = await Deno.readFile(second);
   const at = bytes.length >> 1;
   bytes[at] = (bytes[at] ?? 0) ^ 1;

@@ -13,13 +13,15 @@ const LINES = 500_000;
 const root = join(import.meta.dirname ?? ".", "..", "..");
 
 await Workspace.use(async (workspace) => {
-  say("proglog certs init");
+  printCommand("proglog certs init");
   const gossipPorts = [await freePort(), await freePort(), await freePort()];
   const agents = await Promise.all(gossipPorts.map((gossipPort, n) => {
     const seeds = gossipPorts.filter((port) => port !== gossipPort)
       .flatMap((port) => ["--join", `127.0.0.1:${port}`]);
     const args = ["--bootstrap-expect", "3", ...seeds];
-    say(["proglog agent --node-name", `node-${n + 1}`, ...args].join(" "));
+    printCommand(
+      ["proglog agent --node-name", `node-${n + 1}`, ...args].join(" "),
+    );
     return workspace.agent({ name: `node-${n + 1}`, gossipPort, args });
   }));
   const addresses = agents.flatMap((agent) => agent.address);
@@ -31,22 +33,22 @@ await Workspace.use(async (workspace) => {
     "the three nodes have formed a cluster",
     async () => (await servers()).length === 3,
   );
-  say("proglog servers");
-  show(await workspace.run(["servers", ...addresses]));
+  printCommand("proglog servers");
+  printOutput(await workspace.run(["servers", ...addresses]));
 
   const file = await Deno.readTextFile(join(root, "README.md"));
-  say("proglog produce < README.md");
-  show(await workspace.run(["produce", ...addresses], { stdin: file }));
+  printCommand("proglog produce < README.md");
+  printOutput(await workspace.run(["produce", ...addresses], { stdin: file }));
 
-  const leader = (await servers()).find((one: { is_leader: boolean }) =>
-    one.is_leader
+  const leader = (await servers()).find((server: { is_leader: boolean }) =>
+    server.is_leader
   );
-  const doomed = agents.find((agent) =>
+  const leaderAgent = agents.find((agent) =>
     leader.rpc_addr.endsWith(`:${agent.rpcPort}`)
   );
-  const survivors = agents.filter((agent) => agent !== doomed);
+  const survivors = agents.filter((agent) => agent !== leaderAgent);
   const lines = Array.from({ length: LINES }, (_, n) => `line ${n}\n`).join("");
-  say(`seq ${LINES} | proglog produce --json`);
+  printCommand(`seq ${LINES} | proglog produce --json`);
   const producing = workspace.run(
     ["produce", "--json", "--timeout", "30s", ...addresses],
     { stdin: lines },
@@ -59,14 +61,14 @@ await Workspace.use(async (workspace) => {
     ]);
     return Number(JSON.parse(status.stdout).logs[0].next_offset) > 1_000;
   });
-  say(`kill -9 the leader, ${leader.id}, in the middle of it`);
-  await doomed?.end("SIGKILL");
+  printCommand(`kill -9 the leader, ${leader.id}, in the middle of it`);
+  await leaderAgent?.stop("SIGKILL");
   const produced = await producing;
   if (produced.code !== 0) throw new Error(produced.stderr);
   console.log("every line was acknowledged");
 
   const survivor = survivors[0]?.address ?? [];
-  say("proglog consume");
+  printCommand("proglog consume");
   const consumed = await workspace.run(["consume", ...survivor]);
   if (consumed.stdout !== file + lines) {
     throw new Error(`the output differs from the input: ${consumed.stderr}`);
@@ -75,8 +77,8 @@ await Workspace.use(async (workspace) => {
     const { stdout } = await workspace.run(["servers", ...survivor]);
     return stdout.includes("FAILED");
   });
-  say("proglog servers");
-  show(await workspace.run(["servers", ...survivor]));
+  printCommand("proglog servers");
+  printOutput(await workspace.run(["servers", ...survivor]));
   console.log(
     `\n${
       consumed.stdout.split("\n").length - 1
@@ -84,10 +86,10 @@ await Workspace.use(async (workspace) => {
   );
 });
 
-function say(command: string): void {
+function printCommand(command: string): void {
   console.log(`\n$ ${command}`);
 }
 
-function show(result: { stdout: string; stderr: string }): void {
+function printOutput(result: { stdout: string; stderr: string }): void {
   console.log((result.stdout + result.stderr).trimEnd());
 }

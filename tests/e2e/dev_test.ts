@@ -6,7 +6,7 @@ import { FIRST_PORT } from "../support/thread_id.ts";
 import { program, until, Workspace } from "./support/process.ts";
 
 /** A generous timeout, because three agents start at once on a busy machine. */
-const PATIENCE_MS = 60_000;
+const OUTPUT_TIMEOUT_MS = 60_000;
 
 Deno.test("dev survives the loss of an agent, rejects a second instance, and stops on SIGINT", async () => {
   await Workspace.use(async (workspace) => {
@@ -17,21 +17,21 @@ Deno.test("dev survives the loss of an agent, rejects a second instance, and sto
       "--base-port",
       `${FIRST_PORT}`,
     ];
-    const first = new Running(workspace.spawn(args));
+    const first = new CapturedProcess(workspace.spawn(args));
     try {
-      await tryOut(workspace, args, first);
+      await checkDevCluster(workspace, args, first);
     } finally {
-      await first.end();
+      await first.stop();
     }
   });
 });
 
-async function tryOut(
+async function checkDevCluster(
   workspace: Workspace,
   args: string[],
-  first: Running,
+  first: CapturedProcess,
 ): Promise<void> {
-  await first.untilSaid("Three agents are running");
+  await first.untilPrinted("Three agents are running");
 
   const second = await workspace.run(args);
   assert.equal(second.code, 1);
@@ -42,13 +42,13 @@ async function tryOut(
   );
 
   await killAgent(workspace.path("dev/node-2"));
-  await first.untilSaid("node-2 exited; the cluster works as long as");
+  await first.untilPrinted("node-2 exited; the cluster works as long as");
   const client = { env: { CONFIG_DIR: workspace.path("dev/config") } };
   const addr = ["--addr", `127.0.0.1:${args[4]}`];
   const produced = await workspace.run(["produce", "x", ...addr], client);
   assert.equal(produced.stdout, "0\n", produced.stderr);
 
-  assert.equal(await first.end(), 0);
+  assert.equal(await first.stop(), 0);
   assert.doesNotMatch(first.text, /node-[13] exited/);
 }
 
@@ -60,7 +60,7 @@ testWith(
       const directory = workspace.path("dev");
       const port = `${FIRST_PORT}`;
       const args = ["dev", "--dir", directory, "--base-port", port];
-      const terminal = new Running(
+      const terminal = new CapturedProcess(
         new Deno.Command("script", {
           args: ["-qec", [...program(), ...args].join(" "), "/dev/null"],
           env: { PROGLOG_RUNTIME_DIR: workspace.path("run") },
@@ -70,28 +70,30 @@ testWith(
         }).spawn(),
       );
       try {
-        await terminal.untilSaid("Three agents are running");
+        await terminal.untilPrinted("Three agents are running");
         const keys = terminal.child.stdin.getWriter();
         const press = (key: string) =>
           keys.write(new TextEncoder().encode(key));
         const areRunning = (count: number) => async () =>
-          (await agentsIn(directory)).length === count;
+          (await findAgentPids(directory)).length === count;
         await press("2");
-        await terminal.untilSaid("node-2 was killed; press 2 to restart it");
+        await terminal.untilPrinted("node-2 was killed; press 2 to restart it");
         await until("two agents are running", areRunning(2));
         await press("2");
-        await terminal.untilSaid("node-2 is restarting");
+        await terminal.untilPrinted("node-2 is restarting");
         await until("three agents are running", areRunning(3));
         keys.releaseLock();
         terminal.child.kill("SIGKILL");
         await until(
           "no agent is running",
-          async () => (await agentsIn(directory)).length === 0,
+          async () => (await findAgentPids(directory)).length === 0,
         );
       } finally {
-        for (const pid of await agentsIn(directory)) Deno.kill(pid, "SIGKILL");
+        for (const pid of await findAgentPids(directory)) {
+          Deno.kill(pid, "SIGKILL");
+        }
         await terminal.child.stdin.close().catch(() => undefined);
-        await terminal.end();
+        await terminal.stop();
       }
     });
   },
@@ -102,7 +104,7 @@ testWith(
  * dev`, so its PID has to be looked up.
  */
 async function killAgent(dataDirectory: string): Promise<void> {
-  const [pid] = await agentsIn(dataDirectory);
+  const [pid] = await findAgentPids(dataDirectory);
   assert.ok(pid, `no agent uses ${dataDirectory}`);
   Deno.kill(pid, "SIGKILL");
 }
@@ -111,24 +113,24 @@ async function killAgent(dataDirectory: string): Promise<void> {
  * Returns the PIDs of the agents whose data directory is `directory` or inside
  * it.
  */
-async function agentsIn(directory: string): Promise<number[]> {
+async function findAgentPids(directory: string): Promise<number[]> {
   const found: number[] = [];
   for await (const { name } of Deno.readDir("/proc")) {
     if (!/^\d+$/.test(name)) continue;
     const line = await Deno.readTextFile(`/proc/${name}/cmdline`).catch(() =>
       ""
     );
-    const words = line.split("\0");
-    const isThere = words.some((word) =>
-      word === directory || word.startsWith(`${directory}/`)
+    const args = line.split("\0");
+    const usesDirectory = args.some((arg) =>
+      arg === directory || arg.startsWith(`${directory}/`)
     );
-    if (words.includes("agent") && isThere) found.push(Number(name));
+    if (args.includes("agent") && usesDirectory) found.push(Number(name));
   }
   return found;
 }
 
 /** A child process and its combined stdout and stderr. */
-class Running {
+class CapturedProcess {
   readonly child: Deno.ChildProcess;
   text = "";
   readonly #reading: Promise<unknown>;
@@ -140,15 +142,19 @@ class Running {
     );
   }
 
-  untilSaid(text: string): Promise<void> {
-    const hasSaid = () => this.text.includes(text);
-    return until(`the output contains "${text}"`, hasSaid, PATIENCE_MS);
+  untilPrinted(text: string): Promise<void> {
+    const hasPrinted = () => this.text.includes(text);
+    return until(
+      `the output contains "${text}"`,
+      hasPrinted,
+      OUTPUT_TIMEOUT_MS,
+    );
   }
 
   /**
    * Sends SIGINT if the process is still running, and returns its exit code.
    */
-  async end(): Promise<number> {
+  async stop(): Promise<number> {
     try {
       this.child.kill("SIGINT");
     } catch (error) {

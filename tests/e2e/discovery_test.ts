@@ -33,7 +33,7 @@ testWith(
       await Workspace.use(async (workspace) => {
         await renewCertificates(workspace, network);
         const cluster = await Cluster.prepare(workspace, {
-          place: (name) => network.place(name),
+          location: (name) => network.location(name),
           args: (name) => [
             ...["--join", `srv:${SERVICE}`, "--bootstrap-expect", "3"],
             ...["--http-addr", `0.0.0.0:${HTTP_PORT}`],
@@ -45,7 +45,7 @@ testWith(
         try {
           await Promise.all(NODES.map((name) => cluster.launch(name)));
           await cluster.untilVoters(NODES);
-          await balance(cluster, network);
+          await checkLoadBalancers(cluster, network);
         } finally {
           await dns.stop();
         }
@@ -68,7 +68,7 @@ async function startDns(
   cluster: Cluster,
   network: Network,
 ): Promise<NameServer> {
-  const { host, namespace = "" } = network.place(DNS);
+  const { host, namespace = "" } = network.location(DNS);
   const dns = await NameServer.start({
     host,
     namespace,
@@ -79,9 +79,11 @@ async function startDns(
     }),
   });
   await dns.publish({
-    hosts: NODES.map((name) => [`${name}.${ZONE}`, network.place(name).host]),
+    hosts: NODES.map((
+      name,
+    ) => [`${name}.${ZONE}`, network.location(name).host]),
   });
-  network.resolveAt(host);
+  network.setNameServer(host);
   return dns;
 }
 
@@ -89,11 +91,14 @@ async function startDns(
  * Starts both load balancers, and produces through them before and after a node
  * is killed.
  */
-async function balance(cluster: Cluster, network: Network): Promise<void> {
+async function checkLoadBalancers(
+  cluster: Cluster,
+  network: Network,
+): Promise<void> {
   const { workspace } = cluster;
-  const { host, namespace = "" } = network.place(BALANCER);
+  const { host, namespace = "" } = network.location(BALANCER);
   const file = workspace.path("haproxy.cfg");
-  await Deno.writeTextFile(file, await configuration(cluster));
+  await Deno.writeTextFile(file, await haproxyConfig(cluster));
   const inside = ["netns", "exec", namespace];
   const child = new Deno.Command("ip", {
     args: [...inside, "haproxy", "-db", "-f", file],
@@ -108,8 +113,8 @@ async function balance(cluster: Cluster, network: Network): Promise<void> {
   let log = "";
   const reading = child.stderr.pipeThrough(new TextDecoderStream())
     .pipeTo(new WritableStream({ write: (text) => void (log += text) }));
-  const untilSaid = (what: RegExp) =>
-    until(`HAProxy logs ${what}`, () => what.test(log), 60_000);
+  const untilLogged = (pattern: RegExp) =>
+    until(`HAProxy logs ${pattern}`, () => pattern.test(log), 60_000);
   const produce = async () => {
     for (const port of [...Object.values(PORTS), NGINX_PORT]) {
       const address = ["--addr", `${host}:${port}`, "--timeout", "30s"];
@@ -122,13 +127,13 @@ async function balance(cluster: Cluster, network: Network): Promise<void> {
   try {
     for (const kind of Object.keys(PORTS)) {
       for (const name of ["log1", "log2", "log3"]) {
-        await untilSaid(new RegExp(`${kind}/${name} succeeded`));
+        await untilLogged(new RegExp(`${kind}/${name} succeeded`));
       }
     }
     await produce();
-    await cluster.agent(NODES[0] ?? "").end("SIGKILL");
+    await cluster.agent(NODES[0] ?? "").stop("SIGKILL");
     for (const kind of Object.keys(PORTS)) {
-      await untilSaid(new RegExp(`${kind}/log1 is DOWN`));
+      await untilLogged(new RegExp(`${kind}/log1 is DOWN`));
     }
     await produce();
   } catch (error) {
@@ -148,8 +153,8 @@ async function nginxArguments(cluster: Cluster): Promise<string[]> {
   const { workspace } = cluster;
   const file = workspace.path("nginx.conf");
   const text = await Deno.readTextFile(join(DEPLOY, "nginx/nginx.conf"));
-  const ours = text.replace("listen 8400", `listen ${NGINX_PORT}`);
-  await Deno.writeTextFile(file, withAddresses(cluster, ours));
+  const adapted = text.replace("listen 8400", `listen ${NGINX_PORT}`);
+  await Deno.writeTextFile(file, withAddresses(cluster, adapted));
   const settings = [
     "daemon off",
     "error_log stderr",
@@ -162,7 +167,7 @@ async function nginxArguments(cluster: Cluster): Promise<string[]> {
  * Returns the configuration of deploy/haproxy with the test's addresses and
  * certificate files.
  */
-async function configuration(cluster: Cluster): Promise<string> {
+async function haproxyConfig(cluster: Cluster): Promise<string> {
   const { workspace } = cluster;
   const config = (name: string) => workspace.path(`config/${name}`);
   const pair = ["root-client.pem", "root-client-key.pem"]
@@ -179,12 +184,15 @@ async function configuration(cluster: Cluster): Promise<string> {
 function withAddresses(cluster: Cluster, text: string): string {
   return NODES.reduce(
     (text, name, n) =>
-      text.replaceAll(`log${n + 1}.example.net:8400`, rpcOf(cluster, name)),
+      text.replaceAll(
+        `log${n + 1}.example.net:8400`,
+        rpcAddress(cluster, name),
+      ),
     text,
   );
 }
 
-function rpcOf(cluster: Cluster, name: string): string {
+function rpcAddress(cluster: Cluster, name: string): string {
   const { host, rpcPort } = cluster.agent(name);
   return `${host}:${rpcPort}`;
 }

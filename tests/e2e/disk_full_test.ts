@@ -51,11 +51,11 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
   const read = await run(["consume"]);
   assert.equal(read.code, 0, read.stderr);
   const acknowledged = 1 +
-    tooMuch.stdout.split("\n").filter((one) => one !== "")
-      .map((one) => JSON.parse(one).count)
+    tooMuch.stdout.split("\n").filter((ack) => ack !== "")
+      .map((ack) => JSON.parse(ack).count)
       .reduce((sum, count) => sum + count, 0);
-  const there = read.stdout.split("\n").length - 1;
-  assert.ok(there >= acknowledged, `${there} < ${acknowledged}`);
+  const storedCount = read.stdout.split("\n").length - 1;
+  assert.ok(storedCount >= acknowledged, `${storedCount} < ${acknowledged}`);
 
   await Deno.remove(ballast);
   const after = await workspace.run([
@@ -66,8 +66,8 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
     ...agent.address,
   ]);
   assert.equal(after.code, 0, after.stderr);
-  assert.equal(after.stdout, `${there}\n`);
-  await agent.end("SIGKILL");
+  assert.equal(after.stdout, `${storedCount}\n`);
+  await agent.stop("SIGKILL");
   const restarted = await workspace.agent({ dataDirectory: `${disk}/data` });
   const last = await workspace.run([
     "consume",
@@ -76,7 +76,7 @@ async function fillAndFree(workspace: Workspace, disk: string): Promise<void> {
     ...restarted.address,
   ]);
   assert.equal(last.stdout, "after\n");
-  await restarted.end("SIGTERM");
+  await restarted.stop("SIGTERM");
 }
 
 const library = buildFaultyMachine(Deno.makeTempDirSync());
@@ -85,7 +85,7 @@ const library = buildFaultyMachine(Deno.makeTempDirSync());
  * Runs `test` with helpers for an agent whose disk supports fault injection.
  */
 async function withMachine(
-  test: (on: {
+  test: (helpers: {
     readonly machine: FaultyMachine;
     readonly start: () => ReturnType<Workspace["agent"]>;
     readonly run: (...args: string[]) => ReturnType<Workspace["run"]>;
@@ -121,14 +121,14 @@ testWith(
       const agent = await start();
       assert.equal((await run("produce", "before")).stdout, "0\n");
       machine.set({ isOverQuota: true });
-      const refused = await run("produce", "x", "--timeout", "2s");
-      assert.equal(refused.code, 1);
-      assert.match(refused.stderr, /quota/);
+      const rejected = await run("produce", "x", "--timeout", "2s");
+      assert.equal(rejected.code, 1);
+      assert.match(rejected.stderr, /quota/);
       assert.equal((await run("consume")).stdout, "before\n");
       machine.set({});
       const after = await run("produce", "after", "--timeout", "20s");
       assert.equal(after.stdout, "1\n", after.stderr);
-      assert.equal(await agent.end("SIGTERM"), 0);
+      assert.equal(await agent.stop("SIGTERM"), 0);
     });
   },
 );
@@ -147,16 +147,16 @@ testWith(
       const last = await run("produce", "last", "--timeout", "2s");
       const acknowledged = last.code === 0 ? ["before", "last"] : ["before"];
       const lines = `${acknowledged.join("\n")}\n`;
-      const refused = await run("produce", "x", "--timeout", "2s");
-      assert.match(refused.stderr, /No space|disk is full/);
+      const rejected = await run("produce", "x", "--timeout", "2s");
+      assert.match(rejected.stderr, /No space|disk is full/);
       assert.equal((await run("consume")).stdout, lines);
-      await first.end("SIGKILL");
+      await first.stop("SIGKILL");
       const second = await start();
       assert.equal((await run("consume")).stdout, lines);
       machine.set({ copiesOnWrite: true });
       const after = await run("produce", "after", "--timeout", "20s");
       assert.equal(after.stdout, `${acknowledged.length}\n`, after.stderr);
-      assert.equal(await second.end("SIGTERM"), 0);
+      assert.equal(await second.stop("SIGTERM"), 0);
     });
   },
 );

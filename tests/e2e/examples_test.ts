@@ -9,7 +9,7 @@ const EXAMPLES = join(import.meta.dirname ?? ".", "..", "..", "examples");
 Deno.test("the producer, consumer and readers examples print the expected output", async () => {
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
-    const run = async (name: string, ...words: string[]) => {
+    const run = async (name: string, ...args: string[]) => {
       const { success, stdout, stderr } = await new Deno.Command(
         Deno.execPath(),
         {
@@ -25,7 +25,7 @@ Deno.test("the producer, consumer and readers examples print the expected output
             workspace.path("config/root-client-key.pem"),
             "--ca",
             workspace.path("config/ca.pem"),
-            ...words,
+            ...args,
           ],
           stdin: "null",
         },

@@ -11,7 +11,7 @@ import { VERSION } from "../../net/version.ts";
 /**
  * An executable in a temporary directory, and the environment to run it with.
  */
-interface Place {
+interface Installation {
   readonly executable: string;
   readonly root: string;
   readonly env: Record<string, string>;
@@ -23,7 +23,7 @@ interface Place {
  */
 async function withExecutable(
   build: (path: string) => Promise<unknown> | void,
-  run: (place: Place) => Promise<void>,
+  run: (installation: Installation) => Promise<void>,
 ): Promise<void> {
   const root = Deno.makeTempDirSync();
   const executable = join(root, "proglog");
@@ -42,7 +42,7 @@ async function withExecutable(
   }
 }
 
-async function start({ executable, env }: Place, ...args: string[]) {
+async function start({ executable, env }: Installation, ...args: string[]) {
   const { code, stdout, stderr } = await new Deno.Command(executable, {
     args,
     env,
@@ -57,7 +57,7 @@ async function start({ executable, env }: Place, ...args: string[]) {
  * Returns the inode and modification time of the cached runtime, which change
  * if it is unpacked again.
  */
-function cachedRuntime({ env }: Place) {
+function cachedRuntime({ env }: Installation) {
   const cache = join(env["HOME"] ?? "", ".cache/proglog");
   const [key] = [...Deno.readDirSync(cache)];
   const { ino, mtime } = Deno.statSync(join(cache, key?.name ?? "", "deno"));
@@ -98,34 +98,34 @@ const ECHOED = { code: 7, out: '[[],""]\n', err: "" };
 Deno.test("the executable unpacks once, passes on exit codes, and creates certificates", () =>
   withExecutable(
     (output) => compile({ output, kind: "self-extracting" }),
-    async (place) => {
-      const first = await start(place, "--version");
+    async (installation) => {
+      const first = await start(installation, "--version");
       assert.deepEqual(first, { code: 0, out: `${VERSION}\n`, err: "" });
-      const unpacked = cachedRuntime(place);
-      assert.deepEqual(await start(place, "--version"), first);
-      assert.deepEqual(cachedRuntime(place), unpacked, "unpacked again");
+      const unpacked = cachedRuntime(installation);
+      assert.deepEqual(await start(installation, "--version"), first);
+      assert.deepEqual(cachedRuntime(installation), unpacked, "unpacked again");
 
-      const init = await start(place, "certs", "init");
+      const init = await start(installation, "certs", "init");
       assert.equal(init.code, 0, init.err);
       assert.equal(
-        Deno.statSync(join(place.root, "config/ca.pem")).isFile,
+        Deno.statSync(join(installation.root, "config/ca.pem")).isFile,
         true,
       );
-      assert.equal((await start(place, "certs", "init")).code, 1);
-      assert.equal((await start(place, "nonsense")).code, 2);
-      assert.equal((await start(place, "completion", "bash")).code, 0);
+      assert.equal((await start(installation, "certs", "init")).code, 1);
+      assert.equal((await start(installation, "nonsense")).code, 2);
+      assert.equal((await start(installation, "completion", "bash")).code, 0);
     },
   ));
 
 Deno.test("selfExtracting() unpacks once when several processes start at the same time", () =>
-  withExecutable(writeEcho, async (place) => {
-    const starts = [1, 2, 3].map((n) => start(place, String(n)));
+  withExecutable(writeEcho, async (installation) => {
+    const starts = [1, 2, 3].map((n) => start(installation, String(n)));
     const results = await Promise.all(starts);
     assert.deepEqual(
       results.map(({ out }) => JSON.parse(out)[0]),
       [["1"], ["2"], ["3"]],
     );
-    const cache = join(place.root, "home/.cache/proglog");
+    const cache = join(installation.root, "home/.cache/proglog");
     const keys = [...Deno.readDirSync(cache)];
     assert.equal(keys.length, 1);
     const files = [...Deno.readDirSync(join(cache, keys[0]?.name ?? ""))].map((
@@ -140,8 +140,8 @@ Deno.test("selfExtracting() unpacks once when several processes start at the sam
 Deno.test("selfExtracting() passes arguments, input, exit code and signals", () =>
   withExecutable(
     writeEcho,
-    async (place) => {
-      const { executable, env } = place;
+    async (installation) => {
+      const { executable, env } = installation;
       const options = {
         env,
         clearEnv: true,
@@ -175,38 +175,38 @@ Deno.test("selfExtracting() passes arguments, input, exit code and signals", () 
   ));
 
 Deno.test("selfExtracting() works without HOME, and reports an unwritable cache directory", () =>
-  withExecutable(writeEcho, async (place) => {
-    const { HOME: _, ...homeless } = place.env;
-    const temporary = join(place.root, "tmp");
+  withExecutable(writeEcho, async (installation) => {
+    const { HOME: _, ...envWithoutHome } = installation.env;
+    const temporary = join(installation.root, "tmp");
     Deno.mkdirSync(temporary);
     const without = await start({
-      ...place,
-      env: { ...homeless, TMPDIR: temporary },
+      ...installation,
+      env: { ...envWithoutHome, TMPDIR: temporary },
     });
     assert.deepEqual(without, ECHOED);
     assert.equal([...Deno.readDirSync(temporary)].length, 1);
 
-    Deno.writeTextFileSync(join(place.root, "file"), "");
+    Deno.writeTextFileSync(join(installation.root, "file"), "");
     const blocked = {
-      ...place.env,
-      PROGLOG_CACHE_DIR: join(place.root, "file"),
+      ...installation.env,
+      PROGLOG_CACHE_DIR: join(installation.root, "file"),
     };
-    const refused = await start({ ...place, env: blocked });
-    assert.equal(refused.code, 1);
+    const rejected = await start({ ...installation, env: blocked });
+    assert.equal(rejected.code, 1);
     assert.match(
-      refused.err,
+      rejected.err,
       /^proglog: cannot unpack itself into .*\. Set PROGLOG_CACHE_DIR/,
     );
   }));
 
 Deno.test("selfExtracting() rejects a damaged file and leaves no partial files", () =>
-  withExecutable(writeEcho, async (place) => {
-    const { size } = Deno.statSync(place.executable);
-    Deno.truncateSync(place.executable, Math.floor(size / 2));
-    const result = await start(place);
+  withExecutable(writeEcho, async (installation) => {
+    const { size } = Deno.statSync(installation.executable);
+    Deno.truncateSync(installation.executable, Math.floor(size / 2));
+    const result = await start(installation);
     assert.equal(result.code, 1);
     assert.match(result.err, /the disk is full or .* is damaged/);
-    const cache = join(place.root, "home/.cache/proglog");
+    const cache = join(installation.root, "home/.cache/proglog");
     const [key] = [...Deno.readDirSync(cache)];
     assert.deepEqual([...Deno.readDirSync(join(cache, key?.name ?? ""))], []);
   }));

@@ -10,7 +10,7 @@ import { testWith, tmpfsMounts } from "../support/requirements.ts";
 import { Cluster } from "./support/cluster.ts";
 import { clusterClient } from "./support/cluster_client.ts";
 import { until, Workspace } from "./support/process.ts";
-import { readKept } from "./support/read_node.ts";
+import { readRetained } from "./support/read_node.ts";
 import { fillDisk, mountTmpfs, unmount } from "./support/small_disk.ts";
 
 const NAMES = ["node-1", "node-2", "node-3"];
@@ -70,7 +70,7 @@ async function run(cluster: Cluster, fillDisks: () => void) {
 
   await exhaust();
   const leader = await cluster.leader();
-  await cluster.agent(leader).end("SIGKILL");
+  await cluster.agent(leader).stop("SIGKILL");
   await cluster.leader(cluster.others(leader));
   await cluster.launch(leader);
   await cluster.run("logs", "delete", "bulk/deleted");
@@ -84,7 +84,7 @@ async function run(cluster: Cluster, fillDisks: () => void) {
   acknowledged.delete("bulk/expired");
   for (const name of NAMES) await checkNode(cluster, name, acknowledged);
   for (const name of NAMES) {
-    assert.equal(await cluster.agent(name).end("SIGTERM"), 0);
+    assert.equal(await cluster.agent(name).stop("SIGTERM"), 0);
   }
 }
 
@@ -163,7 +163,7 @@ async function untilWritable(cluster: Cluster) {
   for (const name of NAMES) {
     await until(
       `${name} accepts records`,
-      async () => (await cluster.log(name))?.append_blocked === "",
+      async () => (await cluster.logStatus(name))?.append_blocked === "",
       RECOVERY_MS,
     );
   }
@@ -176,7 +176,7 @@ async function checkNode(
   acknowledged: Acknowledged,
 ) {
   for (const [log, expected] of acknowledged) {
-    const { lowestOffset, values } = await readKept(cluster, name, { log });
+    const { lowestOffset, values } = await readRetained(cluster, name, { log });
     const where = `${log} on ${name}`;
     if (log.startsWith("sized/")) {
       // The overhead of an entry is smaller than its record.

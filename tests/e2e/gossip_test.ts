@@ -47,14 +47,14 @@ async function seeEachOther(
   for (const [name, agent] of [["node1", first], ["node2", second]] as const) {
     await until(`serf sees ${name}`, async () => {
       const members = await serf.members();
-      const member = members.find((one) => one.name === name);
+      const member = members.find((candidate) => candidate.name === name);
       return member?.status === "alive" &&
         member.tags["rpc_addr"] === `127.0.0.1:${agent.rpcPort}` &&
         member.addr === `127.0.0.1:${agent.gossipPort}`;
     });
   }
   await until("an agent sees serf", async () => {
-    const stock = await memberOf(workspace, second, "stock");
+    const stock = await findMember(workspace, second, "stock");
     return stock?.status === "alive" && stock.tags["role"] === "guest";
   });
   // The Serf agent takes part in gossip only and never joins the Raft group.
@@ -89,20 +89,20 @@ async function leaveAndFail(
   workspace: Workspace,
   { first, second, serf }: Nodes,
 ): Promise<void> {
-  await second.end("SIGKILL");
+  await second.stop("SIGKILL");
   await until("serf reports the killed agent as failed", async () => {
     return await serf.statusOf("node2") === "failed";
   });
   await until("proglog reports the killed agent as failed", async () => {
-    return (await memberOf(workspace, first, "node2"))?.status === "failed";
+    return (await findMember(workspace, first, "node2"))?.status === "failed";
   });
   await serf.run("leave");
   await until("proglog reports that serf has left", async () => {
-    return (await memberOf(workspace, first, "stock"))?.status === "left";
+    return (await findMember(workspace, first, "stock"))?.status === "left";
   });
 }
 
-async function memberOf(
+async function findMember(
   workspace: Workspace,
   agent: AgentProcess,
   name: string,
@@ -110,5 +110,5 @@ async function memberOf(
   const result = await workspace.run(["members", "--json", ...agent.address]);
   if (result.code !== 0) return undefined;
   const { members } = JSON.parse(result.stdout);
-  return members.find((one: { name: string }) => one.name === name);
+  return members.find((candidate: { name: string }) => candidate.name === name);
 }

@@ -51,7 +51,7 @@ async function run(cluster: Cluster) {
   }
   await until(
     "the agent accepts records",
-    async () => (await cluster.log("node-1"))?.append_blocked === "",
+    async () => (await cluster.logStatus("node-1"))?.append_blocked === "",
   );
   assert.equal((await client.produce(VALUE, { log })).offset, count);
 }

@@ -9,7 +9,7 @@ import { Terminal } from "../support/terminal.ts";
 import { program, Workspace } from "./support/process.ts";
 
 /** Returns the commands on the page, which are its indented lines. */
-function commandsIn(text: string): string[] {
+function extractCommands(text: string): string[] {
   return [...text.matchAll(/^ {2}(.*)$/gm)].map(([, command = ""]) => command);
 }
 
@@ -29,11 +29,11 @@ async function type(workspace: Workspace, command: string): Promise<string> {
 
 async function getText(url: string, accept: string, client?: Deno.HttpClient) {
   const options = client === undefined ? {} : { client };
-  const answer = await fetch(url, { headers: { accept }, ...options });
-  assert.equal(answer.status, 200);
+  const response = await fetch(url, { headers: { accept }, ...options });
+  assert.equal(response.status, 200);
   return {
-    type: answer.headers.get("content-type"),
-    text: await answer.text(),
+    type: response.headers.get("content-type"),
+    text: await response.text(),
   };
 }
 
@@ -46,16 +46,16 @@ testWith(
       const url = `http://127.0.0.1:${rpcPort}/`;
       const { type: plain, text } = await getText(url, "*/*");
       assert.equal(plain, "text/plain; charset=utf-8");
-      const said = [];
-      for (const command of commandsIn(text)) {
-        said.push(await type(workspace, command));
+      const outputs = [];
+      for (const command of extractCommands(text)) {
+        outputs.push(await type(workspace, command));
       }
-      assert.equal(said.length, 4);
-      assert.match(said[1] ?? "", /Hello$/);
+      assert.equal(outputs.length, 4);
+      assert.match(outputs[1] ?? "", /Hello$/);
 
       const page = await getText(url, "text/html,application/xhtml+xml");
       assert.equal(page.type, "text/html; charset=utf-8");
-      for (const command of commandsIn(text)) {
+      for (const command of extractCommands(text)) {
         assert.ok(page.text.includes(command), command);
       }
     }),
@@ -76,11 +76,11 @@ testWith(
       });
       const url = `https://127.0.0.1:${rpcPort}/`;
       const { text } = await getText(url, "*/*", client);
-      const said = [];
-      for (const command of commandsIn(text)) {
-        said.push(await type(workspace, command));
+      const outputs = [];
+      for (const command of extractCommands(text)) {
+        outputs.push(await type(workspace, command));
       }
-      assert.match(said[1] ?? "", /Hello/);
+      assert.match(outputs[1] ?? "", /Hello/);
       const missing = await fetch(`${url}nothing`, { client });
       assert.equal(await missing.text(), "There is nothing at /nothing\n");
     }),

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { dnsmasq, etcd, helmProgram, kubernetes } from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { CLIENT, DNS, Kubernetes } from "./support/kubernetes/cluster.ts";
-import { askLog } from "./support/cluster.ts";
+import { fetchLogStatus } from "./support/cluster.ts";
 import { Load } from "./support/load.ts";
 import { isolatedNetwork, Network } from "./support/network.ts";
 import { readNode } from "./support/read_node.ts";
@@ -38,7 +38,7 @@ testWith(
         await Kubernetes.use(workspace, network, async (kubernetes) => {
           await kubernetes.createSecret(
             "proglog-tls",
-            await credentials(workspace),
+            await readCredentials(workspace),
           );
           await operate(kubernetes);
         });
@@ -99,7 +99,7 @@ async function untilVoters(kubernetes: Kubernetes): Promise<void> {
   const { names } = kubernetes;
   await until(`the voters are ${names}`, async () => {
     const logs = await Promise.all(
-      names.map((name) => askLog(kubernetes.address(name))),
+      names.map((name) => fetchLogStatus(kubernetes.address(name))),
     );
     const leader = logs.find((log) => log?.raft.is_leader);
     const voters = leader?.raft.replicas
@@ -112,7 +112,7 @@ async function untilVoters(kubernetes: Kubernetes): Promise<void> {
  * Returns the files for the TLS secret: all of the config directory except the
  * CA key.
  */
-async function credentials(
+async function readCredentials(
   workspace: Workspace,
 ): Promise<Record<string, string>> {
   const directory = workspace.path("config");

@@ -17,7 +17,7 @@ import { until, Workspace } from "./support/process.ts";
  * The number of logs in the restart test. The documented results use
  * `MANY_LOGS=100000`, which takes minutes.
  */
-const AT_REST_COUNT = Number(Deno.env.get("MANY_LOGS") ?? 1_000);
+const RESTART_LOG_COUNT = Number(Deno.env.get("MANY_LOGS") ?? 1_000);
 const READ_COUNT = 200;
 const WORKERS = 64;
 /** The number of logs that each worker creates per killed agent. */
@@ -27,7 +27,7 @@ const PAUSE_MS = 100;
 const VICTIMS = ["leader", "follower", "leader"] as const;
 
 /** Calls `work` for 0 to `count - 1`, with up to `WORKERS` calls in flight. */
-async function together(
+async function runConcurrently(
   count: number,
   work: (n: number) => Promise<void>,
 ): Promise<void> {
@@ -38,7 +38,7 @@ async function together(
   await Promise.all(Array.from({ length: WORKERS }, run));
 }
 
-async function valuesOf(
+async function readValues(
   client: ProglogClient,
   range: Parameters<ProglogClient["records"]>[0],
 ): Promise<string[]> {
@@ -49,7 +49,7 @@ async function valuesOf(
   );
 }
 
-async function infosOf(client: ProglogClient): Promise<Map<string, LogInfo>> {
+async function listLogs(client: ProglogClient): Promise<Map<string, LogInfo>> {
   const infos = await Array.fromAsync(client.logs.list({ prefix: "many/" }));
   return new Map(infos.map((info) => [info.name, info]));
 }
@@ -58,20 +58,20 @@ async function infosOf(client: ProglogClient): Promise<Map<string, LogInfo>> {
  * Retries `work` while the cluster is unavailable or the outcome is unknown.
  * The error code `done` means that an earlier attempt succeeded.
  */
-async function surely(
+async function retryUntilDone(
   work: () => Promise<unknown>,
-  done: ErrorCode,
+  doneCode: ErrorCode,
 ): Promise<void> {
   for (let left = TRIES_MAX;; left--) {
     try {
       await work();
       return;
     } catch (error) {
-      if (isProglogError(error, done)) return;
+      if (isProglogError(error, doneCode)) return;
       if (left === 0 || !isProglogError(error)) throw error;
-      const isOpen = error.code === "unavailable" ||
+      const isRetriable = error.code === "unavailable" ||
         outcomeOf(error) === "unknown";
-      if (!isOpen) throw error;
+      if (!isRetriable) throw error;
       await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
     }
   }
@@ -81,7 +81,7 @@ async function surely(
  * The expected state of a log: all values written, of which those from offset
  * `start` are retained.
  */
-interface Known {
+interface ExpectedLog {
   readonly start: number;
   readonly values: readonly string[];
 }
@@ -90,18 +90,18 @@ interface Known {
  * Creates and fills a log, then deletes, trims or keeps it depending on its
  * number. Returns its expected state, or undefined if it was deleted.
  */
-async function live(
+async function exerciseLog(
   client: ProglogClient,
   name: string,
-): Promise<Known | undefined> {
-  await surely(() => client.logs.create(name), "already_exists");
+): Promise<ExpectedLog | undefined> {
+  await retryUntilDone(() => client.logs.create(name), "already_exists");
   const values = Array.from({ length: 4 }, (_, n) => `${name}:${n}`);
   const producer = client.producer({ log: name });
   await Promise.all(values.map((value) => producer.send(value)));
   await producer.close();
   const kind = Number(name.split("/").at(-1)) % 3;
   if (kind === 0) {
-    await surely(() => client.logs.delete(name), "not_found");
+    await retryUntilDone(() => client.logs.delete(name), "not_found");
     return undefined;
   }
   if (kind === 1) await client.trim({ log: name, before: 3 });
@@ -110,24 +110,24 @@ async function live(
 
 async function check(
   cluster: Cluster,
-  logs: ReadonlyMap<string, Known | undefined>,
+  logs: ReadonlyMap<string, ExpectedLog | undefined>,
 ): Promise<void> {
   await using anyNode = clusterClient(cluster);
-  const infos = await infosOf(anyNode);
-  for (const [name, known] of logs) {
+  const infos = await listLogs(anyNode);
+  for (const [name, state] of logs) {
     const info = infos.get(name);
     const bounds = info && [info.lowestOffset, info.nextOffset];
-    const expected = known && [known.start, known.values.length];
+    const expected = state && [state.start, state.values.length];
     assert.deepEqual(bounds, expected, name);
   }
-  const there = [...logs].filter(([, known]) => known !== undefined);
+  const existing = [...logs].filter(([, state]) => state !== undefined);
   for (const node of cluster.names) {
     await using client = clusterClient(cluster, { names: [node] });
-    await together(READ_COUNT, async (n) => {
-      const at = Math.floor(n * there.length / READ_COUNT);
-      const [log, known] = there[at] ?? assert.fail("There are no logs");
-      const values = await valuesOf(client, { log, start: "earliest" });
-      assert.deepEqual(values, known?.values.slice(known.start), node);
+    await runConcurrently(READ_COUNT, async (n) => {
+      const at = Math.floor(n * existing.length / READ_COUNT);
+      const [log, state] = existing[at] ?? assert.fail("There are no logs");
+      const values = await readValues(client, { log, start: "earliest" });
+      assert.deepEqual(values, state?.values.slice(state.start), node);
     });
   }
 }
@@ -138,14 +138,14 @@ Deno.test("creating, trimming and deleting thousands of logs survives killed age
       args: () => ["--segment-bytes-max", "1MiB"],
     });
     await using client = clusterClient(cluster);
-    const logs = new Map<string, Known | undefined>();
+    const logs = new Map<string, ExpectedLog | undefined>();
     for (const kind of VICTIMS) {
       const from = logs.size;
       const count = WORKERS * ROUNDS;
       const working = () =>
-        together(count, async (n) => {
+        runConcurrently(count, async (n) => {
           const name = `many/${from + n}`;
-          logs.set(name, await live(client, name));
+          logs.set(name, await exerciseLog(client, name));
         });
       const killing = async () => {
         await until(
@@ -155,40 +155,40 @@ Deno.test("creating, trimming and deleting thousands of logs survives killed age
         const leader = await cluster.leader();
         const [follower = ""] = cluster.others(leader);
         const victim = kind === "leader" ? leader : follower;
-        await cluster.agent(victim).end("SIGKILL");
+        await cluster.agent(victim).stop("SIGKILL");
         await cluster.launch(victim);
       };
       await Promise.all([working(), killing()]);
     }
     await check(cluster, logs);
     await Promise.all(
-      cluster.names.map((name) => cluster.agent(name).end("SIGKILL")),
+      cluster.names.map((name) => cluster.agent(name).stop("SIGKILL")),
     );
     await Promise.all(cluster.names.map((name) => cluster.launch(name)));
     await check(cluster, logs);
   });
 });
 
-Deno.test(`${AT_REST_COUNT} logs survive killing and restarting all agents`, async () => {
+Deno.test(`${RESTART_LOG_COUNT} logs survive killing and restarting all agents`, async () => {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     await using client = clusterClient(cluster);
-    const logs = new Map<string, Known>();
-    await together(AT_REST_COUNT, async (n) => {
+    const logs = new Map<string, ExpectedLog>();
+    await runConcurrently(RESTART_LOG_COUNT, async (n) => {
       const name = `many/${n}`;
-      await surely(() => client.logs.create(name), "already_exists");
+      await retryUntilDone(() => client.logs.create(name), "already_exists");
       const first = { log: name, expectNextOffset: 0 };
-      await surely(() => client.produce(name, first), "conflict");
+      await retryUntilDone(() => client.produce(name, first), "conflict");
       logs.set(name, { start: 0, values: [name] });
     });
     await Promise.all(
-      cluster.names.map((name) => cluster.agent(name).end("SIGKILL")),
+      cluster.names.map((name) => cluster.agent(name).stop("SIGKILL")),
     );
     const startedMs = performance.now();
     await Promise.all(cluster.names.map((name) => cluster.launch(name)));
     await cluster.leader();
     const tookMs = Math.round(performance.now() - startedMs);
-    console.log(`${AT_REST_COUNT} logs: leader elected after ${tookMs} ms`);
+    console.log(`${RESTART_LOG_COUNT} logs: leader elected after ${tookMs} ms`);
     await check(cluster, logs);
   });
 });

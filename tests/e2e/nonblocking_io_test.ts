@@ -60,17 +60,17 @@ testWith(
         await t.step(
           `${name}: a slow reader gets the whole output`,
           async () => {
-            const [usual, slow] = await Promise.all([
+            const [blocking, slow] = await Promise.all([
               shell('"$@" 2>&1', args),
               shell(slowReader, args),
             ]);
-            assert.notEqual(usual.stdout, "");
-            assert.ok(name !== "records" || usual.stdout === lines);
+            assert.notEqual(blocking.stdout, "");
+            assert.ok(name !== "records" || blocking.stdout === lines);
             assert.deepEqual([slow.code, slow.stdout.length], [
-              usual.code,
-              usual.stdout.length,
+              blocking.code,
+              blocking.stdout.length,
             ]);
-            assert.ok(slow.stdout === usual.stdout);
+            assert.ok(slow.stdout === blocking.stdout);
           },
         );
       }

@@ -15,10 +15,10 @@ import { type AgentProcess, program, Workspace } from "./support/process.ts";
 const ROOT = join(import.meta.dirname ?? ".", "..", "..");
 
 /** The expected output of each command, in page order. */
-type Said = readonly RegExp[];
+type ExpectedOutputs = readonly RegExp[];
 
 /** The expected output of `certs init` and `agent`. */
-const FIRST_STEPS: Said = [/ca\.pem/, /serving/];
+const FIRST_STEPS: ExpectedOutputs = [/ca\.pem/, /serving/];
 const BILL = "#!/bin/sh\ncat\necho\n";
 
 /** A documentation page and how to test it. */
@@ -26,7 +26,7 @@ interface Page {
   readonly page: string;
   /** The zero-based indexes of the `sh` blocks to run. */
   readonly blocks: readonly number[];
-  readonly said: Said;
+  readonly expected: ExpectedOutputs;
   /** Setup commands that the page assumes have already been run. */
   readonly before?: readonly string[];
   readonly files?: Readonly<Record<string, string>>;
@@ -41,7 +41,7 @@ const PAGES: readonly Page[] = [
     needs: [curl()],
     blocks: [0, 2],
     files: { "README.md": "a\nb\nc\nd\ne\n" },
-    said: [
+    expected: [
       /serving/,
       /./,
       /./,
@@ -61,7 +61,7 @@ const PAGES: readonly Page[] = [
     blocks: [0, 1, 3, 4],
     before: [...START, "proglog produce one two"],
     files: { "bill.sh": BILL },
-    said: [
+    expected: [
       /orders\/eu/,
       /^0\n$/,
       /orders\/eu/,
@@ -82,14 +82,14 @@ const PAGES: readonly Page[] = [
     page: "docs/security.md",
     blocks: [0, 1],
     before: [...START, "cp ~/.proglog/gossip.key old.key"],
-    said: [/\w{20}/, /serving/, /alice/, /^$/, /./, /./],
+    expected: [/\w{20}/, /serving/, /alice/, /^$/, /./, /./],
   },
   {
     page: "docs/work_queues.md",
     blocks: [0, 1],
     before: START,
     files: { "job.sh": BILL },
-    said: [
+    expected: [
       /jobs/,
       /^0\n$/,
       /^1\n$/,
@@ -107,42 +107,47 @@ const PAGES: readonly Page[] = [
   {
     page: "net/client/README.md",
     blocks: [0],
-    said: FIRST_STEPS,
+    expected: FIRST_STEPS,
   },
   {
     page: "scripts/release/npm_readme.md",
     blocks: [0, 1],
-    said: [/Three agents are running/, /^0\n$/, /^hello\n$/, /Open http/],
+    expected: [/Three agents are running/, /^0\n$/, /^hello\n$/, /Open http/],
   },
 ];
 
 for (
-  const { page, blocks, said, before = [], files = {}, needs = [] } of PAGES
+  const { page, blocks, expected, before = [], files = {}, needs = [] } of PAGES
 ) {
   testWith(
     allOf(...needs),
     `${page}: the documented commands work`,
     () =>
       Workspace.use(async (workspace) => {
-        const typist = Typist.sitDown(workspace);
+        const userShell = UserShell.create(workspace);
         for (const [name, text] of Object.entries(files)) {
-          Deno.writeTextFileSync(typist.path(name), text, { mode: 0o755 });
+          Deno.writeTextFileSync(userShell.path(name), text, { mode: 0o755 });
         }
         try {
           for (const line of before) {
-            await typist.type(line, /^/);
+            await userShell.type(line, /^/);
           }
           const shell = (await blocksOf(page))
             .filter(({ language }) => language === "sh");
-          const lines = blocks.flatMap((n) => commandsIn(shell[n]?.code ?? ""));
-          const left = [...said];
+          const lines = blocks.flatMap((n) =>
+            extractCommands(shell[n]?.code ?? "")
+          );
+          const remaining = [...expected];
           for (const line of lines) {
-            if (REMEMBERED.test(line)) typist.remember(line);
-            else await typist.type(line, left.shift() ?? assert.fail(line));
+            if (SETS_SHELL_STATE.test(line)) userShell.addToPreamble(line);
+            else {await userShell.type(
+                line,
+                remaining.shift() ?? assert.fail(line),
+              );}
           }
-          assert.deepEqual(left, []);
+          assert.deepEqual(remaining, []);
         } finally {
-          await typist.goHome();
+          await userShell.close();
         }
       }),
   );
@@ -152,24 +157,24 @@ for (
  * Returns the commands of a code block, with continuation lines joined and
  * comments removed.
  */
-function commandsIn(block: string): string[] {
+function extractCommands(block: string): string[] {
   return block.replace(/\\\n\s*/g, "").split("\n")
     .map((line) => line.replace(/(^| +)# .*/, ""))
     .filter((line) => line !== "");
 }
 
 /** Matches commands that run until they are interrupted. */
-const FOLLOWS =
+const RUNS_UNTIL_INTERRUPTED =
   /^(npx )?proglog (console|consume .*--(follow|cursor)|work .*--exec)/;
 /**
  * Matches commands that start a server, which keeps running for later commands.
  */
-const STAYS = /^(npx )?proglog (agent|dev)|task start/;
+const STARTS_SERVER = /^(npx )?proglog (agent|dev)|task start/;
 /**
  * Matches commands that change the shell's state, and so are repeated before
  * each later command.
  */
-const REMEMBERED = /^(export|umask) /;
+const SETS_SHELL_STATE = /^(export|umask) /;
 
 /**
  * A fake `npx`. It runs `npx --yes deno@VERSION` with the current Deno in this
@@ -187,13 +192,13 @@ exec "$@"
  * A simulated user's shell, with its own home directory and ports, and with
  * `proglog` on the PATH.
  */
-class Typist {
+class UserShell {
   readonly #home: string;
   readonly #env: Record<string, string>;
   readonly #running: Terminal[] = [];
-  #remembered = "";
+  #preamble = "";
 
-  static sitDown(workspace: Workspace): Typist {
+  static create(workspace: Workspace): UserShell {
     const home = workspace.path("home");
     const bin = workspace.path("bin");
     for (const path of [home, bin]) Deno.mkdirSync(path);
@@ -203,7 +208,7 @@ class Typist {
       });
     write("proglog", `exec ${program().join(" ")} "$@"\n`);
     write("npx", NPX);
-    return new Typist(home, {
+    return new UserShell(home, {
       PATH: `${bin}:${Deno.env.get("PATH")}`,
       HOME: home,
       DENO_DIR: denoDirectory(),
@@ -224,37 +229,38 @@ class Typist {
     return join(this.#home, name);
   }
 
-  remember(line: string): void {
-    this.#remembered += `${line}\n`;
+  addToPreamble(line: string): void {
+    this.#preamble += `${line}\n`;
   }
 
-  async type(line: string, said: RegExp): Promise<void> {
-    const here = line.replace("localhost:8400", `localhost:${FIRST_PORT}`);
-    const command = ["sh", "-euc", `${this.#remembered}${here}`];
+  async type(line: string, expected: RegExp): Promise<void> {
+    const localLine = line.replace("localhost:8400", `localhost:${FIRST_PORT}`);
+    const command = ["sh", "-euc", `${this.#preamble}${localLine}`];
     const options = { cwd: this.#home, env: this.#env };
-    if (STAYS.test(line)) await this.#endAll();
+    if (STARTS_SERVER.test(line)) await this.#stopServers();
     const terminal = Terminal.open(command, options);
-    if (STAYS.test(line)) this.#running.push(terminal);
+    if (STARTS_SERVER.test(line)) this.#running.push(terminal);
     try {
-      if (STAYS.test(line)) await terminal.untilSaid(/serving|Three agents/);
-      else if (FOLLOWS.test(line)) {
-        await terminal.untilSaid(said);
+      if (STARTS_SERVER.test(line)) {
+        await terminal.untilSaid(/serving|Three agents/);
+      } else if (RUNS_UNTIL_INTERRUPTED.test(line)) {
+        await terminal.untilSaid(expected);
         // The shell exits with 130 on SIGINT.
         assert.ok([0, 130].includes(await terminal.interrupt()));
       } else assert.equal(await terminal.ended(), 0);
-      assert.match(terminal.text, said);
+      assert.match(terminal.text, expected);
     } catch (cause) {
       await terminal.interrupt();
       throw new Error(`${line}\n${terminal.text}`, { cause });
     }
   }
 
-  async #endAll(): Promise<void> {
+  async #stopServers(): Promise<void> {
     for (const terminal of this.#running.splice(0)) await terminal.interrupt();
   }
 
-  goHome(): Promise<void> {
-    return this.#endAll();
+  close(): Promise<void> {
+    return this.#stopServers();
   }
 }
 
@@ -289,9 +295,9 @@ Deno.exit();
 Deno.test("docs/logs.md: the reader and the fenced writer examples work", () =>
   Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
-    for (const words of [["produce", "one"], ["logs", "create", "bills"]]) {
+    for (const command of [["produce", "one"], ["logs", "create", "bills"]]) {
       const { code, stderr } = await workspace.run([
-        ...words,
+        ...command,
         ...agent.address,
       ]);
       assert.equal(code, 0, stderr);
@@ -299,11 +305,11 @@ Deno.test("docs/logs.md: the reader and the fenced writer examples work", () =>
     const [reader, writer] = (await blocksOf("docs/logs.md"))
       .filter(({ language }) => language === "ts").map(({ code }) => code);
     const programs = [
-      { text: `${BILLING}${reader}`, said: /^one\n$/ },
-      { text: `${BILLING}${HOLDER}${writer}${BILLED}`, said: /^done\n$/ },
+      { text: `${BILLING}${reader}`, expected: /^one\n$/ },
+      { text: `${BILLING}${HOLDER}${writer}${BILLED}`, expected: /^done\n$/ },
     ];
-    for (const { text, said } of programs) {
-      await runProgram(workspace, agent, { text, said });
+    for (const { text, expected } of programs) {
+      await runProgram(workspace, agent, { text, expected });
     }
   }));
 
@@ -311,11 +317,11 @@ Deno.test("docs/logs.md: the reader and the fenced writer examples work", () =>
 async function runProgram(
   workspace: Workspace,
   { rpcPort }: AgentProcess,
-  { text, said }: { readonly text: string; readonly said: RegExp },
+  { text, expected }: { readonly text: string; readonly expected: RegExp },
 ): Promise<void> {
   const file = workspace.path("program.js");
-  const place = `127.0.0.1:${rpcPort}`;
-  Deno.writeTextFileSync(file, text.replace("127.0.0.1:8400", place));
+  const address = `127.0.0.1:${rpcPort}`;
+  Deno.writeTextFileSync(file, text.replace("127.0.0.1:8400", address));
   const config = ["--no-check", "--config", join(ROOT, "deno.json")];
   const terminal = Terminal.open(
     [Deno.execPath(), "run", "-A", "--quiet", ...config, file],
@@ -324,7 +330,7 @@ async function runProgram(
       env: { CONFIG_DIR: workspace.path("config") },
     },
   );
-  await terminal.untilSaid(said);
+  await terminal.untilSaid(expected);
   await terminal.interrupt();
 }
 
@@ -336,15 +342,15 @@ const send = bill;
 Deno.test("docs/work_queues.md: the worker example works", () =>
   Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
-    for (const words of ["logs create jobs", "produce hello --log jobs"]) {
-      const args = [...words.split(" "), ...agent.address];
+    for (const command of ["logs create jobs", "produce hello --log jobs"]) {
+      const args = [...command.split(" "), ...agent.address];
       const { code, stderr } = await workspace.run(args);
       assert.equal(code, 0, stderr);
     }
     const worker = (await blocksOf("docs/work_queues.md"))
       .find(({ language }) => language === "ts");
     const text = `${BILLING}${MAILING}${worker?.code}`;
-    await runProgram(workspace, agent, { text, said: /^hello\n$/ });
+    await runProgram(workspace, agent, { text, expected: /^hello\n$/ });
   }));
 
 Deno.test("CONTRIBUTING.md: the commands install a pre-commit hook", () =>
@@ -376,6 +382,6 @@ Deno.test("docs/options.md and docs/security.md: the example files are valid", (
     const file = workspace.path("config/policy.csv");
     Deno.writeTextFileSync(file, policy?.code ?? "");
     const agent = await workspace.agent();
-    const said = await workspace.run(["produce", "x", ...agent.address]);
-    assert.equal(said.stdout, "0\n", said.stderr);
+    const expected = await workspace.run(["produce", "x", ...agent.address]);
+    assert.equal(expected.stdout, "0\n", expected.stderr);
   }));

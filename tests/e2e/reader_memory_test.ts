@@ -17,11 +17,11 @@ import { Workspace } from "./support/process.ts";
  */
 const MEMORY_BYTES_MAX = 300e6;
 const RECORD_COUNT = 7_500;
-const LASTS_MS = 6_000;
-const STREAMS_OF_PAUSED = 4;
+const DURATION_MS = 6_000;
+const STREAMS_PER_STALLED_READER = 4;
 
 /** Returns the peak resident memory of a process. */
-function residentBytes(pid: number): number {
+function peakResidentBytes(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
   return Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1]) * 1024;
 }
@@ -46,7 +46,7 @@ Deno.test("an agent stays below 300 MB while ten readers fetch large batches in 
     for (let n = 0; n < 3; n++) {
       await client.produce({ records, count: RECORD_COUNT });
     }
-    const before = residentBytes(agent.pid);
+    const before = peakResidentBytes(agent.pid);
     const links = await Promise.all(
       Array.from({ length: 10 }, () =>
         dialGrpc({
@@ -57,9 +57,9 @@ Deno.test("an agent stays below 300 MB while ten readers fetch large batches in 
           scheduler: createScheduler(),
         })),
     );
-    let isOver = false;
+    let isDone = false;
     let messageCount = 0;
-    const streamOf = (link: (typeof links)[number], batchBytesMax: number) =>
+    const openStream = (link: (typeof links)[number], batchBytesMax: number) =>
       link.client.serverStream(
         "/log.v1.Log/ConsumeStream",
         encodeConsumeRequest({
@@ -72,10 +72,10 @@ Deno.test("an agent stays below 300 MB while ten readers fetch large batches in 
         }),
       );
     const run = async (link: (typeof links)[number], size: number) => {
-      while (!isOver) {
-        for await (const _ of streamOf(link, size)) {
+      while (!isDone) {
+        for await (const _ of openStream(link, size)) {
           messageCount += 1;
-          if (isOver) break;
+          if (isDone) break;
         }
       }
     };
@@ -83,13 +83,13 @@ Deno.test("an agent stays below 300 MB while ten readers fetch large batches in 
       run(link, n % 2 === 0 ? 1 : 4_096)
     );
     for (const [n, link] of links.slice(5).entries()) {
-      for (let stream = 0; stream < STREAMS_OF_PAUSED; stream++) {
-        await streamOf(link, n % 2 === 0 ? 1 : 4_096).next();
+      for (let stream = 0; stream < STREAMS_PER_STALLED_READER; stream++) {
+        await openStream(link, n % 2 === 0 ? 1 : 4_096).next();
       }
     }
-    await new Promise((resolve) => setTimeout(resolve, LASTS_MS));
-    const highest = residentBytes(agent.pid);
-    isOver = true;
+    await new Promise((resolve) => setTimeout(resolve, DURATION_MS));
+    const highest = peakResidentBytes(agent.pid);
+    isDone = true;
     await Promise.all(running);
     for (const link of links) link.close();
     await client.close();

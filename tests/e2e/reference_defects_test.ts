@@ -37,7 +37,7 @@ Deno.test("an unclean stop with oversized index files loses no records and allow
       const sent = await workspace.run(["produce", ...agent.address], options);
       assert.equal(sent.code, 0, sent.stderr);
     }
-    await agent.end("SIGKILL");
+    await agent.stop("SIGKILL");
     const grown = growIndexFiles(workspace.path("node1/groups/0/log"));
     assert.ok(grown > 1, `${grown} index files`);
     const again = await workspace.agent({ args, rpcPort: agent.rpcPort });
@@ -53,7 +53,7 @@ Deno.test("--bootstrap on a node that has data starts normally (defect 7)", asyn
     const args = ["--bootstrap"];
     const agent = await workspace.agent({ args });
     await run(workspace, ["produce", "kept", ...agent.address]);
-    await agent.end("SIGTERM");
+    await agent.stop("SIGTERM");
     const again = await workspace.agent({ args });
     const { stdout } = await run(workspace, ["consume", ...again.address]);
     assert.equal(stdout, "kept\n");
@@ -112,8 +112,8 @@ Deno.test("the health check and client commands work without TLS (defect 10)", a
       "the agent is healthy",
       async () => await checkHealth({ port: agent.rpcPort }) === SERVING,
     );
-    const verbs = [["produce", "x"], ["consume"], ["servers"], ["status"]];
-    for (const args of verbs) {
+    const commands = [["produce", "x"], ["consume"], ["servers"], ["status"]];
+    for (const args of commands) {
       await run(workspace, [...args, "--insecure", ...agent.address]);
     }
   });
@@ -142,7 +142,7 @@ async function restart(
   agent: AgentProcess,
   signal: Deno.Signal,
 ): Promise<AgentProcess> {
-  await agent.end(signal);
+  await agent.stop(signal);
   return await workspace.agent({ rpcPort: agent.rpcPort });
 }
 

@@ -20,7 +20,7 @@ const EXAMPLE = join(
 );
 const utf8 = new TextEncoder();
 
-async function textOf(store: ResumableStore, id: string, cursor = "") {
+async function readText(store: ResumableStore, id: string, cursor = "") {
   const decoder = new TextDecoder();
   const { signal } = new AbortController();
   let text = "";
@@ -51,7 +51,7 @@ Deno.test("createResumableStore() stores streams that readers can join, leave an
       const id = "live";
       assert.equal(await store.status(id), "missing");
       await store.acquire(id);
-      const reading = textOf(store, id);
+      const reading = readText(store, id);
       for (const word of ["hello ", "", "wörld"]) {
         await store.append(id, utf8.encode(word));
       }
@@ -73,7 +73,7 @@ Deno.test("createResumableStore() stores streams that readers can join, leave an
         cursor = entry.cursor;
         leaving.abort();
       }
-      const reading = textOf(store, id, cursor);
+      const reading = readText(store, id, cursor);
       await store.append(id, utf8.encode("two"));
       await store.finalize(id, "done");
       assert.equal(await reading, "two");
@@ -101,7 +101,7 @@ Deno.test("createResumableStore() stores streams that readers can join, leave an
         await store.delete(id);
         await ended;
         await store.delete(id);
-        await assert.rejects(textOf(store, id), /There is no answer deleted/);
+        await assert.rejects(readText(store, id), /There is no answer deleted/);
         assert.equal(await store.acquire(id), "producer");
       },
     );
@@ -138,7 +138,7 @@ Deno.test("a stream survives a leader transfer, a killed agent and a lost majori
       retryTimeoutMs: 120_000,
     });
     const { lease } = await store.acquireLease("a");
-    const reading = textOf(store, "a");
+    const reading = readText(store, "a");
     let written = "";
     /** Appends words while `event` runs, and a few more after it. */
     const writeDuring = async (event: Promise<unknown>) => {
@@ -155,9 +155,9 @@ Deno.test("a stream survives a leader transfer, a killed agent and a lost majori
     await writeDuring(cluster.run("transfer-leader", "--to", second));
     // So far the store has used the first agent, and the second agent is the
     // leader.
-    await writeDuring(cluster.agent(first).end("SIGKILL"));
+    await writeDuring(cluster.agent(first).stop("SIGKILL"));
     await writeDuring(
-      cluster.agent(second).end("SIGKILL").then(() => cluster.launch(second)),
+      cluster.agent(second).stop("SIGKILL").then(() => cluster.launch(second)),
     );
     assert.equal(await store.finalize("a", "done", undefined, lease), true);
     assert.equal(await reading, written);

@@ -6,8 +6,8 @@ import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
 import { Cluster } from "./support/cluster.ts";
 import {
+  readShellBlocks,
   runShell,
-  shellBlocksOf,
   type ShellOptions,
 } from "./support/page_commands.ts";
 import { until, Workspace } from "./support/process.ts";
@@ -20,7 +20,7 @@ const LOG = "orders";
  * selects one code block, and `at` selects one node.
  */
 type Run = (
-  words?: ShellOptions["words"],
+  values?: ShellOptions["placeholders"],
   options?: { readonly part?: "first" | "second"; readonly at?: string },
 ) => Promise<string>;
 
@@ -36,11 +36,11 @@ const SECTIONS: readonly [
   test: (cluster: Cluster, run: Run) => Promise<void>,
 ][] = [
   ["First look", async (cluster, run) => {
-    const said = await run();
-    assert.match(said, /^healthy: 3 of 3 voters reachable/);
-    for (const name of cluster.names) assert.match(said, new RegExp(name));
+    const output = await run();
+    assert.match(output, /^healthy: 3 of 3 voters reachable/);
+    for (const name of cluster.names) assert.match(output, new RegExp(name));
   }],
-  ["Backup", backup],
+  ["Backup", checkBackup],
   ["Full disk", async (cluster, run) => {
     await run({ NAME: LOG, OFFSET: "1" });
     assert.equal(await cluster.run("consume", "--log", LOG), "b\nc\n");
@@ -66,12 +66,12 @@ const SECTIONS: readonly [
       await cluster.agent(name).untilLogged("reloaded the certificates");
     }
   }],
-  ["No leader", nobodyLeads],
-  ["A node is down", nodeIsDown],
+  ["No leader", checkNoLeader],
+  ["A node is down", checkNodeDown],
   ["Damage", async (cluster, run) => {
     const [first = "", second = ""] = cluster.names;
     for (const name of [first, second]) {
-      await cluster.agent(name).end("SIGTERM");
+      await cluster.agent(name).stop("SIGTERM");
     }
     await run({
       DATA: cluster.dataDirectory(first),
@@ -80,11 +80,11 @@ const SECTIONS: readonly [
     for (const name of [first, second]) await cluster.launch(name);
     await cluster.untilVoters(cluster.names);
   }],
-  ["Lost majority", majorityIsLost],
+  ["Lost majority", checkLostMajority],
 ];
 
 Deno.test("docs/runbook.md: every command has the documented effect", async (t) => {
-  const blocks = await shellBlocksOf("runbook.md");
+  const blocks = await readShellBlocks("runbook.md");
   assert.deepEqual(
     [...blocks.keys()].sort(),
     [...SECTIONS.map(([heading]) => heading), ...ON_MACHINES].sort(),
@@ -93,20 +93,23 @@ Deno.test("docs/runbook.md: every command has the documented effect", async (t) 
     const cluster = await Cluster.start(workspace);
     await cluster.run("logs", "create", LOG);
     for (const log of [LOG, "default"]) {
-      const words = ["produce", "a", "b", "c", "--log", log];
-      assert.equal(await cluster.run(...words), "0..2\n");
+      const values = ["produce", "a", "b", "c", "--log", log];
+      assert.equal(await cluster.run(...values), "0..2\n");
     }
     for (const [heading, test] of SECTIONS) {
       const [first = "", ...others] = blocks.get(heading) ?? [];
       const parts = { first, second: others[0] ?? "" };
-      const run: Run = (words = {}, { part, at } = {}) => {
+      const run: Run = (values = {}, { part, at } = {}) => {
         const commands = part === undefined
           ? [first, ...others].join("")
           : parts[part];
         const addresses = at === undefined
-          ? hostsOf(cluster)
+          ? listAddresses(cluster)
           : [`127.0.0.1:${cluster.agent(at).rpcPort}`];
-        return runShell(workspace, commands, { words, addresses });
+        return runShell(workspace, commands, {
+          placeholders: values,
+          addresses,
+        });
       };
       const passed = await t.step(heading, () => test(cluster, run));
       if (!passed) return;
@@ -114,28 +117,28 @@ Deno.test("docs/runbook.md: every command has the documented effect", async (t) 
   });
 });
 
-function hostsOf(cluster: Cluster): string[] {
-  return cluster.addresses.filter((word) => word !== "--addr");
+function listAddresses(cluster: Cluster): string[] {
+  return cluster.addresses.filter((arg) => arg !== "--addr");
 }
 
 /** Backs up the cluster and restores the backup into a separate cluster. */
-async function backup(cluster: Cluster, run: Run): Promise<void> {
+async function checkBackup(cluster: Cluster, run: Run): Promise<void> {
   const { workspace } = cluster;
   const other = await workspace.agent({ name: "other", args: ["--bootstrap"] });
-  const words = { NEW: `127.0.0.1:${other.rpcPort}` };
-  await run(words, { part: "first" });
+  const values = { NEW: `127.0.0.1:${other.rpcPort}` };
+  await run(values, { part: "first" });
   const restored = await workspace.run(["consume", ...other.address]);
   assert.equal(restored.stdout, "a\nb\nc\n", restored.stderr);
-  await other.end("SIGTERM");
+  await other.stop("SIGTERM");
   // The log has no sealed segment to copy, so this only checks that the
   // commands succeed.
   const DATA = cluster.dataDirectory(cluster.names[0] ?? "");
   await run({ DATA, COPY: workspace.path("segments") }, { part: "second" });
 }
 
-async function nobodyLeads(cluster: Cluster, run: Run): Promise<void> {
+async function checkNoLeader(cluster: Cluster, run: Run): Promise<void> {
   const [first = "", ...others] = cluster.names;
-  for (const name of others) await cluster.agent(name).end("SIGKILL");
+  for (const name of others) await cluster.agent(name).stop("SIGKILL");
   assert.equal(await run({}, { at: first }), "a\nb\nc\n");
   const health = await cluster.workspace.run(["health", ...cluster.addresses]);
   assert.equal(health.code, 1, health.stdout);
@@ -145,9 +148,9 @@ async function nobodyLeads(cluster: Cluster, run: Run): Promise<void> {
 }
 
 /** Removes a dead node, then lets it rejoin with an empty disk. */
-async function nodeIsDown(cluster: Cluster, run: Run): Promise<void> {
+async function checkNodeDown(cluster: Cluster, run: Run): Promise<void> {
   const [first = "", , third = ""] = cluster.names;
-  await cluster.agent(third).end("SIGKILL");
+  await cluster.agent(third).stop("SIGKILL");
   await until("the node is reported as failed", async () => {
     return (await cluster.run("status")).includes("FAILED");
   });
@@ -162,15 +165,15 @@ async function nodeIsDown(cluster: Cluster, run: Run): Promise<void> {
  * Recovers a cluster from one surviving node, which may also keep
  * unacknowledged records.
  */
-async function majorityIsLost(cluster: Cluster, run: Run): Promise<void> {
+async function checkLostMajority(cluster: Cluster, run: Run): Promise<void> {
   const { workspace } = cluster;
   const [first = "", ...others] = cluster.names;
-  for (const name of others) await cluster.agent(name).end("SIGKILL");
+  for (const name of others) await cluster.agent(name).stop("SIGKILL");
   const { address } = cluster.agent(first);
   const produce = ["produce", "e", ...address];
-  const refused = await workspace.run([...produce, "--timeout", "1s"]);
-  assert.equal(refused.code, 1);
-  await cluster.agent(first).end("SIGTERM");
+  const rejected = await workspace.run([...produce, "--timeout", "1s"]);
+  assert.equal(rejected.code, 1);
+  await cluster.agent(first).stop("SIGTERM");
   await run({ DATA: cluster.dataDirectory(first) });
   await cluster.launch(first);
   assert.equal((await workspace.run(produce)).code, 0);

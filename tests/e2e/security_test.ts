@@ -12,21 +12,21 @@ Deno.test("a client with no certificate, a foreign one or an expired one is reje
     const other = { CONFIG_DIR: workspace.path("other") };
     await workspace.run(["certs", "init"], { env: other });
 
-    const stranger = await workspace.run([
+    const foreignClient = await workspace.run([
       "servers",
       ...agent.address,
       "--tls-ca-file",
       workspace.path("config/ca.pem"),
     ], { env: other });
-    assert.equal(stranger.code, 1);
-    assert.match(stranger.stderr, /certificate/);
+    assert.equal(foreignClient.code, 1);
+    assert.match(foreignClient.stderr, /certificate/);
     await agent.untilLogged("refused a connection");
 
-    const distrustful = await workspace.run(["servers", ...agent.address], {
+    const foreignCa = await workspace.run(["servers", ...agent.address], {
       env: other,
     });
-    assert.equal(distrustful.code, 1);
-    assert.match(distrustful.stderr, /authority|signed|trust/);
+    assert.equal(foreignCa.code, 1);
+    assert.match(foreignCa.stderr, /authority|signed|trust/);
 
     const plain = await workspace.run([
       "servers",
@@ -41,7 +41,7 @@ Deno.test("a client with no certificate, a foreign one or an expired one is reje
       validityDays: 1,
       nowMs: Date.now() - 2 * DAY_MS,
     });
-    const late = await workspace.run([
+    const expired = await workspace.run([
       "servers",
       ...agent.address,
       "--tls-cert-file",
@@ -49,8 +49,8 @@ Deno.test("a client with no certificate, a foreign one or an expired one is reje
       "--tls-key-file",
       workspace.path("config/late-client-key.pem"),
     ]);
-    assert.equal(late.code, 1);
-    assert.match(late.stderr, /expired|certificate/);
+    assert.equal(expired.code, 1);
+    assert.match(expired.stderr, /expired|certificate/);
 
     const alive = await workspace.run(["servers", ...agent.address]);
     assert.equal(alive.code, 0, alive.stderr);

@@ -7,10 +7,10 @@ import assert from "node:assert/strict";
 import { overlayMounts, systemdAnalyze } from "../interop/programs.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import { Machines } from "./support/machines.ts";
-import { shellBlocksOf } from "./support/page_commands.ts";
+import { readShellBlocks } from "./support/page_commands.ts";
 import { until } from "./support/process.ts";
 
-const FOUNDERS = ["log1", "log2", "log3"];
+const INITIAL_NODES = ["log1", "log2", "log3"];
 /** A command that changes to the directory of the unpacked release. */
 const RELEASE = "cd /srv/proglog\n";
 
@@ -24,9 +24,9 @@ interface Site {
 }
 
 const STEPS: readonly [name: string, run: (site: Site) => Promise<void>][] = [
-  ["start three agents manually", byHand],
-  ["install three systemd services", services],
-  ["check the health on each machine", look],
+  ["start three agents manually", startManually],
+  ["install three systemd services", installServices],
+  ["check the health on each machine", checkHealth],
   ["renew the certificates", renew],
   ["upgrade each machine", upgrade],
   ["replace a lost machine", replace],
@@ -36,9 +36,9 @@ testWith(
   allOf(overlayMounts(), systemdAnalyze()),
   "docs/deployment.md and docs/runbook.md: the commands set up, upgrade and repair three machines",
   async (t) => {
-    const deployment = await commandsOf("deployment.md");
-    const runbook = await commandsOf("runbook.md");
-    await Machines.use([...FOUNDERS, "log4"], async (machines) => {
+    const deployment = await loadCommands("deployment.md");
+    const runbook = await loadCommands("runbook.md");
+    await Machines.use([...INITIAL_NODES, "log4"], async (machines) => {
       for (const [name, run] of STEPS) {
         const site = { machines, deployment, runbook };
         assert.ok(await t.step(name, () => run(site)), name);
@@ -47,8 +47,8 @@ testWith(
   },
 );
 
-async function commandsOf(page: string): Promise<Site["runbook"]> {
-  const blocks = await shellBlocksOf(page);
+async function loadCommands(page: string): Promise<Site["runbook"]> {
+  const blocks = await readShellBlocks(page);
   return (heading) =>
     blocks.get(heading) ?? assert.fail(`${page} has no "${heading}"`);
 }
@@ -58,43 +58,45 @@ async function commandsOf(page: string): Promise<Site["runbook"]> {
  * the named machine.
  */
 function onMachine(name: string, commands = ""): string {
-  const own = name.replace("log", "10.0.0.");
-  return commands.replace(/(bind-addr:? )10\.0\.0\.1:/, `$1${own}:`);
+  const address = name.replace("log", "10.0.0.");
+  return commands.replace(/(bind-addr:? )10\.0\.0\.1:/, `$1${address}:`);
 }
 
-async function byHand({ machines, deployment }: Site): Promise<void> {
+async function startManually({ machines, deployment }: Site): Promise<void> {
   const [make = "", copy = "", agent = "", use = ""] = deployment(
     "Three machines",
   );
   const install = "install dist/proglog /usr/local/bin";
-  for (const name of FOUNDERS) await machines.run(name, RELEASE + install);
+  for (const name of INITIAL_NODES) await machines.run(name, RELEASE + install);
   await machines.run("log1", make + copy);
-  for (const name of FOUNDERS) machines.start(name, agent);
-  await untilVoters(machines, FOUNDERS);
+  for (const name of INITIAL_NODES) machines.start(name, agent);
+  await untilVoters(machines, INITIAL_NODES);
   assert.match(await machines.run("log2", use), /^0\nhello\ncluster /);
   assert.equal(await machines.run("log3", "proglog consume"), "hello\n");
-  for (const name of FOUNDERS) {
+  for (const name of INITIAL_NODES) {
     assert.deepEqual(await machines.interrupt(name), [0]);
   }
 }
 
-async function services({ machines, deployment }: Site): Promise<void> {
+async function installServices({ machines, deployment }: Site): Promise<void> {
   const [install, certificates = "", start] = deployment("systemd");
   // Start as a fresh installation would, with certificates on log1 only.
   for (const name of ["log2", "log3"]) {
     await machines.run(name, "rm -r .proglog");
   }
-  for (const name of FOUNDERS) await machines.run(name, RELEASE + install);
+  for (const name of INITIAL_NODES) await machines.run(name, RELEASE + install);
   await machines.run("log1", certificates);
-  for (const name of FOUNDERS) await machines.run(name, onMachine(name, start));
-  await untilVoters(machines, FOUNDERS);
+  for (const name of INITIAL_NODES) {
+    await machines.run(name, onMachine(name, start));
+  }
+  await untilVoters(machines, INITIAL_NODES);
   assert.equal(await machines.run("log1", "proglog produce one"), "0\n");
   assert.equal(await machines.run("log2", "proglog consume"), "one\n");
 }
 
-async function look({ machines, runbook }: Site): Promise<void> {
+async function checkHealth({ machines, runbook }: Site): Promise<void> {
   const [commands = ""] = runbook("First look");
-  for (const name of FOUNDERS) {
+  for (const name of INITIAL_NODES) {
     assert.match(await machines.run(name, commands), /^healthy: 3 of 3 voters/);
   }
 }
@@ -104,17 +106,17 @@ async function renew({ machines, deployment, runbook }: Site): Promise<void> {
   for (const commands of [...runbook("Certificates"), copy]) {
     await machines.run("log1", commands);
   }
-  const taken = "grep -c 'reloaded the certificates' /var/log/proglog";
-  for (const name of FOUNDERS) {
+  const countReloads = "grep -c 'reloaded the certificates' /var/log/proglog";
+  for (const name of INITIAL_NODES) {
     await until(`${name} reloads its certificates`, async () => {
-      return await machines.run(name, `${taken} || true`) !== "0\n";
+      return await machines.run(name, `${countReloads} || true`) !== "0\n";
     });
   }
 }
 
 async function upgrade({ machines, runbook }: Site): Promise<void> {
   const [commands] = runbook("Upgrade and roll back");
-  for (const name of FOUNDERS) {
+  for (const name of INITIAL_NODES) {
     assert.match(await machines.run(name, RELEASE + commands), /^healthy/m);
   }
   assert.equal(await machines.run("log1", "proglog produce two"), "1\n");
@@ -130,7 +132,7 @@ async function replace({ machines, deployment, runbook }: Site): Promise<void> {
   await machines.run("log4", RELEASE + install);
   await machines.run("log1", add);
   await machines.run("log4", onMachine("log4", start));
-  await untilVoters(machines, [...FOUNDERS, "log4"]);
+  await untilVoters(machines, [...INITIAL_NODES, "log4"]);
   await machines.run("log1", remove.replaceAll("NODE", "log3"));
   await untilVoters(machines, ["log1", "log2", "log4"]);
   const read = "proglog consume --consistency local";

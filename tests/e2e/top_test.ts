@@ -17,7 +17,7 @@ const [BEGIN, END] = ["\x1b[?1049h", "\x1b[?1049l"];
 async function inTerminal(
   workspace: Workspace,
   { args, size }: { readonly args: readonly string[]; readonly size: string },
-  use: (shown: () => string) => Promise<void>,
+  use: (screen: () => string) => Promise<void>,
 ): Promise<string> {
   const command = [...program(), ...args].join(" ");
   const child = new Deno.Command("script", {
@@ -26,21 +26,21 @@ async function inTerminal(
     stdin: "piped",
     stdout: "piped",
   }).spawn();
-  let shown = "";
+  let screen = "";
   const reading = (async () => {
     const texts = child.stdout.pipeThrough(new TextDecoderStream());
-    for await (const text of texts) shown += text;
+    for await (const text of texts) screen += text;
   })();
-  await use(() => shown);
+  await use(() => screen);
   const keys = child.stdin.getWriter();
   await keys.write(new TextEncoder().encode("q"));
   await reading;
   await keys.close().catch(() => undefined);
   assert.equal((await child.status).code, 0);
-  const after = shown.slice(shown.lastIndexOf(END));
+  const after = screen.slice(screen.lastIndexOf(END));
   assert.match(after, /[^-]icanon/);
   assert.match(after, /[^-]echo\b/);
-  return shown;
+  return screen;
 }
 
 testWith(
@@ -62,7 +62,7 @@ testWith(
         workspace,
         // A terminal whose size was never set.
         { args: ["top", ...address], size: "cols 0 rows 0" },
-        (shown) => until("top has drawn", () => shown().includes("q quit")),
+        (screen) => until("top has drawn", () => screen().includes("q quit")),
       );
     });
   },
@@ -80,27 +80,27 @@ testWith(
         );
         assert.equal(code, 0);
       }
-      const shown = await inTerminal(
+      const screen = await inTerminal(
         workspace,
         {
           args: ["status", "--watch", ...agent.address],
           size: "cols 80 rows 12",
         },
-        async (shown) => {
-          await until("the status is drawn", () => shown().includes("q quit"));
-          await agent.end("SIGKILL");
+        async (screen) => {
+          await until("the status is drawn", () => screen().includes("q quit"));
+          await agent.stop("SIGKILL");
           await until(
             "the outage is shown",
-            () => shown().includes("NO RESPONSE: "),
+            () => screen().includes("NO RESPONSE: "),
           );
         },
       );
-      const [, first = ""] = shown.split(BEGIN);
+      const [, first = ""] = screen.split(BEGIN);
       const drawn = first.slice(0, first.indexOf("q quit"));
       assert.match(drawn, /1 of 1 voters up/);
       assert.match(drawn, /and more: proglog logs list/);
       assert.equal(drawn.split("\r\n").length, 12);
-      const after = shown.slice(shown.lastIndexOf(END));
+      const after = screen.slice(screen.lastIndexOf(END));
       assert.match(after, /1 of 1 voters up/);
     });
   },

@@ -8,11 +8,11 @@ import { until, Workspace } from "./support/process.ts";
 import { runQueue } from "./support/queue_run.ts";
 
 Deno.test("every job ends done or dead, and jobs with one key never overlap, despite killed workers and a killed leader", async () => {
-  const figures = await runQueue({
+  const stats = await runQueue({
     ...{ jobs: 2_000, keys: 100, processes: 3, concurrency: 8 },
     ...{ workerKills: 3, leaderKills: 1 },
   });
-  assert.ok(figures.letters >= 2);
+  assert.ok(stats.deadLetters >= 2);
 });
 
 /**

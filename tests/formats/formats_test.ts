@@ -37,7 +37,7 @@ for (const version of ARCHIVES) {
           try {
             await check({ workspace, archive, agents }, expected);
           } finally {
-            await Promise.all(agents.map((agent) => agent.end("SIGTERM")));
+            await Promise.all(agents.map((agent) => agent.stop("SIGTERM")));
           }
         });
       }

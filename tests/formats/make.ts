@@ -60,7 +60,7 @@ await Workspace.use(async (workspace) => {
     }
     // Kill the second of three nodes, so that its data needs crash recovery.
     await Promise.all(
-      agents.map((agent, n) => agent.end(n === 1 ? "SIGKILL" : "SIGTERM")),
+      agents.map((agent, n) => agent.stop(n === 1 ? "SIGKILL" : "SIGTERM")),
     );
   }
   const json = JSON.stringify(expected);

@@ -26,8 +26,8 @@ function replayCommand(seed: number): string {
 export function runFuzz(options: { seed: number; count: number }): void {
   const corpus = makeCorpus();
   let startMs = threadCpuMs();
-  for (let place = 0; place < options.count; place++) {
-    const seed = options.seed + place;
+  for (let index = 0; index < options.count; index++) {
+    const seed = options.seed + index;
     try {
       runCase(new Chance(seed), corpus);
     } catch (cause) {

@@ -12,17 +12,17 @@ import {
   chromium,
   curl,
   golang,
-  here,
+  INTEROP_DIRECTORY,
   nginx,
   PYTHON,
   python,
 } from "./programs.ts";
 
-const ROOT = join(here, "../..");
+const ROOT = join(INTEROP_DIRECTORY, "../..");
 const PROTOS = join(ROOT, "net/rpc/proto");
 
 /** Returns the first code block of the page with the given language tag. */
-async function programIn(language: string): Promise<string> {
+async function readExample(language: string): Promise<string> {
   const page = await Deno.readTextFile(join(ROOT, "docs/clients.md"));
   const found = new RegExp(`\`\`\`${language}\\n([\\s\\S]*?)\`\`\``).exec(page);
   return found?.[1] ?? assert.fail(`The page has no ${language} example`);
@@ -32,7 +32,7 @@ async function programIn(language: string): Promise<string> {
  * Writes an example to a file, runs the command line that `run` returns for it,
  * and returns its stdout.
  */
-async function printed(
+async function runExample(
   program: { language: string; file: string },
   run: (file: string) => readonly string[],
   env: Record<string, string> = {},
@@ -41,7 +41,7 @@ async function printed(
   await Workspace.use(async (workspace) => {
     const agent = await workspace.agent();
     const file = workspace.path(program.file);
-    await Deno.writeTextFile(file, await programIn(program.language));
+    await Deno.writeTextFile(file, await readExample(program.language));
     const [command = "", ...args] = run(file);
     const { success, stdout, stderr } = await new Deno.Command(command, {
       args,
@@ -60,20 +60,20 @@ async function printed(
 
 testWith(curl(), "docs/clients.md: the curl example works", async () => {
   const program = { language: "sh", file: "client.sh" };
-  const lines = (await printed(program, (file) => ["sh", file])).split("\n");
+  const lines = (await runExample(program, (file) => ["sh", file])).split("\n");
   assert.equal(JSON.parse(lines[0]!).offset, "0");
   assert.equal(JSON.parse(lines[1]!).record.value, "aGVsbG8=");
 });
 
 testWith(curl(), "docs/clients.md: the HTTP stream example works", async () => {
   const program = { language: "bash", file: "stream.sh" };
-  const text = await printed(program, (file) => ["bash", file]);
+  const text = await runExample(program, (file) => ["bash", file]);
   assert.equal(text, '[{"hello":1},{"hello":2}]');
 });
 
 testWith(python(), "docs/clients.md: the Python example works", async () => {
   const program = { language: "python", file: "client.py" };
-  const text = await printed(program, (file) => [PYTHON, file]);
+  const text = await runExample(program, (file) => [PYTHON, file]);
   assert.equal(text, "0 hello\n");
 });
 
@@ -85,7 +85,7 @@ testWith(
     const twice = (
       file: string,
     ) => ["sh", "-ec", '"$0" "$1"; "$0" "$1"', PYTHON, file];
-    const text = await printed(program, twice);
+    const text = await runExample(program, twice);
     assert.equal(text, "0 debit\n1 credit\n2 debit\n3 credit\n");
   },
 );
@@ -109,7 +109,7 @@ testWith(golang(), "docs/clients.md: the Go example works", async () => {
       GOFLAGS: "-p=1",
     };
     const program = { language: "go", file: "client.go" };
-    const text = await printed(program, (file) => ["go", "run", file], env);
+    const text = await runExample(program, (file) => ["go", "run", file], env);
     assert.equal(text, "0 hello\n");
   } finally {
     await Deno.remove(gopath, { recursive: true });
@@ -118,7 +118,7 @@ testWith(golang(), "docs/clients.md: the Go example works", async () => {
 
 testWith(chromium(), "docs/clients.md: the browser example works", async () => {
   await Workspace.use(async (workspace) => {
-    const page = await programIn("html");
+    const page = await readExample("html");
     const server = Deno.serve(
       { hostname: "127.0.0.1", port: 0, onListen: () => undefined },
       () => new Response(page, { headers: { "content-type": "text/html" } }),
@@ -141,8 +141,8 @@ testWith(chromium(), "docs/clients.md: the browser example works", async () => {
     });
     try {
       const tab = await browser.newPage();
-      const place = `127.0.0.1:${agent.rpcPort},${issued.stdout.trim()}`;
-      await tab.goto(`${origin}/#${place}`);
+      const fragment = `127.0.0.1:${agent.rpcPort},${issued.stdout.trim()}`;
+      await tab.goto(`${origin}/#${fragment}`);
       await tab.waitForFunction("document.title === 'hello'");
     } finally {
       await browser.close();
@@ -168,13 +168,13 @@ testWith(
         "127.0.0.1:8400": `127.0.0.1:${agent.rpcPort}`,
       };
       const server = Object.entries(files).reduce(
-        (text, [theirs, ours]) => text.replace(theirs, ours),
-        await programIn("nginx"),
+        (text, [documented, actual]) => text.replace(documented, actual),
+        await readExample("nginx"),
       );
       await using proxy = await startNginx(workspace, server);
       const ca = await Deno.readTextFile(workspace.path("config/ca.pem"));
       using client = Deno.createHttpClient({ caCerts: [ca] });
-      const ask = async (path: string, type: string, body?: string) => {
+      const request = async (path: string, type: string, body?: string) => {
         const response = await fetch(`https://127.0.0.1:${port}/${path}`, {
           client,
           method: body === undefined ? "GET" : "POST",
@@ -186,17 +186,17 @@ testWith(
       };
       const json = "application/json";
       const record = { value: btoa("hello") };
-      const produced = await ask(
+      const produced = await request(
         "log.v1.Log/Produce",
         json,
         JSON.stringify({ record }),
       );
       await produced.body?.cancel();
       const stop = JSON.stringify({ atEnd: "AT_END_STOP" });
-      const read = await ask("log.v1.Log/ConsumeStream", json, stop);
+      const read = await request("log.v1.Log/ConsumeStream", json, stop);
       assert.match(await read.text(), /aGVsbG8=/);
       // Live events must arrive immediately, without being buffered by nginx.
-      const live = await ask("v1/stream/default?offset=-1&live=sse", json);
+      const live = await request("v1/stream/default?offset=-1&live=sse", json);
       let events = "";
       for await (const part of live.body ?? []) {
         events += new TextDecoder().decode(part);
@@ -214,9 +214,9 @@ function freePort(): number {
 /** Starts nginx with the given server block and waits until it is listening. */
 async function startNginx(workspace: Workspace, server: string) {
   const file = workspace.path("nginx.conf");
-  const places = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+  const tempPaths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
     .map((name) => `${name}_temp_path ${workspace.path(name)};`);
-  const http = [...places, "access_log off;", server].join("\n");
+  const http = [...tempPaths, "access_log off;", server].join("\n");
   await Deno.writeTextFile(file, `events {}\nhttp {\n${http}}\n`);
   const settings = `daemon off; error_log stderr notice; pid ${file}.pid;`;
   const child = new Deno.Command("nginx", {
@@ -224,10 +224,10 @@ async function startNginx(workspace: Workspace, server: string) {
     stderr: "piped",
   }).spawn();
   const reader = child.stderr.pipeThrough(new TextDecoderStream()).getReader();
-  for (let said = ""; !said.includes("start worker process ");) {
+  for (let output = ""; !output.includes("start worker process ");) {
     const { done, value } = await reader.read();
-    if (done) throw new Error(`nginx did not start: ${said}`);
-    said += value;
+    if (done) throw new Error(`nginx did not start: ${output}`);
+    output += value;
   }
   return {
     pid: child.pid,

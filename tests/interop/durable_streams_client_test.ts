@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Workspace } from "../e2e/support/process.ts";
 import { allOf, testWith } from "../support/requirements.ts";
-import { inChromium } from "./in_chromium.ts";
+import { runInChromium } from "./in_chromium.ts";
 import { chromium, durableStreams } from "./programs.ts";
 
 const PROGRAM = `
@@ -15,8 +15,8 @@ import { DurableStream, IdempotentProducer, stream } from "@durable-streams/clie
 globalThis.run = async (url, token) => {
   const headers = { authorization: "Bearer " + token };
   const contentType = "application/json";
-  const made = await DurableStream.create({ url, headers, contentType });
-  const producer = new IdempotentProducer(made, "writer", { autoClaim: true });
+  const created = await DurableStream.create({ url, headers, contentType });
+  const producer = new IdempotentProducer(created, "writer", { autoClaim: true });
   for (let n = 0; n < 100; n++) producer.append(JSON.stringify({ n }));
   await producer.flush();
   const read = await stream({ url, headers, offset: "-1", live: false });
@@ -25,7 +25,7 @@ globalThis.run = async (url, token) => {
   const followed = new Promise((resolve) =>
     live.subscribeJson(({ items }) => items.length > 0 && resolve(items))
   );
-  await made.append(JSON.stringify({ last: true }));
+  await created.append(JSON.stringify({ last: true }));
   const last = await followed;
   live.cancel();
   return JSON.stringify([items.length, items[99], last, await texts()]);
@@ -51,7 +51,7 @@ globalThis.run = async (url, token) => {
       reader.cancel();
       seen.push(read, await (await text.stream({ live: false })).text());
     }
-    return seen.map((one) => one === words.join("") ? "same" : one);
+    return seen.map((text) => text === words.join("") ? "same" : text);
   }
 };
 `;
@@ -60,7 +60,7 @@ const RESULT = '[100,{"n":99},[{"last":true}],["same","same","same","same"]]';
 /**
  * The directory of the program, and the stream and credentials that it uses.
  */
-interface Place {
+interface StreamTarget {
   readonly directory: string;
   readonly url: string;
   readonly token: string;
@@ -88,16 +88,16 @@ testWith(
         const { rpcPort } = await workspace.agent({
           args: ["--tokens-file", tokens, "--cors-origin", page],
         });
-        const place = (name: string): Place => ({
+        const target = (name: string): StreamTarget => ({
           directory,
           url: `https://127.0.0.1:${rpcPort}/v1/stream/${name}`,
           token: stdout.trim(),
           ca: workspace.path("config/ca.pem"),
         });
         await t.step("Node", async () =>
-          assert.equal(await onNode(place("node")), RESULT));
+          assert.equal(await runOnNode(target("node")), RESULT));
         await t.step("Chromium", async () =>
-          assert.equal(await ranInChromium(place("browser"), page), RESULT));
+          assert.equal(await runInBrowser(target("browser"), page), RESULT));
       } finally {
         await server.shutdown();
         await Deno.remove(directory, { recursive: true });
@@ -105,7 +105,9 @@ testWith(
     }),
 );
 
-async function onNode({ directory, url, token, ca }: Place): Promise<string> {
+async function runOnNode(
+  { directory, url, token, ca }: StreamTarget,
+): Promise<string> {
   const text = `import("./program.mjs").then(() => run(${
     JSON.stringify(url)
   }, ${JSON.stringify(token)})).then(console.log)`;
@@ -114,12 +116,12 @@ async function onNode({ directory, url, token, ca }: Place): Promise<string> {
     cwd: directory,
     env: { NODE_EXTRA_CA_CERTS: ca },
   }).output();
-  const words = new TextDecoder();
-  return words.decode(stdout).trim() || words.decode(stderr);
+  const decoder = new TextDecoder();
+  return decoder.decode(stdout).trim() || decoder.decode(stderr);
 }
 
-function ranInChromium({ directory, url, token }: Place, page: string) {
-  return inChromium({
+function runInBrowser({ directory, url, token }: StreamTarget, page: string) {
+  return runInChromium({
     directory,
     program: "program.mjs",
     page,

@@ -28,7 +28,7 @@ runConformanceTests({ baseUrl: process.env.STREAMS_URL });
 /**
  * Name fragments of the excluded tests. Any other skipped test is a failure.
  */
-const LEFT_OUT = [
+const EXCLUDED_TESTS = [
   // A fork shares records with its source stream and keeps them alive. Here,
   // records belong to exactly one log and are deleted with it.
   "Fork",
@@ -40,11 +40,11 @@ const LEFT_OUT = [
  * Matches the tests that wait 30 s for a response. They run concurrently in a
  * separate process.
  */
-const WAITS = "with long-poll|on 204 timeout";
+const SLOW_TESTS = "with long-poll|on 204 timeout";
 /** Allows the origin that the suite sends in its CORS tests. */
-const PAGES = ["--cors-origin", "https://example.com"];
+const CORS_FLAGS = ["--cors-origin", "https://example.com"];
 
-interface Judged {
+interface TestResult {
   readonly fullName: string;
   readonly status: string;
   readonly failureMessages: readonly string[];
@@ -52,7 +52,7 @@ interface Judged {
 
 interface Report {
   readonly testResults: readonly {
-    readonly assertionResults: readonly Judged[];
+    readonly assertionResults: readonly TestResult[];
   }[];
 }
 
@@ -64,9 +64,9 @@ testWith(
   () =>
     Workspace.use(async (workspace) => {
       const { address: [, address = ""] } = await workspace.agent({
-        args: PAGES,
+        args: CORS_FLAGS,
       });
-      const { failed, passed } = await judge(workspace, address);
+      const { failed, passed } = await runConformance(workspace, address);
       assert.deepEqual(failed, []);
       assert.ok(passed >= 250, `${passed} passed`);
     }),
@@ -78,20 +78,23 @@ testWith(
   () =>
     Workspace.use(async (workspace) => {
       const cluster = await Cluster.start(workspace, {
-        args: () => PAGES,
+        args: () => CORS_FLAGS,
       });
       const leader = await cluster.leader();
       const survivors = cluster.others(leader);
-      const addressOf = (name: string) =>
+      const rpcAddress = (name: string) =>
         `127.0.0.1:${cluster.agent(name).rpcPort}`;
-      await appendDuringFailover(workspace, addressOf(survivors[0]!), () =>
-        cluster.agent(leader).end("SIGKILL"));
+      await appendDuringFailover(workspace, rpcAddress(survivors[0]!), () =>
+        cluster.agent(leader).stop("SIGKILL"));
       // The suite does not retry a 503, so wait for a new leader first.
       const [follower = ""] = cluster.others(
         leader,
         await cluster.leader(survivors),
       );
-      const { failed, passed } = await judge(workspace, addressOf(follower));
+      const { failed, passed } = await runConformance(
+        workspace,
+        rpcAddress(follower),
+      );
       assert.deepEqual(failed, []);
       assert.ok(passed >= 250, `${passed} passed`);
     }),
@@ -157,23 +160,24 @@ async function appendDuringFailover(
 }
 
 /** Runs the suite and returns the failures and the number of passed tests. */
-async function judge(workspace: Workspace, address: string) {
-  const others = `^(?!.*(?:${LEFT_OUT.join("|")}|${WAITS}))`;
+async function runConformance(workspace: Workspace, address: string) {
+  const others = `^(?!.*(?:${EXCLUDED_TESTS.join("|")}|${SLOW_TESTS}))`;
   const reports = await Promise.all([
     runSuite(workspace, address, ["-t", others]),
-    runSuite(workspace, address, ["-t", WAITS, "--sequence.concurrent"]),
+    runSuite(workspace, address, ["-t", SLOW_TESTS, "--sequence.concurrent"]),
   ]);
   const all = reports.flat();
   const failed = all.filter(({ status }) => status === "failed")
     .map((test) => `${test.fullName}: ${test.failureMessages[0]}`);
-  const isRun = ({ status }: Judged) => ["passed", "failed"].includes(status);
+  const isRun = ({ status }: TestResult) =>
+    ["passed", "failed"].includes(status);
   const known = [
-    ...LEFT_OUT,
+    ...EXCLUDED_TESTS,
     ...all.filter(isRun).map(({ fullName }) => fullName),
   ];
-  const left = all.map(({ fullName }) => fullName)
-    .filter((name) => !known.some((one) => name.includes(one)));
-  assert.deepEqual(left, []);
+  const skipped = all.map(({ fullName }) => fullName)
+    .filter((name) => !known.some((fragment) => name.includes(fragment)));
+  assert.deepEqual(skipped, []);
   const passed = all.filter(({ status }) => status === "passed").length;
   return { failed, passed };
 }
@@ -181,8 +185,8 @@ async function judge(workspace: Workspace, address: string) {
 async function runSuite(
   workspace: Workspace,
   address: string,
-  how: readonly string[],
-): Promise<readonly Judged[]> {
+  args: readonly string[],
+): Promise<readonly TestResult[]> {
   const id = crypto.randomUUID().slice(0, 8);
   const report = workspace.path(`report-${id}.json`);
   const file = `run-${id}.test.mjs`;
@@ -192,7 +196,7 @@ async function runSuite(
       args: [
         "run",
         file,
-        ...how,
+        ...args,
         // Allow for a busy machine.
         "--testTimeout=60000",
         "--reporter=json",

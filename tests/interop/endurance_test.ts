@@ -18,10 +18,10 @@ import {
   makeTestCertificates,
   type TestCertificates,
 } from "../support/test_certificates.ts";
-import { here } from "./programs.ts";
+import { INTEROP_DIRECTORY } from "./programs.ts";
 
 const CONNECTS = 5_000;
-const CONNECTS_AT_ONCE = 50;
+const CONNECT_CONCURRENCY = 50;
 const KILLED_CLIENTS = 300;
 const STALLED_READERS = 100;
 const GROWTH_MAX_MIB = 50;
@@ -35,12 +35,12 @@ const decode = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 const encode = (text: string) => new TextEncoder().encode(text);
 
 /** The server under test and its certificates. */
-interface Bench {
+interface Fixture {
   readonly server: Child;
   readonly certificates: TestCertificates;
 }
 
-function connect({ server, certificates }: Bench): Promise<GrpcLink> {
+function connect({ server, certificates }: Fixture): Promise<GrpcLink> {
   return dialGrpc({
     host: "127.0.0.1",
     port: server.port,
@@ -50,27 +50,27 @@ function connect({ server, certificates }: Bench): Promise<GrpcLink> {
   });
 }
 
-async function callOnce(bench: Bench): Promise<void> {
-  const link = await connect(bench);
-  const answer = await link.client.unary("/test.v1.Echo/Unary", encode("a"));
-  assert.equal(answer.length, 1);
+async function callOnce(fixture: Fixture): Promise<void> {
+  const link = await connect(fixture);
+  const response = await link.client.unary("/test.v1.Echo/Unary", encode("a"));
+  assert.equal(response.length, 1);
   link.close();
 }
 
-async function manyTimes(
-  { count, atOnce }: { count: number; atOnce: number },
+async function runConcurrently(
+  { count, concurrency }: { count: number; concurrency: number },
   run: () => Promise<void>,
 ): Promise<void> {
   let left = count;
   const worker = async () => {
     while (left-- > 0) await run();
   };
-  await Promise.all(Array.from({ length: atOnce }, worker));
+  await Promise.all(Array.from({ length: concurrency }, worker));
 }
 
 /** Requests a large stream and returns the paused socket once data arrives. */
 async function startStream(
-  { server, certificates }: Bench,
+  { server, certificates }: Fixture,
 ): Promise<TLSSocket> {
   const socket = tls.connect({
     host: "127.0.0.1",
@@ -101,7 +101,7 @@ async function startStream(
   return socket;
 }
 
-const say = (line: string) => Deno.stderr.writeSync(encode(`${line}\n`));
+const printLine = (line: string) => Deno.stderr.writeSync(encode(`${line}\n`));
 
 function rssMiB(pid: number): number {
   const status = Deno.readTextFileSync(`/proc/${pid}/status`);
@@ -112,8 +112,8 @@ function rssMiB(pid: number): number {
  * Waits until all other connections are closed, and returns the server's
  * resident memory.
  */
-async function settledMiB(bench: Bench): Promise<number> {
-  const link = await connect(bench);
+async function settledMiB(fixture: Fixture): Promise<number> {
+  const link = await connect(fixture);
   const idle = async () =>
     decode(await link.client.unary("/test.v1.Echo/Idle", encode("")));
   const deadlineMs = performance.now() + 20_000;
@@ -122,7 +122,7 @@ async function settledMiB(bench: Bench): Promise<number> {
   }
   await idle();
   link.close();
-  return rssMiB(bench.server.pid);
+  return rssMiB(fixture.server.pid);
 }
 
 testWith(
@@ -135,31 +135,37 @@ testWith(
         "run",
         "-A",
         "--v8-flags=--expose-gc",
-        `${here}../support/echo_main.ts`,
+        `${INTEROP_DIRECTORY}../support/echo_main.ts`,
         certificates.directory,
       ],
     });
-    const bench = { server, certificates };
-    await manyTimes({ count: 1_000, atOnce: 20 }, () => callOnce(bench));
-    const startMiB = await settledMiB(bench);
+    const fixture = { server, certificates };
+    await runConcurrently(
+      { count: 1_000, concurrency: 20 },
+      () => callOnce(fixture),
+    );
+    const startMiB = await settledMiB(fixture);
     const checkMemory = async () => {
-      const nowMiB = await settledMiB(bench);
-      say(`${nowMiB.toFixed(0)} MiB, initially ${startMiB.toFixed(0)}`);
+      const nowMiB = await settledMiB(fixture);
+      printLine(`${nowMiB.toFixed(0)} MiB, initially ${startMiB.toFixed(0)}`);
       assert.ok(nowMiB <= startMiB + GROWTH_MAX_MIB, `${nowMiB} MiB`);
     };
 
     await context.step(`${CONNECTS} short connections`, async () => {
-      const load = { count: CONNECTS, atOnce: CONNECTS_AT_ONCE };
-      await manyTimes(load, () => callOnce(bench));
+      const load = { count: CONNECTS, concurrency: CONNECT_CONCURRENCY };
+      await runConcurrently(load, () => callOnce(fixture));
       await checkMemory();
     });
     await context.step(
       `${KILLED_CLIENTS} clients killed mid-stream`,
       async () => {
-        await manyTimes({ count: KILLED_CLIENTS, atOnce: 20 }, async () => {
-          (await startStream(bench)).destroy();
-        });
-        await callOnce(bench);
+        await runConcurrently(
+          { count: KILLED_CLIENTS, concurrency: 20 },
+          async () => {
+            (await startStream(fixture)).destroy();
+          },
+        );
+        await callOnce(fixture);
         await checkMemory();
       },
     );
@@ -167,18 +173,24 @@ testWith(
       `${STALLED_READERS} stalled readers`,
       async () => {
         const sockets: TLSSocket[] = [];
-        await manyTimes({ count: STALLED_READERS, atOnce: 20 }, async () => {
-          sockets.push(await startStream(bench));
-        });
-        await manyTimes({ count: 100, atOnce: 10 }, () => callOnce(bench));
+        await runConcurrently(
+          { count: STALLED_READERS, concurrency: 20 },
+          async () => {
+            sockets.push(await startStream(fixture));
+          },
+        );
+        await runConcurrently(
+          { count: 100, concurrency: 10 },
+          () => callOnce(fixture),
+        );
         const stalledMiB = rssMiB(server.pid);
-        say(`${stalledMiB.toFixed(0)} MiB with stalled readers`);
+        printLine(`${stalledMiB.toFixed(0)} MiB with stalled readers`);
         assert.ok(stalledMiB < startMiB + STALLED_MAX_MIB, `${stalledMiB} MiB`);
         for (const socket of sockets) socket.destroy();
         await checkMemory();
       },
     );
-    await callOnce(bench);
+    await callOnce(fixture);
     const { code, signal } = await server.stop();
     assert.deepEqual({ code, signal }, { code: 0, signal: null });
     certificates.remove();

@@ -7,7 +7,12 @@ import { join } from "node:path";
 import { testWith } from "../support/requirements.ts";
 import { makeTestCertificates } from "../support/test_certificates.ts";
 import { startInteropServer } from "./interop_server.ts";
-import { grpcJsEnvironment, here, nodeGrpcJs, runChecks } from "./programs.ts";
+import {
+  grpcJsEnvironment,
+  INTEROP_DIRECTORY,
+  nodeGrpcJs,
+  runChecks,
+} from "./programs.ts";
 
 for (const responseCompression of ["identity", "gzip"] as const) {
   testWith(
@@ -21,10 +26,10 @@ for (const responseCompression of ["identity", "gzip"] as const) {
       });
       await runChecks(context, "node", {
         args: [
-          join(here, "grpc_js/client.cjs"),
+          join(INTEROP_DIRECTORY, "grpc_js/client.cjs"),
           String(server.port),
           certificates.directory,
-          join(here, "../../net/rpc/proto"),
+          join(INTEROP_DIRECTORY, "../../net/rpc/proto"),
         ],
         env: grpcJsEnvironment(),
       });

@@ -12,13 +12,19 @@ import { createClock, createScheduler } from "../../net/os/clock.ts";
 import { startChild } from "../support/child.ts";
 import { testWith } from "../support/requirements.ts";
 import { makeTestCertificates } from "../support/test_certificates.ts";
-import { grpcJsEnvironment, here, nodeGrpcJs } from "./programs.ts";
+import {
+  grpcJsEnvironment,
+  INTEROP_DIRECTORY,
+  nodeGrpcJs,
+} from "./programs.ts";
 
-const at = (name: string) => `/test.v1.Echo/${name}`;
+const methodPath = (name: string) => `/test.v1.Echo/${name}`;
 const text = (value: string) => new TextEncoder().encode(value);
 const read = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 
-async function statusOf(promise: Promise<unknown>): Promise<StatusError> {
+async function expectStatusError(
+  promise: Promise<unknown>,
+): Promise<StatusError> {
   const error = await promise.then(() => undefined, (error: unknown) => error);
   assert.ok(error instanceof StatusError, String(error));
   return error;
@@ -26,21 +32,28 @@ async function statusOf(promise: Promise<unknown>): Promise<StatusError> {
 
 const CHECKS: Record<string, (client: GrpcClient) => Promise<void>> = {
   async "unary call"(client) {
-    assert.equal(read(await client.unary(at("Unary"), text("hi"))), "hi");
+    assert.equal(
+      read(await client.unary(methodPath("Unary"), text("hi"))),
+      "hi",
+    );
   },
   async "a message of 16 MiB"(client) {
     const message = new Uint8Array(16 * 1024 * 1024).fill(7);
-    const answer = await client.unary(at("Unary"), message);
-    assert.deepEqual(answer.length, message.length);
+    const response = await client.unary(methodPath("Unary"), message);
+    assert.deepEqual(response.length, message.length);
   },
   async "gzip request"(client) {
     const message = new Uint8Array(100_000).fill(7);
     const compression = "gzip";
-    const answer = await client.unary(at("Unary"), message, { compression });
-    assert.deepEqual(new Uint8Array(answer), message);
+    const response = await client.unary(methodPath("Unary"), message, {
+      compression,
+    });
+    assert.deepEqual(new Uint8Array(response), message);
   },
   async "error with message, details and trailers"(client) {
-    const error = await statusOf(client.unary(at("Fail"), text("")));
+    const error = await expectStatusError(
+      client.unary(methodPath("Fail"), text("")),
+    );
     assert.equal(error.code, STATUS.FAILED_PRECONDITION);
     assert.equal(error.message, "no ä");
     assert.deepEqual(error.details, new Uint8Array([8, 9]));
@@ -50,7 +63,7 @@ const CHECKS: Record<string, (client: GrpcClient) => Promise<void>> = {
     const value = new Uint8Array([0, 255]);
     let head: Metadata | undefined;
     let trailers: Metadata | undefined;
-    await client.unary(at("Metadata"), text(""), {
+    await client.unary(methodPath("Metadata"), text(""), {
       metadata: Metadata.of({ "k-bin": value }),
       onHead: (metadata) => head = metadata,
       onTrailers: (metadata) => trailers = metadata,
@@ -59,23 +72,28 @@ const CHECKS: Record<string, (client: GrpcClient) => Promise<void>> = {
     assert.deepEqual(trailers?.getAllBinary("k-bin"), [value]);
   },
   async "unknown method"(client) {
-    const error = await statusOf(client.unary(at("None"), text("")));
+    const error = await expectStatusError(
+      client.unary(methodPath("None"), text("")),
+    );
     assert.equal(error.code, STATUS.UNIMPLEMENTED);
   },
   async "deadline and cancel"(client) {
-    const late = await statusOf(
-      client.unary(at("Never"), text(""), { timeoutMs: 50 }),
+    const late = await expectStatusError(
+      client.unary(methodPath("Never"), text(""), { timeoutMs: 50 }),
     );
     assert.equal(late.code, STATUS.DEADLINE_EXCEEDED);
     const signal = AbortSignal.timeout(20);
-    const cancelled = await statusOf(
-      client.unary(at("Never"), text(""), { signal }),
+    const cancelled = await expectStatusError(
+      client.unary(methodPath("Never"), text(""), { signal }),
     );
     assert.equal(cancelled.code, STATUS.CANCELLED);
   },
   async "server stream"(client) {
     let count = 0;
-    const messages = client.serverStream(at("ServerStream"), text("10000"));
+    const messages = client.serverStream(
+      methodPath("ServerStream"),
+      text("10000"),
+    );
     for await (const message of messages) {
       const view = new DataView(message.buffer, message.byteOffset);
       assert.equal(view.getUint32(0), count++);
@@ -83,7 +101,7 @@ const CHECKS: Record<string, (client: GrpcClient) => Promise<void>> = {
     assert.equal(count, 10_000);
   },
   async "client stream"(client) {
-    const call = client.bidi(at("ClientStream"));
+    const call = client.bidi(methodPath("ClientStream"));
     for (let n = 0; n < 1_000; n++) {
       if (!call.requests.send(new Uint8Array(1_000))) {
         await call.requests.drained();
@@ -94,7 +112,7 @@ const CHECKS: Record<string, (client: GrpcClient) => Promise<void>> = {
     assert.equal(read(value!), "1000000");
   },
   async "bidi stream"(client) {
-    const call = client.bidi(at("Bidi"));
+    const call = client.bidi(methodPath("Bidi"));
     for (let n = 0; n < 1_000; n++) call.requests.send(text(String(n)));
     call.requests.end();
     let count = 0;
@@ -106,10 +124,10 @@ const CHECKS: Record<string, (client: GrpcClient) => Promise<void>> = {
   async "1,000 concurrent calls"(client) {
     const calls = Array.from(
       { length: 1_000 },
-      (_, n) => client.unary(at("Unary"), text(String(n))),
+      (_, n) => client.unary(methodPath("Unary"), text(String(n))),
     );
-    const answers = await Promise.all(calls);
-    assert.deepEqual(answers.map(read), calls.map((_, n) => String(n)));
+    const responses = await Promise.all(calls);
+    assert.deepEqual(responses.map(read), calls.map((_, n) => String(n)));
   },
 };
 
@@ -119,7 +137,10 @@ testWith(
   async (context) => {
     const certificates = makeTestCertificates();
     const server = await startChild("node", {
-      args: [join(here, "grpc_js/server.cjs"), certificates.directory],
+      args: [
+        join(INTEROP_DIRECTORY, "grpc_js/server.cjs"),
+        certificates.directory,
+      ],
       env: grpcJsEnvironment(),
     });
     const link = await dialGrpc({

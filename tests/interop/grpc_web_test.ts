@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Workspace } from "../e2e/support/process.ts";
 import { allOf, testWith } from "../support/requirements.ts";
-import { inChromium } from "./in_chromium.ts";
+import { runInChromium } from "./in_chromium.ts";
 import { chromium, grpcWeb } from "./programs.ts";
 
 /**
@@ -80,7 +80,7 @@ testWith(
           args: ["--tokens-file", tokens, "--cors-origin", page],
         });
         const values = [`https://127.0.0.1:${rpcPort}`, stdout.trim()];
-        const result = await inChromium({
+        const result = await runInChromium({
           directory,
           program: "program.mjs",
           page,

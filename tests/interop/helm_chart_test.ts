@@ -23,7 +23,7 @@ import {
   curl,
   etcd,
   helmProgram,
-  here,
+  INTEROP_DIRECTORY,
   kubernetes,
   namespaces,
   PYTHON,
@@ -79,7 +79,7 @@ const DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
  * The third-party resource kinds that the chart uses. Their stub definitions
  * accept any fields.
  */
-const FOREIGN: readonly KubernetesObject[] = [
+const THIRD_PARTY_KINDS: readonly KubernetesObject[] = [
   { group: "cert-manager.io", kind: "Certificate" },
   { group: "monitoring.coreos.com", kind: "ServiceMonitor" },
 ];
@@ -99,7 +99,7 @@ testWith(
   "Kubernetes accepts every field of the chart without warnings",
   async () => {
     await ControlPlane.use(async (control) => {
-      for (const crd of FOREIGN.map(definitionOf)) {
+      for (const crd of THIRD_PARTY_KINDS.map(stubDefinition)) {
         await control.api.create(DEFINITIONS, crd);
       }
       for (const [n, values] of VARIANTS.entries()) {
@@ -142,7 +142,7 @@ const POD_NETWORKS = [
   {
     family: "IPv4 on a kernel without IPv6",
     address: "10.0.0.5",
-    command: [PYTHON, join(here, "without_ipv6.py")],
+    command: [PYTHON, join(INTEROP_DIRECTORY, "without_ipv6.py")],
   },
 ];
 const START_TIMEOUT_MS = 60_000;
@@ -160,7 +160,7 @@ for (const { family, address, command } of POD_NETWORKS) {
         await mountConfig(objects, directory);
         const set = objects.find(({ kind }) => kind === "StatefulSet");
         const [container] = set?.["spec"].template.spec.containers;
-        const args = withWords(container.args, {
+        const args = substitute(container.args, {
           "$(POD_NAME)": "proglog-0",
           "$(POD_IP)": address,
           // This test has no DNS server and no other nodes.
@@ -211,13 +211,13 @@ case $0 in
 esac
 ip link set lo up && ip addr add "$0" dev lo && exec "$@"`;
 
-function withWords(
+function substitute(
   args: readonly string[],
-  words: Readonly<Record<string, string>>,
+  replacements: Readonly<Record<string, string>>,
 ): string[] {
   return args.map((arg) =>
-    Object.entries(words).reduce(
-      (text, [word, value]) => text.replaceAll(word, value),
+    Object.entries(replacements).reduce(
+      (text, [placeholder, value]) => text.replaceAll(placeholder, value),
       arg,
     )
   );
@@ -240,14 +240,14 @@ async function checkGossipKey(control: ControlPlane): Promise<void> {
   const path = `/api/v1/namespaces/${namespace}/secrets/${name}-gossip`;
   const keys = new Set<string>();
   const install = ["upgrade", "--install", name, CHART];
-  for (const verb of [install, install, ["uninstall", name], install]) {
-    await control.helm(verb, verb === install ? CERT_MANAGER : undefined);
+  for (const args of [install, install, ["uninstall", name], install]) {
+    await control.helm(args, args === install ? CERT_MANAGER : undefined);
     keys.add((await control.api.get(path))["data"]["gossip.key"]);
   }
   assert.equal(keys.size, 1);
 }
 
-function definitionOf({ group, kind }: KubernetesObject): KubernetesObject {
+function stubDefinition({ group, kind }: KubernetesObject): KubernetesObject {
   const plural = `${kind.toLowerCase()}s`;
   const schema = {
     type: "object",
@@ -282,7 +282,7 @@ async function mountConfig(
   const set = objects.find(({ kind }) => kind === "StatefulSet");
   const volume = set?.["spec"].template.spec.volumes
     .find(({ name }: { name: string }) => name === "config");
-  const secrets = secretsOf(objects);
+  const secrets = createSecrets(objects);
   for (const { configMap, secret } of volume.projected.sources) {
     const source = configMap === undefined
       ? secrets.get(secret.name)
@@ -301,7 +301,7 @@ async function mountConfig(
  * Returns the rendered secrets and those that cert-manager would create, by
  * name.
  */
-function secretsOf(
+function createSecrets(
   objects: readonly KubernetesObject[],
 ): Map<string, Record<string, string>> {
   const found = new Map<string, Record<string, string>>();
@@ -311,7 +311,7 @@ function secretsOf(
     uris: [],
     hosts: [],
   };
-  const authority = createCertificate({
+  const ca = createCertificate({
     ...span,
     commonName: "issuer",
     use: { kind: "ca" },
@@ -334,11 +334,11 @@ function secretsOf(
         server: spec.usages.includes("server auth"),
         client: spec.usages.includes("client auth"),
       },
-    }, authority);
+    }, ca);
     found.set(spec.secretName, {
       "tls.crt": pair.certificatePem,
       "tls.key": pair.keyPem,
-      "ca.crt": authority.certificatePem,
+      "ca.crt": ca.certificatePem,
     });
   }
   return found;

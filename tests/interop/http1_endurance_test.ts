@@ -17,24 +17,27 @@ const STALLED_READERS = 100;
  */
 const STALLED_MAX_MIB = 300;
 
-interface Place {
+interface Address {
   readonly hostname: string;
   readonly port: number;
 }
 
-function requestOf(method: string, body: string): Uint8Array {
+function encodeRequest(method: string, body: string): Uint8Array {
   return new TextEncoder().encode(
     `POST /log.v1.Log/${method} HTTP/1.1\r\nHost: a\r\n` +
       `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
   );
 }
 
-const ASK = requestOf("GetServers", "{}");
-const FOLLOW = requestOf("ConsumeStream", "{}");
+const GET_SERVERS = encodeRequest("GetServers", "{}");
+const FOLLOW = encodeRequest("ConsumeStream", "{}");
 
 /** Sends a request, checks the status line, and returns the open connection. */
-async function begin(place: Place, request: Uint8Array): Promise<Deno.Conn> {
-  const connection = await Deno.connect(place);
+async function startRequest(
+  address: Address,
+  request: Uint8Array,
+): Promise<Deno.Conn> {
+  const connection = await Deno.connect(address);
   await connection.write(request);
   const start = new Uint8Array(15);
   await connection.read(start);
@@ -42,7 +45,7 @@ async function begin(place: Place, request: Uint8Array): Promise<Deno.Conn> {
   return connection;
 }
 
-async function atOnce(
+async function runConcurrently(
   count: number,
   run: () => Promise<void>,
 ): Promise<void> {
@@ -64,7 +67,7 @@ testWith(
   (t) =>
     Workspace.use(async (workspace) => {
       const agent = await workspace.agent({ args: ["--insecure"] });
-      const place = { hostname: agent.host, port: agent.rpcPort };
+      const address = { hostname: agent.host, port: agent.rpcPort };
       const client = createClient({
         addrs: [`${agent.host}:${agent.rpcPort}`],
       });
@@ -73,33 +76,34 @@ testWith(
         await client.produce(Array.from({ length: 100 }, () => record));
       }
       await client.close();
-      const askOnce = async () => (await begin(place, ASK)).close();
+      const requestOnce = async () =>
+        (await startRequest(address, GET_SERVERS)).close();
       await t.step(`${CONNECTS} short connections`, async () => {
-        await atOnce(CONNECTS, askOnce);
+        await runConcurrently(CONNECTS, requestOnce);
       });
       await t.step(
         `${KILLED_CLIENTS} clients killed mid-response`,
         async () => {
           // Closing with unread data sends a TCP reset, as killing the process
           // would.
-          await atOnce(KILLED_CLIENTS, async () => {
-            (await begin(place, FOLLOW)).close();
+          await runConcurrently(KILLED_CLIENTS, async () => {
+            (await startRequest(address, FOLLOW)).close();
           });
-          await askOnce();
+          await requestOnce();
         },
       );
       await t.step(`${STALLED_READERS} stalled readers`, async () => {
         const startMiB = rssMiB(agent.pid);
         const stalled: Deno.Conn[] = [];
-        await atOnce(STALLED_READERS, async () => {
-          stalled.push(await begin(place, FOLLOW));
+        await runConcurrently(STALLED_READERS, async () => {
+          stalled.push(await startRequest(address, FOLLOW));
         });
-        await atOnce(500, askOnce);
+        await runConcurrently(500, requestOnce);
         const grownMiB = rssMiB(agent.pid) - startMiB;
         assert.ok(grownMiB < STALLED_MAX_MIB, `memory grew by ${grownMiB} MiB`);
         for (const connection of stalled) connection.close();
-        await askOnce();
+        await requestOnce();
       });
-      assert.equal(await agent.end("SIGTERM"), 0);
+      assert.equal(await agent.stop("SIGTERM"), 0);
     }),
 );

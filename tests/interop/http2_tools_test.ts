@@ -6,7 +6,7 @@ import { startChild } from "../support/child.ts";
 import { testWith } from "../support/requirements.ts";
 import { makeTestCertificates } from "../support/test_certificates.ts";
 import { startInteropServer } from "./interop_server.ts";
-import { curl, h2load, here } from "./programs.ts";
+import { curl, h2load, INTEROP_DIRECTORY } from "./programs.ts";
 
 async function run(command: string, args: string[]): Promise<string> {
   const { stdout, stderr, code } = await new Deno.Command(command, { args })
@@ -21,7 +21,12 @@ testWith(
   "h2load completes 20,000 calls without an error",
   async () => {
     const server = await startChild(Deno.execPath(), {
-      args: ["run", "-A", join(here, "../support/echo_main.ts"), "insecure"],
+      args: [
+        "run",
+        "-A",
+        join(INTEROP_DIRECTORY, "../support/echo_main.ts"),
+        "insecure",
+      ],
     });
     const body = await Deno.makeTempFile();
     await Deno.writeFile(body, frameMessage(new Uint8Array(100)));

@@ -7,7 +7,7 @@ import { CHROMIUM } from "./programs.ts";
  * loads it into the page at the URL `page`. Returns the value of `expression`
  * in that page.
  */
-export async function inChromium(
+export async function runInChromium(
   { directory, program, page, expression }: {
     readonly directory: string;
     readonly program: string;

@@ -4,10 +4,10 @@ import { dirname, join } from "node:path";
 import { VERSION } from "../../net/version.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import { allOf, succeeds, testWith } from "../support/requirements.ts";
-import { here, nodeOfNpm } from "./programs.ts";
+import { INTEROP_DIRECTORY, oldestNode } from "./programs.ts";
 
-const ROOT = join(here, "../..");
-const node = nodeOfNpm();
+const ROOT = join(INTEROP_DIRECTORY, "../..");
+const node = oldestNode();
 const GIT_CHECKOUT = {
   name: "a git checkout",
   isMet: succeeds("git", ["-C", ROOT, "rev-parse", "HEAD"]),

@@ -7,10 +7,10 @@ import { join } from "node:path";
 import { packClient } from "../../scripts/release/pack.ts";
 import { Workspace } from "../e2e/support/process.ts";
 import { testWith } from "../support/requirements.ts";
-import { here, nodeOfNpm } from "./programs.ts";
+import { INTEROP_DIRECTORY, oldestNode } from "./programs.ts";
 
-const README = join(here, "../../net/client/README.md");
-const node = nodeOfNpm();
+const README = join(INTEROP_DIRECTORY, "../../net/client/README.md");
+const node = oldestNode();
 
 /**
  * Runs `test` in a new project that has installed the package from its tarball.
@@ -71,7 +71,7 @@ async function run(
 }
 
 /** Returns the JavaScript code blocks of a page, in order. */
-async function programsOf(page: string): Promise<string[]> {
+async function readExamples(page: string): Promise<string[]> {
   const text = await Deno.readTextFile(page);
   return [...text.matchAll(/```js.*\n([\s\S]*?)```/g)].map(([, code = ""]) =>
     code
@@ -79,7 +79,7 @@ async function programsOf(page: string): Promise<string[]> {
 }
 
 /** The programs in examples/libraries and their expected output. */
-const PARTS = [
+const LIBRARY_EXAMPLES = [
   ["memberlist", /member_join web2\n\[ 'web1 alive', 'web2 alive' \]/],
   ["log", /^one\ntwo\n$/],
   ["raft", /^agreed on hello\n$/],
@@ -93,12 +93,12 @@ const addrs = [process.env.PROGLOG_ADDR];
 const tls = { cert: pem("root-client.pem"), key: pem("root-client-key.pem"), ca: pem("ca.pem") };
 const client = createClient({ addrs, tls });
 const producer = client.producer();
-const answers = [];
+const acks = [];
 for (let i = 0; i < 300; i++) {
   await producer.room();
-  answers.push(producer.send({ value: new Uint8Array([i & 255]), key: new TextEncoder().encode("k" + i) }));
+  acks.push(producer.send({ value: new Uint8Array([i & 255]), key: new TextEncoder().encode("k" + i) }));
 }
-await Promise.all(answers);
+await Promise.all(acks);
 await producer.close();
 let sum = 0, count = 0;
 for await (const record of client.records()) { sum += record.value[0]; count++; }
@@ -131,15 +131,15 @@ await client.close();
  */
 const BOTH_FAMILIES = `
 import { createMemberlist } from "@proglog/client/memberlist";
-let tell;
-const heard = new Promise((resolve) => tell = resolve);
+let report;
+const received = new Promise((resolve) => report = resolve);
 const b = await createMemberlist({ name: "b", bindAddr: "127.0.0.1:0", network: "local",
-  onEvent: (event) => event.kind === "user_event" && tell(event.name) });
+  onEvent: (event) => event.kind === "user_event" && report(event.name) });
 const a = await createMemberlist({ name: "a", bindAddr: "[::]:0", advertiseAddr: "127.0.0.1:0", network: "local" });
 await a.join(["127.0.0.1:" + b.local.port]);
 a.userEvent({ name: "by UDP", payload: new Uint8Array(0), canCoalesce: false });
-const late = setTimeout(() => tell("nothing"), 5_000);
-console.log(await heard);
+const late = setTimeout(() => report("nothing"), 5_000);
+console.log(await received);
 clearTimeout(late);
 await a.stop();
 await b.stop();
@@ -181,7 +181,7 @@ testWith(
     withProject(async (project) => {
       const agent = await project.workspace.agent();
       const address = `127.0.0.1:${agent.rpcPort}`;
-      const programs = await programsOf(README);
+      const programs = await readExamples(README);
       const [first = "", memberlist = ""] = [programs[0], programs.at(-1)];
 
       await t.step("the first README example runs on Node", async () => {
@@ -199,7 +199,7 @@ testWith(
       });
       await t.step("the example of docs/clients.md runs", async () => {
         const page = await Deno.readTextFile(
-          join(here, "../../docs/clients.md"),
+          join(INTEROP_DIRECTORY, "../../docs/clients.md"),
         );
         const [, program = ""] = /```js\n([\s\S]*?)```/.exec(page) ?? [];
         await project.write("page.mjs", program);
@@ -210,8 +210,9 @@ testWith(
         await project.write("consume.mjs", CONSUME);
         const printed = await project.run(node.path, ["consume.mjs"], address);
         const sum = 3 * 104 + 255 * 128 + (43 * 44) / 2;
-        const words = `303 ${sum}\nreader 5\ntrue permission_denied not_done\n`;
-        assert.equal(printed, words);
+        const expectedOutput =
+          `303 ${sum}\nreader 5\ntrue permission_denied not_done\n`;
+        assert.equal(printed, expectedOutput);
       });
       await t.step("a config file and a token work", async () => {
         const { workspace } = project;
@@ -246,10 +247,14 @@ testWith(
         const message = /the log engine needs Node 22.13 or later, or Deno/;
         await assert.rejects(project.run(node.path, ["log.mjs"]), message);
       });
-      for (const [name, expected] of PARTS) {
+      for (const [name, expected] of LIBRARY_EXAMPLES) {
         const file = `${name}.mjs`;
         await t.step(`examples/libraries/${file}`, async () => {
-          const example = join(here, "../../examples/libraries", file);
+          const example = join(
+            INTEROP_DIRECTORY,
+            "../../examples/libraries",
+            file,
+          );
           await project.write(file, await Deno.readTextFile(example));
           const [program, ...args] = name === "log"
             ? [Deno.execPath(), "run", "-A"]

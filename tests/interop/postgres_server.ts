@@ -13,7 +13,7 @@ const USER = "postgres";
  * Returns the bin directory of the newest installed version, or undefined if
  * there is none.
  */
-function programs(): string | undefined {
+function findBinDirectory(): string | undefined {
   try {
     const versions = [...Deno.readDirSync(VERSIONS)].map(({ name }) => name);
     const newest = versions.sort((a, b) => Number(b) - Number(a))[0];
@@ -28,7 +28,7 @@ function programs(): string | undefined {
 export function postgresql() {
   return {
     name: "PostgreSQL",
-    isMet: programs() !== undefined,
+    isMet: findBinDirectory() !== undefined,
     remedy: "apt-get install postgresql",
   };
 }
@@ -50,7 +50,12 @@ export class PostgresServer {
     const server = new PostgresServer(directory);
     if (Deno.uid() === 0) await run("chown", [USER, directory]);
     const login = ["--auth=trust", `--username=${USER}`];
-    await server.#do("initdb", ["--no-sync", ...login, "-D", server.#data]);
+    await server.#runAsPostgres("initdb", [
+      "--no-sync",
+      ...login,
+      "-D",
+      server.#data,
+    ]);
     await server.launch();
     return server;
   }
@@ -68,7 +73,7 @@ export class PostgresServer {
   async launch(): Promise<void> {
     const options = `-c listen_addresses= -k ${this.#directory}`;
     const log = join(this.#directory, "log");
-    await this.#do("pg_ctl", [
+    await this.#runAsPostgres("pg_ctl", [
       "start",
       "--wait",
       ...["-D", this.#data, "-o", options, "-l", log],
@@ -77,7 +82,13 @@ export class PostgresServer {
 
   /** Stops the server immediately, aborting open transactions. */
   async crash(): Promise<void> {
-    await this.#do("pg_ctl", ["stop", "-m", "immediate", "-D", this.#data]);
+    await this.#runAsPostgres("pg_ctl", [
+      "stop",
+      "-m",
+      "immediate",
+      "-D",
+      this.#data,
+    ]);
   }
 
   /** Restarts the server to take a copy of its data for `restore()`. */
@@ -116,8 +127,8 @@ export class PostgresServer {
     await Deno.remove(this.#directory, { recursive: true });
   }
 
-  async #do(name: string, args: readonly string[]): Promise<void> {
-    const command = [join(programs() ?? "", name), ...args];
+  async #runAsPostgres(name: string, args: readonly string[]): Promise<void> {
+    const command = [join(findBinDirectory() ?? "", name), ...args];
     const asUser = ["-u", USER, "--"];
     await (Deno.uid() === 0
       ? run("runuser", [...asUser, ...command])

@@ -10,7 +10,7 @@ import { blocksOf } from "../support/code_blocks.ts";
 import { testWith } from "../support/requirements.ts";
 import { postgresql, PostgresServer } from "./postgres_server.ts";
 
-async function fileInPage(name: string): Promise<string> {
+async function readDocumentedFile(name: string): Promise<string> {
   const block = (await blocksOf("docs/logs.md"))
     .find((block) => block.name === name);
   return block?.code ?? assert.fail(name);
@@ -20,30 +20,32 @@ async function fileInPage(name: string): Promise<string> {
  * The test fixture: a database with the documented tables, an agent with the
  * log, and the documented scripts.
  */
-class Loading {
+class LoaderFixture {
   readonly #workspace: Workspace;
   readonly #address: readonly string[];
   readonly server: PostgresServer;
 
-  static async use(test: (loading: Loading) => Promise<void>): Promise<void> {
+  static async use(
+    test: (fixture: LoaderFixture) => Promise<void>,
+  ): Promise<void> {
     await Workspace.use(async (workspace) => {
       const { address } = await workspace.agent();
       await using server = await PostgresServer.start();
-      await server.run(await fileInPage("tables.sql"));
-      const script = await fileInPage("load.sh");
+      await server.run(await readDocumentedFile("tables.sql"));
+      const script = await readDocumentedFile("load.sh");
       const proglog = `#!/bin/sh\nexec ${program().join(" ")} "$@"\n`;
       const files = {
-        "place.sql": await fileInPage("place.sql"),
-        "load.sql": await fileInPage("load.sql"),
+        "place.sql": await readDocumentedFile("place.sql"),
+        "load.sql": await readDocumentedFile("load.sql"),
         "load.sh": script.replace("--exec-batch 1000", "--exec-batch 300"),
         proglog,
       };
       for (const [name, text] of Object.entries(files)) {
         await Deno.writeTextFile(workspace.path(name), text, { mode: 0o755 });
       }
-      const loading = new Loading(workspace, address, server);
-      await loading.proglog(["logs", "create", "orders"]);
-      await test(loading);
+      const fixture = new LoaderFixture(workspace, address, server);
+      await fixture.proglog(["logs", "create", "orders"]);
+      await test(fixture);
     });
   }
 
@@ -136,7 +138,7 @@ class Loading {
  * Returns the expected rows for `count` records whose amounts start at
  * `amountFirst`.
  */
-function rowsOf(count: number, amountFirst = 0): string {
+function expectedRows(count: number, amountFirst = 0): string {
   return Array.from({ length: count }, (_, n) => `${n}:${n + amountFirst}`)
     .join(" ");
 }
@@ -145,29 +147,29 @@ testWith(
   postgresql(),
   "docs/logs.md: the loader inserts each record once despite a killed consumer and server",
   () =>
-    Loading.use(async (loading) => {
-      const { server } = loading;
+    LoaderFixture.use(async (fixture) => {
+      const { server } = fixture;
       const count = 3_000;
-      await loading.produce(0, count - 1);
+      await fixture.produce(0, count - 1);
       // Kill the consumer, which is the command's parent, before it can commit
       // its cursor.
-      const killed = await loading.start("; kill -9 $PPID").output();
+      const killed = await fixture.start("; kill -9 $PPID").output();
       assert.equal(killed.signal, "SIGKILL");
       const first = await server.rows();
       assert.ok(first > 0 && first < count, `${first} rows`);
 
-      const cut = loading.start();
+      const interrupted = fixture.start();
       await until("the loader has resumed", async () =>
         await server.rows() > first);
       await server.crash();
-      await loading.produce(count - 1, count);
-      const { code, stderr } = await cut.output();
+      await fixture.produce(count - 1, count);
+      const { code, stderr } = await interrupted.output();
       assert.equal(code, 1);
       assert.match(new TextDecoder().decode(stderr), /the cursor stays/);
 
       await server.launch();
-      await loading.untilRows(count);
-      assert.equal(await loading.rows(), rowsOf(count));
+      await fixture.untilRows(count);
+      assert.equal(await fixture.rows(), expectedRows(count));
     }),
 );
 
@@ -175,33 +177,33 @@ testWith(
   postgresql(),
   "docs/logs.md: the loader skips no record when the database, the log or the stored position is replaced",
   () =>
-    Loading.use(async (loading) => {
-      const { server } = loading;
-      await loading.produce(0, 10);
-      await loading.untilRows(10);
+    LoaderFixture.use(async (fixture) => {
+      const { server } = fixture;
+      await fixture.produce(0, 10);
+      await fixture.untilRows(10);
       await server.backUp();
-      const running = loading.start();
-      await loading.produce(10, 20);
+      const running = fixture.start();
+      await fixture.produce(10, 20);
       await until("20 rows are loaded", async () => await server.rows() === 20);
       // Simulate a failover to a lagging standby.
       await server.restore();
-      await loading.produce(20, 30);
+      await fixture.produce(20, 30);
       const { code, stderr } = await running.output();
       assert.equal(code, 1);
       assert.match(new TextDecoder().decode(stderr), /"next_offset".*not-null/);
-      await loading.untilRows(30);
-      assert.equal(await loading.rows(), rowsOf(30));
+      await fixture.untilRows(30);
+      assert.equal(await fixture.rows(), expectedRows(30));
 
       await server.run("DELETE FROM places; DELETE FROM orders");
-      await loading.untilRows(30);
-      assert.equal(await loading.rows(), rowsOf(30));
+      await fixture.untilRows(30);
+      assert.equal(await fixture.rows(), expectedRows(30));
 
       // The new log is longer than the old one, so the old position would still
       // be valid.
-      await loading.proglog(["logs", "delete", "orders"]);
-      await loading.proglog(["logs", "create", "orders"]);
-      await loading.produce(100, 140);
-      await loading.untilRows(70);
-      assert.equal(await loading.rows(), rowsOf(40, 100));
+      await fixture.proglog(["logs", "delete", "orders"]);
+      await fixture.proglog(["logs", "create", "orders"]);
+      await fixture.produce(100, 140);
+      await fixture.untilRows(70);
+      assert.equal(await fixture.rows(), expectedRows(40, 100));
     }),
 );

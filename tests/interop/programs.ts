@@ -122,7 +122,7 @@ export function groff() {
 /**
  * Requires permission to mount /proc, which some containers deny even to root.
  */
-export function ownProc() {
+export function procMounts() {
   const mount = ["mount", "-t", "proc", "-o", "subset=pid", "proc", "/proc"];
   return {
     name: "permission to mount /proc",
@@ -257,25 +257,26 @@ export function overlayMounts() {
 export function nodeGrpcJs() {
   return {
     name: "node with @grpc/grpc-js",
-    isMet: succeeds("node", ["--version"]) && installed("grpc_js", GRPC_JS),
+    isMet: succeeds("node", ["--version"]) &&
+      ensureInstalled("grpc_js", GRPC_JS),
     remedy: "apt-get install nodejs npm, and the npm registry",
   };
 }
 
 /** Returns the environment variables with which Node finds grpc-js. */
 export function grpcJsEnvironment(): Record<string, string> {
-  return { NODE_PATH: join(directoryOf("grpc_js"), "node_modules") };
+  return { NODE_PATH: join(cacheDirectory("grpc_js"), "node_modules") };
 }
 
 /**
  * Requires the oldest Node version that the client supports, from the npm
  * package `node`.
  */
-export function nodeOfNpm() {
+export function oldestNode() {
   return {
     name: "Node 20",
-    path: join(directoryOf("node20"), "node_modules/.bin/node"),
-    isMet: installed("node20", ["node@20.15"]),
+    path: join(cacheDirectory("node20"), "node_modules/.bin/node"),
+    isMet: ensureInstalled("node20", ["node@20.15"]),
     remedy: "npm, and its registry with the package node@20.15",
   };
 }
@@ -287,14 +288,14 @@ const STREAMS_SUITE = "@durable-streams/server-conformance-tests";
  * vitest.
  */
 export function durableStreams() {
-  const directory = directoryOf("durable_streams");
+  const directory = cacheDirectory("durable_streams");
   // undici lets Node's `fetch` present a client certificate.
   const packages = ["vitest@4", "undici@6", `${STREAMS_SUITE}@0.3.6`];
   return {
     name: "the Durable Streams conformance suite",
     directory,
     path: join(directory, "node_modules/.bin/vitest"),
-    isMet: installed("durable_streams", packages),
+    isMet: ensureInstalled("durable_streams", packages),
     remedy: `nodejs, npm, and its registry with ${STREAMS_SUITE}`,
   };
 }
@@ -305,8 +306,8 @@ const GRPC_WEB = "grpc-web@2.1.1";
 export function grpcWeb() {
   return {
     name: "grpc-web",
-    directory: directoryOf("grpc_web"),
-    isMet: installed("grpc_web", [GRPC_WEB]),
+    directory: cacheDirectory("grpc_web"),
+    isMet: ensureInstalled("grpc_web", [GRPC_WEB]),
     remedy: `npm, and its registry with ${GRPC_WEB}`,
   };
 }
@@ -321,13 +322,18 @@ export function workerd() {
     name: "workerd",
     // Use the binary directly, because the package's launcher does not forward
     // signals.
-    path: join(directoryOf("workerd"), "node_modules", platform, "bin/workerd"),
-    isMet: installed("workerd", [WORKERD]),
+    path: join(
+      cacheDirectory("workerd"),
+      "node_modules",
+      platform,
+      "bin/workerd",
+    ),
+    isMet: ensureInstalled("workerd", [WORKERD]),
     remedy: `nodejs, npm, and its registry with ${WORKERD}`,
   };
 }
 
-function directoryOf(name: string): string {
+function cacheDirectory(name: string): string {
   const cache = Deno.env.get("PROGLOG_INTEROP_CACHE") ??
     join(Deno.env.get("HOME") ?? ".", ".cache", "proglog-interop");
   return join(cache, name);
@@ -338,28 +344,35 @@ function directoryOf(name: string): string {
  * are available. The directory is renamed into place atomically, because
  * several tests may install it concurrently.
  */
-function installed(name: string, packages: readonly string[]): boolean {
-  const directory = directoryOf(name);
+function ensureInstalled(name: string, packages: readonly string[]): boolean {
+  const directory = cacheDirectory(name);
   if (pathExists(directory)) return true;
   if (!succeeds("npm", ["--version"])) return false;
-  const own = `${directory}-${crypto.randomUUID()}`;
-  Deno.mkdirSync(own, { recursive: true });
+  const staging = `${directory}-${crypto.randomUUID()}`;
+  Deno.mkdirSync(staging, { recursive: true });
   const { success } = new Deno.Command("npm", {
-    args: ["install", "--prefix", own, "--no-audit", "--no-fund", ...packages],
+    args: [
+      "install",
+      "--prefix",
+      staging,
+      "--no-audit",
+      "--no-fund",
+      ...packages,
+    ],
     stdout: "null",
     stderr: "inherit",
   }).outputSync();
   try {
-    if (success) Deno.renameSync(own, directory);
+    if (success) Deno.renameSync(staging, directory);
   } catch (error) {
     if (!pathExists(directory)) throw error;
   }
-  if (pathExists(own)) Deno.removeSync(own, { recursive: true });
+  if (pathExists(staging)) Deno.removeSync(staging, { recursive: true });
   return pathExists(directory);
 }
 
 /** The directory of the interop tests, with a trailing slash. */
-export const here = new URL(".", import.meta.url).pathname;
+export const INTEROP_DIRECTORY = new URL(".", import.meta.url).pathname;
 
 /**
  * Runs a script that prints "ok NAME" or "failed NAME: WHY" for each check, and

@@ -36,7 +36,7 @@ async function withLoadedAgent(
   }
 }
 
-async function promtoolSays(args: string[], input = "") {
+async function runPromtool(args: string[], input = "") {
   const child = new Deno.Command("promtool", {
     args,
     stdin: "piped",
@@ -57,9 +57,9 @@ testWith(
   async () => {
     await withLoadedAgent(async ({ agent }) => {
       const url = `http://127.0.0.1:${agent.httpPort}/metrics`;
-      const text = await fetch(url).then((answer) => answer.text());
-      const said = await promtoolSays(["check", "metrics"], text);
-      assert.deepEqual(said, { code: 0, text: "" });
+      const text = await fetch(url).then((response) => response.text());
+      const result = await runPromtool(["check", "metrics"], text);
+      assert.deepEqual(result, { code: 0, text: "" });
     });
   },
 );
@@ -68,20 +68,20 @@ testWith(
   promtool(),
   "the alert rules are valid, and each has a passing test",
   async () => {
-    const rules = await promtoolSays([
+    const rules = await runPromtool([
       "check",
       "rules",
       `${RULES}/alerts.yaml`,
     ]);
     assert.equal(rules.code, 0, rules.text);
-    const tests = await promtoolSays([
+    const tests = await runPromtool([
       "test",
       "rules",
       `${RULES}/alerts_test.yaml`,
     ]);
     assert.equal(tests.code, 0, tests.text);
     const config = `${RULES}/prometheus.yaml`;
-    const checked = await promtoolSays(["check", "config", config]);
+    const checked = await runPromtool(["check", "config", config]);
     assert.equal(checked.code, 0, checked.text);
     const read = (name: string) => Deno.readTextFileSync(`${RULES}/${name}`);
     const tested = read("alerts_test.yaml");
@@ -119,7 +119,7 @@ async function startPrometheus(
 ) {
   const port = await freePort();
   const config = workspace.path("prometheus.yaml");
-  const targets = ports.map((one) => `127.0.0.1:${one}`);
+  const targets = ports.map((item) => `127.0.0.1:${item}`);
   await Deno.writeTextFile(
     config,
     JSON.stringify({
@@ -146,7 +146,7 @@ async function startPrometheus(
 async function checkPanels(cluster: Cluster, port: number): Promise<void> {
   const clientAs = (name: string) =>
     createClient({
-      addrs: cluster.addresses.filter((word) => word !== "--addr"),
+      addrs: cluster.addresses.filter((arg) => arg !== "--addr"),
       tls: certificateFiles(cluster.workspace.path("config"), name),
     });
   await using root = clientAs("root-client");
@@ -157,7 +157,7 @@ async function checkPanels(cluster: Cluster, port: number): Promise<void> {
   await produce(root);
   await root.cursors.put({ cursor: "mail", log: "orders", offset: 0 });
   let empty: readonly string[] = [];
-  const isDrawn = async () => {
+  const allPanelsHaveData = async () => {
     await produce(root);
     await assert.rejects(produce(nobody), { code: "permission_denied" });
     const all = { log: "orders", start: "earliest" } as const;
@@ -165,7 +165,7 @@ async function checkPanels(cluster: Cluster, port: number): Promise<void> {
     empty = await emptyPanels(port);
     return empty.length === 0;
   };
-  await until("every panel has data", isDrawn, 60_000)
+  await until("every panel has data", allPanelsHaveData, 60_000)
     .catch((error) => assert.fail(`${error}: ${empty.join(", ")}`));
 }
 
@@ -190,9 +190,9 @@ async function query(port: number, text: string): Promise<unknown[]> {
     encodeURIComponent(text)
   }`;
   try {
-    const answer = await fetch(url).then((one) => one.json());
-    assert.equal(answer.status, "success", `${text}: ${answer.error}`);
-    return answer.data.result;
+    const response = await fetch(url).then((item) => item.json());
+    assert.equal(response.status, "success", `${text}: ${response.error}`);
+    return response.data.result;
   } catch (error) {
     if (error instanceof TypeError) return []; // Not listening yet.
     if (error instanceof SyntaxError) return []; // Still starting up.

@@ -7,7 +7,12 @@ import { join } from "node:path";
 import { testWith } from "../support/requirements.ts";
 import { makeTestCertificates } from "../support/test_certificates.ts";
 import { startInteropServer } from "./interop_server.ts";
-import { here, PYTHON, pythonGrpc, runChecks } from "./programs.ts";
+import {
+  INTEROP_DIRECTORY,
+  PYTHON,
+  pythonGrpc,
+  runChecks,
+} from "./programs.ts";
 
 for (const responseCompression of ["identity", "gzip"] as const) {
   testWith(
@@ -21,7 +26,7 @@ for (const responseCompression of ["identity", "gzip"] as const) {
       });
       await runChecks(context, PYTHON, {
         args: [
-          join(here, "python/client.py"),
+          join(INTEROP_DIRECTORY, "python/client.py"),
           String(server.port),
           certificates.directory,
         ],

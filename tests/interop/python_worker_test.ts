@@ -17,9 +17,9 @@ import {
 import { freePort } from "../support/free_port.ts";
 import { Relay } from "../support/relay.ts";
 import { testWith } from "../support/requirements.ts";
-import { here, PYTHON, python } from "./programs.ts";
+import { INTEROP_DIRECTORY, PYTHON, python } from "./programs.ts";
 
-const EXAMPLES = join(here, "../../examples");
+const EXAMPLES = join(INTEROP_DIRECTORY, "../../examples");
 const QUEUE = { log: "jobs", cursor: "mail" };
 
 /**

@@ -15,7 +15,8 @@ const RUNTIMES = new Map<Target, Uint8Array>([
   ["linux-amd64", new TextEncoder().encode("one")],
   ["linux-arm64", new TextEncoder().encode("another")],
 ]);
-const SAME_AGAIN = `import { release } from "${ROOT}/scripts/release/release.ts";
+const REBUILD_SCRIPT =
+  `import { release } from "${ROOT}/scripts/release/release.ts";
 const bytesOf = (text) => new TextEncoder().encode(text);
 const runtimes = new Map([
   ["linux-amd64", bytesOf("one")],
@@ -33,7 +34,7 @@ Deno.test("release() is reproducible, lists every artifact in SHA256SUMS, and in
     // Build again from another working directory, which must not affect the
     // output.
     const program = join(root, "release.js");
-    Deno.writeTextFileSync(program, SAME_AGAIN);
+    Deno.writeTextFileSync(program, REBUILD_SCRIPT);
     const config = ["--no-check", "--config", join(ROOT, "deno.json")];
     const args = ["run", "-A", ...config, program, second];
     await runProgram(Deno.execPath(), args, root);
@@ -57,12 +58,12 @@ Deno.test("release() is reproducible, lists every artifact in SHA256SUMS, and in
       /LICENSE.*-chart\.tgz.*-deploy\.tar\.gz.*client.*-npm\.tgz/;
     assert.match(names.sort().join(), expected);
 
-    const bill = [...Deno.readDirSync(first)]
+    const sbom = [...Deno.readDirSync(first)]
       .find(({ name }) => name.endsWith(".cdx.json"))?.name ?? "";
     const { components } = JSON.parse(
-      Deno.readTextFileSync(join(first, bill)),
+      Deno.readTextFileSync(join(first, sbom)),
     );
-    const inside = components.map(({ name }: { name: string }) => name);
+    const componentNames = components.map(({ name }: { name: string }) => name);
     for (
       const name of [
         "deno",
@@ -73,10 +74,10 @@ Deno.test("release() is reproducible, lists every artifact in SHA256SUMS, and in
         "preact",
       ]
     ) {
-      assert.ok(inside.includes(name), name);
+      assert.ok(componentNames.includes(name), name);
     }
     assert.ok(
-      !inside.includes("fast-check"),
+      !componentNames.includes("fast-check"),
       "the SBOM lists a test dependency",
     );
   } finally {

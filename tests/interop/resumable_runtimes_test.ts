@@ -9,7 +9,13 @@ import { until } from "../e2e/support/process.ts";
 import { agentOptions, withAgent } from "../support/agent_in_process.ts";
 import { freePort } from "../support/free_port.ts";
 import { stepWith } from "../support/requirements.ts";
-import { CHROMIUM, chromium, here, nodeOfNpm, workerd } from "./programs.ts";
+import {
+  CHROMIUM,
+  chromium,
+  INTEROP_DIRECTORY,
+  oldestNode,
+  workerd,
+} from "./programs.ts";
 
 /**
  * The test program. Its first URL refuses connections, and its ID is long
@@ -18,7 +24,7 @@ import { CHROMIUM, chromium, here, nodeOfNpm, workerd } from "./programs.ts";
  */
 const PROGRAM = `
 import { createResumableStore } from ${
-  JSON.stringify(join(here, "../../net/client/resumable.ts"))
+  JSON.stringify(join(INTEROP_DIRECTORY, "../../net/client/resumable.ts"))
 };
 globalThis.run = async (url, prefix) => {
   const store = createResumableStore({ url, prefix, writerTimeoutMs: 1000 });
@@ -71,7 +77,7 @@ Deno.test("the resumable store runs in other runtimes", async (t) => {
         `http://${address}`,
       ];
       const call = (prefix) => `run(${JSON.stringify(urls)}, "${prefix}")`;
-      const [node, worker] = [nodeOfNpm(), workerd()];
+      const [node, worker] = [oldestNode(), workerd()];
       await stepWith(t, node, "Node", async () => {
         const file = join(directory, "node.mjs");
         await Deno.writeTextFile(

@@ -14,12 +14,12 @@ import { namespaces, serf } from "./programs.ts";
 const ID = `${THREAD_ID % 10_000}`;
 const LEFT = {
   namespace: `plog-l${ID}`,
-  cable: `plog-a${ID}`,
+  device: `plog-a${ID}`,
   host: "10.77.1.1",
 };
 const RIGHT = {
   namespace: `plog-r${ID}`,
-  cable: `plog-b${ID}`,
+  device: `plog-b${ID}`,
   host: "10.77.1.2",
 };
 const SEED = `${LEFT.host}:7001`;
@@ -35,13 +35,25 @@ testWith(
     try {
       await cluster.start();
       const all = ["o1", "o2", "o3", "s1", "s2", "s3"];
-      await cluster.agree(all, all, "alive");
-      ip("-n", LEFT.namespace, "link", "set", LEFT.cable, "down");
-      await cluster.agree(["o1", "o2", "s1"], ["o3", "s2", "s3"], "failed");
-      await cluster.agree(["o3", "s2", "s3"], ["o1", "o2", "s1"], "failed");
-      await cluster.agree(["o1", "o2", "s1"], ["o1", "o2", "s1"], "alive");
-      ip("-n", LEFT.namespace, "link", "set", LEFT.cable, "up");
-      await cluster.agree(all, all, "alive");
+      await cluster.untilStatus(all, all, "alive");
+      ip("-n", LEFT.namespace, "link", "set", LEFT.device, "down");
+      await cluster.untilStatus(
+        ["o1", "o2", "s1"],
+        ["o3", "s2", "s3"],
+        "failed",
+      );
+      await cluster.untilStatus(
+        ["o3", "s2", "s3"],
+        ["o1", "o2", "s1"],
+        "failed",
+      );
+      await cluster.untilStatus(
+        ["o1", "o2", "s1"],
+        ["o1", "o2", "s1"],
+        "alive",
+      );
+      ip("-n", LEFT.namespace, "link", "set", LEFT.device, "up");
+      await cluster.untilStatus(all, all, "alive");
     } finally {
       await cluster.stop();
       ip("netns", "del", LEFT.namespace);
@@ -69,20 +81,20 @@ class MixedCluster {
   }
 
   /** Waits until each of `watchers` shows each of `names` with `status`. */
-  async agree(
+  async untilStatus(
     watchers: readonly string[],
     names: readonly string[],
     status: string,
   ): Promise<void> {
     let tables: Table[] = [];
-    const isSo = async () => {
+    const hasConverged = async () => {
       tables = await Promise.all(watchers.map((name) => this.#table(name)));
       return tables.every((table) =>
         names.every((name) => table[name] === status)
       );
     };
     try {
-      await until(`${names} are ${status}`, isSo, STATE_CHANGE_MS);
+      await until(`${names} are ${status}`, hasConverged, STATE_CHANGE_MS);
     } catch (cause) {
       const seen = JSON.stringify(tables);
       throw new Error(`${watchers} do not agree: ${seen}`, { cause });
@@ -91,8 +103,8 @@ class MixedCluster {
   }
 
   async stop(): Promise<void> {
-    await Promise.all([...this.#ours.values()].map((one) => one.kill()));
-    await Promise.all([...this.#serfs.values()].map((one) => one.kill()));
+    await Promise.all([...this.#ours.values()].map((member) => member.kill()));
+    await Promise.all([...this.#serfs.values()].map((member) => member.kill()));
     Deno.removeSync(this.#config);
   }
 
@@ -100,7 +112,9 @@ class MixedCluster {
     const ours = this.#ours.get(name);
     if (ours !== undefined) return ours.table;
     const members = await this.#serfs.get(name)!.members();
-    return Object.fromEntries(members.map((one) => [one.name, one.status]));
+    return Object.fromEntries(
+      members.map((member) => [member.name, member.status]),
+    );
   }
 
   #startOurs(name: string, side: typeof LEFT, port: number): void {
@@ -133,12 +147,12 @@ class MixedCluster {
 function makeNetwork(): void {
   ip("netns", "add", LEFT.namespace);
   ip("netns", "add", RIGHT.namespace);
-  const peer = ["peer", "name", RIGHT.cable, "netns", RIGHT.namespace];
-  const veth = ["link", "add", LEFT.cable, "type", "veth"];
+  const peer = ["peer", "name", RIGHT.device, "netns", RIGHT.namespace];
+  const veth = ["link", "add", LEFT.device, "type", "veth"];
   ip("-n", LEFT.namespace, ...veth, ...peer);
-  for (const { namespace, cable, host } of [LEFT, RIGHT]) {
-    ip("-n", namespace, "addr", "add", `${host}/24`, "dev", cable);
-    ip("-n", namespace, "link", "set", cable, "up");
+  for (const { namespace, device, host } of [LEFT, RIGHT]) {
+    ip("-n", namespace, "addr", "add", `${host}/24`, "dev", device);
+    ip("-n", namespace, "link", "set", device, "up");
     ip("-n", namespace, "link", "set", "lo", "up");
   }
 }

@@ -19,7 +19,7 @@ const TAGS = { rpc_addr: "127.0.0.1:8400" };
  * Timeout for failure detection: two probe intervals, the longest suspicion (18
  * s), and a margin for a busy machine.
  */
-const FAILURE_KNOWN_MS = 30_000;
+const FAILURE_DETECTION_MS = 30_000;
 
 const scenarios: { name: string; run: (cluster: Cluster) => Promise<void> }[] =
   [
@@ -30,7 +30,7 @@ const scenarios: { name: string; run: (cluster: Cluster) => Promise<void> }[] =
     },
     {
       name: "serf's tags, event, query and reachability commands work",
-      run: commandsAcross,
+      run: serfCommandsWork,
     },
     {
       name: "a GossipNode joins serf, and serf sees it leave",
@@ -52,10 +52,10 @@ const scenarios: { name: string; run: (cluster: Cluster) => Promise<void> }[] =
       name: "serf -encrypt works with Keyring",
       run: encrypted,
     },
-    { name: "either side can rotate the keys", run: keysAcross },
+    { name: "either side can rotate the keys", run: keysRotate },
     {
       name: "a serf agent with no key or a different key is rejected",
-      run: refused,
+      run: wrongKeysRejected,
     },
     { name: "a name conflict is reported", run: nameConflict },
   ];
@@ -134,7 +134,10 @@ async function serfJoinsUs(cluster: Cluster): Promise<void> {
     "serf sees our node",
     async () => await serf.statusOf("ours") === "alive",
   );
-  await until("our node sees serf", () => statusOf(ours, "serf") === "alive");
+  await until(
+    "our node sees serf",
+    () => memberStatus(ours, "serf") === "alive",
+  );
   const theirs = (await serf.members()).map(({ name, addr, status, tags }) => ({
     name,
     addr,
@@ -151,7 +154,7 @@ async function serfJoinsUs(cluster: Cluster): Promise<void> {
   assert.deepEqual(own.find(({ name }) => name === "ours")?.tags, TAGS);
 }
 
-async function commandsAcross(cluster: Cluster): Promise<void> {
+async function serfCommandsWork(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours");
   const serf = await cluster.serf("serf", ours.address);
   await until(
@@ -160,7 +163,7 @@ async function commandsAcross(cluster: Cluster): Promise<void> {
   );
 
   await serf.run("tags", "-set", "zone=b");
-  await until("the tag arrives", () => tagOf(ours, "serf", "zone") === "b");
+  await until("the tag arrives", () => memberTag(ours, "serf", "zone") === "b");
 
   ours.node.setTags({ ...TAGS, is_leader: "true" });
   await until("our tag arrives", async () => {
@@ -173,11 +176,11 @@ async function commandsAcross(cluster: Cluster): Promise<void> {
   assert.ok(event.kind === "user_event" && event.name === "deploy");
   assert.equal(new TextDecoder().decode(event.payload), "v1");
 
-  const asked = serf.run("query", "-timeout=3s", "uptime", "now?");
+  const queryCall = serf.run("query", "-timeout=3s", "uptime", "now?");
   const query = await ours.event("the query", (e) => e.kind === "query");
   assert.ok(query.kind === "query" && query.query.from === "serf");
   ours.node.respond(query.query, new TextEncoder().encode("since noon"));
-  const { text } = await asked;
+  const { text } = await queryCall;
   assert.match(text, /Response from 'ours': since noon/);
 
   const reachability = await serf.run("reachability");
@@ -187,22 +190,25 @@ async function commandsAcross(cluster: Cluster): Promise<void> {
 async function weJoinSerf(cluster: Cluster): Promise<void> {
   const serf = await cluster.serf("serf");
   const ours = await cluster.ours("ours");
-  await joinInTime(ours, serf.address);
+  await mustJoin(ours, serf.address);
   await until(
     "serf sees our node",
     async () => await serf.statusOf("ours") === "alive",
   );
   await ours.node.leave();
   assert.equal(await serf.statusOf("ours"), "left");
-  assert.equal(statusOf(ours, "ours"), "left");
+  assert.equal(memberStatus(ours, "ours"), "left");
 }
 
 async function serfLeaves(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours");
   const serf = await cluster.serf("serf", ours.address);
-  await until("our node sees serf", () => statusOf(ours, "serf") === "alive");
+  await until(
+    "our node sees serf",
+    () => memberStatus(ours, "serf") === "alive",
+  );
   await serf.run("leave");
-  await until("serf has left", () => statusOf(ours, "serf") === "left");
+  await until("serf has left", () => memberStatus(ours, "serf") === "left");
 }
 
 async function serfKilled(cluster: Cluster): Promise<void> {
@@ -214,39 +220,42 @@ async function serfKilled(cluster: Cluster): Promise<void> {
     async () => (await serf.members()).length === 3,
   );
   await victim.kill();
-  await seenFailed(ours, serf, "victim");
+  await untilSeenFailed(ours, serf, "victim");
 }
 
 async function oursKilled(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours");
   const serf = await cluster.serf("serf", ours.address);
   const victim = await cluster.ours("victim");
-  await joinInTime(victim, ours.address);
+  await mustJoin(victim, ours.address);
   await until(
     "all have joined",
     async () => (await serf.members()).length === 3,
   );
   // Stopping without a leave looks like a crash to the other nodes.
   await victim.node.stop();
-  await seenFailed(ours, serf, "victim");
+  await untilSeenFailed(ours, serf, "victim");
   await serf.run("force-leave", "victim");
-  await until("the victim has left", () => statusOf(ours, "victim") === "left");
+  await until(
+    "the victim has left",
+    () => memberStatus(ours, "victim") === "left",
+  );
 }
 
-async function seenFailed(
+async function untilSeenFailed(
   ours: TestNode,
   serf: SerfAgent,
   name: string,
 ): Promise<void> {
   await until(
     `we see ${name} failed`,
-    () => statusOf(ours, name) === "failed",
-    FAILURE_KNOWN_MS,
+    () => memberStatus(ours, name) === "failed",
+    FAILURE_DETECTION_MS,
   );
   await until(
     `serf sees ${name} failed`,
     async () => await serf.statusOf(name) === "failed",
-    FAILURE_KNOWN_MS,
+    FAILURE_DETECTION_MS,
   );
 }
 
@@ -259,7 +268,7 @@ async function ourForceLeave(cluster: Cluster): Promise<void> {
     async () => (await serf.members()).length === 3,
   );
   await victim.kill();
-  await seenFailed(ours, serf, "victim");
+  await untilSeenFailed(ours, serf, "victim");
   ours.node.forceLeave("victim", { isPrune: false });
   await until(
     "serf agrees",
@@ -271,22 +280,25 @@ async function ourEventsAndQueries(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours");
   const handler = "-event-handler=query:who=printf stock-serf";
   const serf = await cluster.serf("serf", ours.address, handler);
-  await until("our node sees serf", () => statusOf(ours, "serf") === "alive");
+  await until(
+    "our node sees serf",
+    () => memberStatus(ours, "serf") === "alive",
+  );
   const none = new Uint8Array(0);
   ours.node.userEvent({ name: "hello", payload: none, canCoalesce: false });
-  const asked = {
+  const queryCall = {
     name: "who",
     payload: none,
     timeoutMs: 3000,
     wantsAcks: true,
   };
-  const { id } = ours.node.query(asked);
-  const answer = await ours.event(
+  const { id } = ours.node.query(queryCall);
+  const response = await ours.event(
     "serf's response",
     (e) => e.kind === "query_response" && e.id === id && e.from === "serf",
   );
-  assert.ok(answer.kind === "query_response");
-  assert.equal(new TextDecoder().decode(answer.payload), "stock-serf");
+  assert.ok(response.kind === "query_response");
+  assert.equal(new TextDecoder().decode(response.payload), "stock-serf");
   await ours.event(
     "serf's ack",
     (e) => e.kind === "query_ack" && e.from === "serf",
@@ -299,7 +311,10 @@ async function eventsReplayed(cluster: Cluster): Promise<void> {
   const payload = new TextEncoder().encode("v1");
   ours.node.userEvent({ name: "earlier", payload, canCoalesce: false });
   const serf = await cluster.serf("serf", ours.address, "-replay");
-  await until("our node sees serf", () => statusOf(ours, "serf") === "alive");
+  await until(
+    "our node sees serf",
+    () => memberStatus(ours, "serf") === "alive",
+  );
   assert.match(await serf.kill(), /user-event: earlier/);
 }
 
@@ -314,7 +329,7 @@ async function encrypted(cluster: Cluster): Promise<void> {
     async () => await serf.statusOf("ours") === "alive",
   );
   const other = await cluster.ours("other", { cipher: new Keyring([KEY]) });
-  await joinInTime(other, serf.address);
+  await mustJoin(other, serf.address);
   await until(
     "all have joined",
     async () =>
@@ -328,11 +343,11 @@ async function encrypted(cluster: Cluster): Promise<void> {
     "both nodes see the leave",
     async () =>
       await serf.statusOf("ours") === "left" &&
-      statusOf(other, "ours") === "left",
+      memberStatus(other, "ours") === "left",
   );
 }
 
-async function keysAcross(cluster: Cluster): Promise<void> {
+async function keysRotate(cluster: Cluster): Promise<void> {
   const keyring = new Keyring([KEY]);
   const ours = await cluster.ours("ours", { cipher: keyring, keys: keyring });
   const serf = await cluster.serf("serf", ours.address, `-encrypt=${KEY}`);
@@ -340,7 +355,7 @@ async function keysAcross(cluster: Cluster): Promise<void> {
     "both nodes see each other",
     async () =>
       await serf.statusOf("ours") === "alive" &&
-      statusOf(ours, "serf") === "alive",
+      memberStatus(ours, "serf") === "alive",
   );
   // Serf installs the new key, our node makes it primary, and Serf removes the
   // old key.
@@ -374,7 +389,7 @@ async function keysAcross(cluster: Cluster): Promise<void> {
   );
 }
 
-async function refused(cluster: Cluster): Promise<void> {
+async function wrongKeysRejected(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("ours", { cipher: new Keyring([KEY]) });
   const plain = await cluster.serf("plain", ours.address);
   const foreign = await cluster.serf(
@@ -382,13 +397,13 @@ async function refused(cluster: Cluster): Promise<void> {
     ours.address,
     `-encrypt=${OTHER_KEY}`,
   );
-  const isRefusal = (reason: RegExp) =>
+  const untilRejected = (reason: RegExp) =>
     ours.event(
       `a rejection: ${reason}`,
       (e) => e.kind === "notice" && reason.test(e.text),
     );
-  await isRefusal(/message is not encrypted/);
-  await isRefusal(/no key opens the message/);
+  await untilRejected(/message is not encrypted/);
+  await untilRejected(/no key opens the message/);
   assert.deepEqual(ours.node.members().map(({ name }) => name), ["ours"]);
   assert.equal((await plain.members()).length, 1);
   assert.equal((await foreign.members()).length, 1);
@@ -397,7 +412,7 @@ async function refused(cluster: Cluster): Promise<void> {
 async function nameConflict(cluster: Cluster): Promise<void> {
   const ours = await cluster.ours("twin");
   const watcher = await cluster.ours("watcher");
-  await joinInTime(watcher, ours.address);
+  await mustJoin(watcher, ours.address);
   await cluster.serf("twin", ours.address);
   const conflict = await ours.event(
     "a conflict",
@@ -406,18 +421,19 @@ async function nameConflict(cluster: Cluster): Promise<void> {
   assert.ok(conflict.kind === "name_conflict");
   assert.equal(conflict.name, "twin");
   assert.ok(conflict.isOurs);
-  assert.equal(statusOf(watcher, "twin"), "alive");
+  assert.equal(memberStatus(watcher, "twin"), "alive");
 }
 
-async function joinInTime({ node }: TestNode, seed: string): Promise<void> {
+async function mustJoin({ node }: TestNode, seed: string): Promise<void> {
   const outcome = await node.join([seed], { timeoutMs: 20_000 });
   assert.ok(outcome.ok, `failed to join ${seed}`);
 }
 
-function statusOf({ node }: TestNode, name: string): string {
-  return node.members().find((one) => one.name === name)?.status ?? "none";
+function memberStatus({ node }: TestNode, name: string): string {
+  return node.members().find((member) => member.name === name)?.status ??
+    "none";
 }
 
-function tagOf({ node }: TestNode, name: string, tag: string) {
-  return node.members().find((one) => one.name === name)?.tags[tag];
+function memberTag({ node }: TestNode, name: string, tag: string) {
+  return node.members().find((member) => member.name === name)?.tags[tag];
 }

@@ -7,15 +7,15 @@ import { join } from "node:path";
 import { program, until, Workspace } from "../e2e/support/process.ts";
 import { allOf, testWith } from "../support/requirements.ts";
 import {
-  here,
-  ownProc,
+  INTEROP_DIRECTORY,
+  procMounts,
   PYTHON,
   pythonSeccomp,
   systemdAnalyze,
 } from "./programs.ts";
 import { freePort } from "../support/free_port.ts";
 
-const UNIT = join(here, "../../deploy/systemd/proglog.service");
+const UNIT = join(INTEROP_DIRECTORY, "../../deploy/systemd/proglog.service");
 /** Maximum exposure score, on a scale from 0 (fully sandboxed) to 100. */
 const EXPOSURE_MAX = 20;
 const START_TIMEOUT_MS = 120_000;
@@ -26,7 +26,7 @@ async function analyze(...args: string[]) {
     { args },
   ).output();
   const text = new TextDecoder();
-  return { success, said: text.decode(stderr), table: text.decode(stdout) };
+  return { success, warnings: text.decode(stderr), table: text.decode(stdout) };
 }
 
 testWith(
@@ -61,9 +61,11 @@ testWith(
       // `verify` checks that the executable and the man page exist.
       const installed = text.replace("/usr/local/bin/proglog", "/bin/true");
       await Deno.writeTextFile(unit, installed);
-      const { said } = await analyze("verify", "--man=no", unit);
-      const ours = said.split("\n").filter((line) => line.includes("proglog"));
-      assert.deepEqual(ours, []);
+      const { warnings } = await analyze("verify", "--man=no", unit);
+      const relevant = warnings.split("\n").filter((line) =>
+        line.includes("proglog")
+      );
+      assert.deepEqual(relevant, []);
     } finally {
       Deno.removeSync(directory, { recursive: true });
     }
@@ -74,13 +76,17 @@ testWith(
 const ENTER = 'mount -t proc -o subset=pid proc /proc && exec "$@"';
 
 testWith(
-  allOf(systemdAnalyze(), pythonSeccomp(), ownProc()),
+  allOf(systemdAnalyze(), pythonSeccomp(), procMounts()),
   "an agent runs under the unit's system call filter with the configuration of docs/deployment.md",
   async () => {
     await Workspace.use(async (workspace) => {
       const file = workspace.path("agent.yaml");
-      await Deno.writeTextFile(file, await configuration());
-      const filtered = [PYTHON, join(here, "systemd/filtered.py"), UNIT];
+      await Deno.writeTextFile(file, await documentedConfig());
+      const filtered = [
+        PYTHON,
+        join(INTEROP_DIRECTORY, "systemd/filtered.py"),
+        UNIT,
+      ];
       const child = new Deno.Command("unshare", {
         args: [
           ...["--mount", "sh", "-c", ENTER, "enter", ...filtered],
@@ -117,8 +123,10 @@ testWith(
 /**
  * Returns the documented configuration, adapted to a single node on loopback.
  */
-async function configuration(): Promise<string> {
-  const page = await Deno.readTextFile(join(here, "../../docs/deployment.md"));
+async function documentedConfig(): Promise<string> {
+  const page = await Deno.readTextFile(
+    join(INTEROP_DIRECTORY, "../../docs/deployment.md"),
+  );
   const [, text = ""] = /agent\.yaml <<END\n([^]*?)END/.exec(page) ?? [];
   assert.match(text, /^bind-addr: 10.*^bootstrap-expect: 3$.*^join: \[log1/ms);
   const port = await freePort();

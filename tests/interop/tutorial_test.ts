@@ -18,11 +18,11 @@ import {
   chromium,
   curl,
   namespaces,
-  nodeOfNpm,
+  oldestNode,
   PYTHON,
 } from "./programs.ts";
 
-const node = nodeOfNpm();
+const node = oldestNode();
 /** The programs besides Node that the tutorial, npm and the package need. */
 const PROGRAMS = [
   "npm",
@@ -40,9 +40,9 @@ testWith(
   allOf(node, namespaces(), curl(), chromium()),
   "docs/tutorial.md: every step works, from installation to the browser, curl, Node and Python",
   (t) =>
-    withReader(async (reader) => {
+    withUserShell(async (user) => {
       const blocks = await blocksOf("docs/tutorial.md");
-      const named = (name: string) =>
+      const findBlock = (name: string) =>
         blocks.find((block) => block.name === name)?.code ?? assert.fail(name);
       const [status, logs, cursor, byCurl] = blocks
         .filter(({ language, name }) => language === "sh" && name === "")
@@ -51,7 +51,7 @@ testWith(
       // Repeat the exports before each command, because each runs in a new
       // shell.
       const [exports = ""] = (status ?? "").split("\n");
-      await t.step("install", () => reader.install(named("install")));
+      await t.step("install", () => user.install(findBlock("install")));
       const readme = await blocksOf("net/client/README.md");
       const example = readme.find(({ code }) => code.includes("/testing"));
       const code = example?.code ?? assert.fail();
@@ -63,33 +63,33 @@ testWith(
         ]
       ) {
         await t.step(`startTestAgent() on ${name}`, async () => {
-          await reader.write("app.test.mjs", program);
-          const output = await reader.run(`${runner} app.test.mjs`);
+          await user.write("app.test.mjs", program);
+          const output = await user.run(`${runner} app.test.mjs`);
           assert.match(output, /a signup is stored/);
         });
       }
-      const nodes = reader.start(named("dev"));
+      const nodes = user.start(findBlock("dev"));
       try {
         await t.step("dev", () => nodes.untilSaid("Three agents are running"));
         const step = (name: string, code = "", expected: RegExp) =>
           t.step(name, async () => {
-            assert.match(await reader.run(`${exports}\n${code}`), expected);
+            assert.match(await user.run(`${exports}\n${code}`), expected);
           });
         await step("status", status, /3 of 3 voters up/);
         await step("logs", logs, /^0\.\.2\n0\n2 apples\n1 pear\n7 plums\n$/m);
         await step("cursor", cursor, /^2 apples\n1 pear\n7 plums\n.*billing/s);
         await step("curl", byCurl, /"value": ?"MSBwZWFy"/);
-        const page = `${exports}\n${named("console")}`;
-        await t.step("browser", () => browse(reader, page));
+        const page = `${exports}\n${findBlock("console")}`;
+        await t.step("browser", () => browse(user, page));
         const all = /^0 2 apples\n1 1 pear\n2 7 plums\n3 by hand\n$/;
         for (
           const [file, program] of [["read.mjs", "node"], ["read.py", PYTHON]]
         ) {
-          await reader.write(file!, named(file!));
+          await user.write(file!, findBlock(file!));
           await step(file!, `${program} ${file}`, all);
         }
         await t.step("jobs", async () => {
-          const worker = reader.start(`${exports}\n${named("jobs")}`);
+          const worker = user.start(`${exports}\n${findBlock("jobs")}`);
           try {
             await worker.untilSaid("sending reminder");
             assert.match(worker.text, /sending welcome/);
@@ -104,9 +104,9 @@ testWith(
 );
 
 /** Views the records in the console and appends one. */
-async function browse(reader: Reader, command: string): Promise<void> {
-  const console = reader.start(command);
-  const program = await reader.inside(CHROMIUM);
+async function browse(user: UserShell, command: string): Promise<void> {
+  const console = user.start(command);
+  const program = await user.inside(CHROMIUM);
   const browser = await playwright.launch({
     executablePath: program,
     args: ["--no-sandbox"],
@@ -129,14 +129,14 @@ async function browse(reader: Reader, command: string): Promise<void> {
   }
 }
 
-async function withReader(
-  test: (reader: Reader) => Promise<void>,
+async function withUserShell(
+  test: (user: UserShell) => Promise<void>,
 ): Promise<void> {
   const directory = await Deno.makeTempDir({ prefix: "proglog_tutorial_" });
   try {
     await runProgram("ip", ["netns", "add", NAMESPACE]);
     await runProgram("ip", ["-n", NAMESPACE, "link", "set", "lo", "up"]);
-    await test(await Reader.sitDown(directory));
+    await test(await UserShell.create(directory));
   } finally {
     await runProgram("ip", ["netns", "del", NAMESPACE]);
     await Deno.remove(directory, { recursive: true });
@@ -146,12 +146,12 @@ async function withReader(
 /**
  * A simulated user's shell, with its own working directory and a minimal PATH.
  */
-class Reader {
+class UserShell {
   readonly #directory: string;
   /** The value of PATH. */
   readonly #path: string;
 
-  static async sitDown(directory: string): Promise<Reader> {
+  static async create(directory: string): Promise<UserShell> {
     const programs = join(directory, "bin");
     await Deno.mkdir(programs);
     await Deno.mkdir(join(directory, "try"));
@@ -161,7 +161,7 @@ class Reader {
       const path = await Deno.realPath(new TextDecoder().decode(found).trim());
       await Deno.symlink(path, join(programs, name));
     }
-    return new Reader(directory, programs);
+    return new UserShell(directory, programs);
   }
 
   private constructor(directory: string, programs: string) {

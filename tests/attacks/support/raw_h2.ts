@@ -11,7 +11,7 @@ import type { TlsMaterial } from "../../../net/transport/types.ts";
 import { PROTOCOL_GRPC } from "../../../net/transport/types.ts";
 
 /** How the server ended the connection, or "open" if it has not. */
-export type End =
+export type ConnectionEnd =
   | {
     readonly kind: "goaway";
     readonly code: number;
@@ -26,7 +26,7 @@ const GOAWAY = 7;
 const SETTINGS = 4;
 const PING = 6;
 const ACK = 1;
-const END = 1;
+const END_STREAM = 1;
 
 /** Encodes an HTTP/2 frame (RFC 9113, section 4.1). */
 export function frame(
@@ -48,11 +48,11 @@ export function frame(
 export function field(name: string, value: string): Uint8Array {
   const text = new TextEncoder();
   const [nameBytes, valueBytes] = [text.encode(name), text.encode(value)];
-  return joined([
+  return concat([
     [0],
-    prefixed(nameBytes.length),
+    hpackInteger(nameBytes.length),
     nameBytes,
-    prefixed(valueBytes.length),
+    hpackInteger(valueBytes.length),
     valueBytes,
   ]);
 }
@@ -60,7 +60,7 @@ export function field(name: string, value: string): Uint8Array {
 /**
  * Encodes the header block of a gRPC request, followed by any `extra` fields.
  */
-export function callHead(
+export function grpcHeaders(
   path: string,
   extra: readonly [string, string][] = [],
 ): Uint8Array {
@@ -73,7 +73,7 @@ export function callHead(
     ["te", "trailers"],
     ...extra,
   ];
-  return joined(fields.map(([name, value]) => field(name, value)));
+  return concat(fields.map(([name, value]) => field(name, value)));
 }
 
 /** Adds the five-byte gRPC prefix to a message. */
@@ -87,12 +87,12 @@ export function message(bytes: Uint8Array, isCompressed = false): Uint8Array {
 
 /** Encodes a length-delimited protobuf field. */
 export function bytesField(number: number, value: Uint8Array): Uint8Array {
-  return joined([varint(number * 8 + 2), varint(value.length), value]);
+  return concat([varint(number * 8 + 2), varint(value.length), value]);
 }
 
 /** Encodes a varint protobuf field. */
 export function numberField(number: number, value: number): Uint8Array {
-  return joined([varint(number * 8), varint(value)]);
+  return concat([varint(number * 8), varint(value)]);
 }
 
 /** Compresses bytes with gzip at the highest level. */
@@ -101,7 +101,7 @@ export function gzipped(bytes: Uint8Array): Uint8Array {
 }
 
 /** Concatenates byte arrays. */
-export function joined(
+export function concat(
   parts: readonly (Uint8Array | readonly number[])[],
 ): Uint8Array {
   const size = parts.reduce((sum, part) => sum + part.length, 0);
@@ -123,7 +123,7 @@ function varint(value: number): number[] {
 }
 
 /** Encodes an HPACK integer with a 7-bit prefix. */
-function prefixed(value: number): number[] {
+function hpackInteger(value: number): number[] {
   return value < 127 ? [value] : [127, ...varint(value - 127)];
 }
 
@@ -133,11 +133,11 @@ function prefixed(value: number): number[] {
  */
 export class RawH2 {
   readonly #socket: tls.TLSSocket;
-  #end: End = { kind: "open" };
+  #end: ConnectionEnd = { kind: "open" };
   /**
    * The connection preface and initial SETTINGS, prepended to the first write.
    */
-  #first: Uint8Array;
+  #preface: Uint8Array;
   #received = new Uint8Array(0);
   #ended = Promise.withResolvers<void>();
   /** Called when the server ends or resets a stream. */
@@ -171,10 +171,10 @@ export class RawH2 {
     this.#socket = socket;
     // Prepare the preface now. The server's SETTINGS may arrive before the
     // first `send()`, and the acknowledgement must not precede the preface.
-    this.#first = joined([PREFACE, frame(SETTINGS, 0, 0, settings)]);
+    this.#preface = concat([PREFACE, frame(SETTINGS, 0, 0, settings)]);
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
-    socket.on("error", () => this.#over({ kind: "closed" }));
-    socket.on("close", () => this.#over({ kind: "closed" }));
+    socket.on("error", () => this.#markEnded({ kind: "closed" }));
+    socket.on("close", () => this.#markEnded({ kind: "closed" }));
   }
 
   /** Whether the server has neither sent GOAWAY nor closed the connection. */
@@ -185,8 +185,8 @@ export class RawH2 {
   /** Writes raw bytes, or does nothing if the connection has ended. */
   send(bytes: Uint8Array): void {
     if (!this.isOpen || this.#socket.destroyed) return;
-    this.#socket.write(joined([this.#first, bytes]));
-    this.#first = new Uint8Array(0);
+    this.#socket.write(concat([this.#preface, bytes]));
+    this.#preface = new Uint8Array(0);
   }
 
   /**
@@ -206,14 +206,14 @@ export class RawH2 {
       const part = body.subarray(at, at + 16_384);
       frames.push(frame(0, isLast ? 1 : 0, streamId, part));
     }
-    this.send(joined(frames));
+    this.send(concat(frames));
   }
 
   /**
    * Waits up to `ms` for the server to end the connection, and returns the
    * resulting state.
    */
-  async endWithin(ms: number): Promise<End> {
+  async waitForEnd(ms: number): Promise<ConnectionEnd> {
     const timer = Promise.withResolvers<void>();
     const id = setTimeout(timer.resolve, ms);
     await Promise.race([this.#ended.promise, timer.promise]);
@@ -222,10 +222,10 @@ export class RawH2 {
   }
 
   /** Waits until the server ends the given stream or the connection. */
-  async answered(streamId: number): Promise<void> {
-    const answer = Promise.withResolvers<void>();
-    this.#onStreamEnd = (id) => id === streamId && answer.resolve();
-    await Promise.race([this.#ended.promise, answer.promise]);
+  async untilStreamEnds(streamId: number): Promise<void> {
+    const streamEnd = Promise.withResolvers<void>();
+    this.#onStreamEnd = (id) => id === streamId && streamEnd.resolve();
+    await Promise.race([this.#ended.promise, streamEnd.promise]);
   }
 
   /** Destroys the socket. */
@@ -234,7 +234,7 @@ export class RawH2 {
   }
 
   #receive(chunk: Uint8Array): void {
-    this.#received = joined([this.#received, chunk]) as Uint8Array<ArrayBuffer>;
+    this.#received = concat([this.#received, chunk]) as Uint8Array<ArrayBuffer>;
     for (;;) {
       const bytes = this.#received;
       if (bytes.length < 9) return;
@@ -243,22 +243,24 @@ export class RawH2 {
       if (bytes.length < size) return;
       this.#received = bytes.slice(size);
       const [type, flags] = [bytes[3], bytes[4] ?? 0];
-      const isQuestion = (flags & ACK) === 0;
-      if (type === RST_STREAM || type === HEADERS && (flags & END) !== 0) {
+      const needsAck = (flags & ACK) === 0;
+      if (
+        type === RST_STREAM || type === HEADERS && (flags & END_STREAM) !== 0
+      ) {
         this.#onStreamEnd(view.getUint32(5));
       }
       if (type === GOAWAY) {
         const debug = new TextDecoder().decode(bytes.subarray(17, size));
-        this.#over({ kind: "goaway", code: view.getUint32(13), debug });
-      } else if (type === SETTINGS && isQuestion) {
+        this.#markEnded({ kind: "goaway", code: view.getUint32(13), debug });
+      } else if (type === SETTINGS && needsAck) {
         this.send(frame(SETTINGS, ACK, 0));
-      } else if (type === PING && isQuestion) {
+      } else if (type === PING && needsAck) {
         this.send(frame(PING, ACK, 0, bytes.subarray(9, size)));
       }
     }
   }
 
-  #over(end: End): void {
+  #markEnded(end: ConnectionEnd): void {
     if (this.isOpen) this.#end = end;
     this.#ended.resolve();
   }

@@ -32,7 +32,7 @@ export interface Target {
   readonly port: number;
   readonly certificates: Omit<TestCertificates, "remove">;
   /** The CA that the agent trusts. */
-  readonly authority: Issuer;
+  readonly ca: Issuer;
   /** The agent's log lines so far. */
   readonly lines: readonly string[];
   /** Opens a gRPC connection with the given credentials. */
@@ -61,14 +61,14 @@ export async function withTarget(
     }
     const options = agentOptions(directory, tlsSecurity(directory));
     await withAgent(options, async ({ agent, lines }) => {
-      await test(targetOf(directory, agent.rpcPort, lines));
+      await test(createTarget(directory, agent.rpcPort, lines));
     });
   } finally {
     Deno.removeSync(directory, { recursive: true });
   }
 }
 
-function targetOf(
+function createTarget(
   directory: string,
   port: number,
   lines: readonly string[],
@@ -90,11 +90,11 @@ function targetOf(
   return {
     port,
     certificates,
-    authority,
+    ca: authority,
     lines,
     dial,
     sign: (request, issuer = authority) => {
-      const made = createCertificate({
+      const issued = createCertificate({
         commonName: "root",
         use: { kind: "leaf", server: false, client: true },
         hosts: [],
@@ -104,14 +104,14 @@ function targetOf(
         ...request,
       }, issuer);
       const { ca } = certificates.server;
-      return { cert: made.certificatePem, key: made.keyPem, ca };
+      return { cert: issued.certificatePem, key: issued.keyPem, ca };
     },
     status: async () => {
       const link = await dial(certificates.root);
       const path = "/proglog.v1.Admin/GetStatus";
-      const answer = await link.client.unary(path, new Uint8Array(0));
+      const response = await link.client.unary(path, new Uint8Array(0));
       link.close();
-      const { nodeId, logs } = fromBinary(GetStatusResponseSchema, answer);
+      const { nodeId, logs } = fromBinary(GetStatusResponseSchema, response);
       return {
         nodeId,
         nextOffset: Number(logs[0]?.nextOffset),

@@ -17,7 +17,7 @@ const HEALTH = "/grpc.health.v1.Health/Check";
  * machine, and is several hundred times the latency on an idle one.
  */
 export const WAIT_MAX_MS = 20_000;
-const ASK_INTERVAL_MS = 20;
+const HEALTH_INTERVAL_MS = 20;
 const NO_BYTES = new Uint8Array(0);
 
 /**
@@ -29,7 +29,7 @@ export interface Identities {
 }
 
 /** Reads the client credentials of a workspace. */
-export function identitiesOf(workspace: Workspace): Identities {
+export function readIdentities(workspace: Workspace): Identities {
   return readTestCertificates(workspace.path("config"));
 }
 
@@ -49,12 +49,12 @@ export class Victim {
   readonly workspace: Workspace;
   readonly identities: Identities;
   /** The connection that is used for health checks. */
-  #watching: GrpcLink | undefined;
+  #healthLink: GrpcLink | undefined;
 
   constructor(agent: AgentProcess, workspace: Workspace) {
     this.agent = agent;
     this.workspace = workspace;
-    this.identities = identitiesOf(workspace);
+    this.identities = readIdentities(workspace);
   }
 
   /** The agent's RPC port. */
@@ -85,25 +85,25 @@ export class Victim {
    * attack. Unlike latency, CPU time is unaffected by other load on the
    * machine.
    */
-  async under(
+  async measure(
     attack: () => Promise<void>,
   ): Promise<{ residentMb: number; waitMs: number; cpuMs: number }> {
-    const link = this.#watching ??= await this.dial(this.identities.root);
+    const link = this.#healthLink ??= await this.dial(this.identities.root);
     const cpuBeforeMs = this.cpuMs;
-    let [waitMs, isOver] = [0, false];
+    let [waitMs, isDone] = [0, false];
     const watch = async () => {
-      while (!isOver) {
+      while (!isDone) {
         const startMs = performance.now();
         await link.client.unary(HEALTH, NO_BYTES);
         waitMs = Math.max(waitMs, performance.now() - startMs);
-        await pause(ASK_INTERVAL_MS);
+        await pause(HEALTH_INTERVAL_MS);
       }
     };
     const watching = watch();
     try {
       await attack();
     } finally {
-      isOver = true;
+      isDone = true;
       await watching;
     }
     const { residentMb } = this;
@@ -112,7 +112,7 @@ export class Victim {
 
   /** Closes the health check connection. */
   close(): void {
-    this.#watching?.close();
+    this.#healthLink?.close();
   }
 
   /** Opens a gRPC connection with the given credentials. */

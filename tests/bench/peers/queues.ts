@@ -12,8 +12,8 @@ import { freePort } from "../../support/free_port.ts";
 import { Cluster } from "../../e2e/support/cluster.ts";
 import { clusterClient } from "../../e2e/support/cluster_client.ts";
 import { Workspace } from "../../e2e/support/process.ts";
-import { machine, median } from "../results.ts";
-import { ServerProcess, versionOf } from "./server_process.ts";
+import { describeMachine, median } from "../results.ts";
+import { readVersion, ServerProcess } from "./server_process.ts";
 
 const BULLMQ = "bullmq@6.9.0";
 const IOREDIS = "ioredis@6.2.0";
@@ -47,23 +47,26 @@ interface Redis {
  */
 type Burst = (jobs: number) => Promise<number>;
 
-async function ofProglog(client: ProglogClient, jobs: number): Promise<number> {
+async function benchProglog(
+  client: ProglogClient,
+  jobs: number,
+): Promise<number> {
   const log = `jobs-${crypto.randomUUID()}`;
   await client.logs.create(log);
   await client.produce(Array(jobs).fill(VALUE), { log });
   const stop = new AbortController();
   let left = jobs;
-  const beganMs = performance.now();
+  const startMs = performance.now();
   await client.work({
     ...{ log, queue: "bench", concurrency: WORKERS, signal: stop.signal },
   }).run(async (job) => {
     await job.done();
     if (--left === 0) stop.abort();
   });
-  return jobs * 1_000 / (performance.now() - beganMs);
+  return jobs * 1_000 / (performance.now() - startMs);
 }
 
-async function ofBullMq(
+async function benchBullMq(
   { Queue, Worker }: BullMq,
   port: number,
   jobs: number,
@@ -74,7 +77,7 @@ async function ofBullMq(
   await queue.addBulk(Array(jobs).fill({ name: "job", data: VALUE }));
   const ended = Promise.withResolvers<void>();
   let left = jobs;
-  const beganMs = performance.now();
+  const startMs = performance.now();
   const worker = new Worker(name, () => {
     if (--left === 0) ended.resolve();
     return Promise.resolve();
@@ -82,7 +85,7 @@ async function ofBullMq(
   await ended.promise;
   // Closing waits for the last results to be stored.
   await worker.close();
-  const rate = jobs * 1_000 / (performance.now() - beganMs);
+  const rate = jobs * 1_000 / (performance.now() - startMs);
   await queue.close();
   connection.disconnect();
   return rate;
@@ -122,7 +125,7 @@ async function compare(bursts: Readonly<Record<string, Burst>>) {
 
 const bullMq: BullMq = await import(`npm:${BULLMQ}`);
 const ioredis: Redis = await import(`npm:${IOREDIS}`);
-console.log(machine());
+console.log(describeMachine());
 await Workspace.use(async (workspace) => {
   const agent = await workspace.agent({ args: ["--insecure"] });
   await using client = createClient({
@@ -131,20 +134,21 @@ await Workspace.use(async (workspace) => {
     timeoutMs: 30_000,
   });
   const cluster = await Cluster.start(workspace);
-  await using ofCluster = clusterClient(cluster);
+  await using threeNodeClient = clusterClient(cluster);
   const synced = await startRedis("always");
-  const usual = await startRedis("everysec");
-  const redis = `${BULLMQ} on Redis ${versionOf("redis-server")}`;
+  const everySecond = await startRedis("everysec");
+  const redis = `${BULLMQ} on Redis ${readVersion("redis-server")}`;
   try {
     await compare({
-      "proglog, synced": (jobs) => ofProglog(client, jobs),
-      "proglog, three nodes with TLS": (jobs) => ofProglog(ofCluster, jobs),
-      [`${redis}, synced`]: (jobs) => ofBullMq(bullMq, synced.port, jobs),
+      "proglog, synced": (jobs) => benchProglog(client, jobs),
+      "proglog, three nodes with TLS": (jobs) =>
+        benchProglog(threeNodeClient, jobs),
+      [`${redis}, synced`]: (jobs) => benchBullMq(bullMq, synced.port, jobs),
       [`${redis}, synced each second`]: (jobs) =>
-        ofBullMq(bullMq, usual.port, jobs),
+        benchBullMq(bullMq, everySecond.port, jobs),
     });
   } finally {
     await synced.server.stop();
-    await usual.server.stop();
+    await everySecond.server.stop();
   }
 });

@@ -2,7 +2,7 @@
  * The workloads in which the systems are compared, and the values measured in
  * each.
  */
-import type { Figure } from "../results.ts";
+import type { Measurement } from "../results.ts";
 import type { DriverName } from "./drivers.ts";
 
 /** One value that a workload reports. */
@@ -10,7 +10,7 @@ export interface Measure {
   readonly name: string;
   /** The key of the value in the client's JSON output. */
   readonly field: string;
-  readonly unit: Figure["unit"];
+  readonly unit: Measurement["unit"];
 }
 
 /** A workload: the client's arguments and the values to record. */

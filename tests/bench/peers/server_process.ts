@@ -5,7 +5,7 @@
 import { until } from "../../e2e/support/process.ts";
 
 /** Returns the version number that `command --version` prints. */
-export function versionOf(command: string): string {
+export function readVersion(command: string): string {
   const { stdout, stderr } = new Deno.Command(command, { args: ["--version"] })
     .outputSync();
   const text = new TextDecoder().decode(stdout) +

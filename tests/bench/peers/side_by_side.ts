@@ -6,23 +6,23 @@
  */
 import { Workspace } from "../../e2e/support/process.ts";
 import {
-  type Figure,
+  formatMeasurement,
   isRate,
+  type Measurement,
   median,
   peerName,
   type Recorder,
-  show,
 } from "../results.ts";
 import { buildDrivers, type DriverName } from "./drivers.ts";
 import { oneNodeRows, type Row, threeNodesRows } from "./rows.ts";
 import {
-  oneNats,
-  oneProglog,
-  oneRedis,
+  startEtcdCluster,
+  startNats,
+  startNatsCluster,
+  startProglog,
+  startProglogCluster,
+  startRedis,
   type System,
-  threeEtcds,
-  threeNats,
-  threeProglogs,
 } from "./systems.ts";
 
 type Drivers = Readonly<Record<DriverName, string>>;
@@ -39,10 +39,10 @@ export async function compareSideBySide(options: Options): Promise<void> {
   const drivers = await buildDrivers();
   await Workspace.use(async (workspace) => {
     const one = [
-      () => oneProglog(workspace),
-      oneRedis,
-      () => oneNats("synced"),
-      () => oneNats("page cache"),
+      () => startProglog(workspace),
+      startRedis,
+      () => startNats("synced"),
+      () => startNats("page cache"),
     ];
     await compare("one node", oneNodeRows(options.scale), one, {
       ...options,
@@ -51,10 +51,10 @@ export async function compareSideBySide(options: Options): Promise<void> {
   });
   await Workspace.use(async (workspace) => {
     const three = [
-      () => threeProglogs(workspace),
-      () => threeNats("synced"),
-      () => threeNats("page cache"),
-      threeEtcds,
+      () => startProglogCluster(workspace),
+      () => startNatsCluster("synced"),
+      () => startNatsCluster("page cache"),
+      startEtcdCluster,
     ];
     await compare("three nodes", threeNodesRows(options.scale), three, {
       ...options,
@@ -86,12 +86,12 @@ async function compareRow(
   systems: readonly System[],
   { runs, drivers, recorder }: Options & { readonly drivers: Drivers },
 ): Promise<void> {
-  const able = systems.filter(({ driver }) =>
+  const supported = systems.filter(({ driver }) =>
     row.only === undefined || row.only === driver
   );
   const lines = new Map<System, Record<string, unknown>[]>();
   for (let run = 0; run < runs; run++) {
-    for (const system of able) {
+    for (const system of supported) {
       try {
         const line = await runClient(system, drivers, row.args);
         lines.set(system, [...lines.get(system) ?? [], line]);
@@ -102,14 +102,14 @@ async function compareRow(
     }
   }
   for (const { name, field, unit } of row.measures) {
-    const figures = able.map((system): Figure => ({
+    const measurements = supported.map((system): Measurement => ({
       name: `${title}: ${name}`,
       system: system.name,
       unit,
-      runs: (lines.get(system) ?? []).map((line) => numberOf(line[field])),
+      runs: (lines.get(system) ?? []).map((line) => toNumber(line[field])),
     }));
-    for (const figure of figures) recorder.add(figure);
-    console.log(`${name.padEnd(44)} ${figures.map(withRatio).join("  ")}`);
+    for (const measurement of measurements) recorder.add(measurement);
+    console.log(`${name.padEnd(44)} ${measurements.map(withRatio).join("  ")}`);
   }
 }
 
@@ -117,19 +117,25 @@ async function compareRow(
  * Formats a result, with the factor by which the first result, proglog's, is
  * better.
  */
-function withRatio(figure: Figure, n: number, all: readonly Figure[]): string {
+function withRatio(
+  measurement: Measurement,
+  n: number,
+  all: readonly Measurement[],
+): string {
   const [ours] = all;
-  if (n === 0 || ours === undefined) return show(figure);
-  const ratio = median(ours.runs) / median(figure.runs);
-  const gain = isRate(figure) ? ratio : 1 / ratio;
-  return `${peerName(figure)} ${show(figure)} (${gain.toFixed(2)} x)`;
+  if (n === 0 || ours === undefined) return formatMeasurement(measurement);
+  const ratio = median(ours.runs) / median(measurement.runs);
+  const gain = isRate(measurement) ? ratio : 1 / ratio;
+  return `${peerName(measurement)} ${formatMeasurement(measurement)} (${
+    gain.toFixed(2)
+  } x)`;
 }
 
 /**
  * Converts a reported value to a number. Memory is reported per process, and is
  * summed.
  */
-function numberOf(value: unknown): number {
+function toNumber(value: unknown): number {
   return Array.isArray(value)
     ? value.reduce((sum, one) => sum + Number(one), 0)
     : Number(value);
@@ -146,10 +152,10 @@ async function runClient(
 ): Promise<Record<string, unknown>> {
   const pids = system.pids.join();
   const { streamShare = 1 } = system;
-  const own = args.map((arg, n) =>
+  const scaledArgs = args.map((arg, n) =>
     args[n - 1] === "-n" ? `${Math.round(Number(arg) * streamShare)}` : arg
   );
-  const all = [...system.args, "-pids", pids, ...own];
+  const all = [...system.args, "-pids", pids, ...scaledArgs];
   return JSON.parse(await runProgram(drivers[system.driver], all));
 }
 

@@ -6,7 +6,7 @@
 import { Cluster } from "../../e2e/support/cluster.ts";
 import { type Workspace } from "../../e2e/support/process.ts";
 import type { DriverName } from "./drivers.ts";
-import { ServerProcess, versionOf } from "./server_process.ts";
+import { readVersion, ServerProcess } from "./server_process.ts";
 import { freePort } from "../../support/free_port.ts";
 
 /** A running system and the client that drives it. */
@@ -26,19 +26,21 @@ export interface System {
 }
 
 /** Starts a single proglog agent. */
-export async function oneProglog(workspace: Workspace): Promise<System> {
+export async function startProglog(workspace: Workspace): Promise<System> {
   const agent = await workspace.agent({ name: "alone" });
   return {
     name: "proglog (mTLS, synced)",
     driver: "proglogb",
     args: clientArgs(workspace, [`${agent.host}:${agent.rpcPort}`]),
     pids: [agent.pid],
-    stop: async () => void await agent.end("SIGTERM"),
+    stop: async () => void await agent.stop("SIGTERM"),
   };
 }
 
 /** Starts a three-node proglog cluster. */
-export async function threeProglogs(workspace: Workspace): Promise<System> {
+export async function startProglogCluster(
+  workspace: Workspace,
+): Promise<System> {
   const cluster = await Cluster.start(workspace);
   const agents = cluster.names.map((name) => cluster.agent(name));
   const addresses = agents.map(({ host, rpcPort }) => `${host}:${rpcPort}`);
@@ -48,7 +50,7 @@ export async function threeProglogs(workspace: Workspace): Promise<System> {
     args: clientArgs(workspace, addresses),
     pids: agents.map(({ pid }) => pid),
     stop: async () => {
-      for (const agent of agents) await agent.end("SIGTERM");
+      for (const agent of agents) await agent.stop("SIGTERM");
     },
   };
 }
@@ -58,7 +60,7 @@ function clientArgs(workspace: Workspace, addresses: readonly string[]) {
 }
 
 /** Starts a Redis server that syncs every write. */
-export async function oneRedis(): Promise<System> {
+export async function startRedis(): Promise<System> {
   const port = await freePort();
   const server = await ServerProcess.start({
     command: "redis-server",
@@ -70,10 +72,10 @@ export async function oneRedis(): Promise<System> {
     ],
   });
   return {
-    name: `Redis ${versionOf("redis-server")} (plain, synced)`,
+    name: `Redis ${readVersion("redis-server")} (plain, synced)`,
     driver: "redisb",
     args: ["-url", `127.0.0.1:${port}`],
-    ...ended([server]),
+    ...manageServers([server]),
   };
 }
 
@@ -84,7 +86,7 @@ type NatsSync = "synced" | "page cache";
 const SYNCED_SHARE = 1 / 20;
 
 /** Starts a single NATS server with JetStream. */
-export async function oneNats(sync: NatsSync): Promise<System> {
+export async function startNats(sync: NatsSync): Promise<System> {
   const port = await freePort();
   const server = await ServerProcess.start({
     command: "nats-server",
@@ -94,11 +96,11 @@ export async function oneNats(sync: NatsSync): Promise<System> {
     ],
   });
   return {
-    name: `NATS ${versionOf("nats-server")} (plain, ${sync})`,
+    name: `NATS ${readVersion("nats-server")} (plain, ${sync})`,
     driver: "natsb",
     args: ["-url", `nats://127.0.0.1:${port}`],
     streamShare: sync === "synced" ? SYNCED_SHARE : 1,
-    ...ended([server]),
+    ...manageServers([server]),
   };
 }
 
@@ -111,7 +113,7 @@ function jetStream(directory: string, sync: NatsSync): string[] {
 }
 
 /** Starts a three-node NATS cluster with JetStream. */
-export async function threeNats(sync: NatsSync): Promise<System> {
+export async function startNatsCluster(sync: NatsSync): Promise<System> {
   const ports = await Promise.all([1, 2, 3].map(() => freePort()));
   const routes = await Promise.all([1, 2, 3].map(() => freePort()));
   const all = routes.map((port) => `nats://127.0.0.1:${port}`).join();
@@ -128,16 +130,16 @@ export async function threeNats(sync: NatsSync): Promise<System> {
   ));
   const urls = ports.map((port) => `nats://127.0.0.1:${port}`).join();
   return {
-    name: `NATS ${versionOf("nats-server")} R3 (plain, ${sync})`,
+    name: `NATS ${readVersion("nats-server")} R3 (plain, ${sync})`,
     driver: "natsb",
     args: ["-url", urls, "-r", "3"],
     streamShare: sync === "synced" ? SYNCED_SHARE : 1,
-    ...ended(servers),
+    ...manageServers(servers),
   };
 }
 
 /** Starts a three-node etcd cluster. */
-export async function threeEtcds(): Promise<System> {
+export async function startEtcdCluster(): Promise<System> {
   const ports = await Promise.all([1, 2, 3].map(() => freePort()));
   const peers = await Promise.all([1, 2, 3].map(() => freePort()));
   const url = (port: number | undefined) => `http://127.0.0.1:${port}`;
@@ -158,14 +160,14 @@ export async function threeEtcds(): Promise<System> {
     })
   ));
   return {
-    name: `etcd ${versionOf("etcd")} (plain, synced)`,
+    name: `etcd ${readVersion("etcd")} (plain, synced)`,
     driver: "etcdb",
     args: ["-url", ports.map((port) => `127.0.0.1:${port}`).join()],
-    ...ended(servers),
+    ...manageServers(servers),
   };
 }
 
-function ended(servers: readonly ServerProcess[]) {
+function manageServers(servers: readonly ServerProcess[]) {
   return {
     pids: servers.map(({ pid }) => pid),
     stop: async () => {

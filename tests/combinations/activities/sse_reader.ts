@@ -18,7 +18,7 @@ export const activity: Activity = {
     /** Reads one response. Data counts only once its control event has arrived. */
     async function read(response: Response): Promise<void> {
       let data = "";
-      for await (const event of eventsOf(response)) {
+      for await (const event of parseEvents(response)) {
         if (event.type === "data") {
           data += event.data;
           continue;
@@ -57,7 +57,7 @@ async function checkRetriable(response: Response): Promise<void> {
   if (response.status < 500) throw new Error(`${response.status} ${text}`);
 }
 
-async function* eventsOf(response: Response) {
+async function* parseEvents(response: Response) {
   let rest = "";
   for await (
     const text of response.body!.pipeThrough(new TextDecoderStream())

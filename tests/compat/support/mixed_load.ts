@@ -10,7 +10,7 @@ import { until } from "../../e2e/support/process.ts";
 import { readNode } from "../../e2e/support/read_node.ts";
 
 const PAUSE_MS = 50;
-const PATIENCE_MS = 60_000;
+const ACK_TIMEOUT_MS = 60_000;
 
 /**
  * One writer and one reader per client, which run from construction until
@@ -39,7 +39,7 @@ export class MixedLoad {
           if (failure !== undefined) throw failure;
           return acknowledged.length >= (goals[n] ?? 0);
         }),
-      PATIENCE_MS,
+      ACK_TIMEOUT_MS,
     );
   }
 

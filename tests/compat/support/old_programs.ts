@@ -56,13 +56,13 @@ export async function runProgram(
 ): Promise<string> {
   const cwd = await Deno.makeTempDir({ dir: workspace.directory });
   const launcher = `#!/bin/sh\nexec ${
-    program.map((word) => `'${word}'`).join(" ")
+    program.map((arg) => `'${arg}'`).join(" ")
   } "$@"\n`;
   await Deno.writeTextFile(join(cwd, "proglog"), launcher, { mode: 0o755 });
   const importMap = join(cwd, "import_map.json");
   await Deno.writeTextFile(
     importMap,
-    JSON.stringify({ imports: importsOf(sources, redirect) }),
+    JSON.stringify({ imports: buildImportMap(sources, redirect) }),
   );
   const config = [
     "--config",
@@ -70,11 +70,11 @@ export async function runProgram(
     "--import-map",
     importMap,
   ];
-  const [command = "", ...words] = path.endsWith(".sh")
+  const [command = "", ...prefixArgs] = path.endsWith(".sh")
     ? ["sh"]
     : [Deno.execPath(), "run", "-q", "-A", ...config];
   const child = new Deno.Command(command, {
-    args: [...words, path, ...args],
+    args: [...prefixArgs, path, ...args],
     cwd,
     env: {
       PATH: `${cwd}:${Deno.env.get("PATH")}`,
@@ -101,7 +101,7 @@ export async function runProgram(
 }
 
 /** Maps `@proglog/client` and its subpaths to the modules in `sources`. */
-function importsOf(sources: string, redirect?: string) {
+function buildImportMap(sources: string, redirect?: string) {
   const { name, exports, imports } = JSON.parse(
     Deno.readTextFileSync(join(sources, "deno.json")),
   );

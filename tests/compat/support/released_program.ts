@@ -19,7 +19,7 @@ import {
   releasedSources,
   RELEASES,
 } from "../../../scripts/check/released.ts";
-import { programIn } from "../../e2e/support/process.ts";
+import { programFromSource } from "../../e2e/support/process.ts";
 import { type Requirement, testWith } from "../../support/requirements.ts";
 
 type ClientModule = typeof import("../../../net/client/mod.ts");
@@ -44,7 +44,7 @@ for (const release of RELEASES) {
   available.set(release, {
     version: release.version,
     sources,
-    program: programIn(sources),
+    program: programFromSource(sources),
     client: () => import(join(sources, "net/client/mod.ts")),
   });
 }

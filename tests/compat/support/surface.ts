@@ -8,22 +8,31 @@
 import { join } from "node:path";
 import type { Cluster } from "../../e2e/support/cluster.ts";
 import {
-  type Answers,
-  answersOf,
-  everydayVerbs,
-  offlineVerbs,
-} from "./everyday_verbs.ts";
-import { factsOfHttp } from "./http_facts.ts";
-import { runDeno } from "./run_verbs.ts";
+  clusterCommands,
+  type CommandResults,
+  offlineCommands,
+  runAndCheck,
+} from "./common_commands.ts";
+import { collectHttpSurface } from "./http_surface.ts";
+import { runDeno } from "./run_commands.ts";
 
 /**
  * One element of the surface, such as a flag, with the command or endpoint that
  * owns it.
  */
-export type Fact = readonly [of: string, what: string, how: string];
+export type SurfaceEntry = readonly [
+  owner: string,
+  item: string,
+  description: string,
+];
 
 /** The root of the source tree under test. */
-export const TODAY = join(import.meta.dirname ?? ".", "..", "..", "..");
+export const CURRENT_SOURCES = join(
+  import.meta.dirname ?? ".",
+  "..",
+  "..",
+  "..",
+);
 
 /** Returns the path of the file that lists the surface of a release. */
 export function surfaceFile(version: string): string {
@@ -34,36 +43,47 @@ export function surfaceFile(version: string): string {
  * Formats a surface file. Owners of the same item and description share one
  * line.
  */
-export function surfaceText(facts: readonly Fact[]): string {
-  const lines = Map.groupBy(facts, ([, what, how]) => `${what} = ${how}`);
-  return [...lines].map(([line, facts]) => {
-    const of = new Set(facts.map(([of]) => of));
-    return `${line} | ${[...of].sort().join(", ")}\n`;
+export function formatSurface(entries: readonly SurfaceEntry[]): string {
+  const lines = Map.groupBy(
+    entries,
+    ([, item, description]) => `${item} = ${description}`,
+  );
+  return [...lines].map(([line, entries]) => {
+    const owner = new Set(entries.map(([owner]) => owner));
+    return `${line} | ${[...owner].sort().join(", ")}\n`;
   }).sort().join("");
 }
 
 /** Parses a surface file. */
-export function readSurface(text: string): Fact[] {
+export function parseSurface(text: string): SurfaceEntry[] {
   return text.trimEnd().split("\n").flatMap((line) => {
-    const [, what = "", how = "", of = ""] =
+    const [, item = "", description = "", owner = ""] =
       /^(.*?) = (.*) \| (.*)$/.exec(line) ??
         [];
-    return of.split(", ").map((one): Fact => [one, what, how]);
+    return owner.split(", ").map((
+      name,
+    ): SurfaceEntry => [name, item, description]);
   });
 }
 
 /** Returns a message for each released element that was removed or changed. */
-export function breaksOf(
-  released: readonly Fact[],
-  now: readonly Fact[],
+export function findBreakingChanges(
+  released: readonly SurfaceEntry[],
+  now: readonly SurfaceEntry[],
 ): string[] {
-  const known = new Map(now.map(([of, what, how]) => [`${of} ${what}`, how]));
-  return released.flatMap(([of, what, how]) => {
-    const next = known.get(`${of} ${what}`);
-    if (next === undefined) return [`${of} has no ${what} any more (${how})`];
+  const known = new Map(
+    now.map(([owner, item, description]) => [`${owner} ${item}`, description]),
+  );
+  return released.flatMap(([owner, item, description]) => {
+    const next = known.get(`${owner} ${item}`);
+    if (next === undefined) {
+      return [`${owner} has no ${item} any more (${description})`];
+    }
     // The type of a null value is unknown, so it matches any type.
-    if (next === how || next === "null" || how === "null") return [];
-    return [`${of}: ${what} was "${how}" and is "${next}"`];
+    if (next === description || next === "null" || description === "null") {
+      return [];
+    }
+    return [`${owner}: ${item} was "${description}" and is "${next}"`];
   });
 }
 
@@ -71,57 +91,62 @@ export function breaksOf(
  * Collects the whole surface from the CLI in `sources` and a cluster of the
  * same version.
  */
-export async function surfaceOf(
+export async function collectSurface(
   cluster: Cluster,
   sources: string,
-): Promise<Fact[]> {
-  const ofProgram = await programFacts(cluster, sources);
-  return [...ofProgram, ...await agentFacts(cluster)];
+): Promise<SurfaceEntry[]> {
+  const cliSurface = await collectCliSurface(cluster, sources);
+  return [...cliSurface, ...await collectAgentSurface(cluster)];
 }
 
 /** Reports whether an element belongs to the agent's HTTP surface. */
-export function isOfAgents([, what]: Fact): boolean {
-  return /^(answer|metric|(header|field|label) )/.test(what);
+export function isAgentSurface([, item]: SurfaceEntry): boolean {
+  return /^(answer|metric|(header|field|label) )/.test(item);
 }
 
 /**
  * Collects the HTTP surface from the leader, because some metrics exist only
  * there.
  */
-export async function agentFacts(cluster: Cluster): Promise<Fact[]> {
+export async function collectAgentSurface(
+  cluster: Cluster,
+): Promise<SurfaceEntry[]> {
   const configDirectory = cluster.workspace.path("config");
   for (;;) {
     const name = await cluster.leader();
-    const facts = await factsOfHttp(cluster.agent(name), configDirectory);
+    const entries = await collectHttpSurface(
+      cluster.agent(name),
+      configDirectory,
+    );
     // Start over if leadership changed during the requests.
-    if (await cluster.leader() === name) return facts;
+    if (await cluster.leader() === name) return entries;
   }
 }
 
 /**
  * Collects the surface of the CLI in `sources` by running all common commands.
  */
-export async function programFacts(
+export async function collectCliSurface(
   { workspace, addresses }: Cluster,
   sources: string,
-): Promise<Fact[]> {
+): Promise<SurfaceEntry[]> {
   const directory = workspace.path(`surface-${crypto.randomUUID()}`);
   await Deno.mkdir(directory);
-  const answers = [
-    ...await answersOf(everydayVerbs(join(directory, "backup")), {
+  const results = [
+    ...await runAndCheck(clusterCommands(join(directory, "backup")), {
       sources,
       addresses,
       configDirectory: workspace.path("config"),
     }),
-    ...await answersOf(offlineVerbs(directory), {
+    ...await runAndCheck(offlineCommands(directory), {
       sources,
       configDirectory: directory,
     }),
   ];
   return [
-    ...await commandFacts(sources),
-    ...keysOfJson(answers),
-    ...keysOfConfig(answers),
+    ...await collectStaticSurface(sources),
+    ...collectJsonKeys(results),
+    ...collectConfigKeys(results),
   ];
 }
 
@@ -129,8 +154,8 @@ export async function programFacts(
  * Collects commands, flags and exports. The directories are fixed, because
  * default values contain them.
  */
-async function commandFacts(sources: string): Promise<Fact[]> {
-  const main = join(import.meta.dirname ?? ".", "program_facts_main.ts");
+async function collectStaticSurface(sources: string): Promise<SurfaceEntry[]> {
+  const main = join(import.meta.dirname ?? ".", "static_surface_main.ts");
   const env = { CONFIG_DIR: "/etc/proglog", XDG_STATE_HOME: "/var/lib" };
   return JSON.parse(await runDeno([main, sources], env));
 }
@@ -139,11 +164,11 @@ async function commandFacts(sources: string): Promise<Fact[]> {
  * Matches JSON keys that depend on the cluster's history and so are not
  * compared.
  */
-const OF_HISTORY =
+const HISTORY_DEPENDENT_KEYS =
   /(explanations|events|findings|failed_checks)\[\]|labels\.copy/;
 
 /** Returns the keys and value types of all JSON output. */
-function keysOfJson(answers: Answers): Fact[] {
+function collectJsonKeys(results: CommandResults): SurfaceEntry[] {
   const types = new Map<string, Set<string>>();
   const add = (path: string, value: unknown) => {
     const type = Array.isArray(value) ? "array" : typeof value;
@@ -157,20 +182,22 @@ function keysOfJson(answers: Answers): Fact[] {
       }
     }
   };
-  for (const [{ verb, args = [] }, { stdout }] of answers) {
+  for (const [{ command: verb, args = [] }, { stdout }] of results) {
     if (!args.includes("--json")) continue;
     for (const line of stdout.trim().split("\n")) {
       add(`proglog ${verb} --json\n`, JSON.parse(line));
     }
   }
-  return [...types].flatMap(([path, found]): Fact[] => {
-    const [of = "", key = ""] = path.split("\n");
-    const what = key === "" ? "output" : `key ${key.replace(/^\./, "")}`;
-    return OF_HISTORY.test(what) ? [] : [[of, what, typeText(found)]];
+  return [...types].flatMap(([path, found]): SurfaceEntry[] => {
+    const [owner = "", key = ""] = path.split("\n");
+    const item = key === "" ? "output" : `key ${key.replace(/^\./, "")}`;
+    return HISTORY_DEPENDENT_KEYS.test(item)
+      ? []
+      : [[owner, item, formatTypes(found)]];
   });
 }
 
-function typeText(found: ReadonlySet<string>): string {
+function formatTypes(found: ReadonlySet<string>): string {
   const types = [...found].filter((type) => type !== "null").sort();
   return types.length === 0 ? "null" : types.join(" or ");
 }
@@ -183,21 +210,24 @@ interface Schema {
 }
 
 /** Returns the keys of the config file and their allowed values. */
-function keysOfConfig(answers: Answers): Fact[] {
-  const [, answer] = answers.find(([{ verb }]) => verb === "config schema") ??
-    [];
-  const { properties = {} }: Schema = JSON.parse(answer?.stdout ?? "{}");
-  return Object.entries(properties).flatMap(([key, schema]): Fact[] => [
-    [CONFIG, `setting ${key}`, typesIn(schema)],
+function collectConfigKeys(results: CommandResults): SurfaceEntry[] {
+  const [, result] =
+    results.find(([{ command: verb }]) => verb === "config schema") ??
+      [];
+  const { properties = {} }: Schema = JSON.parse(result?.stdout ?? "{}");
+  return Object.entries(properties).flatMap(([key, schema]): SurfaceEntry[] => [
+    [CONFIG, `setting ${key}`, formatSchemaType(schema)],
     ...schema.enum?.map((
-      one,
-    ): Fact => [CONFIG, `setting ${key}: ${one}`, "a choice"]) ?? [],
+      name,
+    ): SurfaceEntry => [CONFIG, `setting ${key}: ${name}`, "a choice"]) ?? [],
   ]);
 }
 
 const CONFIG = "the config file";
 
-function typesIn({ type = "one of its choices", anyOf }: Schema): string {
-  if (anyOf !== undefined) return anyOf.map(typesIn).join(", or ");
+function formatSchemaType(
+  { type = "one of its choices", anyOf }: Schema,
+): string {
+  if (anyOf !== undefined) return anyOf.map(formatSchemaType).join(", or ");
   return typeof type === "string" ? type : type.join(" or ");
 }

@@ -9,7 +9,7 @@ import {
   GetStatusResponseSchema,
   LogStatusSchema,
 } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
-import { askNode, type NodeAddress } from "./node_link.ts";
+import { callNode, type NodeAddress } from "./node_link.ts";
 import { type AgentProcess, until, type Workspace } from "./process.ts";
 import { freePort } from "../../support/free_port.ts";
 
@@ -57,7 +57,7 @@ export interface ClusterOptions {
   /** Returns the data directory. Defaults to a directory in the workspace. */
   readonly dataDirectory?: (name: string) => string;
   /** Returns where the agent runs. Defaults to 127.0.0.1. */
-  readonly place?: (name: string) => Place;
+  readonly location?: (name: string) => NetworkLocation;
   /** Returns extra environment variables for the agent. */
   readonly env?: (name: string) => Record<string, string>;
   /**
@@ -68,7 +68,7 @@ export interface ClusterOptions {
 }
 
 /** The IP address of a node and, optionally, its network namespace. */
-export interface Place {
+export interface NetworkLocation {
   readonly host: string;
   readonly namespace?: string;
 }
@@ -97,7 +97,7 @@ export class Cluster {
     options: ClusterOptions = {},
   ): Promise<Cluster> {
     const cluster = new Cluster(workspace, options);
-    await cluster.newPorts();
+    await cluster.assignPorts();
     const [founder = "", ...others] = cluster.names;
     await cluster.launch(founder, ["--bootstrap"]);
     const join = ["--join", cluster.seed(founder)];
@@ -112,7 +112,7 @@ export class Cluster {
     options: ClusterOptions = {},
   ): Promise<Cluster> {
     const cluster = new Cluster(workspace, options);
-    await cluster.newPorts();
+    await cluster.assignPorts();
     return cluster;
   }
 
@@ -120,7 +120,7 @@ export class Cluster {
    * Assigns free ports to the named nodes, or to all nodes if none is named.
    * The ports take effect on the next start.
    */
-  async newPorts(...names: readonly string[]): Promise<void> {
+  async assignPorts(...names: readonly string[]): Promise<void> {
     for (const name of names.length > 0 ? names : this.names) {
       const rpcPort = await freePort();
       this.#ports.set(name, { rpcPort, gossipPort: await freePort() });
@@ -129,15 +129,15 @@ export class Cluster {
 
   /** Starts or restarts a node, reusing its data directory. */
   async launch(name: string, args: string[] = []): Promise<AgentProcess> {
-    const { dataDirectory, args: always, env, program } = this.#options;
+    const { dataDirectory, args: commonArgs, env, program } = this.#options;
     const agent = await this.workspace.agent({
       name,
-      ...this.place(name),
+      ...this.location(name),
       ...this.#ports.get(name),
       ...(dataDirectory && { dataDirectory: dataDirectory(name) }),
       ...(env && { env: env(name) }),
       ...(program && { program: program(name) }),
-      args: [...always?.(name) ?? [], ...args],
+      args: [...commonArgs?.(name) ?? [], ...args],
     });
     this.#agents.set(name, agent);
     return agent;
@@ -157,19 +157,19 @@ export class Cluster {
 
   /** Returns the gossip address of a node, for use with `--join`. */
   seed(name: string): string {
-    return `${this.place(name).host}:${this.#ports.get(name)?.gossipPort}`;
+    return `${this.location(name).host}:${this.#ports.get(name)?.gossipPort}`;
   }
 
   /** Returns the IP address and network namespace of a node. */
-  place(name: string): Place {
-    return this.#options.place?.(name) ?? { host: "127.0.0.1" };
+  location(name: string): NetworkLocation {
+    return this.#options.location?.(name) ?? { host: "127.0.0.1" };
   }
 
   /** The `--addr` flags that point a client command at every agent. */
   get addresses(): string[] {
     return this.names.flatMap((name) => [
       "--addr",
-      `${this.place(name).host}:${this.#ports.get(name)?.rpcPort}`,
+      `${this.location(name).host}:${this.#ports.get(name)?.rpcPort}`,
     ]);
   }
 
@@ -182,14 +182,14 @@ export class Cluster {
    * Returns the status of a node's first log, or undefined if the node does not
    * respond.
    */
-  log(name: string): Promise<LogJson | undefined> {
-    return askLog(this.address(name));
+  logStatus(name: string): Promise<LogJson | undefined> {
+    return fetchLogStatus(this.address(name));
   }
 
   /** Returns the RPC address of a node that has been started. */
   address(name: string): NodeAddress {
     return {
-      host: this.place(name).host,
+      host: this.location(name).host,
       port: this.agent(name).rpcPort,
       configDirectory: this.workspace.path("config"),
     };
@@ -202,7 +202,7 @@ export class Cluster {
   async leader(names: readonly string[] = this.names): Promise<string> {
     let leader = "";
     await until(`one of ${names} is the leader`, async () => {
-      const logs = await Promise.all(names.map((name) => this.log(name)));
+      const logs = await Promise.all(names.map((name) => this.logStatus(name)));
       leader = names.find((_, n) => logs[n]?.raft?.is_leader) ?? "";
       return leader !== "";
     });
@@ -215,7 +215,7 @@ export class Cluster {
     leaders: readonly string[],
   ): Promise<void> {
     await until(`${name} follows one of ${leaders}`, async () => {
-      const raft = (await this.log(name))?.raft;
+      const raft = (await this.logStatus(name))?.raft;
       return raft?.role === "follower" && leaders.includes(raft.leader_name);
     });
   }
@@ -228,7 +228,7 @@ export class Cluster {
     const expected = names.map((name) => `${name} voter`).sort().join();
     await until(`the voters are ${names}`, async () => {
       const leader = await this.leader(names);
-      const replicas = (await this.log(leader))?.raft.replicas ?? [];
+      const replicas = (await this.logStatus(leader))?.raft.replicas ?? [];
       const found = replicas.map(({ name, role }) => `${name} ${role}`);
       return found.sort().join() === expected;
     });
@@ -249,10 +249,10 @@ export class Cluster {
  * Returns the status of a node's first log, or undefined if the node does not
  * respond.
  */
-export async function askLog(
+export async function fetchLogStatus(
   address: NodeAddress,
 ): Promise<LogJson | undefined> {
-  const bytes = await askNode(
+  const bytes = await callNode(
     address,
     (client) => client.unary(GET_STATUS, NO_BYTES, { timeoutMs: 2_000 }),
   );

@@ -19,7 +19,7 @@ const PHONE = { width: 390, height: 844 };
 /**
  * A running console, the cluster behind it, and the browser page that shows it.
  */
-export interface Running {
+export interface ConsoleSession {
   readonly url: string;
   readonly cluster: Cluster;
   readonly workspace: Workspace;
@@ -31,7 +31,7 @@ export interface Running {
  * if the page throws an error or requests anything from another origin.
  */
 export async function withConsole(
-  test: (running: Running) => Promise<void>,
+  test: (session: ConsoleSession) => Promise<void>,
 ): Promise<void> {
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
@@ -50,8 +50,8 @@ export async function withConsole(
       const errors: string[] = [];
       page.on("pageerror", (error) => errors.push(error.message));
       page.on("request", (request) => {
-        const isOurs = request.url().startsWith(new URL(url).origin);
-        if (!isOurs && !request.url().startsWith("data:")) {
+        const isSameOrigin = request.url().startsWith(new URL(url).origin);
+        if (!isSameOrigin && !request.url().startsWith("data:")) {
           errors.push(`Unexpected request for ${request.url()}`);
         }
       });
@@ -73,24 +73,27 @@ export async function withConsole(
  * Asserts that the current view has no accessibility violations in either color
  * scheme, and that it fits the width of a phone.
  */
-export async function judge(page: Page, name: string): Promise<void> {
+export async function checkAccessibility(
+  page: Page,
+  name: string,
+): Promise<void> {
   for (const colorScheme of ["light", "dark"] as const) {
     await page.emulateMedia({ colorScheme });
-    await shoot(page, `${name}-${colorScheme}`);
-    const found = await page.evaluate(
+    await saveScreenshot(page, `${name}-${colorScheme}`);
+    const violations = await page.evaluate(
       "axe.run().then(({violations}) => violations.map(({id, help, nodes}) => id + ': ' + help + ' ' + nodes[0].html))",
     );
-    assert.deepEqual(found, [], `${name}, ${colorScheme}`);
+    assert.deepEqual(violations, [], `${name}, ${colorScheme}`);
   }
   await page.setViewportSize(PHONE);
-  await shoot(page, `${name}-phone`);
+  await saveScreenshot(page, `${name}-phone`);
   const widthMax = await page.evaluate("document.documentElement.scrollWidth");
   assert.equal(widthMax, PHONE.width, `${name} is too wide for a phone`);
   await page.setViewportSize(WIDE);
 }
 
 /** Saves a screenshot if `PROGLOG_SHOTS` is set. */
-export async function shoot(page: Page, name: string): Promise<void> {
+export async function saveScreenshot(page: Page, name: string): Promise<void> {
   const directory = Deno.env.get("PROGLOG_SHOTS");
   if (directory === undefined) return;
   await page.screenshot({ path: join(directory, `${name}.png`) });

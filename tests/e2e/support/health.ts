@@ -30,11 +30,11 @@ export async function checkHealth(
     scheduler: createScheduler(),
   });
   try {
-    const answer = await link.client.unary(
+    const response = await link.client.unary(
       "/grpc.health.v1.Health/Check",
       toBinary(HealthCheckRequestSchema, create(HealthCheckRequestSchema)),
     );
-    return fromBinary(HealthCheckResponseSchema, answer).status;
+    return fromBinary(HealthCheckResponseSchema, response).status;
   } finally {
     link.close();
   }

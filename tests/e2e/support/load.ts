@@ -13,7 +13,7 @@ import { readNode } from "./read_node.ts";
  * and consumer, so a low rate leaves CPU time for other tests.
  */
 const PAUSE_MS = 30;
-const LINES_AT_ONCE = 3;
+const LINES_PER_WRITE = 3;
 /** How long a client waits for a working leader before its command fails. */
 const CLIENT_TIMEOUT = "45s";
 const PRODUCERS_COUNT = 3;
@@ -54,9 +54,9 @@ export class Load {
   constructor(cluster: LoadTarget, options: LoadOptions = {}) {
     const addresses = options.addresses ?? cluster.addresses;
     const client = ["--json", "--timeout", CLIENT_TIMEOUT, ...addresses];
-    const spawn = (verb: string[], stdin?: string) =>
+    const spawn = (command: string[], stdin?: string) =>
       cluster.workspace.spawn(
-        [...verb, ...client],
+        [...command, ...client],
         stdin === undefined ? {} : { stdin },
       );
     this.#cluster = cluster;
@@ -76,19 +76,21 @@ export class Load {
 
   /** The total number of records acknowledged so far. */
   get acknowledgedCount(): number {
-    return this.#producers.reduce((sum, one) => sum + one.count, 0);
+    return this.#producers.reduce((sum, producer) => sum + producer.count, 0);
   }
 
   /**
    * Waits until every producer has received `more` additional acknowledgements.
    */
   async untilAcknowledged(more: number): Promise<void> {
-    const goals = this.#producers.map((one) => one.count + more);
+    const goals = this.#producers.map((producer) => producer.count + more);
     await until(
       `each producer has ${more} more acknowledgements`,
       () => {
-        for (const one of this.#producers) one.assertRuns();
-        return this.#producers.every((one, n) => one.count >= (goals[n] ?? 0));
+        for (const producer of this.#producers) producer.assertRunning();
+        return this.#producers.every((producer, n) =>
+          producer.count >= (goals[n] ?? 0)
+        );
       },
       CLIENT_TIMEOUT_MS,
     );
@@ -101,7 +103,7 @@ export class Load {
    */
   async check(names: readonly string[] = this.#cluster.names) {
     const acknowledged = await Promise.all(
-      this.#producers.map((one) => one.finish()),
+      this.#producers.map((producer) => producer.finish()),
     );
     const [first = "", ...others] = names;
     const history = await readNode(this.#cluster, first);
@@ -127,11 +129,15 @@ const CLIENT_TIMEOUT_MS = 60_000;
 function assertSame(
   actual: readonly string[],
   expected: readonly string[],
-  who: string,
+  reader: string,
 ): void {
   const at = expected.findIndex((value, n) => actual[n] !== value);
-  assert.equal(actual[at], expected[at], `${who} differs at offset ${at}`);
-  assert.equal(actual.length, expected.length, `wrong record count for ${who}`);
+  assert.equal(actual[at], expected[at], `${reader} differs at offset ${at}`);
+  assert.equal(
+    actual.length,
+    expected.length,
+    `wrong record count for ${reader}`,
+  );
 }
 
 /**
@@ -175,7 +181,7 @@ class ProducerProcess {
   readonly #reading: Promise<void>;
   #isFinished = false;
   /** The complete stderr of the process, set once it has exited. */
-  #end: string | undefined;
+  #finalStderr: string | undefined;
 
   constructor(
     child: Deno.ChildProcess,
@@ -187,15 +193,19 @@ class ProducerProcess {
     this.#stderr = new Response(child.stderr).text();
     this.#reading = this.#read();
     this.#sending = this.#send();
-    this.#stderr.then((words) => this.#end = words);
+    this.#stderr.then((stderr) => this.#finalStderr = stderr);
   }
 
   /**
    * Asserts that the process is still running. The failure shows its stderr.
    */
-  assertRuns(): void {
+  assertRunning(): void {
     const { count } = this;
-    assert.equal(this.#end, undefined, `a producer exited after ${count} acks`);
+    assert.equal(
+      this.#finalStderr,
+      undefined,
+      `a producer exited after ${count} acks`,
+    );
   }
 
   get count(): number {
@@ -207,7 +217,7 @@ class ProducerProcess {
     const sent = await this.#sending;
     const { code } = await this.#child.status;
     await this.#reading;
-    assert.equal(withoutRemarks(await this.#stderr), "");
+    assert.equal(withoutRetryNotices(await this.#stderr), "");
     assert.equal(code, 0);
     assert.equal(this.count, sent, "not every record was acknowledged");
     return this.#offsets.map((offset, n) => ({
@@ -227,11 +237,11 @@ class ProducerProcess {
     try {
       while (!this.#isFinished) {
         const lines = Array.from(
-          { length: LINES_AT_ONCE },
+          { length: LINES_PER_WRITE },
           (_, n) => `${this.#value(sent + n)}\n`,
         );
         await writer.write(utf8.encode(lines.join("")));
-        sent += LINES_AT_ONCE;
+        sent += LINES_PER_WRITE;
         await new Promise((resolve) => setTimeout(resolve, this.#pauseMs));
       }
       await writer.close();
@@ -247,7 +257,7 @@ class ProducerProcess {
    * requests.
    */
   async #read(): Promise<void> {
-    for await (const line of linesOf(this.#child.stdout)) {
+    for await (const line of readLines(this.#child.stdout)) {
       const { offset, count } = JSON.parse(line);
       for (let n = 0; n < count; n++) this.#offsets.push(offset + n);
     }
@@ -263,33 +273,33 @@ class ConsumerProcess {
   readonly #values: string[] = [];
   readonly #reading: Promise<void>;
   /** The complete stderr of the process, set once it has exited. */
-  #end: string | undefined;
+  #finalStderr: string | undefined;
 
   constructor(child: Deno.ChildProcess) {
     this.#child = child;
     this.#stderr = new Response(child.stderr).text();
     this.#reading = this.#read();
-    this.#stderr.then((words) => this.#end = words);
+    this.#stderr.then((stderr) => this.#finalStderr = stderr);
   }
 
   async finish(count: number): Promise<string[]> {
     await until(
       `a consumer has ${count} records`,
       () => {
-        assert.equal(this.#end, undefined, "a consumer exited early");
+        assert.equal(this.#finalStderr, undefined, "a consumer exited early");
         return this.#values.length >= count;
       },
     );
     this.#child.kill("SIGINT");
     const { code } = await this.#child.status;
     await this.#reading;
-    assert.equal(withoutRemarks(await this.#stderr), "");
+    assert.equal(withoutRetryNotices(await this.#stderr), "");
     assert.equal(code, 0);
     return this.#values;
   }
 
   async #read(): Promise<void> {
-    for await (const line of linesOf(this.#child.stdout)) {
+    for await (const line of readLines(this.#child.stdout)) {
       const { offset, value } = JSON.parse(line);
       assert.equal(offset, this.#values.length, "missing or duplicate offset");
       this.#values.push(value);
@@ -297,7 +307,7 @@ class ConsumerProcess {
   }
 }
 
-async function* linesOf(stream: ReadableStream<Uint8Array>) {
+async function* readLines(stream: ReadableStream<Uint8Array>) {
   let rest = "";
   for await (const chunk of stream.pipeThrough(new TextDecoderStream())) {
     const lines = (rest + chunk).split("\n");
@@ -310,6 +320,6 @@ async function* linesOf(stream: ReadableStream<Uint8Array>) {
  * Removes the retry notices that a client prints while it waits for a server.
  * They are not failures.
  */
-function withoutRemarks(stderr: string): string {
+function withoutRetryNotices(stderr: string): string {
   return stderr.replaceAll(/^proglog: .*\. Retrying\n/gm, "");
 }

@@ -17,7 +17,7 @@ const text = new TextDecoder();
 /** A set of simulated machines on one private network. */
 export class Machines {
   readonly #lab: Deno.ChildProcess;
-  readonly #started: Started[] = [];
+  readonly #started: StartedCommand[] = [];
 
   /** Creates the machines, runs `test`, and removes them again. */
   static async use(
@@ -35,7 +35,7 @@ export class Machines {
       assert.equal(text.decode(value), "ready\n");
       await test(machines);
     } catch (error) {
-      await machines.#tellLogs(names);
+      await machines.#printLogs(names);
       throw error;
     } finally {
       await lab.stdin.close();
@@ -55,12 +55,16 @@ export class Machines {
    * returns their stdout.
    */
   async run(name: string, commands: string): Promise<string> {
-    const { success, stdout, stderr } = await this.#do("on", name, commands)
+    const { success, stdout, stderr } = await this.#labCommand(
+      "on",
+      name,
+      commands,
+    )
       .output();
-    const said = text.decode(stdout);
-    const why = `${name}$ ${commands}\n${said}\n${text.decode(stderr)}`;
-    assert.ok(success, why);
-    return said;
+    const output = text.decode(stdout);
+    const message = `${name}$ ${commands}\n${output}\n${text.decode(stderr)}`;
+    assert.ok(success, message);
+    return output;
   }
 
   /**
@@ -69,7 +73,7 @@ export class Machines {
    */
   start(name: string, command: string): void {
     const logged = `exec ${command.trim()} 2>> /var/log/proglog`;
-    const child = this.#do("on", name, logged).spawn();
+    const child = this.#labCommand("on", name, logged).spawn();
     this.#started.push({ name, ended: child.output() });
   }
 
@@ -78,36 +82,36 @@ export class Machines {
    * the commands that `start()` launched there.
    */
   async interrupt(name: string): Promise<number[]> {
-    await this.#do("end", name, "INT").output();
-    const ended = this.#started.filter((one) => one.name === name)
-      .map((one) => one.ended);
+    await this.#labCommand("end", name, "INT").output();
+    const ended = this.#started.filter((started) => started.name === name)
+      .map((started) => started.ended);
     return (await Promise.all(ended)).map(({ code }) => code);
   }
 
   /** Kills all processes of a machine. */
   async destroy(name: string): Promise<void> {
-    await this.#do("end", name, "KILL").output();
+    await this.#labCommand("end", name, "KILL").output();
   }
 
   /**
    * Returns a command that runs a subcommand of lab.sh inside the lab's
    * namespaces.
    */
-  #do(...verb: readonly string[]): Deno.Command {
+  #labCommand(...args: readonly string[]): Deno.Command {
     const { pid } = this.#lab;
     const inside = `--pid=/proc/${pid}/ns/pid_for_children`;
     const enter = ["--target", `${pid}`, "--mount", "--net", inside];
     return new Deno.Command("nsenter", {
-      args: [...enter, "--root", "/run/lab/lab.sh", ...verb],
+      args: [...enter, "--root", "/run/lab/lab.sh", ...args],
       stdin: "null",
       stdout: "piped",
       stderr: "piped",
     });
   }
 
-  async #tellLogs(names: readonly string[]): Promise<void> {
+  async #printLogs(names: readonly string[]): Promise<void> {
     for (const name of names) {
-      const { stdout } = await this.#do(
+      const { stdout } = await this.#labCommand(
         "on",
         name,
         "tail -n 40 /var/log/proglog",
@@ -118,7 +122,7 @@ export class Machines {
   }
 }
 
-interface Started {
+interface StartedCommand {
   readonly name: string;
   readonly ended: Promise<Deno.CommandOutput>;
 }

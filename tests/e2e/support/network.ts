@@ -5,7 +5,7 @@
  * the agents cannot reach each other. Requires root, `ip` and `nft`.
  */
 import { type Requirement, succeeds } from "../../support/requirements.ts";
-import type { Place } from "./cluster.ts";
+import type { NetworkLocation } from "./cluster.ts";
 import { THREAD_ID } from "../../support/thread_id.ts";
 
 const ID = `${THREAD_ID % 10_000}`;
@@ -31,7 +31,7 @@ export class Network {
   ): Promise<void> {
     const network = new Network(names);
     try {
-      network.#make();
+      network.#create();
       await test(network);
     } finally {
       network.#remove();
@@ -43,7 +43,7 @@ export class Network {
   }
 
   /** Returns the current IP address and the namespace of a node. */
-  place(name: string): Place {
+  location(name: string): NetworkLocation {
     const n = this.#names.indexOf(name) + 1;
     const host = this.#host(name, this.#moves.get(name) ?? 0);
     return { host, namespace: `plog-${n}-${ID}` };
@@ -64,18 +64,18 @@ export class Network {
 
   /** Gives a node its next IP address. The node must be stopped. */
   move(name: string): void {
-    const { host: before, namespace = "" } = this.place(name);
+    const { host: before, namespace = "" } = this.location(name);
     const moves = this.#moves.get(name) ?? 0;
     this.#moves.set(name, (moves + 1) % ADDRESSES_COUNT);
-    const { host } = this.place(name);
+    const { host } = this.location(name);
     ip("-n", namespace, "addr", "del", `${before}/24`, "dev", "eth0");
     ip("-n", namespace, "addr", "add", `${host}/24`, "dev", "eth0");
   }
 
   /** Sets the DNS server for processes that start in any node from now on. */
-  resolveAt(nameServer: string): void {
+  setNameServer(nameServer: string): void {
     for (const name of this.#names) {
-      const directory = configOf(this.place(name));
+      const directory = netnsConfigDirectory(this.location(name));
       Deno.mkdirSync(directory, { recursive: true });
       const text = `nameserver ${nameServer}\n`;
       Deno.writeTextFileSync(`${directory}/resolv.conf`, text);
@@ -83,14 +83,14 @@ export class Network {
   }
 
   /** Drops all packets between two agents, in both directions. */
-  cut(one: string, other: string): void {
-    this.#drop(one, ["ip", "daddr", this.place(other).host]);
-    this.#drop(other, ["ip", "daddr", this.place(one).host]);
+  cut(first: string, second: string): void {
+    this.#drop(first, ["ip", "daddr", this.location(second).host]);
+    this.#drop(second, ["ip", "daddr", this.location(first).host]);
   }
 
   /** Drops all packets from one agent to another. */
   cutOneWay(from: string, to: string): void {
-    this.#drop(from, ["ip", "daddr", this.place(to).host]);
+    this.#drop(from, ["ip", "daddr", this.location(to).host]);
   }
 
   /**
@@ -98,21 +98,21 @@ export class Network {
    * dropped at the bridge, because the sender's kernel would immediately report
    * a drop in its own namespace.
    */
-  lose(name: string, percent: number): void {
-    const chance = ["numgen", "random", "mod", "100", "<", `${percent}`];
-    const rule = ["meta", "protocol", "ip", ...chance, "drop"];
+  dropOutgoing(name: string, percent: number): void {
+    const probability = ["numgen", "random", "mod", "100", "<", `${percent}`];
+    const rule = ["meta", "protocol", "ip", ...probability, "drop"];
     nft(HUB, ["add", "rule", "netdev", TABLE, this.#port(name), ...rule]);
   }
 
   /**
    * Randomly drops `percent` of the packets that an agent sends or receives.
    */
-  loseBothWays(name: string, percent: number): void {
-    this.lose(name, percent);
-    const { host } = this.place(name);
-    for (const other of this.#names.filter((one) => one !== name)) {
-      const chance = ["numgen", "random", "mod", "100", "<", `${percent}`];
-      const rule = ["ip", "daddr", host, ...chance, "drop"];
+  dropBothWays(name: string, percent: number): void {
+    this.dropOutgoing(name, percent);
+    const { host } = this.location(name);
+    for (const other of this.#names.filter((node) => node !== name)) {
+      const probability = ["numgen", "random", "mod", "100", "<", `${percent}`];
+      const rule = ["ip", "daddr", host, ...probability, "drop"];
       nft(HUB, ["add", "rule", "netdev", TABLE, this.#port(other), ...rule]);
     }
   }
@@ -125,7 +125,7 @@ export class Network {
     }
   }
 
-  #make(): void {
+  #create(): void {
     ip("netns", "add", HUB);
     ip("-n", HUB, "link", "add", "br0", "type", "bridge");
     ip("-n", HUB, "link", "set", "br0", "up");
@@ -135,7 +135,7 @@ export class Network {
     ip("addr", "add", `${SUBNET}.200/24`, "dev", OUTSIDE);
     ip("link", "set", OUTSIDE, "up");
     nft(HUB, ["add", "table", "netdev", TABLE]);
-    for (const name of this.#names) this.#plugIn(name);
+    for (const name of this.#names) this.#connectNode(name);
   }
 
   /** Returns the name of the bridge port to which a node is connected. */
@@ -143,8 +143,8 @@ export class Network {
     return `port${this.#names.indexOf(name)}`;
   }
 
-  #plugIn(name: string): void {
-    const { namespace = "", host } = this.place(name);
+  #connectNode(name: string): void {
+    const { namespace = "", host } = this.location(name);
     const port = this.#port(name);
     ip("netns", "add", namespace);
     const toHub = ["peer", "name", port, "netns", HUB];
@@ -163,9 +163,9 @@ export class Network {
     this.#nft(name, "add", "rule", ...match, "drop");
   }
 
-  #nft(name: string, verb: string, what: string, ...rest: string[]): void {
-    const { namespace = "" } = this.place(name);
-    nft(namespace, [verb, what, "ip", TABLE, "out", ...rest]);
+  #nft(name: string, action: string, object: string, ...rest: string[]): void {
+    const { namespace = "" } = this.location(name);
+    nft(namespace, [action, object, "ip", TABLE, "out", ...rest]);
   }
 
   #remove(): void {
@@ -173,9 +173,9 @@ export class Network {
     run("ip", ["link", "del", OUTSIDE]);
     run("ip", ["netns", "del", HUB]);
     for (const name of this.#names) {
-      const place = this.place(name);
-      run("ip", ["netns", "del", place.namespace ?? ""]);
-      run("rm", ["-rf", configOf(place)]);
+      const location = this.location(name);
+      run("ip", ["netns", "del", location.namespace ?? ""]);
+      run("rm", ["-rf", netnsConfigDirectory(location)]);
     }
   }
 }
@@ -183,7 +183,7 @@ export class Network {
 /**
  * Returns the directory whose files `ip netns exec` mounts over those in /etc.
  */
-function configOf({ namespace = "" }: Place): string {
+function netnsConfigDirectory({ namespace = "" }: NetworkLocation): string {
   return `/etc/netns/${namespace}`;
 }
 
@@ -210,14 +210,14 @@ function canFilterPackets(): boolean {
 }
 
 function ip(...args: string[]): void {
-  must("ip", args);
+  mustRun("ip", args);
 }
 
 function nft(namespace: string, args: readonly string[]): void {
-  must("ip", ["netns", "exec", namespace, "nft", ...args]);
+  mustRun("ip", ["netns", "exec", namespace, "nft", ...args]);
 }
 
-function must(command: string, args: readonly string[]): void {
+function mustRun(command: string, args: readonly string[]): void {
   const { success, reason } = run(command, args);
   if (!success) throw new Error(`${command} ${args.join(" ")}: ${reason}`);
 }

@@ -23,9 +23,9 @@ export interface NodeAddress {
  * Opens a connection, passes its client to a callback, and returns the result.
  * Returns undefined if the node is unreachable or the call fails.
  */
-export async function askNode<T>(
+export async function callNode<T>(
   { host, port, configDirectory }: NodeAddress,
-  ask: (client: GrpcClient) => Promise<T>,
+  call: (client: GrpcClient) => Promise<T>,
 ): Promise<T | undefined> {
   const path = (file: string) => `${configDirectory}/${file}.pem`;
   try {
@@ -42,7 +42,7 @@ export async function askNode<T>(
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
     });
     try {
-      return await ask(link.client);
+      return await call(link.client);
     } finally {
       link.close();
     }

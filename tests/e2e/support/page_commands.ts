@@ -13,7 +13,7 @@ const DOCS = join(import.meta.dirname ?? ".", "../../../docs");
  * Returns the `sh` code blocks of a page, grouped by second-level heading and
  * in page order.
  */
-export async function shellBlocksOf(
+export async function readShellBlocks(
   page: string,
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const [, ...sections] = (await readFile(join(DOCS, page), "utf8"))
@@ -29,7 +29,7 @@ export async function shellBlocksOf(
 /** Options for `runShell()`. */
 export interface ShellOptions {
   /** Values to substitute for the upper-case placeholders in the commands. */
-  readonly words?: Readonly<Record<string, string>>;
+  readonly placeholders?: Readonly<Record<string, string>>;
   /** Agent addresses for the commands that have no `--addr` flag. */
   readonly addresses?: readonly string[];
 }
@@ -41,15 +41,15 @@ export interface ShellOptions {
 export async function runShell(
   workspace: Workspace,
   commands: string,
-  { words = {}, addresses = [] }: ShellOptions = {},
+  { placeholders = {}, addresses = [] }: ShellOptions = {},
 ): Promise<string> {
   const path = workspace.path("proglog");
   // Accept exit code 3 (degraded), which a slow disk causes on a busy machine.
   const command = `${program().join(" ")} "$@" || [ $? = 3 ]`;
   await writeFile(path, `#!/bin/sh\n${command}\n`);
   await chmod(path, 0o755);
-  const script = Object.entries(words).reduce(
-    (text, [word, value]) => text.replaceAll(word, value),
+  const script = Object.entries(placeholders).reduce(
+    (text, [placeholder, value]) => text.replaceAll(placeholder, value),
     commands,
   );
   const { success, stdout, stderr } = await new Deno.Command("sh", {
@@ -62,7 +62,7 @@ export async function runShell(
     },
   }).output();
   const text = new TextDecoder();
-  const said = text.decode(stdout);
-  assert.ok(success, `${script}\n${said}\n${text.decode(stderr)}`);
-  return said;
+  const output = text.decode(stdout);
+  assert.ok(success, `${script}\n${output}\n${text.decode(stderr)}`);
+  return output;
 }

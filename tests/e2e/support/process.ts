@@ -13,7 +13,7 @@ const READY_TIMEOUT_MS = 20_000;
 const LOG_LINES = 40;
 
 /** The exit code and output of a finished command. */
-export interface Finished {
+export interface CommandResult {
   readonly code: number;
   readonly stdout: string;
   readonly stderr: string;
@@ -55,10 +55,10 @@ export class Workspace {
       if (init.code !== 0) throw new Error(init.stderr);
       await test(workspace);
     } catch (error) {
-      workspace.#tellLogs();
+      workspace.#printLogs();
       throw error;
     } finally {
-      for (const agent of workspace.#agents) await agent.end("SIGKILL");
+      for (const agent of workspace.#agents) await agent.stop("SIGKILL");
       await Deno.remove(directory, { recursive: true });
     }
   }
@@ -67,11 +67,11 @@ export class Workspace {
    * Prints the end of each agent's log, because a failure may be hard to
    * reproduce.
    */
-  #tellLogs(): void {
-    const words = this.#agents.map((agent) =>
+  #printLogs(): void {
+    const tails = this.#agents.map((agent) =>
       `--- agent ${agent.host}:${agent.rpcPort}\n${agent.logTail}\n`
     );
-    Deno.stderr.writeSync(new TextEncoder().encode(`\n${words.join("")}`));
+    Deno.stderr.writeSync(new TextEncoder().encode(`\n${tails.join("")}`));
   }
 
   /** Returns the absolute path of a file in the workspace. */
@@ -80,7 +80,7 @@ export class Workspace {
   }
 
   /** Runs a CLI command and waits for it to exit. */
-  async run(args: string[], options: RunOptions = {}): Promise<Finished> {
+  async run(args: string[], options: RunOptions = {}): Promise<CommandResult> {
     const child = this.spawn(args, options);
     if (options.stdin !== undefined) await writeAll(child, options.stdin);
     const { code, stdout, stderr } = await child.output();
@@ -90,11 +90,11 @@ export class Workspace {
 
   /** Starts a CLI command with piped output. */
   spawn(args: string[], options: RunOptions = {}): Deno.ChildProcess {
-    const { namespace, program: asked = program() } = options;
+    const { namespace, program: commandLine = program() } = options;
     const inside = namespace === undefined
       ? []
       : ["ip", "netns", "exec", namespace];
-    const [command = "", ...rest] = [...inside, ...asked, ...args];
+    const [command = "", ...rest] = [...inside, ...commandLine, ...args];
     return new Deno.Command(command, {
       args: rest,
       env: {
@@ -182,12 +182,12 @@ export class AgentProcess {
 
   private constructor(
     child: Deno.ChildProcess,
-    place: { host: string; rpcPort: number; gossipPort: number },
+    address: { host: string; rpcPort: number; gossipPort: number },
   ) {
     this.#child = child;
-    this.host = place.host;
-    this.rpcPort = place.rpcPort;
-    this.gossipPort = place.gossipPort;
+    this.host = address.host;
+    this.rpcPort = address.rpcPort;
+    this.gossipPort = address.gossipPort;
     this.#reading = this.#readLog();
   }
 
@@ -196,7 +196,7 @@ export class AgentProcess {
   }
 
   /** Resolves to the exit code when the process exits. */
-  get ended(): Promise<number> {
+  get exited(): Promise<number> {
     return this.#child.status.then(({ code }) => code);
   }
 
@@ -224,7 +224,7 @@ export class AgentProcess {
    * Sends a signal, waits for the process to exit, and returns its exit code.
    * The process may have exited already.
    */
-  async end(signal: Deno.Signal): Promise<number> {
+  async stop(signal: Deno.Signal): Promise<number> {
     try {
       this.#child.kill(signal);
     } catch (error) {
@@ -242,13 +242,13 @@ export class AgentProcess {
   }
 
   async #untilServing(): Promise<void> {
-    let hasEnded = false;
-    this.#child.status.then(() => hasEnded = true);
+    let hasExited = false;
+    this.#child.status.then(() => hasExited = true);
     await until(
       "the agent is serving",
-      () => this.#log.includes("serving") || hasEnded,
+      () => this.#log.includes("serving") || hasExited,
     );
-    if (hasEnded) throw new Error(`The agent did not start:\n${this.#log}`);
+    if (hasExited) throw new Error(`The agent did not start:\n${this.#log}`);
   }
 
   async #readLog(): Promise<void> {
@@ -267,18 +267,18 @@ const POLL_MS = 20;
  */
 export async function until(
   what: string,
-  holds: () => boolean | Promise<boolean>,
+  condition: () => boolean | Promise<boolean>,
   timeoutMs = READY_TIMEOUT_MS,
 ): Promise<void> {
   const deadline = performance.now() + timeoutMs;
   for (;;) {
-    const askedMs = performance.now();
-    if (await holds()) return;
+    const checkStartMs = performance.now();
+    if (await condition()) return;
     const nowMs = performance.now();
     if (nowMs > deadline) {
       throw new Error(`Timed out after ${timeoutMs} ms waiting until ${what}`);
     }
-    const pauseMs = Math.max(POLL_MS, nowMs - askedMs);
+    const pauseMs = Math.max(POLL_MS, nowMs - checkStartMs);
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
@@ -286,14 +286,14 @@ export async function until(
 /** Returns the command line that runs the program under test. */
 export function program(): string[] {
   const executable = Deno.env.get("PROGLOG_BIN");
-  return executable === undefined ? programIn(ROOT) : [executable];
+  return executable === undefined ? programFromSource(ROOT) : [executable];
 }
 
 /**
  * Returns the command line that runs the program from the source tree in
  * `sources`.
  */
-export function programIn(sources: string): string[] {
+export function programFromSource(sources: string): string[] {
   const main = join(sources, "cli", "main.ts");
   return [Deno.execPath(), "run", V8_FLAGS, "-A", "--quiet", main];
 }

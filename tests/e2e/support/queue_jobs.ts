@@ -9,7 +9,7 @@ export const QUEUE = "workers";
  * Reports whether an attempt at a job succeeds. One job in a thousand always
  * fails, and every other attempt fails with a probability of 5%.
  */
-export function isGood(offset: number, attempt: number): boolean {
+export function attemptSucceeds(offset: number, attempt: number): boolean {
   const mixed = Math.imul(offset * 8 + attempt, 0x9e3779b1) >>> 16;
   return offset % 1_000 !== 7 && mixed % 100 >= 5;
 }

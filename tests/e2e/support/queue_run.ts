@@ -28,13 +28,13 @@ export interface QueueRun {
 }
 
 /** The measurements of a run. */
-export interface QueueFigures {
+export interface QueueRunStats {
   readonly seconds: number;
   readonly workerKills: number;
   /** The number of successful job executions, including repeated ones. */
   readonly runs: number;
   /** The number of dead letters. */
-  readonly letters: number;
+  readonly deadLetters: number;
   /** The longest interval in which the queue's cursor did not advance. */
   readonly longestPauseMs: number;
 }
@@ -46,8 +46,8 @@ const KILL_EVERY_MS = 1_000;
  * Runs all jobs under faults, verifies the outcome, and returns the
  * measurements.
  */
-export async function runQueue(run: QueueRun): Promise<QueueFigures> {
-  let figures: QueueFigures | undefined;
+export async function runQueue(run: QueueRun): Promise<QueueRunStats> {
+  let stats: QueueRunStats | undefined;
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     for (const name of ["runs", "keys"]) Deno.mkdirSync(workspace.path(name));
@@ -55,17 +55,21 @@ export async function runQueue(run: QueueRun): Promise<QueueFigures> {
     await client.logs.create(LOG);
     await addJobs(client, run);
     using workers = new Workers(cluster, run);
-    const beganMs = performance.now();
-    const pace = await breakUntilDone(client, { cluster, workers, run });
-    const seconds = (performance.now() - beganMs) / 1_000;
+    const startMs = performance.now();
+    const progress = await injectFaultsUntilDone(client, {
+      cluster,
+      workers,
+      run,
+    });
+    const seconds = (performance.now() - startMs) / 1_000;
     const checked = await check(client, workspace, run);
-    figures = { seconds, workerKills: workers.kills, ...pace, ...checked };
+    stats = { seconds, workerKills: workers.kills, ...progress, ...checked };
   });
-  return figures ?? assert.fail("The run produced no measurements");
+  return stats ?? assert.fail("The run produced no measurements");
 }
 
-function addressesOf(cluster: Cluster): string[] {
-  return cluster.addresses.filter((word) => word !== "--addr");
+function listAddresses(cluster: Cluster): string[] {
+  return cluster.addresses.filter((arg) => arg !== "--addr");
 }
 
 async function addJobs(
@@ -101,7 +105,7 @@ class Workers {
 
   #start(): Deno.ChildProcess {
     const { directory } = this.#cluster.workspace;
-    const addresses = addressesOf(this.#cluster).join();
+    const addresses = listAddresses(this.#cluster).join();
     return new Deno.Command(Deno.execPath(), {
       args: [
         "run",
@@ -156,7 +160,7 @@ class Workers {
  * Kills workers and leaders until all jobs are finished. Leader kills are
  * spaced evenly over the jobs.
  */
-async function breakUntilDone(
+async function injectFaultsUntilDone(
   client: ProglogClient,
   { cluster, workers, run }: {
     readonly cluster: Cluster;
@@ -200,7 +204,7 @@ async function breakUntilDone(
  */
 async function killLeader(cluster: Cluster): Promise<Promise<void>[]> {
   const leader = await cluster.leader();
-  await cluster.agent(leader).end("SIGKILL");
+  await cluster.agent(leader).stop("SIGKILL");
   return [
     cluster.launch(leader).then(() => cluster.untilVoters(cluster.names)),
   ];
@@ -214,31 +218,31 @@ async function check(
   client: ProglogClient,
   workspace: Workspace,
   { jobs }: QueueRun,
-): Promise<{ readonly runs: number; readonly letters: number }> {
+): Promise<{ readonly runs: number; readonly deadLetters: number }> {
   const ended = new Set<number>();
   let runs = 0;
   for (const { name } of Deno.readDirSync(workspace.path("runs"))) {
     const lines = Deno.readTextFileSync(workspace.path(`runs/${name}`));
     for (const line of lines.trim().split("\n")) {
       if (line === "") continue;
-      const [offset, attempt, what] = line.split(" ");
-      assert.equal(what, "done", `job ${offset}, attempt ${attempt}`);
+      const [offset, attempt, result] = line.split(" ");
+      assert.equal(result, "done", `job ${offset}, attempt ${attempt}`);
       ended.add(Number(offset));
       runs += 1;
     }
   }
-  const letters = new Set<number>();
+  const deadLetters = new Set<number>();
   for await (const { headers } of client.records({ log: `${LOG}.dead` })) {
     const header = headers.find(({ name }) => name === DEAD_HEADERS.offset);
     const offset = Number(new TextDecoder().decode(header?.value));
-    assert.ok(!letters.has(offset), `job ${offset} has two dead letters`);
-    letters.add(offset);
+    assert.ok(!deadLetters.has(offset), `job ${offset} has two dead letters`);
+    deadLetters.add(offset);
     ended.add(offset);
   }
   const lost = Array.from({ length: jobs }, (_, n) => n)
     .filter((offset) => !ended.has(offset));
   assert.deepEqual(lost, [], "jobs were lost");
-  return { runs, letters: letters.size };
+  return { runs, deadLetters: deadLetters.size };
 }
 
 if (import.meta.main) {

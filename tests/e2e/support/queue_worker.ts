@@ -8,16 +8,16 @@
  */
 import { join } from "node:path";
 import { createClient } from "../../../net/client/mod.ts";
-import { isGood, LOG, QUEUE } from "./queue_jobs.ts";
+import { attemptSucceeds, LOG, QUEUE } from "./queue_jobs.ts";
 
 const [directory = "", addresses = "", concurrency = ""] = Deno.args;
-const inConfig = (name: string) => join(directory, "config", `${name}.pem`);
+const configFile = (name: string) => join(directory, "config", `${name}.pem`);
 const client = createClient({
   addrs: addresses.split(","),
   tls: {
-    certFile: inConfig("root-client"),
-    keyFile: inConfig("root-client-key"),
-    caFile: inConfig("ca"),
+    certFile: configFile("root-client"),
+    keyFile: configFile("root-client-key"),
+    caFile: configFile("ca"),
   },
   timeoutMs: 60_000,
 });
@@ -26,8 +26,8 @@ const report = Deno.openSync(join(directory, "runs", `${Deno.pid}`), {
   createNew: true,
 });
 const utf8 = new TextEncoder();
-const say = (offset: number, attempt: number, what: string) =>
-  report.writeSync(utf8.encode(`${offset} ${attempt} ${what}\n`));
+const writeReport = (offset: number, attempt: number, result: string) =>
+  report.writeSync(utf8.encode(`${offset} ${attempt} ${result}\n`));
 const jobs = client.work({
   ...{ log: LOG, queue: QUEUE, concurrency: Number(concurrency) },
   ...{ byKey: true, attemptsMax: 3, retryMs: 100, leaseMs: 3_000 },
@@ -35,8 +35,10 @@ const jobs = client.work({
 await jobs.run(async ({ offset, attempt, key }) => {
   const lock = join(directory, "keys", new TextDecoder().decode(key));
   using file = Deno.openSync(lock, { write: true, create: true });
-  if (!file.tryLockSync(true)) say(offset, attempt, "overlap");
+  if (!file.tryLockSync(true)) writeReport(offset, attempt, "overlap");
   await new Promise((resolve) => setTimeout(resolve, 1));
-  if (!isGood(offset, attempt)) throw new Error(`attempt ${attempt} failed`);
-  say(offset, attempt, "done");
+  if (!attemptSucceeds(offset, attempt)) {
+    throw new Error(`attempt ${attempt} failed`);
+  }
+  writeReport(offset, attempt, "done");
 });

@@ -11,7 +11,7 @@ import {
   encodeConsumeRequest,
 } from "../../../net/rpc/log_messages.ts";
 import type { Cluster } from "./cluster.ts";
-import { askNode } from "./node_link.ts";
+import { callNode } from "./node_link.ts";
 import { until } from "./process.ts";
 
 const BATCH_BYTES = 256 * 1024;
@@ -25,7 +25,7 @@ export async function readNode(
   name: string,
   consistency: Consistency = "linearizable",
 ): Promise<string[]> {
-  const { lowestOffset, values } = await readKept(cluster, name, {
+  const { lowestOffset, values } = await readRetained(cluster, name, {
     consistency,
   });
   assert.equal(lowestOffset, 0, `${name} has lost its first records`);
@@ -33,7 +33,7 @@ export async function readNode(
 }
 
 /** The records that a node still retains. */
-export interface Kept {
+export interface RetainedRecords {
   readonly lowestOffset: number;
   readonly values: string[];
 }
@@ -42,24 +42,24 @@ export interface Kept {
  * Returns the retained values of a log and the offset of the first. Retries
  * until the node serves the read.
  */
-export async function readKept(
+export async function readRetained(
   cluster: Pick<Cluster, "address">,
   name: string,
   { consistency = "linearizable", log = "" }: {
     consistency?: Consistency;
     log?: string;
   } = {},
-): Promise<Kept> {
-  let kept: Kept | undefined;
+): Promise<RetainedRecords> {
+  let retained: RetainedRecords | undefined;
   await until(`${name} serves reads`, async () => {
-    kept = await askNode(
+    retained = await callNode(
       cluster.address(name),
       (client) => readOnce(client, { name, consistency, log }),
     );
-    return kept !== undefined;
+    return retained !== undefined;
   });
-  assert.ok(kept);
-  return kept;
+  assert.ok(retained);
+  return retained;
 }
 
 async function readOnce(
@@ -69,7 +69,7 @@ async function readOnce(
     consistency: Consistency;
     log: string;
   },
-): Promise<Kept> {
+): Promise<RetainedRecords> {
   const request = encodeConsumeRequest({
     start: "earliest",
     offset: 0,

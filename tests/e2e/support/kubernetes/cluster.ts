@@ -29,7 +29,7 @@ const WAIT = ["--wait", `--timeout=${READY_TIMEOUT_MS}ms`];
 const RPC_PORT = 8400;
 const TOO_MANY_REQUESTS = 429;
 
-interface Parts {
+interface Components {
   readonly network: Network;
   readonly image: Image;
   readonly dns: NameServer;
@@ -40,11 +40,11 @@ interface Parts {
 /** A running Kubernetes cluster. */
 export class Kubernetes {
   readonly #workspace: Workspace;
-  readonly #parts: Parts;
+  readonly #components: Components;
 
-  private constructor(workspace: Workspace, parts: Parts) {
+  private constructor(workspace: Workspace, parts: Components) {
     this.#workspace = workspace;
-    this.#parts = parts;
+    this.#components = parts;
   }
 
   /**
@@ -58,7 +58,7 @@ export class Kubernetes {
   ): Promise<void> {
     const { directory } = workspace;
     const image = await Image.build(workspace.path("image"));
-    const { host, namespace = "" } = network.place(DNS);
+    const { host, namespace = "" } = network.location(DNS);
     const dns = await NameServer.start({ namespace, host, directory });
     try {
       await ControlPlane.use(async (control) => {
@@ -72,7 +72,7 @@ export class Kubernetes {
           const cluster = new Kubernetes(workspace, parts);
           await Promise.race([test(cluster), running]);
         } catch (error) {
-          kubelet.tellLogs();
+          kubelet.printLogs();
           throw error;
         } finally {
           kubelet.stop();
@@ -93,7 +93,7 @@ export class Kubernetes {
     stringData: Record<string, string>,
   ): Promise<void> {
     const path = `/api/v1/namespaces/${RELEASE.namespace}/secrets`;
-    const { api } = this.#parts.control;
+    const { api } = this.#components.control;
     await api.create(path, { metadata: { name }, stringData });
     const directory = this.#workspace.path("client");
     await Deno.mkdir(directory, { recursive: true });
@@ -104,8 +104,8 @@ export class Kubernetes {
 
   /** Installs or upgrades the release and waits until all pods are ready. */
   async install(values: Values): Promise<void> {
-    const what = ["--install", RELEASE.name, CHART];
-    await this.#parts.control.helm(["upgrade", ...what, ...WAIT], values);
+    const args = ["--install", RELEASE.name, CHART];
+    await this.#components.control.helm(["upgrade", ...args, ...WAIT], values);
     await this.untilReady();
   }
 
@@ -113,21 +113,21 @@ export class Kubernetes {
    * Upgrades the release with broken values and waits until a pod has crashed.
    */
   async installBroken(values: Values): Promise<void> {
-    const what = ["upgrade", RELEASE.name, CHART];
-    await this.#parts.control.helm(what, values);
+    const args = ["upgrade", RELEASE.name, CHART];
+    await this.#components.control.helm(args, values);
     const hasCrashed = () => this.crashed.length > 0;
     await until("a pod has crashed", hasCrashed, READY_TIMEOUT_MS);
   }
 
   /** Rolls back to the previous revision and waits until all pods are ready. */
   async rollBack(): Promise<void> {
-    await this.#parts.control.helm(["rollback", RELEASE.name, ...WAIT]);
+    await this.#components.control.helm(["rollback", RELEASE.name, ...WAIT]);
     await this.untilReady();
   }
 
   /** Uninstalls the release and waits until all pods are gone. */
   async uninstall(): Promise<void> {
-    await this.#parts.control.helm(["uninstall", RELEASE.name, ...WAIT]);
+    await this.#components.control.helm(["uninstall", RELEASE.name, ...WAIT]);
     const isEmpty = () => this.names.length === 0;
     await until("all pods are gone", isEmpty, READY_TIMEOUT_MS);
   }
@@ -142,12 +142,12 @@ export class Kubernetes {
       kind: "Eviction",
       metadata: { name },
     };
-    const { api } = this.#parts.control;
+    const { api } = this.#components.control;
     const path = `${PODS}/${name}/eviction`;
     const { status, object } = await api.ask("POST", path, eviction);
-    const isRefused = status === TOO_MANY_REQUESTS;
-    assert.ok(isRefused || status === 201, JSON.stringify(object));
-    return !isRefused;
+    const isRejected = status === TOO_MANY_REQUESTS;
+    assert.ok(isRejected || status === 201, JSON.stringify(object));
+    return !isRejected;
   }
 
   /**
@@ -155,7 +155,7 @@ export class Kubernetes {
    * are ready.
    */
   async untilReady(): Promise<void> {
-    const { api } = this.#parts.control;
+    const { api } = this.#components.control;
     const { namespace, name } = RELEASE;
     const path = `/apis/apps/v1/namespaces/${namespace}/statefulsets/${name}`;
     await until("all pods are ready", async () => {
@@ -174,8 +174,8 @@ export class Kubernetes {
    * cluster.
    */
   get workspace(): Pick<Workspace, "spawn"> {
-    const { network, image, dns } = this.#parts;
-    const { namespace = "" } = network.place(CLIENT);
+    const { network, image, dns } = this.#components;
+    const { namespace = "" } = network.location(CLIENT);
     const config = this.#workspace.path("client");
     const resolver = this.#workspace.path("client_resolv.conf");
     Deno.writeTextFileSync(resolver, resolvConf(dns));
@@ -206,9 +206,9 @@ export class Kubernetes {
    * asserts that it succeeds.
    */
   async checkHealth(name: string): Promise<void> {
-    const { network, image } = this.#parts;
+    const { network, image } = this.#components;
     const [, ...args] = image.healthCheck;
-    const { namespace = "" } = network.place(name);
+    const { namespace = "" } = network.location(name);
     const child = image.start({ namespace, args });
     const { success, stderr } = await child.output();
     assert.ok(success, new TextDecoder().decode(stderr));
@@ -216,17 +216,17 @@ export class Kubernetes {
 
   /** The sorted names of the running pods. */
   get names(): string[] {
-    return [...this.#parts.kubelet.pods.keys()].sort();
+    return [...this.#components.kubelet.pods.keys()].sort();
   }
 
   /** The total number of pods started so far. */
   get startsCount(): number {
-    return this.#parts.kubelet.startsCount;
+    return this.#components.kubelet.startsCount;
   }
 
   /** The names of the pods that exited without being stopped. */
   get crashed(): string[] {
-    return this.#parts.kubelet.crashed;
+    return this.#components.kubelet.crashed;
   }
 
   /** The `--addr` flag for clients inside the cluster. */
@@ -237,7 +237,7 @@ export class Kubernetes {
 
   /** Returns the address at which the test process can reach a pod. */
   address(name: string): NodeAddress {
-    const pod = this.#parts.kubelet.pods.get(name) ?? assert.fail(name);
+    const pod = this.#components.kubelet.pods.get(name) ?? assert.fail(name);
     return {
       host: pod.address,
       port: RPC_PORT,

@@ -90,14 +90,16 @@ export class Image {
     for (const path of MOUNTED_FILES) {
       await Deno.writeTextFile(join(directory, path), "");
     }
-    for (const line of await lastStage()) await image.#step(line);
+    for (const line of await readLastStage()) {
+      await image.#applyInstruction(line);
+    }
     return image;
   }
 
-  async #step(line: string): Promise<void> {
-    const [word = ""] = line.split(" ");
-    const rest = line.slice(word.length).trim();
-    switch (word) {
+  async #applyInstruction(line: string): Promise<void> {
+    const [instruction = ""] = line.split(" ");
+    const rest = line.slice(instruction.length).trim();
+    switch (instruction) {
       case "COPY":
         if (!rest.endsWith(" /usr/local/bin/proglog")) break;
         return await installProgram(join(this.#root, ".local"));
@@ -129,10 +131,10 @@ export class Image {
   async #run(command: readonly string[]): Promise<void> {
     const enter = this.#enter({ mode: "rw", volumes: [], user: this.#user });
     const { success, stderr } = await new Deno.Command("unshare", {
-      args: ["--mount", ...enter, ...pairs(this.#env), ...command],
+      args: ["--mount", ...enter, ...formatEnv(this.#env), ...command],
     }).output();
-    const why = new TextDecoder().decode(stderr);
-    if (!success) throw new Error(`${command.join(" ")}: ${why}`);
+    const reason = new TextDecoder().decode(stderr);
+    if (!success) throw new Error(`${command.join(" ")}: ${reason}`);
   }
 
   /** Runs the entry point in a container with a read-only root directory. */
@@ -144,7 +146,7 @@ export class Image {
       args: [
         ...["netns", "exec", namespace],
         ...this.#enter({ mode: "ro", volumes, user }),
-        ...pairs({ ...this.#env, ...env }),
+        ...formatEnv({ ...this.#env, ...env }),
         ...this.#entrypoint,
         ...args,
       ],
@@ -167,8 +169,8 @@ export class Image {
     },
   ): string[] {
     const mounts = volumes.map(({ from, to }) => `${from}:${to}`);
-    const how = [this.#root, mode, user, ...mounts, "--"];
-    return ["sh", "-c", ENTER, "enter", ...how];
+    const args = [this.#root, mode, user, ...mounts, "--"];
+    return ["sh", "-c", ENTER, "enter", ...args];
   }
 }
 
@@ -176,13 +178,13 @@ export class Image {
  * Returns the instructions of the Dockerfile's last stage, with comments
  * removed and continuation lines joined.
  */
-async function lastStage(): Promise<string[]> {
+async function readLastStage(): Promise<string[]> {
   const text = await Deno.readTextFile(DOCKERFILE);
   const [last = ""] = text.split(/^FROM .*$/m).slice(-1);
   return last.replaceAll(/^#.*$/gm, "").replaceAll(/\\\n\s*/g, "").split("\n")
     .filter((line) => line !== "");
 }
 
-function pairs(env: Readonly<Record<string, string>>): string[] {
+function formatEnv(env: Readonly<Record<string, string>>): string[] {
   return Object.entries(env).map(([name, value]) => `${name}=${value}`);
 }

@@ -40,12 +40,12 @@ export class Kubelet {
   readonly #options: KubeletOptions;
   readonly #pods = new Map<string, Pod>();
   /** The task that manages each pod from start to deletion, by pod UID. */
-  readonly #lives = new Map<string, Promise<void>>();
+  readonly #podTasks = new Map<string, Promise<void>>();
   /** The UIDs of the pods that are marked for deletion. */
-  readonly #unwanted = new Set<string>();
+  readonly #terminating = new Set<string>();
   readonly #crashed = new Set<string>();
   /** The DNS records that were published last, for detecting changes. */
-  #names = "";
+  #publishedRecords = "";
   #isStopped = false;
 
   constructor(options: KubeletOptions) {
@@ -67,11 +67,11 @@ export class Kubelet {
     while (!this.#isStopped) {
       for (const object of await this.#options.api.list(PODS)) {
         const { uid, deletionTimestamp } = object["metadata"];
-        if (deletionTimestamp !== undefined) this.#unwanted.add(uid);
-        if (this.#lives.has(uid)) continue;
-        const life = this.#live(object);
-        life.catch((error) => this.#isStopped || fail(error));
-        this.#lives.set(uid, life);
+        if (deletionTimestamp !== undefined) this.#terminating.add(uid);
+        if (this.#podTasks.has(uid)) continue;
+        const task = this.#managePod(object);
+        task.catch((error) => this.#isStopped || fail(error));
+        this.#podTasks.set(uid, task);
       }
       await this.#publish();
       await pause();
@@ -82,7 +82,7 @@ export class Kubelet {
    * Binds and starts a pod, reports its readiness, and stops it when it is
    * deleted.
    */
-  async #live({ metadata, spec }: KubernetesObject): Promise<void> {
+  async #managePod({ metadata, spec }: KubernetesObject): Promise<void> {
     const { api } = this.#options;
     const { name, uid } = metadata;
     const path = `${PODS}/${name}`;
@@ -93,13 +93,13 @@ export class Kubelet {
     if (status === 404 || status === 409) return;
     const pod = await this.#start(name, spec);
     let isReady: boolean | undefined;
-    while (!this.#unwanted.has(uid) && !this.#isStopped) {
+    while (!this.#terminating.has(uid) && !this.#isStopped) {
       const wasReady = isReady;
       isReady = await pod.isReady();
       if (pod.hasEnded) this.#crashed.add(name);
       if (isReady !== wasReady) {
-        const said = { status: statusOf(pod.address, isReady) };
-        await api.merge(`${path}/status`, said);
+        const patch = { status: createPodStatus(pod.address, isReady) };
+        await api.merge(`${path}/status`, patch);
       }
       await pause();
     }
@@ -113,7 +113,7 @@ export class Kubelet {
   async #start(name: string, spec: KubernetesObject): Promise<Pod> {
     const { api, network, image, directory, dns } = this.#options;
     network.move(name);
-    const { host: address, namespace = "" } = network.place(name);
+    const { host: address, namespace = "" } = network.location(name);
     const fullName = `${spec["hostname"]}.${spec["subdomain"]}.${ZONE}`;
     const pod = await Pod.start({
       name,
@@ -150,8 +150,8 @@ export class Kubelet {
       });
     });
     const names = hosts.sort().join("\n");
-    if (names === this.#names) return;
-    this.#names = names;
+    if (names === this.#publishedRecords) return;
+    this.#publishedRecords = names;
     await this.#options.dns.publish({ hosts });
   }
 
@@ -162,7 +162,7 @@ export class Kubelet {
 
   /** The total number of pods started so far. */
   get startsCount(): number {
-    return this.#lives.size;
+    return this.#podTasks.size;
   }
 
   /**
@@ -174,7 +174,7 @@ export class Kubelet {
   }
 
   /** Prints the end of each pod's log. */
-  tellLogs(): void {
+  printLogs(): void {
     for (const { name, log } of this.#pods.values()) {
       const tail = log.split("\n").slice(-LOG_LINES).join("\n");
       console.error(`--- ${name}\n${tail}`);
@@ -198,7 +198,7 @@ function pause(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, POLL_MS));
 }
 
-function statusOf(podIP: string, isReady: boolean): KubernetesObject {
+function createPodStatus(podIP: string, isReady: boolean): KubernetesObject {
   const conditions = ["ContainersReady", "Ready"]
     .map((type) => ({ type, status: isReady ? "True" : "False" }));
   return { phase: "Running", podIP, podIPs: [{ ip: podIP }], conditions };

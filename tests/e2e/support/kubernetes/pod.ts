@@ -9,7 +9,7 @@ import type { KubernetesObject } from "../../../support/kubernetes/chart.ts";
 import type { Image, Volume } from "./image.ts";
 
 /** The fields of a pod spec that the simulation can safely ignore. */
-const WITHOUT_EFFECT = [
+const IGNORED_FIELDS = [
   "automountServiceAccountToken",
   "dnsPolicy",
   "hostname",
@@ -60,7 +60,7 @@ export class Pod {
   #hasEnded = false;
   #hasStarted = false;
   /** The time of the last successful liveness probe. */
-  #livedAtMs = 0;
+  #lastAliveMs = 0;
 
   private constructor(options: PodOptions, child: Deno.ChildProcess) {
     this.#options = options;
@@ -80,13 +80,13 @@ export class Pod {
       ...rest
     } = options.spec;
     const others = Object.keys(rest).filter((key) =>
-      !WITHOUT_EFFECT.includes(key)
+      !IGNORED_FIELDS.includes(key)
     );
     assert.deepEqual(others, [], "unsupported fields in the pod spec");
     assert.equal(enableServiceLinks, false, "service links must be disabled");
     const [container] = containers;
     assert.ok(container.securityContext.readOnlyRootFilesystem);
-    const env = environmentOf(container, options);
+    const env = buildEnvironment(container, options);
     const expand = (text: string) =>
       text.replaceAll(/\$\((\w+)\)/g, (_, name) => env[name] ?? assert.fail());
     const child = options.image.start({
@@ -94,7 +94,7 @@ export class Pod {
       args: container.args.map(expand),
       env,
       user: securityContext.runAsUser,
-      volumes: await mountsOf(container, volumes, options),
+      volumes: await createMounts(container, volumes, options),
     });
     return new Pod(options, child);
   }
@@ -124,12 +124,12 @@ export class Pod {
     if (this.#hasEnded) return false;
     if (!this.#hasStarted) {
       this.#hasStarted = await this.#probe(startupProbe);
-      this.#livedAtMs = performance.now();
+      this.#lastAliveMs = performance.now();
       return false;
     }
-    if (await this.#probe(livenessProbe)) this.#livedAtMs = performance.now();
+    if (await this.#probe(livenessProbe)) this.#lastAliveMs = performance.now();
     const { failureThreshold, periodSeconds } = livenessProbe;
-    const silentMs = performance.now() - this.#livedAtMs;
+    const silentMs = performance.now() - this.#lastAliveMs;
     const isAlive = silentMs < failureThreshold * periodSeconds * 1_000;
     assert.ok(isAlive, `${this.name} would be killed:\n${this.#log}`);
     return await this.#probe(readinessProbe);
@@ -165,9 +165,9 @@ export class Pod {
       .find(({ name }: KubernetesObject) => name === httpGet.port);
     const url = `http://${this.address}:${port.containerPort}${httpGet.path}`;
     try {
-      const answer = await fetch(url);
-      await answer.body?.cancel();
-      return answer.ok;
+      const response = await fetch(url);
+      await response.body?.cancel();
+      return response.ok;
     } catch (error) {
       if (error instanceof TypeError) return false;
       throw error;
@@ -181,7 +181,7 @@ export class Pod {
   }
 }
 
-function environmentOf(
+function buildEnvironment(
   container: KubernetesObject,
   { name, address }: PodOptions,
 ): Record<string, string> {
@@ -189,11 +189,11 @@ function environmentOf(
     "metadata.name": name,
     "status.podIP": address,
   };
-  const pairs = container["env"].map((one: KubernetesObject) => {
-    const path = one["valueFrom"]?.fieldRef.fieldPath;
-    const value = path === undefined ? one["value"] : fields[path];
-    assert.equal(typeof value, "string", `${one["name"]}`);
-    return [one["name"], value];
+  const pairs = container["env"].map((item: KubernetesObject) => {
+    const path = item["valueFrom"]?.fieldRef.fieldPath;
+    const value = path === undefined ? item["value"] : fields[path];
+    assert.equal(typeof value, "string", `${item["name"]}`);
+    return [item["name"], value];
   });
   return { HOSTNAME: name, ...Object.fromEntries(pairs) };
 }
@@ -202,7 +202,7 @@ function environmentOf(
  * Creates the container's volumes, owned by the pod's `fsGroup`, and returns
  * their mounts.
  */
-async function mountsOf(
+async function createMounts(
   container: KubernetesObject,
   volumes: readonly KubernetesObject[],
   options: PodOptions,
@@ -211,13 +211,15 @@ async function mountsOf(
   const group = options.spec["securityContext"].fsGroup;
   const mounts: Volume[] = [];
   for (const { name, mountPath } of container["volumeMounts"]) {
-    const volume = volumes.find((one) => one["name"] === name) ??
+    const volume = volumes.find((item) => item["name"] === name) ??
       assert.fail(`no volume ${name}`);
     const claim = volume["persistentVolumeClaim"]?.claimName;
     const from = join(directory, claim ?? `${pod}-${name}`);
     if (claim === undefined) await removeAll(from);
     await Deno.mkdir(from, { recursive: true });
-    if (volume["projected"]) await project(volume["projected"], from, options);
+    if (volume["projected"]) {
+      await writeProjectedVolume(volume["projected"], from, options);
+    }
     await Deno.chown(from, 0, group);
     await Deno.chmod(from, volume["emptyDir"] ? 0o2777 : 0o2775);
     mounts.push({ from, to: mountPath });
@@ -231,7 +233,7 @@ async function mountsOf(
 }
 
 /** Writes the Secrets and ConfigMaps of a projected volume into `directory`. */
-async function project(
+async function writeProjectedVolume(
   { sources, defaultMode }: KubernetesObject,
   directory: string,
   { read, spec }: PodOptions,

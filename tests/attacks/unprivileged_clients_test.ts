@@ -22,20 +22,20 @@ const POLICY = "p, root, *, *\np, reader, default, consume\n";
  */
 function http1(
   { port }: Target,
-  own: TlsMaterial,
+  credentials: TlsMaterial,
   request: string,
 ): Promise<string> {
-  const { cert, key, ca } = own;
+  const { cert, key, ca } = credentials;
   const options = { host: "127.0.0.1", port, cert, key, ca };
   const socket = tls.connect({ ...options, ALPNProtocols: [PROTOCOL_HTTP1] });
   socket.on("error", () => undefined);
-  let answer = "";
+  let response = "";
   return new Promise((resolve) => {
     socket.once("secureConnect", () => socket.write(request));
     socket.on("data", (data: Uint8Array) => {
-      answer += new TextDecoder().decode(data);
+      response += new TextDecoder().decode(data);
     });
-    socket.once("close", () => resolve(answer));
+    socket.once("close", () => resolve(response));
   });
 }
 
@@ -50,12 +50,12 @@ function post(method: string, body: string, length?: string): string {
  * Awaits `work` and counts how often a timer fired meanwhile, which shows
  * whether the event loop was blocked.
  */
-async function turnsIn<T>(work: Promise<T>) {
-  let turns = 0;
-  const timer = setInterval(() => turns++);
-  const answer = await work;
+async function countTimerTicks<T>(work: Promise<T>) {
+  let ticks = 0;
+  const timer = setInterval(() => ticks++);
+  const response = await work;
   clearInterval(timer);
-  return { turns, answer };
+  return { ticks, response };
 }
 
 const EMPTY_RECORDS = 20_000;
@@ -126,8 +126,8 @@ Deno.test("JSON requests from unprivileged clients do not block the event loop",
     await t.step("a request of 100,000 records", async () => {
       const nobody = target.sign({ commonName: "nobody" });
       const body = `{"records":[${"{},".repeat(99_999)}{}]}`;
-      const answer = await http1(target, nobody, post("Produce", body));
-      assert.match(answer, /more than 10000 parts/);
+      const response = await http1(target, nobody, post("Produce", body));
+      assert.match(response, /more than 10000 parts/);
     });
     await t.step("a new stream with 100,000 numbers", async () => {
       const nobody = target.sign({ commonName: "nobody" });
@@ -135,22 +135,24 @@ Deno.test("JSON requests from unprivileged clients do not block the event loop",
       const request =
         `PUT /v1/stream/mine HTTP/1.1\r\nHost: h\r\nConnection: close\r\n` +
         `Content-Type: application/json\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
-      const answer = await http1(target, nobody, request);
-      assert.match(answer, /more than 20000 parts/);
+      const response = await http1(target, nobody, request);
+      assert.match(response, /more than 20000 parts/);
     });
     await fill(target);
     await t.step("a Consume response with many records", async () => {
-      const ask = post("Consume", '{"batchBytesMax":1000000}');
-      const answer = await http1(target, reader, ask);
-      assert.equal(answer.split('"value"').length - 1, 1_000);
+      const requestText = post("Consume", '{"batchBytesMax":1000000}');
+      const response = await http1(target, reader, requestText);
+      assert.equal(response.split('"value"').length - 1, 1_000);
     });
     await t.step("a ConsumeStream with one record per message", async () => {
-      const ask = post("ConsumeStream", '{"atEnd":"AT_END_STOP"}');
-      const { turns, answer } = await turnsIn(http1(target, reader, ask));
-      assert.equal(answer.split('"value"').length - 1, EMPTY_RECORDS);
+      const requestText = post("ConsumeStream", '{"atEnd":"AT_END_STOP"}');
+      const { ticks, response } = await countTimerTicks(
+        http1(target, reader, requestText),
+      );
+      assert.equal(response.split('"value"').length - 1, EMPTY_RECORDS);
       assert.ok(
-        turns > EMPTY_RECORDS / 1_000,
-        `The timer fired ${turns} times`,
+        ticks > EMPTY_RECORDS / 1_000,
+        `The timer fired ${ticks} times`,
       );
     });
   }, POLICY);
@@ -175,10 +177,10 @@ Deno.test("listing all logs without permission does not block the event loop", a
     const nobody = await dial(sign({ commonName: "nobody" }));
     const path = "/proglog.v1.Logs/List";
     const list = nobody.client.unary(path, new Uint8Array(0));
-    const { turns, answer } = await turnsIn(list);
+    const { ticks, response } = await countTimerTicks(list);
     nobody.close();
-    assert.equal(answer.length, 0);
+    assert.equal(response.length, 0);
     // With a blocked event loop, the timer would fire only once.
-    assert.ok(turns > 3, `The timer fired ${turns} times`);
+    assert.ok(ticks > 3, `The timer fired ${ticks} times`);
   }, POLICY + rules.join(""));
 });

@@ -8,20 +8,22 @@ import type { ProglogClient } from "../../../net/client/mod.ts";
 const text = new TextDecoder();
 
 /** The error codes that a leader change on a busy machine can cause. */
-const PASSING = ["unavailable", "outcome_unknown", "deadline_exceeded"];
-const TRIES_COUNT = 3;
+const TRANSIENT_CODES = ["unavailable", "outcome_unknown", "deadline_exceeded"];
+const ATTEMPTS_MAX = 3;
 
 /**
  * Runs all operations on a temporary log, which is deleted on success. Starts
  * over after a transient error.
  */
-export async function everydayCalls(client: ProglogClient): Promise<void> {
+export async function checkCommonCalls(client: ProglogClient): Promise<void> {
   for (let n = 1;; n++) {
     try {
       return await callAll(client, `shop/calls-${crypto.randomUUID()}`);
     } catch (error) {
       const { code } = error as { code?: string };
-      if (n === TRIES_COUNT || !PASSING.includes(code ?? "")) throw error;
+      if (n === ATTEMPTS_MAX || !TRANSIENT_CODES.includes(code ?? "")) {
+        throw error;
+      }
     }
   }
 }
@@ -38,8 +40,8 @@ async function callAll(client: ProglogClient, log: string): Promise<void> {
   const logs = await Array.fromAsync(client.logs.list({ prefix: log }));
   assert.deepEqual(logs.map(({ name }) => name), [log]);
   assert.equal((await client.logs.delete(log)).done, true);
-  assert.equal(await refusalOf(client.logs.describe(log)), "not_found");
-  await lookAround(client);
+  assert.equal(await errorCode(client.logs.describe(log)), "not_found");
+  await checkClusterInfo(client);
 }
 
 async function produceAndConsume(
@@ -56,7 +58,7 @@ async function produceAndConsume(
   const more = client.produce(["two", "three"], { log, expectNextOffset: 1 });
   assert.deepEqual(await more, { offset: 1, count: 2 });
   const late = client.produce("no", { log, expectNextOffset: 1 });
-  assert.equal(await refusalOf(late), "conflict");
+  assert.equal(await errorCode(late), "conflict");
   const producer = client.producer({ log });
   assert.equal((await producer.send("four")).offset, 3);
   await producer.close();
@@ -83,13 +85,13 @@ async function produceAndConsume(
  * Returns the error code with which a call fails, or "done" if it succeeds.
  * Transient errors are rethrown.
  */
-async function refusalOf(call: Promise<unknown>): Promise<string> {
+async function errorCode(call: Promise<unknown>): Promise<string> {
   try {
     await call;
     return "done";
   } catch (error) {
     const { code = "" } = error as { code?: string };
-    if (PASSING.includes(code)) throw error;
+    if (TRANSIENT_CODES.includes(code)) throw error;
     return code;
   }
 }
@@ -113,7 +115,7 @@ async function readByCursor(client: ProglogClient, log: string): Promise<void> {
   assert.equal((await client.cursors.delete({ log, cursor })).done, true);
 }
 
-async function lookAround(client: ProglogClient): Promise<void> {
+async function checkClusterInfo(client: ProglogClient): Promise<void> {
   const servers = await client.servers();
   assert.equal(servers.filter(({ isLeader }) => isLeader).length, 1);
   assert.equal((await client.members()).length, servers.length);

@@ -16,11 +16,11 @@ import { until, Workspace } from "./support/process.ts";
 import { mountTmpfs, unmount } from "./support/small_disk.ts";
 
 const MIB = 2 ** 20;
-const TROUBLED = "node-1";
+const FAULTY_NODE = "node-1";
 const SLOW_SYNC_MS = 300;
 
 /** Transfers leadership to a node unless it is already the leader. */
-async function leadBy(cluster: Cluster, name: string): Promise<void> {
+async function ensureLeader(cluster: Cluster, name: string): Promise<void> {
   if (await cluster.leader() === name) return;
   await cluster.run("transfer-leader", "--to", name);
 }
@@ -37,15 +37,15 @@ testWith(
         const cluster = await Cluster.start(workspace, {
           args: () => ["--disk-free-min", "4MiB"],
           dataDirectory: (name) =>
-            name === TROUBLED ? `${disk}/data` : workspace.path(name),
+            name === FAULTY_NODE ? `${disk}/data` : workspace.path(name),
         });
         const load = new Load(cluster);
         await load.untilAcknowledged(20);
-        await leadBy(cluster, TROUBLED);
+        await ensureLeader(cluster, FAULTY_NODE);
         await Deno.writeFile(`${disk}/ballast`, new Uint8Array(13 * MIB));
-        await cluster.leader(cluster.others(TROUBLED));
+        await cluster.leader(cluster.others(FAULTY_NODE));
         await load.untilAcknowledged(50);
-        const { address, log } = cluster.agent(TROUBLED);
+        const { address, log } = cluster.agent(FAULTY_NODE);
         assert.match(
           log,
           /left the lead to a node with a better disk disk=low/,
@@ -57,13 +57,14 @@ testWith(
         await Deno.remove(`${disk}/ballast`);
         await until(
           "the node accepts records again",
-          async () => (await cluster.log(TROUBLED))?.append_blocked === "",
+          async () =>
+            (await cluster.logStatus(FAULTY_NODE))?.append_blocked === "",
         );
-        await leadBy(cluster, TROUBLED);
+        await ensureLeader(cluster, FAULTY_NODE);
         await load.untilAcknowledged(20);
         await load.check();
         for (const name of cluster.names) {
-          await cluster.agent(name).end("SIGKILL");
+          await cluster.agent(name).stop("SIGKILL");
         }
       } finally {
         await unmount(disk);
@@ -75,37 +76,37 @@ testWith(
 Deno.test("leadership stays stable when all nodes are low on disk space, and writes resume once space is freed", async () => {
   await Workspace.use(async (workspace) => {
     const config = (name: string) => workspace.path(`${name}.yaml`);
-    const keepFree = (names: readonly string[], size: string) =>
+    const writeMinFree = (names: readonly string[], size: string) =>
       Promise.all(
         names.map((name) =>
           Deno.writeTextFile(config(name), `disk-free-min: ${size}\n`)
         ),
       );
-    await keepFree(["node-1", "node-2", "node-3"], "0");
+    await writeMinFree(["node-1", "node-2", "node-3"], "0");
     const cluster = await Cluster.start(workspace, {
       args: (name) => ["--config-file", config(name)],
     });
     const { names } = cluster;
-    const change = async (size: string) => {
-      await keepFree(names, size);
+    const setMinFree = async (size: string) => {
+      await writeMinFree(names, size);
       for (const name of names) cluster.agent(name).kill("SIGHUP");
     };
     const term = async () =>
-      Number((await cluster.log(await cluster.leader()))?.raft.term);
+      Number((await cluster.logStatus(await cluster.leader()))?.raft.term);
     const load = new Load(cluster);
     await load.untilAcknowledged(20);
     const before = await term();
-    await change("1000TiB");
+    await setMinFree("1000TiB");
     for (const name of names) {
       await cluster.agent(name).untilLogged("not good enough to lead disk=low");
     }
-    const refused = await workspace.run(
+    const rejected = await workspace.run(
       ["produce", "x", "--timeout", "5s", ...cluster.addresses],
     );
-    assert.match(refused.stderr, /the disk is full but for .* are kept free/);
-    const moves = await term() - before;
-    assert.ok(moves <= 2, `Leadership changed ${moves} times`);
-    await change("0");
+    assert.match(rejected.stderr, /the disk is full but for .* are kept free/);
+    const termChanges = await term() - before;
+    assert.ok(termChanges <= 2, `Leadership changed ${termChanges} times`);
+    await setMinFree("0");
     await load.untilAcknowledged(20);
     await load.check();
   });
@@ -122,9 +123,9 @@ Deno.test("an agent that is low on disk space rejects records with a clear error
     await Deno.writeTextFile(config, "disk-free-min: 1000TiB\n");
     agent.kill("SIGHUP");
     await agent.untilLogged("the disk is not good enough to lead disk=low");
-    const refused = await run("produce", "d");
-    assert.equal(refused.code, 1);
-    assert.match(refused.stderr, /the disk is full but for .* are kept free/);
+    const rejected = await run("produce", "d");
+    assert.equal(rejected.code, 1);
+    assert.match(rejected.stderr, /the disk is full but for .* are kept free/);
     assert.equal((await run("trim", "--before", "1")).code, 0);
     assert.equal(
       (await run("consume", "--offset", "earliest")).stdout,
@@ -140,18 +141,19 @@ Deno.test("an agent that is low on disk space rejects records with a clear error
 const library = buildFaultyMachine(Deno.makeTempDirSync());
 
 /** Starts a cluster under load whose leader has a disk with fault injection. */
-async function startTroubled(workspace: Workspace) {
+async function startWithFaultyLeader(workspace: Workspace) {
   const machine = new FaultyMachine({
     library: library ?? "",
     directory: workspace.path("machine"),
-    root: workspace.path(TROUBLED),
+    root: workspace.path(FAULTY_NODE),
   });
   const cluster = await Cluster.start(workspace, {
-    env: (name): Record<string, string> => name === TROUBLED ? machine.env : {},
+    env: (name): Record<string, string> =>
+      name === FAULTY_NODE ? machine.env : {},
   });
   const load = new Load(cluster);
   await load.untilAcknowledged(20);
-  await leadBy(cluster, TROUBLED);
+  await ensureLeader(cluster, FAULTY_NODE);
   return { machine, cluster, load };
 }
 
@@ -160,10 +162,10 @@ testWith(
   "a leader with persistently slow syncs transfers leadership",
   async () => {
     await Workspace.use(async (workspace) => {
-      const { machine, cluster, load } = await startTroubled(workspace);
+      const { machine, cluster, load } = await startWithFaultyLeader(workspace);
       machine.set({ syncMs: SLOW_SYNC_MS });
-      await cluster.agent(TROUBLED).untilLogged("better disk disk=slow");
-      assert.notEqual(await cluster.leader(), TROUBLED);
+      await cluster.agent(FAULTY_NODE).untilLogged("better disk disk=slow");
+      assert.notEqual(await cluster.leader(), FAULTY_NODE);
       await load.untilAcknowledged(50);
       machine.set({});
       await load.check();
@@ -176,17 +178,17 @@ testWith(
   "a leader whose sync fails exits and logs the cause in its last line",
   async () => {
     await Workspace.use(async (workspace) => {
-      const { machine, cluster, load } = await startTroubled(workspace);
-      const agent = cluster.agent(TROUBLED);
+      const { machine, cluster, load } = await startWithFaultyLeader(workspace);
+      const agent = cluster.agent(FAULTY_NODE);
       machine.set({ syncFails: true });
-      assert.equal(await agent.ended, 1);
+      assert.equal(await agent.exited, 1);
       const last = agent.log.trimEnd().split("\n").at(-1) ?? "";
       assert.match(
         last,
         /^proglog: .*sync .*\/node-1\/.*(EIO|Input\/output error)/,
       );
       machine.set({});
-      await cluster.launch(TROUBLED);
+      await cluster.launch(FAULTY_NODE);
       await load.untilAcknowledged(50);
       await load.check();
     });

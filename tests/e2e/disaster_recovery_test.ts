@@ -52,7 +52,7 @@ class Writer {
     }
   }
 
-  async untilMore(count: number): Promise<void> {
+  async untilAcknowledged(count: number): Promise<void> {
     const goal = this.acknowledged.length + count;
     await until(
       `${goal} records are acknowledged`,
@@ -70,7 +70,7 @@ class Writer {
   }
 }
 
-function clientOf(workspace: Workspace, ports: readonly number[]) {
+function connect(workspace: Workspace, ports: readonly number[]) {
   return createClient({
     addrs: ports.map((port) => `127.0.0.1:${port}`),
     tls: certificateFiles(workspace.path("config"), "root-client"),
@@ -100,7 +100,7 @@ function assertKept(
   }
 }
 
-async function allRecords(
+async function readAllRecords(
   client: ProglogClient,
   consistency: "local" | "linearizable" = "linearizable",
 ) {
@@ -115,22 +115,22 @@ Deno.test("recover rebuilds a cluster from one surviving node, and restore rebui
   await Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
     const ports = cluster.names.map((name) => cluster.agent(name).rpcPort);
-    await using client = clientOf(workspace, ports);
+    await using client = connect(workspace, ports);
     await prepare(client);
-    const writer = new Writer(clientOf(workspace, ports));
-    await writer.untilMore(40);
+    const writer = new Writer(connect(workspace, ports));
+    await writer.untilAcknowledged(40);
     const path = workspace.path("all.backup");
     const before = writer.acknowledged.length;
     await cluster.run("backup", path, "--timeout", "60s");
-    const promisedBefore = writer.acknowledged.slice(0, before);
-    await writer.untilMore(20);
-    const records = await allRecords(client);
+    const acknowledgedBefore = writer.acknowledged.slice(0, before);
+    await writer.untilAcknowledged(20);
+    const records = await readAllRecords(client);
     await recoverFromOne(cluster, writer);
     for (const name of cluster.names) {
-      await cluster.agent(name).end("SIGKILL");
+      await cluster.agent(name).stop("SIGKILL");
       await rm(cluster.dataDirectory(name), { recursive: true });
     }
-    await restoreElsewhere(workspace, { path, records, promisedBefore });
+    await restoreElsewhere(workspace, { path, records, acknowledgedBefore });
   });
 });
 
@@ -160,11 +160,13 @@ async function recoverFromOne(cluster: Cluster, writer: Writer): Promise<void> {
   const { workspace } = cluster;
   const [first = "", second = "", survivor = ""] = cluster.names;
   const lost = [first, second];
-  await Promise.all(lost.map((name) => cluster.agent(name).end("SIGKILL")));
+  await Promise.all(lost.map((name) => cluster.agent(name).stop("SIGKILL")));
   await writer.stop();
-  await using left = clientOf(workspace, [cluster.agent(survivor).rpcPort]);
-  const had = await allRecords(left, "local");
-  await cluster.agent(survivor).end("SIGKILL");
+  await using survivorClient = connect(workspace, [
+    cluster.agent(survivor).rpcPort,
+  ]);
+  const survivorRecords = await readAllRecords(survivorClient, "local");
+  await cluster.agent(survivor).stop("SIGKILL");
   for (const name of lost) {
     await rm(cluster.dataDirectory(name), { recursive: true });
   }
@@ -175,14 +177,14 @@ async function recoverFromOne(cluster: Cluster, writer: Writer): Promise<void> {
   );
   await run(workspace, "recover", directory, "--yes");
   // Other tests may have taken the old ports in the meantime.
-  await cluster.newPorts();
+  await cluster.assignPorts();
   const { rpcPort } = await cluster.launch(survivor);
   const join = ["--join", cluster.seed(survivor)];
   await Promise.all(lost.map((name) => cluster.launch(name, join)));
   await cluster.untilVoters(cluster.names);
-  await using client = clientOf(workspace, [rpcPort]);
-  const records = await allRecords(client);
-  for (const [log, before] of had) {
+  await using client = connect(workspace, [rpcPort]);
+  const records = await readAllRecords(client);
+  for (const [log, before] of survivorRecords) {
     assert.deepEqual(records.get(log)?.slice(0, before.length), before);
   }
   assertKept(writer.acknowledged, records);
@@ -195,24 +197,24 @@ async function recoverFromOne(cluster: Cluster, writer: Writer): Promise<void> {
  */
 async function restoreElsewhere(
   workspace: Workspace,
-  { path, records, promisedBefore }: {
+  { path, records, acknowledgedBefore }: {
     readonly path: string;
     readonly records: ReadonlyMap<string, readonly WholeRecord[]>;
-    readonly promisedBefore: readonly Acknowledged[];
+    readonly acknowledgedBefore: readonly Acknowledged[];
   },
 ): Promise<void> {
   await run(workspace, "backup", "verify", path);
   const fresh = await workspace.agent({ name: "new", args: ["--bootstrap"] });
   await run(workspace, "restore", path, "--timeout", "60s", ...fresh.address);
-  await using client = clientOf(workspace, [fresh.rpcPort]);
-  const restored = await allRecords(client);
+  await using client = connect(workspace, [fresh.rpcPort]);
+  const restored = await readAllRecords(client);
   for (const [log, found] of restored) {
     assert.deepEqual(found, records.get(log)?.slice(0, found.length), log);
   }
-  for (const { log, offset } of promisedBefore) {
+  for (const { log, offset } of acknowledgedBefore) {
     assert.ok(offset < (restored.get(log)?.length ?? 0), `${log} ${offset}`);
   }
-  assertKept(promisedBefore, restored);
+  assertKept(acknowledgedBefore, restored);
   const [cursor] = await Array.fromAsync(client.cursors.list());
   assert.equal(cursor?.cursor, "billing");
   await client.produce([{ value: utf8.encode("after the restore") }]);

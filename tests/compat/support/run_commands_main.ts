@@ -4,22 +4,24 @@
  * commands. The results are printed as JSON.
  */
 import { join } from "node:path";
-import type { VerbCall, VerbResult } from "./run_verbs.ts";
+import type { Invocation, InvocationResult } from "./run_commands.ts";
 
 const [sources = "", calls = ""] = Deno.args;
 const { run } = await import(join(sources, "cli", "main.ts"));
 const write = Deno.stdout.writeSync.bind(Deno.stdout);
-const results: VerbResult[] = [];
-for (const call of JSON.parse(calls)) results.push(await runVerb(call));
-const answer = new TextEncoder().encode(JSON.stringify(results));
-for (let from = 0; from < answer.length;) from += write(answer.subarray(from));
+const results: InvocationResult[] = [];
+for (const call of JSON.parse(calls)) results.push(await runCommand(call));
+const json = new TextEncoder().encode(JSON.stringify(results));
+for (let from = 0; from < json.length;) from += write(json.subarray(from));
 Deno.exit(0);
 
-async function runVerb({ args, stdin = "" }: VerbCall): Promise<VerbResult> {
-  const said = { stdout: "", stderr: "" };
+async function runCommand(
+  { args, stdin = "" }: Invocation,
+): Promise<InvocationResult> {
+  const output = { stdout: "", stderr: "" };
   for (const stream of ["stdout", "stderr"] as const) {
     Deno[stream].writeSync = (bytes) => {
-      said[stream] += new TextDecoder().decode(bytes);
+      output[stream] += new TextDecoder().decode(bytes);
       return bytes.length;
     };
   }
@@ -29,5 +31,5 @@ async function runVerb({ args, stdin = "" }: VerbCall): Promise<VerbResult> {
     configurable: true,
   });
   const code = await run(args);
-  return { code, ...said };
+  return { code, ...output };
 }

@@ -11,7 +11,7 @@ Deno.test("--dry-run prints a plan for each destructive command and changes noth
     const cluster = await Cluster.start(workspace);
     const names = cluster.names.join(", ");
     const last = cluster.names.at(-1) ?? "";
-    const verb = async (...args: string[]) => {
+    const dryRun = async (...args: string[]) => {
       const run = await cluster.workspace.run([
         ...args,
         "--dry-run",
@@ -29,7 +29,7 @@ Deno.test("--dry-run prints a plan for each destructive command and changes noth
       ...["consume", "--log", "orders", "--cursor", "billing", "--count", "1"],
     );
 
-    const trim = await verb("trim", "--log", "orders", "--before", "3");
+    const trim = await dryRun("trim", "--log", "orders", "--before", "3");
     assert.equal(trim.records, 3);
     assert.ok(trim.bytes > 0);
     const [billing] = trim.cursors;
@@ -48,17 +48,24 @@ Deno.test("--dry-run prints a plan for each destructive command and changes noth
       assert.equal(code, 1);
       assert.match(stderr, /before offset 1767225600: its next offset is 4/);
     }
-    const kept = ["logs", "set", "orders", "--retention-bytes", "1"];
-    assert.equal((await verb(...kept)).records, 3, "the last entry is kept");
-    const own = ["logs", "set", "default", "--retention-age", "1h"];
-    assert.match((await verb(...own)).remarks.join(), /no records are deleted/);
-    assert.equal((await verb("logs", "delete", "orders")).cursor_count, 1);
+    const setSizeLimit = ["logs", "set", "orders", "--retention-bytes", "1"];
+    assert.equal(
+      (await dryRun(...setSizeLimit)).records,
+      3,
+      "the last entry is kept",
+    );
+    const setAgeLimit = ["logs", "set", "default", "--retention-age", "1h"];
+    assert.match(
+      (await dryRun(...setAgeLimit)).remarks.join(),
+      /no records are deleted/,
+    );
+    assert.equal((await dryRun("logs", "delete", "orders")).cursor_count, 1);
     const reset = ["cursors", "reset", "billing", "--log", "orders", "--to"];
-    assert.equal((await verb(...reset, "earliest")).cursors[0].repeated, 1);
-    const gone = ["cursors", "delete", "billing", "--log", "orders"];
-    assert.equal((await verb(...gone)).cursors[0].skipped, 3);
+    assert.equal((await dryRun(...reset, "earliest")).cursors[0].repeated, 1);
+    const deleteCursor = ["cursors", "delete", "billing", "--log", "orders"];
+    assert.equal((await dryRun(...deleteCursor)).cursors[0].skipped, 3);
 
-    const remove = await verb("remove", last);
+    const remove = await dryRun("remove", last);
     assert.equal(remove.code, 1);
     assert.match(
       remove.stderr,
@@ -66,9 +73,9 @@ Deno.test("--dry-run prints a plan for each destructive command and changes noth
     );
     assert.equal(remove.before.voters.join(", "), names);
     assert.equal(remove.after.voters.length, 2);
-    const drain = await verb("drain");
+    const drain = await dryRun("drain");
     assert.deepEqual([drain.after.reachable, drain.remarks], [2, []]);
-    assert.equal((await verb("leave")).after.voters.length, 2);
+    assert.equal((await dryRun("leave")).after.voters.length, 2);
 
     assert.equal(
       await cluster.run("consume", "--log", "orders"),

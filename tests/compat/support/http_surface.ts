@@ -1,7 +1,7 @@
 /** Records an agent's HTTP surface: JSON calls, streams, probes and metrics. */
 import { join } from "node:path";
 import type { AgentProcess } from "../../e2e/support/process.ts";
-import type { Fact } from "./surface.ts";
+import type { SurfaceEntry } from "./surface.ts";
 
 interface Request {
   readonly method: string;
@@ -41,10 +41,10 @@ const REQUESTS: readonly Request[] = [
  * Returns the HTTP surface of an agent, using the certificates in
  * `configDirectory`.
  */
-export async function factsOfHttp(
+export async function collectHttpSurface(
   agent: AgentProcess,
   configDirectory: string,
-): Promise<Fact[]> {
+): Promise<SurfaceEntry[]> {
   const read = (file: string) =>
     Deno.readTextFileSync(join(configDirectory, file));
   using client = Deno.createHttpClient({
@@ -52,50 +52,56 @@ export async function factsOfHttp(
     key: read("root-client-key.pem"),
     caCerts: [read("ca.pem")],
   });
-  const facts: Fact[] = [];
+  const entries: SurfaceEntry[] = [];
   const base = `https://127.0.0.1:${agent.rpcPort}`;
   for (const request of REQUESTS) {
-    facts.push(...await factsOf(base, request, client));
+    entries.push(...await collectResponseSurface(base, request, client));
   }
   const [, probes = ""] = /http_addr=(\S+)/.exec(agent.log) ?? [];
   for (const path of ["/livez", "/readyz", "/readyz?verbose", "/nothing"]) {
     const request = { method: "GET", path };
-    facts.push(...await factsOf(`http://${probes}`, request));
+    entries.push(...await collectResponseSurface(`http://${probes}`, request));
   }
   const metrics = await fetch(`http://${probes}/metrics`);
-  facts.push(...factsOfMetrics(await metrics.text()));
-  return facts;
+  entries.push(...parseMetricsSurface(await metrics.text()));
+  return entries;
 }
 
 /**
  * Makes a request and returns its status, content type, `stream-*` headers and
  * top-level JSON fields.
  */
-async function factsOf(
+async function collectResponseSurface(
   base: string,
   { method, path, body }: Request,
   client?: Deno.HttpClient,
-): Promise<Fact[]> {
-  const answer = await fetch(`${base}${path}`, {
+): Promise<SurfaceEntry[]> {
+  const response = await fetch(`${base}${path}`, {
     method,
     ...(body === undefined ? {} : { body }),
-    headers: { "content-type": typeOf(path) },
+    headers: { "content-type": contentTypeFor(path) },
     ...(client === undefined ? {} : { client }),
   });
-  const type = answer.headers.get("content-type") ?? "no content";
-  const text = await answer.text();
-  const of = `${method} ${path}`;
-  const headers = [...answer.headers.keys()]
+  const type = response.headers.get("content-type") ?? "no content";
+  const text = await response.text();
+  const endpoint = `${method} ${path}`;
+  const headers = [...response.headers.keys()]
     .filter((name) => name.startsWith("stream-"))
-    .map((name): Fact => [of, `header ${name}`, "a text"]);
+    .map((name): SurfaceEntry => [endpoint, `header ${name}`, "a text"]);
   const keys = type === "application/json"
     ? Object.entries(JSON.parse(text))
-      .map(([key, value]): Fact => [of, `field ${key}`, typeof value])
+      .map((
+        [key, value],
+      ): SurfaceEntry => [endpoint, `field ${key}`, typeof value])
     : [];
-  return [[of, "answer", `${answer.status} ${type}`], ...headers, ...keys];
+  return [
+    [endpoint, "answer", `${response.status} ${type}`],
+    ...headers,
+    ...keys,
+  ];
 }
 
-function typeOf(path: string): string {
+function contentTypeFor(path: string): string {
   return path.startsWith("/v1/") ? "text/plain" : "application/json";
 }
 
@@ -103,8 +109,8 @@ function typeOf(path: string): string {
  * Returns the names, types and labels of the metrics in a Prometheus
  * exposition.
  */
-function factsOfMetrics(text: string): Fact[] {
-  return text.split("\n").flatMap((line): Fact[] => {
+function parseMetricsSurface(text: string): SurfaceEntry[] {
+  return text.split("\n").flatMap((line): SurfaceEntry[] => {
     const [, name = "", type] = /^# TYPE (\S+) (\S+)/.exec(line) ?? [];
     if (type !== undefined) return [[name, "metric", type]];
     const [, series = "", labels = ""] = /^(\w+)\{(.*)\}/.exec(line) ?? [];

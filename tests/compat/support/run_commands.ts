@@ -4,25 +4,25 @@
  */
 import { join } from "node:path";
 import { V8_FLAGS } from "../../../cli/shared/v8_flags.ts";
-import type { Finished } from "../../e2e/support/process.ts";
+import type { CommandResult } from "../../e2e/support/process.ts";
 
-const MAIN = join(import.meta.dirname ?? ".", "run_verbs_main.ts");
+const MAIN = join(import.meta.dirname ?? ".", "run_commands_main.ts");
 
 /** The arguments and input of one command. */
-export interface VerbCall {
+export interface Invocation {
   readonly args: readonly string[];
   readonly stdin?: string;
 }
 
 /** The exit code and output of one command. */
-export type VerbResult = Finished;
+export type InvocationResult = CommandResult;
 
 /** Runs commands in order with the CLI from the source tree `sources`. */
-export async function runVerbs(
+export async function runCommands(
   sources: string,
-  calls: readonly VerbCall[],
+  calls: readonly Invocation[],
   env: Record<string, string>,
-): Promise<VerbResult[]> {
+): Promise<InvocationResult[]> {
   return JSON.parse(await runDeno([MAIN, sources, JSON.stringify(calls)], env));
 }
 
@@ -38,7 +38,7 @@ export async function runDeno(
     stdout: "piped",
     stderr: "inherit",
   }).output();
-  const said = new TextDecoder().decode(stdout);
-  if (!success) throw new Error(`The script failed: ${said}`);
-  return said;
+  const output = new TextDecoder().decode(stdout);
+  if (!success) throw new Error(`The script failed: ${output}`);
+  return output;
 }

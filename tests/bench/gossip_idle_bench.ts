@@ -3,7 +3,7 @@
  * run as separate processes in a private network namespace, whose counters give
  * the packet rate.
  *
- * Run as root: `deno run -A tests/bench/gossip_rest_bench.ts [SECONDS]`.
+ * Run as root: `deno run -A tests/bench/gossip_idle_bench.ts [SECONDS]`.
  */
 import { GossipProcess } from "../support/gossip_process.ts";
 import { until } from "../support/serf_agent.ts";

@@ -8,7 +8,7 @@ import { Cluster } from "../e2e/support/cluster.ts";
 import { Workspace } from "../e2e/support/process.ts";
 
 const IN_FLIGHT = 256;
-const CREATED_TOGETHER = 64;
+const CREATE_CONCURRENCY = 64;
 const ROUNDS = 3;
 const LOG_COUNTS = [1, 10, 100, 1_000];
 const CREATED_COUNT = 10_000;
@@ -33,8 +33,8 @@ export function benchAgents(nodes: number, seconds: number): Promise<void> {
     });
     const names = Array.from({ length: CREATED_COUNT }, (_, n) => `bench/${n}`);
     const createdMs = performance.now();
-    await inFlight(CREATED_TOGETHER, async (first) => {
-      for (let n = first; n < names.length; n += CREATED_TOGETHER) {
+    await inFlight(CREATE_CONCURRENCY, async (first) => {
+      for (let n = first; n < names.length; n += CREATE_CONCURRENCY) {
         await client.logs.create(names[n] ?? "");
       }
     });

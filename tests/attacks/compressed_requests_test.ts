@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import {
   bytesField,
-  callHead,
+  grpcHeaders,
   gzipped,
   message,
   RawH2,
@@ -86,14 +86,14 @@ Deno.test("compressed requests from an unauthorized client use little CPU time",
         // Take the best of three runs, because the first may include JIT
         // compilation.
         for (let n = 0; n < 3; n++) {
-          const { cpuMs } = await victim.under(async () => {
+          const { cpuMs } = await victim.measure(async () => {
             const raw = await RawH2.connect(
               victim.port,
               victim.identities.nobody,
             );
-            const head = callHead(path, GZIP);
+            const head = grpcHeaders(path, GZIP);
             raw.call({ streamId: 1, head, body: compressed, end: "ended" });
-            await raw.answered(1);
+            await raw.untilStreamEnds(1);
             raw.close();
           });
           costs.push(cpuMs);
@@ -109,12 +109,12 @@ Deno.test("compressed requests from an unauthorized client use little CPU time",
     }
 
     await t.step("900 rejected log names are not retained", async () => {
-      const { residentMb, waitMs } = await victim.under(async () => {
+      const { residentMb, waitMs } = await victim.measure(async () => {
         const raw = await RawH2.connect(victim.port, victim.identities.nobody);
         for (let n = 0; n < 900; n++) {
           const name = new TextEncoder().encode(`${n}`.padEnd(60_000, "a"));
           const body = message(gzipped(bytesField(10, name)), true);
-          const head = callHead("/log.v1.Log/Consume", GZIP);
+          const head = grpcHeaders("/log.v1.Log/Consume", GZIP);
           raw.call({ streamId: 2 * n + 1, head, body, end: "ended" });
           if (n % 100 === 0) await pause(20);
         }

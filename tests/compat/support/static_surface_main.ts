@@ -5,7 +5,7 @@
  */
 import { join } from "node:path";
 import type { buildProgram } from "../../../cli/main.ts";
-import type { Fact } from "./surface.ts";
+import type { SurfaceEntry } from "./surface.ts";
 
 type Command = Awaited<ReturnType<typeof buildProgram>>;
 type Option = Command["options"][number];
@@ -14,40 +14,40 @@ const [sources = ""] = Deno.args;
 const main = await import(join(sources, "cli", "main.ts"));
 const program = await main.buildProgram();
 console.log(JSON.stringify([
-  ...factsOf(program, "proglog"),
-  ...await exportsOf(sources),
+  ...collectCommand(program, "proglog"),
+  ...await collectExports(sources),
 ]));
 
 /** Returns one entry for each export of each entry point in deno.json. */
-async function exportsOf(sources: string): Promise<Fact[]> {
+async function collectExports(sources: string): Promise<SurfaceEntry[]> {
   const text = await Deno.readTextFile(join(sources, "deno.json"));
   const { name, exports } = JSON.parse(text);
-  const facts: Fact[] = [];
+  const entries: SurfaceEntry[] = [];
   for (const [entry, path] of Object.entries<string>(exports)) {
     const module = await import(join(sources, path));
     const from = join(name, entry);
-    for (const [what, value] of Object.entries(module)) {
-      facts.push([from, `export ${what}`, typeof value]);
+    for (const [exportName, value] of Object.entries(module)) {
+      entries.push([from, `export ${exportName}`, typeof value]);
     }
   }
-  return facts;
+  return entries;
 }
 
-function factsOf(command: Command, name: string): Fact[] {
-  const takes = command.registeredArguments.map((argument) => {
+function collectCommand(command: Command, name: string): SurfaceEntry[] {
+  const arities = command.registeredArguments.map((argument) => {
     const least = argument.required ? "one" : "none";
     return argument.variadic ? `${least} or more` : `${least} or one`;
   });
   return [
-    [name, "arguments", takes.join(", ") || "none"],
-    ...command.options.flatMap((option) => factsOfOption(option, name)),
+    [name, "arguments", arities.join(", ") || "none"],
+    ...command.options.flatMap((option) => collectOption(option, name)),
     ...command.commands.flatMap((child) =>
-      factsOf(child, `${name} ${child.name()}`)
+      collectCommand(child, `${name} ${child.name()}`)
     ),
   ];
 }
 
-function factsOfOption(option: Option, name: string): Fact[] {
+function collectOption(option: Option, name: string): SurfaceEntry[] {
   const { long, short, argChoices = [] } = option;
   const kind = option.isBoolean()
     ? "a switch"
@@ -55,13 +55,17 @@ function factsOfOption(option: Option, name: string): Fact[] {
     ? "may have a value"
     : "has a value";
   return [
-    [name, `flag ${long}`, `${kind}; ${defaultOf(option)}`],
+    [name, `flag ${long}`, `${kind}; ${formatDefault(option)}`],
     ...(short ? [[name, `flag ${short}`, `${long}`] as const] : []),
-    ...argChoices.map((one): Fact => [name, `flag ${long} ${one}`, "a choice"]),
+    ...argChoices.map((
+      choice,
+    ): SurfaceEntry => [name, `flag ${long} ${choice}`, "a choice"]),
   ];
 }
 
-function defaultOf({ defaultValue, defaultValueDescription }: Option): string {
+function formatDefault(
+  { defaultValue, defaultValueDescription }: Option,
+): string {
   const value = defaultValueDescription ?? defaultValue;
   return value === undefined || value === false ? "off" : `default ${value}`;
 }

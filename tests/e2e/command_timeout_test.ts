@@ -10,9 +10,9 @@ import { freePort } from "../support/free_port.ts";
 const TIMEOUT_MS = 1_000;
 /** A command that ignores `--timeout` waits at least this long. */
 const DEFAULT_TIMEOUT_MS = 10_000;
-const AT_ONCE = 2;
+const CONCURRENCY = 2;
 
-const VERBS: readonly string[][] = [
+const COMMANDS: readonly string[][] = [
   ["produce", "a value"],
   ["consume"],
   ["consume", "--follow"],
@@ -31,21 +31,21 @@ Deno.test("every command fails after its --timeout if no agent responds", async 
   const blackHole = await listenSilently();
   const ports = { nothing: await freePort(), "a black hole": blackHole.port };
   await Workspace.use(async (workspace) => {
-    for (const [what, port] of Object.entries(ports)) {
-      await t.step(what, async () => {
-        const waiting = [...VERBS];
+    for (const [name, port] of Object.entries(ports)) {
+      await t.step(name, async () => {
+        const waiting = [...COMMANDS];
         const runNext = async () => {
-          for (let verb; (verb = waiting.shift()) !== undefined;) {
-            const args = [...verb, "--addr", `127.0.0.1:${port}`];
-            const tookMs = await failsAfter(workspace, args);
-            const message = `${verb.join(" ")}: ${tookMs.toFixed()} ms`;
+          for (let command; (command = waiting.shift()) !== undefined;) {
+            const args = [...command, "--addr", `127.0.0.1:${port}`];
+            const tookMs = await timeFailure(workspace, args);
+            const message = `${command.join(" ")}: ${tookMs.toFixed()} ms`;
             assert.ok(tookMs < DEFAULT_TIMEOUT_MS, message);
             if (port === blackHole.port) {
               assert.ok(tookMs >= TIMEOUT_MS, message);
             }
           }
         };
-        await Promise.all(Array.from({ length: AT_ONCE }, runNext));
+        await Promise.all(Array.from({ length: CONCURRENCY }, runNext));
       });
     }
   }).finally(() => blackHole.close());
@@ -54,7 +54,7 @@ Deno.test("every command fails after its --timeout if no agent responds", async 
 /**
  * Runs a command that must fail, and returns how long it took in milliseconds.
  */
-async function failsAfter(
+async function timeFailure(
   workspace: Workspace,
   args: string[],
 ): Promise<number> {

@@ -194,8 +194,8 @@ function decodeLatin1({ content }: DerValue): string {
 }
 
 /**
- * DER (ITU-T X.690): tag, length, content, one inside the other. Every length is
- * checked against what holds it.
+ * A DER value (ITU-T X.690), encoded as tag, length and content. The content of
+ * a constructed value is a series of further values.
  *
  *     +-----+---------------------------+---------+
  *     | tag | length: 0..127, or 80+n   | content |

@@ -5,7 +5,7 @@
 import { PEER_URI } from "./subject.ts";
 import { DAY_MS } from "./validation.ts";
 import {
-  type CertificateUse,
+  type CertificatePurpose,
   createCertificate,
   type Issuer,
   type KeyedCertificate,
@@ -53,7 +53,7 @@ export function issueLeaf(
   request: LeafRequest,
   issuer: Issuer,
 ): KeyedCertificate {
-  const use: CertificateUse = {
+  const use: CertificatePurpose = {
     kind: "leaf",
     server: request.role !== "client",
     client: request.role !== "server",

@@ -132,13 +132,13 @@ export function formatBlock(label: string, base64: string): string {
     .join("\n");
 }
 
-function missingBlockError(pem: PemText, what: string): ProglogError {
+function missingBlockError(pem: PemText, expected: string): ProglogError {
   const labels = [...new Set(parseBlocks(pem).map(({ label }) => label))];
   return pemError(
     pem.path,
     labels.length === 0
       ? "is not in PEM form"
-      : `has no ${what}, only ${labels.join(", ")}`,
+      : `has no ${expected}, only ${labels.join(", ")}`,
   );
 }
 
@@ -151,11 +151,15 @@ export function pemError(
   reason: string,
   cause?: unknown,
 ): ProglogError {
-  const what = path.startsWith("tls.") ? "text" : "file";
-  return new ProglogError("invalid_argument", `The ${what} ${path} ${reason}`, {
-    details: { path, kind: "certificate" },
-    cause,
-  });
+  const source = path.startsWith("tls.") ? "text" : "file";
+  return new ProglogError(
+    "invalid_argument",
+    `The ${source} ${path} ${reason}`,
+    {
+      details: { path, kind: "certificate" },
+      cause,
+    },
+  );
 }
 
 /** Concatenates two PEM texts. */

@@ -36,7 +36,7 @@ const OID = {
 const SERIAL_BYTES = 16;
 
 /** What a certificate may be used for. */
-export type CertificateUse =
+export type CertificatePurpose =
   | {
     readonly kind: "ca";
     /** Maximum number of intermediate CAs below this one. Defaults to 0. */
@@ -52,7 +52,7 @@ export type CertificateUse =
 export interface CertificateRequest {
   readonly commonName: string;
   readonly organizationalUnit?: string;
-  readonly use: CertificateUse;
+  readonly use: CertificatePurpose;
   /** The DNS names and IP addresses for the subject alternative names. */
   readonly hosts: readonly string[];
   readonly uris: readonly string[];
@@ -171,7 +171,7 @@ function encodeExtension({ id, critical, value }: FilledExtension): Asn1 {
   ]);
 }
 
-function usageExtensions(use: CertificateUse): object[] {
+function usageExtensions(use: CertificatePurpose): object[] {
   if (use.kind === "ca") {
     return [
       {

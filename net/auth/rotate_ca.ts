@@ -111,12 +111,12 @@ export function writeGossipKey(directory: string, key: string): void {
  * connect to has been reissued its certificate.
  */
 export function createSigningProbe(directory: string): ProbeMaterial {
-  const { rootClient, ca: authority } = SECURITY_FILES;
+  const { rootClient, ca } = SECURITY_FILES;
   return {
     cert: read(directory, rootClient.certificate),
     key: read(directory, rootClient.key),
     ca: removePem(
-      read(directory, authority.certificate),
+      read(directory, ca.certificate),
       read(directory, FORMER),
     ),
   };

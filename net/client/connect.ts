@@ -56,8 +56,9 @@ export interface ClientOptions {
    */
   readonly addrs?: readonly string[];
   /**
-   * The certificates, as paths or as PEM data; only the CA for a client with a
-   * token. If `addrs` is set and this is not, the client does not use TLS.
+   * The TLS certificates, as paths or as PEM data. A client with a `token`
+   * needs only the CA. If `addrs` is set and `tls` is not, the client connects
+   * without TLS.
    */
   readonly tls?: CertificateFiles | CertificatePems | CaOnlyTls | undefined;
   /**

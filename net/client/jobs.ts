@@ -48,7 +48,7 @@ export interface JobInfo {
   readonly offset: number;
   /** The current state of the job. */
   readonly state: JobState;
-  /** The number of failed attempts. It is not kept for a job that is done. */
+  /** The number of failed attempts. It is not retained once the job is done. */
   readonly attempts: number;
   /** The reason for the last failure, if one is stored. */
   readonly reason: string | undefined;

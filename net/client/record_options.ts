@@ -44,17 +44,26 @@ export const RECORD_OPTION_CHECKS = {
   delayMs: optional(checkFiniteMilliseconds),
 } satisfies Checks<RecordOptions>;
 
-/** @internal `RecordOptions` after validation. */
+/**
+ * `RecordOptions` after validation.
+ * @internal
+ */
 export interface CheckedRecordOptions {
   readonly key: Uint8Array | undefined;
   readonly headers: readonly RecordHeader[] | undefined;
   readonly delayMs: number | undefined;
 }
 
-/** @internal Returns a copy of a record with options applied. */
+/**
+ * Returns a copy of a record with options applied.
+ * @internal
+ */
 export type RecordTransform = (record: NewRecord) => NewRecord;
 
-/** @internal Returns the transform for `options`, or undefined if none is set. */
+/**
+ * Returns the transform for `options`, or undefined if none is set.
+ * @internal
+ */
 export function createRecordTransform(
   { key, headers, delayMs }: CheckedRecordOptions,
   clock: Clock,

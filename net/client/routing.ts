@@ -246,7 +246,7 @@ export class ConnectionPool {
   }
 
   async #checkSuspect(address: string): Promise<void> {
-    const others = this.#discoveryOrder().filter((it) => it !== address);
+    const others = this.#discoveryOrder().filter((other) => other !== address);
     if (others.length === 0) return;
     const probe = this.#discovery.probe(address);
     const list = await this.#discovery.fetch(others);

@@ -131,7 +131,7 @@ function isInsecure(
   const text = singleText(setting) ?? "";
   const isOn = parseSwitch(text);
   if (isOn === undefined) {
-    throw settingError(setting, `is "${text}", which is not true or false`);
+    throw settingError(setting, `must be true or false, not "${text}"`);
   }
   const remote = isOn ? findRemote(addrs) : undefined;
   if (remote === undefined) return isOn;

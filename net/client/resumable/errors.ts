@@ -1,8 +1,8 @@
 /** The errors of the resumable store. */
 
 /**
- * The reason of a `ResumableStoreError`. The first three have the same meaning as in
- * assistant-stream.
+ * The code of a `ResumableStoreError`. The first three have the same meaning as
+ * in assistant-stream.
  *
  * - `missing`: the answer does not exist, or was deleted and acquired again.
  * - `finalized`: the answer has already ended.

@@ -37,7 +37,7 @@ Deno.test("readTokens() accepts the formats in which spreadsheets and editors sa
       "semicolons": clean.replaceAll(", ", ";"),
       "uppercase hex digits": clean.replaceAll(
         /[ab]{64}/g,
-        (it) => it.toUpperCase(),
+        (hash) => hash.toUpperCase(),
       ),
       "another time zone": clean.replaceAll("00:00:00.000Z", "01:00:00+01:00"),
       "decomposed letters": clean.normalize("NFD"),
@@ -84,7 +84,7 @@ function watchedStore(path: string) {
   const poll = async (times = 3) => {
     for (let n = 0; n < times; n++) await scheduler.fire();
   };
-  return { book: store, clock, changes, poll, stop };
+  return { store, clock, changes, poll, stop };
 }
 
 Deno.test("TokenStore rejects a revoked token even if another line is invalid", () =>
@@ -92,7 +92,7 @@ Deno.test("TokenStore rejects a revoked token even if another line is invalid", 
     const [alice = "", bob = "", eve = ""] = ["alice", "bob", "eve"].map(
       (subject) => issueToken(path, { subject, untilMs: UNTIL_MS }),
     );
-    const { book: store, changes, poll } = watchedStore(path);
+    const { store, changes, poll } = watchedStore(path);
     const lines = Deno.readTextFileSync(path).split("\n");
     const generation = store.generation;
     Deno.writeTextFileSync(path, `${lines[0]}\n${lines[1]?.slice(1)}\n`);
@@ -120,7 +120,7 @@ Deno.test("TokenStore rejects a revoked token even if another line is invalid", 
 Deno.test("TokenStore rejects all tokens once the file has been unreadable for five minutes", () =>
   withFile(async (path) => {
     const token = issueToken(path, { subject: "alice", untilMs: UNTIL_MS });
-    const { book: store, clock, changes, poll } = watchedStore(path);
+    const { store, clock, changes, poll } = watchedStore(path);
     const text = Deno.readTextFileSync(path);
     for (const other of [undefined, "\0\0"]) {
       if (other === undefined) Deno.removeSync(path);

@@ -144,19 +144,19 @@ async function measureCall(
     if (!isProglogError(error)) throw error;
     failure = error;
   }
-  const took = cluster.time.monotonicMs() - fromMs;
+  const elapsedMs = cluster.time.monotonicMs() - fromMs;
   await client.close();
-  return { elapsedMs: took, failure };
+  return { elapsedMs, failure };
 }
 
 for (const [condition, dial] of Object.entries(FAILURES)) {
   Deno.test(`no call exceeds its timeout with ${condition}`, async () => {
     for (const [name, call] of Object.entries(CALLS)) {
       for (const timeoutMs of [1_000, 7_000]) {
-        const { elapsedMs: took } = await measureCall(dial, call, timeoutMs);
+        const { elapsedMs } = await measureCall(dial, call, timeoutMs);
         assert.ok(
-          took <= timeoutMs + SLACK_MS,
-          `${name} took ${took} ms of ${timeoutMs}`,
+          elapsedMs <= timeoutMs + SLACK_MS,
+          `${name} took ${elapsedMs} ms of ${timeoutMs}`,
         );
       }
     }

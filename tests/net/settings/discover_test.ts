@@ -87,7 +87,10 @@ Deno.test("discoverCluster() agrees with the command line", async (t) => {
     ],
     "an invalid address": [{ PROGLOG_ADDR: "a b" }, /PROGLOG_ADDR/],
     "a quoted value": [{ PROGLOG_AS: '"bob"' }, /PROGLOG_AS/],
-    "an invalid switch": [{ PROGLOG_INSECURE: "x" }, /not true or false/],
+    "an invalid switch": [
+      { PROGLOG_INSECURE: "x" },
+      /must be true or false, not "x"/,
+    ],
   };
   // The command line takes its default paths from the environment of the process.
   const get = Deno.env.get;

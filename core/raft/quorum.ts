@@ -46,5 +46,5 @@ export function reachedByMajority(
 ): number {
   if (voters.length === 0) return 0;
   const values = voters.map(valueOf).sort((left, right) => right - left);
-  return values[Math.floor(voters.length / 2)] ?? 0;
+  return values[majority(voters.length) - 1] ?? 0;
 }

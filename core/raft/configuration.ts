@@ -141,27 +141,36 @@ export interface ConfigurationEntry {
  */
 export class ConfigurationHistory {
   #entries: readonly ConfigurationEntry[] = [];
-  latest: ConfigurationEntry = {
+  #latest: ConfigurationEntry = {
     index: 0 as LogIndex,
     configuration: { members: [] },
   };
-  /** The voters of the latest configuration. */
-  voters: readonly NodeId[] = [];
+  #voters: readonly NodeId[] = [];
 
   /**
    * Creates a history from the configuration at the start of the log, followed
    * by those in the log.
    */
   constructor(entries: readonly ConfigurationEntry[]) {
-    this.#set(entries.length === 0 ? [this.latest] : entries);
+    this.#set(entries.length === 0 ? [this.#latest] : entries);
+  }
+
+  /** The configuration in effect. */
+  get latest(): ConfigurationEntry {
+    return this.#latest;
+  }
+
+  /** The voters of the latest configuration. */
+  get voters(): readonly NodeId[] {
+    return this.#voters;
   }
 
   #set(entries: readonly ConfigurationEntry[]): void {
     const latest = entries.at(-1);
     assert(latest !== undefined, "A configuration history must not be empty");
     this.#entries = entries;
-    this.latest = latest;
-    this.voters = voterIds(latest.configuration);
+    this.#latest = latest;
+    this.#voters = voterIds(latest.configuration);
   }
 
   /** The configuration before the latest one, unless it has been pruned. */
@@ -182,8 +191,8 @@ export class ConfigurationHistory {
   /** Adds a configuration, which becomes the latest. */
   append(entry: ConfigurationEntry): void {
     assert(
-      entry.index > this.latest.index || this.#entries.length === 1,
-      `Configuration ${entry.index} must follow ${this.latest.index}`,
+      entry.index > this.#latest.index || this.#entries.length === 1,
+      `Configuration ${entry.index} must follow ${this.#latest.index}`,
     );
     this.#set([...this.#entries, entry]);
   }

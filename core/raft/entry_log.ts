@@ -45,12 +45,8 @@ export class EntryLog {
    * the log. Each run extends from its index to the start of the next run.
    */
   #terms: { readonly from: LogIndex; readonly term: Term }[] = [];
-  /**
-   * The index of the last entry, including entries that are not written yet.
-   */
-  lastIndex: LogIndex;
-  /** The index of the last entry that is durable on this node. */
-  durableIndex: LogIndex;
+  #lastIndex: LogIndex;
+  #durableIndex: LogIndex;
   /** Writes that are not durable yet, oldest first. */
   #writes: Write[] = [];
   #hardStateNumber = 0;
@@ -59,8 +55,20 @@ export class EntryLog {
   /** Creates the log at startup, when everything in `view` is durable. */
   constructor(view: LogView) {
     this.#view = view;
-    this.lastIndex = view.lastIndex;
-    this.durableIndex = view.lastIndex;
+    this.#lastIndex = view.lastIndex;
+    this.#durableIndex = view.lastIndex;
+  }
+
+  /**
+   * The index of the last entry, including entries that are not written yet.
+   */
+  get lastIndex(): LogIndex {
+    return this.#lastIndex;
+  }
+
+  /** The index of the last entry that is durable on this node. */
+  get durableIndex(): LogIndex {
+    return this.#durableIndex;
   }
 
   /**
@@ -72,7 +80,7 @@ export class EntryLog {
 
   /** The term of the last entry, or 0 if it is unknown. */
   get lastTerm(): Term {
-    return this.termAt(this.lastIndex) ?? term(0);
+    return this.termAt(this.#lastIndex) ?? term(0);
   }
 
   /**
@@ -80,7 +88,7 @@ export class EntryLog {
    * be damaged.
    */
   has(index: LogIndex): boolean {
-    return index >= this.start.index && index <= this.lastIndex;
+    return index >= this.start.index && index <= this.#lastIndex;
   }
 
   /**
@@ -91,7 +99,7 @@ export class EntryLog {
     const start = this.start;
     if (index === start.index) return start.term;
     if (index < start.index) return undefined;
-    if (index > this.lastIndex) return undefined;
+    if (index > this.#lastIndex) return undefined;
     for (let at = this.#terms.length - 1; at >= 0; at--) {
       const run = this.#terms[at]!;
       if (run.from <= index) return run.term;
@@ -104,7 +112,7 @@ export class EntryLog {
    */
   lastIndexOfTerm(index: LogIndex, termMax: Term): LogIndex {
     let low: number = this.start.index;
-    let high: number = Math.max(low, Math.min(index, this.lastIndex));
+    let high: number = Math.max(low, Math.min(index, this.#lastIndex));
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
       if ((this.termAt(logIndex(middle)) ?? 0) <= termMax) low = middle;
@@ -120,13 +128,13 @@ export class EntryLog {
   append(entry: PersistEntry): void {
     const { index, term } = entry;
     const lastTerm = this.#terms.at(-1)?.term ?? this.lastTerm;
-    if (index !== this.lastIndex + 1 || term < lastTerm) {
+    if (index !== this.#lastIndex + 1 || term < lastTerm) {
       broken(
-        `Cannot append entry ${index} of term ${term} after ${this.lastIndex} of term ${lastTerm}`,
+        `Cannot append entry ${index} of term ${term} after ${this.#lastIndex} of term ${lastTerm}`,
       );
     }
     this.#tail.push(entry);
-    this.lastIndex = index;
+    this.#lastIndex = index;
     if (this.#terms.at(-1)?.term === term) return;
     this.#terms.push({ from: index, term });
     if (this.#terms.length > TERM_RUNS_MAX) this.#terms.shift();
@@ -147,8 +155,8 @@ export class EntryLog {
   /** Removes the entries at and after `index`. */
   truncateFrom(index: LogIndex): void {
     assert(
-      index > this.start.index && index <= this.lastIndex,
-      `Cannot truncate from ${index} in a log of ${this.start.index}..${this.lastIndex}`,
+      index > this.start.index && index <= this.#lastIndex,
+      `Cannot truncate from ${index} in a log of ${this.start.index}..${this.#lastIndex}`,
     );
     const written = this.#writtenIndex;
     this.#discardFrom(index);
@@ -162,9 +170,9 @@ export class EntryLog {
 
   #discardFrom(index: LogIndex): void {
     const last = logIndex(index - 1);
-    this.lastIndex = last;
+    this.#lastIndex = last;
     this.#terms = this.#terms.filter((run) => run.from < index);
-    if (this.durableIndex > last) this.durableIndex = last;
+    if (this.#durableIndex > last) this.#durableIndex = last;
     for (const write of this.#writes) {
       if (write.lastIndex > last) write.lastIndex = last;
     }
@@ -176,7 +184,7 @@ export class EntryLog {
     this.#truncateFrom = undefined;
     this.#tail = [];
     this.#discardFrom(logIndex(1));
-    this.lastIndex = reset.start.index;
+    this.#lastIndex = reset.start.index;
   }
 
   /**
@@ -239,7 +247,7 @@ export class EntryLog {
     this.#reset = undefined;
     this.#truncateFrom = undefined;
     this.#tail = [];
-    this.#writes.push({ number, sinceMs, lastIndex: this.lastIndex });
+    this.#writes.push({ number, sinceMs, lastIndex: this.#lastIndex });
     if (hardState !== undefined) this.#hardStateNumber = number;
     return { hardState, reset, truncateFrom, entries };
   }
@@ -248,8 +256,8 @@ export class EntryLog {
   persisted(number: number): void {
     if (number > this.#persistedNumber) this.#persistedNumber = number;
     while ((this.#writes[0]?.number ?? Infinity) <= number) {
-      const { lastIndex = this.durableIndex } = this.#writes.shift() ?? {};
-      if (lastIndex > this.durableIndex) this.durableIndex = lastIndex;
+      const { lastIndex = this.#durableIndex } = this.#writes.shift() ?? {};
+      if (lastIndex > this.#durableIndex) this.#durableIndex = lastIndex;
     }
   }
 
@@ -271,7 +279,7 @@ export class EntryLog {
    * or truncation.
    */
   get #writtenIndex(): LogIndex {
-    return logIndex(this.lastIndex - this.#tail.length);
+    return logIndex(this.#lastIndex - this.#tail.length);
   }
 }
 

@@ -402,24 +402,33 @@ export interface ConfirmedRead extends Read {
  * committed an entry before the read began.
  */
 class ReadQueue {
-  /** The current heartbeat round. */
-  round = 0;
+  #round = 0;
   /** The reads that have not joined a round yet. */
-  waiting: Read[] = [];
+  #waiting: Read[] = [];
   /** The unconfirmed rounds that have reads, oldest first. */
   #rounds: { round: number; reads: ConfirmedRead[] }[] = [];
+
+  /** The current heartbeat round. */
+  get round(): number {
+    return this.#round;
+  }
+
+  /** Whether any read is waiting for the next round. */
+  get hasQueued(): boolean {
+    return this.#waiting.length > 0;
+  }
 
   /** The number of unconfirmed reads. */
   get pendingCount(): number {
     return this.#rounds.reduce(
       (count, round) => count + round.reads.length,
-      this.waiting.length,
+      this.#waiting.length,
     );
   }
 
   /** Queues a read for the next round. */
   add(read: Read): void {
-    this.waiting.push(read);
+    this.#waiting.push(read);
   }
 
   /**
@@ -427,11 +436,11 @@ class ReadQueue {
    * round with `index` as their read index.
    */
   begin(index: LogIndex | undefined): void {
-    this.round++;
-    if (index === undefined || this.waiting.length === 0) return;
-    const reads = this.waiting.map((read) => ({ ...read, index }));
-    this.waiting = [];
-    this.#rounds.push({ round: this.round, reads });
+    this.#round++;
+    if (index === undefined || this.#waiting.length === 0) return;
+    const reads = this.#waiting.map((read) => ({ ...read, index }));
+    this.#waiting = [];
+    this.#rounds.push({ round: this.#round, reads });
   }
 
   /**
@@ -453,9 +462,9 @@ class ReadQueue {
   abandon(id: NodeId): number[] {
     const reads: Read[] = [
       ...this.#rounds.flatMap((round) => round.reads),
-      ...this.waiting,
+      ...this.#waiting,
     ];
-    this.waiting = [];
+    this.#waiting = [];
     this.#rounds = [];
     return reads.filter((read) => read.from === id).map((read) => read.context);
   }

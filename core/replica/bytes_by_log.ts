@@ -7,15 +7,19 @@ const LOGS_MAX = 100;
 /** Counts bytes per log. Logs beyond `LOGS_MAX` share one counter. */
 export class BytesByLog {
   readonly #byLog = new Map<LogId, number>();
+  #others = 0;
+
   /** The bytes of the logs that are not counted individually. */
-  others = 0;
+  get others(): number {
+    return this.#others;
+  }
 
   /** Adds `bytes` to the counter of a log. */
   add(logId: LogId, bytes: number): void {
     const known = this.#byLog.get(logId);
     if (known !== undefined) this.#byLog.set(logId, known + bytes);
     else if (this.#byLog.size < LOGS_MAX) this.#byLog.set(logId, bytes);
-    else this.others += bytes;
+    else this.#others += bytes;
   }
 
   /** Returns the count of a log, or 0 if it is not counted individually. */
@@ -32,13 +36,13 @@ export class BytesByLog {
   get total(): number {
     return this.#byLog.values().reduce(
       (sum, bytes) => sum + bytes,
-      this.others,
+      this.#others,
     );
   }
 
   /** Frees the counter of a deleted log and adds its count to `others`. */
   remove(logId: LogId): void {
-    this.others += this.get(logId);
+    this.#others += this.get(logId);
     this.#byLog.delete(logId);
   }
 }

@@ -21,7 +21,7 @@ import type { Log } from "../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../log/segment_header.ts";
 import type { DiskSpace } from "./disk_space.ts";
 import type { Proposals } from "./proposals/proposals.ts";
-import type { RecordCopy } from "./proposals/entry_queue.ts";
+import type { RecordCopy } from "./proposals/local_entry.ts";
 import type { PendingEntries } from "./stored/pending_entries.ts";
 import type { ReplicaOptions } from "./types.ts";
 

@@ -201,7 +201,7 @@ export class FeatureGate {
   /** Throws unless this node is the leader and can execute commands. */
   #checkLeader(): { readonly term: Term } {
     const { fence, leadership, sections } = this.#parts;
-    const error = fence.failure ?? fence.refusal ??
+    const error = fence.error ??
       sections.checkCommand(levelLabelCommand());
     if (error !== undefined) throw error;
     if (leadership.role !== "leader") throw notLeaderError(leadership.leaderId);

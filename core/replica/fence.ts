@@ -26,29 +26,47 @@ export interface FenceReason {
  * permanently.
  */
 export class Fence {
-  reason: FenceReason | undefined;
-  /**
-   * The error for requests while the replica is fenced, or undefined if it is
-   * not.
-   */
-  refusal: ProglogError | undefined;
+  #fencedError: ProglogError | undefined;
+  #failure: ProglogError | undefined;
+
+  /** The error for requests while the replica is fenced, if it is. */
+  get fencedError(): ProglogError | undefined {
+    return this.#fencedError;
+  }
+
   /** The error for all requests once the replica has failed or is stopping. */
-  failure: ProglogError | undefined;
+  get failure(): ProglogError | undefined {
+    return this.#failure;
+  }
+
+  /** The error with which a request must be rejected now, if any. */
+  get error(): ProglogError | undefined {
+    return this.#failure ?? this.#fencedError;
+  }
+
+  /** Whether the replica is fenced. */
+  get isFenced(): boolean {
+    return this.#fencedError !== undefined;
+  }
+
+  /** Rejects requests permanently. Returns the first error that was given. */
+  fail(error: ProglogError): ProglogError {
+    return this.#failure ??= error;
+  }
 
   /**
    * Fences the replica and rejects all pending requests, or lifts the fence if
    * `reason` is undefined.
    */
   set(reason: FenceReason | undefined, requests: PendingRequests): void {
-    this.reason = reason;
-    this.refusal = undefined;
+    this.#fencedError = undefined;
     if (reason === undefined) return;
-    this.refusal = new ProglogError(
+    this.#fencedError = new ProglogError(
       "unavailable",
       `This node has stopped serving: ${reason.text}`,
       { details: { fenced: reason.kind }, outcome: "not_done" },
     );
-    requests.rejectAll(this.refusal, reason.text);
+    requests.rejectAll(this.#fencedError, reason.text);
   }
 
   /**
@@ -57,10 +75,10 @@ export class Fence {
   wrap(network: ReplicaNetwork): ReplicaNetwork {
     return {
       send: (message, attachment) => {
-        if (this.reason === undefined) network.send(message, attachment);
+        if (!this.isFenced) network.send(message, attachment);
       },
       sendRepair: (to, pieces) => {
-        if (this.reason === undefined) network.sendRepair(to, pieces);
+        if (!this.isFenced) network.sendRepair(to, pieces);
       },
     };
   }

@@ -2,7 +2,7 @@
  * Memory budgets and buffer pools shared by all replicas of a node, so that its
  * memory limits do not grow with the number of groups.
  */
-import { Batch } from "./proposals/entry_queue.ts";
+import { Batch } from "./proposals/local_entry.ts";
 
 /** Maximum buffer size of a batch in the small pool. */
 const SMALL_BATCH_BYTES = 4 * 1024;
@@ -33,14 +33,14 @@ export class NodeMemory {
   /** Returns an empty batch, from a pool if possible. */
   acquireBatch(): Batch {
     const large = this.#large.pop();
-    this.#largeBytes -= large?.bytes.length ?? 0;
+    this.#largeBytes -= large?.capacityBytes ?? 0;
     return large ?? this.#small.pop() ?? new Batch();
   }
 
   /** Clears a batch and returns it to its pool, unless the pool is full. */
   releaseBatch(batch: Batch): void {
     batch.clear();
-    const capacityBytes = batch.bytes.length;
+    const { capacityBytes } = batch;
     if (capacityBytes <= SMALL_BATCH_BYTES) {
       if (this.#small.length < SMALL_BATCHES_MAX) this.#small.push(batch);
     } else if (this.#largeBytes + capacityBytes <= LARGE_BYTES_MAX) {

@@ -56,7 +56,7 @@ export class PendingRequests {
   }
 
   /** Resolves when all proposals have completed, or after `DRAIN_MAX_MS`. */
-  drain(watchers: Set<() => void>): Promise<void> {
+  drain(loop: { addTurnListener(listener: () => void): void }): Promise<void> {
     if (this.#isDrained) return Promise.resolve();
     return new Promise((resolve) => {
       const cancel = this.#parts.options.scheduler.after(DRAIN_MAX_MS, resolve);
@@ -64,7 +64,7 @@ export class PendingRequests {
         cancel();
         resolve();
       };
-      watchers.add(() => {
+      loop.addTurnListener(() => {
         if (this.#isDrained) this.endDrain();
       });
     });

@@ -43,7 +43,7 @@ export class ReplicaReader {
   /** The total size of the records read, per log. */
   readonly readBytes = new BytesByLog();
   /** The readers that are waiting for new records, by log. */
-  readonly waiting = new Map<LogId, Waiters>();
+  readonly #waiting = new Map<LogId, Waiters>();
   readonly #slicer: TimeSlicer;
   #ended: Error | undefined;
 
@@ -58,6 +58,11 @@ export class ReplicaReader {
    */
   lowestOffset(logId: LogId): Offset {
     return offset(this.#parts.sections.logs.startOffset(logId) ?? 0);
+  }
+
+  /** Whether any reader is waiting for new records. */
+  get hasWaiters(): boolean {
+    return this.#waiting.size > 0;
   }
 
   /** Returns the offset after the last committed record. */
@@ -205,29 +210,30 @@ export class ReplicaReader {
     if (signal.aborted) return;
     if (from < this.nextOffset(logId)) return;
     if (this.#ended !== undefined) throw this.#ended;
-    const waiters = this.waiting.get(logId) ?? new Waiters();
-    this.waiting.set(logId, waiters);
+    const waiters = this.#waiting.get(logId) ?? new Waiters();
+    this.#waiting.set(logId, waiters);
     this.#parts.loop.awaitCommits();
     try {
       await waiters.wait(signal);
     } finally {
-      if (waiters.isEmpty && this.waiting.get(logId) === waiters) {
-        this.waiting.delete(logId);
+      if (waiters.isEmpty && this.#waiting.get(logId) === waiters) {
+        this.#waiting.delete(logId);
       }
     }
   }
 
   /** Wakes the readers waiting on `logs`, or on all logs if omitted. */
   wake(logs?: ReadonlySet<LogId>): void {
-    for (const logId of logs ?? [...this.waiting.keys()]) {
-      this.waiting.get(logId)?.wake();
+    if (!this.hasWaiters) return;
+    for (const logId of logs ?? [...this.#waiting.keys()]) {
+      this.#waiting.get(logId)?.wake();
     }
   }
 
   /** Rejects all current and future waits with `reason`. */
   end(reason: Error): void {
     this.#ended ??= reason;
-    for (const waiters of [...this.waiting.values()]) waiters.end(reason);
+    for (const waiters of [...this.#waiting.values()]) waiters.end(reason);
   }
 }
 

@@ -170,8 +170,8 @@ export class Replica {
     const worker = new ReadyWorker({ ...parts, requests, reader, retention });
     this.#worker = worker;
     this.#transferBeforeStop = new TransferBeforeStop({ ...options, loop });
-    const isOver = () => this.#fence.failure !== undefined;
-    this.#readiness = new SoleVoterReadiness({ ...work, isOver });
+    const isClosed = () => this.#fence.failure !== undefined;
+    this.#readiness = new SoleVoterReadiness({ ...work, isClosed });
     const raft = createRaft(options, recovered, {
       abstention: repair.abstention,
     });
@@ -230,7 +230,7 @@ export class Replica {
         ...this.#requests,
       },
       this.#recovered,
-      this.#fence.failure ?? this.#fence.refusal ?? this.#reports.fullError ??
+      this.#fence.error ?? this.#reports.fullError ??
         this.#options.keptRoom?.refusal,
     );
   }
@@ -318,7 +318,7 @@ export class Replica {
    * after 5 s without confirmation, and with `cancelled` if `signal` aborts.
    */
   readBarrier(freshness: FreshRead, signal?: AbortSignal): Promise<void> {
-    const error = this.#fence.failure ?? this.#fence.refusal;
+    const error = this.#fence.error;
     if (error !== undefined) return Promise.reject(error);
     // This node is the sole voter and has applied its entire log, so it is up
     // to date.
@@ -334,7 +334,7 @@ export class Replica {
    * `message.from`.
    */
   receive(message: Message): void {
-    if (this.#fence.reason !== undefined) return;
+    if (this.#fence.isFenced) return;
     this.#loop.receive(message);
     if (message.kind === "heartbeat" || message.kind === "heartbeat_response") {
       this.#reports.receive(message);
@@ -445,7 +445,7 @@ export class Replica {
    * not.
    */
   get fenced(): ProglogError | undefined {
-    return this.#fence.refusal;
+    return this.#fence.fencedError;
   }
 
   /**
@@ -462,7 +462,7 @@ export class Replica {
    * failed, is stopping or is fenced.
    */
   #call<T>(call: RaftCall<T>): Promise<T> {
-    const error = this.#fence.failure ?? this.#fence.refusal;
+    const error = this.#fence.error;
     if (error !== undefined) return Promise.reject(error);
     return this.#loop.call(call);
   }
@@ -505,16 +505,16 @@ export class Replica {
 
   async #stop(): Promise<void> {
     const hasFailed = this.#fence.failure !== undefined;
-    this.#fence.failure ??= stoppingError();
+    const error = this.#fence.fail(stoppingError());
     this.#installer.stop();
     await this.#repair.stop();
-    if (!hasFailed) await this.#requests.drain(this.#loop.watchers);
+    if (!hasFailed) await this.#requests.drain(this.#loop);
     this.#retention.stop();
     await this.#reclaimer.stop();
     this.#loop.stop();
-    this.#rejectAll(this.#fence.failure, "the agent stops");
+    this.#rejectAll(error, "the agent stops");
     await this.#loop.idle();
-    await this.#worker.sync.stop();
+    await this.#worker.syncer.stop();
     this.#space.stop();
     this.#missing.stop();
     await closeFiles(this.#recovered, this.#checkpoints, { hasFailed });
@@ -540,10 +540,10 @@ export class Replica {
     if (this.#fence.failure !== undefined) {
       return this.#failWhileStopping(cause);
     }
-    this.#fence.failure = replicaFailedError(cause);
+    const error = this.#fence.fail(replicaFailedError(cause));
     this.#loop.stop();
     this.#rejectAll(
-      this.#fence.failure,
+      error,
       `the log has failed: ${cause.message}`,
     );
     this.#options.watcher.failed(cause);

@@ -18,7 +18,7 @@ export interface SoleVoterReadinessParts {
   readonly space: DiskSpace;
   readonly repair: Repair;
   /** Reports whether the replica has failed or is stopping. */
-  readonly isOver: () => boolean;
+  readonly isClosed: () => boolean;
 }
 
 /**
@@ -56,7 +56,7 @@ export class SoleVoterReadiness {
     if (!this.#isOnlyVoter) return;
     await new Promise<void>((resolve) => {
       this.#waiting.push(resolve);
-      this.#parts.loop.watchers.add(this.check);
+      this.#parts.loop.addTurnListener(this.check);
       this.#parts.loop.wake();
     });
   }
@@ -67,17 +67,17 @@ export class SoleVoterReadiness {
    */
   readonly check = (): void => {
     if (this.#waiting.length === 0) return;
-    const { loop, space, repair, isOver } = this.#parts;
+    const { loop, space, repair, isClosed } = this.#parts;
     const { commitIndex, lastIndex } = loop.raft.status;
     if (loop.leadership.role === "leader") this.#readyIndex ??= lastIndex;
     else this.#readyIndex = undefined;
     const isCommitted = commitIndex >= (this.#readyIndex ?? Infinity);
-    const isStuck = isOver() || space.fullError !== undefined ||
+    const isStuck = isClosed() || space.fullError !== undefined ||
       repair.abstention === "always";
     if (!isCommitted && !isStuck && this.#isOnlyVoter) return;
     for (const resolve of this.#waiting.splice(0)) resolve();
     this.#readyIndex = undefined;
-    loop.watchers.delete(this.check);
+    loop.removeTurnListener(this.check);
   };
 
   get #isOnlyVoter(): boolean {

@@ -43,7 +43,7 @@ export function getReplicaStatus(
         ? "a snapshot, because the leader lacks live records"
         : describeBlockingDamage(log, peer),
     })),
-    lastSyncMs: worker.sync.lastSyncMs,
+    lastSyncMs: worker.syncer.lastSyncMs,
   };
 }
 
@@ -89,7 +89,7 @@ export function getReplicaStats(
     gap: missing.gap,
     /** Metrics, accumulated since the replica was opened. */
     measures: {
-      syncSeconds: worker.sync.seconds,
+      syncSeconds: worker.syncer.seconds,
       batchRecords: proposals.batchRecords,
       commitSeconds: proposals.commitSeconds,
       pendingBytes: proposals.pendingBytes,

@@ -18,7 +18,7 @@ export interface TransferBeforeStopOptions {
   readonly scheduler: Scheduler;
   readonly loop: Pick<
     ReplicaLoop,
-    "call" | "raft" | "leadership" | "watchers"
+    "call" | "raft" | "leadership" | "addTurnListener" | "removeTurnListener"
   >;
   readonly raft?: Partial<RaftConfig>;
 }
@@ -100,7 +100,7 @@ export class TransferBeforeStop {
    * `endMs`.
    */
   #until(condition: () => boolean, endMs: number): Promise<boolean> {
-    const { clock, scheduler, loop: { watchers } } = this.#options;
+    const { clock, scheduler, loop } = this.#options;
     if (condition()) return Promise.resolve(true);
     return new Promise((resolve) => {
       const check = () => {
@@ -108,12 +108,12 @@ export class TransferBeforeStop {
       };
       const end = () => {
         cancel();
-        watchers.delete(check);
+        loop.removeTurnListener(check);
         resolve(condition());
       };
       const delayMs = Math.max(0, endMs - clock.monotonicMs());
       const cancel = scheduler.after(delayMs, end);
-      watchers.add(check);
+      loop.addTurnListener(check);
     });
   }
 }

@@ -35,7 +35,7 @@ export interface OutboxParts {
 export class Outbox {
   readonly #parts: OutboxParts;
   /** The held messages, in order of `Ready` number. */
-  held: readonly HeldMessages[] = [];
+  #held: readonly HeldMessages[] = [];
   #cachedChecksum:
     | { readonly state: Uint8Array; readonly checksum: number }
     | undefined;
@@ -46,7 +46,7 @@ export class Outbox {
 
   /** Holds `messages` until the `Ready` with this number is durable. */
   hold(number: number, messages: readonly Outgoing[]): void {
-    this.held = [...this.held, { number, messages }];
+    this.#held = [...this.#held, { number, messages }];
   }
 
   /**
@@ -54,8 +54,9 @@ export class Outbox {
    * the current term.
    */
   release(durableNumber: number, term: number): void {
-    const due = this.held.filter(({ number }) => number <= durableNumber);
-    this.held = this.held.filter(({ number }) => number > durableNumber);
+    if (this.#held.length === 0) return;
+    const due = this.#held.filter(({ number }) => number <= durableNumber);
+    this.#held = this.#held.filter(({ number }) => number > durableNumber);
     for (const { messages } of due) {
       for (const message of messages) this.send(message, term);
     }

@@ -50,11 +50,10 @@ export interface ReadBarriersOptions {
 
 /** The pending read barriers of a replica. */
 export class ReadBarriers {
-  /** The number of barriers that have failed. */
-  failedCount = 0;
+  #failedCount = 0;
   readonly #options: ReadBarriersOptions;
   /** The barriers that have not been submitted to Raft yet. */
-  waiting: Barrier[] = [];
+  #waiting: Barrier[] = [];
   #requests = new Map<number, ReadIndexRequest>();
   /**
    * The next request context. Its high bits are random so that contexts do not
@@ -67,6 +66,11 @@ export class ReadBarriers {
   constructor(options: ReadBarriersOptions) {
     this.#options = options;
     this.#context = options.random.nextU32() * CONTEXT_BITS_LOW;
+  }
+
+  /** The number of barriers that have failed. */
+  get failedCount(): number {
+    return this.#failedCount;
   }
 
   /**
@@ -99,14 +103,14 @@ export class ReadBarriers {
           resolve();
         },
         reject: (reason) => {
-          this.failedCount += 1;
+          this.#failedCount += 1;
           end();
           reject(reason);
         },
       };
       if (signal?.aborted) return abort();
       signal?.addEventListener("abort", abort, { once: true });
-      this.waiting.push(barrier);
+      this.#waiting.push(barrier);
       loop.wake();
     });
   }
@@ -121,14 +125,15 @@ export class ReadBarriers {
    * turn.
    */
   submit(raft: Pick<Raft, "readIndex">, nowMs: number): void {
-    const barriers = this.waiting.filter((barrier) => !barrier.isSettled);
-    this.waiting = [];
+    if (this.#waiting.length === 0) return;
+    const barriers = this.#waiting.filter((barrier) => !barrier.isSettled);
+    this.#waiting = [];
     if (barriers.length === 0) return;
     const context = this.#context++;
     const result = raft.readIndex(context, nowMs);
     if (result.ok) this.#requests.set(context, { barriers, sentMs: nowMs });
     else if (result.reason === "no_leader") this.#leaderLost(barriers);
-    else this.waiting.push(...barriers);
+    else this.#waiting.push(...barriers);
     this.#scheduleRetry();
   }
 
@@ -148,7 +153,7 @@ export class ReadBarriers {
   #leaderLost(barriers: readonly Barrier[]): void {
     for (const barrier of barriers) {
       if (barrier.isSettled) continue;
-      if (barrier.freshness === "linearizable") this.waiting.push(barrier);
+      if (barrier.freshness === "linearizable") this.#waiting.push(barrier);
       else barrier.reject(notLeaderError(undefined, "read"));
     }
   }
@@ -163,11 +168,11 @@ export class ReadBarriers {
   /** Rejects all current barriers with `reason`. */
   rejectAll(reason: ProglogError): void {
     const all = [...this.#requests.values()].flatMap((it) => it.barriers);
-    for (const barrier of [...all, ...this.waiting]) {
+    for (const barrier of [...all, ...this.#waiting]) {
       if (!barrier.isSettled) barrier.reject(reason);
     }
     this.#requests.clear();
-    this.waiting = [];
+    this.#waiting = [];
   }
 
   /** Schedules a check for requests to retry and barriers that have expired. */
@@ -184,16 +189,16 @@ export class ReadBarriers {
     for (const [context, { sentMs: askedMs, barriers }] of this.#requests) {
       if (nowMs - askedMs < this.#options.retryMs) continue;
       this.#requests.delete(context);
-      this.waiting.push(...barriers);
+      this.#waiting.push(...barriers);
     }
-    for (const barrier of this.waiting) {
+    for (const barrier of this.#waiting) {
       if (!barrier.isSettled && nowMs >= barrier.deadlineMs) {
         barrier.reject(timeoutError());
       }
     }
-    this.waiting = this.waiting.filter((barrier) => !barrier.isSettled);
+    this.#waiting = this.#waiting.filter((barrier) => !barrier.isSettled);
     if (this.#requests.size > 0) this.#scheduleRetry();
-    if (this.waiting.length > 0) this.#options.loop.wake();
+    if (this.#waiting.length > 0) this.#options.loop.wake();
   }
 }
 

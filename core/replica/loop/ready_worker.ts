@@ -1,19 +1,12 @@
 /**
  * Processes Raft's `Ready` batches in the order that core/raft/ready.ts
- * requires: write, send, apply. Syncs run concurrently with the loop, one at a
- * time, and each covers everything written during the previous one (group
- * commit).
+ * requires: write, send, apply. syncer.ts makes the writes durable.
  */
-import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
-import type { Clock, Scheduler } from "../../env.ts";
 import { isProglogError, outcomeUnknown, ProglogError } from "../../errors.ts";
-import { Histogram } from "../../histogram.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
-import type { Log } from "../../log/log.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type {
-  HardState,
   Persist,
   PersistEntry,
   Proposal as RaftProposal,
@@ -21,7 +14,6 @@ import type {
   Ready,
   Reset,
 } from "../../raft/ready.ts";
-import type { FsyncPolicy } from "../fsync.ts";
 import type { DiskSpace } from "../disk_space.ts";
 import { getElectionTimeoutMs } from "../election_timeout.ts";
 import { notLeaderError } from "../errors.ts";
@@ -30,7 +22,7 @@ import type { StorageReports } from "../storage_reports.ts";
 import type { ReplicaReader } from "../reader.ts";
 import type { PendingRequests } from "../pending_requests.ts";
 import type { Waker } from "../proposals/proposals.ts";
-import type { LocalEntry } from "../proposals/entry_queue.ts";
+import type { LocalEntry } from "../proposals/local_entry.ts";
 import {
   createInternalEntry,
   groupAdjacent,
@@ -39,10 +31,10 @@ import {
   type PendingEntry,
 } from "../stored/entries.ts";
 import type { Recovered } from "../stored/recover.ts";
-import type { StateFile } from "../stored/state_file.ts";
 import type { Leadership, ReplicaOptions } from "../types.ts";
 import { Outbox } from "./outbox.ts";
 import type { SnapshotInstaller } from "./snapshot_installer.ts";
+import { Syncer } from "./syncer.ts";
 
 /** The proposal type that Raft passes through to the log. */
 export type EntryProposal = LocalEntry & RaftProposal;
@@ -76,23 +68,29 @@ export interface ReadyWorkerParts {
 
 /** Performs the writes, sends and state machine updates that Raft requests. */
 export class ReadyWorker {
-  readonly sync: Syncer;
-  readonly outbox: Outbox;
-  /** The total size of the entries written since the replica was opened. */
-  writtenBytes = 0;
+  readonly syncer: Syncer;
+  readonly #outbox: Outbox;
+  #writtenBytes = 0;
   readonly #parts: ReadyWorkerParts;
+  /** The number of the last `Ready` reported to Raft as durable. */
+  #reportedNumber = 0;
   #cancelOutcomeTimer: (() => void) | undefined;
 
   constructor(parts: ReadyWorkerParts) {
     const { options, recovered, loop, onFailure } = parts;
     this.#parts = parts;
-    this.sync = new Syncer({ ...options, ...recovered, loop, onFailure });
-    this.outbox = new Outbox({
+    this.syncer = new Syncer({ ...options, ...recovered, loop, onFailure });
+    this.#outbox = new Outbox({
       ...options,
       ...recovered,
       snapshot: () => this.#snapshot,
       storage: () => parts.reports.outgoing,
     });
+  }
+
+  /** The total size of the entries written since the replica was opened. */
+  get writtenBytes(): number {
+    return this.#writtenBytes;
   }
 
   /**
@@ -112,6 +110,18 @@ export class ReadyWorker {
   /** Cancels the worker's timer. */
   stop(): void {
     this.#cancelOutcomeTimer?.();
+  }
+
+  /**
+   * Tells Raft about completed syncs, and sends the messages that were waiting
+   * for them.
+   */
+  reportDurable(raft: ReplicaRaft, nowMs: number): void {
+    const { durableNumber } = this.syncer;
+    if (durableNumber <= this.#reportedNumber) return;
+    this.#reportedNumber = durableNumber;
+    raft.persisted(durableNumber, nowMs);
+    this.#outbox.release(durableNumber, this.#parts.leadership.term);
   }
 
   /** Rejects all proposals that have not been submitted to Raft. */
@@ -157,7 +167,7 @@ export class ReadyWorker {
       this.#write(raft, ready.number, persist);
     if (isWritten) {
       const { term } = this.#parts.leadership;
-      for (const message of sendNow) this.outbox.send(message, term);
+      for (const message of sendNow) this.#outbox.send(message, term);
       if (sendAfterPersist.length > 0) this.#sendDurable(sendAfterPersist);
     }
     for (const event of ready.events) this.#handle(event);
@@ -170,12 +180,12 @@ export class ReadyWorker {
   }
 
   #sendDurable(messages: Ready["sendAfterPersist"]): void {
-    const { durableNumber, writtenNumber } = this.sync;
+    const { durableNumber, writtenNumber } = this.syncer;
     if (durableNumber < writtenNumber) {
-      return this.outbox.hold(writtenNumber, messages);
+      return this.#outbox.hold(writtenNumber, messages);
     }
     const { term } = this.#parts.leadership;
-    for (const message of messages) this.outbox.send(message, term);
+    for (const message of messages) this.#outbox.send(message, term);
   }
 
   /**
@@ -188,12 +198,8 @@ export class ReadyWorker {
     { hardState, entries }: Persist<EntryProposal>,
   ): boolean {
     const { leadership } = this.#parts;
-    assert(number > this.sync.writtenNumber, "A Ready number was reused");
-    this.sync.writtenNumber = number;
-    if (hardState !== undefined) {
-      leadership.term = hardState.term;
-      this.sync.hardState = hardState;
-    }
+    this.syncer.recordWrite(number, hardState);
+    if (hardState !== undefined) leadership.term = hardState.term;
     try {
       for (let at = 0; at < entries.length;) {
         const written = entries[at]?.kind === "raw"
@@ -309,7 +315,7 @@ export class ReadyWorker {
   }
 
   #countWritten(bytes: number): void {
-    this.writtenBytes += bytes;
+    this.#writtenBytes += bytes;
     this.#parts.options.keptRoom?.onWritten?.(bytes);
   }
 
@@ -356,13 +362,11 @@ export class ReadyWorker {
   #apply(raft: ReplicaRaft, committedIndex: LogIndex): void {
     const { recovered: { pendingEntries }, reader, requests } = this.#parts;
     const { traces } = requests.proposals;
-    const grown = traces.open.length === 0
-      ? pendingEntries.commitTo(committedIndex)
-      : traces.applying(
-        committedIndex,
-        () => pendingEntries.commitTo(committedIndex),
-      );
-    if (reader.waiting.size > 0) reader.wake(grown);
+    const changedLogs = traces.applying(
+      committedIndex,
+      () => pendingEntries.commitTo(committedIndex),
+    );
+    reader.wake(changedLogs);
     raft.applied(committedIndex);
   }
 }
@@ -394,106 +398,4 @@ function invalidEntriesError(
     `Cannot append the leader's entries after entry ${lastIndex}: they do not continue the log (${reason})`,
     { details: { lastIndex, reason } },
   );
-}
-
-interface SyncerOptions {
-  readonly log: Log;
-  readonly stateFile: StateFile;
-  readonly clock: Clock;
-  readonly scheduler: Scheduler;
-  readonly fsync: FsyncPolicy;
-  /** The loop, which is woken when `durableNumber` may have advanced. */
-  readonly loop: Waker;
-  readonly onFailure: (cause: unknown) => void;
-}
-
-/**
- * Syncs the hard state and the log, and tracks durability by `Ready` number.
- *
- * With `--fsync interval` or `never`, the log counts as durable as soon as it
- * is written. A power loss can then lose acknowledged records if it affects all
- * nodes or occurs while there is no leader (see core/raft/lost_entries.ts). The
- * term and vote are always synced.
- */
-class Syncer {
-  /** The distribution of sync durations. */
-  readonly seconds = Histogram.ofSeconds();
-  /** The number of syncs started. */
-  count = 0;
-  /** The number of the last `Ready` that wrote anything. */
-  writtenNumber = 0;
-  /** The number of the last `Ready` whose writes are durable. */
-  durableNumber = 0;
-  /** The duration of the last completed sync. */
-  lastSyncMs = 0;
-  lastStartedMs = -Infinity;
-  readonly #options: SyncerOptions;
-  /** The hard state to save in the next sync. */
-  hardState: HardState | undefined;
-  isRunning = false;
-  #running: Promise<void> = Promise.resolve();
-  #cancelTimer: (() => void) | undefined;
-
-  constructor(options: SyncerOptions) {
-    this.#options = options;
-  }
-
-  /** Starts a sync if there are unsynced writes and no sync is running. */
-  start(): void {
-    if (this.durableNumber >= this.writtenNumber) return;
-    const { log, clock, fsync, loop, onFailure } = this.#options;
-    if (fsync.kind === "interval") this.#syncLogLater(fsync.intervalMs);
-    if (this.isRunning) return;
-    this.count += 1;
-    const { hardState } = this;
-    if (fsync.kind !== "always" && hardState === undefined) {
-      this.durableNumber = this.writtenNumber;
-      return loop.wake();
-    }
-    const startedMs = clock.monotonicMs();
-    const number = this.writtenNumber;
-    this.isRunning = true;
-    this.hardState = undefined;
-    const synced = hardState === undefined
-      ? log.sync()
-      : this.#syncWith(hardState);
-    this.#running = synced.then(() => {
-      this.isRunning = false;
-      this.durableNumber = number;
-      this.lastSyncMs = clock.monotonicMs() - startedMs;
-      this.lastStartedMs = startedMs;
-      this.seconds.observe(this.lastSyncMs / 1_000);
-      loop.wake();
-    }, (cause) => {
-      this.isRunning = false;
-      onFailure(cause);
-    });
-  }
-
-  /** Waits for the running sync and cancels any scheduled one. */
-  async stop(): Promise<void> {
-    await this.#running;
-    this.#cancelTimer?.();
-  }
-
-  async #syncWith(hardState: HardState): Promise<void> {
-    const { log, stateFile, fsync } = this.#options;
-    const results = await Promise.allSettled([
-      stateFile.save(hardState),
-      fsync.kind === "always" ? log.sync() : undefined,
-    ]);
-    for (const result of results) {
-      if (result.status === "rejected") throw result.reason;
-    }
-  }
-
-  /**
-   * Schedules a background sync of the log, unless one is already scheduled.
-   */
-  #syncLogLater(intervalMs: number): void {
-    this.#cancelTimer ??= this.#options.scheduler.after(intervalMs, () => {
-      this.#cancelTimer = undefined;
-      this.#options.log.sync().catch(this.#options.onFailure);
-    });
-  }
 }

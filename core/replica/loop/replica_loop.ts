@@ -67,13 +67,13 @@ export interface LoopParts {
 /** Serializes all access to a replica's Raft node. */
 export class ReplicaLoop {
   /** The callbacks that run after each turn. */
-  readonly watchers = new Set<() => void>();
+  readonly #turnListeners = new Set<() => void>();
   /** The leadership state as of the last turn. */
   readonly leadership: Readonly<Leadership>;
   readonly #deps: LoopOptions;
   readonly #messages: MessageQueue;
   #parts!: LoopParts;
-  raft!: ReplicaRaft;
+  #raft!: ReplicaRaft;
   #calls: Call[] = [];
   #isRunning = false;
   /** Whether another turn has been requested. */
@@ -84,8 +84,6 @@ export class ReplicaLoop {
   /** The number of bytes proposed since the last sync started. */
   #proposedBytes = 0;
   #syncCount = 0;
-  /** The number of the last `Ready` reported to Raft as durable. */
-  #reportedNumber = 0;
   #timer: { readonly atMs: number; readonly cancel: () => void } | undefined;
 
   /** Creates the loop. No turn runs until it is started. */
@@ -95,10 +93,15 @@ export class ReplicaLoop {
     this.#messages = new MessageQueue(deps.options.memory.messages);
   }
 
+  /** The Raft node, for reading its status. Use `call` to change its state. */
+  get raft(): ReplicaRaft {
+    return this.#raft;
+  }
+
   /** Supplies the components and runs the first turn. */
   start(parts: LoopParts): void {
     this.#parts = parts;
-    this.raft = parts.raft;
+    this.#raft = parts.raft;
     this.wake();
   }
 
@@ -110,6 +113,16 @@ export class ReplicaLoop {
     const { role, term } = this.leadership;
     return role === "leader" &&
       this.#parts.pendingEntries.applied.term === term;
+  }
+
+  /** Calls `listener` after each turn, until it is removed. */
+  addTurnListener(listener: () => void): void {
+    this.#turnListeners.add(listener);
+  }
+
+  /** Removes a listener that `addTurnListener` added. */
+  removeTurnListener(listener: () => void): void {
+    this.#turnListeners.delete(listener);
   }
 
   /** Queues a Raft message for the next turn. */
@@ -152,7 +165,7 @@ export class ReplicaLoop {
    */
   replaceRaft(raft: ReplicaRaft, term: Term): void {
     this.#isPaused = false;
-    this.raft = raft;
+    this.#raft = raft;
     this.#deps.leadership.term = term;
   }
 
@@ -172,7 +185,7 @@ export class ReplicaLoop {
    * can be told.
    */
   awaitCommits(): void {
-    if (!this.raft.areCommitsAwaited) this.wake();
+    if (!this.#raft.areCommitsAwaited) this.wake();
   }
 
   /** Stops the loop, drops queued messages and rejects queued calls. */
@@ -205,7 +218,7 @@ export class ReplicaLoop {
       this.#propose();
       await this.#processReadies();
       if (this.#isStopped) return;
-      worker.sync.start();
+      worker.syncer.start();
       this.#notify();
       if (!this.#isWoken) break;
     }
@@ -217,59 +230,44 @@ export class ReplicaLoop {
 
   /** Notifies the components and listeners that a turn has ended. */
   #notify(): void {
-    const { worker, reclaimer, checkpoints, pendingEntries, requests } =
-      this.#parts;
+    const { worker, reclaimer, checkpoints, requests } = this.#parts;
     reclaimer.written(worker.writtenBytes);
-    // An entry that names members may be damaged one day.
-    if (pendingEntries.configurationIndex > checkpoints.configurationIndex) {
-      checkpoints.poll();
-    }
-    const { traces } = requests.proposals;
-    if (traces.open.length > 0) traces.update(this.raft, worker.sync);
-    for (const look of this.watchers) look();
+    checkpoints.pollIfMembershipChanged();
+    requests.proposals.traces.update(this.#raft, worker.syncer);
+    for (const listener of this.#turnListeners) listener();
   }
 
   #takeInputs(): void {
     const { requests, worker, reader } = this.#parts;
-    const { barriers } = requests;
     const { options } = this.#deps;
     const nowMs = options.clock.monotonicMs();
     const isFollower = this.leadership.role !== "leader";
     if (isFollower && !this.#isPaused) {
-      const isAwaited = reader.waiting.size > 0 || requests.isCommitAwaited;
-      if (isAwaited) this.raft.awaitCommits(nowMs);
+      const isAwaited = reader.hasWaiters || requests.isCommitAwaited;
+      if (isAwaited) this.#raft.awaitCommits(nowMs);
     }
-    if (this.#messages.all.length > 0) {
-      const received = this.#messages.takeAll();
-      if (!this.#isPaused) {
-        for (const message of received) this.raft.step(message, nowMs);
-      }
+    const received = this.#messages.takeAll();
+    if (!this.#isPaused) {
+      for (const message of received) this.#raft.step(message, nowMs);
     }
-    const { durableNumber } = worker.sync;
-    if (durableNumber > this.#reportedNumber) {
-      this.#reportedNumber = durableNumber;
-      this.raft.persisted(durableNumber, nowMs);
-      if (worker.outbox.held.length > 0) {
-        worker.outbox.release(durableNumber, this.leadership.term);
-      }
-    }
+    worker.reportDurable(this.#raft, nowMs);
     for (let left = this.#calls.length; left > 0; left--) {
-      this.#calls.shift()?.run(this.raft, nowMs);
+      this.#calls.shift()?.run(this.#raft, nowMs);
     }
     if (this.#isPaused) return;
-    if (nowMs >= this.raft.nextDeadlineMs) this.raft.tick(nowMs);
-    if (barriers.waiting.length > 0) barriers.submit(this.raft, nowMs);
+    if (nowMs >= this.#raft.nextDeadlineMs) this.#raft.tick(nowMs);
+    requests.barriers.submit(this.#raft, nowMs);
   }
 
   async #processReadies({ hasMoreToCome = false } = {}): Promise<void> {
     const { worker } = this.#parts;
     while (!this.#isStopped) {
-      const ready = this.raft.ready({ hasMoreToCome });
+      const ready = this.#raft.ready({ hasMoreToCome });
       if (ready === undefined) return;
       const { reset, truncateFrom } = ready.persist ?? {};
-      if (reset !== undefined) await worker.installSnapshot(this.raft, reset);
+      if (reset !== undefined) await worker.installSnapshot(this.#raft, reset);
       if (truncateFrom !== undefined) await worker.truncateFrom(truncateFrom);
-      worker.processReady(this.raft, ready);
+      worker.processReady(this.#raft, ready);
     }
   }
 
@@ -281,22 +279,22 @@ export class ReplicaLoop {
    */
   #propose(): void {
     const { requests: { proposals }, worker, pendingEntries } = this.#parts;
-    if (proposals.waiting.first === undefined) return;
+    if (proposals.next === undefined) return;
     const nowMs = this.#deps.options.clock.monotonicMs();
-    if (worker.sync.count !== this.#syncCount) {
-      this.#syncCount = worker.sync.count;
+    if (worker.syncer.count !== this.#syncCount) {
+      this.#syncCount = worker.syncer.count;
       this.#proposedBytes = 0;
     }
-    const isInFlight = worker.sync.isRunning ||
+    const isInFlight = worker.syncer.isRunning ||
       (proposals.lastCommitMs < FAST_COMMIT_MS &&
         pendingEntries.lastIndex > pendingEntries.applied.index);
     while (true) {
-      const next = proposals.waiting.first;
+      const next = proposals.next;
       if (next === undefined || (isInFlight && !proposals.isFull)) return;
       const isFull = this.#proposedBytes >= SHARED_SYNC_BYTES_MAX;
       if (isFull && proposals.isShared) return;
       const { sizeBytes } = next;
-      const result = this.raft.propose(next, nowMs);
+      const result = this.#raft.propose(next, nowMs);
       if (result.ok) this.#proposedBytes += sizeBytes;
       if (result.ok) proposals.proposed(result, nowMs);
       else if (result.reason === "not_leader") return worker.rejectQueued();
@@ -306,7 +304,7 @@ export class ReplicaLoop {
 
   #setTimer(): void {
     const { clock, scheduler } = this.#deps.options;
-    const atMs = this.raft.nextDeadlineMs;
+    const atMs = this.#raft.nextDeadlineMs;
     if (this.#isStopped || (this.#timer?.atMs ?? Infinity) <= atMs) return;
     this.#timer?.cancel();
     this.#timer = undefined;
@@ -322,6 +320,7 @@ export class ReplicaLoop {
 
 /** Maximum number of queued messages. */
 const QUEUED_MESSAGES_MAX = 4_096;
+const NO_MESSAGES: readonly Message[] = [];
 
 /**
  * A bounded queue of incoming messages. If it overflows while a truncation or
@@ -329,7 +328,7 @@ const QUEUED_MESSAGES_MAX = 4_096;
  */
 class MessageQueue {
   readonly #budget: { usedBytes: number };
-  all: Message[] = [];
+  #messages: Message[] = [];
   #bytes = 0;
 
   /**
@@ -346,15 +345,16 @@ class MessageQueue {
     // of heartbeats.
     const fits = bytes === 0 ||
       this.#budget.usedBytes + bytes <= MESSAGE_BYTES_MAX;
-    if (this.all.length >= QUEUED_MESSAGES_MAX || !fits) return;
-    this.all.push(message);
+    if (this.#messages.length >= QUEUED_MESSAGES_MAX || !fits) return;
+    this.#messages.push(message);
     this.#bytes += bytes;
     this.#budget.usedBytes += bytes;
   }
 
   takeAll(): readonly Message[] {
-    const taken = this.all;
-    this.all = [];
+    if (this.#messages.length === 0) return NO_MESSAGES;
+    const taken = this.#messages;
+    this.#messages = [];
     this.#budget.usedBytes -= this.#bytes;
     this.#bytes = 0;
     return taken;

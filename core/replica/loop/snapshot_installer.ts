@@ -33,16 +33,20 @@ export interface SnapshotInstallerParts {
 /** Replaces a replica's log and state with a snapshot. */
 export class SnapshotInstaller {
   readonly #parts: SnapshotInstallerParts;
-  /**
-   * Whether a snapshot is being installed, during which the log must not be
-   * read.
-   */
-  isResetting = false;
+  #isResetting = false;
   #isStopped = false;
   #endPause: (() => void) | undefined;
 
   constructor(parts: SnapshotInstallerParts) {
     this.#parts = parts;
+  }
+
+  /**
+   * Whether a snapshot is being installed, during which the log must not be
+   * read.
+   */
+  get isResetting(): boolean {
+    return this.#isResetting;
   }
 
   /**
@@ -67,7 +71,7 @@ export class SnapshotInstaller {
       configurations: [{ index, configuration: reset.configuration }],
       sections: concatBytes(reset.state),
     };
-    this.isResetting = true;
+    this.#isResetting = true;
     await this.#retryWhileFull(() => snapshots.reset(state, space));
     await this.#retryWhileFull(() =>
       space.writeMetadata(SEGMENT_HEADER_BYTES, () => log.resetTo(reset.start))
@@ -75,7 +79,7 @@ export class SnapshotInstaller {
     view.startWith(state);
     view.clearCache();
     pendingEntries.reset(state);
-    this.isResetting = false;
+    this.#isResetting = false;
   }
 
   async #retryWhileFull(run: () => Promise<void>): Promise<void> {

@@ -42,10 +42,15 @@ interface TracedEntry {
 export class EntryTraces {
   readonly #clock: Clock;
   /** The entries being traced. */
-  open: readonly TracedEntry[] = [];
+  #entries: readonly TracedEntry[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
+  }
+
+  /** Whether any entry is being traced. */
+  get isTracing(): boolean {
+    return this.#entries.length > 0;
   }
 
   /** Starts tracing an entry that Raft has just accepted. */
@@ -55,8 +60,11 @@ export class EntryTraces {
     readonly traced: readonly TracedRequest[];
     readonly recordCount: number;
   }): void {
+    if (traced.length === 0) return;
     const [first, ...others] = traced;
-    if (first === undefined || this.open.length >= TRACED_ENTRIES_MAX) return;
+    if (first === undefined || this.#entries.length >= TRACED_ENTRIES_MAX) {
+      return;
+    }
     const span = first.request.begin("entry", {
       startMs: nowMs,
       links: others.map(({ request }) => request.traceparent),
@@ -67,7 +75,7 @@ export class EntryTraces {
       queue.end();
     }
     const entry = { index, span, writtenMs: nowMs, replicateSpans: undefined };
-    this.open = [...this.open, {
+    this.#entries = [...this.#entries, {
       ...entry,
       isDurable: false,
       isApplied: false,
@@ -79,7 +87,8 @@ export class EntryTraces {
    * spans.
    */
   applying<T>(index: LogIndex, apply: () => T): T {
-    const spans = this.open.filter((traced) =>
+    if (!this.isTracing) return apply();
+    const spans = this.#entries.filter((traced) =>
       traced.index <= index && !traced.isApplied
     ).map((traced) => {
       traced.isApplied = true;
@@ -101,9 +110,10 @@ export class EntryTraces {
     raft: { readonly status: RaftStatus },
     { lastStartedMs }: { readonly lastStartedMs: number },
   ): void {
+    if (!this.isTracing) return;
     const { status } = raft;
     if (status.role !== "leader") return this.#abortAll();
-    for (const entry of this.open) {
+    for (const entry of this.#entries) {
       if (!entry.isDurable && status.durableIndex >= entry.index) {
         entry.isDurable = true;
         // There is no `fsync` span if the fsync policy skipped the sync.
@@ -114,7 +124,7 @@ export class EntryTraces {
       updateReplicateSpans(entry, status);
     }
     const cutoffMs = this.#clock.monotonicMs() - TRACE_TIMEOUT_MS;
-    this.open = this.open.filter((entry) => {
+    this.#entries = this.#entries.filter((entry) => {
       const { isDurable, isApplied, replicateSpans, writtenMs } = entry;
       if (isDurable && isApplied && replicateSpans?.size === 0) return false;
       if (writtenMs > cutoffMs) return true;
@@ -129,8 +139,8 @@ export class EntryTraces {
    */
   #abortAll(): void {
     const reason = "this node is no longer the leader";
-    for (const entry of this.open) end(entry, reason);
-    this.open = [];
+    for (const entry of this.#entries) end(entry, reason);
+    this.#entries = [];
   }
 }
 

@@ -49,10 +49,10 @@ interface AppendedRequest extends Accepted {
  */
 export type ProducerCheck =
   | { readonly kind: "new" }
-  | { readonly kind: "queued"; readonly answer: Promise<Accepted> }
+  | { readonly kind: "queued"; readonly result: Promise<Accepted> }
   | { readonly kind: "appended"; readonly request: AppendedRequest }
   | { readonly kind: "committed"; readonly accepted: Accepted }
-  | { readonly kind: "refused"; readonly reason: ProglogError };
+  | { readonly kind: "rejected"; readonly reason: ProglogError };
 
 /** The check result for a request that has not been seen before. */
 export const NEW: ProducerCheck = { kind: "new" };
@@ -143,10 +143,10 @@ export class Producers {
 }
 
 function toDuplicateResult(
-  { entry, mark, result: answer }: PendingRequest,
+  { entry, mark, result }: PendingRequest,
 ): ProducerCheck {
   const { index, term, baseOffset } = entry;
-  if (index === 0 && answer !== undefined) return { kind: "queued", answer };
+  if (index === 0 && result !== undefined) return { kind: "queued", result };
   const offset = baseOffset + mark.relativeOffset;
   const request = { index, term, offset, count: mark.count };
   return { kind: "appended", request };
@@ -163,7 +163,7 @@ function fromTableCheck(
     }
     case "forgotten":
       return {
-        kind: "refused",
+        kind: "rejected",
         reason: new ProglogError(
           "already_exists",
           `Sequence ${producer.sequence} of producer ${producer.id} was appended too long ago to know its offset`,
@@ -181,7 +181,7 @@ function outOfOrder(
   expectedSequence: number,
 ): ProducerCheck {
   return {
-    kind: "refused",
+    kind: "rejected",
     reason: new ProglogError(
       "out_of_order",
       `Cannot append sequence ${sequence} of producer ${id}: ${expectedSequence} comes next`,
@@ -195,7 +195,7 @@ function fenced(
   latest: number,
 ): ProducerCheck {
   return {
-    kind: "refused",
+    kind: "rejected",
     reason: new ProglogError(
       "fenced",
       `Cannot append for producer ${id} in epoch ${epoch}: it has begun epoch ${latest}`,

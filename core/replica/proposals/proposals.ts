@@ -36,14 +36,14 @@ import type { Leadership, ReplicaOptions } from "../types.ts";
 import { EntryTraces } from "./entry_traces.ts";
 import { LimitChanges } from "./limit_changes.ts";
 import { NEW, type ProducerCheck } from "./producers.ts";
+import { EntryQueue } from "./entry_queue.ts";
 import {
   Batch,
   CommandEntry,
   CopiedEntry,
-  EntryQueue,
   type LocalEntry,
   type RecordCopy,
-} from "./entry_queue.ts";
+} from "./local_entry.ts";
 
 /**
  * The number of consecutive bytes after which a log counts as the only one
@@ -76,7 +76,7 @@ export interface ProposalsParts {
   /** The source of the error with which all requests are rejected, if any. */
   readonly fence: {
     readonly failure: ProglogError | undefined;
-    readonly refusal: ProglogError | undefined;
+    readonly error: ProglogError | undefined;
   };
   readonly space: Pick<DiskSpace, "canWriteEntries">;
   readonly reports: Pick<StorageReports, "fullError">;
@@ -94,18 +94,15 @@ export class Proposals {
   readonly limitChanges = new LimitChanges();
   /** The distribution of the time from proposing a batch to committing it. */
   readonly commitSeconds = Histogram.ofSeconds();
-  /** The commit latency of the last batch. */
-  lastCommitMs = Infinity;
+  #lastCommitMs = Infinity;
   /** The total size of the records proposed on this node, per log. */
   readonly proposedBytes = new BytesByLog();
-  /** The number of requests that have not completed. */
-  pendingCount = 0;
-  /** The number of requests that failed or whose outcome is unknown. */
-  failedCount = 0;
+  #pendingCount = 0;
+  #failedCount = 0;
   /** The entries that have not been submitted to Raft yet. */
-  readonly waiting = new EntryQueue();
+  readonly #queue = new EntryQueue();
   /** The total payload size of the queued entries. */
-  #waitingBytes = 0;
+  #queuedBytes = 0;
   /**
    * The log of the last proposed batch, and the bytes proposed for it
    * consecutively.
@@ -119,14 +116,34 @@ export class Proposals {
     this.traces = new EntryTraces(parts.options.clock);
   }
 
+  /** The commit latency of the last batch. */
+  get lastCommitMs(): number {
+    return this.#lastCommitMs;
+  }
+
+  /** The number of requests that have not completed. */
+  get pendingCount(): number {
+    return this.#pendingCount;
+  }
+
+  /** The number of requests that failed or whose outcome is unknown. */
+  get failedCount(): number {
+    return this.#failedCount;
+  }
+
   /** The memory used by the pending proposals of all groups on this node. */
   get pendingBytes(): number {
     return this.#parts.options.memory.proposals.usedBytes;
   }
 
+  /** The queued entry to submit to Raft next, if any. */
+  get next(): LocalEntry | undefined {
+    return this.#queue.first;
+  }
+
   /** Whether enough records are queued to fill an entry. */
   get isFull(): boolean {
-    return this.#waitingBytes >= BATCH_BYTES_TARGET;
+    return this.#queuedBytes >= BATCH_BYTES_TARGET;
   }
 
   /** Whether several logs have been written recently. */
@@ -136,13 +153,13 @@ export class Proposals {
 
   /** Implements `Replica.propose`. */
   propose(proposal: Proposal, logId: LogId): Promise<Accepted> {
-    const refusal = this.#checkAdmission(proposal, logId);
-    if (refusal !== undefined) return Promise.reject(refusal);
+    const error = this.#checkAdmission(proposal, logId);
+    if (error !== undefined) return Promise.reject(error);
     const { producer, expectedOffset } = proposal;
     const isPlain = producer === undefined && expectedOffset === undefined;
     const known = isPlain ? NEW : this.#check(proposal, logId);
     if (known.kind === "new") return this.#enqueue(proposal, logId);
-    const needsConfirmation = known.kind === "refused" &&
+    const needsConfirmation = known.kind === "rejected" &&
       LEADER_DEPENDENT_CODES.has(known.reason.code);
     return needsConfirmation
       ? this.#confirmAndPropose(proposal, logId)
@@ -153,9 +170,9 @@ export class Proposals {
     const { options, fence, reports, leadership, pendingEntries } = this.#parts;
     const { logs, restored } = this.#parts.sections;
     const { appendTimeMs, records } = proposal;
-    const refusal = fence.failure ?? fence.refusal ?? reports.fullError ??
+    const error = fence.error ?? reports.fullError ??
       options.keptRoom?.refusal ?? this.checkCapacity(logId, records.length);
-    if (refusal !== undefined) return refusal;
+    if (error !== undefined) return error;
     const { role, leaderId, term } = leadership;
     if (role !== "leader") return notLeaderError(leaderId);
     // A new leader may not have applied a rename yet, so the name may have
@@ -172,8 +189,7 @@ export class Proposals {
     if (isRestoring !== (appendTimeMs !== undefined)) {
       return restoreStateError(isRestoring);
     }
-    const { ends } = pendingEntries;
-    return ends.unread === undefined ? undefined : ends.checkAppend(logId);
+    return pendingEntries.ends.checkAppend(logId);
   }
 
   /**
@@ -193,7 +209,7 @@ export class Proposals {
     }
     if (pendingBytes < PENDING_BYTES_MAX / 2) return undefined;
     // Apply back-pressure to a log that takes an unfair share of the memory.
-    const bytes = this.waiting.forLog(logId).reduce(
+    const bytes = this.#queue.forLog(logId).reduce(
       (sum, entry) => sum + entry.size,
       0,
     );
@@ -215,7 +231,7 @@ export class Proposals {
       ? NEW
       : pendingEntries.producers.check(producer, logId);
     if (expectedOffset === undefined || known.kind !== "new") return known;
-    const nextOffset = this.waiting.forLog(logId).reduce(
+    const nextOffset = this.#queue.forLog(logId).reduce(
       (next, { recordCount }) => next + recordCount,
       pendingEntries.nextOffset(logId) as number,
     );
@@ -225,7 +241,7 @@ export class Proposals {
       `Cannot append at offset ${expectedOffset}: ${nextOffset} is the next one`,
       { details: { next_offset: nextOffset } },
     );
-    return { kind: "refused", reason };
+    return { kind: "rejected", reason };
   }
 
   #toResult(
@@ -233,10 +249,10 @@ export class Proposals {
   ): Promise<Accepted> {
     switch (known.kind) {
       case "queued":
-        return known.answer;
+        return known.result;
       case "committed":
         return Promise.resolve(known.accepted);
-      case "refused":
+      case "rejected":
         return Promise.reject(known.reason);
       case "appended": {
         const { index, term, offset, count } = known.request;
@@ -260,8 +276,8 @@ export class Proposals {
     await barriers.wait().catch(() => {
       throw fence.failure ?? notLeaderError(undefined);
     });
-    const refusal = this.#checkAdmission(proposal, logId);
-    if (refusal !== undefined) throw refusal;
+    const error = this.#checkAdmission(proposal, logId);
+    if (error !== undefined) throw error;
     const known = this.#check(proposal, logId);
     return await (known.kind === "new"
       ? this.#enqueue(proposal, logId)
@@ -271,27 +287,23 @@ export class Proposals {
   #enqueue(proposal: Proposal, logId: LogId): Promise<Accepted> {
     const { appendTimeMs, producer, records } = proposal;
     const { options: { memory }, pendingEntries, loop } = this.#parts;
-    const last = this.waiting.forLog(logId).at(-1);
-    const fits = last instanceof Batch && last.restoredMs === appendTimeMs &&
-      last.size + records.length <= BATCH_BYTES_TARGET;
+    const last = this.#queue.forLog(logId).at(-1);
+    const fits = last instanceof Batch && last.canAdd(proposal);
     const batch = fits ? last : memory.acquireBatch();
     if (!fits) {
-      batch.owner = this;
-      batch.logId = logId;
-      batch.queue = logId;
-      batch.restoredMs = appendTimeMs;
-      this.waiting.add(batch);
+      batch.open({ owner: this, logId, originalTimeMs: appendTimeMs });
+      this.#queue.add(batch);
     }
     memory.proposals.usedBytes += records.length + REQUEST_OVERHEAD_BYTES;
-    this.pendingCount += 1;
-    this.#waitingBytes += records.length;
-    const answer = batch.add(proposal);
+    this.#pendingCount += 1;
+    this.#queuedBytes += records.length;
+    const result = batch.add(proposal);
     if (producer !== undefined) {
       const mark = batch.marks.at(-1)!;
-      pendingEntries.producers.add({ entry: batch, mark, result: answer });
+      pendingEntries.producers.add({ entry: batch, mark, result });
     }
     loop.wake();
-    return answer;
+    return result;
   }
 
   /**
@@ -300,10 +312,10 @@ export class Proposals {
    */
   execute(command: Command): Promise<CommandResult> {
     const { length } = command.bytes;
-    const refusal = this.#fenceError ?? this.#checkSpace(command) ??
+    const error = this.#parts.fence.error ?? this.#checkSpace(command) ??
       this.#parts.sections.checkCommand(command) ??
       checkCommandCapacity(length, this.pendingBytes) ?? this.#leadershipError;
-    if (refusal !== undefined) return Promise.reject(refusal);
+    if (error !== undefined) return Promise.reject(error);
     const result = this.#enqueueSingle(new CommandEntry(command, this));
     this.limitChanges.track(command, result);
     return result;
@@ -323,14 +335,9 @@ export class Proposals {
    * Proposes a copy of an old entry's records, and resolves when it is applied.
    */
   carry(copy: RecordCopy): Promise<void> {
-    const refusal = this.#fenceError ?? this.#leadershipError;
-    if (refusal !== undefined) return Promise.reject(refusal);
+    const error = this.#parts.fence.error ?? this.#leadershipError;
+    if (error !== undefined) return Promise.reject(error);
     return this.#enqueueSingle(new CopiedEntry(copy, this));
-  }
-
-  get #fenceError(): ProglogError | undefined {
-    const { fence } = this.#parts;
-    return fence.failure ?? fence.refusal;
   }
 
   get #leadershipError(): ProglogError | undefined {
@@ -343,9 +350,9 @@ export class Proposals {
   ): Promise<T> {
     const { options: { memory }, loop } = this.#parts;
     memory.proposals.usedBytes += entry.size + REQUEST_OVERHEAD_BYTES;
-    this.pendingCount += 1;
-    this.#waitingBytes += entry.size;
-    this.waiting.add(entry);
+    this.#pendingCount += 1;
+    this.#queuedBytes += entry.size;
+    this.#queue.add(entry);
     loop.wake();
     return entry.result;
   }
@@ -356,19 +363,18 @@ export class Proposals {
    */
   proposed(point: LogPoint, nowMs: number): void {
     const { pendingEntries, options: { clock } } = this.#parts;
-    const first = this.waiting.shift();
+    const first = this.#queue.shift();
     if (first === undefined) {
       broken("An entry was proposed that was not queued");
     }
-    this.#waitingBytes -= first.size;
-    first.proposedMs = nowMs;
-    first.seal(point, clock.wallMs());
+    this.#queuedBytes -= first.size;
+    first.seal(point, nowMs, clock.wallMs());
     if (!(first instanceof Batch)) return pendingEntries.append(first);
-    first.baseOffset = pendingEntries.nextOffset(first.logId);
+    first.assignOffsets(pendingEntries.nextOffset(first.logId));
     pendingEntries.append(first);
     this.batchRecords.observe(first.recordCount);
     this.proposedBytes.add(first.logId, first.size);
-    if (first.traced.length > 0) this.traces.proposed(first);
+    this.traces.proposed(first);
     if (first.logId !== this.#lastLog) this.#lastLogBytes = 0;
     this.#lastLog = first.logId;
     this.#lastLogBytes += first.size;
@@ -379,8 +385,8 @@ export class Proposals {
    * overtake earlier ones.
    */
   rejectAll(reason: ProglogError): void {
-    const rejected = this.waiting.takeAll();
-    this.#waitingBytes = 0;
+    const rejected = this.#queue.takeAll();
+    this.#queuedBytes = 0;
     for (const entry of rejected) {
       this.#parts.pendingEntries.producers.dropped(entry);
       entry.failed(reason);
@@ -394,16 +400,16 @@ export class Proposals {
   settled(entry: LocalEntry, outcome: "committed" | "failed"): void {
     const { options: { clock, memory } } = this.#parts;
     const { requestCount, size } = entry;
-    if (outcome === "failed") this.failedCount += requestCount;
-    this.pendingCount -= requestCount;
+    if (outcome === "failed") this.#failedCount += requestCount;
+    this.#pendingCount -= requestCount;
     const { proposals } = memory;
     proposals.usedBytes -= size + requestCount * REQUEST_OVERHEAD_BYTES;
     if (proposals.usedBytes < 0) {
       broken("More bytes left the queue than entered");
     }
     if (outcome === "failed" || !(entry instanceof Batch)) return;
-    this.lastCommitMs = clock.monotonicMs() - entry.proposedMs;
-    this.commitSeconds.observe(this.lastCommitMs / 1_000);
+    this.#lastCommitMs = clock.monotonicMs() - entry.proposedMs;
+    this.commitSeconds.observe(this.#lastCommitMs / 1_000);
     memory.releaseBatch(entry);
   }
 }

@@ -121,7 +121,7 @@ export class UnreplayedRanges {
 
   /** Starts checking after each turn, until the state is complete. */
   start(): void {
-    this.#parts.loop.watchers.add(this.check);
+    this.#parts.loop.addTurnListener(this.check);
   }
 
   /**
@@ -129,7 +129,7 @@ export class UnreplayedRanges {
    * abstention.
    */
   readonly check = (): void => {
-    if (this.isEmpty) this.#parts.loop.watchers.delete(this.check);
+    if (this.isEmpty) this.#parts.loop.removeTurnListener(this.check);
     if (this.isEmpty || this.#isRestoring) return;
     const { log, base, onFailure } = this.#parts;
     const left = this.#ranges.filter(({ lastIndex }) =>

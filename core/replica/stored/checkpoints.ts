@@ -39,14 +39,14 @@ export class Checkpoints {
    * The index of the latest configuration in the last checkpoint, or -1 if
    * there is no checkpoint.
    */
-  configurationIndex: number;
+  #configurationIndex: number;
   #writing: Promise<void> | undefined;
   #hinted: LogIndex = logIndex(0);
   #cancelPoll: (() => void) | undefined;
 
   constructor(parts: CheckpointsParts) {
     this.#parts = parts;
-    this.configurationIndex = checkpointedConfigurationIndex(
+    this.#configurationIndex = checkpointedConfigurationIndex(
       parts.replayedFrom,
     );
     this.#hinted = parts.pendingEntries.applied.index;
@@ -64,6 +64,11 @@ export class Checkpoints {
     this.#cancelPoll = scheduler.after(POLL_INTERVAL_MS, () => this.poll());
   }
 
+  /** Writes a checkpoint early if a membership change has been applied. */
+  pollIfMembershipChanged(): void {
+    if (this.#hasMembershipChanged) this.poll();
+  }
+
   /** Updates the commit hint and syncs it. */
   async syncHint(): Promise<void> {
     this.#tryHint();
@@ -74,7 +79,12 @@ export class Checkpoints {
     const { pendingEntries, options } = this.#parts;
     const dueBytes = options.checkpointBytes ?? CHECKPOINT_BYTES_DEFAULT;
     return pendingEntries.appliedBytes - this.#writtenAtBytes >= dueBytes ||
-      pendingEntries.configurationIndex > this.configurationIndex;
+      this.#hasMembershipChanged;
+  }
+
+  get #hasMembershipChanged(): boolean {
+    const { configurationIndex } = this.#parts.pendingEntries;
+    return configurationIndex > this.#configurationIndex;
   }
 
   /**
@@ -119,7 +129,7 @@ export class Checkpoints {
     if (repair.isIncomplete) return;
     const state = pendingEntries.checkpoint();
     this.#writtenAtBytes = pendingEntries.appliedBytes;
-    this.configurationIndex = pendingEntries.configurationIndex;
+    this.#configurationIndex = pendingEntries.configurationIndex;
     await log.sync();
     if (log.durableIndex < state.at.index) return;
     await saveState(disk, { directory, name: CHECKPOINT_NAME }, state);

@@ -20,11 +20,11 @@ export class LogEnds {
    * The end offsets, from segment indexes, of the logs that may end in damaged
    * entries.
    */
-  readonly hidden = new Map<LogId, number>();
+  readonly #hidden = new Map<LogId, number>();
   /** The last damaged range for which no end offsets are known. */
-  unread: DamagedRange | undefined;
+  #unknownRange: DamagedRange | undefined;
   /** The logs whose end is known because they have records after that range. */
-  readonly known = new Set<LogId>();
+  readonly #known = new Set<LogId>();
 
   constructor(logs: Logs) {
     this.#logs = logs;
@@ -35,9 +35,11 @@ export class LogEnds {
    * if it is known.
    */
   checkAppend(logId: LogId): ProglogError | undefined {
-    if (this.unread === undefined || this.known.has(logId)) return undefined;
+    if (this.#unknownRange === undefined || this.#known.has(logId)) {
+      return undefined;
+    }
     const name = this.#logs.get(logId)?.name ?? logId;
-    const damage = describeDamage(this.unread);
+    const damage = describeDamage(this.#unknownRange);
     return new ProglogError(
       "unavailable",
       `Cannot append to the log "${name}": its last records may lie in damaged entries, and no offset is given twice; wait for another node to repair them, run "proglog log repair", or trim them (${damage})`,
@@ -45,10 +47,25 @@ export class LogEnds {
     );
   }
 
+  /** Returns the end offset of a log within damaged entries, or 0 if none. */
+  hiddenEnd(logId: LogId): number {
+    return this.#hidden.get(logId) ?? 0;
+  }
+
+  /** Records that records were appended to a log, which reveals its end. */
+  recordsAppended(logId: LogId): void {
+    if (this.#unknownRange !== undefined) this.#known.add(logId);
+  }
+
+  /** Records that the last records of a log were truncated. */
+  recordsTruncated(logId: LogId): void {
+    this.#hidden.delete(logId);
+  }
+
   /** Whether the end of every log is known. */
   get areAllKnown(): boolean {
-    return this.unread === undefined ||
-      [...this.#logs.ids()].every((logId) => this.known.has(logId));
+    return this.#unknownRange === undefined ||
+      [...this.#logs.ids()].every((logId) => this.#known.has(logId));
   }
 
   /**
@@ -57,12 +74,12 @@ export class LogEnds {
    */
   missed(range: DamagedRange, ends: KnownEnds | undefined): void {
     if (ends === undefined) {
-      this.unread = range;
-      this.known.clear();
+      this.#unknownRange = range;
+      this.#known.clear();
     }
     for (const [logId, end] of ends ?? []) {
-      this.hidden.set(logId, Math.max(end, this.hidden.get(logId) ?? 0));
-      this.known.add(logId);
+      this.#hidden.set(logId, Math.max(end, this.#hidden.get(logId) ?? 0));
+      this.#known.add(logId);
     }
   }
 
@@ -102,7 +119,7 @@ export class LogEnds {
       const log = this.#logs.get(logId);
       if (log === undefined || log.lastIndex > at.index) continue;
       const checkAppend = this.checkAppend(logId);
-      const isLater = (this.unread?.lastIndex ?? 0) > at.index;
+      const isLater = (this.#unknownRange?.lastIndex ?? 0) > at.index;
       if (checkAppend !== undefined && isLater) throw checkAppend;
       const end = Math.max(log.nextOffset, logs.nextOffset(logId) ?? 0);
       logs.raiseNextOffset(
@@ -114,8 +131,8 @@ export class LogEnds {
 
   /** Clears the state after all damaged entries were repaired or dropped. */
   restored(): void {
-    this.hidden.clear();
-    this.unread = undefined;
-    this.known.clear();
+    this.#hidden.clear();
+    this.#unknownRange = undefined;
+    this.#known.clear();
   }
 }

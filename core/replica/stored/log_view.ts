@@ -33,13 +33,17 @@ interface RawRange {
 export class ReplicaLogView implements LogView {
   readonly #log: Log;
   readonly #entries: PendingEntries;
-  start: LogPoint;
+  #start: LogPoint;
   #reads: RawRange[] = [];
 
   constructor(log: Log, base: AppliedState, entries: PendingEntries) {
     this.#log = log;
     this.#entries = entries;
-    this.start = base.at;
+    this.#start = base.at;
+  }
+
+  get start(): LogPoint {
+    return this.#start;
   }
 
   get lastIndex(): LogIndex {
@@ -47,7 +51,7 @@ export class ReplicaLogView implements LogView {
   }
 
   termAt(index: LogIndex): Term | undefined {
-    if (index === this.start.index) return this.start.term;
+    if (index === this.#start.index) return this.#start.term;
     return tryRead(() => {
       const term = this.#log.termAt(index);
       assert(term !== undefined, `Entry ${index} is not in the log`);
@@ -121,7 +125,7 @@ export class ReplicaLogView implements LogView {
 
   /** Moves the start of the log to a new base snapshot. */
   startWith(base: AppliedState): void {
-    this.start = base.at;
+    this.#start = base.at;
   }
 
   /** Performs one read from the engine, which stops at the end of a segment. */

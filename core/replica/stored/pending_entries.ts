@@ -42,14 +42,10 @@ export class PendingEntries {
   readonly producers: Producers;
   readonly #sections: Sections;
   readonly ends: LogEnds;
-  /** The index and term of the last applied entry. */
-  applied: LogPoint;
-  /** The index of the last applied configuration entry. */
-  configurationIndex: LogIndex;
-  /** The index of the last entry, which may not be written yet. */
-  lastIndex: LogIndex;
-  /** The total size of the entries applied since the replica was opened. */
-  appliedBytes = 0;
+  #applied: LogPoint;
+  #configurationIndex: LogIndex;
+  #lastIndex: LogIndex;
+  #appliedBytes = 0;
   /** The unapplied entries, starting at `#head`. Earlier slots are cleared. */
   #tail: (PendingEntry | undefined)[] = [];
   #head = 0;
@@ -74,13 +70,33 @@ export class PendingEntries {
   constructor(state: AppliedState, sections: Sections) {
     this.#sections = sections;
     sections.reset(state.sections);
-    this.applied = state.at;
-    this.lastIndex = state.at.index;
+    this.#applied = state.at;
+    this.#lastIndex = state.at.index;
     this.#sizedFrom = state.at.index + 1;
     this.#configurations = [...state.configurations];
-    this.configurationIndex = lastIndexOf(state.configurations);
+    this.#configurationIndex = lastIndexOf(state.configurations);
     this.producers = new Producers(sections.producers);
     this.ends = new LogEnds(sections.logs);
+  }
+
+  /** The index and term of the last applied entry. */
+  get applied(): LogPoint {
+    return this.#applied;
+  }
+
+  /** The index of the last applied configuration entry. */
+  get configurationIndex(): LogIndex {
+    return this.#configurationIndex;
+  }
+
+  /** The index of the last entry, which may not be written yet. */
+  get lastIndex(): LogIndex {
+    return this.#lastIndex;
+  }
+
+  /** The total size of the entries applied since the replica was opened. */
+  get appliedBytes(): number {
+    return this.#appliedBytes;
   }
 
   /** The configurations in index order, including uncommitted ones. */
@@ -105,17 +121,17 @@ export class PendingEntries {
     const known = this.#nextOffsets.get(logId);
     if (known !== undefined) return known;
     const applied = this.#sections.logs.nextOffset(logId) ?? 0;
-    return Math.max(applied, this.ends.hidden.get(logId) ?? 0) as Offset;
+    return Math.max(applied, this.ends.hiddenEnd(logId)) as Offset;
   }
 
   /** Appends an entry, whose index must follow `lastIndex`. */
   append(entry: PendingEntry): void {
     const { index, logId, recordCount, sizeBytes } = entry;
-    if (index !== this.lastIndex + 1) {
-      broken(`Entry ${index} does not follow ${this.lastIndex}`);
+    if (index !== this.#lastIndex + 1) {
+      broken(`Entry ${index} does not follow ${this.#lastIndex}`);
     }
     this.#tail.push(entry);
-    this.lastIndex = index;
+    this.#lastIndex = index;
     this.#sizes[index % SIZES_MAX] = sizeBytes;
     this.#sizedFrom = Math.max(this.#sizedFrom, index - SIZES_MAX + 1);
     // The requests of local entries were already registered when they were
@@ -124,7 +140,7 @@ export class PendingEntries {
     if (isNew) this.producers.appended(entry);
     if (recordCount > 0 && !entry.isCarried) {
       this.#nextOffsets.set(logId, entry.baseOffset + recordCount as Offset);
-      if (this.ends.unread !== undefined) this.ends.known.add(logId);
+      this.ends.recordsAppended(logId);
     }
     if (entry.configuration !== undefined) {
       const { configuration } = entry;
@@ -140,9 +156,9 @@ export class PendingEntries {
     const { lastIndex, termMin } = range;
     this.ends.missed(range, ends);
     this.#mayHaveMissedLimits ||= range.mayHoldCommand ?? true;
-    this.#missingFrom = Math.min(this.#missingFrom, this.lastIndex + 1);
-    while (this.lastIndex < lastIndex) {
-      const index = logIndex(this.lastIndex + 1);
+    this.#missingFrom = Math.min(this.#missingFrom, this.#lastIndex + 1);
+    while (this.#lastIndex < lastIndex) {
+      const index = logIndex(this.#lastIndex + 1);
       this.append(createNoopEntry({ index, term: termMin }));
     }
     this.#sizedFrom = lastIndex + 1;
@@ -154,19 +170,19 @@ export class PendingEntries {
    */
   truncateFrom(index: LogIndex): void {
     assert(
-      index > this.applied.index,
+      index > this.#applied.index,
       `Cannot truncate entry ${index}: it has been applied`,
     );
-    while (this.lastIndex >= index) {
+    while (this.#lastIndex >= index) {
       const last = this.#tail.pop()!;
       const { logId, baseOffset, recordCount, isCarried } = last;
-      this.lastIndex = logIndex(last.index - 1);
+      this.#lastIndex = logIndex(last.index - 1);
       this.#waitByIndex(last);
       if (last.marks.length > 0) this.producers.dropped(last);
       if (last.configuration !== undefined) this.#configurations.pop();
       if (recordCount === 0 || isCarried) continue;
       this.#nextOffsets.set(logId, baseOffset);
-      this.ends.hidden.delete(logId);
+      this.ends.recordsTruncated(logId);
     }
     this.#sizedFrom = Math.min(this.#sizedFrom, index);
   }
@@ -177,7 +193,7 @@ export class PendingEntries {
    */
   commitTo(index: LogIndex): ReadonlySet<LogId> {
     const changed = new Set<LogId>();
-    while (this.applied.index < index) {
+    while (this.#applied.index < index) {
       const entry = this.#tail[this.#head];
       if (entry === undefined) {
         return broken(`Entry ${index} is committed but not in the log`);
@@ -192,7 +208,7 @@ export class PendingEntries {
       // The callback may recycle a batch, so `entry` must not be used
       // afterwards.
       entry.waiter?.committed(result);
-      if (this.#waiters.size > 0) this.#completeWaiters(this.applied, result);
+      if (this.#waiters.size > 0) this.#completeWaiters(this.#applied, result);
     }
     if (this.#head >= 1_024 || this.#head === this.#tail.length) {
       this.#tail = this.#tail.slice(this.#head);
@@ -212,9 +228,9 @@ export class PendingEntries {
     if (entry.marks.length > 0) this.producers.committed(entry);
     const isLast = this.#nextOffsets.get(logId) === baseOffset + recordCount;
     if (isLast && !entry.isCarried) this.#nextOffsets.delete(logId);
-    if (entry.configuration !== undefined) this.configurationIndex = index;
-    this.applied = { index, term };
-    this.appliedBytes += entry.sizeBytes;
+    if (entry.configuration !== undefined) this.#configurationIndex = index;
+    this.#applied = { index, term };
+    this.#appliedBytes += entry.sizeBytes;
     return result;
   }
 
@@ -279,7 +295,7 @@ export class PendingEntries {
   measure(
     range: { from: LogIndex; to: LogIndex; bytesMax: number },
   ): { to: LogIndex; sizeBytes: number } {
-    if (range.to > this.lastIndex) {
+    if (range.to > this.#lastIndex) {
       broken(`Entry ${range.to} is not in the log`);
     }
     let sizeBytes = 0;
@@ -296,14 +312,14 @@ export class PendingEntries {
   /** Discards all entries and resets the replicated state to a snapshot. */
   reset(state: AppliedState): void {
     this.#tail.forEach((entry) => this.#waitByIndex(entry));
-    this.applied = state.at;
-    this.lastIndex = state.at.index;
+    this.#applied = state.at;
+    this.#lastIndex = state.at.index;
     this.#sizedFrom = state.at.index + 1;
     this.#tail = [];
     this.#head = 0;
     this.#nextOffsets.clear();
     this.#configurations = [...state.configurations];
-    this.configurationIndex = lastIndexOf(state.configurations);
+    this.#configurationIndex = lastIndexOf(state.configurations);
     this.#missingFrom = Infinity;
     this.#mayHaveMissedLimits = false;
     this.#sections.reset(state.sections);
@@ -320,10 +336,10 @@ export class PendingEntries {
     readonly configurations: readonly ConfigurationEntry[];
   }): void {
     const newer = this.#configurations.filter(({ index }) =>
-      index > this.applied.index
+      index > this.#applied.index
     );
     this.#configurations = [...configurations, ...newer];
-    this.configurationIndex = lastIndexOf(configurations);
+    this.#configurationIndex = lastIndexOf(configurations);
     this.#missingFrom = Infinity;
     this.#mayHaveMissedLimits = false;
     this.#sections.reset(sections.encode());
@@ -346,9 +362,9 @@ export class PendingEntries {
   checkpoint(): AppliedState {
     return {
       reason: "checkpoint",
-      at: this.applied,
+      at: this.#applied,
       configurations: this.#configurations.filter((entry) =>
-        entry.index <= this.applied.index
+        entry.index <= this.#applied.index
       ),
       sections: this.#sections.encode(),
     };

@@ -69,11 +69,7 @@ export class Replay {
    * The damaged ranges encountered, whose effects are missing from the state.
    */
   readonly missing: DamagedRange[] = [];
-  /**
-   * Whether the replay has stopped at damage that it may not skip. Continuing
-   * would produce a wrong state.
-   */
-  hasEnded = false;
+  #hasEnded = false;
   readonly #canSkip: (range: DamagedRange) => boolean;
   #at: LogPoint;
 
@@ -93,6 +89,14 @@ export class Replay {
     this.configurations = [...from.configurations];
   }
 
+  /**
+   * Whether the replay has stopped at damage that it may not skip. Continuing
+   * would produce a wrong state.
+   */
+  get hasEnded(): boolean {
+    return this.#hasEnded;
+  }
+
   /** The index and term of the last entry replayed. */
   get at(): LogPoint {
     return this.#at;
@@ -110,7 +114,7 @@ export class Replay {
   }
 
   #applyEntry(entry: Entry): void {
-    if (this.hasEnded) return;
+    if (this.#hasEnded) return;
     const open = toPendingEntry(entry);
     const { index, term, configuration } = open;
     if (configuration !== undefined) {
@@ -122,7 +126,7 @@ export class Replay {
 
   #handleDamage(range: DamagedRange): void {
     const { lastIndex, termMax } = range;
-    this.hasEnded ||= !this.#canSkip(range);
+    this.#hasEnded ||= !this.#canSkip(range);
     this.missing.push(range);
     this.#at = { index: lastIndex, term: termMax };
   }

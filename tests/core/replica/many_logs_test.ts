@@ -7,10 +7,8 @@ import { LOGS } from "../../../core/cluster/logs.ts";
 import { DEFAULT_LOG_ID, type LogId, offset } from "../../../core/ids.ts";
 import { BATCH_BYTES_TARGET } from "../../../core/limits.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
-import {
-  Batch,
-  EntryQueue,
-} from "../../../core/replica/proposals/entry_queue.ts";
+import { EntryQueue } from "../../../core/replica/proposals/entry_queue.ts";
+import { Batch } from "../../../core/replica/proposals/local_entry.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
 import {
   createLog,
@@ -174,7 +172,7 @@ Deno.test("EntryQueue lets a log with much to say wait for the others", () => {
   const waiting = new EntryQueue();
   const add = (logId: number) => {
     const batch = new Batch();
-    batch.queue = logId as LogId;
+    batch.open({ owner: { settled() {} }, logId: logId as LogId });
     const records = new Uint8Array(BATCH_BYTES_TARGET);
     batch.add({ records, count: 1 }).catch(() => undefined);
     waiting.add(batch);

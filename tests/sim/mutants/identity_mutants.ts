@@ -90,9 +90,9 @@ export const IDENTITY_MUTANTS: readonly Mutant[] = [
     name: "acknowledge_behind_the_fence",
     edits: [{
       file: "core/replica/fence.ts",
-      find: "requests.rejectAll(this.refusal, reason.text);",
-      replace: `requests.queue.rejectAll(this.refusal);
-    requests.barriers.rejectAll(this.refusal);`,
+      find: "requests.rejectAll(this.#fencedError, reason.text);",
+      replace: `requests.proposals.rejectAll(this.#fencedError);
+    requests.barriers.rejectAll(this.#fencedError);`,
     }],
     hunters: [test("tests/core/replica/fence_test.ts")],
   },

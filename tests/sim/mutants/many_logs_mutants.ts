@@ -57,8 +57,8 @@ export const MANY_LOGS_MUTANTS: readonly Mutant[] = [
       find:
         `if (!(first instanceof Batch)) return pendingEntries.append(first);`,
       replace: `if (!(first instanceof Batch)) {
-      if (first.isCarried) first.baseOffset = pendingEntries.nextOffset(first.logId);
-      first.isCarried = false;
+      const baseOffset = pendingEntries.nextOffset(first.logId);
+      if (first.isCarried) Object.assign(first, { baseOffset, isCarried: false });
       return pendingEntries.append(first);
     }`,
     }],

@@ -106,7 +106,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     edits: [{
       file: "core/replica/stored/pending_entries.ts",
       find: `      configurations: this.#configurations.filter((entry) =>
-        entry.index <= this.applied.index
+        entry.index <= this.#applied.index
       ),`,
       replace: "      configurations: this.#configurations,",
     }],
@@ -145,7 +145,7 @@ export const REPLICA_MUTANTS: readonly Mutant[] = [
     name: "let_a_new_reader_wait_for_a_heartbeat",
     edits: [{
       file: "core/replica/loop/replica_loop.ts",
-      find: "    if (!this.raft.areCommitsAwaited) this.wake();\n",
+      find: "    if (!this.#raft.areCommitsAwaited) this.wake();\n",
       replace: "",
     }],
     hunters: [test("commit_news_test")],

@@ -55,11 +55,11 @@ Deno.test("EntryTraces gives up a member that is down, and keeps room for later 
     "apply: done",
     "entry: done",
   ]);
-  assert.equal(traces.open.length > 0, true);
+  assert.equal(traces.isTracing, true);
   clock.nowMs += 10_001;
   look();
   assert.equal(ended.at(-1), "replicate: not completed within 10000 ms");
-  assert.equal(traces.open.length, 0);
+  assert.equal(traces.isTracing, false);
 });
 
 Deno.test("EntryTraces ends all steps of a leader that was replaced", () => {
@@ -68,5 +68,5 @@ Deno.test("EntryTraces ends all steps of a leader that was replaced", () => {
   look({ role: "follower" });
   const why = "this node is no longer the leader";
   assert.deepEqual(ended.slice(-2), [`replicate: ${why}`, `entry: ${why}`]);
-  assert.equal(traces.open.length, 0);
+  assert.equal(traces.isTracing, false);
 });

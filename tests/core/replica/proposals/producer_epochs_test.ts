@@ -56,7 +56,7 @@ class World {
     );
     const sequence = this.random.between({ from: 1, to: last.sequence + 2 });
     const known = this.producers.check({ id: ID, epoch, sequence }, logId);
-    const kind = known.kind === "refused" ? known.reason.code : known.kind;
+    const kind = known.kind === "rejected" ? known.reason.code : known.kind;
     const expected = this.#expected({ epoch, sequence }, last);
     assert.equal(
       ["queued", "appended", "committed"].includes(kind) ? "known" : kind,

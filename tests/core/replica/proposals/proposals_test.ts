@@ -31,7 +31,7 @@ function makeProposals(
     pendingEntries,
     sections,
     leadership: { role: "leader", leaderId: "a", term: term(1) },
-    fence: { failure: undefined, refusal: undefined },
+    fence: { failure: undefined, error: undefined },
     space: { canWriteEntries: true },
     reports: { fullError: undefined },
     barriers: { wait: () => Promise.resolve() },
@@ -83,7 +83,7 @@ Deno.test("a batch is used again when it is applied, not when its requests gave 
   };
   const propose = (index: number) => {
     const answer = proposals.propose(proposal, DEFAULT_LOG_ID);
-    const batch = proposals.waiting.first;
+    const batch = proposals.next;
     proposals.proposed({ index: logIndex(index), term: term(1) }, 0);
     return { answer, batch };
   };

@@ -1,0 +1,152 @@
+/**
+ * Makes a replica's writes durable. Syncs run concurrently with the loop, one at
+ * a time, and each covers everything written during the previous one (group
+ * commit).
+ */
+import { assert } from "../../assert.ts";
+import type { Clock, Scheduler } from "../../env.ts";
+import { Histogram } from "../../histogram.ts";
+import type { Log } from "../../log/log.ts";
+import type { HardState } from "../../raft/ready.ts";
+import type { FsyncPolicy } from "../fsync.ts";
+import type { Waker } from "../proposals/proposals.ts";
+import type { StateFile } from "../stored/state_file.ts";
+
+/** The dependencies of `Syncer`. */
+export interface SyncerOptions {
+  readonly log: Log;
+  readonly stateFile: StateFile;
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+  readonly fsync: FsyncPolicy;
+  /** The loop, which is woken when `durableNumber` may have advanced. */
+  readonly loop: Waker;
+  readonly onFailure: (cause: unknown) => void;
+}
+
+/**
+ * Syncs the hard state and the log, and tracks durability by `Ready` number.
+ *
+ * With `--fsync interval` or `never`, the log counts as durable as soon as it
+ * is written. A power loss can then lose acknowledged records if it affects all
+ * nodes or occurs while there is no leader (see core/raft/lost_entries.ts). The
+ * term and vote are always synced.
+ */
+export class Syncer {
+  /** The distribution of sync durations. */
+  readonly seconds = Histogram.ofSeconds();
+  #count = 0;
+  #writtenNumber = 0;
+  #durableNumber = 0;
+  #lastSyncMs = 0;
+  #lastStartedMs = -Infinity;
+  readonly #options: SyncerOptions;
+  /** The hard state to save in the next sync. */
+  #hardState: HardState | undefined;
+  #isRunning = false;
+  #running: Promise<void> = Promise.resolve();
+  #cancelTimer: (() => void) | undefined;
+
+  constructor(options: SyncerOptions) {
+    this.#options = options;
+  }
+
+  /** The number of syncs started. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** The number of the last `Ready` that wrote anything. */
+  get writtenNumber(): number {
+    return this.#writtenNumber;
+  }
+
+  /** The number of the last `Ready` whose writes are durable. */
+  get durableNumber(): number {
+    return this.#durableNumber;
+  }
+
+  /** The duration of the last completed sync. */
+  get lastSyncMs(): number {
+    return this.#lastSyncMs;
+  }
+
+  /** The start time of the last completed sync. */
+  get lastStartedMs(): number {
+    return this.#lastStartedMs;
+  }
+
+  /** Whether a sync is in progress. */
+  get isRunning(): boolean {
+    return this.#isRunning;
+  }
+
+  /**
+   * Records that the `Ready` with this number has writes. Its hard state, if
+   * any, is saved by the next sync.
+   */
+  recordWrite(number: number, hardState: HardState | undefined): void {
+    assert(number > this.#writtenNumber, "A Ready number was reused");
+    this.#writtenNumber = number;
+    if (hardState !== undefined) this.#hardState = hardState;
+  }
+
+  /** Starts a sync if there are unsynced writes and no sync is running. */
+  start(): void {
+    if (this.#durableNumber >= this.#writtenNumber) return;
+    const { log, clock, fsync, loop, onFailure } = this.#options;
+    if (fsync.kind === "interval") this.#syncLogLater(fsync.intervalMs);
+    if (this.#isRunning) return;
+    this.#count += 1;
+    const hardState = this.#hardState;
+    if (fsync.kind !== "always" && hardState === undefined) {
+      this.#durableNumber = this.#writtenNumber;
+      return loop.wake();
+    }
+    const startedMs = clock.monotonicMs();
+    const number = this.#writtenNumber;
+    this.#isRunning = true;
+    this.#hardState = undefined;
+    const synced = hardState === undefined
+      ? log.sync()
+      : this.#syncWith(hardState);
+    this.#running = synced.then(() => {
+      this.#isRunning = false;
+      this.#durableNumber = number;
+      this.#lastSyncMs = clock.monotonicMs() - startedMs;
+      this.#lastStartedMs = startedMs;
+      this.seconds.observe(this.#lastSyncMs / 1_000);
+      loop.wake();
+    }, (cause) => {
+      this.#isRunning = false;
+      onFailure(cause);
+    });
+  }
+
+  /** Waits for the running sync and cancels any scheduled one. */
+  async stop(): Promise<void> {
+    await this.#running;
+    this.#cancelTimer?.();
+  }
+
+  async #syncWith(hardState: HardState): Promise<void> {
+    const { log, stateFile, fsync } = this.#options;
+    const results = await Promise.allSettled([
+      stateFile.save(hardState),
+      fsync.kind === "always" ? log.sync() : undefined,
+    ]);
+    for (const result of results) {
+      if (result.status === "rejected") throw result.reason;
+    }
+  }
+
+  /**
+   * Schedules a background sync of the log, unless one is already scheduled.
+   */
+  #syncLogLater(intervalMs: number): void {
+    this.#cancelTimer ??= this.#options.scheduler.after(intervalMs, () => {
+      this.#cancelTimer = undefined;
+      this.#options.log.sync().catch(this.#options.onFailure);
+    });
+  }
+}

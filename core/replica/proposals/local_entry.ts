@@ -1,0 +1,442 @@
+/**
+ * The kinds of entry that this node proposes: batches of client records,
+ * commands, and copies of records that are carried forward. Each entry also
+ * holds the requests that wait for its outcome.
+ */
+import { assert } from "../../assert.ts";
+import { encodeCommand } from "../../cluster/command_codec.ts";
+import type { Accepted, Proposal } from "../../cluster/proposal.ts";
+import { encodeMarks } from "../../cluster/producer_table.ts";
+import type {
+  Command,
+  CommandResult,
+  ProducerMark,
+} from "../../cluster/replicated_state.ts";
+import { deferred } from "../../deferred.ts";
+import type { ProglogError } from "../../errors.ts";
+import {
+  LOG_START,
+  type LogId,
+  type LogIndex,
+  type LogPoint,
+  NO_LOG,
+  type Offset,
+  offset,
+  type Term,
+} from "../../ids.ts";
+import { BATCH_BYTES_TARGET } from "../../limits.ts";
+import {
+  type Codec,
+  ENTRY_HEADER_BYTES,
+  type NewEntry,
+} from "../../log/entry.ts";
+import { rejectedError } from "../errors.ts";
+import type { EntryWaiter, PendingEntry } from "../stored/entries.ts";
+import type { TracedRequest } from "./entry_traces.ts";
+
+/** The object that accounts for an entry's memory and requests. */
+export interface EntryOwner {
+  /** Called when all requests of the entry have completed. */
+  settled(entry: LocalEntry, outcome: "committed" | "failed"): void;
+}
+
+const NO_BYTES = new Uint8Array(0);
+const NO_MARKS: readonly ProducerMark[] = [];
+const NOT_TRACED: readonly TracedRequest[] = [];
+/**
+ * The initial buffer size of a batch. It is small because many logs may have
+ * one each.
+ */
+const CAPACITY_MIN = 512;
+/**
+ * The size beyond which a buffer grows only as needed: the batch target plus
+ * one typical request.
+ */
+const CAPACITY_TARGET = BATCH_BYTES_TARGET + 64 * 1024;
+/** The approximate encoded size of one producer mark. */
+const MARK_BYTES = 16;
+
+/**
+ * An entry proposed on this node. It notifies its requests when it is committed
+ * or fails.
+ */
+export abstract class LocalEntry implements PendingEntry, EntryWaiter {
+  abstract readonly kind: "data" | "control";
+  /** The key of the entry's queue: its log ID, or a value that no log has. */
+  abstract readonly queue: LogId;
+  /** The size in bytes of the entry's records or command. */
+  abstract readonly size: number;
+  /** The number of requests that wait for the entry. */
+  abstract readonly requestCount: number;
+  abstract readonly logId: LogId;
+  abstract readonly baseOffset: Offset;
+  abstract readonly recordCount: number;
+  abstract readonly isCarried: boolean;
+  abstract readonly codec: Codec;
+  /** The size of the entry in the log. It is an estimate until `seal`. */
+  abstract readonly sizeBytes: number;
+  abstract readonly marks: readonly ProducerMark[];
+  abstract readonly command: Command | undefined;
+  abstract readonly meta: Uint8Array;
+  abstract readonly records: Uint8Array;
+  /** The append time to keep, if the records were first appended earlier. */
+  protected abstract readonly originalTimeMs: number | undefined;
+  readonly configuration = undefined;
+  /** The entry itself, until `PendingEntries` detaches its requests from it. */
+  waiter: EntryWaiter | undefined = this;
+  #point: LogPoint = LOG_START;
+  #proposedMs = 0;
+  #appendTimeMs = 0;
+
+  /** The entry's index, or 0 until `seal`. */
+  get index(): LogIndex {
+    return this.#point.index;
+  }
+
+  /** The entry's term, or 0 until `seal`. */
+  get term(): Term {
+    return this.#point.term;
+  }
+
+  /** The monotonic time at which Raft accepted the entry. */
+  get proposedMs(): number {
+    return this.#proposedMs;
+  }
+
+  /** The wall-clock time that is stored with the entry. */
+  get appendTimeMs(): number {
+    return this.#appendTimeMs;
+  }
+
+  /**
+   * Fixes the entry's index, term and time once Raft has accepted it. Nothing
+   * may be added afterwards.
+   */
+  seal(point: LogPoint, monotonicMs: number, wallMs: number): void {
+    this.#point = point;
+    this.#proposedMs = monotonicMs;
+    this.#appendTimeMs = this.originalTimeMs ?? wallMs;
+  }
+
+  /** Reverses `seal`, so that the object can be reused for another entry. */
+  protected unseal(): void {
+    this.#point = LOG_START;
+    this.waiter = this;
+  }
+
+  abstract committed(result: CommandResult | undefined): void;
+  abstract failed(reason: ProglogError): void;
+}
+
+/** One request in a batch. */
+interface Request {
+  readonly relativeOffset: number;
+  readonly count: number;
+  readonly resolve: (accepted: Accepted) => void;
+  readonly reject: (reason: Error) => void;
+}
+
+/**
+ * Requests to one log that are combined into one entry (group commit). Batches
+ * are pooled and reused.
+ */
+export class Batch extends LocalEntry {
+  readonly kind = "data";
+  readonly isCarried = false;
+  readonly codec = "none";
+  readonly command = undefined;
+  #owner: EntryOwner | undefined;
+  #logId = NO_LOG;
+  #originalTimeMs: number | undefined;
+  #baseOffset = offset(0);
+  /** The reusable buffer. Its first `#size` bytes are the records. */
+  #buffer = new Uint8Array(CAPACITY_MIN);
+  #size = 0;
+  #recordCount = 0;
+  /** The requests, in the order of their records. */
+  #requests: Request[] = [];
+  #marks: ProducerMark[] = [];
+  #traced = NOT_TRACED;
+  /** The encoded marks, or undefined until `seal`. */
+  #meta: Uint8Array | undefined;
+  #records: Uint8Array = NO_BYTES;
+
+  get queue(): LogId {
+    return this.#logId;
+  }
+
+  get logId(): LogId {
+    return this.#logId;
+  }
+
+  get size(): number {
+    return this.#size;
+  }
+
+  get requestCount(): number {
+    return this.#requests.length;
+  }
+
+  get baseOffset(): Offset {
+    return this.#baseOffset;
+  }
+
+  get recordCount(): number {
+    return this.#recordCount;
+  }
+
+  get sizeBytes(): number {
+    return ENTRY_HEADER_BYTES + this.#size +
+      (this.#meta?.length ?? this.#marks.length * MARK_BYTES);
+  }
+
+  get marks(): readonly ProducerMark[] {
+    return this.#marks;
+  }
+
+  get meta(): Uint8Array {
+    return this.#meta ?? NO_BYTES;
+  }
+
+  get records(): Uint8Array {
+    return this.#records;
+  }
+
+  protected get originalTimeMs(): number | undefined {
+    return this.#originalTimeMs;
+  }
+
+  /** The traced requests in the batch. */
+  get traced(): readonly TracedRequest[] {
+    return this.#traced;
+  }
+
+  /** The size of the reusable buffer. */
+  get capacityBytes(): number {
+    return this.#buffer.length;
+  }
+
+  /**
+   * Assigns an empty batch to a log. `originalTimeMs` is set if the records come
+   * from a backup.
+   */
+  open({ owner, logId, originalTimeMs }: {
+    readonly owner: EntryOwner;
+    readonly logId: LogId;
+    readonly originalTimeMs?: number | undefined;
+  }): void {
+    this.#owner = owner;
+    this.#logId = logId;
+    this.#originalTimeMs = originalTimeMs;
+  }
+
+  /** Reports whether a proposal fits in the batch and shares its append time. */
+  canAdd({ appendTimeMs, records }: Proposal): boolean {
+    return appendTimeMs === this.#originalTimeMs &&
+      this.#size + records.length <= BATCH_BYTES_TARGET;
+  }
+
+  /**
+   * Copies a proposal's records into the batch. Resolves when they are
+   * committed.
+   */
+  add(proposal: Proposal): Promise<Accepted> {
+    const relativeOffset = this.#recordCount;
+    const { count, producer, trace, records } = proposal;
+    if (trace !== undefined) {
+      const queue = trace.begin("queue");
+      this.#traced = [...this.#traced, { request: trace, queue }];
+    }
+    const end = this.#size + records.length;
+    if (end > this.#buffer.length) this.#growTo(end);
+    this.#buffer.set(records, this.#size);
+    this.#size = end;
+    this.#recordCount += count;
+    if (producer !== undefined) {
+      const { id: producerId, epoch = 0, sequence } = producer;
+      this.#marks.push({ producerId, epoch, sequence, relativeOffset, count });
+    }
+    return new Promise((resolve, reject) => {
+      const request = { relativeOffset, count, resolve, reject };
+      // With many logs, most batches hold one request. An array literal
+      // allocates no spare capacity.
+      if (this.#requests.length === 0) this.#requests = [request];
+      else this.#requests.push(request);
+    });
+  }
+
+  #growTo(size: number): void {
+    const grown = Math.min(this.#buffer.length * 4, CAPACITY_TARGET);
+    const larger = new Uint8Array(Math.max(size, grown));
+    larger.set(this.#buffer.subarray(0, this.#size));
+    this.#buffer = larger;
+  }
+
+  override seal(point: LogPoint, monotonicMs: number, wallMs: number): void {
+    super.seal(point, monotonicMs, wallMs);
+    this.#records = this.#buffer.subarray(0, this.#size);
+    this.#meta = this.#marks.length === 0 ? NO_BYTES : encodeMarks(this.#marks);
+  }
+
+  /** Assigns consecutive offsets to the records, starting at `baseOffset`. */
+  assignOffsets(baseOffset: Offset): void {
+    this.#baseOffset = baseOffset;
+  }
+
+  /**
+   * Completes all requests in order. They are rejected if the state machine
+   * rejected the entry.
+   */
+  committed(result: CommandResult | undefined): void {
+    if (result?.ok === false) this.#reject(rejectedError(result));
+    else {
+      for (const { relativeOffset, count, resolve } of this.#requests) {
+        resolve({ offset: this.#baseOffset + relativeOffset, count });
+      }
+    }
+    this.#owner?.settled(this, "committed");
+  }
+
+  /** Rejects all requests. */
+  failed(reason: ProglogError): void {
+    this.#reject(reason);
+    this.#owner?.settled(this, "failed");
+  }
+
+  #reject(reason: ProglogError): void {
+    for (const { queue } of this.#traced) queue.end(reason.message);
+    for (const request of this.#requests) request.reject(reason);
+  }
+
+  /** Resets an applied batch for reuse, keeping its buffer. */
+  clear(): void {
+    this.unseal();
+    this.#size = 0;
+    this.#meta = undefined;
+    this.#recordCount = 0;
+    this.#requests = [];
+    this.#marks = [];
+    this.#traced = NOT_TRACED;
+  }
+}
+
+/** An entry that holds exactly one request. */
+abstract class SingleEntry<T> extends LocalEntry {
+  readonly requestCount = 1;
+  readonly marks = NO_MARKS;
+  /** The outcome of the request. */
+  readonly result: Promise<T>;
+  readonly #resolve: (result: T) => void;
+  readonly #reject: (reason: Error) => void;
+  readonly #owner: EntryOwner;
+
+  constructor(owner: EntryOwner) {
+    super();
+    this.#owner = owner;
+    const { promise, resolve, reject } = deferred<T>();
+    this.result = promise;
+    this.#resolve = resolve;
+    this.#reject = reject;
+  }
+
+  get sizeBytes(): number {
+    return ENTRY_HEADER_BYTES + this.meta.length + this.records.length;
+  }
+
+  /** Resolves the request. */
+  protected settle(result: T): void {
+    this.#resolve(result);
+    this.#owner.settled(this, "committed");
+  }
+
+  failed(reason: ProglogError): void {
+    this.#reject(reason);
+    this.#owner.settled(this, "failed");
+  }
+}
+
+/** An entry that holds a command for a section of the replicated state. */
+export class CommandEntry extends SingleEntry<CommandResult> {
+  readonly kind = "control";
+  readonly queue = NO_LOG;
+  readonly logId = NO_LOG;
+  readonly baseOffset = offset(0);
+  readonly recordCount = 0;
+  readonly isCarried = false;
+  readonly codec = "none";
+  readonly records = NO_BYTES;
+  protected readonly originalTimeMs = undefined;
+  readonly command: Command;
+  readonly meta: Uint8Array;
+
+  /** Creates the entry with a copy of the command's bytes. */
+  constructor({ section, bytes }: Command, owner: EntryOwner) {
+    super(owner);
+    this.command = { section, bytes: bytes.slice() };
+    this.meta = encodeCommand(this.command);
+  }
+
+  get size(): number {
+    return this.command.bytes.length;
+  }
+
+  committed(result: CommandResult | undefined): void {
+    assert(result !== undefined, "A command was applied without a result");
+    this.settle(result);
+  }
+}
+
+/** The records and metadata of an entry that is carried forward. */
+export type RecordCopy = Required<
+  Pick<
+    NewEntry,
+    | "logId"
+    | "baseOffset"
+    | "recordCount"
+    | "codec"
+    | "appendTimeMs"
+    | "records"
+  >
+>;
+
+/** The queue key for entries that are carried forward. */
+const COPIES = -1 as LogId;
+
+/**
+ * An entry that carries old records forward, preserving their offsets and
+ * append time.
+ */
+export class CopiedEntry extends SingleEntry<void> {
+  readonly kind = "data";
+  readonly queue = COPIES;
+  readonly isCarried = true;
+  readonly command = undefined;
+  readonly meta = NO_BYTES;
+  readonly logId: LogId;
+  readonly baseOffset: Offset;
+  readonly recordCount: number;
+  readonly codec: Codec;
+  readonly records: Uint8Array;
+  protected readonly originalTimeMs: number;
+
+  constructor(copy: RecordCopy, owner: EntryOwner) {
+    super(owner);
+    this.logId = copy.logId;
+    this.baseOffset = copy.baseOffset;
+    this.recordCount = copy.recordCount;
+    this.codec = copy.codec;
+    this.records = copy.records;
+    this.originalTimeMs = copy.appendTimeMs;
+  }
+
+  get size(): number {
+    return this.records.length;
+  }
+
+  /**
+   * Completes the request, even if the log has been deleted in the meantime.
+   */
+  committed(): void {
+    this.settle();
+  }
+}

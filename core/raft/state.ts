@@ -3,6 +3,7 @@
  * queuing messages, resetting timers and changing role. The protocol logic is
  * in election.ts, follower.ts, candidate.ts and leader.ts.
  */
+import { assert } from "../assert.ts";
 import type { Random } from "../env.ts";
 import { type LogIndex, logIndex, type LogPoint, type Term } from "../ids.ts";
 import type { RaftConfig } from "./config.ts";
@@ -252,6 +253,11 @@ export function setHardState(
   hard: { term: Term; votedFor: NodeId | undefined },
 ): void {
   if (state.term === hard.term && state.votedFor === hard.votedFor) return;
+  assert(hard.term >= state.term, "The term must not decrease");
+  assert(
+    hard.term > state.term || state.votedFor === undefined,
+    "A vote must not change within a term",
+  );
   state.term = hard.term;
   state.votedFor = hard.votedFor;
   state.isHardStateDirty = true;

@@ -5,6 +5,7 @@
  * records that pin a segment. This file never changes the start offset of a
  * log.
  */
+import { assert } from "../assert.ts";
 import type { AppliedState } from "../cluster/applied_state.ts";
 import type { Sections } from "../cluster/sections.ts";
 import { isProglogError } from "../errors.ts";
@@ -268,6 +269,10 @@ export class SegmentReclaimer {
     return this.#serialize(async () => {
       const index = logIndex(plan() - 1);
       if (index <= snapshots.current.at.index) return;
+      assert(
+        index <= pendingEntries.applied.index,
+        `Cannot drop entry ${index}: it has not been applied`,
+      );
       // The trims and copies that make these entries dead must survive a power
       // loss here, whatever the fsync policy.
       if (log.durableIndex < pendingEntries.applied.index) await log.sync();
@@ -315,6 +320,10 @@ export class SegmentReclaimer {
       pendingEntries.startAfter(index);
       missing.check();
     });
+    assert(
+      index <= snapshots.current.at.index,
+      `Cannot drop entry ${index}: no durable snapshot covers it`,
+    );
     await log.dropBefore(logIndex(index + 1));
     // Let the reserve claim the freed space before another program can.
     this.#parts.space.check();

@@ -2,6 +2,7 @@
  * Sends Raft's outgoing messages. Attaches the entries or snapshot data that
  * they refer to, and holds back messages that must wait for a sync.
  */
+import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import { crc32 } from "../../crc32.ts";
 import type { LogIndex } from "../../ids.ts";
@@ -46,6 +47,10 @@ export class Outbox {
 
   /** Holds `messages` until the `Ready` with this number is durable. */
   hold(number: number, messages: readonly Outgoing[]): void {
+    assert(
+      number >= (this.#held.at(-1)?.number ?? 0),
+      "Messages must be held in order of their Ready numbers",
+    );
     this.#held = [...this.#held, { number, messages }];
   }
 

@@ -2,6 +2,7 @@
  * Processes Raft's `Ready` batches in the order that core/raft/ready.ts
  * requires: write, send, apply. syncer.ts makes the writes durable.
  */
+import { assert, broken } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import { isProglogError, outcomeUnknown, ProglogError } from "../../errors.ts";
 import { type LogIndex, logIndex } from "../../ids.ts";
@@ -151,6 +152,10 @@ export class ReadyWorker {
    */
   async truncateFrom(index: LogIndex): Promise<void> {
     const { recovered: { log, view, pendingEntries } } = this.#parts;
+    assert(
+      index > pendingEntries.applied.index && index > view.start.index,
+      `Cannot truncate entry ${index}: it has been applied`,
+    );
     await log.truncateFrom(index);
     view.clearCache();
     pendingEntries.truncateFrom(index);
@@ -166,6 +171,7 @@ export class ReadyWorker {
     const isWritten = persist === undefined ||
       this.#write(raft, ready.number, persist);
     if (isWritten) {
+      this.#checkInvariants(committedIndex);
       const { term } = this.#parts.leadership;
       for (const message of sendNow) this.#outbox.send(message, term);
       if (sendAfterPersist.length > 0) this.#sendDurable(sendAfterPersist);
@@ -176,7 +182,37 @@ export class ReadyWorker {
     if (isWritten && committedIndex > pendingEntries.applied.index) {
       this.#apply(raft, committedIndex);
     }
-    for (const state of ready.readStates) requests.barriers.complete(state);
+    for (const state of ready.readStates) {
+      assert(
+        !state.ok || state.index <= pendingEntries.applied.index,
+        "A read was released before its index was applied",
+      );
+      requests.barriers.complete(state);
+    }
+  }
+
+  /**
+   * Asserts that the log and the in-memory state agree after the writes of a
+   * `Ready`, before any of its messages is sent or its entries are applied.
+   */
+  #checkInvariants(committedIndex: LogIndex): void {
+    const { log, view, pendingEntries } = this.#parts.recovered;
+    const { lastIndex, durableIndex } = log;
+    const appliedIndex = pendingEntries.applied.index;
+    if (appliedIndex > committedIndex || committedIndex > lastIndex) {
+      broken(
+        `Expected applied ${appliedIndex} <= committed ${committedIndex} <= last ${lastIndex}`,
+      );
+    }
+    assert(
+      durableIndex <= lastIndex,
+      "The durable index is past the log's end",
+    );
+    assert(view.start.index <= lastIndex, "The base is past the log's end");
+    assert(
+      pendingEntries.lastIndex === lastIndex,
+      "The pending entries do not end where the log ends",
+    );
   }
 
   #sendDurable(messages: Ready["sendAfterPersist"]): void {

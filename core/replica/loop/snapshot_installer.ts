@@ -4,6 +4,7 @@
  * installation that a crash interrupted (see stored/recover.ts). On a full disk
  * the installer waits for space, since the replica cannot proceed without it.
  */
+import { assert } from "../../assert.ts";
 import { concatBytes } from "../../bytes.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Scheduler } from "../../env.ts";
@@ -65,6 +66,11 @@ export class SnapshotInstaller {
   async install(reset: Reset): Promise<void> {
     const { log, view, pendingEntries, snapshots, space } = this.#parts;
     const { index } = reset.start;
+    assert(!this.#isResetting, "A snapshot is already being installed");
+    assert(
+      index > pendingEntries.applied.index,
+      `The snapshot at ${index} is not ahead of the applied state`,
+    );
     const state: AppliedState = {
       reason: "reset",
       at: reset.start,

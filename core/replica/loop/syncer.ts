@@ -112,6 +112,7 @@ export class Syncer {
       : this.#syncWith(hardState);
     this.#running = synced.then(() => {
       this.#isRunning = false;
+      assert(number > this.#durableNumber, "Syncs completed out of order");
       this.#durableNumber = number;
       this.#lastSyncMs = clock.monotonicMs() - startedMs;
       this.#lastStartedMs = startedMs;

@@ -113,6 +113,7 @@ export abstract class LocalEntry implements PendingEntry, EntryWaiter {
    * may be added afterwards.
    */
   seal(point: LogPoint, monotonicMs: number, wallMs: number): void {
+    assert(this.index === 0, "An entry was proposed twice");
     this.#point = point;
     this.#proposedMs = monotonicMs;
     this.#appendTimeMs = this.originalTimeMs ?? wallMs;
@@ -241,6 +242,7 @@ export class Batch extends LocalEntry {
    * committed.
    */
   add(proposal: Proposal): Promise<Accepted> {
+    assert(this.index === 0, "A request was added to a sealed batch");
     const relativeOffset = this.#recordCount;
     const { count, producer, trace, records } = proposal;
     if (trace !== undefined) {
@@ -288,6 +290,7 @@ export class Batch extends LocalEntry {
    * rejected the entry.
    */
   committed(result: CommandResult | undefined): void {
+    assert(this.index > 0, "A batch was acknowledged before it was proposed");
     if (result?.ok === false) this.#reject(rejectedError(result));
     else {
       for (const { relativeOffset, count, resolve } of this.#requests) {

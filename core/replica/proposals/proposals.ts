@@ -5,7 +5,7 @@
  * its proposals complete when that entry's outcome is known.
  */
 import type { Sections } from "../../cluster/sections.ts";
-import { broken } from "../../assert.ts";
+import { assert } from "../../assert.ts";
 import { freesSpace } from "../../cluster/logs.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";
 import type { Command, CommandResult } from "../../cluster/replicated_state.ts";
@@ -364,9 +364,7 @@ export class Proposals {
   proposed(point: LogPoint, nowMs: number): void {
     const { pendingEntries, options: { clock } } = this.#parts;
     const first = this.#queue.shift();
-    if (first === undefined) {
-      broken("An entry was proposed that was not queued");
-    }
+    assert(first !== undefined, "An entry was proposed that was not queued");
     this.#queuedBytes -= first.size;
     first.seal(point, nowMs, clock.wallMs());
     if (!(first instanceof Batch)) return pendingEntries.append(first);
@@ -404,9 +402,8 @@ export class Proposals {
     this.#pendingCount -= requestCount;
     const { proposals } = memory;
     proposals.usedBytes -= size + requestCount * REQUEST_OVERHEAD_BYTES;
-    if (proposals.usedBytes < 0) {
-      broken("More bytes left the queue than entered");
-    }
+    assert(proposals.usedBytes >= 0, "More bytes left the queue than entered");
+    assert(this.#pendingCount >= 0, "A request was completed twice");
     if (outcome === "failed" || !(entry instanceof Batch)) return;
     this.#lastCommitMs = clock.monotonicMs() - entry.proposedMs;
     this.commitSeconds.observe(this.#lastCommitMs / 1_000);

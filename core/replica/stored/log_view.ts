@@ -125,6 +125,10 @@ export class ReplicaLogView implements LogView {
 
   /** Moves the start of the log to a new base snapshot. */
   startWith(base: AppliedState): void {
+    assert(
+      base.at.index >= this.#start.index,
+      "The start of the log must not move backward",
+    );
     this.#start = base.at;
   }
 

@@ -139,6 +139,12 @@ export class PendingEntries {
     const isNew = entry.marks.length > 0 && entry.waiter === undefined;
     if (isNew) this.producers.appended(entry);
     if (recordCount > 0 && !entry.isCarried) {
+      // Only local entries are asserted: a peer's bytes are not trusted.
+      assert(
+        entry.waiter === undefined ||
+          entry.baseOffset >= (this.#nextOffsets.get(logId) ?? 0),
+        "An offset was assigned twice",
+      );
       this.#nextOffsets.set(logId, entry.baseOffset + recordCount as Offset);
       this.ends.recordsAppended(logId);
     }
@@ -198,6 +204,10 @@ export class PendingEntries {
       if (entry === undefined) {
         return broken(`Entry ${index} is committed but not in the log`);
       }
+      assert(
+        entry.index === this.#applied.index + 1,
+        "Entries must be applied in index order",
+      );
       this.#tail[this.#head] = undefined;
       this.#head += 1;
       if (entry.recordCount > 0 && !entry.isCarried) changed.add(entry.logId);

@@ -4,6 +4,7 @@
  * leaves either the old start or the new one. Changes run one at a time, and a
  * change that a newer snapshot has overtaken does nothing.
  */
+import { assert } from "../../assert.ts";
 import type { AppliedState } from "../../cluster/applied_state.ts";
 import type { Sections } from "../../cluster/sections.ts";
 import type { Disk, Scheduler } from "../../env.ts";
@@ -182,6 +183,10 @@ export class SnapshotStore {
 
   async #save(state: AppliedState, space: DiskSpace): Promise<void> {
     const { disk, directory } = this.#options;
+    assert(
+      state.at.index >= this.#base.at.index,
+      "The base snapshot must not move backward",
+    );
     await space.writeMetadata(
       state.sections.length,
       () => saveState(disk, { directory, name: BASE_NAME }, state),

@@ -15,6 +15,7 @@
  * Any intact slot is therefore at least as new as the last state that a peer
  * saw.
  */
+import { assert } from "../../assert.ts";
 import { allocateWindow } from "../../bytes.ts";
 import { replaceFileDurably } from "../../directories.ts";
 import type { Disk, DiskFile } from "../../env.ts";
@@ -140,6 +141,13 @@ export class StateFile {
    * Rejects with `disk_failed`, after which the file's contents are unknown.
    */
   async save(hardState: HardState): Promise<void> {
+    const { term, votedFor } = this.#hardState;
+    assert(hardState.term >= term, "The stored term must not decrease");
+    assert(
+      hardState.term > term || votedFor === undefined ||
+        hardState.votedFor === votedFor,
+      "The stored vote must not change within a term",
+    );
     await this.#write(hardState, SLOT_POSITIONS);
   }
 

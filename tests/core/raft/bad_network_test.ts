@@ -1,7 +1,7 @@
 /**
- * Leaders behind a bad network: where one machine loses packets, a sound one leads
- * before long; where the network is slow, or bad for all, leaders stay. Minutes of
- * writes by seed, over connections as agents have them.
+ * Tests leadership on lossy networks. If one node loses packets, a healthy node
+ * soon takes over. If the network is merely slow, or equally bad for all nodes,
+ * the leader stays. Each run simulates a minute of writes over TCP-like links.
  */
 import assert from "node:assert/strict";
 import type { LogIndex } from "../../../core/ids.ts";
@@ -17,9 +17,9 @@ const FAST = { from: 1, to: 5 };
 interface Network {
   readonly delayMs: { readonly from: number; readonly to: number };
   readonly loss: number;
-  /** Who loses packets, once a leader is there. */
+  /** Which nodes lose packets once a leader is elected. */
   readonly at: "leader" | "all";
-  /** The majority is the leader and the other follower. */
+  /** Whether one follower is down, so that the quorum needs the other. */
   readonly isOneFollowerDead?: boolean;
 }
 
@@ -27,7 +27,7 @@ interface Minute {
   /** The longest time without a committed write. */
   readonly gapMs: number;
   readonly leaderCount: number;
-  /** For how long the first leader led. */
+  /** How long the first leader stayed in office. */
   readonly firstLedMs: number;
 }
 
@@ -54,7 +54,9 @@ function leadForAMinute(seed: number, network: Network): Minute {
   return writes.report(first);
 }
 
-/** A client that writes to whoever leads. */
+/**
+ * A client that keeps writing to the current leader and measures availability.
+ */
 class Writes {
   readonly #cluster: TimedCluster;
   readonly #ledMs = new Map<string, number>();
@@ -120,7 +122,7 @@ function most(runs: readonly Minute[], fact: keyof Minute): number {
   return Math.max(...runs.map((run) => run[fact]));
 }
 
-Deno.test("a leader that loses 30 % of its packets leaves the lead to a sound node, and does not get it back", () => {
+Deno.test("a leader that loses 30% of its packets is replaced by a healthy node for good", () => {
   const runs = minutes({ delayMs: FAST, loss: 0.3, at: "leader" });
   assert.ok(most(runs, "gapMs") < 2_500, `${most(runs, "gapMs")} ms`);
   assert.equal(most(runs, "leaderCount"), 2);
@@ -128,17 +130,17 @@ Deno.test("a leader that loses 30 % of its packets leaves the lead to a sound no
 });
 
 const STEADY: Record<string, Network> = {
-  "whose answers take 300 ms": {
+  "with 300 ms round trips": {
     delayMs: { from: 140, to: 160 },
     loss: 0,
     at: "all",
   },
-  "where each message takes up to 250 ms": {
+  "with delays of up to 250 ms": {
     delayMs: { from: 1, to: 250 },
     loss: 0,
     at: "all",
   },
-  "that is slow and jittery, while a follower is dead": {
+  "with high jitter while a follower is down": {
     delayMs: { from: 1, to: 300 },
     loss: 0,
     at: "all",
@@ -148,12 +150,12 @@ const STEADY: Record<string, Network> = {
 };
 
 for (const [network, facts] of Object.entries(STEADY)) {
-  Deno.test(`a leader keeps its place on a network ${network}`, () => {
+  Deno.test(`the leader stays in place on a network ${network}`, () => {
     assert.equal(most(minutes(facts), "leaderCount"), 1);
   });
 }
 
-Deno.test("leaders do not resign in circles where everybody loses 30 % of the packets", () => {
+Deno.test("leadership does not flap when every node loses 30% of its packets", () => {
   const runs = minutes({ delayMs: FAST, loss: 0.3, at: "all" });
   assert.ok(most(runs, "leaderCount") <= 10, `${most(runs, "leaderCount")}`);
 });

@@ -1,4 +1,4 @@
-/** How fast a follower that lacks much is fed, while clients write. */
+/** Tests the throttling of catch-up replication while clients are writing. */
 import assert from "node:assert/strict";
 import { logIndex } from "../../../core/ids.ts";
 import { admitCatchUp } from "../../../core/raft/replication.ts";
@@ -24,14 +24,19 @@ function newLeader(): Leader {
   return { throttle, uncommitted: [] };
 }
 
-/** A client writes; it waits until `uncommitted` is empty again. */
+/**
+ * Records a client write, which stays pending until `uncommitted` is cleared.
+ */
 function write(leader: Leader, sizeBytes: number, sinceMs: number): void {
   leader.uncommitted.push({ index: logIndex(1), sizeBytes, sinceMs });
   leader.throttle.writtenMs = sinceMs;
   leader.throttle.writtenBytes += sizeBytes;
 }
 
-/** Feeds all that the rule allows in a second, with a write in each millisecond. */
+/**
+ * Returns the number of 1 MiB appends admitted in one second, with one write
+ * per millisecond.
+ */
 function fedInASecond(writtenBytes: number): number {
   const leader = newLeader();
   let fed = 0;
@@ -43,7 +48,7 @@ function fedInASecond(writtenBytes: number): number {
   return fed;
 }
 
-Deno.test("admitCatchUp() is always true while nobody writes", () => {
+Deno.test("admitCatchUp() does not throttle while no client is writing", () => {
   const leader = newLeader();
   for (let at = 0; at < 100; at++) assert.ok(admitCatchUp(leader, MIB, 0));
   write(leader, 128, 0);
@@ -53,17 +58,17 @@ Deno.test("admitCatchUp() is always true while nobody writes", () => {
   assert.ok(admitCatchUp(leader, MIB, 101));
 });
 
-Deno.test("admitCatchUp() leaves a pause between two appends while clients write", () => {
+Deno.test("admitCatchUp() spaces out appends while clients are writing", () => {
   const fed = fedInASecond(128);
   assert.ok(fed >= 20 && fed <= 50, `${fed} MiB`);
 });
 
-Deno.test("admitCatchUp() gives a follower more than is written", () => {
+Deno.test("admitCatchUp() admits more bytes than clients write", () => {
   const fed = fedInASecond(MIB / 4);
   assert.ok(fed >= 2 * 1_000 / 4, `${fed} MiB`);
 });
 
-Deno.test("admitCatchUp() is true where writes wait for that follower", () => {
+Deno.test("admitCatchUp() stops throttling when writes are stalled", () => {
   const leader = newLeader();
   write(leader, 128, 1_000);
   assert.ok(admitCatchUp(leader, MIB, 1_000));

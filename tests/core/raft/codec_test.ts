@@ -1,6 +1,6 @@
 /**
- * Messages as bytes: what is encoded is decoded, and damaged bytes are either
- * another valid message or `corrupt`, never anything else.
+ * Tests the wire format of Raft messages: every message round-trips, and
+ * damaged bytes either decode to another valid message or throw `corrupt`.
  */
 import assert from "node:assert/strict";
 import { concatBytes } from "../../../core/bytes.ts";
@@ -26,7 +26,7 @@ import { fc } from "../../support/property.ts";
 
 const ENTRY_SIZE_BYTES = 3;
 const numbers = fc.maxSafeNat();
-/** Terms, indexes and rounds end before the numbers do. */
+/** Terms, indexes and rounds, which are limited to 2^48. */
 const counts = fc.maxSafeNat().map((number) => Math.floor(number / 32));
 const indexes = counts.map(logIndex);
 const terms = counts.map(term);
@@ -86,13 +86,13 @@ const plain = fc.tuple(envelopes, bodies).map(([envelope, body]) =>
   ({ ...envelope, ...body }) as Message & Outgoing
 );
 
-Deno.test("decodeMessage() gives back what encodeMessage() got", () => {
+Deno.test("decodeMessage() round-trips encodeMessage()", () => {
   fc.assert(fc.property(plain, (message) => {
     assert.deepEqual(decode(encodeMessage(message)), message);
   }));
 });
 
-Deno.test("decodeMessage() gives back entries as the raw bytes they were", () => {
+Deno.test("decodeMessage() preserves the raw bytes of entries", () => {
   const counts = fc.nat({ max: 5 });
   fc.assert(fc.property(envelopes, counts, (envelope, count) => {
     const entries = Array.from({ length: count }, (_, at) => entry(8 + at));
@@ -118,7 +118,7 @@ Deno.test("decodeMessage() gives back entries as the raw bytes they were", () =>
   }));
 });
 
-Deno.test("decodeMessage() gives back a chunk of the state", () => {
+Deno.test("decodeMessage() round-trips a snapshot chunk", () => {
   const { message, attachment } = snapshotOf(new Uint8Array([1, 2, 3]));
   const { chunkBytesMax: _, ...head } = message;
   const { chunk, stateSizeBytes, stateChecksum } = attachment;
@@ -128,7 +128,7 @@ Deno.test("decodeMessage() gives back a chunk of the state", () => {
   );
 });
 
-Deno.test("decodeMessage() answers damaged bytes with corrupt or another message", () => {
+Deno.test("decodeMessage() either decodes a damaged message or throws corrupt", () => {
   const damage = fc.record({ at: fc.nat(), to: fc.nat({ max: 255 }) });
   fc.assert(fc.property(plain, damage, (message, { at, to }) => {
     const bytes = concatBytes(encodeMessage(message));
@@ -137,7 +137,7 @@ Deno.test("decodeMessage() answers damaged bytes with corrupt or another message
   }));
 });
 
-Deno.test("decodeMessage() refuses terms, indexes and rounds that no count leads to", () => {
+Deno.test("decodeMessage() rejects terms, indexes and rounds above the limit", () => {
   const absurd = 2 ** 48 + 1;
   const envelope = { group: "l", from: "a", to: "b", term: term(3) };
   const rows: Outgoing[] = [
@@ -185,7 +185,7 @@ Deno.test("heartbeats and their responses carry a storage report after the field
   }));
 });
 
-Deno.test("decodeMessage() answers every truncation with corrupt", () => {
+Deno.test("decodeMessage() throws corrupt for every truncated message", () => {
   fc.assert(fc.property(plain, (message) => {
     const bytes = concatBytes(encodeMessage(message));
     for (let length = 0; length < bytes.length; length++) {
@@ -197,7 +197,7 @@ Deno.test("decodeMessage() answers every truncation with corrupt", () => {
   }));
 });
 
-Deno.test("decodeMessage() takes any bytes without any other error", () => {
+Deno.test("decodeMessage() throws only corrupt for arbitrary bytes", () => {
   fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
     onlyCorrupt(() => decodeMessage(bytes, parse));
     bytes.set([2, 1 + (bytes[1] ?? 0) % 14].slice(0, bytes.length));
@@ -208,17 +208,17 @@ Deno.test("decodeMessage() takes any bytes without any other error", () => {
 const badAppends: Readonly<Record<string, readonly ReceivedEntry[]>> = {
   "entries that do not follow prevIndex": [entry(9)],
   "entries with a gap": [entry(8), entry(10)],
-  "an entry of a later term than the message": [
+  "an entry with a higher term than the message": [
     { ...entry(8), raw: new Uint8Array([8, 10, 0]) },
   ],
-  "terms that fall": [entry(8), {
+  "entries with decreasing terms": [entry(8), {
     ...entry(9),
     raw: new Uint8Array([9, 3, 0]),
   }],
 };
 
 for (const [name, entries] of Object.entries(badAppends)) {
-  Deno.test(`decodeMessage() refuses ${name}`, () => {
+  Deno.test(`decodeMessage() rejects ${name}`, () => {
     const message = {
       kind: "append" as const,
       group: "default",
@@ -237,7 +237,7 @@ for (const [name, entries] of Object.entries(badAppends)) {
   });
 }
 
-Deno.test("decodeMessage() leaves out what a later version says", () => {
+Deno.test("decodeMessage() ignores trailing fields and kinds from later versions", () => {
   const envelope = { group: "l", from: "a", to: "b", term: term(3) };
   const matchIndex = logIndex(4);
   const message = {
@@ -252,7 +252,7 @@ Deno.test("decodeMessage() leaves out what a later version says", () => {
   assert.equal(decodeMessage(bytes, parse), undefined);
 });
 
-Deno.test("decodeMessage() takes answers of version 0.1.0, which end before the news", () => {
+Deno.test("decodeMessage() accepts responses from version 0.1.0, which lack commitNews", () => {
   const envelope = { group: "l", from: "a", to: "b", term: term(3) };
   const [matchIndex, lastIndex] = [logIndex(4), logIndex(5)];
   const kept = { lastIndex, round: 2, acknowledged: "kept" } as const;
@@ -271,20 +271,20 @@ Deno.test("decodeMessage() takes answers of version 0.1.0, which end before the 
   }
 });
 
-Deno.test("decodeMessage() refuses a chunk that ends after the state", () => {
+Deno.test("decodeMessage() rejects a chunk that extends past the snapshot", () => {
   const { message, attachment } = snapshotOf(new Uint8Array(3));
   const parts = encodeMessage(message, { ...attachment, stateSizeBytes: 4 });
   assert.throws(() => decode(parts), (e) => isProglogError(e, "corrupt"));
 });
 
-Deno.test("decodeConfiguration() gives back what encodeConfiguration() got", () => {
+Deno.test("decodeConfiguration() round-trips encodeConfiguration()", () => {
   fc.assert(fc.property(configurations, (configuration) => {
     const bytes = encodeConfiguration(configuration);
     assert.deepEqual(decodeConfiguration(bytes), configuration);
   }));
 });
 
-Deno.test("encodeConfiguration() refuses a name over 255 bytes", () => {
+Deno.test("encodeConfiguration() rejects a name longer than 255 bytes", () => {
   const member = { id: "a", name: "x".repeat(256), address: "", role: "voter" };
   assert.throws(
     () => encodeConfiguration({ members: [member as never] }),
@@ -301,7 +301,7 @@ function kind<K extends string, T>(
   );
 }
 
-/** Test entries are three bytes: index, term, a filler. */
+/** Returns a three-byte test entry: index, term and padding. */
 function entry(index: number): ReceivedEntry {
   const raw = new Uint8Array([index, 4, 0]);
   return { kind: "data", index: logIndex(index), term: term(4), raw };

@@ -1,7 +1,4 @@
-/**
- * Changes of the configuration as a table, and the history that a truncation
- * goes back in.
- */
+/** Tests membership changes and the configuration history. */
 import assert from "node:assert/strict";
 import { logIndex } from "../../../core/ids.ts";
 import {
@@ -29,22 +26,22 @@ const outcomes: readonly {
   readonly becomes: string;
 }[] = [
   {
-    name: "adds a learner in its place",
+    name: "adds a learner in ID order",
     change: { kind: "add_learner", member: member("aa", "voter") },
     becomes: "a (aa) b (c)",
   },
   {
-    name: "refuses a member that is there",
+    name: "rejects adding an existing member",
     change: { kind: "add_learner", member: member("c", "learner") },
     becomes: "already_member",
   },
   {
-    name: "makes a learner a voter",
+    name: "promotes a learner to voter",
     change: { kind: "promote", id: "c" },
     becomes: "a b c",
   },
   {
-    name: "refuses to promote a voter",
+    name: "rejects promoting a voter",
     change: { kind: "promote", id: "a" },
     becomes: "no_change",
   },
@@ -59,12 +56,12 @@ const outcomes: readonly {
     becomes: "a b",
   },
   {
-    name: "refuses to remove who is not there",
+    name: "rejects removing an unknown member",
     change: { kind: "remove", id: "x" },
     becomes: "unknown_member",
   },
   {
-    name: "refuses an address that is no news",
+    name: "rejects an unchanged address",
     change: { kind: "readdress", id: "a", address: "a:1" },
     becomes: "no_change",
   },
@@ -80,7 +77,7 @@ for (const { name, change, becomes } of outcomes) {
   });
 }
 
-Deno.test("applyChange() keeps the last voter", () => {
+Deno.test("applyChange() rejects removing the last voter", () => {
   const alone = makeConfiguration([
     member("a", "voter"),
     member("b", "learner"),
@@ -101,7 +98,7 @@ Deno.test("applyChange() changes the address and nothing else", () => {
   assert.deepEqual(b, { ...member("b", "voter"), address: "new:2" });
 });
 
-Deno.test("ConfigurationHistory brings back what was before a truncated one", () => {
+Deno.test("ConfigurationHistory restores the previous configuration after a truncation", () => {
   const one = makeConfiguration([member("a", "voter")]);
   const history = new ConfigurationHistory([
     { index: logIndex(1), configuration: one },
@@ -114,7 +111,7 @@ Deno.test("ConfigurationHistory brings back what was before a truncated one", ()
   assert.equal(history.latest.configuration, one);
 });
 
-Deno.test("prune() keeps the configuration of the start of the log", () => {
+Deno.test("prune() keeps the configuration in effect at the start of the log", () => {
   const history = new ConfigurationHistory([
     { index: logIndex(1), configuration: { members: [] } },
   ]);

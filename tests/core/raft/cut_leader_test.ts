@@ -1,15 +1,20 @@
 /**
- * How long nodes that hear each other are without a leader after theirs was cut
- * off: with mail and disks of a busy machine, over many elections by seed.
+ * Measures failover time after the leader is partitioned away, over many seeded
+ * runs with the network and disk latencies of a busy machine.
  */
 import assert from "node:assert/strict";
 import { TimedCluster } from "./support/timed_cluster.ts";
 
 const RUNS = 200;
-/** A second candidacy of everybody would end after 1,400 to 1,600. */
+/**
+ * The limit for the 99th percentile. A second election round would take 1,400
+ * to 1,600 ms.
+ */
 const MOSTLY_MS = 1_300;
 
-/** How long it takes the others to have another one. */
+/**
+ * Partitions the leader away, and returns the time until a new one is elected.
+ */
 function replaceLeader(ids: readonly string[], seed: number): number {
   const cluster = new TimedCluster(ids, { seed });
   const { events } = cluster;
@@ -24,7 +29,7 @@ function replaceLeader(ids: readonly string[], seed: number): number {
 }
 
 for (const ids of [["a", "b", "c"], ["a", "b", "c", "d", "e"]]) {
-  Deno.test(`${ids.length} nodes replace a leader that is cut off in ${MOSTLY_MS} ms, but for one in a hundred`, () => {
+  Deno.test(`${ids.length} nodes replace a partitioned leader within ${MOSTLY_MS} ms in 99% of runs`, () => {
     const tookMs = Array.from(
       { length: RUNS },
       (_, seed) => replaceLeader(ids, seed + 1),

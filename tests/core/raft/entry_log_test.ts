@@ -1,6 +1,6 @@
 /**
- * The log as Raft sees it between a decision and its writing: the same answers
- * before and after the runtime has written what it was told.
+ * Tests `EntryLog`, which must look the same before and after the runtime
+ * writes its pending changes.
  */
 import assert from "node:assert/strict";
 import { type LogIndex, logIndex, term } from "../../../core/ids.ts";
@@ -32,7 +32,7 @@ function termsOf(log: EntryLog): (number | undefined)[] {
   );
 }
 
-Deno.test("take() changes nothing that the log answers", () => {
+Deno.test("take() does not change the visible contents of the log", () => {
   const steps = fc.array(
     fc.record({
       kind: fc.constantFrom(
@@ -73,7 +73,7 @@ Deno.test("take() changes nothing that the log answers", () => {
   }));
 });
 
-Deno.test("measure() goes on from what is written to what is not", () => {
+Deno.test("measure() spans written and unwritten entries", () => {
   const view = new MemoryLog();
   const log = new EntryLog(view);
   append(log, 1);
@@ -101,7 +101,7 @@ Deno.test("measure() goes on from what is written to what is not", () => {
   );
 });
 
-Deno.test("lastIndexOfTerm() finds the last entry that is not of a later term", () => {
+Deno.test("lastIndexOfTerm() finds the last entry at or below a term", () => {
   const view = new MemoryLog();
   const log = new EntryLog(view);
   for (const entryTerm of [1, 1, 2, 2, 4]) append(log, entryTerm);
@@ -114,7 +114,7 @@ Deno.test("lastIndexOfTerm() finds the last entry that is not of a later term", 
   assert.equal(last(5, 0), 0);
 });
 
-Deno.test("writeFailed() leaves only what the view shows", () => {
+Deno.test("writeFailed() discards the entries that were not written", () => {
   const view = new MemoryLog();
   const log = new EntryLog(view);
   append(log, 1);
@@ -127,7 +127,7 @@ Deno.test("writeFailed() leaves only what the view shows", () => {
   assert.equal(log.termAt(logIndex(2)), 8);
 });
 
-/** The runtime writes all that is new, by the Ready of this number. */
+/** Writes all pending changes as the `Ready` with the given number. */
 function writeAs(
   { log, view }: { readonly log: EntryLog; readonly view: MemoryLog },
   number: number,
@@ -136,7 +136,7 @@ function writeAs(
   if (persist !== undefined) view.write(persist as never);
 }
 
-Deno.test("persisted() makes all writes up to its number durable at once", () => {
+Deno.test("persisted() marks all writes up to its number as durable", () => {
   const view = new MemoryLog();
   const log = new EntryLog(view);
   for (const number of [1, 2, 3]) {
@@ -150,13 +150,13 @@ Deno.test("persisted() makes all writes up to its number durable at once", () =>
   assert.equal(log.durableIndex, 2);
 });
 
-Deno.test("truncateFrom() takes back the claim of a write that is under way", () => {
+Deno.test("truncateFrom() prevents an in-flight write from marking replaced entries as durable", () => {
   const view = new MemoryLog();
   const log = new EntryLog(view);
   append(log, 1);
   append(log, 1);
   writeAs({ log, view }, 1);
-  // Entry 2 is replaced twice, at last by what looks like the first again.
+  // Replace entry 2 twice, with the same index and term as the original.
   for (const number of [2, 3]) {
     log.truncateFrom(logIndex(2));
     append(log, 1);
@@ -170,7 +170,7 @@ Deno.test("truncateFrom() takes back the claim of a write that is under way", ()
   assert.equal(log.durableIndex, 2);
 });
 
-Deno.test("isHardStateDurable waits for the last hard state, not for entries", () => {
+Deno.test("isHardStateDurable depends on the last hard state, not on later entries", () => {
   const log = new EntryLog(new MemoryLog());
   const hardState = { term: term(1), votedFor: undefined, memory: "whole" };
   log.take({ ...READY, hardState: hardState as HardState });

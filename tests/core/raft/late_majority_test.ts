@@ -1,3 +1,5 @@
+// Tests how a leader detects that its quorum responds late.
+
 import assert from "node:assert/strict";
 import {
   appendLateTime,
@@ -5,7 +7,7 @@ import {
   isOftenLate,
 } from "../../../core/raft/leader.ts";
 
-Deno.test("isLate() counts silence, and not the time in which the process was paused", () => {
+Deno.test("isLate() counts silence but not process pauses", () => {
   const silence = {
     nowMs: 1_000,
     heardMs: 900,
@@ -17,7 +19,7 @@ Deno.test("isLate() counts silence, and not the time in which the process was pa
   assert.equal(isLate({ ...silence, heardMs: 500, resumedMs: 950 }), false);
 });
 
-Deno.test("isOftenLate() is true after three late answers in ten seconds", () => {
+Deno.test("isOftenLate() is true after three late responses within ten seconds", () => {
   const after = (...times: number[]) =>
     isOftenLate(times.reduce<number[]>(appendLateTime, []), times.at(-1) ?? 0);
   assert.equal(after(1_000, 2_000), false);

@@ -1,6 +1,6 @@
 /**
- * Majorities against a second, deliberately slow implementation that tries all
- * subsets of voters.
+ * Tests the quorum functions against brute-force implementations that enumerate
+ * all subsets of voters.
  */
 import assert from "node:assert/strict";
 import {
@@ -15,14 +15,14 @@ const voterSets = fc.uniqueArray(
   { minLength: 1, maxLength: 7 },
 );
 
-Deno.test("majority() of two groups always shares a voter", () => {
+Deno.test("majority() is the smallest size at which any two quorums intersect", () => {
   for (let count = 1; count <= 9; count++) {
     assert.ok(2 * majority(count) > count);
     assert.ok(2 * (majority(count) - 1) <= count);
   }
 });
 
-Deno.test("reachedByMajority() is the largest value that some majority has", () => {
+Deno.test("reachedByMajority() returns the largest value that some majority has reached", () => {
   const values = fc.dictionary(
     fc.constantFrom(..."abcdefg"),
     fc.nat({ max: 5 }),
@@ -34,11 +34,11 @@ Deno.test("reachedByMajority() is the largest value that some majority has", () 
   }));
 });
 
-Deno.test("reachedByMajority() of no voters is 0: nobody can agree", () => {
+Deno.test("reachedByMajority() returns 0 if there are no voters", () => {
   assert.equal(reachedByMajority([], () => 7), 0);
 });
 
-Deno.test("countVotes() agrees with trying every outcome of the missing votes", () => {
+Deno.test("countVotes() is pending exactly when the missing votes can change the result", () => {
   const votes = fc.dictionary(
     fc.constantFrom(..."abcdefgx"),
     fc.constantFrom("granted" as const, "refused" as const),

@@ -1,7 +1,9 @@
 /**
- * Runs the files in scenarios/: blocks of commands, "----", the expected trace,
- * an empty line. `UPDATE_SCENARIOS=1` writes what happens into the files: read
- * the diff as you would read code, a wrong expectation is a bug that passes.
+ * Runs the data-driven tests in scenarios/. Each block has commands, a "----"
+ * line and the expected trace, and ends with an empty line.
+ *
+ * Set `UPDATE_SCENARIOS=1` to rewrite the files with the actual traces. Review
+ * the diff carefully: a wrong expectation hides a bug.
  */
 import assert from "node:assert/strict";
 import { runCommand } from "./support/scenario_commands.ts";
@@ -12,7 +14,7 @@ const isUpdating = Deno.env.get("UPDATE_SCENARIOS") === "1";
 const names = [...Deno.readDirSync(directory)].map(({ name }) => name).sort();
 
 for (const name of names) {
-  Deno.test(`Raft follows the scenario ${name}`, () => {
+  Deno.test(`Raft produces the expected trace for ${name}`, () => {
     const file = new URL(name, directory);
     const expected = Deno.readTextFileSync(file);
     const actual = replay(expected);

@@ -1,8 +1,9 @@
 /**
- * Random schedules over three to five nodes, without any clock behind them: any
- * message may be delivered, lost or doubled at any time, any node may time out,
- * sync late or crash. After every step the invariants of the paper's figure 3
- * must hold (tests/sim/raft/checker.ts). Failures print fast-check's seed and path.
+ * Runs three to five nodes under random schedules. Any message may be
+ * delivered, lost or duplicated, and any node may time out, sync late or crash.
+ * The safety properties in figure 3 of the Raft paper are checked after every
+ * step (tests/sim/raft/checker.ts). A failure prints fast-check's seed and
+ * path.
  */
 import assert from "node:assert/strict";
 import { logIndex } from "../../../core/ids.ts";
@@ -14,7 +15,7 @@ import { MemoryNode } from "./support/memory_node.ts";
 
 const STEPS_MAX = 1_500;
 const RUNS = 400;
-/** How many messages one may overtake. */
+/** The size of the window within which messages may be reordered. */
 const REORDER_MAX = 6;
 
 type Step =

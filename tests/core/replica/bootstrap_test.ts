@@ -1,4 +1,7 @@
-/** A replica that founds its group while others already ask for its vote. */
+/**
+ * Tests bootstrapping a replica while other nodes are already requesting its
+ * vote.
+ */
 import assert from "node:assert/strict";
 import { logIndex, term } from "../../../core/ids.ts";
 import { bootstrapMember, ReplicaWorld } from "./support/replica_world.ts";
@@ -6,7 +9,7 @@ import { bootstrapMember, ReplicaWorld } from "./support/replica_world.ts";
 const IDS = ["a", "b", "c"];
 const TERM = term(2);
 
-/** What `a` answered to those who asked for its vote in TERM. */
+/** Returns a live list of the nodes to which `a` grants its vote in `TERM`. */
 function watchVotes(world: ReplicaWorld): string[] {
   const granted: string[] = [];
   world.filter = (message) => {
@@ -31,7 +34,7 @@ function askForVote(world: ReplicaWorld, from: string, inTerm = TERM): void {
   });
 }
 
-Deno.test("bootstrap() forgets no vote that was asked for between its first entry and the sync", async () => {
+Deno.test("bootstrap() does not lose a vote requested between the first write and its sync", async () => {
   for (let asksAtTurn = 0; asksAtTurn < 12; asksAtTurn++) {
     const world = new ReplicaWorld();
     await world.open("a");
@@ -49,14 +52,14 @@ Deno.test("bootstrap() forgets no vote that was asked for between its first entr
     await world.time.run(20);
     askForVote(world, "c");
     await world.time.run(20);
-    const name = `asked ${asksAtTurn} turns after the start, ${result.ok}`;
+    const name = `requested ${asksAtTurn} turns after the start, ${result.ok}`;
     assert.equal(granted.length, 1, name);
     assert.equal(world.node("a").failure, undefined);
     await world.stopAll();
   }
 });
 
-Deno.test("bootstrap() of a node that voted for one that was lost begins in a later term, and keeps the vote", async () => {
+Deno.test("bootstrap() continues in a higher term if the node has already voted", async () => {
   const world = new ReplicaWorld();
   await world.open("a");
   const granted = watchVotes(world);
@@ -72,7 +75,7 @@ Deno.test("bootstrap() of a node that voted for one that was lost begins in a la
   await world.stopAll();
 });
 
-Deno.test("bootstrap() of a node that has voted still syncs each later vote before it is sent", async () => {
+Deno.test("bootstrap() still syncs later votes before sending them", async () => {
   const world = new ReplicaWorld();
   await world.open("a");
   const a = world.node("a");
@@ -97,7 +100,7 @@ Deno.test("bootstrap() of a node that has voted still syncs each later vote befo
   await world.stopAll();
 });
 
-Deno.test("open() of a replica that belongs to a cluster refuses a log that is lost, each time", async () => {
+Deno.test("open() fails on every attempt if a cluster member has lost its log", async () => {
   const world = await ReplicaWorld.found(["a"]);
   await world.stopAll();
   const kept = { history: "kept" } as const;

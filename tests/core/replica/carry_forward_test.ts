@@ -1,6 +1,6 @@
 /**
- * Few live records do not keep a log large: they are written again, as they are, and
- * nobody who reads or produces notices.
+ * Tests that live records are copied out of mostly dead segments so that the
+ * log shrinks, without any effect on producers or consumers.
  */
 import assert from "node:assert/strict";
 import { type LogId, offset } from "../../../core/ids.ts";
@@ -29,7 +29,7 @@ function produce(
   );
 }
 
-/** What a consumer gets that has read to an offset. */
+/** Returns the values that a consumer reads from offset `from` on. */
 function readFrom(replica: Replica, id: LogId, from: number): string[] {
   const log = replica.log(id);
   return valuesOf({
@@ -39,7 +39,10 @@ function readFrom(replica: Replica, id: LogId, from: number): string[] {
   });
 }
 
-/** Short logs with a record in each of many segments, and a long one that is trimmed. */
+/**
+ * Creates small logs whose records are spread over many segments, between bulk
+ * records of the default log.
+ */
 async function mostlyDead(ids: readonly string[], logCount = 5) {
   const world = await ReplicaWorld.found(ids, {
     segmentBytesMax: SEGMENT_BYTES,
@@ -72,7 +75,7 @@ function expected(id: LogId, count = 6): string[] {
   return Array.from({ length: count }, (_, n) => `${id}:${n + 1}`);
 }
 
-Deno.test("live records of mostly dead segments are carried forward, and the room is given back on every node", async () => {
+Deno.test("carrying forward frees mostly dead segments on every node", async () => {
   const { world, leader, logs } = await mostlyDead(IDS);
   await world.converge();
   const { nextOffset } = leader.up;
@@ -102,7 +105,7 @@ Deno.test("live records of mostly dead segments are carried forward, and the roo
   await world.stopAll();
 });
 
-Deno.test("records keep their time, and are found by it", async () => {
+Deno.test("carried records keep their append time and can be found by it", async () => {
   const { world, leader, logs: [log] } = await mostlyDead(["a"], 1);
   assert.ok(log !== undefined);
   const { up } = leader;
@@ -125,7 +128,7 @@ Deno.test("records keep their time, and are found by it", async () => {
   await world.stopAll();
 });
 
-Deno.test("a trim while a segment is being carried ends the carrying of that segment", async () => {
+Deno.test("a concurrent trim stops the carrying of the trimmed segment", async () => {
   const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 2_000_000 });
   const leader = await world.leader();
   const { up } = leader;
@@ -136,7 +139,7 @@ Deno.test("a trim while a segment is being carried ends the carrying of that seg
     await world.time.settled(old.propose({ records, count: 1 }));
   }
   for (let n = 0; n < 80; n++) await world.produce(leader, [value]);
-  // Slow syncs leave time between two batches.
+  // Slow syncs leave time for a trim between two batches.
   leader.disk.beforeSync = () =>
     new Promise((resolve) => world.time.after(5, resolve));
   const { lastIndex } = up.status();
@@ -149,7 +152,7 @@ Deno.test("a trim while a segment is being carried ends the carrying of that seg
   await world.stopAll();
 });
 
-Deno.test("dead bytes stay within two fifths of the live ones and two segments", async () => {
+Deno.test("dead bytes stay below 40% of the live bytes plus two segments", async () => {
   const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 10_000 });
   const leader = await world.leader();
   const { up } = leader;

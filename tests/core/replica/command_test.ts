@@ -1,4 +1,6 @@
-/** Commands: entries that a section of the replicated state executes. */
+/**
+ * Tests commands, the entries that a section of the replicated state executes.
+ */
 import assert from "node:assert/strict";
 import { isProglogError, outcomeOf } from "../../../core/errors.ts";
 import { offset } from "../../../core/ids.ts";
@@ -38,7 +40,7 @@ function assertSame(world: ReplicaWorld, count: number): void {
   for (const other of others) assert.deepEqual(other, first);
 }
 
-Deno.test("execute() is answered when the entry is applied, in order, on every replica", async () => {
+Deno.test("execute() resolves when the command is applied, and all replicas apply the same sequence", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"], SECTIONS);
   const leader = await world.leader();
   assert.deepEqual(await execute(world, leader, 1), answerOf(1));
@@ -56,7 +58,7 @@ Deno.test("execute() is answered when the entry is applied, in order, on every r
   await world.stopAll();
 });
 
-Deno.test("execute() and propose() of one moment share a sync", async () => {
+Deno.test("concurrent execute() and propose() calls share one sync", async () => {
   const world = await ReplicaWorld.found(["a"], SECTIONS);
   const a = await world.leader();
   let syncCount = 0;
@@ -81,7 +83,7 @@ Deno.test("execute() and propose() of one moment share a sync", async () => {
   await world.stopAll();
 });
 
-Deno.test("a section survives power loss, from the log and from a checkpoint", async () => {
+Deno.test("a section is recovered after a power loss, from the log or from a checkpoint", async () => {
   for (const checkpointBytes of [1_000_000, 100]) {
     const options = { ...SECTIONS, checkpointBytes };
     const world = await ReplicaWorld.found(["a", "b", "c"], options);
@@ -101,7 +103,7 @@ Deno.test("a section survives power loss, from the log and from a checkpoint", a
   }
 });
 
-Deno.test("a section is part of the snapshot to which a follower is reset", async () => {
+Deno.test("a section is included in the snapshot sent to a follower", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"], {
     ...SECTIONS,
     segmentBytesMax: 300,
@@ -132,7 +134,7 @@ Deno.test("a section is part of the snapshot to which a follower is reset", asyn
   await world.stopAll();
 });
 
-Deno.test("execute() refuses what cannot be, and says what is unknown", async () => {
+Deno.test("execute() rejects invalid commands and reports unknown outcomes", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"], SECTIONS);
   const leader = await world.leader();
   const [follower] = world.followersOf(leader);
@@ -160,7 +162,7 @@ Deno.test("execute() refuses what cannot be, and says what is unknown", async ()
   await world.stopAll();
 });
 
-Deno.test("open() refuses state of a section that this program does not know", async () => {
+Deno.test("open() rejects stored state of an unknown section", async () => {
   const world = await ReplicaWorld.found(["a"], SECTIONS);
   await execute(world, await world.leader(), 1);
   await world.stopAll();
@@ -175,13 +177,13 @@ Deno.test("open() refuses state of a section that this program does not know", a
   await world.stopAll();
 });
 
-Deno.test("execute() that comes while a turn runs waits for no tick", async () => {
+Deno.test("execute() called during a turn does not wait for the next tick", async () => {
   const world = await ReplicaWorld.found(["a"], SECTIONS);
   const a = await world.leader();
   await execute(world, a, 1);
   const startMs = world.time.monotonicMs();
-  // As the handlers do: a leader that knows all answers in the middle of a turn,
-  // and the command comes some steps later.
+  // Mimic the request handlers: the read barrier resolves in the middle of a
+  // turn, and the command follows a few microtasks later.
   for (let steps = 0; steps < 12; steps++) {
     const answer = a.up.readBarrier("leader").then(async () => {
       for (let step = 0; step < steps; step++) await undefined;

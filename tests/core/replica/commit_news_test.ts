@@ -1,4 +1,6 @@
-/** Which followers hear of a commit by a message of its own, and how soon. */
+/**
+ * Tests which followers get a separate commit notification, and how quickly.
+ */
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
 import { RAFT_CONFIG_DEFAULT } from "../../../core/raft/config.ts";
@@ -10,10 +12,10 @@ import {
 } from "./support/replica_world.ts";
 
 const { heartbeatIntervalMs } = RAFT_CONFIG_DEFAULT;
-/** A message takes 1 ms in this world: there, back, and the news. */
+/** Enough time for an append, its response and a notification, at 1 ms each. */
 const AT_ONCE_MS = 10;
 
-Deno.test("a record of three nodes takes an append and an answer for each follower, where nobody waits", async () => {
+Deno.test("a write costs one append and one response per follower if no reader is waiting", async () => {
   const { world, leader } = await atRest();
   const kinds = await kindsOf(world, async () => {
     await world.produce(leader, ["x"]);
@@ -27,7 +29,7 @@ Deno.test("a record of three nodes takes an append and an answer for each follow
   await world.stopAll();
 });
 
-Deno.test("a reader that waits on a follower costs one message a record, for that follower", async () => {
+Deno.test("a reader waiting on a follower adds one notification per write", async () => {
   const { world, leader, follower } = await atRest();
   const ends = follow(follower);
   await world.time.run(AT_ONCE_MS);
@@ -44,11 +46,15 @@ Deno.test("a reader that waits on a follower costs one message a record, for tha
   await world.stopAll();
 });
 
-Deno.test("whenReadable() on a follower asks at once for news that nobody waited for", async () => {
+Deno.test("whenReadable() on a follower immediately requests a deferred notification", async () => {
   const { world, leader, follower } = await atRest();
   await world.produce(leader, ["x"]);
   await world.time.run(AT_ONCE_MS);
-  assert.equal(follower.up.nextOffset, 0, "it has not heard of the commit");
+  assert.equal(
+    follower.up.nextOffset,
+    0,
+    "the follower does not know of the commit yet",
+  );
   const ends = follow(follower);
   await world.time.run(AT_ONCE_MS);
   assert.deepEqual(ends, [1]);
@@ -66,7 +72,7 @@ Deno.test("readBarrier() on a follower does not wait for a heartbeat", async () 
   });
   assert.equal(isFresh, true);
   assert.equal(follower.up.nextOffset, 1);
-  // One round of heartbeats confirms the read, and brings the commit.
+  // One heartbeat round confirms the read and carries the commit index.
   assert.deepEqual(kinds, {
     read_request: 1,
     heartbeat: 2,
@@ -76,7 +82,10 @@ Deno.test("readBarrier() on a follower does not wait for a heartbeat", async () 
   await world.stopAll();
 });
 
-/** Nobody has waited anywhere for a while, and a heartbeat has just been answered. */
+/**
+ * Returns an idle cluster with no waiting readers, just after a heartbeat
+ * round.
+ */
 async function atRest(): Promise<
   { world: ReplicaWorld; leader: WorldNode; follower: WorldNode }
 > {
@@ -95,7 +104,9 @@ async function atRest(): Promise<
   return { world, leader, follower };
 }
 
-/** Where the log ends each time that the reader has something to read. */
+/**
+ * Tails the log, and returns a live list of its end offsets at each wake-up.
+ */
 function follow({ up }: WorldNode): number[] {
   const ends: number[] = [];
   const next = async (from: number): Promise<void> => {

@@ -1,7 +1,7 @@
 /**
- * A single voter whose disk fails at each of its operations in turn, and then
- * loses power: what was acknowledged is there, once and in order, and a retry of
- * what was not is safe.
+ * Injects a failure at each disk operation of a sole voter in turn, followed by
+ * a power loss. Acknowledged records must survive exactly once and in order,
+ * and unacknowledged ones must be safe to retry.
  */
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
@@ -21,7 +21,7 @@ interface Run {
   isFinished: boolean;
 }
 
-/** Founds, produces, trims and stops; ends early where the disk fails. */
+/** Bootstraps, produces, trims and stops. Returns early if the disk fails. */
 async function work(run: Run): Promise<void> {
   const { world, acknowledged } = run;
   const node = world.node("a");
@@ -68,7 +68,7 @@ function valuesFrom(first: number, values: readonly string[]) {
 }
 
 for (const kind of ["write", "sync", "read"] as const) {
-  Deno.test(`a replica loses and doubles nothing when any one ${kind} fails and the power after it`, async () => {
+  Deno.test(`no record is lost or duplicated after any failed ${kind} and a power loss`, async () => {
     let failedCount = 0;
     for (let nth = 1;; nth++) {
       const world = new ReplicaWorld({ segmentBytesMax: 364, seed: nth });
@@ -85,7 +85,7 @@ for (const kind of ["write", "sync", "read"] as const) {
   });
 }
 
-Deno.test("open() after the first power loss has the log, on a disk that keeps only the names that were synced", async () => {
+Deno.test("open() finds the log after a power loss that drops unsynced directory entries", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const node = world.node("a");
   await world.produce(node, ["acknowledged"]);
@@ -96,7 +96,7 @@ Deno.test("open() after the first power loss has the log, on a disk that keeps o
   await world.stop("a");
 });
 
-Deno.test("open() after a power loss in the middle of anything goes on where it was", async () => {
+Deno.test("open() recovers from a power loss during a trim and a write", async () => {
   for (let seed = 1; seed <= 60; seed++) {
     const world = await ReplicaWorld.found(["a"], {
       segmentBytesMax: 364,
@@ -109,7 +109,8 @@ Deno.test("open() after a power loss in the middle of anything goes on where it 
       const { offset } = await world.produce(node, [value], producer);
       run.acknowledged.set(offset, value);
     }
-    // In flight when the power goes, with as many turns done as the seed says.
+    // Both operations are in flight at the power loss. The seed decides how far
+    // they get.
     const trimming = node.up.trim(offset(4));
     trimming.catch(() => undefined);
     const producer = { id: PRODUCER, sequence: 9 };

@@ -1,4 +1,4 @@
-/** Disks that are full, fail or stall. */
+/** Tests replicas whose disks fill up, fail or stall. */
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
@@ -12,7 +12,7 @@ function fill(disk: { leaveRoom(bytes: number): void }) {
   disk.leaveRoom(100);
 }
 
-Deno.test("a single voter with a full disk refuses, can be read, and recovers by itself", async () => {
+Deno.test("a sole voter with a full disk rejects writes, serves reads and recovers automatically", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const a = await world.leader();
   await world.produce(a, ["before"]);
@@ -30,7 +30,7 @@ Deno.test("a single voter with a full disk refuses, can be read, and recovers by
   await world.stopAll();
 });
 
-Deno.test("a single voter whose disk gets full acknowledges what it has written", async () => {
+Deno.test("a sole voter acknowledges the entries written before its disk filled up", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const a = await world.leader();
   const synced = Promise.withResolvers<void>();
@@ -38,7 +38,7 @@ Deno.test("a single voter whose disk gets full acknowledges what it has written"
   const written = world.produce(a, ["fits"]);
   await world.time.run(0);
   fill(a.disk);
-  // A full batch goes to the disk while that syncs.
+  // A full batch is written while the first entry is still syncing.
   const refused = assert.rejects(
     world.produce(a, ["y".repeat(BATCH_BYTES_TARGET)]),
     { code: "disk_full" },
@@ -53,7 +53,7 @@ Deno.test("a single voter whose disk gets full acknowledges what it has written"
   await world.stopAll();
 });
 
-Deno.test("of two entries in one write, the one that fits is acknowledged", async () => {
+Deno.test("if only the first of two entries fits on the disk, it is acknowledged", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const a = await world.leader();
   const entry = "y".repeat(BATCH_BYTES_TARGET);
@@ -64,7 +64,7 @@ Deno.test("of two entries in one write, the one that fits is acknowledged", asyn
   await world.stopAll();
 });
 
-Deno.test("readBarrier() of a single voter with a full disk answers only where it knows all", async () => {
+Deno.test("readBarrier() on a full sole voter succeeds only if its entire log is applied", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const a = await world.leader();
   await world.produce(a, ["x"]);
@@ -72,7 +72,7 @@ Deno.test("readBarrier() of a single voter with a full disk answers only where i
   await assert.rejects(world.produce(a, [BIG]), { code: "disk_full" });
   await world.time.settled(a.up.readBarrier("linearizable"));
   assert.deepEqual(valuesOf(a.up), ["x"]);
-  // It cannot know now that the record in its log was acknowledged.
+  // After the restart, the node cannot know that its record was committed.
   a.disk.capacityBytes -= 100;
   await world.restart("a");
   assert.equal(a.up.nextOffset, 0);
@@ -86,7 +86,7 @@ Deno.test("readBarrier() of a single voter with a full disk answers only where i
   await world.stopAll();
 });
 
-Deno.test("a leader with a full disk hands over, and follows again when there is room", async () => {
+Deno.test("a leader with a full disk steps down, and catches up once space is freed", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.produce(leader, ["before"]);
@@ -98,7 +98,7 @@ Deno.test("a leader with a full disk hands over, and follows again when there is
   await world.produce(next, ["after"]);
   await world.time.run(2_000);
   assert.equal(leader.up.status().role, "follower");
-  assert.equal(leader.up.nextOffset, 1, "it has no room for the next");
+  assert.equal(leader.up.nextOffset, 1, "the next entry does not fit");
   leader.disk.capacityBytes = Infinity;
   await world.converge();
   assert.deepEqual(valuesOf(leader.up), ["before", BIG, "after"]);
@@ -106,7 +106,7 @@ Deno.test("a leader with a full disk hands over, and follows again when there is
   await world.stopAll();
 });
 
-Deno.test("a follower with a full disk does not acknowledge, and catches up when there is room", async () => {
+Deno.test("a follower with a full disk does not acknowledge, and catches up once space is freed", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   const [full] = world.followersOf(leader);
@@ -124,7 +124,7 @@ Deno.test("a follower with a full disk does not acknowledge, and catches up when
   await world.stopAll();
 });
 
-Deno.test("bootstrap() on a full disk is refused, and works when there is room", async () => {
+Deno.test("bootstrap() fails on a full disk, and succeeds once space is freed", async () => {
   const world = new ReplicaWorld();
   await world.open("a");
   const { disk, up } = world.node("a");
@@ -136,7 +136,7 @@ Deno.test("bootstrap() on a full disk is refused, and works when there is room",
   await world.stopAll();
 });
 
-Deno.test("a failed sync ends the replica, and nothing more is acknowledged", async () => {
+Deno.test("a failed sync fails the replica, and nothing more is acknowledged", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.produce(leader, ["before"]);
@@ -155,7 +155,7 @@ Deno.test("a failed sync ends the replica, and nothing more is acknowledged", as
   await world.stopAll();
 });
 
-Deno.test("a leader whose disk stalls hands leadership over", async () => {
+Deno.test("a leader with a stalled disk transfers leadership", async () => {
   const world = await ReplicaWorld.found(IDS, {
     raft: { diskStallMaxMs: 1_000 },
   });
@@ -181,13 +181,13 @@ Deno.test("a leader whose disk stalls hands leadership over", async () => {
   await world.stopAll();
 });
 
-Deno.test("a sync that fails for a checkpoint ends the node as that of a write does", async () => {
+Deno.test("a failed checkpoint sync fails the replica", async () => {
   const world = await ReplicaWorld.found(["a"], {
     fsync: { kind: "never" },
     checkpointBytes: 1_000,
   });
   const a = await world.leader();
-  // Nothing else syncs now.
+  // With this fsync policy, only the checkpoint syncs.
   a.disk.countedKinds = ["sync"];
   a.disk.operationCount = 0;
   a.disk.failOperation = 1;
@@ -199,7 +199,7 @@ Deno.test("a sync that fails for a checkpoint ends the node as that of a write d
   world.crash("a");
 });
 
-Deno.test("a checkpoint without room is left, and written when there is some", async () => {
+Deno.test("a checkpoint is skipped on a full disk and written later", async () => {
   const world = await ReplicaWorld.found(["a"], { checkpointBytes: 1_000 });
   const a = await world.leader();
   await world.time.run(1_000);
@@ -222,7 +222,7 @@ Deno.test("a checkpoint without room is left, and written when there is some", a
   await world.stopAll();
 });
 
-Deno.test("a trim that fails ends the node, also where an operator asked for it", async () => {
+Deno.test("a failed sync during an operator's trim fails the replica", async () => {
   let failedCount = 0;
   for (let nth = 1;; nth++) {
     const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 364 });
@@ -242,7 +242,7 @@ Deno.test("a trim that fails ends the node, also where an operator asked for it"
   assert(failedCount > 2, `${failedCount} syncs failed`);
 });
 
-Deno.test("a full disk that does not say how much room it has is asked again, and told once", async () => {
+Deno.test("a failing free space check is retried and logged only once", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const a = await world.leader();
   fill(a.disk);
@@ -264,7 +264,7 @@ Deno.test("a full disk that does not say how much room it has is asked again, an
   await world.stopAll();
 });
 
-Deno.test("a quota, which free space does not show, stops appends: a single voter tries again with growing pauses", async () => {
+Deno.test("a sole voter over its disk quota retries with backoff", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const a = await world.leader();
   await world.produce(a, ["before"]);
@@ -283,7 +283,7 @@ Deno.test("a quota, which free space does not show, stops appends: a single vote
   await world.stopAll();
 });
 
-Deno.test("a quota that all nodes reach stops appends, and they go on by themselves", async () => {
+Deno.test("a cluster over its disk quota stops appending and recovers automatically", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.produce(leader, ["before"]);
@@ -308,7 +308,7 @@ Deno.test("a quota that all nodes reach stops appends, and they go on by themsel
   await world.stopAll();
 });
 
-Deno.test("a bug in a timer ends the replica with its cause", async () => {
+Deno.test("an exception in a timer fails the replica with that cause", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const a = await world.leader();
   fill(a.disk);

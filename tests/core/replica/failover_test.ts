@@ -1,4 +1,4 @@
-/** What becomes of proposals when leaders change. */
+/** Tests the outcome of proposals across leader changes. */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import { recordsOf, ReplicaWorld, valuesOf } from "./support/replica_world.ts";
@@ -6,7 +6,7 @@ import { recordsOf, ReplicaWorld, valuesOf } from "./support/replica_world.ts";
 const IDS = ["a", "b", "c"];
 const PRODUCER = 3n;
 
-Deno.test("propose() of the same sequence at the next leader finds the entry that was not yet committed", async () => {
+Deno.test("propose() on a new leader deduplicates against an uncommitted entry", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   const one = { id: PRODUCER, sequence: 1 };
@@ -29,7 +29,7 @@ Deno.test("propose() of the same sequence at the next leader finds the entry tha
   );
   const next = others.map((id) => world.node(id)).find((it) => it.up.isLeader);
   assert(next);
-  // Asked before the new leader has committed anything of its own term.
+  // Retry before the new leader has committed an entry of its own term.
   assert.deepEqual(await world.produce(next, ["two"], two), {
     offset: 1,
     count: 1,
@@ -46,7 +46,7 @@ Deno.test("propose() of the same sequence at the next leader finds the entry tha
   await world.stopAll();
 });
 
-Deno.test("a leader whose process has ended is replaced long before the election timeout", async () => {
+Deno.test("a leader whose process has exited is replaced well before the election timeout", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.produce(leader, ["kept"]);
@@ -57,13 +57,13 @@ Deno.test("a leader whose process has ended is replaced long before the election
   for (const { up } of others) up.lost(leader.id, "ended");
   await world.time.run(200);
   const next = others.find(({ up }) => up.isLeader);
-  assert(next, "nobody leads after 200 ms");
+  assert(next, "no leader after 200 ms");
   await world.produce(next, ["more"]);
   assert.deepEqual(valuesOf(next.up), ["kept", "more"]);
   await world.stopAll();
 });
 
-Deno.test("propose() of an entry that another leader's takes the place of ends as not appended", async () => {
+Deno.test("propose() fails as not done if another leader's entry replaces it", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.produce(leader, ["first"]);
@@ -87,13 +87,14 @@ Deno.test("propose() of an entry that another leader's takes the place of ends a
   await world.stopAll();
 });
 
-Deno.test("propose() is answered by a deposed leader that learns of the commit in time", async () => {
+Deno.test("propose() succeeds on a deposed leader that learns of the commit in time", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.converge();
   const [successor] = world.followersOf(leader);
   assert(successor);
-  // The followers have it; the leader does not learn so before it is deposed.
+  // The followers have the entry, but the leader is deposed before it finds
+  // out.
   world.filter = ({ kind, to }) =>
     kind !== "append_accepted" || to !== leader.id;
   const answer = leader.up.propose({ records: recordsOf(["x"]), count: 1 });
@@ -107,7 +108,7 @@ Deno.test("propose() is answered by a deposed leader that learns of the commit i
   await world.stopAll();
 });
 
-Deno.test("propose() without a quorum ends with an unknown outcome", async () => {
+Deno.test("propose() without a quorum fails with an unknown outcome", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   world.cut(leader.id);
@@ -122,7 +123,7 @@ Deno.test("propose() without a quorum ends with an unknown outcome", async () =>
   await world.stopAll();
 });
 
-Deno.test("propose() under a producer never doubles, whichever leader dies when", async () => {
+Deno.test("propose() with a producer ID never duplicates a record when the leader crashes", async () => {
   for (let seed = 1; seed <= 12; seed++) {
     const world = await ReplicaWorld.found(IDS, { seed });
     for (let sequence = 1; sequence <= 6; sequence++) {
@@ -152,19 +153,19 @@ Deno.test("propose() under a producer never doubles, whichever leader dies when"
   }
 });
 
-Deno.test("propose() to a leader that was replaced unawares does not refuse the order for good", async () => {
+Deno.test("propose() on a stale leader fails with not_leader instead of out_of_order", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   const others = world.followersOf(leader).map(({ id }) => id);
   const one = { id: PRODUCER, sequence: 1 };
   await world.produce(leader, ["v1"], one);
   await world.converge();
-  // A heartbeat brought the commit: its answers arrive.
+  // Let the responses to the last heartbeat arrive.
   await world.time.run(2);
   world.cut(leader.id);
   await world.time.run(400);
   assert.equal(leader.up.isLeader, true);
-  // It has heard nothing of what the others may have done by now.
+  // The leader cannot know what the other nodes have accepted since.
   const skipping = leader.up.propose({
     records: recordsOf(["v3"]),
     count: 1,
@@ -179,7 +180,7 @@ Deno.test("propose() to a leader that was replaced unawares does not refuse the 
   await world.stopAll();
 });
 
-Deno.test("propose() that skips a sequence is refused by a leader that is one", async () => {
+Deno.test("propose() on the current leader rejects a skipped sequence number", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.produce(leader, ["v1"], { id: PRODUCER, sequence: 1 });

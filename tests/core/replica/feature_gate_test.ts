@@ -1,6 +1,6 @@
 /**
- * The feature level of a group of replicas. No released feature has level 3, so
- * these tests give replicas a table with an invented one.
+ * Tests the feature level of a group. No released feature has level 3, so these
+ * tests define a fictional one.
  */
 import assert from "node:assert/strict";
 import { FEATURES } from "../../../core/cluster/feature_levels.ts";
@@ -34,7 +34,10 @@ const FUTURE = {
 const TOO_OLD =
   /it has feature level 3, and this version supports levels up to 2; run version 9\.0\.0 or later/;
 
-/** A world whose nodes have versions, and the gossip that announces them. */
+/**
+ * A test cluster whose nodes have versions, with simulated gossip that
+ * announces them.
+ */
 class Group {
   readonly world = new ReplicaWorld({ segmentBytesMax: 400 });
   readonly announced = new Map<
@@ -43,7 +46,7 @@ class Group {
   >();
   readonly raised: number[] = [];
 
-  /** Starts three nodes that support a level. "a" leads. */
+  /** Starts three nodes that support `level`, with "a" as the leader. */
   static async start(level: number) {
     const group = new Group();
     for (const id of IDS) await group.open(id, level);
@@ -51,7 +54,10 @@ class Group {
     return { group, world: group.world, a: await group.lead("a") };
   }
 
-  /** Starts a node. Level 1 is only announced: no replica of today lacks queues. */
+  /**
+   * Starts a node. Level 1 can only be announced, because the current code
+   * always supports queues.
+   */
   open(id: string, supportedLevel: number) {
     this.announced.set(id, { supportedLevel, isUp: true });
     const features = [FEATURES.logs, FEATURES.queues];
@@ -102,7 +108,7 @@ class Group {
     }
   }
 
-  /** Writes and trims enough that a node which was away needs a snapshot. */
+  /** Writes and trims enough that a disconnected node needs a snapshot. */
   async compact(leader: WorldNode) {
     for (let n = 0; n < 20; n++) await this.world.produce(leader, [`${n}`]);
     await this.world.time.run(200);
@@ -161,7 +167,7 @@ async function backupAfter(use: (leader: WorldNode) => Promise<unknown>) {
   return backup.encode();
 }
 
-Deno.test("the first queue raises the level to 2, and it stays after the last one", async () => {
+Deno.test("the first queue raises the level to 2, which persists after the last queue is deleted", async () => {
   const { group, world, a } = await Group.start(2);
   const id = await group.settled(createLog(a.up, "jobs"));
   await group.expect(1);
@@ -241,7 +247,7 @@ Deno.test("pin() rejects a level below the current or above the supported one", 
 });
 
 for (const [level, use] of [[2, openQueue], [3, useFuture]] as const) {
-  Deno.test(`of a concurrent pin and raise to level ${level}, only the first succeeds`, async () => {
+  Deno.test(`only the first of a concurrent pin and raise to level ${level} succeeds`, async () => {
     for (const isPinFirst of [true, false]) {
       const { group, world, a } = await Group.start(3);
       const calls = [() => a.up.featureGate.pin(1), () => use(a)];
@@ -321,7 +327,7 @@ Deno.test("level 3 needs every voter and learner to be up and to support it", as
   await world.stopAll();
 });
 
-Deno.test("of a concurrent raise and addition of an older node, only the first succeeds", async () => {
+Deno.test("only the first of a concurrent raise and addition of an older node succeeds", async () => {
   for (const isRaiseFirst of [true, false]) {
     const { group, world, a } = await Group.start(3);
     group.announced.set("d", { supportedLevel: 2, isUp: true });
@@ -355,7 +361,7 @@ Deno.test("a version that is too old does not open its data, and leaves it intac
 for (const source of ["entry", "snapshot"]) {
   Deno.test(`a version that is too old stops when it receives the level by ${source}`, async () => {
     const { group, world, a } = await Group.start(3);
-    // It is rolled back just after the leader has checked it.
+    // The node is downgraded just after the leader has checked its version.
     world.cut("c");
     await group.settled(useFuture(a));
     if (source === "snapshot") await group.compact(a);
@@ -424,7 +430,7 @@ Deno.test("a restore that is rejected does not raise the level", async () => {
   await world.stopAll();
 });
 
-Deno.test("a default log without room for a label blocks the pin, but no queue", async () => {
+Deno.test("a default log at its label limit blocks pinning but not queues", async () => {
   const { group, world, a } = await Group.start(2);
   const labels = new Map(
     Array.from({ length: LOG_LABELS_MAX }, (_, n) => [`${n}`, "x"]),

@@ -1,4 +1,4 @@
-/** A replica whose identity somebody else has: it promises nothing more. */
+/** Tests fencing, which stops a replica whose identity is in use elsewhere. */
 import assert from "node:assert/strict";
 import { outcomeOf } from "../../../core/errors.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
@@ -11,7 +11,7 @@ function proposal(value: string) {
   return { records, count: 1 };
 }
 
-Deno.test("fence() refuses what comes, and calls open what waits, however far it got", async () => {
+Deno.test("fence() rejects new requests, and fails pending ones at any stage", async () => {
   for (let turn = 0; turn < 12; turn++) {
     const world = await ReplicaWorld.found(["a"]);
     const { up, disk } = world.node("a");
@@ -46,7 +46,7 @@ Deno.test("fence() refuses what comes, and calls open what waits, however far it
   }
 });
 
-Deno.test("fence() of a leader makes another one lead, and neither votes nor acknowledges meanwhile", async () => {
+Deno.test("fence() silences a leader, so that another node is elected", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const before = await world.leader();
   const { term } = before.up.status();
@@ -64,7 +64,11 @@ Deno.test("fence() of a leader makes another one lead, and neither votes nor ack
   await world.time.settled(next.up.propose(proposal("goes on")));
   await world.time.run(1_000);
   assert.deepEqual(said, [], "a fenced replica is silent");
-  assert.equal(before.up.isLeader, false, "nobody has heard it");
+  assert.equal(
+    before.up.isLeader,
+    false,
+    "the fenced leader has lost its quorum",
+  );
   before.up.fence(undefined);
   await world.time.run(2_000);
   assert.equal(before.up.nextOffset, next.up.nextOffset, "it catches up");

@@ -1,6 +1,6 @@
 /**
- * Nodes that lost what they had acknowledged: by a loss of power where syncs are
- * left to the system, or as a copy of the data directory was put back.
+ * Tests nodes that lose acknowledged entries, through a power loss with a weak
+ * fsync policy or through a data directory restored from a backup.
  */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
@@ -11,14 +11,14 @@ import {
 } from "./support/replica_world.ts";
 
 const IDS = ["a", "b", "c"];
-/** A crash that takes all that was not synced. */
+/** A random source that makes a crash lose all unsynced writes. */
 const TAKES_ALL = { nextU32: () => 0 };
 const WEAK = [{ kind: "interval", intervalMs: 1_000 }, {
   kind: "never",
 }] as const;
 
 for (const fsync of WEAK) {
-  Deno.test(`${fsync.kind}: a follower that lost what it had acknowledged is told apart and fed again`, async () => {
+  Deno.test(`fsync ${fsync.kind}: the leader detects a follower that lost entries and replicates them again`, async () => {
     const world = await ReplicaWorld.found(IDS, { fsync });
     const { leader, b } = await threeNodes(world);
     await world.produce(leader, ["two"]);
@@ -39,7 +39,7 @@ for (const fsync of WEAK) {
     await world.stopAll();
   });
 
-  Deno.test(`${fsync.kind}: one loss of power and one node that is cut off elect nobody who lacks what was acknowledged`, async () => {
+  Deno.test(`fsync ${fsync.kind}: a power loss plus a partition elects no node that lacks acknowledged entries`, async () => {
     const world = await ReplicaWorld.found(IDS, { fsync });
     const { leader, b, c } = await threeNodes(world);
     await acknowledgeWithout(world, { leader, without: c, values: ["x"] });
@@ -54,7 +54,7 @@ for (const fsync of WEAK) {
     await world.stopAll();
   });
 
-  Deno.test(`${fsync.kind}: all that lose power at once elect as soon as all are there`, async () => {
+  Deno.test(`fsync ${fsync.kind}: after a cluster-wide power loss, a leader is elected once all nodes are back`, async () => {
     const world = await ReplicaWorld.found(IDS, { fsync });
     const { leader } = await threeNodes(world);
     await world.produce(leader, ["two"]);
@@ -66,7 +66,7 @@ for (const fsync of WEAK) {
     await world.stopAll();
   });
 
-  Deno.test(`${fsync.kind}: an orderly stop leaves no doubt`, async () => {
+  Deno.test(`fsync ${fsync.kind}: a node trusts its log after a clean shutdown`, async () => {
     const world = await ReplicaWorld.found(IDS, { fsync });
     const { b } = await threeNodes(world);
     await world.stop(b.id);
@@ -76,7 +76,7 @@ for (const fsync of WEAK) {
   });
 }
 
-Deno.test("always: a crash leaves no doubt", async () => {
+Deno.test("fsync always: a node trusts its log after a crash", async () => {
   const world = await ReplicaWorld.found(IDS);
   await world.leader();
   const [id = ""] = IDS;
@@ -85,7 +85,7 @@ Deno.test("always: a crash leaves no doubt", async () => {
   await world.stopAll();
 });
 
-Deno.test("a node whose backup was put back is told apart and fed again", async () => {
+Deno.test("the leader detects a follower restored from a backup and replicates to it again", async () => {
   const world = await ReplicaWorld.found(IDS);
   const { leader, b, c } = await threeNodes(world);
   await world.stop(b.id);
@@ -109,9 +109,10 @@ Deno.test("a node whose backup was put back is told apart and fed again", async 
   await world.stopAll();
 });
 
-Deno.test("a node that has committed another entry than its leader ends and names both terms", async () => {
+Deno.test("a node whose committed entry differs from the leader's fails and reports both terms", async () => {
   const fsync = { kind: "never" } as const;
-  // They do not wait for the one that knows more.
+  // Let the others elect a leader without waiting for the node that has the
+  // entry.
   const raft = { doubtMaxMs: 0 };
   const world = await ReplicaWorld.found(IDS, { fsync, raft });
   const { leader, b, c } = await threeNodes(world);
@@ -132,7 +133,10 @@ Deno.test("a node that has committed another entry than its leader ends and name
   await world.stop(next.id);
 });
 
-/** A leader and its followers, with one record that is synced everywhere. */
+/**
+ * Returns a leader and its followers, with one record that is durable on all of
+ * them.
+ */
 async function threeNodes(world: ReplicaWorld) {
   const leader = await world.leader();
   await world.produce(leader, ["one"]);

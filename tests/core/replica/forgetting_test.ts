@@ -1,15 +1,12 @@
-/**
- * What a replica forgets of its log, by trim or truncation, and a loss of power
- * behind it.
- */
+/** Tests that dropping segments is safe across truncations and power losses. */
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
 import { bootstrapMember, ReplicaWorld } from "./support/replica_world.ts";
 
-/** Whatever was not synced is gone. */
+/** A random source that makes a crash lose all unsynced writes. */
 const TAKES_ALL = { nextU32: () => 0 };
 
-Deno.test("a node whose log waits for a sync drops no segment", async () => {
+Deno.test("a node drops no segment while a sync of its log is pending", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"], {
     segmentBytesMax: 364,
   });
@@ -18,7 +15,7 @@ Deno.test("a node whose log waits for a sync drops no segment", async () => {
   await world.converge();
   const [follower] = world.followersOf(leader);
   assert.ok(follower);
-  // The syncs of the log hang; those of the base, later, do not.
+  // Syncs of the log hang, but later syncs of the base snapshot do not.
   follower.disk.beforeSync = () => new Promise(() => {});
   for (let n = 0; n < 8; n++) {
     await world.produce(leader, ["y".repeat(100)]);
@@ -33,14 +30,14 @@ Deno.test("a node whose log waits for a sync drops no segment", async () => {
   await world.stopAll();
 });
 
-Deno.test("trim() takes no members into the base that were truncated", async () => {
+Deno.test("trim() does not save a truncated configuration in the base snapshot", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"], {
     segmentBytesMax: 464,
   });
   const old = await world.leader();
   await world.produce(old, ["one"]);
   world.cut(old.id);
-  // In the log of the old leader alone.
+  // This change reaches only the old leader's log.
   old.up.changeMembership({
     kind: "add_learner",
     member: bootstrapMember("ghost"),

@@ -1,4 +1,4 @@
-/** `--fsync interval:MS`: what a power loss may take, and what not. */
+/** Tests which writes survive a power loss with `--fsync interval:MS`. */
 import assert from "node:assert/strict";
 import {
   bootstrapMember,
@@ -8,7 +8,7 @@ import {
 
 const IDS = ["a", "b", "c"];
 const INTERVAL_MS = 50;
-/** Whatever was not synced is gone. */
+/** A random source that makes a crash lose all unsynced writes. */
 const TAKES_ALL = { nextU32: () => 0 };
 
 async function found() {
@@ -22,7 +22,10 @@ async function found() {
   return { world, leader };
 }
 
-/** Nobody writes; then all lose their power, and have everything. */
+/**
+ * Asserts that every entry survives a power loss on all nodes after one idle
+ * interval.
+ */
 async function assertDurable(world: ReplicaWorld) {
   const nodes = [...world.nodes.values()];
   const before = nodes.map(lastIndexOf);
@@ -38,10 +41,11 @@ function lastIndexOf({ up }: WorldNode): number {
   return up.status().lastIndex;
 }
 
-Deno.test("an interval syncs what an election wrote, without any write of a client", async () => {
+Deno.test("the interval sync covers the entry written by an election", async () => {
   const { world, leader } = await found();
   const lastIndex = lastIndexOf(leader);
-  // One hears of the new term by its first entry: both are one write.
+  // One follower learns of the new term from its first entry, so both are in
+  // one write.
   const [unasked] = world.followersOf(leader);
   const avoid = new Set([unasked?.id ?? ""]);
   let isTold = false;
@@ -60,7 +64,7 @@ Deno.test("an interval syncs what an election wrote, without any write of a clie
   await assertDurable(world);
 });
 
-Deno.test("an interval syncs what a change of the members wrote", async () => {
+Deno.test("the interval sync covers a membership change", async () => {
   const { world, leader } = await found();
   await world.open("d");
   const outcome = leader.up.changeMembership({
@@ -76,7 +80,7 @@ Deno.test("an interval syncs what a change of the members wrote", async () => {
   await assertDurable(world);
 });
 
-Deno.test("an interval is what a power loss may take, and no more", async () => {
+Deno.test("a power loss loses only the writes of the last interval", async () => {
   const { world, leader } = await found();
   await world.produce(leader, ["late"]);
   const lastIndex = lastIndexOf(leader);

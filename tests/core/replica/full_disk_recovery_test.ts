@@ -1,6 +1,6 @@
 /**
- * Groups whose disks are full and stay so: another program has taken all free
- * space, and only the deletion of records can bring it back.
+ * Tests groups whose disks stay full: another program has taken all free space,
+ * and only deleting records can free any.
  */
 import assert from "node:assert/strict";
 import { type LogId, offset } from "../../../core/ids.ts";
@@ -19,7 +19,10 @@ const RESERVE_BYTES = 40_000;
 const COUNT = 100;
 const VALUES = Array.from({ length: COUNT }, (_, n) => `${n}`.padEnd(900, "."));
 
-/** A group with two logs whose records alternate, so that each segment has both. */
+/**
+ * Creates a group with two interleaved logs, so that every segment holds
+ * records of both.
+ */
 async function twoLogs(
   ids: readonly string[],
   segmentBytesMax = SEGMENT_BYTES,
@@ -76,7 +79,10 @@ function reserveOf({ disk }: WorldNode) {
   return disk.contentOf("/data/reserve").length;
 }
 
-/** Each deletes records of the busy log, and returns those that must be left. */
+/**
+ * Ways to delete records of the busy log. Each resolves to the values that must
+ * remain.
+ */
 const REMEDIES: Record<
   string,
   (leader: WorldNode, id: LogId) => Promise<string[]>
@@ -191,7 +197,7 @@ Deno.test("a full follower frees the space of a trim that it cannot receive", as
   await world.stopAll();
 });
 
-Deno.test("a full leader hands leadership to a voter with space", async () => {
+Deno.test("a leader with a full disk transfers leadership to a voter with space", async () => {
   const { world, leader } = await twoLogs(THREE);
   leader.disk.leaveRoom(0);
   await world.produce(leader, ["written with the reserve"]);
@@ -207,7 +213,7 @@ Deno.test("a full disk rejects commands that free no space", async () => {
   await world.stopAll();
 });
 
-Deno.test("writes go on beside a kept log that takes four fifths of the disk", async () => {
+Deno.test("writes continue while a retained log occupies 80% of the disk", async () => {
   const world = await ReplicaWorld.found(["a"], {
     segmentBytesMax: SEGMENT_BYTES,
     reserveBytes: RESERVE_BYTES,

@@ -1,4 +1,4 @@
-/** Many logs in one group: each has its own records, on every replica. */
+/** Tests several logs in one Raft group. */
 import assert from "node:assert/strict";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
 import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
@@ -23,7 +23,7 @@ function produce(replica: Replica, id: LogId, values: readonly string[]) {
   return replica.log(id).propose({ records, count: values.length });
 }
 
-Deno.test("records that are proposed together go to their own logs, in one write", async () => {
+Deno.test("concurrent proposals to different logs share one write", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const leader = await world.leader();
   const ids: LogId[] = [];
@@ -48,12 +48,12 @@ Deno.test("records that are proposed together go to their own logs, in one write
   await world.stopAll();
 });
 
-Deno.test("records for a log that is deleted before them are refused, not acknowledged", async () => {
+Deno.test("records that follow the deletion of their log are rejected", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const { up } = await world.leader();
   const id = await world.time.settled(createLog(up, "x"));
   const bytes = encodeLogCommand({ kind: "delete", id });
-  // As where a new leader has not yet applied the deletion.
+  // The records are admitted because the deletion is not applied yet.
   const deleted = up.execute({ section: LOGS, bytes });
   const records = recordsOf(["late"]);
   const producer = { id: 7n, sequence: 1 };
@@ -67,7 +67,7 @@ Deno.test("records for a log that is deleted before them are refused, not acknow
   await world.stopAll();
 });
 
-Deno.test("a reader is waked by its own log", async () => {
+Deno.test("a reader is woken only by its own log", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const { up } = await world.leader();
   const id = await world.time.settled(createLog(up, "x"));
@@ -81,7 +81,7 @@ Deno.test("a reader is waked by its own log", async () => {
   await world.stopAll();
 });
 
-Deno.test("offsets of a log go on after a restart and where another node leads", async () => {
+Deno.test("a log's offsets continue after a failover and a restart", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const leader = await world.leader();
   const id = await world.time.settled(createLog(leader.up, "x"));
@@ -97,7 +97,7 @@ Deno.test("offsets of a log go on after a restart and where another node leads",
   await world.stopAll();
 });
 
-Deno.test("trim() of one log keeps what another has in the same segments", async () => {
+Deno.test("trim() of one log keeps another log's records in the same segments", async () => {
   const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 400 });
   const leader = await world.leader();
   const { up } = leader;
@@ -114,7 +114,7 @@ Deno.test("trim() of one log keeps what another has in the same segments", async
   await world.stopAll();
 });
 
-Deno.test("each log without settings keeps its own newest bytes, and others what they say", async () => {
+Deno.test("the default size limit applies to each log separately, unless the log overrides it", async () => {
   const world = await ReplicaWorld.found(["a"], {
     segmentBytesMax: 400,
     retention: { bytesMax: 1_000, ageMaxMs: undefined },
@@ -132,7 +132,11 @@ Deno.test("each log without settings keeps its own newest bytes, and others what
   const plain = await world.time.settled(createLog(up, "plain"));
   await world.time.settled(produce(up, plain, ["old"]));
   const values = await fill();
-  assert.deepEqual(valuesOf(up.log(plain)), ["old"], "others take none of it");
+  assert.deepEqual(
+    valuesOf(up.log(plain)),
+    ["old"],
+    "other logs do not count against its limit",
+  );
   const kept = valuesOf(up).length;
   assert.ok(kept > 5 && kept < 15, `${kept} of default`);
   await fill(plain);
@@ -143,7 +147,7 @@ Deno.test("each log without settings keeps its own newest bytes, and others what
   await world.stopAll();
 });
 
-Deno.test("a cursor holds back what a replica is configured to forget, up to its bytes", async () => {
+Deno.test("a cursor holds back the default retention, up to its byte limit", async () => {
   const world = await ReplicaWorld.found(["a"], {
     segmentBytesMax: 400,
     retention: { bytesMax: 1_000, ageMaxMs: undefined },
@@ -164,11 +168,11 @@ Deno.test("a cursor holds back what a replica is configured to forget, up to its
   };
   assert.ok(await lowestAfter(20) <= 2);
   const lowest = await lowestAfter(100);
-  assert.ok(lowest > 70 && lowest < 110, `it begins at ${lowest}`);
+  assert.ok(lowest > 70 && lowest < 110, `the log starts at ${lowest}`);
   await world.stopAll();
 });
 
-Deno.test("EntryQueue lets a log with much to say wait for the others", () => {
+Deno.test("EntryQueue serves logs round-robin", () => {
   const waiting = new EntryQueue();
   const add = (logId: number) => {
     const batch = new Batch();
@@ -185,7 +189,7 @@ Deno.test("EntryQueue lets a log with much to say wait for the others", () => {
   assert.deepEqual(order, [1, 2, 3, 1, 3, 1, 1]);
 });
 
-Deno.test("a quiet log waits for a part of what a loud one has to say", async () => {
+Deno.test("a write to a quiet log waits for only part of a busy log's backlog", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const { up } = await world.leader();
   const quiet = await world.time.settled(createLog(up, "quiet"));
@@ -199,7 +203,7 @@ Deno.test("a quiet log waits for a part of what a loud one has to say", async ()
   );
   let before = -1;
   const answered = produce(up, quiet, ["a"]).then(async () => {
-    // Those that were synced with it are answered in the same turn.
+    // Let the requests that shared its sync complete.
     for (let turn = 0; turn < 10; turn++) await Promise.resolve();
     before = loudCount;
   });
@@ -209,7 +213,7 @@ Deno.test("a quiet log waits for a part of what a loud one has to say", async ()
   await world.stopAll();
 });
 
-Deno.test("a new leader takes nothing for a log by name before it has applied what its forerunners changed", async () => {
+Deno.test("a new leader rejects writes to named logs until it has applied earlier terms", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const first = await world.leader();
   const id = await world.time.settled(createLog(first.up, "x"));

@@ -1,4 +1,7 @@
-/** Who belongs to the group, and what operators are told of it. */
+/**
+ * Tests membership changes and the status that a leader reports about its
+ * members.
+ */
 import assert from "node:assert/strict";
 import {
   bootstrapMember,
@@ -6,7 +9,7 @@ import {
   valuesOf,
 } from "./support/replica_world.ts";
 
-Deno.test("changeMembership() feeds a new node, which becomes a voter by itself", async () => {
+Deno.test("changeMembership() adds a learner, which is promoted once it has caught up", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const a = await world.leader();
   for (let n = 0; n < 10; n++) await world.produce(a, [`v${n}`]);
@@ -29,7 +32,7 @@ Deno.test("changeMembership() feeds a new node, which becomes a voter by itself"
   await world.stopAll();
 });
 
-Deno.test("remove() of a member that is there takes its vote; of the last voter it is refused", async () => {
+Deno.test("changeMembership() removes members, but not an unknown one or the last voter", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const leader = await world.leader();
   const [gone, kept] = world.followersOf(leader);
@@ -61,7 +64,7 @@ Deno.test("remove() of a member that is there takes its vote; of the last voter 
   await world.stopAll();
 });
 
-Deno.test("changeMembership() on a follower is refused", async () => {
+Deno.test("changeMembership() is rejected on a follower", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const leader = await world.leader();
   const [follower] = world.followersOf(leader);
@@ -75,7 +78,7 @@ Deno.test("changeMembership() on a follower is refused", async () => {
   await world.stopAll();
 });
 
-Deno.test("bootstrap() of a replica with a log changes nothing", async () => {
+Deno.test("bootstrap() changes nothing if the replica has a log", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const a = await world.leader();
   await world.produce(a, ["x"]);
@@ -88,7 +91,7 @@ Deno.test("bootstrap() of a replica with a log changes nothing", async () => {
   await world.stopAll();
 });
 
-Deno.test("status() of a leader tells the lag of each follower and whom it has heard", async () => {
+Deno.test("status() on the leader reports each follower's lag and contact", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const leader = await world.leader();
   await world.converge();
@@ -110,7 +113,7 @@ Deno.test("status() of a leader tells the lag of each follower and whom it has h
   await world.stopAll();
 });
 
-Deno.test("status() of a leader can be asked where an entry that a follower lacks is damaged", async () => {
+Deno.test("status() succeeds if an entry that a follower lacks is damaged", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"], {
     segmentBytesMax: 364,
   });

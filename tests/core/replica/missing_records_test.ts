@@ -1,4 +1,7 @@
-/** Nodes that lack live records: after a snapshot, or after version 0.2.0 dropped them. */
+/**
+ * Tests nodes that lack live records, after a snapshot or after version 0.2.0
+ * dropped them.
+ */
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
 import type { Replica } from "../../../core/replica/replica.ts";
@@ -70,7 +73,10 @@ Deno.test("a node that lacks records is not elected while a complete node can be
   }
 });
 
-/** The node that lacks records leads, because the only other voter that is up is drained. */
+/**
+ * Makes a node that lacks records the leader, by draining the only other
+ * running voter.
+ */
 async function ledByIncomplete(options: WorldOptions = {}) {
   const { world, leader, one, other } = await filled(THREE, options);
   await world.stop(leader.id);
@@ -84,7 +90,7 @@ async function ledByIncomplete(options: WorldOptions = {}) {
   return { world, incomplete: one, other, recover };
 }
 
-Deno.test("a leader that lacks records deletes none of them, and hands leadership over", async () => {
+Deno.test("a leader that lacks records deletes none of them, and transfers leadership", async () => {
   const { world, incomplete, other, recover } = await ledByIncomplete({
     retention: { bytesMax: 1_000_000, ageMaxMs: 3_600_000 },
   });
@@ -95,7 +101,7 @@ Deno.test("a leader that lacks records deletes none of them, and hands leadershi
   await untilComplete(world);
 });
 
-Deno.test("a trim by a leader that lacks records deletes only what was asked", async () => {
+Deno.test("a trim by a leader that lacks records deletes only the requested records", async () => {
   const { world, incomplete, other, recover } = await ledByIncomplete();
   await world.time.settled(incomplete.up.trim(offset(3)));
   await world.time.run(30_000);
@@ -119,7 +125,7 @@ Deno.test("a full follower does not adopt the base of a leader that lacks record
   await untilComplete(world, [...VALUES, "x".repeat(20_000)]);
 });
 
-Deno.test("a leader that lacks records does not reset a follower that has them", async () => {
+Deno.test("a leader that lacks records sends no snapshot to a follower that has them", async () => {
   const { world, leader, one, other } = await filled(THREE);
   await world.stop(other.id);
   for (const value of VALUES) await world.produce(leader, [value]);

@@ -1,4 +1,4 @@
-/** One producer id in two logs: each log has sequences of its own. */
+/** Tests that a producer has separate sequence numbers in each log. */
 import assert from "node:assert/strict";
 import type { Accepted } from "../../../core/cluster/proposal.ts";
 import { encodeLogCommand } from "../../../core/cluster/log_commands.ts";
@@ -7,7 +7,7 @@ import { DEFAULT_LOG_ID } from "../../../core/ids.ts";
 import { encodeRecords } from "../../../core/log/record.ts";
 import { makeLogService } from "../../support/log_service.ts";
 
-Deno.test("a sequence of one log is no repetition of the same one in another", async () => {
+Deno.test("the same producer sequence number in two logs is not a duplicate", async () => {
   const service = await makeLogService();
   const create = encodeLogCommand({
     kind: "create",
@@ -25,7 +25,8 @@ Deno.test("a sequence of one log is no repetition of the same one in another", a
     producer: { id: 2n ** 64n - 1n, sequence },
   });
   const { log } = service;
-  // Together, and once more: from the queue, the log and the table.
+  // The second round retries the same requests, which must return the same
+  // offsets.
   for (let round = 0; round < 2; round++) {
     const answers: Accepted[] = await Promise.all([
       log.propose(request(1), DEFAULT_LOG_ID),
@@ -36,7 +37,7 @@ Deno.test("a sequence of one log is no repetition of the same one in another", a
   }
   assert.equal(log.sections.logs.nextOffset(DEFAULT_LOG_ID), 2);
   assert.equal(log.sections.logs.nextOffset(other), 1);
-  // As a checkpoint or a snapshot has it.
+  // The state must round-trip, as it does through a checkpoint or snapshot.
   const copy = log.sections.fresh();
   copy.reset(log.sections.encode());
   assert.deepEqual(copy.encode(), log.sections.encode());

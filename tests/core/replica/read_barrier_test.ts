@@ -1,16 +1,16 @@
-/** How fresh reads are. */
+/** Tests the consistency guarantees of read barriers. */
 import assert from "node:assert/strict";
 import { recordsOf, ReplicaWorld, valuesOf } from "./support/replica_world.ts";
 
 const IDS = ["a", "b", "c"];
 
-Deno.test("readBarrier() linearizable on a follower waits until it has what was acknowledged", async () => {
+Deno.test("readBarrier(linearizable) on a follower waits for acknowledged writes", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.converge();
   const [follower] = world.followersOf(leader);
   assert(follower);
-  // It gets the entries late; the others acknowledge without it.
+  // Withhold the entry from this follower. The other two nodes commit it.
   world.filter = ({ kind, to }) => kind !== "append" || to !== follower.id;
   await world.produce(leader, ["x"]);
   assert.equal(follower.up.nextOffset, 0);
@@ -25,7 +25,7 @@ Deno.test("readBarrier() linearizable on a follower waits until it has what was 
   await world.stopAll();
 });
 
-Deno.test("readBarrier() asks again when the answer is lost", async () => {
+Deno.test("readBarrier() retries if the response is lost", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.converge();
@@ -42,7 +42,7 @@ Deno.test("readBarrier() asks again when the answer is lost", async () => {
   await world.stopAll();
 });
 
-Deno.test("readBarrier() on the leader of a minority is not answered", async () => {
+Deno.test("readBarrier() fails on a leader in a minority partition", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.converge();
@@ -56,7 +56,7 @@ Deno.test("readBarrier() on the leader of a minority is not answered", async () 
   await world.stopAll();
 });
 
-Deno.test("readBarrier() leader is for the leader only", async () => {
+Deno.test("readBarrier(leader) is rejected on a follower", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.time.run(300);
@@ -71,7 +71,7 @@ Deno.test("readBarrier() leader is for the leader only", async () => {
   await world.stopAll();
 });
 
-Deno.test("readBarrier() leader ends where the leader has to step down", async () => {
+Deno.test("readBarrier(leader) fails when the leader steps down", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   world.cut(leader.id);
@@ -84,7 +84,7 @@ Deno.test("readBarrier() leader ends where the leader has to step down", async (
   await world.stopAll();
 });
 
-Deno.test("readBarrier() ends when its reader gives up", async () => {
+Deno.test("readBarrier() fails when its signal aborts", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   world.cut(leader.id);
@@ -96,12 +96,12 @@ Deno.test("readBarrier() ends when its reader gives up", async () => {
   await world.stopAll();
 });
 
-Deno.test("readBarrier() leader on an idle leader that was cut off never misses what another one acknowledged", async () => {
+Deno.test("readBarrier(leader) on a partitioned idle leader never allows a stale read", async () => {
   for (let seed = 1; seed <= 30; seed++) {
     const world = await ReplicaWorld.found(IDS, { seed });
     const old = await world.leader();
     await world.produce(old, ["before"]);
-    // Idle, at another point of its heartbeat each time.
+    // Stay idle until a different point of the heartbeat cycle for each seed.
     await world.time.run(1_000 + (seed * 37) % 200);
     await world.time.settled(old.up.readBarrier("leader"));
     world.cut(old.id);

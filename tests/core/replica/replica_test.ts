@@ -1,4 +1,7 @@
-/** A group of one and of three, from founding to restart. */
+/**
+ * Tests the basic life cycle of groups with one and three nodes, from bootstrap
+ * to restart.
+ */
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
 import {
@@ -8,7 +11,7 @@ import {
   valuesOf,
 } from "./support/replica_world.ts";
 
-Deno.test("propose() on a single voter answers offsets of records that can be read", async () => {
+Deno.test("propose() on a sole voter returns the offsets of readable records", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const a = await world.leader();
   assert.deepEqual(await world.produce(a, ["x", "y"]), { offset: 0, count: 2 });
@@ -18,7 +21,7 @@ Deno.test("propose() on a single voter answers offsets of records that can be re
   await world.stopAll();
 });
 
-Deno.test("propose() on a leader of three reaches all of them", async () => {
+Deno.test("propose() on the leader replicates to all three nodes", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const leader = await world.leader();
   for (let n = 0; n < 20; n++) await world.produce(leader, [`v${n}`]);
@@ -32,7 +35,7 @@ Deno.test("propose() on a leader of three reaches all of them", async () => {
   await world.stopAll();
 });
 
-Deno.test("propose() on a follower is refused with the leader's id", async () => {
+Deno.test("propose() on a follower is rejected with the leader's ID", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const leader = await world.leader();
   await world.converge();
@@ -46,7 +49,7 @@ Deno.test("propose() on a follower is refused with the leader's id", async () =>
   await world.stopAll();
 });
 
-Deno.test("open() after an orderly stop has every record at once", async () => {
+Deno.test("open() after a clean shutdown serves all records immediately", async () => {
   const world = await ReplicaWorld.found(["a"]);
   await world.produce(await world.leader(), ["x", "y"]);
   await world.stop("a");
@@ -57,7 +60,7 @@ Deno.test("open() after an orderly stop has every record at once", async () => {
   await world.stopAll();
 });
 
-Deno.test("open() of all three after a power loss of all keeps what was acknowledged", async () => {
+Deno.test("acknowledged records survive a power loss on all nodes", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const leader = await world.leader();
   for (let n = 0; n < 5; n++) await world.produce(leader, [`v${n}`]);
@@ -92,7 +95,7 @@ Deno.test("whenReadable() resolves when a record is committed, not before", asyn
     count: 1,
   });
   await world.time.run(150);
-  assert.equal(isReadable, false, "nobody acknowledged it");
+  assert.equal(isReadable, false, "no follower has acknowledged the record");
   assert.equal(one.up.nextOffset, 0);
   world.filter = () => true;
   await world.time.settled(answer);
@@ -101,7 +104,7 @@ Deno.test("whenReadable() resolves when a record is committed, not before", asyn
   await world.stopAll();
 });
 
-Deno.test("stop() of a leader waits until its last entries are committed", async () => {
+Deno.test("stop() on a leader waits for its last entries to commit", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const leader = await world.leader();
   const answer = leader.up.propose({

@@ -1,4 +1,7 @@
-/** A backup that comes into a group: its state at once, then its records. */
+/**
+ * Tests restoring a backup into a group: first its replicated state, then its
+ * records.
+ */
 import assert from "node:assert/strict";
 import { ByteReader } from "../../../core/byte_codec.ts";
 import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
@@ -36,7 +39,10 @@ async function acquire(world: ReplicaWorld, up: Replica): Promise<number> {
   return new ByteReader(result.response, "an epoch").varint();
 }
 
-/** The state of a group that has been used, and its index. */
+/**
+ * Returns the backup state, cursor epoch and commit index of a group that has
+ * been in use.
+ */
 async function used() {
   const world = await ReplicaWorld.found(["old"]);
   const { up } = await world.leader();
@@ -49,7 +55,8 @@ async function used() {
     await world.produce(await world.leader(), [`v${n}`], producer);
   }
   const put = { ...CURSOR, offset: 4, holdBytesMax: undefined };
-  // An epoch is an index: that of the old cluster is above what the new one has.
+  // An epoch is a log index. Make the old cluster's higher than any in the new
+  // one.
   for (let n = 0; n < 40; n++) {
     await execute(CURSORS, encodeCursorCommand({ kind: "put", ...put }));
   }
@@ -81,7 +88,7 @@ async function begin(world: ReplicaWorld, up: Replica) {
     const bytes = state.subarray(position, end);
     const part = { kind: "part", backup, position, bytes } as const;
     assert.ok((await restore(world, up, part)).ok);
-    // Its answer was lost.
+    // Repeat the command, as if its response had been lost.
     assert.ok((await restore(world, up, part)).ok);
   }
   const epochsBefore = from.index;
@@ -90,7 +97,7 @@ async function begin(world: ReplicaWorld, up: Replica) {
   return from;
 }
 
-Deno.test("a restored group has offsets, times, producers, cursors and logs of the backup", async () => {
+Deno.test("a restored group has the backup's offsets, times, producers, cursors and logs", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const { up } = await world.leader();
   const { epoch } = await begin(world, up);
@@ -123,11 +130,11 @@ Deno.test("a restored group has offsets, times, producers, cursors and logs of t
   await world.stopAll();
 });
 
-Deno.test("records of many weeks make no producer of the backup old", async () => {
+Deno.test("restoring records that span many days does not expire the backup's producers", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const { up } = await world.leader();
   await begin(world, up);
-  // Time goes on by an hour at most from one entry to the next.
+  // The producer table's clock advances by at most an hour per entry.
   const answers = Array.from(
     { length: 200 },
     (_, n) => append(up, 2 + n, ["v"], (1 + n) * 3_600_000),
@@ -140,7 +147,7 @@ Deno.test("records of many weeks make no producer of the backup old", async () =
   await world.stopAll();
 });
 
-Deno.test("all append times of a run of entries are told on request", async () => {
+Deno.test("read() returns the append time of every entry on request", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const { up } = await world.leader();
   await begin(world, up);
@@ -160,7 +167,7 @@ Deno.test("all append times of a run of entries are told on request", async () =
   await world.stopAll();
 });
 
-Deno.test("while a backup is restored no other records come in, also after a restart", async () => {
+Deno.test("ordinary writes are rejected during a restore, even after a restart", async () => {
   const world = await ReplicaWorld.found(["a"]);
   await begin(world, (await world.leader()).up);
   const up = await world.restart("a");
@@ -169,7 +176,7 @@ Deno.test("while a backup is restored no other records come in, also after a res
     (error) => isProglogError(error, "unavailable"),
   );
   await world.time.settled(append(up, 2, ["v3"]));
-  // Begun again, by who does not know how far it came.
+  // Begin again, as a client would that does not know the progress so far.
   await begin(world, up);
   await assert.rejects(
     world.time.settled(append(up, 2, ["v3"])),
@@ -187,7 +194,7 @@ Deno.test("while a backup is restored no other records come in, also after a res
   await world.stopAll();
 });
 
-Deno.test("a group that has a record, a log or a cursor takes no backup", async () => {
+Deno.test("a restore is rejected if the group has a record, a log or a cursor", async () => {
   const make = {
     record: (world: ReplicaWorld, up: Replica) =>
       world.produce(world.node("a"), ["one"]).then(() => up),

@@ -1,4 +1,4 @@
-/** What each log of a group keeps, on a clock of the test. */
+/** Tests retention by size and age, on a virtual clock. */
 import assert from "node:assert/strict";
 import { encodeCursorCommand } from "../../../core/cluster/cursor_commands.ts";
 import { CURSORS } from "../../../core/cluster/cursors.ts";
@@ -25,7 +25,10 @@ import {
 const LOOK_MS = 5_000;
 const DAY = 86_400_000;
 
-/** A record of `valueBytes`, and the bytes of an entry that has it alone. */
+/**
+ * Returns an encoded record with a value of `valueBytes`, and the size of an
+ * entry that holds only it.
+ */
 function recordOf(valueBytes: number) {
   const records = encodeRecords([{ value: new Uint8Array(valueBytes) }]);
   return { records, bytes: ENTRY_HEADER_BYTES + records.length };
@@ -33,7 +36,10 @@ function recordOf(valueBytes: number) {
 
 const KILOBYTE = recordOf(1_000);
 
-/** A log of a node that leads alone, with limits of its own and of the agent. */
+/**
+ * Creates a log with the given settings on a single node, and returns helpers
+ * for it.
+ */
 async function makeLog(
   change: LogChange,
   { aheadMs = () => 0, isDefault = false, ...options }: WorldOptions & {
@@ -91,30 +97,30 @@ async function makeLog(
   };
 }
 
-Deno.test("a log keeps at least its newest bytes, and again after more", async () => {
+Deno.test("retention by size keeps at least the configured number of bytes", async () => {
   const limit = 4 * KILOBYTE.bytes + 1;
   const { look, append, sizeBytes, end } = await makeLog({
     retentionBytes: limit,
   });
   await append(5);
-  assert.equal(await look(), 0, "four of five have less than the limit");
+  assert.equal(await look(), 0, "four records are below the limit");
   await append(5);
   assert.equal(await look(), 5);
   assert.equal(sizeBytes(), 5 * KILOBYTE.bytes);
-  assert.equal(await look(), 5, "it is not trimmed for nothing");
+  assert.equal(await look(), 5, "nothing more is trimmed without new records");
   await append(3);
   assert.equal(await look(), 8);
   await end();
 });
 
-Deno.test("a large old record takes nothing from small ones within the limit", async () => {
+Deno.test("a large old record does not cause newer small records to be deleted", async () => {
   const [small, large] = [recordOf(100), recordOf(2_000_000)];
   const { look, append, sizeBytes, end } = await makeLog({
     retentionBytes: large.bytes,
   });
   await append(1, large);
   await append(200, small);
-  assert.equal(await look(), 0, "the small ones have less than the limit");
+  assert.equal(await look(), 0, "the small records are below the limit");
   await append(1, large);
   assert.equal(await look(), 201);
   assert.equal(sizeBytes(), large.bytes);
@@ -123,7 +129,7 @@ Deno.test("a large old record takes nothing from small ones within the limit", a
   await end();
 });
 
-Deno.test("the size of a log is true after a trim, however its records differ", async () => {
+Deno.test("a log's size is exact after a trim, even with uneven record sizes", async () => {
   const { replica, log, time, append, sizeBytes, end } = await makeLog({});
   await append(1, recordOf(50_000));
   await append(9, recordOf(10));
@@ -133,7 +139,7 @@ Deno.test("the size of a log is true after a trim, however its records differ", 
   await end();
 });
 
-Deno.test("the log default has limits of its own as any other, before those of the agents", async () => {
+Deno.test("the default log's own limits override the agent's", async () => {
   const { look, append, end } = await makeLog(
     { retentionBytes: 5 * KILOBYTE.bytes },
     { isDefault: true, retention: { bytesMax: 1_500, ageMaxMs: undefined } },
@@ -143,7 +149,7 @@ Deno.test("the log default has limits of its own as any other, before those of t
   await end();
 });
 
-Deno.test("a log without limits has those of the agents, by record as all others", async () => {
+Deno.test("a log without limits uses the agent's limits", async () => {
   const agents = { bytesMax: 5 * KILOBYTE.bytes, ageMaxMs: 20_000 };
   const { look, append, end, told } = await makeLog({}, { retention: agents });
   await append(10);
@@ -153,11 +159,11 @@ Deno.test("a log without limits has those of the agents, by record as all others
   ]);
   await append(1);
   for (let n = 0; n < 4; n++) await look();
-  assert.equal(await look(), 11, "also the newest are too old");
+  assert.equal(await look(), 11, "even the newest records have expired");
   await end();
 });
 
-Deno.test("a log with a limit of age forgets what is older", async () => {
+Deno.test("retention by age deletes older records", async () => {
   const { look, append, end, told } = await makeLog({ retentionMs: 12_000 });
   await append();
   assert.equal(await look(), 0);
@@ -169,7 +175,7 @@ Deno.test("a log with a limit of age forgets what is older", async () => {
   await end();
 });
 
-Deno.test("a log with one limit of its own has the other of the agents", async () => {
+Deno.test("a log that sets one limit inherits the other from the agent", async () => {
   const { look, append, end } = await makeLog({ retentionMs: 3_600_000 }, {
     retention: { bytesMax: 5 * KILOBYTE.bytes, ageMaxMs: 1 },
   });
@@ -178,7 +184,7 @@ Deno.test("a log with one limit of its own has the other of the agents", async (
   await end();
 });
 
-Deno.test("a cursor holds retention back, up to its bytes", async () => {
+Deno.test("a cursor holds back retention, up to its byte limit", async () => {
   const { id, replica, time, look, append, end } = await makeLog({
     retentionBytes: 2 * KILOBYTE.bytes,
   });
@@ -193,7 +199,7 @@ Deno.test("a cursor holds retention back, up to its bytes", async () => {
   await end();
 });
 
-Deno.test("a node whose clock was wrong from the start deletes nothing young, and says so", async () => {
+Deno.test("a clock jump of years deletes no recent records, and is logged", async () => {
   let aheadMs = 0;
   const { replica, look, append, end, notices } = await makeLog(
     { retentionMs: 7 * DAY },
@@ -209,7 +215,7 @@ Deno.test("a node whose clock was wrong from the start deletes nothing young, an
   await end();
 });
 
-Deno.test("a jump of hours makes nothing old that may get an hour old", async () => {
+Deno.test("a clock jump of two hours does not expire records with a one-hour limit", async () => {
   let aheadMs = 0;
   const { look, append, end } = await makeLog({ retentionMs: 3_600_000 }, {
     aheadMs: () => aheadMs,
@@ -220,7 +226,7 @@ Deno.test("a jump of hours makes nothing old that may get an hour old", async ()
   await end();
 });
 
-Deno.test("a log that nobody uses for its time to live goes", async () => {
+Deno.test("a log is deleted when it is unused for its time to live", async () => {
   let aheadMs = 0;
   const labels = new Map([["stream.ttl", "60"]]);
   const { replica, look, append, end } = await makeLog({ labels }, {
@@ -236,7 +242,7 @@ Deno.test("a log that nobody uses for its time to live goes", async () => {
   await end();
 });
 
-Deno.test("a new leader keeps a log that was used, before it has applied that", async () => {
+Deno.test("a new leader does not expire a log whose last use it has not applied yet", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"]);
   const first = await world.leader();
   const labels = new Map([["stream.ttl", "60"]]);
@@ -255,20 +261,23 @@ Deno.test("a new leader keeps a log that was used, before it has applied that", 
   await world.stopAll();
 });
 
-/** What is appended to one of two logs, after a time. */
+/** Random steps, each of which appends to one of two logs and then waits. */
 const anySteps = fc.array(
   fc.record({
     isOther: fc.boolean(),
     valueBytes: fc.constantFrom(1, 50, 400, 3_000),
     count: fc.integer({ min: 1, max: 4 }),
     waitMs: fc.constantFrom(0, 0, 0, 1_000, 30_000),
-    /** Of the other log: then live records are carried forward. */
+    /**
+     * Whether to trim the other log, which causes live records to be carried
+     * forward.
+     */
     isTrimmed: fc.boolean(),
   }),
   { minLength: 1, maxLength: 40 },
 );
 
-Deno.test("whatever the sizes and ages, what is within both limits stays and all else goes", async () => {
+Deno.test("retention keeps exactly the records within both limits, for any sizes and ages", async () => {
   await fc.assert(
     fc.asyncProperty(
       anySteps,
@@ -305,8 +314,10 @@ async function checkKept(
     for (const entry of entries.toReversed()) {
       const isOver = newerBytes >= bytesMax || nowMs - entry.timeMs > ageMaxMs;
       const isKept = entry.offset >= log.lowestOffset;
-      if (!isOver) assert.ok(isKept, `${entry.offset} went too early`);
-      else if (isAfterLook) assert.ok(!isKept, `${entry.offset} stays`);
+      if (!isOver) assert.ok(isKept, `${entry.offset} was deleted too early`);
+      else if (isAfterLook) {
+        assert.ok(!isKept, `${entry.offset} was not deleted`);
+      }
       newerBytes += entry.bytes;
     }
   };

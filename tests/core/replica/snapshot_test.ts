@@ -1,4 +1,7 @@
-/** A follower that is behind the start of its leader's log. */
+/**
+ * Tests followers that need a snapshot because the leader has trimmed entries
+ * that they lack.
+ */
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
 import { ReplicaWorld, valuesOf } from "./support/replica_world.ts";
@@ -10,7 +13,10 @@ const SMALL = {
   raft: { snapshotChunkBytesMax: 16, appendBytesMax: 400 },
 };
 
-/** A world in which one follower lacks what the others have trimmed away. */
+/**
+ * Creates a cluster in which one follower lacks entries that the others have
+ * trimmed.
+ */
 async function leftBehind(options: { readonly firstValues?: string[] } = {}) {
   const world = await ReplicaWorld.found(IDS, SMALL);
   const leader = await world.leader();
@@ -34,7 +40,7 @@ async function leftBehind(options: { readonly firstValues?: string[] } = {}) {
   return { world, leader, behind };
 }
 
-Deno.test("a follower behind the start of the log is reset to it and then fed the log", async () => {
+Deno.test("a follower behind the start of the log receives a snapshot and then the log", async () => {
   const { world, leader, behind } = await leftBehind();
   world.heal();
   await world.converge();
@@ -44,13 +50,13 @@ Deno.test("a follower behind the start of the log is reset to it and then fed th
   await world.stopAll();
 });
 
-Deno.test("a follower that was reset knows the producers, also after a restart, and may lead", async () => {
+Deno.test("a follower restored from a snapshot deduplicates producers after a restart and as leader", async () => {
   const { world, behind } = await leftBehind();
   world.heal();
   await world.converge();
   await world.restart(behind.id);
   await world.converge();
-  // It declines to lead until it has seen that it lacks no record.
+  // The node declines to lead until it has verified that it lacks no records.
   await world.time.run(500);
   const leader = await world.leader();
   if (leader !== behind) {
@@ -68,7 +74,7 @@ Deno.test("a follower that was reset knows the producers, also after a restart, 
   await world.stopAll();
 });
 
-Deno.test("a crash at any disk operation of a reset leaves the old log or the new", async () => {
+Deno.test("a crash at any disk operation of a snapshot installation is recoverable", async () => {
   let crashedCount = 0;
   for (let nth = 1;; nth += 1) {
     const { world, leader, behind } = await leftBehind();
@@ -91,7 +97,7 @@ Deno.test("a crash at any disk operation of a reset leaves the old log or the ne
   assert(crashedCount > 10, `only ${crashedCount} operations`);
 });
 
-Deno.test("a follower without room for the new beginning keeps the old, and begins anew when there is room", async () => {
+Deno.test("a follower without space for a snapshot keeps its log, and installs it once space is freed", async () => {
   const { world, leader, behind } = await leftBehind();
   for (const spareBytes of [0, 200]) {
     behind.disk.capacityBytes = 0;
@@ -108,7 +114,7 @@ Deno.test("a follower without room for the new beginning keeps the old, and begi
   await world.stopAll();
 });
 
-Deno.test("a live record is unavailable, not deleted, while the log is being reset", async () => {
+Deno.test("a live record is unavailable, not deleted, while a snapshot is being installed", async () => {
   const { world, behind } = await leftBehind({ firstValues: ["x", "y"] });
   assert.equal(behind.up.nextOffset, 2);
   behind.disk.leaveRoom(0);
@@ -128,7 +134,7 @@ Deno.test("a live record is unavailable, not deleted, while the log is being res
   await world.stopAll();
 });
 
-Deno.test("stop() in a reset that waits for room ends, and the next start finishes it", async () => {
+Deno.test("stop() interrupts a snapshot installation that waits for space, and a restart completes it", async () => {
   const { world, leader, behind } = await leftBehind();
   behind.disk.leaveRoom(0);
   world.heal();
@@ -141,7 +147,7 @@ Deno.test("stop() in a reset that waits for room ends, and the next start finish
   await world.stopAll();
 });
 
-Deno.test("trim() moves the start of the log, gives room back, and survives a restart", async () => {
+Deno.test("trim() advances the start offset, frees space and survives a restart", async () => {
   const world = await ReplicaWorld.found(["a"], SMALL);
   const a = await world.leader();
   for (let n = 0; n < 20; n++) await world.produce(a, [`value ${n}`]);

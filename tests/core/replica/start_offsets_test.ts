@@ -1,4 +1,7 @@
-/** Every node answers alike where a log begins: whoever was asked, also after a reset. */
+/**
+ * Tests that all nodes agree on the start offset of a log, including after a
+ * snapshot.
+ */
 import assert from "node:assert/strict";
 import { DEFAULT_LOG_ID, offset } from "../../../core/ids.ts";
 import {
@@ -19,7 +22,7 @@ function segmentsOf(world: ReplicaWorld): number[] {
   return IDS.map((id) => world.node(id).up.stats.segmentCount);
 }
 
-Deno.test("a trim at the leader moves the start on every node, which all give room back", async () => {
+Deno.test("a trim on the leader advances the start offset and frees space on every node", async () => {
   const world = await ReplicaWorld.found(IDS, { segmentBytesMax: 400 });
   const leader = await world.leader();
   for (let n = 0; n < 20; n++) await world.produce(leader, [`v${n}`]);
@@ -46,7 +49,7 @@ Deno.test("a trim at the leader moves the start on every node, which all give ro
   await world.stopAll();
 });
 
-Deno.test("a follower rejects a trim, and frees the space of the leader's", async () => {
+Deno.test("a follower rejects a trim, but reclaims the space of the leader's trim", async () => {
   const world = await ReplicaWorld.found(IDS, { segmentBytesMax: 400 });
   const leader = await world.leader();
   for (let n = 0; n < 20; n++) await world.produce(leader, [`v${n}`]);
@@ -61,7 +64,7 @@ Deno.test("a follower rejects a trim, and frees the space of the leader's", asyn
   await world.stopAll();
 });
 
-Deno.test("retention by size moves the start for all, as the leader is configured", async () => {
+Deno.test("retention by size advances the start offset on every node", async () => {
   const world = await ReplicaWorld.found(IDS, {
     segmentBytesMax: 400,
     retention: { bytesMax: 1_000, ageMaxMs: undefined },
@@ -75,7 +78,7 @@ Deno.test("retention by size moves the start for all, as the leader is configure
   await world.stopAll();
 });
 
-Deno.test("a follower that begins anew has the starts from the snapshot", async () => {
+Deno.test("a follower learns the start offsets from a snapshot", async () => {
   const world = await ReplicaWorld.found(IDS, { segmentBytesMax: 400 });
   const leader = await world.leader();
   const [behind] = world.followersOf(leader);
@@ -90,7 +93,7 @@ Deno.test("a follower that begins anew has the starts from the snapshot", async 
     await world.time.settled(other.propose({ records, count: 1 }));
   }
   for (let n = 5; n < 8; n++) await world.produce(leader, [`v${n}`]);
-  // With its records go the entries in which the log "default" was trimmed.
+  // This also drops the entries that trimmed the default log.
   await world.time.settled(other.trim(offset(20)));
   world.heal();
   await world.converge();

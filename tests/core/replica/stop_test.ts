@@ -1,4 +1,4 @@
-/** What becomes of all that waits when a replica stops. */
+/** Tests the outcome of pending requests when a replica stops. */
 import assert from "node:assert/strict";
 import { offset } from "../../../core/ids.ts";
 import { isProglogError, type Outcome } from "../../../core/errors.ts";
@@ -11,7 +11,10 @@ import {
 } from "./support/replica_world.ts";
 
 const IDS = ["a", "b", "c"];
-/** Longer than a stop: a leader that is cut off remains one. */
+/**
+ * An election timeout longer than a shutdown, so that a partitioned leader
+ * stays the leader.
+ */
 const ELECTION_TIMEOUT_MS = 20_000;
 
 function propose(replica: Replica, sequence?: number) {
@@ -34,7 +37,10 @@ async function assertUnavailable(
   }, what);
 }
 
-/** A leader that has committed and hears nobody any more. */
+/**
+ * Returns a leader that has committed an entry and is then partitioned from its
+ * followers.
+ */
 async function lonelyLeader() {
   const world = await ReplicaWorld.found(IDS, {
     raft: { electionTimeoutMs: ELECTION_TIMEOUT_MS, uncommittedBytesMax: 1 },
@@ -49,14 +55,15 @@ async function lonelyLeader() {
   return { world, leader };
 }
 
-Deno.test("stop() refuses everything that is queued or waits", async () => {
+Deno.test("stop() rejects all queued and pending requests", async () => {
   const { world, leader } = await lonelyLeader();
   const { up } = leader;
   const outcome = "unknown" as const;
   const notDone = "not_done" as const;
   const written = propose(up);
   await world.time.run(10);
-  // There is no room for it beside the one that is not committed.
+  // This one stays queued, because the first uses up the limit on uncommitted
+  // bytes.
   const queued = propose(up);
   const skipping = propose(up, 3);
   const barrier = up.readBarrier("linearizable");
@@ -82,7 +89,7 @@ Deno.test("stop() refuses everything that is queued or waits", async () => {
   await world.stopAll();
 });
 
-Deno.test("stop() refuses what is asked in the same moment and later", async () => {
+Deno.test("stop() rejects concurrent and later requests", async () => {
   const { world, leader } = await lonelyLeader();
   const { up } = leader;
   const askAll = () => [
@@ -102,12 +109,12 @@ Deno.test("stop() refuses what is asked in the same moment and later", async () 
   const during = askAll();
   await world.time.settled(stopping);
   await Promise.all([...during, ...askAll()]);
-  assert.equal(up.stop(), stopping, "once is enough");
+  assert.equal(up.stop(), stopping, "stop() is idempotent");
   leader.replica = undefined;
   await world.stopAll();
 });
 
-Deno.test("stop() while a trim waits for a reset without room ends both", async () => {
+Deno.test("stop() interrupts a reclaim that is blocked by a snapshot waiting for space", async () => {
   const world = await ReplicaWorld.found(IDS, { segmentBytesMax: 364 });
   const leader = await world.leader();
   const [behind] = world.followersOf(leader);
@@ -128,7 +135,7 @@ Deno.test("stop() while a trim waits for a reset without room ends both", async 
   await world.stopAll();
 });
 
-Deno.test("stop() tells of a sync that failed while it settled", async () => {
+Deno.test("stop() reports a sync that fails while it drains proposals", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const a = await world.leader();
   await world.produce(a, ["x"]);
@@ -149,7 +156,7 @@ function codeOf(error: unknown): string {
   return cause.code;
 }
 
-Deno.test("open() that fails gives up the directory", async () => {
+Deno.test("open() closes all files if it fails", async () => {
   const world = await ReplicaWorld.found(["a"]);
   await world.leader();
   await world.stop("a");
@@ -160,7 +167,7 @@ Deno.test("open() that fails gives up the directory", async () => {
     disk.operationCount = 0;
     disk.failOperation = nth;
     const code = await world.open("a").then(() => "open", codeOf);
-    // The second copy of a vote: it is told to the next one who votes.
+    // The injected failure has moved past the last sync that open() waits for.
     if (code === "open") break;
     assert.equal(code, "disk_failed");
     failedCount += 1;

@@ -1,4 +1,4 @@
-/** A leader that is about to stop, and who takes its place. */
+/** Tests the leadership transfer that precedes a shutdown. */
 import assert from "node:assert/strict";
 import { isProglogError } from "../../../core/errors.ts";
 import type { Message } from "../../../core/raft/messages.ts";
@@ -20,7 +20,10 @@ async function settledLeader(world: ReplicaWorld): Promise<WorldNode> {
   return leader;
 }
 
-/** One proposal each millisecond; what became of each, in order. */
+/**
+ * Proposes once per millisecond until `work` settles. Returns each value, or
+ * its error code.
+ */
 async function proposeWhile(
   world: ReplicaWorld,
   leader: WorldNode,
@@ -43,7 +46,7 @@ function codeOf(error: unknown): string {
   return error.code;
 }
 
-Deno.test("transferBeforeStop() under load takes no election timeout, and every answer is true", async () => {
+Deno.test("transferBeforeStop() under load is fast and reports every outcome correctly", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await settledLeader(world);
   const fromMs = world.time.monotonicMs();
@@ -55,8 +58,12 @@ Deno.test("transferBeforeStop() under load takes no election timeout, and every 
   assert.notEqual(next, leader);
   const accepted = outcomes.filter((outcome) => outcome.startsWith("v"));
   const refused = new Set(outcomes.filter((it) => !it.startsWith("v")));
-  assert(accepted.length > 0, "what was in flight is committed by the next");
-  assert.deepEqual([...refused], ["not_leader"], "and the rest not appended");
+  assert(accepted.length > 0, "in-flight proposals are committed");
+  assert.deepEqual(
+    [...refused],
+    ["not_leader"],
+    "all other proposals are rejected",
+  );
   await world.converge();
   for (const node of world.nodes.values()) {
     assert.deepEqual(valuesOf(node.up), ["first", ...accepted]);
@@ -64,7 +71,7 @@ Deno.test("transferBeforeStop() under load takes no election timeout, and every 
   await world.stopAll();
 });
 
-Deno.test("resumeCampaigning() lets a node lead that went on after transferBeforeStop()", async () => {
+Deno.test("resumeCampaigning() lets a node lead again after transferBeforeStop()", async () => {
   const world = await ReplicaWorld.found(IDS);
   const first = await settledLeader(world);
   await world.time.settled(first.up.transferBeforeStop());
@@ -82,7 +89,7 @@ Deno.test("resumeCampaigning() lets a node lead that went on after transferBefor
   await world.stopAll();
 });
 
-Deno.test("transferBeforeStop() prefers the voter with the longest log, and none to avoid", async () => {
+Deno.test("transferBeforeStop() prefers the voter with the longest log, unless told to avoid it", async () => {
   for (const isAvoided of [false, true]) {
     const world = await ReplicaWorld.found(IDS);
     const leader = await settledLeader(world);
@@ -109,7 +116,7 @@ function noting(asked: string[]) {
   };
 }
 
-Deno.test("transferBeforeStop() goes on to the next voter where one does not take over", async () => {
+Deno.test("transferBeforeStop() tries the next voter if the first does not take over", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await settledLeader(world);
   const asked: string[] = [];
@@ -125,7 +132,7 @@ Deno.test("transferBeforeStop() goes on to the next voter where one does not tak
   await world.stopAll();
 });
 
-Deno.test("transferBeforeStop() that nobody takes ends in two election timeouts, and the leader serves on", async () => {
+Deno.test("transferBeforeStop() times out after two election timeouts, and the leader keeps serving", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await settledLeader(world);
   world.filter = ({ kind }) => kind !== "timeout_now";
@@ -139,7 +146,7 @@ Deno.test("transferBeforeStop() that nobody takes ends in two election timeouts,
   await world.stopAll();
 });
 
-Deno.test("transferBeforeStop() does not wait where nobody could take over", async () => {
+Deno.test("transferBeforeStop() returns immediately if no voter can take over", async () => {
   const alone = await ReplicaWorld.found(["a"]);
   const a = await alone.leader();
   const fromMs = alone.time.monotonicMs();
@@ -159,7 +166,7 @@ Deno.test("transferBeforeStop() does not wait where nobody could take over", asy
   assert.equal(
     await leader.up.transferBeforeStop(),
     "nobody",
-    "their links broke",
+    "both followers are unreachable",
   );
   assert.equal(world.time.monotonicMs(), beforeMs);
   await world.time.run(3 * ELECTION_TIMEOUT_MS);
@@ -167,7 +174,7 @@ Deno.test("transferBeforeStop() does not wait where nobody could take over", asy
   await world.stopAll();
 });
 
-Deno.test("transferBeforeStop() of a follower: it does not campaign any more", async () => {
+Deno.test("transferBeforeStop() stops a follower from campaigning", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await settledLeader(world);
   const [gone, kept] = world.followersOf(leader);
@@ -186,12 +193,12 @@ Deno.test("transferBeforeStop() of a follower: it does not campaign any more", a
   await world.stopAll();
 });
 
-Deno.test("transferBeforeStop() waits for a transfer that an operator asked for, and asks the other voter where that fails", async () => {
+Deno.test("transferBeforeStop() waits for an operator's transfer, and tries another voter if it fails", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await settledLeader(world);
   const [first, second] = world.followersOf(leader);
   assert(first && second);
-  // The operator's choice never hears of it.
+  // The operator's target never receives the request.
   world.filter = ({ to, kind }) => to !== second.id || kind !== "timeout_now";
   const asked = leader.up.transferLeadership(second.id);
   await world.time.run(1);

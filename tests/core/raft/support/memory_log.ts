@@ -1,8 +1,7 @@
 /**
- * A log and a state file in memory, with explicit sync: a crash keeps what was
- * synced. Stands in for the log engine in scenarios, schedules and the first
- * stage of the simulator. The raw bytes of an entry are its JSON text and a line
- * feed.
+ * An in-memory log and state file with explicit syncs, of which a crash keeps
+ * only what was synced. It replaces the storage engine in the Raft tests and
+ * simulator. The raw bytes of an entry are its JSON text and a line feed.
  */
 import {
   type LogIndex,
@@ -28,10 +27,12 @@ import type {
 
 const LINE_FEED = 0x0a;
 
+/** A proposal whose content is a string. */
 export interface TextProposal extends Proposal {
   readonly text: string;
 }
 
+/** An entry of a `MemoryLog`. */
 export interface MemoryEntry {
   readonly index: LogIndex;
   readonly term: Term;
@@ -41,9 +42,9 @@ export interface MemoryEntry {
   readonly raw: Uint8Array;
 }
 
-/** All that a node keeps on disk. */
+/** The complete persistent state of a node. */
 export interface DiskImage {
-  /** Counts the writes that made it. */
+  /** The number of writes that produced this image. */
   readonly number: number;
   readonly hardState: HardState | undefined;
   readonly start: LogPoint;
@@ -61,10 +62,11 @@ const EMPTY: DiskImage = {
   entries: [],
 };
 
+/** A `LogView` in memory that can simulate crashes. */
 export class MemoryLog implements LogView {
   #written: DiskImage = EMPTY;
   #durable: DiskImage = EMPTY;
-  /** What the disk held after each write that is not yet synced. */
+  /** The image after each write that is not yet synced. */
   #unsynced: DiskImage[] = [];
 
   get start(): LogPoint {
@@ -168,7 +170,10 @@ export class MemoryLog implements LogView {
     this.#written = { ...this.#written, entries: added };
   }
 
-  /** Moves the start of the log, as retention does; durable at once. */
+  /**
+   * Drops the entries up to `to.index`, as retention does. The change is
+   * durable immediately.
+   */
   compact(to: { index: LogIndex; configuration: Configuration }): void {
     const start = {
       index: to.index,
@@ -187,21 +192,23 @@ export class MemoryLog implements LogView {
     this.#unsynced = this.#unsynced.map(cut);
   }
 
-  /** What a sync that starts now will make durable. */
+  /** Returns the image that a sync starting now would make durable. */
   image(): DiskImage {
     return this.#written;
   }
 
+  /** Completes a sync that started with `image`. */
   synced(image: DiskImage): void {
     const count =
       this.#unsynced.findLastIndex((it) => it.number <= image.number) + 1;
-    // As it is now: its beginning may have been trimmed since.
+    // Use the current version of the image, which may have been compacted
+    // since.
     this.#durable = this.#unsynced.splice(0, count).at(-1) ?? this.#durable;
   }
 
   /**
-   * The disk loses its last entries although they were synced: it lied, was not
-   * asked to sync, or is a copy from before.
+   * Loses the last `count` entries although they were synced, as with a faulty
+   * disk or a restored backup.
    */
   forget(count: number, memory: LogIntegrity = "whole"): void {
     const { hardState, entries } = this.#durable;
@@ -213,9 +220,9 @@ export class MemoryLog implements LogView {
   }
 
   /**
-   * Power loss. Of the writes that were not synced some first ones may have
-   * reached the disk: `survivors(n)` says how many of `n`, for the log and for
-   * the hard state, which are two files.
+   * Simulates a power loss. A prefix of the `n` unsynced writes survives, whose
+   * length is `survivors(n)`. It is chosen separately for the log and the hard
+   * state, which are different files.
    */
   crash(survivors: (count: number) => number = () => 0): void {
     const images = [this.#durable, ...this.#unsynced];
@@ -229,6 +236,7 @@ export class MemoryLog implements LogView {
   }
 }
 
+/** Returns the raw bytes of an entry. */
 export function bytesOf(content: {
   readonly index: LogIndex;
   readonly term: Term;
@@ -239,19 +247,22 @@ export function bytesOf(content: {
   return new TextEncoder().encode(JSON.stringify(content) + "\n");
 }
 
-/** Splits raw bytes of several entries. */
+/** Parses the concatenated raw bytes of several entries. */
 export function parseEntries(raw: Uint8Array): ReceivedEntry[] {
   const entries: ReceivedEntry[] = [];
   let from = 0;
   while (from < raw.length) {
     const end = raw.indexOf(LINE_FEED, from) + 1;
-    if (end === 0) throw new ProglogError("corrupt", "An entry has no end");
+    if (end === 0) {
+      throw new ProglogError("corrupt", "An entry is not terminated");
+    }
     entries.push(toReceived(parseRaw(raw.subarray(from, end))));
     from = end;
   }
   return entries;
 }
 
+/** Parses the raw bytes of one entry. */
 export function parseRaw(raw: Uint8Array): MemoryEntry {
   const parsed = JSON.parse(new TextDecoder().decode(raw)) as MemoryEntry;
   return { ...parsed, configuration: parsed.configuration, raw };

@@ -1,6 +1,6 @@
 /**
- * Raft with a log in memory: a runtime for tests, in which the test decides when
- * a sync ends. Does what ready.ts asks of a runtime, in its order.
+ * A Raft runtime for tests, with an in-memory log. It follows the processing
+ * order in core/raft/ready.ts, and the test decides when each sync completes.
  */
 import { crc32 } from "../../../../core/crc32.ts";
 import type { Random } from "../../../../core/env.ts";
@@ -21,12 +21,13 @@ export interface MemoryNodeOptions {
 
 export type NodeReady = Ready<TextProposal>;
 
-/** A sync that has started: what it makes durable when it ends. */
+/** A sync in progress, with the state that it will make durable. */
 export interface Sync {
   readonly number: number;
   readonly image: DiskImage;
 }
 
+/** A Raft node with an in-memory log. */
 export class MemoryNode {
   readonly id: string;
   readonly log = new MemoryLog();
@@ -49,7 +50,10 @@ export class MemoryNode {
     return this.#writtenNumber > this.#durableNumber;
   }
 
-  /** Takes the next Ready and writes it; hands back what is to be sent now. */
+  /**
+   * Takes and writes the next `Ready`. Returns it with the messages to send
+   * now.
+   */
   takeReady(
     nowMs: number,
   ): { ready: NodeReady; messages: Message[] } | undefined {
@@ -74,7 +78,10 @@ export class MemoryNode {
     return { ready, messages };
   }
 
-  /** Writes all but the entries; returns what is left of the Ready. */
+  /**
+   * Simulates a full disk: writes everything except the entries, and returns
+   * the remaining work.
+   */
   #failToAppend(ready: NodeReady, nowMs: number): NodeReady {
     const persist = ready.persist && { ...ready.persist, entries: [] };
     if (persist) {
@@ -89,12 +96,12 @@ export class MemoryNode {
     return { number: this.#writtenNumber, image: this.log.image() };
   }
 
-  /** Returns the messages that waited for this sync. */
+  /** Completes a sync and returns the messages that were waiting for it. */
   finishSync(sync: Sync, nowMs: number): Message[] {
     this.log.synced(sync.image);
     this.#durableNumber = sync.number;
     this.raft.persisted(sync.number, nowMs);
-    // What belongs to the next write waits for that.
+    // Messages that depend on a later write keep waiting.
     const next = this.#waiting.findIndex(({ number }) =>
       this.needsSync && number > sync.number
     );
@@ -103,7 +110,7 @@ export class MemoryNode {
     return this.#attachAll(done.flatMap(({ messages }) => messages));
   }
 
-  /** Loses what was not synced and starts again from what was. */
+  /** Crashes the node and restarts it from its synced state. */
   restart(nowMs: number): void {
     this.log.crash();
     this.#waiting = [];
@@ -138,7 +145,10 @@ export class MemoryNode {
     return orders.flatMap((order) => this.#attach(order) ?? []);
   }
 
-  /** Reads the bytes that an order names; undefined if they are gone. */
+  /**
+   * Attaches the entries or snapshot chunk to a message. Returns undefined if
+   * they are no longer in the log.
+   */
   #attach(order: Outgoing): Message | undefined {
     if (order.kind === "snapshot") {
       const { chunkBytesMax, ...head } = order;

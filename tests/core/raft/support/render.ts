@@ -1,5 +1,6 @@
 /**
- * Messages, events and logs as short text, for scenario files and traces.
+ * Formats Raft messages, events and entries as short text for scenario files
+ * and traces.
  */
 import { unreachable } from "../../../../core/assert.ts";
 import type { Configuration } from "../../../../core/raft/configuration.ts";
@@ -108,7 +109,7 @@ export function renderConfiguration(configuration: Configuration): string {
   return names.length > 0 ? names.join(" ") : "nobody";
 }
 
-/** "3/2 x": index, term, and what is in it. */
+/** Formats an entry as "index/term:content", for example "3/2:x". */
 export function renderEntry(entry: MemoryEntry): string {
   const content = entry.configuration === undefined
     ? entry.text || "noop"

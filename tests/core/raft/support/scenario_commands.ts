@@ -1,24 +1,31 @@
 /**
- * The commands of scenario files: one line of words in, trace lines out. Blocks are
- * separated by an empty line: commands, then "----", then what happened. Time stands
- * still, and messages wait in a queue, unless a command says otherwise.
+ * The command language of scenario files. Each line is one command and may
+ * produce trace lines. Time stands still and messages stay queued unless a
+ * command says otherwise.
  *
- *   config NAME=VALUE...     settings of config.ts for nodes that come after
- *   cluster a b c; join d    founders; a node without a configuration
- *   elect a                  wakes `a` and delivers everything, without a trace
- *   wake a                   moves the clock to the deadline of `a`, ticks only `a`
- *   stand-still a MS         `run` without `a`, which then ticks before its messages
- *   advance MS; run MS       ticks all nodes; `run` delivers too, and traces events
- *   deliver, settle, drop, duplicate [from=] [to=] [kind=] [count=]
- *                            messages: delivered, without a trace, lost, doubled
- *   queue                    the waiting messages
- *   cut a b; cut-way a b; isolate a; heal                                  links
- *   crash, restart, slow-disk, fast-disk, sync, full-disk, free-disk a     machines
- *   propose a x y; change a KIND d; read a CONTEXT; transfer a b; retire a;
- *   unreachable a b; ended a b; compact a INDEX                            inputs
- *   forget a COUNT [doubtful]     a disk that lost its last entries
- *   forge kind=K from=x to=a term=T...        a message as a liar may send it
- *   status [a...]; log a...; peers a          the state of nodes
+ *   config NAME=VALUE...   set Raft options for nodes created later
+ *   cluster a b c          bootstrap a cluster
+ *   join d                 start a node without a configuration
+ *   elect a                wake `a` and deliver all messages without a trace
+ *   wake a                 advance to the next deadline of `a`; tick only `a`
+ *   pause a MS             `run` without `a`, then tick `a` before delivery
+ *   advance MS             tick all nodes
+ *   run MS                 tick all nodes and deliver; trace only events
+ *   queue                  list the queued messages
+ *   forge kind=K from=x to=a term=T...   queue an arbitrary message
+ *   forget a COUNT [doubtful]            lose the last synced entries
+ *
+ * Messages, filtered by [from=] [to=] [kind=] [count=]:
+ *   deliver; settle (deliver without a trace); drop; duplicate
+ * Links:
+ *   cut a b; cut-way a b; isolate a; heal
+ * Machines, each followed by a node:
+ *   crash; restart; slow-disk; fast-disk; sync; full-disk; free-disk
+ * Raft inputs:
+ *   propose a x y; change a KIND d; read a CONTEXT; await a; transfer a b;
+ *   retire a; unreachable a b; ended a b; compact a INDEX
+ * Inspection:
+ *   status [a...]; log a...; peers a
  */
 import type { RaftConfig } from "../../../../core/raft/config.ts";
 import type { ConfigurationChange } from "../../../../core/raft/configuration.ts";
@@ -173,10 +180,11 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
 };
 
+/** Runs one line of a scenario file. */
 export function runCommand(world: ScenarioWorld, line: string): void {
   const [name = "", ...args] = line.split(/\s+/);
   const command = COMMANDS[name];
-  if (command === undefined) throw new Error(`No command ${name}`);
+  if (command === undefined) throw new Error(`Unknown command ${name}`);
   command(world, args);
 }
 
@@ -197,11 +205,14 @@ function changeOf(kind: string | undefined, id: string): ConfigurationChange {
     case "readdress":
       return { kind, id, address: `${id}-new:8400` };
     default:
-      throw new Error(`No change ${kind}`);
+      throw new Error(`Unknown change ${kind}`);
   }
 }
 
-/** A message as a stranger or a liar may send it; numbers where they are none. */
+/**
+ * Builds an arbitrary message from NAME=VALUE arguments. Numeric values become
+ * numbers.
+ */
 function messageOf(args: readonly string[]): Message {
   const fields = args.map(split).map(([name, value]) => [
     name,

@@ -1,7 +1,7 @@
 /**
- * A few Raft nodes, one clock and a mail queue, driven by the commands of a
- * scenario file (scenario_commands.ts lists them). Nothing happens that no command asks
- * for: time stands still, and messages lie in the queue until they are delivered.
+ * The environment of a scenario: Raft nodes, a clock and a message queue,
+ * driven by the commands in scenario_commands.ts. Time advances and messages
+ * are delivered only on command.
  */
 import { isProglogError } from "../../../../core/errors.ts";
 import { logIndex } from "../../../../core/ids.ts";
@@ -13,6 +13,7 @@ import { renderEvent, renderMessage, renderPersist } from "./render.ts";
 
 const DELIVERIES_MAX = 1_000;
 
+/** Selects queued messages. Omitted fields match everything. */
 export interface Filter {
   readonly from?: string;
   readonly to?: string;
@@ -20,16 +21,20 @@ export interface Filter {
   readonly count?: string;
 }
 
+/** The nodes, network and trace of one scenario. */
 export class ScenarioWorld {
   readonly nodes = new Map<string, MemoryNode>();
-  /** The times in the scenarios count on it. */
+  /**
+   * The options for new nodes. The timings in the scenarios depend on this
+   * default.
+   */
   readonly config: Partial<RaftConfig> = { heartbeatIntervalMs: 100 };
-  /** Nodes whose writes become durable only by `sync`. */
+  /** The nodes whose writes become durable only through the `sync` command. */
   readonly slowDisks = new Set<string>();
   readonly #random = new SeededRandom(1);
   readonly #down = new Set<string>();
   readonly #cuts = new Set<string>();
-  /** Its mail waits, and its time. */
+  /** The paused node, which receives neither messages nor ticks. */
   #still: string | undefined;
   #queue: Message[] = [];
   #nowMs = 0;
@@ -44,7 +49,7 @@ export class ScenarioWorld {
     return this.#nowMs;
   }
 
-  /** What was traced since the last call. */
+  /** Returns and clears the trace. */
   takeOutput(): string[] {
     return this.#output.splice(0);
   }
@@ -65,7 +70,7 @@ export class ScenarioWorld {
     return node;
   }
 
-  /** Moves the clock on and ticks the nodes that are up. */
+  /** Advances the clock and ticks the running nodes. */
   advance(byMs: number): void {
     const endMs = this.#nowMs + byMs;
     while (this.#nowMs < endMs) {
@@ -74,7 +79,10 @@ export class ScenarioWorld {
     }
   }
 
-  /** Moves the clock on and delivers all mail at once; tells only events. */
+  /**
+   * Advances the clock and delivers messages immediately. Only events are
+   * traced.
+   */
   run(byMs: number): void {
     const endMs = this.#nowMs + byMs;
     this.#isMailTold = false;
@@ -85,7 +93,10 @@ export class ScenarioWorld {
     this.#isMailTold = true;
   }
 
-  /** `node` misses all that happens, and looks at the clock before its mail. */
+  /**
+   * Runs the other nodes while `node` is paused, then ticks it before it
+   * receives its messages.
+   */
   standStill(node: MemoryNode, forMs: number): void {
     this.#still = node.id;
     this.run(forMs);
@@ -93,11 +104,14 @@ export class ScenarioWorld {
     this.tick(node);
   }
 
-  /** Moves the clock to what `node` waits for, and ticks only that node. */
+  /**
+   * Advances the clock to the next deadline of `node`, and ticks only that
+   * node.
+   */
   wake(node: MemoryNode): void {
     const { heartbeatIntervalMs = 0 } = this.config;
     const lateMs = this.#nowMs - node.raft.nextDeadlineMs;
-    // After the others were woken it listens first.
+    // A late node first takes a grace period, so it needs a second tick.
     for (let n = lateMs > heartbeatIntervalMs ? 2 : 1; n > 0; n--) {
       this.#nowMs = Math.max(this.#nowMs, node.raft.nextDeadlineMs);
       this.tick(node);
@@ -110,7 +124,9 @@ export class ScenarioWorld {
     this.settle(node);
   }
 
-  /** Works off what a node has to do, and syncs unless its disk is slow. */
+  /**
+   * Processes the pending work of a node, and syncs unless its disk is slow.
+   */
   settle(node: MemoryNode): void {
     for (;;) {
       const taken = node.takeReady(this.#nowMs);
@@ -133,7 +149,9 @@ export class ScenarioWorld {
     this.settle(node);
   }
 
-  /** Delivers what matches until nothing does, or `count` messages. */
+  /**
+   * Delivers matching messages until none is left or `filter.count` is reached.
+   */
   deliver(filter: Filter): void {
     const max = filter.count === undefined
       ? DELIVERIES_MAX
@@ -157,7 +175,9 @@ export class ScenarioWorld {
       }
       this.settle(node);
     }
-    if (filter.count === undefined) throw new Error("Messages never end");
+    if (filter.count === undefined) {
+      throw new Error("Message delivery does not terminate");
+    }
   }
 
   drop(filter: Filter): number {
@@ -167,7 +187,7 @@ export class ScenarioWorld {
     return dropped;
   }
 
-  /** Puts a second copy of what matches at the end of the queue. */
+  /** Appends a copy of each matching message to the queue. */
   duplicate(filter: Filter): void {
     const copies = this.#queue.filter((message) => matches(message, filter));
     this.#queue.push(...copies);
@@ -177,7 +197,7 @@ export class ScenarioWorld {
     this.#queue.push(message);
   }
 
-  /** Loses what `from` sends to `to` from now on. */
+  /** Drops all future messages from `from` to `to`. */
   cut(from: string, to: string): void {
     this.#cuts.add(`${from}->${to}`);
   }

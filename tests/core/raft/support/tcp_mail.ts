@@ -1,7 +1,7 @@
 /**
- * The way of messages between agents: three connections for each direction
- * (net/agent/assemble_node.ts). A lost packet comes after waits that
- * double, and all that is behind it on its connection comes later still.
+ * Models the transport between agents: three TCP connections in each direction.
+ * A lost packet is retransmitted with exponential backoff, and delays
+ * everything after it on its connection (head-of-line blocking).
  */
 import type { Message } from "../../../../core/raft/messages.ts";
 import type { SeededRandom } from "../../../sim/world/random.ts";
@@ -9,18 +9,22 @@ import type { Mail } from "./timed_cluster.ts";
 
 const RESEND_MS = 200;
 const RESENDS_MAX = 6;
-/** A node gets no more copies of one kind on the spare connection. */
+/**
+ * Minimum interval between duplicates of one message kind on the spare
+ * connection.
+ */
 const COPY_EVERY_MS = 100;
 
 export interface TcpMailOptions {
-  /** One way, without what is lost. */
+  /** The range of one-way delays, excluding retransmissions. */
   readonly delayMs: { readonly from: number; readonly to: number };
-  /** Chance of a packet between these two to be lost. */
+  /** Returns the packet loss probability between two nodes. */
   readonly lossOf: (from: string, to: string) => number;
 }
 
+/** Returns a network model that behaves like the agents' TCP connections. */
 export function tcpMail({ delayMs, lossOf }: TcpMailOptions): Mail {
-  /** When the last message of a connection arrives. */
+  /** The arrival time of the last message on each connection. */
   const arrivals = new Map<string, number>();
   const copied = new Map<string, number>();
   return (message, { nowMs, random }) => {

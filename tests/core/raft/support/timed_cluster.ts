@@ -1,6 +1,7 @@
 /**
- * Nodes on one virtual clock, with the mail and the disks of a busy machine. By
- * default each message travels alone; `TcpMail` is what agents have between them.
+ * Raft nodes on a virtual clock, with the network and disk latencies of a busy
+ * machine. By default messages are delayed independently; tcp_network.ts models
+ * real connections.
  */
 import { RAFT_CONFIG_DEFAULT } from "../../../../core/raft/config.ts";
 import type { Message } from "../../../../core/raft/messages.ts";
@@ -12,7 +13,10 @@ const DELAY_MAX_MS = 20;
 const SYNC_MAX_MS = 40;
 const TICK_MS = 5;
 
-/** How long each copy of a message travels; none where it is lost. */
+/**
+ * A network model. Returns the delay of each copy of a message, or no delays if
+ * it is lost.
+ */
 export type Mail = (
   message: Message,
   cluster: { readonly nowMs: number; readonly random: SeededRandom },
@@ -22,13 +26,14 @@ const LETTERS: Mail = (_, { random }) => [
   random.between({ from: 1, to: DELAY_MAX_MS }),
 ];
 
+/** A cluster of in-memory nodes driven by an event queue. */
 export class TimedCluster {
   readonly events = new EventQueue();
   readonly random: SeededRandom;
   readonly nodes = new Map<string, MemoryNode>();
   readonly #mail: Mail;
   readonly #syncing = new Set<string>();
-  /** The node that hears nobody, and that nobody hears. */
+  /** The node that is partitioned from all others, if any. */
   cutOff: string | undefined;
 
   constructor(
@@ -45,7 +50,7 @@ export class TimedCluster {
     this.#tick();
   }
 
-  /** Of the nodes that hear each other: the leader of the highest term. */
+  /** The leader with the highest term, ignoring a partitioned node. */
   get leader(): MemoryNode | undefined {
     return [...this.nodes.values()]
       .filter(({ id, raft }) =>
@@ -54,7 +59,10 @@ export class TimedCluster {
       .sort((one, other) => other.raft.status.term - one.raft.status.term)[0];
   }
 
-  /** Takes what a node has decided: call it after each input of a test's own. */
+  /**
+   * Processes the pending work of a node. Call it after giving the node any
+   * input directly.
+   */
   settle(node: MemoryNode): void {
     const { events } = this;
     for (;;) {

@@ -1,4 +1,4 @@
-/** Messages that wait for a sync. */
+/** Tests the outbox, which holds and completes outgoing Raft messages. */
 import assert from "node:assert/strict";
 import { logIndex, term } from "../../../../core/ids.ts";
 import { Log } from "../../../../core/log/log.ts";
@@ -11,7 +11,7 @@ import { Outbox } from "../../../../core/replica/loop/outbox.ts";
 import { MemoryDisk } from "../../../support/memory_disk.ts";
 import { SeededRandom } from "../../../sim/world/random.ts";
 
-Deno.test("send() and release() send no order of an earlier leadership, and all answers", async () => {
+Deno.test("send() and release() drop appends of an earlier term, but not responses", async () => {
   const { log } = await Log.open({
     disk: new MemoryDisk(),
     directory: "/log",

@@ -1,4 +1,4 @@
-/** Which proposals of a leader share an entry. */
+/** Tests how a leader batches proposals into entries. */
 import assert from "node:assert/strict";
 import { offset } from "../../../../core/ids.ts";
 import {
@@ -10,7 +10,7 @@ import {
 
 const IDS = ["a", "b", "c"];
 
-Deno.test("what comes while an entry is under way shares the next one", async () => {
+Deno.test("proposals that arrive while an entry is in flight share the next entry", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.produce(leader, ["before"]);
@@ -33,13 +33,13 @@ Deno.test("what comes while an entry is under way shares the next one", async ()
   await world.stopAll();
 });
 
-Deno.test("followers hear of a commit with the next entry, where there is one", async () => {
+Deno.test("the commit index is piggybacked on the next append, if there is one", async () => {
   const world = await ReplicaWorld.found(IDS);
   const leader = await world.leader();
   await world.produce(leader, ["before"]);
   await world.converge();
   const follower = world.node(leader.id === "b" ? "c" : "b");
-  // Somebody waits there: the last commit is worth a message of its own.
+  // With a waiting reader, the last commit gets a notification of its own.
   follower.up.whenReadable(offset(10), NEVER_ABORTED).catch(() => undefined);
   await world.time.run(2);
   const received: string[] = [];

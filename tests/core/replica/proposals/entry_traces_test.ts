@@ -1,11 +1,11 @@
-/** The steps of a traced entry end, whatever becomes of it. */
+/** Tests that the spans of a traced entry always end. */
 import assert from "node:assert/strict";
 import { logIndex } from "../../../../core/ids.ts";
 import type { RaftStatus } from "../../../../core/raft/status.ts";
 import type { Trace } from "../../../../core/trace.ts";
 import { EntryTraces } from "../../../../core/replica/proposals/entry_traces.ts";
 
-/** Writes down each step that ends, as "name: failure". */
+/** Returns a fake trace that records each ended span as "name: status". */
 function tracer(ended: string[]): Trace {
   const span = (name: string): Trace => {
     let isOver = false;
@@ -30,7 +30,7 @@ function withEntry() {
   const traced = [{ request, queue: request.begin("queue") }];
   const index = logIndex(7);
   traces.proposed({ index, proposedMs: 100, traced, recordCount: 1 });
-  /** A leader whose other member has nothing of it. */
+  /** Reports the status of a leader whose follower lacks the entry. */
   const look = (change: Partial<RaftStatus> = {}) =>
     traces.update({
       status: {
@@ -44,7 +44,7 @@ function withEntry() {
   return { clock, ended, traces, index, look };
 }
 
-Deno.test("EntryTraces gives up a member that is down, and keeps room for later entries", () => {
+Deno.test("EntryTraces stops tracing an entry after a timeout if a follower is down", () => {
   const { clock, ended, traces, index, look } = withEntry();
   look();
   assert.equal(traces.applying(index, () => 5), 5);
@@ -62,7 +62,7 @@ Deno.test("EntryTraces gives up a member that is down, and keeps room for later 
   assert.equal(traces.isTracing, false);
 });
 
-Deno.test("EntryTraces ends all steps of a leader that was replaced", () => {
+Deno.test("EntryTraces ends all spans when the node loses leadership", () => {
   const { ended, traces, look } = withEntry();
   look();
   look({ role: "follower" });

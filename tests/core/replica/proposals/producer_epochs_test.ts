@@ -1,7 +1,7 @@
 /**
- * Epochs of producers against a list of what was appended: random requests of
- * current and replaced producers, while entries are written, committed, cut off,
- * and read again at a start.
+ * Checks producer epochs against a reference model. Current and fenced
+ * producers send random requests while entries are written, committed,
+ * truncated and recovered.
  */
 import assert from "node:assert/strict";
 import type { ProducerMark } from "../../../../core/cluster/replicated_state.ts";
@@ -40,7 +40,7 @@ class World {
     this.random = new SeededRandom(seed);
   }
 
-  /** All requests of the log and of the queue, in their order. */
+  /** All requests in the log and the queue, in order. */
   get history(): ProducerMark[] {
     return [
       ...this.entries.flatMap(({ marks }) => marks),
@@ -109,7 +109,7 @@ class World {
     this.entries.pop();
   }
 
-  /** From a checkpoint, with the entries behind it. */
+  /** Restarts from a checkpoint and replays the uncommitted entries. */
   restart(): void {
     const bytes = this.table.encode();
     this.table = new ProducerTable();
@@ -133,7 +133,7 @@ class World {
   }
 }
 
-Deno.test("Producers append each request of an epoch once, and none of an earlier one", () => {
+Deno.test("Producers accepts each request once, and fences earlier epochs", () => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= SEEDS; seed++) {
     const world = new World(seed);

@@ -1,4 +1,4 @@
-/** What waits for the disk, and how much may. */
+/** Tests the limits of the proposal queue and the reuse of batches. */
 import assert from "node:assert/strict";
 import { emptyState } from "../../../../core/cluster/applied_state.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
@@ -18,7 +18,7 @@ import { NodeMemory } from "../../../../core/replica/node_memory.ts";
 import { Proposals } from "../../../../core/replica/proposals/proposals.ts";
 import { PendingEntries } from "../../../../core/replica/stored/pending_entries.ts";
 
-/** Of a leader that never has a turn. */
+/** Returns the proposal queue of a leader whose loop never runs. */
 function makeProposals(
   {
     memory = new NodeMemory(),
@@ -39,7 +39,10 @@ function makeProposals(
   });
 }
 
-/** Proposes the same again and again, until there is no room. */
+/**
+ * Proposes records of `size` bytes until the queue is full, and returns their
+ * count.
+ */
 async function fill(proposals: Proposals, size: number): Promise<number> {
   const proposal = {
     records: new Uint8Array(size),
@@ -56,7 +59,7 @@ async function fill(proposals: Proposals, size: number): Promise<number> {
   return answers.length;
 }
 
-Deno.test("propose() bounds the requests that wait, however small they are", async () => {
+Deno.test("propose() limits the number of pending requests, however small they are", async () => {
   const proposals = makeProposals();
   const count = await fill(proposals, 2);
   assert.ok(count <= PENDING_BYTES_MAX / REQUEST_OVERHEAD_BYTES);
@@ -64,7 +67,7 @@ Deno.test("propose() bounds the requests that wait, however small they are", asy
   assert.equal(proposals.checkCapacity(DEFAULT_LOG_ID, 2), undefined);
 });
 
-Deno.test("propose() leaves room for other logs where one has much to say", async () => {
+Deno.test("propose() keeps capacity for other logs when one log is busy", async () => {
   const proposals = makeProposals();
   const size = 1024 * 1024;
   const bytes = await fill(proposals, size) * size;
@@ -73,7 +76,7 @@ Deno.test("propose() leaves room for other logs where one has much to say", asyn
   proposals.rejectAll(new ProglogError("unavailable", "over"));
 });
 
-Deno.test("a batch is used again when it is applied, not when its requests gave up", async () => {
+Deno.test("a batch is reused after it is applied, but not after its requests fail", async () => {
   const [memory, sections] = [new NodeMemory(), new Sections({})];
   const pendingEntries = new PendingEntries(emptyState(), sections);
   const proposals = makeProposals({ memory, sections, pendingEntries });
@@ -88,7 +91,9 @@ Deno.test("a batch is used again when it is applied, not when its requests gave 
     return { answer, batch };
   };
   const first = propose(1);
-  pendingEntries.failWaiters(new ProglogError("unavailable", "nobody knows"));
+  pendingEntries.failWaiters(
+    new ProglogError("unavailable", "outcome unknown"),
+  );
   await assert.rejects(first.answer, { code: "unavailable" });
   assert.notEqual(memory.acquireBatch(), first.batch);
   const second = propose(2);

@@ -1,6 +1,6 @@
 /**
- * One damaged entry in an old segment: the replica starts and goes on around it,
- * nobody dies of it, and another node's entry takes its place.
+ * Tests replicas with a damaged entry. They must start, keep serving the other
+ * records, and repair the entry from a peer.
  */
 import assert from "node:assert/strict";
 import { DEFAULT_LOG_ID, offset } from "../../../../core/ids.ts";
@@ -21,7 +21,7 @@ import {
 
 const OPTIONS = { segmentBytesMax: 464 };
 const PRODUCER = { id: 7n, sequence: 1 };
-/** Longer than what of the newest segment is kept in memory. */
+/** A value too large for the in-memory cache of the active segment's tail. */
 const LONG_VALUE = "x".repeat(70_000);
 
 async function worldOf(
@@ -38,7 +38,7 @@ async function worldOf(
   return world;
 }
 
-/** Ends as kill -9 does, with a bit flipped in an old entry, and no checkpoint. */
+/** Kills a node, corrupts one of its entries and removes its checkpoint. */
 function killDamaged(world: ReplicaWorld, node: WorldNode, index: number) {
   world.kill(node.id);
   flipEntry(node.disk, index);
@@ -51,7 +51,7 @@ function isWhole({ disk }: WorldNode): boolean {
   return verifyLogFiles(disk, LOG).damage.length === 0;
 }
 
-Deno.test("Replica.open() starts a single node over a damaged entry, and leads", async () => {
+Deno.test("a single node with a damaged entry starts and leads", async () => {
   const world = await worldOf(["a"]);
   const a = world.node("a");
   killDamaged(world, a, 6);
@@ -69,7 +69,7 @@ Deno.test("Replica.open() starts a single node over a damaged entry, and leads",
   await world.stopAll();
 });
 
-Deno.test("Replica refuses a repeated request beside a damaged entry, after a start without a checkpoint", async () => {
+Deno.test("a node with a damaged entry still deduplicates requests from intact entries", async () => {
   const world = await worldOf(["a"]);
   const a = world.node("a");
   killDamaged(world, a, 6);
@@ -79,7 +79,7 @@ Deno.test("Replica refuses a repeated request beside a damaged entry, after a st
   await world.stopAll();
 });
 
-Deno.test("retention drops a segment with damaged records, and the node goes on", async () => {
+Deno.test("retention drops a segment with damaged records, and the node keeps running", async () => {
   const world = await worldOf(["a"], {
     retention: { bytesMax: 800, ageMaxMs: undefined },
   });
@@ -118,7 +118,7 @@ for (const damaged of ["the change", "an entry before the change"]) {
   });
 }
 
-Deno.test("trim() drops a damaged segment, and says what can no longer be recognized", async () => {
+Deno.test("trim() drops a damaged segment and logs a warning", async () => {
   const world = await worldOf(["a"]);
   const a = world.node("a");
   flipEntry(a.disk, 6);
@@ -129,7 +129,7 @@ Deno.test("trim() drops a damaged segment, and says what can no longer be recogn
   await world.stopAll();
 });
 
-Deno.test("A sole voter with damage goes on when a learner joins that it cannot feed, and says so", async () => {
+Deno.test("a sole voter keeps serving and reports the damage that blocks a new learner", async () => {
   const world = await worldOf(["a"]);
   const a = world.node("a");
   flipEntry(a.disk, 6);
@@ -145,7 +145,7 @@ Deno.test("A sole voter with damage goes on when a learner joins that it cannot 
   assert.equal(a.failure, undefined);
   const [follower] = a.up.status().followers;
   assert.match(follower?.blockedBy ?? "", /entry 6/);
-  // Nobody needs the damage once the log begins behind it.
+  // Trimming past the damage unblocks the learner.
   await world.time.settled(a.up.trim(offset(15)));
   await world.converge();
   assert.equal(a.up.status().followers[0]?.blockedBy, undefined);
@@ -153,7 +153,7 @@ Deno.test("A sole voter with damage goes on when a learner joins that it cannot 
   await world.stopAll();
 });
 
-Deno.test("A leader mends its damage from a follower when another one needs the entry", async () => {
+Deno.test("a leader repairs an entry from one follower when another needs it", async () => {
   const world = await worldOf(["a", "b", "c"]);
   const leader = await world.leader();
   const [wiped] = world.followersOf(leader);
@@ -175,7 +175,7 @@ Deno.test("A leader mends its damage from a follower when another one needs the 
   await world.stopAll();
 });
 
-Deno.test("A follower that was killed without a checkpoint mends what it cannot replay before it may lead", async () => {
+Deno.test("a follower repairs the entries that it cannot replay before it may lead", async () => {
   const world = await worldOf(["a", "b", "c"]);
   const leader = await world.leader();
   const [follower] = world.followersOf(leader);
@@ -200,7 +200,7 @@ Deno.test("A follower that was killed without a checkpoint mends what it cannot 
   await world.stopAll();
 });
 
-Deno.test("A leader that was cut off removes its last entries although damage hides where they begin", async () => {
+Deno.test("a deposed leader truncates its log even if damage hides the truncation point", async () => {
   const world = await worldOf(["a", "b", "c"]);
   const old = await world.leader();
   const { lastIndex } = old.up.status();
@@ -211,7 +211,7 @@ Deno.test("A leader that was cut off removes its last entries although damage hi
     )
   );
   await world.time.run(100);
-  // The last one that others have, and the first that nobody has.
+  // Damage the last replicated entry and the first unreplicated one.
   flipEntry(old.disk, lastIndex);
   flipEntry(old.disk, lastIndex + 1);
   const next = await world.leader(
@@ -227,7 +227,7 @@ Deno.test("A leader that was cut off removes its last entries although damage hi
   await world.stopAll();
 });
 
-Deno.test("A former leader replaces damaged entries that were never committed", async () => {
+Deno.test("a former leader replaces damaged entries that were never committed", async () => {
   const world = await worldOf(["a", "b", "c"]);
   const first = await world.leader();
   const { lastIndex } = first.up.status();
@@ -262,7 +262,7 @@ Deno.test("A former leader replaces damaged entries that were never committed", 
   await world.stopAll();
 });
 
-Deno.test("Replicas with different damage mend each other, and one leads", async () => {
+Deno.test("replicas with different damaged entries repair each other and elect a leader", async () => {
   const world = await worldOf(["a", "b", "c"]);
   for (const [n, id] of ["a", "b", "c"].entries()) {
     killDamaged(world, world.node(id), 4 + n);
@@ -277,7 +277,7 @@ Deno.test("Replicas with different damage mend each other, and one leads", async
   await world.stopAll();
 });
 
-Deno.test("Replicas that all lack the same entry lead in the end, and say what is at risk", async () => {
+Deno.test("replicas with the same damaged entry elect a leader and report the risk", async () => {
   const world = await worldOf(["a", "b", "c"]);
   for (const id of ["a", "b", "c"]) killDamaged(world, world.node(id), 6);
   for (const id of ["a", "b", "c"]) await world.open(id);
@@ -287,7 +287,7 @@ Deno.test("Replicas that all lack the same entry lead in the end, and say what i
   await world.stopAll();
 });
 
-Deno.test("A reader's damage is mended from another node", async () => {
+Deno.test("damage found by a read is repaired from another node", async () => {
   const world = await worldOf(["a", "b", "c"]);
   const leader = await world.leader();
   flipEntry(leader.disk, 6);
@@ -298,7 +298,7 @@ Deno.test("A reader's damage is mended from another node", async () => {
   await world.stopAll();
 });
 
-Deno.test("The scrub finds and mends what nobody reads, also what the device cannot read", async () => {
+Deno.test("the scrubber finds and repairs corrupt entries and unreadable sectors", async () => {
   const world = await worldOf(["a", "b", "c"], {
     scrub: { bytesPerSecond: 4_000, pauseMs: 1_000 },
   });
@@ -317,7 +317,7 @@ Deno.test("The scrub finds and mends what nobody reads, also what the device can
   await world.stopAll();
 });
 
-Deno.test("Damage in the segment that is written is mended too", async () => {
+Deno.test("damage in the active segment is repaired", async () => {
   const world = await worldOf(["a", "b", "c"], { segmentBytesMax: 100_064 });
   const leader = await world.leader();
   await world.produce(leader, [LONG_VALUE]);

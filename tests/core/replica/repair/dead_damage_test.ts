@@ -1,6 +1,6 @@
 /**
- * Damaged entries that all others have forgotten: nobody can give them any more.
- * The node begins its log where another one does, with the state of that one.
+ * Tests damaged entries that all peers have already dropped. No copy exists, so
+ * the node adopts a peer's base snapshot instead.
  */
 import assert from "node:assert/strict";
 import { offset } from "../../../../core/ids.ts";
@@ -15,7 +15,7 @@ import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";
 
 const OPTIONS = { segmentBytesMax: 400, sections: [registerSection()] };
 
-/** Entries 3, 5, 7, ... are commands. */
+/** Creates a cluster in which entries 3, 5, 7 and so on are commands. */
 async function foundWorld(): Promise<ReplicaWorld> {
   const world = await ReplicaWorld.found(["a", "b", "c"], OPTIONS);
   const leader = await world.leader();
@@ -35,7 +35,7 @@ function countOf({ up }: WorldNode): number {
   return state.count;
 }
 
-Deno.test("A node whose damaged entries are dead for all begins where the others do, and has all they did", async () => {
+Deno.test("a node adopts a peer's base snapshot if its damaged entries are obsolete", async () => {
   const world = await foundWorld();
   const leader = await world.leader();
   const [follower, other] = world.followersOf(leader);
@@ -68,7 +68,7 @@ Deno.test("A node whose damaged entries are dead for all begins where the others
   await world.stopAll();
 });
 
-Deno.test("A node keeps damaged entries that live, although an older version dropped them on another", async () => {
+Deno.test("a node keeps damaged live entries even if an older version dropped them on a peer", async () => {
   const world = await foundWorld();
   const leader = await world.leader();
   const [forgetful, other] = world.followersOf(leader);
@@ -89,13 +89,13 @@ Deno.test("A node keeps damaged entries that live, although an older version dro
 });
 
 for (const role of ["follower", "leader"]) {
-  Deno.test(`a ${role} gets back live records in damage that begins before the logs of its peers`, async () => {
+  Deno.test(`a ${role} recovers live records from a damaged range that starts before its peers' logs`, async () => {
     const world = await ReplicaWorld.found(["a", "b", "c"], {
       segmentBytesMax: 400,
     });
     const first = await world.leader();
     const [node] = world.followersOf(first);
-    // Its segments end elsewhere than those of the others.
+    // Give this node different segment boundaries from the others.
     await world.stop(node.id);
     const config = { segmentBytesMax: 2_000, segmentAgeMaxMs: Infinity };
     await world.open(node.id, { config });

@@ -1,4 +1,6 @@
-/** Messages about entries, and who is given which. */
+/**
+ * Tests the encoding of repair messages and the responses to repair requests.
+ */
 import assert from "node:assert/strict";
 import { concatBytes } from "../../../../core/bytes.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
@@ -24,7 +26,7 @@ const REQUEST: EntryRequest = {
   anchor: { index: logIndex(5), term: term(1) },
 };
 
-Deno.test("decodeEntryMessage() reads what encodeEntryMessage() wrote", () => {
+Deno.test("decodeEntryMessage() round-trips encodeEntryMessage()", () => {
   const messages: EntryMessage[] = [REQUEST, {
     kind: "entry_response",
     group: "0",
@@ -45,7 +47,7 @@ Deno.test("decodeEntryMessage() reads what encodeEntryMessage() wrote", () => {
   }
 });
 
-Deno.test("RepairResponder gives entries to who has the same history, and to nobody else", async () => {
+Deno.test("RepairResponder returns entries only to a peer whose log matches", async () => {
   const { log } = await newLog();
   appendCount(log, 6);
   const time = new VirtualTime();
@@ -67,7 +69,7 @@ Deno.test("RepairResponder gives entries to who has the same history, and to nob
   assert.equal(outcomeOf({ first: logIndex(5) }), "not_here");
 });
 
-Deno.test("RepairResponder gives so many answers in a second, and no more", async () => {
+Deno.test("RepairResponder limits the number of responses per second", async () => {
   const { log } = await newLog();
   appendCount(log, 6);
   const time = new VirtualTime();

@@ -1,6 +1,6 @@
 /**
- * A damaged entry may hide a command. The sections that commands change stand
- * still from there on, until the entry is whole, or given up by everybody.
+ * Tests damaged entries that may hide a command. Command execution is suspended
+ * from that entry on, until it is repaired or dropped.
  */
 import assert from "node:assert/strict";
 import { isProglogError, outcomeOf } from "../../../../core/errors.ts";
@@ -22,7 +22,7 @@ import {
 
 const OPTIONS = { segmentBytesMax: 400, sections: [registerSection()] };
 
-/** Entries 3, 5, 7, ... are commands. */
+/** Creates a cluster in which entries 3, 5, 7 and so on are commands. */
 async function worldOf(
   ids: readonly string[],
   more: ConstructorParameters<typeof ReplicaWorld>[0] = {},
@@ -66,7 +66,7 @@ function isHeld(error: unknown): boolean {
     outcomeOf(error) === "not_done" && /damaged entries/.test(error.message);
 }
 
-Deno.test("A sole voter executes no command over a damaged entry until that is trimmed", async () => {
+Deno.test("a sole voter executes no command after a damaged entry until it is trimmed", async () => {
   const world = await worldOf(["a"]);
   const a = world.node("a");
   await startDamaged(world, a);
@@ -86,7 +86,7 @@ Deno.test("A sole voter executes no command over a damaged entry until that is t
   await world.stopAll();
 });
 
-Deno.test("A follower has all commands again once the damaged one is mended", async () => {
+Deno.test("a follower applies all commands once the damaged one is repaired", async () => {
   const world = await worldOf(["a", "b", "c"]);
   const leader = await world.leader();
   const [follower] = world.followersOf(leader);
@@ -104,7 +104,7 @@ Deno.test("A follower has all commands again once the damaged one is mended", as
   await world.stopAll();
 });
 
-Deno.test("A follower with a damaged entry stops serving a log that is deleted", async () => {
+Deno.test("a follower with a damaged entry stops serving a deleted log", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"], OPTIONS);
   const leader = await world.leader();
   const id = await world.time.settled(createLog(leader.up, "doomed"));
@@ -120,7 +120,7 @@ Deno.test("A follower with a damaged entry stops serving a log that is deleted",
   await world.stopAll();
 });
 
-Deno.test("A follower has all commands again also where more damage is found meanwhile", async () => {
+Deno.test("a follower applies all commands even if it finds more damage during the repair", async () => {
   const world = await worldOf(["a", "b", "c"]);
   const leader = await world.leader();
   for (let n = 0; n < 300; n++) await world.produce(leader, ["later"]);
@@ -137,7 +137,7 @@ Deno.test("A follower has all commands again also where more damage is found mea
   await world.stopAll();
 });
 
-Deno.test("What retention dropped as damaged is missing after it too, not only after a start", async () => {
+Deno.test("dropping a damaged command removes its effect without a restart", async () => {
   const world = await worldOf(["a"]);
   const a = world.node("a");
   flipEntry(a.disk, 7);
@@ -147,7 +147,7 @@ Deno.test("What retention dropped as damaged is missing after it too, not only a
   await world.stopAll();
 });
 
-Deno.test("Retention drops no log whose creation a damaged entry hides", async () => {
+Deno.test("retention keeps the records of a log whose creation entry is damaged", async () => {
   const world = await ReplicaWorld.found(["a"], {
     ...OPTIONS,
     retention: { bytesMax: 300, ageMaxMs: 1_000 },
@@ -175,7 +175,7 @@ Deno.test("Retention drops no log whose creation a damaged entry hides", async (
   assert.equal(a.up.sections.logs.findId("hidden"), undefined);
   await world.time.run(20_000);
   world.kill("a");
-  // As `proglog log repair` does with a copy.
+  // Restore the segment from a copy, as `proglog log repair` does.
   a.disk.put(path, whole);
   await world.open("a");
   assert.deepEqual(valuesOf(a.up.log(id)), values);

@@ -1,6 +1,6 @@
 /**
- * The last records of a log lie in a damaged entry, and no other entry of it is
- * behind them: their offsets must not be given again.
+ * Tests logs whose last records are in a damaged entry. Their offsets must
+ * never be assigned again.
  */
 import assert from "node:assert/strict";
 import { isProglogError, outcomeOf } from "../../../../core/errors.ts";
@@ -8,21 +8,24 @@ import { offset } from "../../../../core/ids.ts";
 import { flipEntry, readableOffsets } from "../support/damage.ts";
 import { ReplicaWorld, type WorldNode } from "../support/replica_world.ts";
 
-/** Behind it are the no-ops of restarts alone. */
+/** The index of the last data entry. Only the no-ops of restarts follow it. */
 const LAST_ENTRY = 5;
 
-/** Three records, in entries 3 to 5. */
+/** Creates a single node with three records, in entries 3 to 5. */
 async function worldOf(): Promise<{ world: ReplicaWorld; a: WorldNode }> {
   const world = await ReplicaWorld.found(["a"], { segmentBytesMax: 400 });
   const a = world.node("a");
   for (const value of ["1", "2", "3"]) await world.produce(a, [value]);
   for (let n = 0; n < 6; n++) await world.restart("a");
-  // A power loss may have taken indexes: whoever reads makes them again.
+  // Reading rebuilds any segment index that the power losses removed.
   assert.deepEqual(readableOffsets(a.up).read, [0, 1, 2]);
   return { world, a };
 }
 
-/** Flips a bit in the last record, and starts from the first entry on. */
+/**
+ * Corrupts the last data entry, removes the files that match `without`, and
+ * restarts the node.
+ */
 async function startDamaged(
   world: ReplicaWorld,
   a: WorldNode,
@@ -44,7 +47,7 @@ function isRefusal(error: unknown): boolean {
     /"default".*entry 5 at position/.test(error.message);
 }
 
-Deno.test("A log goes on behind a damaged entry that held its last records", async () => {
+Deno.test("offsets continue after a damaged entry that held the last records", async () => {
   const { world, a } = await worldOf();
   await startDamaged(world, a, /checkpoint$/);
   assert.equal((await world.produce(a, ["4"])).offset, 3);
@@ -52,7 +55,7 @@ Deno.test("A log goes on behind a damaged entry that held its last records", asy
   const lost = { offset: offset(2), offsetEnd: offset(3) };
   assert.throws(
     () => a.up.read({ ...lost, bytesMax: 1, headroomBytes: 0 }),
-    // The reader is told where, also with entries without records behind it.
+    // The error names the damaged file, although only empty entries follow.
     (error) =>
       isProglogError(error, "corrupt") &&
       /segment/.test(String(error.details["file"])),
@@ -60,10 +63,10 @@ Deno.test("A log goes on behind a damaged entry that held its last records", asy
   await world.stopAll();
 });
 
-Deno.test("A log goes on behind damage that was dropped before a new record came", async () => {
+Deno.test("offsets continue after a damaged entry that was dropped before the next append", async () => {
   const { world, a } = await worldOf();
   await startDamaged(world, a, /checkpoint$/);
-  // It ends before the damaged record, as far as the node knows.
+  // The node cannot count the damaged record.
   assert.equal(a.up.nextOffset, 2);
   await world.time.settled(a.up.trim(a.up.nextOffset));
   await world.time.until(() => a.up.stats.atRisk === "");
@@ -73,7 +76,7 @@ Deno.test("A log goes on behind damage that was dropped before a new record came
   await world.stopAll();
 });
 
-Deno.test("Without an index the header of a damaged entry says where its log goes on", async () => {
+Deno.test("without a segment index, the next offset comes from the damaged entry's header", async () => {
   const { world, a } = await worldOf();
   await startDamaged(world, a, /checkpoint$|index$/);
   assert.equal((await world.produce(a, ["4"])).offset, 3);
@@ -83,7 +86,7 @@ Deno.test("Without an index the header of a damaged entry says where its log goe
   await world.stopAll();
 });
 
-Deno.test("Without an index and a header a log takes no records until it is trimmed", async () => {
+Deno.test("without a segment index or entry header, appends are rejected until a trim", async () => {
   const { world, a } = await worldOf();
   await startDamaged(world, a, /checkpoint$|index$/, "header");
   await assert.rejects(world.produce(a, ["4"]), isRefusal);
@@ -101,7 +104,7 @@ Deno.test("Without an index and a header a log takes no records until it is trim
   await world.stopAll();
 });
 
-Deno.test("A trim past damage that was found later keeps the end of the log", async () => {
+Deno.test("a trim past newly found damage preserves the next offset", async () => {
   const { world, a } = await worldOf();
   flipEntry(a.disk, LAST_ENTRY);
   await world.time.settled(a.up.trim(offset(3)));

@@ -1,4 +1,4 @@
-/** What a checkpoint may hold: what is applied and durable, and nothing else. */
+/** Tests that a checkpoint covers only entries that are applied and durable. */
 import assert from "node:assert/strict";
 import { Sections } from "../../../../core/cluster/sections.ts";
 import { logIndex, term } from "../../../../core/ids.ts";
@@ -8,11 +8,11 @@ import { PendingEntries } from "../../../../core/replica/stored/pending_entries.
 import { createInternalEntry } from "../../../../core/replica/stored/entries.ts";
 import { ReplicaWorld, valuesOf } from "../support/replica_world.ts";
 
-/** Whatever was not synced is gone. */
+/** A random source that makes a crash lose all unsynced writes. */
 const TAKES_ALL = { nextU32: () => 0 };
 const FILE = { directory: "/data/default", name: "checkpoint" };
 
-Deno.test("checkpoint() leaves out members that are not applied", () => {
+Deno.test("checkpoint() omits configurations that are not applied", () => {
   const pendingEntries = new PendingEntries(emptyState(), new Sections({}));
   for (const index of [1, 2]) {
     pendingEntries.append(createInternalEntry({
@@ -27,7 +27,7 @@ Deno.test("checkpoint() leaves out members that are not applied", () => {
   assert.deepEqual(configurations.map(({ index }) => index), [0, 1]);
 });
 
-Deno.test("a checkpoint on a node whose log waits for a sync names nothing that a power loss takes", async () => {
+Deno.test("a checkpoint never covers entries whose sync is pending", async () => {
   const world = await ReplicaWorld.found(["a", "b", "c"], {
     checkpointBytes: 400,
   });
@@ -36,7 +36,7 @@ Deno.test("a checkpoint on a node whose log waits for a sync names nothing that 
   await world.converge();
   const [follower] = world.followersOf(leader);
   assert.ok(follower);
-  // The sync of the log hangs, any other does not.
+  // Only the next sync, which is of the log, hangs.
   let count = 0;
   follower.disk.beforeSync = () =>
     count++ === 0 ? new Promise(() => {}) : Promise.resolve();
@@ -52,7 +52,7 @@ Deno.test("a checkpoint on a node whose log waits for a sync names nothing that 
   await world.stopAll();
 });
 
-Deno.test("a checkpoint of more than the log has is removed before the log grows past it", async () => {
+Deno.test("a checkpoint that is ahead of the log is removed at startup", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const node = await world.leader();
   await world.produce(node, ["one"]);
@@ -73,7 +73,7 @@ Deno.test("a checkpoint of more than the log has is removed before the log grows
   await world.stopAll();
 });
 
-Deno.test("a term that only the log knows is not led again", async () => {
+Deno.test("a term that is in the log but not in the state file is not reused", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const node = await world.leader();
   await world.stop("a");

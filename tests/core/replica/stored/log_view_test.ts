@@ -1,4 +1,4 @@
-/** What Raft is told of entries that are damaged. */
+/** Tests how the log view presents damaged entries to Raft. */
 import assert from "node:assert/strict";
 import { emptyState } from "../../../../core/cluster/applied_state.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
@@ -10,7 +10,7 @@ import { entryFor, newLog, openLog } from "../../log/support/log_fixture.ts";
 
 const CONFIG = { segmentBytesMax: 464 };
 
-Deno.test("termAt() is undefined where an unreadable sector hides a change of terms", async () => {
+Deno.test("termAt() returns undefined if an unreadable sector hides a change of term", async () => {
   const { disk, log } = await newLog(CONFIG);
   for (let n = 1; n <= 10; n++) {
     log.append(entryFor(log, [`v${n}`], { term: term(n) }));

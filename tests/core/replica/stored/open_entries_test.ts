@@ -1,4 +1,7 @@
-/** What is known of entries, whatever becomes of them before they are applied. */
+/**
+ * Tests the tracking of unapplied entries across appends, truncations and
+ * commits.
+ */
 import assert from "node:assert/strict";
 import { emptyState } from "../../../../core/cluster/applied_state.ts";
 import { Sections } from "../../../../core/cluster/sections.ts";
@@ -22,7 +25,7 @@ function entryAt(
   return createNoopEntry({ index: logIndex(index), term: term(1), ...given });
 }
 
-Deno.test("nextOffset() goes on where entries were cut off, not behind them", () => {
+Deno.test("nextOffset() reuses the offsets of truncated entries", () => {
   const pendingEntries = new PendingEntries(emptyState(), new Sections({}));
   const entry = (index: number, baseOffset: number) =>
     entryAt(index, {
@@ -44,7 +47,7 @@ Deno.test("nextOffset() goes on where entries were cut off, not behind them", ()
   assert.equal(next(), 6);
 });
 
-Deno.test("truncateFrom() decides nothing: the same entry may come back, or another in its place", () => {
+Deno.test("truncateFrom() leaves waiters pending until an entry is committed at their index", () => {
   const pendingEntries = new PendingEntries(emptyState(), new Sections({}));
   const heard: string[] = [];
   const waiterAt = (index: number) => ({
@@ -68,7 +71,7 @@ Deno.test("truncateFrom() decides nothing: the same entry may come back, or anot
   assert.equal(pendingEntries.hasWaiters, false);
 });
 
-Deno.test("measure() knows the sizes of the last entries, also behind a cut", () => {
+Deno.test("measure() uses the cached sizes of recent entries, even after a truncation", () => {
   const pendingEntries = new PendingEntries(emptyState(), new Sections({}));
   const sized = (index: number, sizeBytes: number) =>
     pendingEntries.append(entryAt(index, { sizeBytes }));

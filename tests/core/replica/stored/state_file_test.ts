@@ -1,4 +1,4 @@
-/** Term, vote and identity on a disk that tears and rots. */
+/** Tests the state file against torn writes and bit rot. */
 import assert from "node:assert/strict";
 import { makeDirectoryDurably } from "../../../../core/directories.ts";
 import { isProglogError } from "../../../../core/errors.ts";
@@ -25,7 +25,7 @@ async function newFile() {
 }
 
 const SYNC_MS = 5;
-/** Whatever was not synced is gone. */
+/** A random source that makes a crash lose all unsynced writes. */
 const TAKES_ALL = { nextU32: () => 0 };
 
 function nextTerm(current: Term): Term {
@@ -40,7 +40,7 @@ function vote(number: number) {
   };
 }
 
-Deno.test("read() gives what save() made durable, whatever the next save() leaves", async () => {
+Deno.test("read() returns the old or the new state after a crash during save()", async () => {
   for (let seed = 1; seed <= 100; seed++) {
     const { disk, file } = await newFile();
     await file.save(vote(1));
@@ -56,11 +56,18 @@ Deno.test("read() gives what save() made durable, whatever the next save() leave
     await StateFile.open(disk, OPENING);
     disk.crash(new SeededRandom(seed + 1));
     const again = StateFile.read(disk, DIRECTORY)?.hardState.term;
-    assert.equal(again, found, "what was believed once stays");
+    assert.equal(
+      again,
+      found,
+      "a state that was read once is never rolled back",
+    );
   }
 });
 
-/** One damage: a flipped bit, other bytes, or what was there before a write. */
+/**
+ * A single fault: a flipped bit, overwritten bytes, a lost write or a
+ * truncation.
+ */
 const DAMAGE = fc.oneof(
   fc.record({
     kind: fc.constant("flip" as const),
@@ -85,7 +92,7 @@ const DAMAGE = fc.oneof(
 
 type Damage = typeof DAMAGE extends fc.Arbitrary<infer T> ? T : never;
 
-/** How long a sync takes. */
+/** The duration of a sync, in microtasks. */
 const SYNC_TURNS = 20;
 
 async function passTurns(count: number): Promise<void> {
@@ -107,7 +114,7 @@ function damaged(
   return bytes;
 }
 
-Deno.test("read() after a crash and any one damage gives no vote that is older than the last promise", async () => {
+Deno.test("read() never returns an outdated vote after a crash and a single fault", async () => {
   const sights = { newest: 0, unpromised: 0, refused: 0 };
   await fc.assert(
     fc.asyncProperty(
@@ -150,7 +157,7 @@ Deno.test("read() after a crash and any one damage gives no vote that is older t
   }
 });
 
-Deno.test("open() makes good what it found damaged, and loses it in no crash", async () => {
+Deno.test("open() repairs a damaged slot and is safe against a crash at any point", async () => {
   for (const slot of [0, 4_096]) {
     for (let turns = 0; turns < 12; turns++) {
       const { disk, file } = await newFile();
@@ -171,7 +178,7 @@ Deno.test("open() makes good what it found damaged, and loses it in no crash", a
   }
 });
 
-Deno.test("save() that fails at either copy says so", async () => {
+Deno.test("save() rejects if the sync of either slot fails", async () => {
   for (const nth of [1, 2]) {
     const { disk, file } = await newFile();
     disk.countedKinds = ["sync"];
@@ -181,7 +188,7 @@ Deno.test("save() that fails at either copy says so", async () => {
   }
 });
 
-Deno.test("a replica gives no second vote of a term, although one copy rots as soon as the vote is out", async () => {
+Deno.test("a replica does not vote twice in a term if one slot is corrupted right after a vote", async () => {
   for (const slot of [0, 4_096]) {
     const world = await ReplicaWorld.found(["a", "b", "c"]);
     const leader = await world.leader();
@@ -192,7 +199,7 @@ Deno.test("a replica gives no second vote of a term, although one copy rots as s
     const answers: string[] = [];
     voter.disk.beforeSync = () =>
       new Promise((resolve) => world.time.after(SYNC_MS, resolve));
-    // The answers are seen; nobody hears of anything.
+    // Record the vote responses and drop all messages.
     world.filter = (message) => {
       if (message.kind === "vote_response" && message.from === voter.id) {
         answers.push(`${message.to} ${message.term} ${message.vote}`);
@@ -227,7 +234,7 @@ Deno.test("a replica gives no second vote of a term, although one copy rots as s
   }
 });
 
-Deno.test("read() names a later version, unless one of the slots is of this one", async () => {
+Deno.test("read() reports a newer format only if both slots have it", async () => {
   const { disk, file } = await newFile();
   await file.save(vote(5));
   await file.close();
@@ -242,7 +249,7 @@ Deno.test("read() names a later version, unless one of the slots is of this one"
   });
 });
 
-Deno.test("read() survives any one damaged byte of the slots, and refuses two", async () => {
+Deno.test("read() tolerates a damaged byte in one slot, but not in both", async () => {
   const { disk, file } = await newFile();
   await file.save(vote(5));
   await file.close();
@@ -265,7 +272,7 @@ Deno.test("read() survives any one damaged byte of the slots, and refuses two", 
   });
 });
 
-Deno.test("read() refuses a term that leaves none to elect in, and says what to do", async () => {
+Deno.test("read() rejects a term above the limit and explains the remedy", async () => {
   const { disk, file } = await newFile();
   await file.save(vote(2 ** 48));
   assert.deepEqual(StateFile.read(disk, DIRECTORY)?.hardState, vote(2 ** 48));
@@ -276,14 +283,14 @@ Deno.test("read() refuses a term that leaves none to elect in, and says what to 
   });
 });
 
-Deno.test("save() needs no room on the disk", async () => {
+Deno.test("save() needs no free disk space", async () => {
   const { disk, file } = await newFile();
   disk.leaveRoom(0);
   await file.save(vote(3));
   assert.deepEqual(StateFile.read(disk, DIRECTORY)?.hardState, vote(3));
 });
 
-Deno.test("hint() is forgotten when it is damaged", async () => {
+Deno.test("read() ignores a damaged commit hint", async () => {
   const { disk, file } = await newFile();
   file.hint(logIndex(77));
   assert.equal(StateFile.read(disk, DIRECTORY)?.commitHint, 77);
@@ -293,7 +300,7 @@ Deno.test("hint() is forgotten when it is damaged", async () => {
   assert.equal(StateFile.read(disk, DIRECTORY)?.commitHint, 0);
 });
 
-Deno.test("open() of a replica refuses a log that lost what had been committed", async () => {
+Deno.test("Replica.open() rejects a log that has lost committed entries", async () => {
   const world = await ReplicaWorld.found(["a"]);
   const a = await world.leader();
   for (let n = 0; n < 5; n++) await world.produce(a, [`v${n}`]);
@@ -304,7 +311,7 @@ Deno.test("open() of a replica refuses a log that lost what had been committed",
   await assert.rejects(world.open("a"), { code: "corrupt" });
 });
 
-Deno.test("open() of a replica refuses a log whose votes are missing", async () => {
+Deno.test("Replica.open() rejects a log without a state file", async () => {
   const world = await ReplicaWorld.found(["a"]);
   await world.produce(await world.leader(), ["x"]);
   await world.stop("a");

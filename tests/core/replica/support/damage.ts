@@ -1,4 +1,7 @@
-/** Damages entries of a replica on a memory disk, and reads around them. */
+/**
+ * Helpers that corrupt a replica's entries on an in-memory disk and check which
+ * records remain readable.
+ */
 import { isProglogError } from "../../../../core/errors.ts";
 import { offset } from "../../../../core/ids.ts";
 import { ENTRY_HEADER_BYTES } from "../../../../core/log/entry.ts";
@@ -6,11 +9,13 @@ import { SEGMENT_HEADER_BYTES } from "../../../../core/log/segment_header.ts";
 import type { Replica } from "../../../../core/replica/replica.ts";
 import type { MemoryDisk } from "../../../support/memory_disk.ts";
 
+/** The log directory of a test replica. */
 export const LOG = "/data/default/log";
 
-/** Last byte of the log id in an entry. */
+/** The position of the last byte of the log ID in an entry header. */
 const LOG_ID_AT = 43;
 
+/** The location of an entry on disk. */
 export interface EntryPlace {
   readonly path: string;
   readonly position: number;
@@ -18,7 +23,7 @@ export interface EntryPlace {
   readonly index: number;
 }
 
-/** Where each entry lies; of undamaged segments only. */
+/** Returns the location of every entry. The entry lengths must be undamaged. */
 export function entryPlaces(disk: MemoryDisk): EntryPlace[] {
   const places: EntryPlace[] = [];
   for (const path of disk.paths()) {
@@ -37,14 +42,14 @@ export function entryPlaces(disk: MemoryDisk): EntryPlace[] {
   return places;
 }
 
-/** Flips a bit in the last byte of an entry, or in its header. */
+/** Flips one bit in the last byte or in the header of an entry. */
 export function flipEntry(
   disk: MemoryDisk,
   index: number,
   part: "records" | "header" = "records",
 ): void {
   const place = entryPlaces(disk).find((it) => it.index === index);
-  if (place === undefined) throw new Error(`Entry ${index} is not there`);
+  if (place === undefined) throw new Error(`Entry ${index} was not found`);
   const content = disk.contentOf(place.path);
   const inEntry = part === "header" ? LOG_ID_AT : place.lengthBytes - 1;
   const at = place.position + inEntry;
@@ -52,7 +57,10 @@ export function flipEntry(
   disk.put(place.path, content);
 }
 
-/** Which committed offsets can be read, one by one. */
+/**
+ * Reads each committed offset, and returns those that are readable and those
+ * that are corrupt.
+ */
 export function readableOffsets(
   replica: Replica,
 ): { read: number[]; lost: number[] } {

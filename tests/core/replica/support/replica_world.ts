@@ -1,6 +1,7 @@
 /**
- * Replicas in one process: memory disks that crash, a network that the test
- * cuts, and virtual time. Messages travel as bytes.
+ * An in-process test cluster of replicas, with crashable in-memory disks, a
+ * network that can be partitioned, and virtual time. Messages are encoded and
+ * decoded as on a real network.
  */
 import type { Random } from "../../../../core/env.ts";
 import { concatBytes } from "../../../../core/bytes.ts";
@@ -39,6 +40,7 @@ const text = new TextDecoder();
 const DELIVERY_MS = 1;
 const FOREVER = new AbortController().signal;
 
+/** The options shared by all nodes of a test cluster. */
 export interface WorldOptions {
   readonly segmentBytesMax?: number;
   readonly fsync?: FsyncPolicy;
@@ -48,39 +50,44 @@ export interface WorldOptions {
   readonly scrub?: ReplicaOptions["scrub"];
   readonly retention?: ReplicaOptions["retention"];
   readonly sections?: ReplicaOptions["sections"];
-  /** Size of each node's reserve; default none. */
+  /** The size of each node's disk reserve. Defaults to none. */
   readonly reserveBytes?: number;
 }
 
+/** One node of a test cluster, which keeps its disk across restarts. */
 export class WorldNode {
   readonly id: string;
-  /** Another one is put in by tests that restore a copy. */
+  /** The node's disk. Tests replace it to simulate restoring a backup. */
   disk = new MemoryDisk();
   readonly events: RaftEvent[] = [];
   readonly notices: string[] = [];
   failure: Error | undefined;
   replica: Replica | undefined;
-  /** Counts starts: the timers of an earlier life do not fire. */
+  /**
+   * A counter of starts and crashes. Timers from an earlier incarnation do not
+   * fire.
+   */
   life = 0;
 
   constructor(id: string) {
     this.id = id;
   }
 
-  /** The replica, which must be up. */
+  /** The running replica. Throws if the node is down. */
   get up(): Replica {
     if (this.replica === undefined) throw new Error(`${this.id} is down`);
     return this.replica;
   }
 }
 
+/** A test cluster. */
 export class ReplicaWorld {
   readonly time = new VirtualTime();
   readonly nodes = new Map<string, WorldNode>();
   readonly #options: WorldOptions;
   readonly #random;
   readonly #cuts = new Set<string>();
-  /** Sees, and may drop, each message. */
+  /** Inspects each Raft message, and drops it by returning false. */
   filter: (message: Message) => boolean = () => true;
   sentCount = 0;
 
@@ -89,7 +96,7 @@ export class ReplicaWorld {
     this.#random = new SeededRandom(options.seed ?? 1);
   }
 
-  /** Founders that are open and know each other. */
+  /** Returns a bootstrapped cluster of the given nodes. */
   static async found(
     ids: readonly string[],
     options: WorldOptions = {},
@@ -124,7 +131,7 @@ export class ReplicaWorld {
     await this.time.settled(this.node(id).up.bootstrap(founders));
   }
 
-  /** Power loss, which takes what `random` says of what was not synced. */
+  /** Simulates a power loss. `random` decides which unsynced writes survive. */
   crash(id: string, random: Random = this.#random): void {
     const node = this.node(id);
     node.replica = undefined;
@@ -132,7 +139,7 @@ export class ReplicaWorld {
     node.disk.crash(random);
   }
 
-  /** kill -9: the system keeps all that was written. */
+  /** Simulates SIGKILL, after which all writes survive. */
   kill(id: string): void {
     const node = this.node(id);
     node.replica = undefined;
@@ -140,7 +147,10 @@ export class ReplicaWorld {
     node.disk.kill();
   }
 
-  /** Restarts a node without its sealed segments, as 0.2.0 left a full disk. */
+  /**
+   * Restarts a node without its sealed segments, as version 0.2.0 did on a full
+   * disk.
+   */
   async dropOldSegments(id: string): Promise<void> {
     const { disk, up } = this.node(id);
     const { commitIndex } = up.status();
@@ -155,6 +165,7 @@ export class ReplicaWorld {
     await this.open(id);
   }
 
+  /** Simulates a power loss and reopens the node. */
   async restart(id: string): Promise<Replica> {
     this.crash(id);
     return await this.open(id);
@@ -171,6 +182,7 @@ export class ReplicaWorld {
     for (const id of this.nodes.keys()) await this.stop(id);
   }
 
+  /** Partitions a node from all others until `heal`. */
   cut(id: string): void {
     for (const other of this.nodes.keys()) {
       this.#cuts.add(`${id}>${other}`);
@@ -182,7 +194,10 @@ export class ReplicaWorld {
     this.#cuts.clear();
   }
 
-  /** Moves on until some node of `ids` leads and has committed in its term. */
+  /**
+   * Runs until one of `ids` is the leader and has committed its entire log, and
+   * returns it.
+   */
   async leader(ids = [...this.nodes.keys()]): Promise<WorldNode> {
     const find = () =>
       ids.map((id) => this.node(id)).find(({ replica }) => {
@@ -192,13 +207,13 @@ export class ReplicaWorld {
       });
     await this.time.until(() => find() !== undefined);
     const leader = find();
-    if (leader === undefined) throw new Error("Nobody leads");
+    if (leader === undefined) throw new Error("No leader was elected");
     return leader;
   }
 
   /**
-   * Who leads once `leader` has crashed: it has all that was acknowledged in its
-   * log, and can commit nothing until `filter` lets it.
+   * Crashes `leader` and returns its successor, which cannot commit anything
+   * until `filter` is reset.
    */
   async successorOf(leader: WorldNode): Promise<WorldNode> {
     this.crash(leader.id);
@@ -208,7 +223,7 @@ export class ReplicaWorld {
     const find = () => others.find(({ replica }) => replica?.isLeader);
     await this.time.until(() => find() !== undefined);
     const next = find();
-    if (next === undefined) throw new Error("Nobody leads");
+    if (next === undefined) throw new Error("No leader was elected");
     return next;
   }
 
@@ -216,6 +231,9 @@ export class ReplicaWorld {
     return [...this.nodes.values()].filter((node) => node !== leader);
   }
 
+  /**
+   * Appends values to the default log, and runs until the request completes.
+   */
   produce(
     node: WorldNode,
     values: readonly string[],
@@ -229,7 +247,7 @@ export class ReplicaWorld {
     return this.time.settled(answer);
   }
 
-  /** Moves on until all nodes that are up have the same committed records. */
+  /** Runs until all running nodes have the same committed records. */
   async converge(): Promise<void> {
     const isSame = () => {
       const up = [...this.nodes.values()].flatMap((it) => it.replica ?? []);
@@ -322,7 +340,7 @@ export function bootstrapMember(id: string): BootstrapMember {
   return { id, name: id, address: `${id}:8400` };
 }
 
-/** Resolves to its id. */
+/** Creates a log and resolves to its ID. */
 export async function createLog(
   replica: Replica,
   name: string,
@@ -332,7 +350,7 @@ export async function createLog(
   return replica.sections.logs.findId(name)!;
 }
 
-/** Executes a command on logs, which must succeed. */
+/** Executes a log command, and throws if it is rejected. */
 export async function executeOnLogs(
   replica: Replica,
   command: LogCommand,
@@ -342,11 +360,12 @@ export async function executeOnLogs(
   if (!result.ok) throw new Error(result.message);
 }
 
+/** Encodes strings as records. */
 export function recordsOf(values: readonly string[]): Uint8Array {
   return encodeRecords(values.map((value) => ({ value: utf8.encode(value) })));
 }
 
-/** Values of all committed records that a replica has. */
+/** Returns the values of all committed records in a log. */
 export function valuesOf(
   replica: Pick<Replica, "lowestOffset" | "nextOffset" | "read">,
 ): string[] {
@@ -367,5 +386,5 @@ export function valuesOf(
   return values;
 }
 
-/** For `whenReadable` that nobody gives up. */
+/** A signal that never aborts. */
 export const NEVER_ABORTED = FOREVER;

@@ -10,8 +10,8 @@ import { envelope, type RaftState, sendAfterPersist } from "./state.ts";
 /** Returns the `commitNews` field for a response to the leader. */
 export function commitPreference(
   state: RaftState,
-): { readonly commitPreference?: "later" } {
-  return isAwaited(state) ? {} : { commitPreference: "later" };
+): { readonly commitNews?: "later" } {
+  return isAwaited(state) ? {} : { commitNews: "later" };
 }
 
 /**

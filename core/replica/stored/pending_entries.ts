@@ -118,10 +118,11 @@ export class PendingEntries {
 
   /** Returns the offset to assign to the next record of a log. */
   nextOffset(logId: LogId): Offset {
-    const known = this.#nextOffsets.get(logId);
-    if (known !== undefined) return known;
+    const pending = this.#nextOffsets.get(logId) ?? this.ends.hiddenEnd(logId);
+    // A truncation leaves its offset behind, and a restore may since have moved
+    // the end of the log past it.
     const applied = this.#sections.logs.nextOffset(logId) ?? 0;
-    return Math.max(applied, this.ends.hiddenEnd(logId)) as Offset;
+    return Math.max(pending, applied) as Offset;
   }
 
   /** Appends an entry, whose index must follow `lastIndex`. */

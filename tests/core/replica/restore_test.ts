@@ -220,3 +220,22 @@ Deno.test("a restore is rejected if the group has a record, a log or a cursor", 
     await world.stopAll();
   }
 });
+
+Deno.test("a restore sets the next offset of a log whose only entry was truncated", async () => {
+  const world = await ReplicaWorld.found(["a", "b", "c"]);
+  const old = await world.leader();
+  await world.converge();
+  world.cut(old.id);
+  old.up.propose({ records: recordsOf(["lost"]), count: 1 })
+    .catch(() => undefined);
+  const next = await world.leader(world.followersOf(old).map(({ id }) => id));
+  world.heal();
+  await begin(world, next.up);
+  assert.ok((await restore(world, next.up, { kind: "end", backup })).ok);
+  await world.converge();
+  await world.time.settled(next.up.transferLeadership(old.id));
+  await world.leader([old.id]);
+  assert.deepEqual(await world.produce(old, ["new"]), { offset: 2, count: 1 });
+  assert.deepEqual(valuesOf(old.up), ["new"]);
+  await world.stopAll();
+});

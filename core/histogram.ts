@@ -20,8 +20,7 @@ export class Histogram {
    * highest bound.
    */
   readonly counts: number[];
-  /** The sum of all observed values. */
-  sum = 0;
+  #sum = 0;
 
   constructor(layout: { readonly unit: number; readonly bucketCount: number }) {
     this.#unit = layout.unit;
@@ -38,6 +37,11 @@ export class Histogram {
   /** Creates a histogram for counts. */
   static ofCounts(): Histogram {
     return new Histogram(COUNTS);
+  }
+
+  /** The sum of all observed values. */
+  get sum(): number {
+    return this.#sum;
   }
 
   /** The inclusive upper bound of each bucket. */
@@ -58,6 +62,6 @@ export class Histogram {
       ? this.#bucketCount
       : 32 - Math.clz32(units - 1);
     this.counts[bucket] = (this.counts[bucket] ?? 0) + 1;
-    this.sum += value;
+    this.#sum += value;
   }
 }

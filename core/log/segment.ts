@@ -39,37 +39,56 @@ export class ActiveSegment {
   readonly info: SegmentInfo;
   readonly file: TailCachedFile;
   readonly index: SegmentIndex = new SegmentIndex();
-  point: LogPoint;
-  endPosition: number = SEGMENT_HEADER_BYTES;
-  timeMaxMs = 0;
-  /** The append time of the first entry that was not carried forward. */
-  firstTimeMs: number | undefined;
+  #point: LogPoint;
+  #endPosition: number = SEGMENT_HEADER_BYTES;
+  #timeMaxMs = 0;
+  #firstTimeMs: number | undefined;
   #termStarts: { readonly index: LogIndex; readonly term: Term }[] = [];
 
   constructor(info: SegmentInfo, file: DiskFile) {
     this.info = info;
     this.file = new TailCachedFile(file);
-    this.point = info.header.start;
+    this.#point = info.header.start;
+  }
+
+  /** The index and term of the last entry. */
+  get point(): LogPoint {
+    return this.#point;
+  }
+
+  /** The file position at which the next entry is written. */
+  get endPosition(): number {
+    return this.#endPosition;
+  }
+
+  /** The latest append time, or 0 if the segment is empty. */
+  get timeMaxMs(): number {
+    return this.#timeMaxMs;
+  }
+
+  /** The append time of the first entry that was not carried forward. */
+  get firstTimeMs(): number | undefined {
+    return this.#firstTimeMs;
   }
 
   /** Updates the state and the index for an entry written at `endPosition`. */
   trackEntry(header: EntryHeader): void {
-    const position = this.endPosition;
-    this.index.addEntry(header, position, this.timeMaxMs);
+    const position = this.#endPosition;
+    this.index.addEntry(header, position, this.#timeMaxMs);
     if (this.#termStarts.at(-1)?.term !== header.term) {
       this.#termStarts.push({ index: header.index, term: header.term });
     }
-    if (!header.isCarried) this.firstTimeMs ??= header.appendTimeMs;
-    this.timeMaxMs = Math.max(this.timeMaxMs, header.appendTimeMs);
-    this.point = { index: header.index, term: header.term };
-    this.endPosition = position + header.lengthBytes;
+    if (!header.isCarried) this.#firstTimeMs ??= header.appendTimeMs;
+    this.#timeMaxMs = Math.max(this.#timeMaxMs, header.appendTimeMs);
+    this.#point = { index: header.index, term: header.term };
+    this.#endPosition = position + header.lengthBytes;
   }
 
   /** Advances past a damaged range, whose entries cannot be indexed. */
   skipDamage({ lastIndex, termMin, endPosition }: DamagedRange): void {
     this.index.runs.inheritEnds(undefined);
-    this.point = { index: lastIndex, term: termMin };
-    this.endPosition = endPosition;
+    this.#point = { index: lastIndex, term: termMin };
+    this.#endPosition = endPosition;
   }
 
   /** Returns the term of an entry in this segment. */
@@ -87,16 +106,16 @@ export class ActiveSegment {
    * entry that must be reread is damaged.
    */
   rewindTo(index: LogIndex): void {
-    const end = this.endPosition;
+    const end = this.#endPosition;
     const sample = this.index.floorOfIndex(index - 1 as LogIndex);
     this.index.truncateFrom(sample?.index ?? 0 as LogIndex);
     this.#termStarts = this.#termStarts.filter((start) =>
       sample !== undefined && start.index <= sample.index
     );
-    this.point = this.info.header.start;
-    this.endPosition = sample?.position ?? SEGMENT_HEADER_BYTES;
-    this.timeMaxMs = sample?.timeMaxBeforeMs ?? 0;
-    if (sample === undefined) this.firstTimeMs = undefined;
+    this.#point = this.info.header.start;
+    this.#endPosition = sample?.position ?? SEGMENT_HEADER_BYTES;
+    this.#timeMaxMs = sample?.timeMaxBeforeMs ?? 0;
+    if (sample === undefined) this.#firstTimeMs = undefined;
     else this.#rescan(sample, { last: index - 1, end });
   }
 
@@ -111,7 +130,7 @@ export class ActiveSegment {
       end,
       after: pointBefore(sample),
     });
-    while (this.point.index < last) {
+    while (this.#point.index < last) {
       const step = scanner.next();
       if (step.kind !== "entry") throw corruptEntryError(this.info.path, step);
       this.trackEntry(step.header);

@@ -252,7 +252,7 @@ function isDetached(buffer: ArrayBufferLike): boolean {
 }
 
 /**
- * Checks that `value` is `Bytes` and converts it. Hot paths call `bytesOf`
+ * Checks that `value` is `Bytes` and converts it. Hot paths call `tryToBytes`
  * instead.
  */
 export function bytes(value: unknown, name: string): Uint8Array {
@@ -261,7 +261,7 @@ export function bytes(value: unknown, name: string): Uint8Array {
   throw invalidBytesError(value, name);
 }
 
-/** Returns the error for a value that `bytesOf` could not convert. */
+/** Returns the error for a value that `tryToBytes` could not convert. */
 export function invalidBytesError(value: unknown, name: string): ProglogError {
   const actual = ArrayBuffer.isView(value) || value instanceof ArrayBuffer
     ? "a detached buffer"

@@ -5,7 +5,7 @@
  */
 import type { Clock, Scheduler } from "./env.ts";
 
-/** A timer may fire late by this fraction of its delay, up to `LATE_MAX_MS`. */
+/** A timer may fire late by this fraction of its delay, up to `SLACK_MAX_MS`. */
 const SLACK_FRACTION = 0.1;
 const SLACK_MAX_MS = 250;
 /** Timers with a shorter delay are not coalesced. */

@@ -113,9 +113,11 @@ export const QUEUE_COUNT_MAX = 1_000;
 export const QUEUE_WORKERS_MAX = 1_000;
 /** Maximum number of jobs that one worker runs at a time. */
 export const QUEUE_CAPACITY_MAX = 1_000;
-/** The default lease of a worker, and its bounds. */
+/** Default duration of a worker's lease. */
 export const QUEUE_LEASE_DEFAULT_MS = 10_000;
+/** Minimum duration of a worker's lease. */
 export const QUEUE_LEASE_MIN_MS = 1_000;
+/** Maximum duration of a worker's lease. */
 export const QUEUE_LEASE_MAX_MS = 12 * 3_600_000;
 /**
  * Maximum number of jobs of one queue that the leader tracks while they are delayed,

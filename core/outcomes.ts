@@ -1,16 +1,15 @@
 /**
- * What a failed call means to a client, and to a node that forwards calls to the
+ * The retry rules shared by clients and by nodes that forward requests to the
  * leader:
  *
- * | the call was                        | next                              |
- * | ----------------------------------- | --------------------------------- |
- * | not done, for a passing reason      | it is sent again                  |
- * | not done, for another reason        | the caller learns the reason      |
- * | perhaps done, and may be done twice | as if it was not done             |
- * | perhaps done, and has no key        | the caller learns "unknown"       |
+ *   outcome   condition             action
+ *   not done  transient error       retry
+ *   not done  any other error       return the error
+ *   unknown   idempotent request    treat it as not done
+ *   unknown   any other request     return `outcome_unknown`
  *
- * The code of the error tells a passing reason from others, `outcomeOf` tells
- * whether the call may have been done.
+ * The error code determines whether an error is transient, and `outcomeOf`
+ * determines whether the request may have taken effect.
  */
 import {
   type ErrorCode,
@@ -19,36 +18,43 @@ import {
   ProglogError,
 } from "./errors.ts";
 
-/** "yes": twice is the same as once, so a call with an unknown outcome is repeated. */
+/**
+ * Whether a request is idempotent, so that it can be retried after an unknown
+ * outcome.
+ */
 export type Repeatable = "yes" | "no";
 
-/** The part that sends a call again. */
+/** The component that would retry a request. */
 type Sender = "client" | "node";
 
-/** Passing reasons, and who waits until they have passed. */
+/** The transient error codes, and which senders retry each one. */
 const RETRIED_BY: Readonly<Partial<Record<ErrorCode, readonly Sender[]>>> = {
   not_leader: ["client", "node"],
   unavailable: ["client", "node"],
-  // Another cluster has the address of the server now: the list of servers is old.
+  // The address now belongs to another cluster, so the server list is stale.
   wrong_cluster: ["client", "node"],
-  // A client knows how long it can wait for room.
+  // Only the client knows how long it can wait for capacity.
   disk_full: ["client"],
   overloaded: ["client"],
 };
 
-/** Another server, or the same one a little later, may do it. */
+/**
+ * Reports whether an error is transient, so that a retry later or on another
+ * server may succeed.
+ */
 export function isRetriable(
   { code, details }: ProglogError,
   by: Sender,
 ): boolean {
-  // An upgrade takes long, and the caller must learn of it well before its deadline.
+  // A feature error lasts until an upgrade, so return it to the caller
+  // immediately.
   if (by === "node" && `${details["kind"]}`.startsWith("feature_")) {
     return false;
   }
   return RETRIED_BY[code]?.includes(by) ?? false;
 }
 
-/** Whether another try does nothing twice that must be done once. */
+/** Reports whether a retry cannot apply a non-idempotent request twice. */
 export function isSafeToRepeat(
   error: ProglogError,
   isRepeatable: Repeatable,
@@ -56,16 +62,19 @@ export function isSafeToRepeat(
   return isRepeatable === "yes" || outcomeOf(error) === "not_done";
 }
 
-/** Of a call that was sent to a leader, before the connection broke. */
+/**
+ * Returns the error for a request whose connection failed after it was sent to
+ * the leader.
+ */
 export function leaderConnectionLost(cause: ProglogError): ProglogError {
-  const why = `the way to the leader broke: ${cause.message}`;
-  return outcomeUnknown(why, { details: cause.details, cause });
+  const reason = `lost the connection to the leader: ${cause.message}`;
+  return outcomeUnknown(reason, { details: cause.details, cause });
 }
 
 /**
- * What the caller of a write learns. Where nobody knows whether a write without an
- * idempotency key was done, it gets a code of its own: retry policies repeat
- * UNAVAILABLE by themselves.
+ * Returns the error to report to the caller of a write. A non-idempotent write
+ * with an unknown outcome becomes `outcome_unknown`, because gRPC retry
+ * policies retry UNAVAILABLE automatically.
  */
 export function errorForCaller(
   error: ProglogError,

@@ -21,7 +21,7 @@ import { findIntactEntries, type IntactEntry } from "./intact_entries.ts";
 
 const CHUNK_BYTES = 256 * 1024;
 /**
- * The minimum read size of `readOn`, so that small entries are read in bulk.
+ * The minimum read size of `readMore`, so that small entries are read in bulk.
  */
 const READ_MORE_BYTES = 16 * 1024;
 

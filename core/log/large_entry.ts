@@ -121,7 +121,7 @@ export class LargeEntry {
   }
 
   /**
-   * Reads `behind` bytes, rounded up to whole chunks, from the chunk in which
+   * Reads `readBytes` bytes, rounded up to whole chunks, from the chunk in which
    * the first record starts. If that record does not fit, it returns the size
    * needed. It returns undefined if verification fails.
    */

@@ -18,6 +18,7 @@
  */
 import { varintLength, writeVarint } from "../bytes.ts";
 
+// The protobuf tag bytes of the fields in the table above.
 export const RECORD_TAG = 0x5a;
 export const VALUE_TAG = 0x0a;
 export const TYPE_TAG = 0x20;

@@ -265,7 +265,7 @@ async function keepRecovered(
     found,
     active,
     scannedFrom: sealedCount,
-    firstUnproved: scan.firstUnproven(),
+    firstUnproven: scan.firstUnproven(),
   }).catch((error) => {
     if (scan.active === undefined) active.file.close();
     throw error;
@@ -365,11 +365,11 @@ const CHUNK_BYTES = 1024 * 1024;
  */
 async function rewriteUnproven(
   disk: Disk,
-  { found, active, scannedFrom, firstUnproved }: {
+  { found, active, scannedFrom, firstUnproven }: {
     readonly found: readonly FoundSegment[];
     readonly active: ActiveSegment;
     readonly scannedFrom: number;
-    readonly firstUnproved: UnprovenEntry | undefined;
+    readonly firstUnproven: UnprovenEntry | undefined;
   },
 ): Promise<number> {
   let rewritten = 0;
@@ -378,7 +378,7 @@ async function rewriteUnproven(
     if (segment === undefined || segment.path === active.info.path) break;
     const file = disk.open(segment.path, "existing");
     try {
-      const from = rewriteFrom(firstUnproved, i, segment.sizeBytes);
+      const from = rewriteFrom(firstUnproven, i, segment.sizeBytes);
       rewritten += rewrite(file, from, segment.sizeBytes);
       await file.sync();
     } finally {
@@ -386,7 +386,7 @@ async function rewriteUnproven(
     }
   }
   const last = found.findIndex(({ path }) => path === active.info.path);
-  const from = rewriteFrom(firstUnproved, last, active.endPosition);
+  const from = rewriteFrom(firstUnproven, last, active.endPosition);
   rewritten += rewrite(active.file, from, active.endPosition);
   await active.file.sync();
   return rewritten;

@@ -43,7 +43,7 @@ export interface SegmentHeader {
   readonly previousSizeBytes: number;
   readonly previousFirstIndex: LogIndex;
   readonly previousTimeMaxMs: number;
-  /** The previous segment's header, as encoded by `fieldsOf`. */
+  /** The previous segment's header, as encoded by `encodeHeaderFields`. */
   readonly previousFields?: Uint8Array;
 }
 

@@ -117,7 +117,7 @@ function bytesBefore(
 
 /**
  * Scans from the sample that `find` selects to the log's first entry that
- * satisfies `isThere`.
+ * satisfies `isTarget`.
  */
 function scanUntil(
   segments: SegmentSet,

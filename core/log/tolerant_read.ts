@@ -13,7 +13,7 @@ const SECTOR_BYTES = 4096;
  */
 const FAILURES_MAX = 16;
 
-/** The result of `readAround`. */
+/** The result of `readTolerant`. */
 export interface TolerantReadResult {
   /** The number of bytes read, including zero-filled ones. */
   readonly count: number;

@@ -49,7 +49,7 @@ export class NodeFile {
   readonly #options: NodeFileOptions;
   readonly #lock: { release(): void };
   /** Whether the file existed before it was opened. */
-  readonly wasThere: boolean;
+  readonly existed: boolean;
   #identity: NodeIdentity;
   #adopting: Promise<void> | undefined;
 
@@ -70,7 +70,7 @@ export class NodeFile {
       return new NodeFile(options, {
         lock,
         identity,
-        wasThere: found !== undefined,
+        existed: found !== undefined,
       });
     } catch (error) {
       lock.release();
@@ -83,13 +83,13 @@ export class NodeFile {
     opened: {
       readonly lock: { release(): void };
       readonly identity: NodeIdentity;
-      readonly wasThere: boolean;
+      readonly existed: boolean;
     },
   ) {
     this.#options = options;
     this.#lock = opened.lock;
     this.#identity = opened.identity;
-    this.wasThere = opened.wasThere;
+    this.existed = opened.existed;
   }
 
   /** The ID of this node. */

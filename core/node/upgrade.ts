@@ -113,8 +113,9 @@ function isUpgraded({ disk, from, to }: UpgradeOptions): boolean {
     const old = StateFile.read(disk, `${from}/${FORMAT_1_LOG}`);
     if (from === to || old?.nodeId === identity.nodeId) return true;
   }
-  const isOurs = !disk.exists(`${to}/groups`) || disk.exists(`${to}/${MARKER}`);
-  if (identity === undefined && isOurs) return false;
+  const canOverwrite = !disk.exists(`${to}/groups`) ||
+    disk.exists(`${to}/${MARKER}`);
+  if (identity === undefined && canOverwrite) return false;
   throw new ProglogError(
     "already_exists",
     `Cannot upgrade ${from} into ${to}: it holds the data of another node`,

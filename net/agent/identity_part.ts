@@ -52,7 +52,7 @@ export class IdentityPart implements Part {
     // the two apart.
     logger.info("opened data directory", {
       path: directory,
-      state: this.#file.wasThere ? "existing" : "new",
+      state: this.#file.existed ? "existing" : "new",
     });
   }
 

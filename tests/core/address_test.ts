@@ -1,4 +1,4 @@
-// Tests parsing and formatting of `host:port` addresses.
+/** Tests parsing and formatting of `host:port` addresses. */
 
 import assert from "node:assert/strict";
 import {

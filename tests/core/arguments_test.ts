@@ -1,4 +1,4 @@
-// Tests the run-time validation of arguments to public functions.
+/** Tests the run-time validation of arguments to public functions. */
 
 import assert from "node:assert/strict";
 import { runInNewContext } from "node:vm";

@@ -1,4 +1,4 @@
-// Tests exponential backoff and jitter.
+/** Tests exponential backoff and jitter. */
 
 import assert from "node:assert/strict";
 import { backoffMs } from "../../core/backoff.ts";

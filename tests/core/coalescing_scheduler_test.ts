@@ -1,4 +1,4 @@
-// Tests timer coalescing on a virtual clock.
+/** Tests timer coalescing on a virtual clock. */
 
 import assert from "node:assert/strict";
 import { CoalescingScheduler } from "../../core/coalescing_scheduler.ts";

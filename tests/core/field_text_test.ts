@@ -1,4 +1,4 @@
-// Tests validation and trimming of HTTP field values.
+/** Tests validation and trimming of HTTP field values. */
 
 import assert from "node:assert/strict";
 import { isFieldValue, trimBlanks } from "../../core/field_text.ts";

@@ -1,4 +1,4 @@
-// Tests validation and escaping of untrusted names.
+/** Tests validation and escaping of untrusted names. */
 
 import assert from "node:assert/strict";
 import { isLogName, isPlainName, quoteName } from "../../core/names.ts";

@@ -1,4 +1,4 @@
-// Tests how the reserve file grows and shrinks on a disk of limited capacity.
+/** Tests how the reserve file grows and shrinks on a disk of limited capacity. */
 
 import assert from "node:assert/strict";
 import { Reserve } from "../../core/reserve.ts";

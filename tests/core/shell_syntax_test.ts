@@ -1,4 +1,4 @@
-// Tests the detection of unprocessed shell syntax in values.
+/** Tests the detection of unprocessed shell syntax in values. */
 
 import assert from "node:assert/strict";
 import { findShellSyntax } from "../../core/shell_syntax.ts";

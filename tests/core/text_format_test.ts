@@ -1,4 +1,4 @@
-// Tests the detection of file formats and text encodings.
+/** Tests the detection of file formats and text encodings. */
 
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";

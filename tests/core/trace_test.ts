@@ -1,4 +1,4 @@
-// Tests parsing of W3C Trace Context headers.
+/** Tests parsing of W3C Trace Context headers. */
 
 import assert from "node:assert/strict";
 import { readTraceContext, serverFields } from "../../core/trace.ts";

@@ -1,4 +1,4 @@
-// Tests the encoding of dead letters and the naming of dead-letter logs.
+/** Tests the encoding of dead letters and the naming of dead-letter logs. */
 
 import assert from "node:assert/strict";
 import {

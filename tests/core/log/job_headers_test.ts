@@ -1,4 +1,4 @@
-// Tests parsing and writing of the `proglog-not-before` header.
+/** Tests parsing and writing of the `proglog-not-before` header. */
 
 import assert from "node:assert/strict";
 import {

@@ -1,9 +1,9 @@
 /** Summarizes a certificate for display: its subject, issuer, role and expiry. */
 import type { X509Certificate } from "node:crypto";
+import { DAY_MS } from "../core/time.ts";
 import { findFirstToExpire, formatName } from "./material.ts";
 import { hasOnlyOtherBlocks, parseCertificates, type PemText } from "./pem.ts";
 import { readIdentity } from "./subject.ts";
-import { DAY_MS } from "./validation.ts";
 
 /**
  * A summary of one certificate file. Its keys appear in the JSON output of the

@@ -2,8 +2,8 @@
  * Issues the certificates of a cluster: a CA, and the server, peer and client
  * certificates that it signs. Importing this file loads node-forge.
  */
+import { DAY_MS } from "../core/time.ts";
 import { PEER_URI } from "./subject.ts";
-import { DAY_MS } from "./validation.ts";
 import {
   type CertificatePurpose,
   createCertificate,

@@ -5,9 +5,6 @@
 import { isIP } from "node:net";
 import { ProglogError } from "../core/errors.ts";
 
-/** The length of a day, in which validity periods are counted. */
-export const DAY_MS = 86_400_000;
-
 /** Default validity period of a certificate. */
 export const VALIDITY_DAYS_DEFAULT = 365;
 /** Maximum validity period of a certificate: about 100 years. */

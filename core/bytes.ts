@@ -7,6 +7,9 @@ import { assert, broken } from "./assert.ts";
 
 const TWO_POW_32 = 0x1_0000_0000;
 
+/** A shared empty byte array. Its buffer must not be transferred. */
+export const EMPTY_BYTES: Uint8Array<ArrayBuffer> = new Uint8Array(0);
+
 /** A byte array and a DataView over the same range. */
 export interface ByteWindow {
   readonly bytes: Uint8Array<ArrayBuffer>;

@@ -3,6 +3,7 @@
  * and protocols must not exceed them, and configuration can only lower a
  * maximum.
  */
+import { DAY_MS, HOUR_MS } from "./time.ts";
 
 // Log engine (core/log).
 
@@ -82,7 +83,7 @@ export const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
  */
 export const PRODUCER_RECENT_COUNT = 128;
 /** A producer that is idle for longer than this is expired. */
-export const PRODUCER_AGE_MAX_MS = 7 * 24 * 60 * 60 * 1000;
+export const PRODUCER_AGE_MAX_MS = 7 * DAY_MS;
 /** Maximum number of tracked producers. The longest idle is evicted first. */
 export const PRODUCER_COUNT_MAX = 100_000;
 /** Maximum number of tracked requests across all producers, about 100 MB. */
@@ -118,7 +119,7 @@ export const QUEUE_LEASE_DEFAULT_MS = 10_000;
 /** Minimum duration of a worker's lease. */
 export const QUEUE_LEASE_MIN_MS = 1_000;
 /** Maximum duration of a worker's lease. */
-export const QUEUE_LEASE_MAX_MS = 12 * 3_600_000;
+export const QUEUE_LEASE_MAX_MS = 12 * HOUR_MS;
 /**
  * Maximum number of jobs of one queue that the leader tracks while they are delayed,
  * wait for a retry or are blocked by their key. Later jobs wait.

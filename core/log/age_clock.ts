@@ -6,6 +6,7 @@
  * retention age if that is shorter, since the existing records have expired by
  * then anyway.
  */
+import { DAY_MS } from "../time.ts";
 
 /** The wall clock and the monotonic clock, read at the same moment. */
 export interface ClockReading {
@@ -17,12 +18,12 @@ export interface ClockReading {
  * The largest jump that is accepted immediately, unless half the retention age
  * is smaller.
  */
-const JUMP_MS_MAX = 86_400_000;
+const JUMP_MS_MAX = DAY_MS;
 /**
  * How long a jump must persist to be accepted. By then an operator has seen the
  * warning, or the new time is correct.
  */
-export const JUMP_ACCEPTED_AFTER_MS = 86_400_000;
+export const JUMP_ACCEPTED_AFTER_MS = DAY_MS;
 /** Forward adjustments up to this size are routine clock corrections. */
 const STEP_MS = 1_000;
 

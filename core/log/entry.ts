@@ -30,6 +30,7 @@ import {
   allocateWindow,
   type ByteWindow,
   byteWindow,
+  EMPTY_BYTES,
   readU64,
   writeU64,
 } from "../bytes.ts";
@@ -53,7 +54,6 @@ export const ENTRY_MAGIC = 0x706c6703;
 export const KINDS = ["data", "noop", "configuration", "control"] as const;
 /** The record codecs. A codec is stored as its position in this list. */
 export const CODECS = ["none", "zstd"] as const;
-const NO_BYTES = new Uint8Array(0);
 
 /** The kind of an entry. Only "data" entries hold records. */
 export type EntryKind = typeof KINDS[number];
@@ -202,7 +202,7 @@ function assertEncodable(
   if ((logId !== NO_LOG) !== hasRecords || (!hasRecords && baseOffset)) {
     broken(`Cannot encode an entry of kind ${kind} for log ${logId}`);
   }
-  const { meta = NO_BYTES, records = NO_BYTES } = entry;
+  const { meta = EMPTY_BYTES, records = EMPTY_BYTES } = entry;
   // JavaScript callers can pass any type, which would silently be written as
   // zeros.
   if (!(meta instanceof Uint8Array && records instanceof Uint8Array)) {

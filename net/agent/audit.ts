@@ -5,6 +5,7 @@
  */
 import { appendFileSync } from "node:fs";
 import { isProglogError, type ProglogError } from "../../core/errors.ts";
+import { SECOND_MS } from "../../core/time.ts";
 import type {
   MethodHandler,
   Methods,
@@ -28,7 +29,6 @@ import { ThrottledLogger } from "./throttled_logger.ts";
 import type { Scheduler } from "../../core/env.ts";
 
 const LINES_PER_SECOND = 10;
-const SECOND_MS = 1_000;
 
 interface SubjectLine {
   readonly subject: string;

@@ -3,6 +3,7 @@
  * their files change.
  */
 import { ProglogError } from "../../core/errors.ts";
+import { DAY_MS } from "../../core/time.ts";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { DAYS_LEFT_WARNING } from "../auth/certificate_report.ts";
 import { openAuthorizer, watchAcl } from "../auth/authorizer_reload.ts";
@@ -36,8 +37,6 @@ import { SECURITY_FILES } from "../auth/security_files.ts";
 import { pathExists } from "../os/files.ts";
 import { environment } from "../os/process.ts";
 import type { Logger } from "../telemetry/logger.ts";
-
-const DAY_MS = 86_400_000;
 
 interface Watch {
   stop(): void;

@@ -7,9 +7,9 @@
  * number.
  */
 import type { Scheduler } from "../../core/env.ts";
+import { MINUTE_MS } from "../../core/time.ts";
 import type { LogFields, Logger } from "../telemetry/logger.ts";
 
-const MINUTE_MS = 60_000;
 /**
  * Maximum number of message and source pairs that are throttled separately. All
  * further pairs share one line per minute.

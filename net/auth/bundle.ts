@@ -5,11 +5,8 @@
  */
 import { join } from "node:path";
 import { issueLeaf } from "../../certs/issue.ts";
-import {
-  checkDays,
-  DAY_MS,
-  VALIDITY_DAYS_DEFAULT,
-} from "../../certs/validation.ts";
+import { checkDays, VALIDITY_DAYS_DEFAULT } from "../../certs/validation.ts";
+import { DAY_MS } from "../../core/time.ts";
 import {
   makePrivateDirectory,
   readText,

@@ -13,11 +13,11 @@ import {
   checkClientName,
   checkDays,
   checkHosts,
-  DAY_MS,
   isHost,
   VALIDITY_DAYS_DEFAULT,
 } from "../../certs/validation.ts";
 import type { Issuer, KeyedCertificate } from "../../certs/x509.ts";
+import { DAY_MS } from "../../core/time.ts";
 import { makePrivateDirectory, writeAtomically } from "../os/files.ts";
 import { hostName } from "../os/process.ts";
 import { readPem } from "./pem_file.ts";

@@ -7,9 +7,9 @@ import { issueLeaf } from "../../certs/issue.ts";
 import {
   checkDays,
   checkHosts,
-  DAY_MS,
   VALIDITY_DAYS_DEFAULT,
 } from "../../certs/validation.ts";
+import { DAY_MS } from "../../core/time.ts";
 import { writeAtomically } from "../os/files.ts";
 import { describeCertificates } from "./certificate_report.ts";
 import { planKeyPairFiles, readCa } from "./pki.ts";

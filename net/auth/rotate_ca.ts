@@ -10,7 +10,8 @@
 import { join } from "node:path";
 import { createCa, issueLeaf } from "../../certs/issue.ts";
 import { concatPem, removePem } from "../../certs/pem.ts";
-import { DAY_MS, VALIDITY_DAYS_DEFAULT } from "../../certs/validation.ts";
+import { VALIDITY_DAYS_DEFAULT } from "../../certs/validation.ts";
+import { DAY_MS } from "../../core/time.ts";
 import { pathExists, removeFile, writeAtomically } from "../os/files.ts";
 import { readPem } from "./pem_file.ts";
 import { planKeyPairFiles } from "./pki.ts";

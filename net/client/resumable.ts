@@ -19,6 +19,7 @@ import {
 } from "../../core/arguments.ts";
 import type { Scheduler } from "../../core/env.ts";
 import { quoteName } from "../../core/names.ts";
+import { DAY_MS } from "../../core/time.ts";
 import { createScheduler, timeoutSignal } from "../os/clock.ts";
 import { readOptions } from "../os/options.ts";
 import { createRandom } from "../os/random.ts";
@@ -82,7 +83,6 @@ export interface ResumableStoreOptions<
   readonly fetch?: typeof fetch | undefined;
 }
 
-const DAY_MS = 86_400_000;
 const TIMEOUT_DEFAULT_MS = 30_000;
 const WRITER_TIMEOUT_MS_MIN = 1_000;
 

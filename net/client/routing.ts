@@ -7,6 +7,7 @@
  * is in use. It notifies running calls when the leader changes or their server
  * is partitioned.
  */
+import { EMPTY_BYTES } from "../../core/bytes.ts";
 import { deferred } from "../../core/deferred.ts";
 import type { Clock, Scheduler } from "../../core/env.ts";
 import { ProglogError } from "../../core/errors.ts";
@@ -385,7 +386,6 @@ export async function* streamResponses(
 const DISCOVERY_TIMEOUT_MS = 2_000;
 const TIMEOUT_FACTOR_MAX = 16;
 const GET_SERVERS = "/log.v1.Log/GetServers";
-const NO_BYTES = new Uint8Array(0);
 
 /**
  * The symptom of a partitioned server: it does not respond, or it knows of no
@@ -485,7 +485,7 @@ class ServerDiscovery {
       const options = {
         timeoutMs: DISCOVERY_TIMEOUT_MS * this.#connections.timeoutFactor,
       };
-      const response = await client.unary(GET_SERVERS, NO_BYTES, options);
+      const response = await client.unary(GET_SERVERS, EMPTY_BYTES, options);
       const { servers, clusterId } = decodeResponse(
         GetServersResponseSchema,
         response,

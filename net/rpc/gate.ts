@@ -3,6 +3,7 @@
  * for, its deadline, and whether the node may serve. Also here: the metadata that a node
  * adds to a forwarded call, which the gate of the leader reads.
  */
+import { EMPTY_BYTES } from "../../core/bytes.ts";
 import {
   CALLER_DEADLINE,
   CLUSTER_ID,
@@ -239,7 +240,6 @@ export class LateCalls {
 }
 
 const GET_SERVERS = "/log.v1.Log/GetServers";
-const NO_BYTES = new Uint8Array(0);
 
 interface ComparingOptions {
   readonly clock: Clock;
@@ -266,7 +266,7 @@ async function compare(
   const deadlineMs = clock.monotonicMs() + timeoutMs;
   const metadata = Metadata.of({ [CALLER_DEADLINE]: `${deadlineMs}` });
   try {
-    await connection.client.unary(GET_SERVERS, NO_BYTES, {
+    await connection.client.unary(GET_SERVERS, EMPTY_BYTES, {
       metadata,
       deadlineMs,
     });

@@ -4,11 +4,15 @@
  * would build an object per record. Tested against the generated code.
  * Everything that is not Produce or Consume uses `gen/`.
  */
-import { concatBytes, varintLength, writeVarint } from "../../core/bytes.ts";
+import {
+  concatBytes,
+  EMPTY_BYTES,
+  varintLength,
+  writeVarint,
+} from "../../core/bytes.ts";
 import { ProglogError } from "../../core/errors.ts";
 import { writeField } from "../../core/log/record.ts";
 
-const NO_BYTES = new Uint8Array(0);
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
@@ -576,7 +580,7 @@ function writeNumber(
 }
 
 function encodeText(text: string): Uint8Array {
-  return text === "" ? NO_BYTES : encoder.encode(text);
+  return text === "" ? EMPTY_BYTES : encoder.encode(text);
 }
 
 function malformed(reason: string, cause?: unknown): ProglogError {

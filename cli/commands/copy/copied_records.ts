@@ -4,7 +4,7 @@
  * checkpoint header with the copy's position.
  */
 import { ByteWriter } from "../../../core/byte_codec.ts";
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
 import { encodeRecords, type NewRecord } from "../../../core/log/record.ts";
 import { decodeRecord, RecordCursor } from "../../../core/log/record_walk.ts";
 import type { ConsumeBatch, EncodedRecords } from "../../../net/client/mod.ts";
@@ -19,7 +19,6 @@ export interface CopyCheckpoint {
 }
 
 const CHECKPOINT_HEADER = "proglog-copied";
-const NO_BYTES = new Uint8Array(0);
 
 /** The records to append to a target. */
 export interface CopiedRecords extends EncodedRecords {
@@ -49,10 +48,10 @@ export function encodeCopiedRecords(
       count += 1;
       const isLast = batch === last && cursor.end === batch.records.length;
       const extraFields = [
-        cursor.timestampMs === 0 ? time : NO_BYTES,
+        cursor.timestampMs === 0 ? time : EMPTY_BYTES,
         isLast
           ? encodeFields({ headers: [checkpointHeader(checkpoint)] })
-          : NO_BYTES,
+          : EMPTY_BYTES,
       ];
       writeRecord(
         writer,
@@ -122,7 +121,7 @@ function writeRecord(
 /** Encodes record fields without the enclosing tag and length. */
 function encodeFields(fields: Omit<NewRecord, "value">): Uint8Array {
   const cursor = new RecordCursor(
-    encodeRecords([{ ...fields, value: NO_BYTES }]),
+    encodeRecords([{ ...fields, value: EMPTY_BYTES }]),
   );
   cursor.next();
   return cursor.bytes.subarray(cursor.bodyStart, cursor.end);

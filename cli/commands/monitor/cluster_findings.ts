@@ -4,6 +4,7 @@
  */
 import { describeTooOld } from "../../../core/cluster/feature_levels.ts";
 import { majority } from "../../../core/raft/quorum.ts";
+import { DAY_MS } from "../../../core/time.ts";
 import type { GetStatusResponse } from "../../../net/rpc/gen/proglog/v1/admin_pb.ts";
 import type { ClusterSnapshot, NodeSnapshot } from "./cluster_snapshot.ts";
 import { formatDuration, formatSize } from "../../text/units.ts";
@@ -18,7 +19,6 @@ export interface Finding {
   readonly remedy: string;
 }
 
-const DAY_MS = 86_400_000;
 const CERTIFICATE_DAYS_MIN = 30;
 const FREE_BYTES_MIN = 1e9;
 const LAG_MS_MAX = 10_000;

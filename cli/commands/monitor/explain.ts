@@ -3,6 +3,7 @@
  * writes and stalls, based on the recent log events that each node keeps in
  * memory.
  */
+import { DAY_MS } from "../../../core/time.ts";
 import type { AnyCommand } from "../../options/commander.ts";
 import { type Finding, findProblems } from "./cluster_findings.ts";
 import { takeClusterSnapshot } from "./cluster_snapshot.ts";
@@ -19,8 +20,6 @@ import { findingLine } from "./status.ts";
 import { readTimeline, type TimelineEvent } from "./timeline.ts";
 import { parseDurationMs } from "../../text/units.ts";
 import { type Line, printLines } from "../../terminal/lines.ts";
-
-const DAY_MS = 86_400_000;
 
 /** Creates the `proglog explain` command. */
 export function explainCommand(): AnyCommand {

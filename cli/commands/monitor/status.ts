@@ -2,6 +2,7 @@
  * `proglog status`: shows an overview of the cluster, or the details of one
  * node.
  */
+import { DAY_MS } from "../../../core/time.ts";
 import { type AnyCommand, optionSource } from "../../options/commander.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { majority } from "../../../core/raft/quorum.ts";
@@ -254,7 +255,6 @@ const FIXED_ROWS = 9;
 /** Maximum number of logs shown, so that the overview fits on one screen. */
 const LOGS_MAX = 10;
 const QUEUES_MAX = 5;
-const DAY_MS = 86_400_000;
 
 function headlines({ clusterId, log, leader, nodes }: ClusterSnapshot): Line[] {
   const voters = nodes.filter(({ role }) =>

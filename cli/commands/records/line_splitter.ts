@@ -2,12 +2,11 @@
  * Splits a byte stream into lines without decoding it. Delimiters are removed,
  * and an unterminated last line counts as a line.
  */
-import { concatBytes, equalBytes } from "../../../core/bytes.ts";
+import { concatBytes, EMPTY_BYTES, equalBytes } from "../../../core/bytes.ts";
 
 const NUL = 0;
 const NEWLINE = 10;
 const CARRIAGE_RETURN = 13;
-const NO_BYTES = new Uint8Array(0);
 
 /** A line, as the range `start` to `end` (exclusive) of `bytes`. */
 export interface Line {
@@ -82,7 +81,7 @@ export class LineSplitter {
 
   /** Yields the unterminated last line, if there is one. */
   *end(): Generator<Line, void, undefined> {
-    if (this.#partialBytes > 0) yield this.#completePartial(NO_BYTES, 0);
+    if (this.#partialBytes > 0) yield this.#completePartial(EMPTY_BYTES, 0);
   }
 
   /**
@@ -130,9 +129,9 @@ export class LineSplitter {
   }
 
   #partialTail(count: number): Uint8Array {
-    let last = NO_BYTES;
+    let last = EMPTY_BYTES;
     for (let n = this.#partial.length - 1; last.length < count; n--) {
-      last = concatBytes([this.#partial[n] ?? NO_BYTES, last]);
+      last = concatBytes([this.#partial[n] ?? EMPTY_BYTES, last]);
     }
     return last.subarray(last.length - count);
   }

@@ -2,6 +2,7 @@
  * `proglog tokens`: manages bearer tokens for clients without a certificate.
  * Agents started with --tokens-file reload the file when it changes.
  */
+import { DAY_MS } from "../../../core/time.ts";
 import type { AnyCommand, Command } from "../../options/commander.ts";
 import { join } from "node:path";
 import {
@@ -16,8 +17,6 @@ import { defineCommand, valueOption } from "../../options/options.ts";
 import { printJson, printLine, printNotice } from "../../terminal/output.ts";
 import { formatLocalSeconds } from "../../text/times.ts";
 import { parseDurationMs } from "../../text/units.ts";
-
-const DAY_MS = 86_400_000;
 
 /** Creates the `proglog tokens` command. */
 export function tokensCommand(): AnyCommand {

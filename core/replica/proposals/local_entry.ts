@@ -4,6 +4,7 @@
  * holds the requests that wait for its outcome.
  */
 import { assert } from "../../assert.ts";
+import { EMPTY_BYTES } from "../../bytes.ts";
 import { encodeCommand } from "../../cluster/command_codec.ts";
 import type { Accepted, Proposal } from "../../cluster/proposal.ts";
 import { encodeMarks } from "../../cluster/producer_table.ts";
@@ -40,7 +41,6 @@ export interface EntryOwner {
   settled(entry: LocalEntry, outcome: "committed" | "failed"): void;
 }
 
-const NO_BYTES = new Uint8Array(0);
 const NO_MARKS: readonly ProducerMark[] = [];
 const NOT_TRACED: readonly TracedRequest[] = [];
 /**
@@ -160,7 +160,7 @@ export class Batch extends LocalEntry {
   #traced = NOT_TRACED;
   /** The encoded marks, or undefined until `seal`. */
   #meta: Uint8Array | undefined;
-  #records: Uint8Array = NO_BYTES;
+  #records: Uint8Array = EMPTY_BYTES;
 
   get queue(): LogId {
     return this.#logId;
@@ -196,7 +196,7 @@ export class Batch extends LocalEntry {
   }
 
   get meta(): Uint8Array {
-    return this.#meta ?? NO_BYTES;
+    return this.#meta ?? EMPTY_BYTES;
   }
 
   get records(): Uint8Array {
@@ -277,7 +277,9 @@ export class Batch extends LocalEntry {
   override seal(point: LogPoint, monotonicMs: number, wallMs: number): void {
     super.seal(point, monotonicMs, wallMs);
     this.#records = this.#buffer.subarray(0, this.#size);
-    this.#meta = this.#marks.length === 0 ? NO_BYTES : encodeMarks(this.#marks);
+    this.#meta = this.#marks.length === 0
+      ? EMPTY_BYTES
+      : encodeMarks(this.#marks);
   }
 
   /** Assigns consecutive offsets to the records, starting at `baseOffset`. */
@@ -367,7 +369,7 @@ export class CommandEntry extends SingleEntry<CommandResult> {
   readonly recordCount = 0;
   readonly isCarried = false;
   readonly codec = "none";
-  readonly records = NO_BYTES;
+  readonly records = EMPTY_BYTES;
   protected readonly originalTimeMs = undefined;
   readonly command: Command;
   readonly meta: Uint8Array;
@@ -414,7 +416,7 @@ export class CopiedEntry extends SingleEntry<void> {
   readonly queue = COPIES;
   readonly isCarried = true;
   readonly command = undefined;
-  readonly meta = NO_BYTES;
+  readonly meta = EMPTY_BYTES;
   readonly logId: LogId;
   readonly baseOffset: Offset;
   readonly recordCount: number;

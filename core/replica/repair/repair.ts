@@ -3,6 +3,7 @@
  * fetching intact copies from peers, serving peers' requests, and tracking the
  * entries that could not be replayed.
  */
+import { EMPTY_BYTES } from "../../bytes.ts";
 import { type AppliedState, encodeState } from "../../cluster/applied_state.ts";
 import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
@@ -189,8 +190,6 @@ const WINDOW_MS = 1_000;
 
 type Content = Pick<EntryResponse, "outcome" | "raw">;
 
-const NO_BYTES = new Uint8Array(0);
-
 interface RepairResponderParts {
   readonly log: Log;
   readonly clock: Clock;
@@ -236,7 +235,7 @@ export class RepairResponder {
       return this.#read(request);
     } catch (error) {
       if (!isDamage(error)) throw error;
-      return { outcome: "damaged", raw: NO_BYTES };
+      return { outcome: "damaged", raw: EMPTY_BYTES };
     }
   }
 
@@ -247,11 +246,11 @@ export class RepairResponder {
       return { outcome: "not_here", raw: encodeBase(base) };
     }
     if (first < log.firstIndex || last < first || last > log.lastIndex) {
-      return { outcome: "not_here", raw: NO_BYTES };
+      return { outcome: "not_here", raw: EMPTY_BYTES };
     }
     // Logs that share an entry are identical up to it (Log Matching property).
     if (anchor.index < last || log.termAt(anchor.index) !== anchor.term) {
-      return { outcome: "another_history", raw: NO_BYTES };
+      return { outcome: "another_history", raw: EMPTY_BYTES };
     }
     const read = log.entriesFrom({
       from: first,
@@ -259,7 +258,7 @@ export class RepairResponder {
       countMax: last - first + 1,
     });
     return read === undefined
-      ? { outcome: "not_here", raw: NO_BYTES }
+      ? { outcome: "not_here", raw: EMPTY_BYTES }
       : { outcome: "entries", raw: read.bytes };
   }
 
@@ -276,5 +275,5 @@ export class RepairResponder {
 
 function encodeBase(base: AppliedState): Uint8Array {
   const bytes = encodeState(base);
-  return bytes.length > STATE_BYTES_MAX ? NO_BYTES : bytes;
+  return bytes.length > STATE_BYTES_MAX ? EMPTY_BYTES : bytes;
 }

@@ -3,6 +3,7 @@
  * directly to its originator. Internal queries (`_serf_...`) are handled by the
  * node, and all others are passed to the application as events.
  */
+import { EMPTY_BYTES } from "../../bytes.ts";
 import {
   DEFERRED_QUERIES_MAX,
   QUERY_BYTES_MAX,
@@ -28,7 +29,6 @@ import type { ReceivedQuery } from "./events.ts";
 import type { Propagation } from "./serf_members.ts";
 import type { SendOutcome } from "./user_events.ts";
 import { hasTagFilter, passesFilters } from "./query_filters.ts";
-import { EMPTY } from "../wire/msgpack_reader.ts";
 
 const INTERNAL_PREFIX = "_serf_";
 const CONFLICT_QUERY = "_serf_conflict";
@@ -172,7 +172,7 @@ function deliverQuery(context: SerfContext, query: Omit<Query, "kind">): void {
   };
   if ((query.flags & QUERY_FLAG.ack) !== 0) {
     const flags = QUERY_RESPONSE_FLAG.ack;
-    reply(context, received, { flags, payload: EMPTY });
+    reply(context, received, { flags, payload: EMPTY_BYTES });
   }
   if (name === CONFLICT_QUERY) respondToConflict(context, received);
   const operation = findKeyOperation(name);

@@ -4,15 +4,14 @@
  * label.
  */
 import { assert } from "../../assert.ts";
-import { equalBytes } from "../../bytes.ts";
+import { EMPTY_BYTES, equalBytes } from "../../bytes.ts";
 import { MESSAGE_TYPE } from "./swim_messages.ts";
-import { EMPTY } from "./msgpack_reader.ts";
 
 const LABEL_BYTES_MAX = 255;
 
 /** Returns the header for a label, which is empty if the label is empty. */
 export function encodeLabel(label: Uint8Array): Uint8Array {
-  if (label.length === 0) return EMPTY;
+  if (label.length === 0) return EMPTY_BYTES;
   assert(
     label.length <= LABEL_BYTES_MAX,
     `A label of ${label.length} bytes is too long`,

@@ -4,6 +4,7 @@
  * Byte fields are views into the packet, so callers must copy those that they
  * keep.
  */
+import { EMPTY_BYTES } from "../../bytes.ts";
 import { META_BYTES_MAX, NAME_BYTES_MAX } from "../swim_limits.ts";
 import {
   type Accusation,
@@ -16,11 +17,7 @@ import {
   type Ping,
   type PingSource,
 } from "./swim_messages.ts";
-import {
-  decodeTypedMessage,
-  EMPTY,
-  type MsgpackReader,
-} from "./msgpack_reader.ts";
+import { decodeTypedMessage, type MsgpackReader } from "./msgpack_reader.ts";
 
 /** The largest unsigned 32-bit integer. */
 export const U32_MAX = 0xffff_ffff;
@@ -67,7 +64,7 @@ function readBody(
 export function readPing(reader: MsgpackReader): Ping {
   let seqNo = 0;
   let node = "";
-  const source = { address: EMPTY as Uint8Array, port: 0, name: "" };
+  const source = { address: EMPTY_BYTES as Uint8Array, port: 0, name: "" };
   for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "SeqNo") seqNo = reader.unsigned(U32_MAX);
@@ -80,7 +77,7 @@ export function readPing(reader: MsgpackReader): Ping {
 /** Reads the body of an ack. */
 export function readAck(reader: MsgpackReader): Ack {
   let seqNo = 0;
-  let payload: Uint8Array = EMPTY;
+  let payload: Uint8Array = EMPTY_BYTES;
   for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "SeqNo") seqNo = reader.unsigned(U32_MAX);
@@ -92,8 +89,8 @@ export function readAck(reader: MsgpackReader): Ack {
 
 function readIndirectPing(reader: MsgpackReader): IndirectPing {
   let [seqNo, port, node, wantsNack] = [0, 0, "", false];
-  let target: Uint8Array = EMPTY;
-  const source = { address: EMPTY as Uint8Array, port: 0, name: "" };
+  let target: Uint8Array = EMPTY_BYTES;
+  const source = { address: EMPTY_BYTES as Uint8Array, port: 0, name: "" };
   for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "SeqNo") seqNo = reader.unsigned(U32_MAX);
@@ -140,7 +137,11 @@ function readAccusation(
 
 function readAlive(reader: MsgpackReader): Alive {
   let [incarnation, node, port] = [0, "", 0];
-  let [address, meta, versions]: Uint8Array[] = [EMPTY, EMPTY, EMPTY];
+  let [address, meta, versions]: Uint8Array[] = [
+    EMPTY_BYTES,
+    EMPTY_BYTES,
+    EMPTY_BYTES,
+  ];
   for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "Incarnation") incarnation = reader.unsigned(U32_MAX);

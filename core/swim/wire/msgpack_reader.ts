@@ -4,6 +4,7 @@
  * all later reads return zero values. Byte strings are returned as views, and
  * skipped values are not materialized.
  */
+import { EMPTY_BYTES } from "../../bytes.ts";
 import { MSGPACK_NESTING_MAX } from "../swim_limits.ts";
 
 /**
@@ -12,8 +13,6 @@ import { MSGPACK_NESTING_MAX } from "../swim_limits.ts";
  */
 export type MsgpackFailure = "none" | "incomplete" | "corrupt";
 
-/** The shared value of an empty or missing byte field. */
-export const EMPTY = new Uint8Array(0);
 const textDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 /** Reads msgpack values in sequence from a byte array. */
@@ -100,9 +99,9 @@ export class MsgpackReader {
   /** Reads a raw, str or bin value as a view. Nil counts as empty. */
   raw(lengthMax = Number.MAX_SAFE_INTEGER): Uint8Array {
     const length = this.#rawLength(this.#tag());
-    if (!this.ok) return EMPTY;
+    if (!this.ok) return EMPTY_BYTES;
     if (length > lengthMax) return this.#corrupt();
-    if (!this.#has(length)) return EMPTY;
+    if (!this.#has(length)) return EMPTY_BYTES;
     const start = this.#position;
     this.#position += length;
     return this.#bytes.subarray(start, this.#position);
@@ -261,7 +260,7 @@ export class MsgpackReader {
    */
   #corrupt(): Uint8Array {
     if (this.ok) this.#failure = "corrupt";
-    return EMPTY;
+    return EMPTY_BYTES;
   }
 }
 

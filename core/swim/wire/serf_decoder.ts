@@ -3,13 +3,10 @@
  * Lamport time of 2^53 or more is treated as malformed, since it could only be
  * an attempt to overflow the clock.
  */
+import { EMPTY_BYTES } from "../../bytes.ts";
 import { NAME_BYTES_MAX } from "../swim_limits.ts";
 import { PORT_MAX, U32_MAX } from "./message_decoder.ts";
-import {
-  decodeTypedMessage,
-  EMPTY,
-  type MsgpackReader,
-} from "./msgpack_reader.ts";
+import { decodeTypedMessage, type MsgpackReader } from "./msgpack_reader.ts";
 import {
   type JoinIntent,
   type LeaveIntent,
@@ -84,7 +81,7 @@ function readLeave(reader: MsgpackReader): LeaveIntent {
 
 function readUserEvent(reader: MsgpackReader): UserEvent {
   let [lamportTime, name, canCoalesce] = [0, "", false];
-  let payload: Uint8Array = EMPTY;
+  let payload: Uint8Array = EMPTY_BYTES;
   for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "LTime") lamportTime = reader.unsigned(LAMPORT_MAX);
@@ -101,7 +98,7 @@ function readQuery(reader: MsgpackReader): Query {
     kind: "query",
     lamportTime: 0,
     id: 0,
-    address: EMPTY,
+    address: EMPTY_BYTES,
     port: 0,
     sourceNode: "",
     filters: [],
@@ -109,7 +106,7 @@ function readQuery(reader: MsgpackReader): Query {
     relayFactor: 0,
     timeoutMs: 0,
     name: "",
-    payload: EMPTY,
+    payload: EMPTY_BYTES,
   };
   for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     readQueryField(reader, query);
@@ -177,7 +174,7 @@ function readFilters(reader: MsgpackReader): Uint8Array[] {
 
 function readQueryResponse(reader: MsgpackReader): QueryResponse {
   let [lamportTime, id, from, flags] = [0, 0, "", 0];
-  let payload: Uint8Array = EMPTY;
+  let payload: Uint8Array = EMPTY_BYTES;
   for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "LTime") lamportTime = reader.unsigned(LAMPORT_MAX);
@@ -192,7 +189,7 @@ function readQueryResponse(reader: MsgpackReader): QueryResponse {
 
 function readRelay(bytes: Uint8Array, reader: MsgpackReader): Relay {
   let port = 0;
-  let address: Uint8Array = EMPTY;
+  let address: Uint8Array = EMPTY_BYTES;
   for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     if (reader.text() !== "DestAddr") {
       reader.skip();

@@ -2,12 +2,13 @@
  * Decodes Serf's part of a push/pull message. The input is untrusted and can be
  * megabytes long, so every count is checked against a limit before it is used.
  */
+import { EMPTY_BYTES } from "../../bytes.ts";
 import {
   EVENT_RING_SLOT_MESSAGES_MAX,
   NAME_BYTES_MAX,
   PUSH_PULL_NODES_MAX,
 } from "../swim_limits.ts";
-import { EMPTY, MsgpackReader } from "./msgpack_reader.ts";
+import { MsgpackReader } from "./msgpack_reader.ts";
 import { LAMPORT_MAX } from "./serf_decoder.ts";
 import {
   type RecentEvents,
@@ -113,7 +114,7 @@ function readSlot(reader: MsgpackReader): RecentEvents {
 
 function readEventEntry(reader: MsgpackReader) {
   let name = "";
-  let payload: Uint8Array = EMPTY;
+  let payload: Uint8Array = EMPTY_BYTES;
   for (let remaining = reader.map(); remaining > 0 && reader.ok; remaining--) {
     const key = reader.text();
     if (key === "Name") name = reader.text();

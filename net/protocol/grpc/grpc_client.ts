@@ -4,6 +4,7 @@
  * Every failure is a StatusError; its `outcome` tells whether the server may
  * have done the call.
  */
+import { EMPTY_BYTES } from "../../../core/bytes.ts";
 import type { Clock } from "../../../core/env.ts";
 import type { ProglogError } from "../../../core/errors.ts";
 import { serverFields, type Trace } from "../../../core/trace.ts";
@@ -337,8 +338,6 @@ class ResponseStream implements ResponseReader {
   }
 }
 
-const NO_BYTES = new Uint8Array(0);
-
 /**
  * The sending half of client-streaming and bidi calls. Messages that are sent
  * while the call still waits for a stream are kept until it opens.
@@ -412,7 +411,11 @@ class RequestSink implements MessageSink {
   }
 
   #sendEnd(): void {
-    this.#stream.machine.sendData(this.#stream.streamId, NO_BYTES, END_STREAM);
+    this.#stream.machine.sendData(
+      this.#stream.streamId,
+      EMPTY_BYTES,
+      END_STREAM,
+    );
     this.#stream.requestDone();
     this.#wake();
   }

@@ -2,6 +2,7 @@
  * A plain request over HTTP/1.1 or HTTP/2. For the connection of net/protocol/grpc it is a
  * stream with the same limits of number, time and memory as a gRPC call.
  */
+import { EMPTY_BYTES } from "../../../core/bytes.ts";
 import {
   type Arrival,
   type ConnectionHost,
@@ -95,7 +96,6 @@ class RequestBody {
   }
 }
 
-const NOTHING = new Uint8Array(0);
 const TOO_LONG = "The request is too long";
 /** What an open request costs beside its body: measured, with its handler. */
 const REQUEST_OVERHEAD_BYTES = 64 * 1024;
@@ -164,7 +164,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
     if (this.#body.add(bytes) === "too_large") {
       // What is refused by its head needs no body.
       return this.#route.bodyBytesMax === 0
-        ? this.#run(NOTHING)
+        ? this.#run(EMPTY_BYTES)
         : this.#refuse(413, TOO_LONG);
     }
     this.#account();
@@ -356,7 +356,7 @@ class HttpStream implements ConnectionStream, HttpResponse {
   end(): void {
     if (this.isClosed) return;
     const { machine } = this.#host;
-    machine.sendData(this.streamId, NOTHING, END_STREAM);
+    machine.sendData(this.streamId, EMPTY_BYTES, END_STREAM);
     if (!this.#isRequestDone) this.#host.refuseRest(this.streamId);
     this.#close();
   }

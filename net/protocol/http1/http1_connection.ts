@@ -7,6 +7,7 @@
  */
 import { Buffer } from "node:buffer";
 import { STATUS_CODES } from "node:http";
+import { EMPTY_BYTES } from "../../../core/bytes.ts";
 import type { HeaderList, Http2Event, ServerMachine } from "../http2/types.ts";
 import {
   type HeadProblem,
@@ -19,7 +20,6 @@ import {
 } from "./head.ts";
 import { RequestReader } from "./request_reader.ts";
 
-const NOTHING = new Uint8Array(0);
 const CONTINUE = new TextEncoder().encode("HTTP/1.1 100 Continue\r\n\r\n");
 const NO_ERROR = 0;
 
@@ -134,7 +134,7 @@ export class Http1Connection implements ServerMachine {
     this.#events.push({
       kind: "data",
       streamId: exchange.id,
-      bytes: NOTHING,
+      bytes: EMPTY_BYTES,
       creditBytes: 0,
       endStream: true,
     });

@@ -5,7 +5,7 @@
  *
  * Invariant: what is kept between two calls is at most a head or a line.
  */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
 import {
   HEAD_BYTES_MAX,
   type HeadProblem,
@@ -32,12 +32,11 @@ type State =
 
 const CR = 0x0d;
 const LF = 0x0a;
-const NOTHING = new Uint8Array(0);
 
 export class RequestReader {
   #state: State = "head";
   /** Read, and not yet used. */
-  #rest: Uint8Array = NOTHING;
+  #rest: Uint8Array = EMPTY_BYTES;
   /** Of the body, or of its present chunk. */
   #leftBytes = 0;
   /** Bytes of trailers so far. */

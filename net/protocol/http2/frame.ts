@@ -12,6 +12,7 @@
  *   | payload (length bytes) ...                                    |
  *   +---------------------------------------------------------------+
  */
+import { EMPTY_BYTES } from "../../../core/bytes.ts";
 import type { ErrorCode } from "./types.ts";
 
 export const FRAME_HEAD_BYTES = 9;
@@ -87,7 +88,6 @@ const CHUNK_BYTES = 64 * 1024;
 const TURN_ROOM_BYTES = 16 * 1024;
 /** Up to this length a loop copies faster than `set`. */
 const LOOPED_BYTES_MAX = 32;
-const NO_BYTES = new Uint8Array(0);
 const NOTHING: readonly Uint8Array[] = [];
 
 /**
@@ -98,7 +98,7 @@ const NOTHING: readonly Uint8Array[] = [];
  */
 export class Output {
   #bytes = 0;
-  #chunk: Uint8Array = NO_BYTES;
+  #chunk: Uint8Array = EMPTY_BYTES;
   /** What is before it in the chunk is output. */
   #position = 0;
   #chunkBytes = CHUNK_FIRST_BYTES;
@@ -168,7 +168,7 @@ export class Output {
     this.#buffers = [];
     this.#bytes = 0;
     if (this.#chunk.length - this.#position < TURN_ROOM_BYTES) {
-      this.#chunk = NO_BYTES;
+      this.#chunk = EMPTY_BYTES;
       this.#start = 0;
       this.#position = 0;
     }

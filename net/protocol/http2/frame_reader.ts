@@ -3,7 +3,7 @@
  * 6). It checks the preface and the size and order of frames, strips padding and
  * reassembles header blocks. Rules that depend on stream state are left to the handler.
  */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
 import {
   ACK,
   CONTINUATION,
@@ -91,7 +91,6 @@ const PING_BYTES = 8;
 const RST_STREAM_BYTES = 4;
 const WINDOW_UPDATE_BYTES = 4;
 const GOAWAY_MIN_BYTES = 8;
-const NO_BYTES = new Uint8Array(0);
 
 /** An incremental frame parser that accepts chunks of any size. */
 export class FrameReader {
@@ -111,7 +110,7 @@ export class FrameReader {
   // Buffers for a frame that spans chunks. DATA payloads are never buffered.
   readonly #headerBuffer = new Uint8Array(FRAME_HEAD_BYTES);
   #bufferedHeaderBytes = 0;
-  #payloadBuffer = NO_BYTES;
+  #payloadBuffer = EMPTY_BYTES;
   #bufferedPayloadBytes = 0;
 
   // The state of the current DATA frame.
@@ -307,7 +306,7 @@ export class FrameReader {
     this.#bufferedPayloadBytes += kept.length;
     if (this.#remainingBytes > 0) return undefined;
     const payload = this.#payloadBuffer;
-    this.#payloadBuffer = NO_BYTES;
+    this.#payloadBuffer = EMPTY_BYTES;
     this.#bufferedPayloadBytes = 0;
     return payload;
   }

@@ -5,6 +5,7 @@
 import type { Socket } from "node:net";
 import { assert } from "../../../core/assert.ts";
 import { backoffMs } from "../../../core/backoff.ts";
+import { EMPTY_BYTES } from "../../../core/bytes.ts";
 import type { Clock, Random, Scheduler } from "../../../core/env.ts";
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
 import { SocketPump } from "../socket_pump.ts";
@@ -303,9 +304,8 @@ function asProglogError(error: unknown): ProglogError {
   throw error;
 }
 
-const NO_BYTES = new Uint8Array(0);
-const PING = encodeFrame("ping", NO_BYTES);
-const PONG = encodeFrame("pong", NO_BYTES);
+const PING = encodeFrame("ping", EMPTY_BYTES);
+const PONG = encodeFrame("pong", EMPTY_BYTES);
 
 interface OutgoingWireOptions {
   readonly self: Self;

@@ -16,7 +16,7 @@
  *
  * TLS guards the bytes, so there is no checksum.
  */
-import { concatBytes } from "../../../core/bytes.ts";
+import { concatBytes, EMPTY_BYTES } from "../../../core/bytes.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { FRAME_PAYLOAD_MAX_BYTES } from "./link_limits.ts";
 
@@ -186,7 +186,7 @@ export function* framesOf(
     leftBytes -= sizeBytes;
     const frame = [frameHeader(leftBytes > 0 ? "part" : "end", sizeBytes)];
     for (let wanted = sizeBytes; wanted > 0;) {
-      const piece = pieces[at]?.subarray(from, from + wanted) ?? NO_BYTES;
+      const piece = pieces[at]?.subarray(from, from + wanted) ?? EMPTY_BYTES;
       if (piece.length > 0) frame.push(piece);
       wanted -= piece.length;
       from += piece.length;
@@ -195,8 +195,6 @@ export function* framesOf(
     yield frame;
   } while (leftBytes > 0);
 }
-
-const NO_BYTES = new Uint8Array(0);
 
 function corrupt(reason: string): ProglogError {
   return new ProglogError("corrupt", `Cannot read from the peer: ${reason}`);

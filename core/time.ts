@@ -19,14 +19,17 @@ export function sleep(
   delayMs: number,
   signal?: AbortSignal,
 ): Promise<void> {
-  if (signal?.aborted) return Promise.resolve();
+  if (signal === undefined) {
+    return new Promise((resolve) => scheduler.after(delayMs, resolve));
+  }
+  if (signal.aborted) return Promise.resolve();
   return new Promise((resolve) => {
     const wake = (): void => {
       cancel();
-      signal?.removeEventListener("abort", wake);
+      signal.removeEventListener("abort", wake);
       resolve();
     };
     const cancel = scheduler.after(delayMs, wake);
-    signal?.addEventListener("abort", wake);
+    signal.addEventListener("abort", wake);
   });
 }

@@ -4,6 +4,7 @@
  * which leaves the event loop free for other work.
  */
 import type { Clock, Scheduler } from "./env.ts";
+import { sleep } from "./time.ts";
 
 const PERIOD_MS = 10;
 const WORK_MS = 5;
@@ -31,8 +32,6 @@ export class TimeSlicer {
   yieldIfDue(): Promise<void> | undefined {
     const spentMs = this.#clock.monotonicMs() % PERIOD_MS;
     if (spentMs < WORK_MS) return undefined;
-    return new Promise((resolve) =>
-      void this.#scheduler.after(PERIOD_MS - spentMs, resolve)
-    );
+    return sleep(this.#scheduler, PERIOD_MS - spentMs);
   }
 }

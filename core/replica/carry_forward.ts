@@ -19,6 +19,7 @@ import { type LogIndex, logIndex } from "../ids.ts";
 import { decodeEntries, type Entry, ENTRY_HEADER_BYTES } from "../log/entry.ts";
 import type { Log } from "../log/log.ts";
 import { SEGMENT_HEADER_BYTES } from "../log/segment_header.ts";
+import { sleep } from "../time.ts";
 import type { DiskSpace } from "./disk_space.ts";
 import type { Proposals } from "./proposals/proposals.ts";
 import type { RecordCopy } from "./proposals/local_entry.ts";
@@ -227,9 +228,7 @@ export class CarryForward {
     pass.writtenBytes += totalCopySize(
       live.filter(({ index }) => index <= pass.lastIndex),
     );
-    await new Promise<void>((resolve) =>
-      options.scheduler.after(this.#pauseFactor * workMs, resolve)
-    );
+    await sleep(options.scheduler, this.#pauseFactor * workMs);
     return true;
   }
 }

@@ -3,6 +3,7 @@
  * agent's reads.
  */
 import type { Clock, Scheduler } from "../../../core/env.ts";
+import { sleep } from "../../../core/time.ts";
 
 /** Delays its caller to keep to a maximum number of bytes per second. */
 export class Throttle {
@@ -31,6 +32,6 @@ export class Throttle {
     this.#dueMs = Math.max(this.#dueMs, nowMs) + 1_000 * bytes / bytesPerSecond;
     const waitMs = this.#dueMs - nowMs;
     if (waitMs < 1) return;
-    await new Promise<void>((resolve) => scheduler.after(waitMs, resolve));
+    await sleep(scheduler, waitMs);
   }
 }

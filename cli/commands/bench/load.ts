@@ -5,6 +5,7 @@
 import type { Clock, Scheduler } from "../../../core/env.ts";
 import { ProglogError } from "../../../core/errors.ts";
 import { RecordCursor } from "../../../core/log/record_walk.ts";
+import { sleep } from "../../../core/time.ts";
 import { type ProglogClient, RecordBuilder } from "../../../net/client/mod.ts";
 import { Latencies, type LatencySummary } from "./latencies.ts";
 
@@ -169,7 +170,7 @@ export async function loadLatency(env: LoadEnvironment, options: {
       sentMs[sent] = clock.monotonicMs();
       requests.push(send());
     }
-    await sleep(env, 0.5);
+    await sleep(env.scheduler, 0.5);
   }
   await Promise.all(requests);
   const latency = await receiving;
@@ -211,7 +212,7 @@ export async function loadFailover(
       acknowledged += 1;
       env.onProgress(1);
     }, () => undefined); // `close` rethrows the error.
-    await sleep(env, 1);
+    await sleep(env.scheduler, 1);
     await producer.waitForCapacity();
   }
   await producer.close();
@@ -235,10 +236,6 @@ async function receive(env: LoadEnvironment, expected: {
     if (batch.baseOffset + batch.count >= base + total) break;
   }
   return latencies.summary();
-}
-
-function sleep(env: LoadEnvironment, delayMs: number): Promise<void> {
-  return new Promise((resolve) => env.scheduler.after(delayMs, resolve));
 }
 
 function singleRecordBatch(sizeBytes: number) {

@@ -13,6 +13,7 @@ import {
   defineCommand,
   readClientOptions,
 } from "../../options/options.ts";
+import { pause } from "../../terminal/lines.ts";
 import { toSafeJson, writeOut } from "../../terminal/output.ts";
 import { formatTable } from "../../text/table.ts";
 import { formatDuration } from "../../text/units.ts";
@@ -84,8 +85,4 @@ function membersTable(members: Members): string[] {
     width: outputWidth(),
     optional: ["GOSSIP", "RPC"],
   });
-}
-
-function pause(delayMs: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, delayMs));
 }

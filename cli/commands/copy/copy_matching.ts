@@ -3,6 +3,7 @@
  * `copyLog`. A mirror also copies logs that are created later.
  */
 import { isProglogError, ProglogError } from "../../../core/errors.ts";
+import { sleep } from "../../../core/time.ts";
 import type { ProglogClient } from "../../../net/client/mod.ts";
 import {
   clusterReplacedError,
@@ -10,7 +11,7 @@ import {
   type CopyOptions,
   IDLE_CHECK_MS,
 } from "./copy_log.ts";
-import { retryOutages, sleep } from "./outages.ts";
+import { retryOutages } from "./outages.ts";
 
 /** The arguments of {@link copyMatching}. */
 export interface CopyMatchingOptions
@@ -96,7 +97,8 @@ class Copies {
       // All records of a log that appears later are new, so none is skipped.
       await this.#startAll(pairs, isFirst ? options.start : undefined);
       if (!follow) return;
-      await sleep(listIntervalMs ?? LIST_INTERVAL_MS, options);
+      const delayMs = listIntervalMs ?? LIST_INTERVAL_MS;
+      await sleep(options.scheduler, delayMs, options.signal);
     }
   }
 

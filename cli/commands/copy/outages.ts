@@ -5,6 +5,7 @@ import {
   isProglogError,
   type ProglogError,
 } from "../../../core/errors.ts";
+import { sleep } from "../../../core/time.ts";
 
 /** Controls {@link retryOutages}. */
 export interface OutageOptions {
@@ -51,24 +52,7 @@ export async function retryOutages<T>(
       if (!mayRetry || !isTransient(error)) throw error;
       if (!options.signal.aborted) options.onRetry?.(error);
     }
-    await sleep(RETRY_DELAY_MS, options);
+    await sleep(options.scheduler, RETRY_DELAY_MS, options.signal);
     if (options.signal.aborted) return undefined;
   }
-}
-
-/** Resolves after `delayMs`, or as soon as the signal is aborted. */
-export function sleep(
-  delayMs: number,
-  { scheduler, signal }: Pick<OutageOptions, "scheduler" | "signal">,
-): Promise<void> {
-  if (signal.aborted) return Promise.resolve();
-  return new Promise((resolve) => {
-    const wake = (): void => {
-      cancel();
-      signal.removeEventListener("abort", wake);
-      resolve();
-    };
-    const cancel = scheduler.after(delayMs, wake);
-    signal.addEventListener("abort", wake);
-  });
 }

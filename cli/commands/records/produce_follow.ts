@@ -9,6 +9,7 @@ import {
   outcomeOf,
   ProglogError,
 } from "../../../core/errors.ts";
+import { sleep } from "../../../core/time.ts";
 import {
   type Accepted,
   decodeRecords,
@@ -126,7 +127,10 @@ class Follower {
         // A crash while bytes are skipped only repeats the skipping.
         if (pending !== "skipped") this.#save();
         if (typeof pending === "object") await this.#send(pending);
-        else await pause(context, pending === "idle" ? POLL_MS : 0);
+        else {
+          const delayMs = pending === "idle" ? POLL_MS : 0;
+          await sleep(context.scheduler, delayMs, context.signal);
+        }
       }
       this.#save();
     } finally {
@@ -220,7 +224,7 @@ async function findCluster(context: Context): Promise<string | undefined> {
     } catch (error) {
       if (!isTransient(error) || clock.monotonicMs() >= deadlineMs) throw error;
     }
-    await pause(context, POLL_MS);
+    await sleep(context.scheduler, POLL_MS, context.signal);
   }
   return undefined;
 }
@@ -243,7 +247,7 @@ async function retry<T>(
         isReported = true;
       }
     }
-    await pause(context, POLL_MS);
+    await sleep(context.scheduler, POLL_MS, context.signal);
     whileWaiting?.();
   }
   return undefined;
@@ -284,18 +288,4 @@ async function untilStopped<T>(
   } finally {
     cancel();
   }
-}
-
-/** Waits for `delayMs`, or until the signal aborts. */
-function pause({ scheduler, signal }: Context, delayMs: number): Promise<void> {
-  if (signal.aborted) return Promise.resolve();
-  return new Promise((resolve) => {
-    const end = () => {
-      cancel();
-      signal.removeEventListener("abort", end);
-      resolve();
-    };
-    const cancel = scheduler.after(delayMs, end);
-    signal.addEventListener("abort", end);
-  });
 }

@@ -13,6 +13,7 @@ import { type LogIndex, logIndex } from "../../ids.ts";
 import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { NodeId } from "../../raft/configuration.ts";
+import { sleep } from "../../time.ts";
 import type { ReplicaNetwork, ReplicaWatcher } from "../types.ts";
 import { encodeEntryMessage, type EntryResponse } from "./entry_messages.ts";
 
@@ -220,7 +221,7 @@ export class Repairer {
       const outcome = await log.repairer.repair(
         range,
         bytes,
-        () => this.#pause(),
+        () => sleep(this.#parts.scheduler, 0),
       );
       if (outcome.ok) {
         watcher.warn?.("repaired damaged entries", undefined, fields);
@@ -274,9 +275,5 @@ export class Repairer {
     if (this.#isStopped || log.damage.ranges.length === 0) return;
     this.#cancelRetry = scheduler.after(this.#retryMs, () => this.run());
     this.#retryMs = Math.min(RETRY_MAX_MS, this.#retryMs * 2);
-  }
-
-  #pause(): Promise<void> {
-    return new Promise((resolve) => this.#parts.scheduler.after(0, resolve));
   }
 }

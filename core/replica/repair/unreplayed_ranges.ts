@@ -22,6 +22,7 @@ import type { DamagedRange } from "../../log/damage.ts";
 import type { Log } from "../../log/log.ts";
 import { voterIds } from "../../raft/configuration.ts";
 import type { Abstention } from "../../raft/state.ts";
+import { sleep } from "../../time.ts";
 import type { PendingEntries } from "../stored/pending_entries.ts";
 import { Replay } from "../stored/replay.ts";
 import type { ReplicaLoop } from "../loop/replica_loop.ts";
@@ -164,7 +165,7 @@ export class UnreplayedRanges {
       if (!this.#canContinue(replay)) replay = this.#begin();
       const to = logIndex(replay.at.index + SLICE_ENTRIES);
       replay.readTo(this.#parts.log, to);
-      await this.#pause();
+      await sleep(this.#parts.scheduler, 0);
     }
     await loop.call((raft) => {
       if (!this.#finish(replay)) return;
@@ -208,10 +209,6 @@ export class UnreplayedRanges {
    */
   #canContinue({ at }: Replay): boolean {
     return at.index + 1 >= this.#parts.log.firstIndex;
-  }
-
-  #pause(): Promise<void> {
-    return new Promise((resolve) => this.#parts.scheduler.after(0, resolve));
   }
 }
 

@@ -14,6 +14,7 @@ import { ProglogError } from "../../errors.ts";
 import { damagedRangeError } from "../../log/log_errors.ts";
 import type { Log } from "../../log/log.ts";
 import type { ConfigurationEntry } from "../../raft/configuration.ts";
+import { sleep } from "../../time.ts";
 import { BASE_NAME, saveState } from "./applied_state_file.ts";
 import type { LogEnds } from "./log_ends.ts";
 import { Replay } from "./replay.ts";
@@ -172,13 +173,9 @@ export class SnapshotStore {
     while (replay.at.index < index && !replay.hasEnded) {
       const to = Math.min(index, replay.at.index + SLICE_ENTRIES);
       replay.readTo(this.#options.log, logIndex(to));
-      await this.#pause();
+      await sleep(this.#options.scheduler, 0);
     }
     return replay;
-  }
-
-  #pause(): Promise<void> {
-    return new Promise((resolve) => this.#options.scheduler.after(0, resolve));
   }
 
   async #save(state: AppliedState, space: DiskSpace): Promise<void> {

@@ -8,6 +8,7 @@ import { isIP } from "node:net";
 import { formatEndpoint, parseEndpoint } from "../../../core/address.ts";
 import { type Backoff, backoffMs } from "../../../core/backoff.ts";
 import { ProglogError } from "../../../core/errors.ts";
+import { sleep } from "../../../core/time.ts";
 import { readCertificateFiles } from "../../auth/certificate_files.ts";
 import { isLoopback } from "../../auth/loopback.ts";
 import { certificateHosts, identityError } from "../../transport/connector.ts";
@@ -112,9 +113,7 @@ async function waitForRoute(
       { reason },
     );
     const delayMs = Math.min(leftMs, backoffMs(attempt, host.random, BACKOFF));
-    await new Promise<void>((resolve) =>
-      host.scheduler.after(delayMs, resolve)
-    );
+    await sleep(host.scheduler, delayMs);
   }
 }
 

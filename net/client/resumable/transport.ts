@@ -4,6 +4,7 @@
  */
 import { type Backoff, backoffMs } from "../../../core/backoff.ts";
 import type { Random, Scheduler } from "../../../core/env.ts";
+import { sleep } from "../../../core/time.ts";
 import { type Rejection, REJECTIONS, ResumableStoreError } from "./errors.ts";
 import { toLogName } from "./names.ts";
 
@@ -181,21 +182,4 @@ function formatFailure(error: unknown): string {
   const { message, cause } = Object(error);
   const detail = cause?.message || cause?.code;
   return `${message ?? error}${detail ? ` (${detail})` : ""}`;
-}
-
-/** Resolves after `delayMs`, or as soon as `signal` aborts. */
-function sleep(
-  scheduler: Scheduler,
-  delayMs: number,
-  signal: AbortSignal | undefined,
-): Promise<void> {
-  return new Promise((resolve) => {
-    const wake = (): void => {
-      cancel();
-      signal?.removeEventListener("abort", wake);
-      resolve();
-    };
-    const cancel = scheduler.after(delayMs, wake);
-    signal?.addEventListener("abort", wake);
-  });
 }

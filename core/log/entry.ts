@@ -25,9 +25,8 @@
  * Bytes 8..16 depend on the entry's location in a file and are written by
  * `stampLocation`. All other bytes are replicated unchanged.
  */
-import { broken } from "../assert.ts";
+import { assert, broken } from "../assert.ts";
 import {
-  allocateWindow,
   type ByteWindow,
   byteWindow,
   EMPTY_BYTES,
@@ -205,24 +204,19 @@ function assertEncodable(
   const { meta = EMPTY_BYTES, records = EMPTY_BYTES } = entry;
   // JavaScript callers can pass any type, which would silently be written as
   // zeros.
-  if (!(meta instanceof Uint8Array && records instanceof Uint8Array)) {
-    broken("Cannot encode an entry whose records or meta are not a Uint8Array");
-  }
-  if (!Number.isInteger(logId)) {
-    broken("Cannot encode an entry whose logId is not an integer");
-  }
+  assert(
+    meta instanceof Uint8Array && records instanceof Uint8Array,
+    "Cannot encode an entry whose records or meta are not a Uint8Array",
+  );
+  assert(
+    Number.isInteger(logId),
+    "Cannot encode an entry whose logId is not an integer",
+  );
   if (length > ENTRY_BYTES_MAX) {
     broken(
       `Cannot encode an entry of ${length} bytes: ${ENTRY_BYTES_MAX} is the limit`,
     );
   }
-}
-
-/** One entry in a buffer of its own, as it travels between nodes. */
-export function encodeEntryAlone(entry: NewEntry): Uint8Array<ArrayBuffer> {
-  const window = allocateWindow(entryLengthBytes(entry));
-  encodeEntry(entry, window, 0);
-  return window.bytes;
 }
 
 /**

@@ -17,7 +17,6 @@ import {
   checkStoredEntry,
   decodeEntries,
   encodeEntry,
-  encodeEntryAlone,
   ENTRY_HEADER_BYTES,
   entryLengthBytes,
   provenDurableIndex,
@@ -28,7 +27,7 @@ import {
   encodeSegmentHeader,
 } from "../../../core/log/segment_header.ts";
 import { fc } from "../../support/property.ts";
-import { encodeValues } from "./support/log_fixture.ts";
+import { encodeSingleEntry, encodeValues } from "./support/log_fixture.ts";
 
 const anyEntry = fc.record({
   index: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }).map(logIndex),
@@ -88,7 +87,7 @@ Deno.test("checkStoredEntry() rejects any single-byte change", () => {
       fc.nat(),
       fc.integer({ min: 1, max: 255 }),
       (entry, position, flip) => {
-        const window = byteWindow(encodeEntryAlone(entry));
+        const window = byteWindow(encodeSingleEntry(entry));
         const location = { salt: 0xdeadbeef, position: 72 };
         stampLocation(window, 0, { ...location, unsyncedEntries: 3 });
         const range = { at: 0, end: window.bytes.length };
@@ -110,7 +109,7 @@ Deno.test("checkEntry() never throws on arbitrary bytes", () => {
 });
 
 Deno.test("checkStoredEntry() rejects an entry written for another position or file", () => {
-  const window = byteWindow(encodeEntryAlone(example()));
+  const window = byteWindow(encodeSingleEntry(example()));
   stampLocation(window, 0, { salt: 5, position: 100, unsyncedEntries: 0 });
   const range = { at: 0, end: window.bytes.length };
   const reason = (salt: number, position: number) => {
@@ -153,7 +152,7 @@ const FAULTS: readonly {
 
 for (const { name, at, bytes, reason } of FAULTS) {
   Deno.test(`checkEntry() rejects ${name}`, () => {
-    const window = byteWindow(encodeEntryAlone(example()));
+    const window = byteWindow(encodeSingleEntry(example()));
     window.bytes.set(bytes, at);
     const check = checkEntry(window, 0, window.bytes.length);
     assert.deepEqual(check, { ok: false, reason });
@@ -161,7 +160,7 @@ for (const { name, at, bytes, reason } of FAULTS) {
 }
 
 Deno.test("provenDurableIndex() returns the index before the unsynced entries", () => {
-  const window = byteWindow(encodeEntryAlone(example()));
+  const window = byteWindow(encodeSingleEntry(example()));
   stampLocation(window, 0, { salt: 5, position: 100, unsyncedEntries: 4 });
   assert.equal(provenDurableIndex(window, 0), 5 - 1 - 4);
 });
@@ -176,7 +175,7 @@ Deno.test("encodeEntry() rejects entries that checkEntry() would reject", () => 
     { index: logIndex(2 ** 53) },
   ];
   for (const change of wrong) {
-    assert.throws(() => encodeEntryAlone({ ...example(), ...change }));
+    assert.throws(() => encodeSingleEntry({ ...example(), ...change }));
   }
 });
 
@@ -196,7 +195,7 @@ function example() {
 
 Deno.test("the examples in docs/files.md match the encoders' output", async () => {
   const document = await Deno.readTextFile("docs/files.md");
-  const window = byteWindow(encodeEntryAlone(example()));
+  const window = byteWindow(encodeSingleEntry(example()));
   stampLocation(window, 0, {
     salt: 0x01020304,
     position: 120,
@@ -258,7 +257,7 @@ Deno.test("encodeEntry() rejects fields of the wrong type", () => {
     [{ logId: "a" }, /logId is not an integer/],
   ] as const;
   for (const [wrong, message] of rows) {
-    const call = () => encodeEntryAlone({ ...entry, ...wrong as object });
+    const call = () => encodeSingleEntry({ ...entry, ...wrong as object });
     assert.throws(call, message);
   }
 });

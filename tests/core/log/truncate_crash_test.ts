@@ -6,16 +6,17 @@ import assert from "node:assert/strict";
 import { byteWindow } from "../../../core/bytes.ts";
 import { isProglogError } from "../../../core/errors.ts";
 import { logIndex, offset, term } from "../../../core/ids.ts";
-import {
-  encodeEntryAlone,
-  ENTRY_HEADER_BYTES,
-  stampLocation,
-} from "../../../core/log/entry.ts";
+import { ENTRY_HEADER_BYTES, stampLocation } from "../../../core/log/entry.ts";
 import { SEGMENT_HEADER_BYTES } from "../../../core/log/segment_header.ts";
 import { findIntactEntries } from "../../../core/log/intact_entries.ts";
 import { MemoryDisk } from "../../support/memory_disk.ts";
 import { SeededRandom } from "../../sim/world/random.ts";
-import { describeEntries, entryFor, openLog } from "./support/log_fixture.ts";
+import {
+  describeEntries,
+  encodeSingleEntry,
+  entryFor,
+  openLog,
+} from "./support/log_fixture.ts";
 
 Deno.test("truncateFrom() is durable: after a crash the log opens without the removed entries", async () => {
   for (let seed = 1; seed <= 60; seed++) {
@@ -62,7 +63,7 @@ Deno.test("findIntactEntries() finds an entry that straddles a read chunk bounda
   const mebibyte = 1024 * 1024;
   for (const before of [0, 1, 10, ENTRY_HEADER_BYTES - 1, ENTRY_HEADER_BYTES]) {
     const position = SEGMENT_HEADER_BYTES + mebibyte - before;
-    const entry = byteWindow(encodeEntryAlone({
+    const entry = byteWindow(encodeSingleEntry({
       index: logIndex(1),
       term: term(1),
       kind: "noop",

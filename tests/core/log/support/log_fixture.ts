@@ -1,5 +1,6 @@
 /** Helpers that create, fill and read a log on an in-memory disk. */
 
+import { allocateWindow } from "../../../../core/bytes.ts";
 import {
   DEFAULT_LOG_ID,
   type LogId,
@@ -8,7 +9,12 @@ import {
   offset,
   term,
 } from "../../../../core/ids.ts";
-import { decodeEntries, type NewEntry } from "../../../../core/log/entry.ts";
+import {
+  decodeEntries,
+  encodeEntry,
+  entryLengthBytes,
+  type NewEntry,
+} from "../../../../core/log/entry.ts";
 import { Log, type LogOptions } from "../../../../core/log/log.ts";
 import { encodeRecords } from "../../../../core/log/record.ts";
 import { decodeRecords } from "../../../../core/log/record_walk.ts";
@@ -51,6 +57,13 @@ export function encodeValues(
   values: readonly string[],
 ): Uint8Array<ArrayBuffer> {
   return encodeRecords(values.map((value) => ({ value: utf8.encode(value) })));
+}
+
+/** Encodes one entry into a buffer of its own. */
+export function encodeSingleEntry(entry: NewEntry): Uint8Array<ArrayBuffer> {
+  const window = allocateWindow(entryLengthBytes(entry));
+  encodeEntry(entry, window, 0);
+  return window.bytes;
 }
 
 /** Returns the offset that a log's next record will get. */

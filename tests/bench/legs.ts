@@ -144,8 +144,8 @@ function readTrace(side: Side): Trace {
   return {
     name,
     calls,
-    leader: eventsOf(side, side.leader),
-    followers: others.map((node) => eventsOf(side, node)),
+    leader: readEvents(side, side.leader),
+    followers: others.map((node) => readEvents(side, node)),
   };
 }
 
@@ -171,14 +171,14 @@ function print(traces: readonly Trace[]): void {
   line("calls", timelines.map((all) => `${all.length}`));
   console.log("\nMedian number of peer messages per call:");
   for (const kind of ["received", "sent"] as const) {
-    const count = (eventsOf: (trace: Trace) => readonly ProbeEvent[]) =>
-      traces.map((trace) => medianCount(trace.calls, eventsOf(trace), kind));
+    const count = (select: (trace: Trace) => readonly ProbeEvent[]) =>
+      traces.map((trace) => medianCount(trace.calls, select(trace), kind));
     line(`leader, ${kind}`, count(({ leader }) => leader));
     line(`one follower, ${kind}`, count(({ followers }) => followers[0] ?? []));
   }
 }
 
-function eventsOf({ cluster }: Side, node: string): readonly ProbeEvent[] {
+function readEvents({ cluster }: Side, node: string): readonly ProbeEvent[] {
   const file = eventsFile(cluster.workspace, node);
   if (!existsSync(file)) throw new Error(`The probe of ${node} wrote nothing`);
   const lines = readFileSync(file, "utf8").trim().split("\n");

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { join } from "node:path";
-import * as today from "../../examples/embedded_log.ts";
+import * as current from "../../examples/embedded_log.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
 import {
   type AgentProcess,
@@ -22,9 +22,9 @@ testWithEachRelease(
     const directory = await Deno.makeTempDir({ prefix: "proglog_compat_" });
     try {
       const path = join(released.sources, "examples/embedded_log.ts");
-      const old: typeof today = await import(path);
+      const old: typeof current = await import(path);
       await old.appendAndRead(directory, ["a"]);
-      await today.appendAndRead(directory, ["b"]);
+      await current.appendAndRead(directory, ["b"]);
       const values = await old.appendAndRead(directory, ["c"]);
       assert.deepEqual(values, ["a", "b", "c"]);
     } finally {
@@ -73,7 +73,7 @@ testWithEachRelease(
           program: released.program,
           sources: released.sources,
         },
-        { name: "today", program: program(), sources: CURRENT_SOURCES },
+        { name: "current", program: program(), sources: CURRENT_SOURCES },
       ];
       const backup = (name: string) => workspace.path(`${name}.backup`);
       for (const { name, program, sources } of versions) {

@@ -36,13 +36,13 @@ testWithEachRelease(
   (release, test) =>
     Workspace.use(async (workspace) => {
       const clients = {
-        today: { sources: CURRENT_SOURCES, program: program() },
+        current: { sources: CURRENT_SOURCES, program: program() },
         release,
       };
       for (const [name, client] of Object.entries(clients)) {
         for (const file of PROGRAM_FILES) {
           const step = `${file} with the client of ${
-            name === "today" ? name : release.version
+            name === "current" ? name : release.version
           }`;
           const run = async () => {
             const agent = await workspace.agent({ name: `${name}-${file}` });
@@ -54,7 +54,8 @@ testWithEachRelease(
               outputFile(release.version, file),
             );
             const { was = "", is = "" } =
-              name === "today" && CORRECTED[`${release.version}/${file}`] || {};
+              name === "current" && CORRECTED[`${release.version}/${file}`] ||
+              {};
             assert.ok(recorded.includes(was));
             assert.equal(output, recorded.replace(was, is));
             await agent.stop("SIGTERM");
@@ -83,7 +84,7 @@ testWithEachRelease(
   ({ sources }) =>
     Workspace.use(async (workspace) => {
       const agent = await workspace.agent({ args: ["--insecure"] });
-      const today = { sources: CURRENT_SOURCES, program: program(), agent };
+      const current = { sources: CURRENT_SOURCES, program: program(), agent };
       const examples: [file: string, args: string[], output: string][] = [
         ["producer.ts", [...agent.address, "hello", "world"], HELLO_WORLD],
         ["consumer.ts", agent.address, HELLO_WORLD],
@@ -94,7 +95,11 @@ testWithEachRelease(
       for (const [file, args, output] of examples) {
         const path = join(sources, "examples", file);
         assert.equal(
-          await runProgram(workspace, today, { path, args, redirect: sources }),
+          await runProgram(workspace, current, {
+            path,
+            args,
+            redirect: sources,
+          }),
           output,
           file,
         );

@@ -19,10 +19,10 @@ import {
 Deno.test("commands, flags, JSON keys, settings, metrics and exports of every release are unchanged", () =>
   Workspace.use(async (workspace) => {
     const cluster = await Cluster.start(workspace);
-    const today = await collectSurface(cluster, CURRENT_SOURCES);
+    const current = await collectSurface(cluster, CURRENT_SOURCES);
     for (const { version } of RELEASES) {
       const released = await Deno.readTextFile(surfaceFile(version));
-      const breaks = findBreakingChanges(parseSurface(released), today);
+      const breaks = findBreakingChanges(parseSurface(released), current);
       assert.deepEqual({ version, breaks }, { version, breaks: [] });
     }
   }));

@@ -4,7 +4,7 @@
  * agents of the other.
  */
 import assert from "node:assert/strict";
-import * as today from "../../net/client/mod.ts";
+import * as current from "../../net/client/mod.ts";
 import { VERSION } from "../../net/version.ts";
 import { RELEASES } from "../../scripts/check/released.ts";
 import { Cluster } from "../e2e/support/cluster.ts";
@@ -34,7 +34,7 @@ testWithEachRelease(
   (released, test) =>
     Workspace.use(async (workspace) => {
       const mixed = await MixedCluster.start(workspace, released);
-      await using currentClient = mixed.client(today);
+      await using currentClient = mixed.client(current);
       await using releasedClient = mixed.client(await released.client());
       const load = new MixedLoad([currentClient, releasedClient]);
       const recorded = parseSurface(
@@ -60,7 +60,7 @@ testWithEachRelease(
       const roll = async (to: Version) => {
         for (const [n, name] of cluster.names.entries()) {
           await mixed.change(name, to, load, currentClient);
-          if (to === "today") await checkPin(name);
+          if (to === "current") await checkPin(name);
           if (level > 1) await runJob(n === 1 ? releasedClient : currentClient);
           await checkCommonCalls(n === 1 ? releasedClient : currentClient);
         }
@@ -88,7 +88,7 @@ testWithEachRelease(
               isAgentSurface,
             );
           }],
-          ["the cluster upgrades under load", () => roll("today")],
+          ["the cluster upgrades under load", () => roll("current")],
           ["the released CLI and client work with current agents", async () => {
             const found = await collectCliSurface(cluster, released.sources);
             assertSame(recorded, found, (entry) => !isAgentSurface(entry));
@@ -100,7 +100,7 @@ testWithEachRelease(
           ["the cluster rolls back to the release", () => roll("released")],
           // Each roll takes 25 s, so only the latest release gets a third one.
           ...released.version === RELEASES.at(-1)?.version
-            ? [["the cluster upgrades again", () => roll("today")] as const]
+            ? [["the cluster upgrades again", () => roll("current")] as const]
             : [],
           ["the log has every acknowledged record", () => load.check(cluster)],
         ];
@@ -114,7 +114,7 @@ testWithEachRelease(
     }),
 );
 
-function rejectsQueues(client: today.ProglogClient, message: RegExp) {
+function rejectsQueues(client: current.ProglogClient, message: RegExp) {
   const work = client.work({ queue: "early" }).run(() => undefined);
   return assert.rejects(work, { code: "invalid_argument", message });
 }
@@ -123,7 +123,7 @@ function rejectsQueues(client: today.ProglogClient, message: RegExp) {
  * Adds a job to a queue that persists through the test, and asserts that it is
  * the next job delivered.
  */
-async function runJob(client: today.ProglogClient): Promise<void> {
+async function runJob(client: current.ProglogClient): Promise<void> {
   const log = "jobs";
   const logs = await Array.fromAsync(client.logs.list({ prefix: log }));
   if (logs.length === 0) await client.logs.create(log);
@@ -153,7 +153,7 @@ function assertSame(
   assert.deepEqual(findBreakingChanges(known, recorded), []);
 }
 
-type Version = "released" | "today";
+type Version = "released" | "current";
 
 /**
  * A cluster in which each node runs either the released or the current version.
@@ -175,7 +175,7 @@ class MixedCluster {
     workspace: Workspace,
     released: Released,
   ): Promise<MixedCluster> {
-    const programs = { released: released.program, today: program() };
+    const programs = { released: released.program, current: program() };
     const init = ["certs", "init", "--force"];
     await workspace.run(init, { program: released.program });
     const versions = new Map<string, Version>();
@@ -186,8 +186,8 @@ class MixedCluster {
   }
 
   client(
-    { createClient }: typeof today,
-  ): today.ProglogClient {
+    { createClient }: typeof current,
+  ): current.ProglogClient {
     const { workspace, addresses } = this.cluster;
     const config = workspace.path("config");
     return createClient({
@@ -206,7 +206,7 @@ class MixedCluster {
     name: string,
     to: Version,
     load: MixedLoad,
-    client: today.ProglogClient,
+    client: current.ProglogClient,
   ): Promise<void> {
     // Make the node leader before and after, so that each version elects and
     // follows the other.
@@ -223,7 +223,10 @@ class MixedCluster {
     await agent.untilLogged("info  ready");
   }
 
-  async #makeLeader(name: string, client: today.ProglogClient): Promise<void> {
+  async #makeLeader(
+    name: string,
+    client: current.ProglogClient,
+  ): Promise<void> {
     await until(`${name} is the leader`, async () => {
       const servers = await client.servers();
       if (servers.some(({ id, isLeader }) => isLeader && id === name)) {
@@ -233,7 +236,7 @@ class MixedCluster {
         await client.transferLeader({ to: name });
       } catch (error) {
         // The target may still be catching up, so try again.
-        if (!today.isProglogError(error)) throw error;
+        if (!current.isProglogError(error)) throw error;
       }
       return false;
     });

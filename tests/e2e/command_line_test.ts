@@ -1,6 +1,7 @@
-// Tests the everyday CLI commands against a single agent process: output
-// formats, pipes, signals, error messages and exit codes.
-
+/**
+ * Tests the everyday CLI commands against a single agent process: output
+ * formats, pipes, signals, error messages and exit codes.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import type {

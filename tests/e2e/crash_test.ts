@@ -1,6 +1,7 @@
-// Kills a single agent with SIGKILL during a large `produce`, and checks that
-// every acknowledged record survives the restart.
-
+/**
+ * Kills a single agent with SIGKILL during a large `produce`, and checks that
+ * every acknowledged record survives the restart.
+ */
 import assert from "node:assert/strict";
 import {
   type AgentProcess,

@@ -1,6 +1,7 @@
-// Tests how an agent handles a flipped bit in a sealed segment: at startup, in
-// `log repair`, under retention, and while replicating to a new node.
-
+/**
+ * Tests how an agent handles a flipped bit in a sealed segment: at startup, in
+ * `log repair`, under retention, and while replicating to a new node.
+ */
 import assert from "node:assert/strict";
 import { seededBytes } from "../support/seed.ts";
 import { type AgentProcess, until, Workspace } from "./support/process.ts";

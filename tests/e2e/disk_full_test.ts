@@ -1,6 +1,7 @@
-// Tests a single agent that runs out of disk space: on a full file system, over
-// a quota, and on a copy-on-write file system.
-
+/**
+ * Tests a single agent that runs out of disk space: on a full file system, over
+ * a quota, and on a copy-on-write file system.
+ */
 import assert from "node:assert/strict";
 import {
   buildFaultyMachine,

@@ -1,5 +1,4 @@
-// Runs the programs in examples/ against an agent and checks their output.
-
+/** Runs the programs in examples/ against an agent and checks their output. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { Workspace } from "./support/process.ts";

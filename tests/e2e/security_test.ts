@@ -1,6 +1,7 @@
-// Tests authentication and authorization on a real agent: invalid client
-// certificates, reloading the policy and certificates, and `--insecure`.
-
+/**
+ * Tests authentication and authorization on a real agent: invalid client
+ * certificates, reloading the policy and certificates, and `--insecure`.
+ */
 import assert from "node:assert/strict";
 import { DAY_MS } from "../../core/time.ts";
 import { issueClientCertificate } from "../../net/auth/pki.ts";

@@ -1,5 +1,4 @@
-// Polling for the combination tests.
-
+/** Polling for the combination tests. */
 import { setTimeout as sleep } from "node:timers/promises";
 
 /**
